@@ -8,10 +8,10 @@ FUZZTIME ?= 5s
 # All packages except the end-to-end tests, which need the binary.
 PRODUCT := $(shell $(GO) list ./... 2>/dev/null | grep -vE '/test(/harness)?$$')
 
-.PHONY: help build dev cluster docs check test test-short battery chaos soak deploy-test monitor-test backup-test image bench mutants fuzz rename-module clean
+.PHONY: help build dev cluster docs check test test-short battery chaos soak deploy-test monitor-test backup-test image bench bench-compare mutants fuzz rename-module clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-12s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the program bin/mainstem
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mainstem ./cmd/mainstem
@@ -101,6 +101,11 @@ image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=hos
 bench: build ## run the benchmarks (30 minutes on a machine without other load) and write docs/benchmarks.md
 	test/bench/setup.sh
 	MAINSTEM_BENCH=full $(GO) test -count=1 -timeout 80m -v ./test/bench
+
+bench-compare: build ## compare the speed with another version (25 minutes): make bench-compare BASELINE=path/to/mainstem
+	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
+	MAINSTEM_BENCH_BASELINE="$(abspath $(BASELINE))" $(GO) test -count=1 -timeout 80m -v \
+	  -run '^TestCompareWithBaseline$$/$(ROWS)' ./test/bench
 
 test-short: check ## run the tests that take less than a minute
 	$(GO) test -short $(PRODUCT)

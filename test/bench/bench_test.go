@@ -17,7 +17,7 @@ import (
 // The environment variables of a run.
 const (
 	envBench  = "MAINSTEM_BENCH"        // "full": write docs/benchmarks.md; "soak": only its part about the soak; "check": run all rows for a short time
-	envRounds = "MAINSTEM_BENCH_ROUNDS" // number of rounds; 3 by default
+	envRounds = "MAINSTEM_BENCH_ROUNDS" // number of rounds; 3 by default, 7 in a comparison
 	envSoak   = "MAINSTEM_BENCH_SOAK"   // duration of the soak; 10m by default, 0 for none
 	envOut    = "MAINSTEM_BENCH_OUT"    // path of the page; docs/benchmarks.md by default
 )
@@ -61,10 +61,7 @@ func TestBenchmarks(t *testing.T) {
 
 // measureRows runs all rows and returns the part of the page about them.
 func measureRows(t *testing.T, short bool) string {
-	rounds := 3
-	if n, err := strconv.Atoi(os.Getenv(envRounds)); err == nil && n > 0 {
-		rounds = n
-	}
+	rounds := roundsOr(3)
 	if short {
 		rounds = 1
 	}
@@ -97,28 +94,10 @@ func measureServer(t *testing.T, s server, round int, short bool, runs map[cell]
 			r := s.start(t)
 			current = &r
 		}
-		c := row.config
-		c.Label, c.Pids, c.Blind, c.Targets = s.name, current.pids, current.blind, current.writes
-		if row.follow {
-			c.Targets = current.reads
-		}
 		if short {
-			c = shorten(c)
+			row.config = shorten(row.config)
 		}
-		if row.cold {
-			c.Loaded = current.restartCold
-		}
-		run := bench.Run
-		if current.run != nil {
-			run = current.run
-		}
-		r, err := run(context.Background(), c)
-		if err != nil {
-			t.Fatalf("%s: %v", row.name, err)
-		}
-		if !r.OK && row.ours == s.name {
-			t.Errorf("%s: %+v %v", row.name, r.Check, r.Errors)
-		}
+		r := measureRow(t, row, s.name, *current)
 		t.Logf("%-40s %s", row.name, describe(row, r))
 		at := cell{row.name, s.name}
 		runs[at] = append(runs[at], r)
@@ -126,6 +105,38 @@ func measureServer(t *testing.T, s server, round int, short bool, runs map[cell]
 			current = nil // The process has been restarted.
 		}
 	}
+}
+
+// measureRow runs a row once. It fails the test if Mainstem returns wrong data.
+func measureRow(t *testing.T, row row, serverName string, server running) *bench.Result {
+	c := row.config
+	c.Label, c.Pids, c.Blind, c.Targets = serverName, server.pids, server.blind, server.writes
+	if row.follow {
+		c.Targets = server.reads
+	}
+	if row.cold {
+		c.Loaded = server.restartCold
+	}
+	run := bench.Run
+	if server.run != nil {
+		run = server.run
+	}
+	r, err := run(context.Background(), c)
+	if err != nil {
+		t.Fatalf("%s: %v", row.name, err)
+	}
+	if !r.OK && row.ours == serverName {
+		t.Errorf("%s: %+v %v", row.name, r.Check, r.Errors)
+	}
+	return r
+}
+
+// roundsOr returns the number of rounds in the environment, or the given default.
+func roundsOr(rounds int) int {
+	if n, err := strconv.Atoi(os.Getenv(envRounds)); err == nil && n > 0 {
+		return n
+	}
+	return rounds
 }
 
 // shorten returns a configuration for a short run with a small load.

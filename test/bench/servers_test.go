@@ -45,8 +45,8 @@ const (
 func servers() []server {
 	return []server{
 		{httpLimit, startDiscardServer},
-		{oneNode, startOne},
-		{threeNodes, func(t *testing.T) running { return startThree(t) }},
+		{oneNode, func(t *testing.T) running { return startOne(t, harness.Binary(t)) }},
+		{threeNodes, func(t *testing.T) running { return startThree(t, harness.Binary(t)) }},
 		{nodeMemory, func(t *testing.T) running { return startReference(t, false) }},
 		{nodeFile, func(t *testing.T) running { return startReference(t, true) }},
 		{etcd, startEtcd},
@@ -60,9 +60,9 @@ const base = "/v1/stream"
 
 func quiet() []string { return []string{"--log-level", "error"} }
 
-func startOne(t *testing.T) running {
+func startOne(t *testing.T, program string) running {
 	n := harness.NewNode(t, harness.Dir(t), "a")
-	n.Args = quiet()
+	n.Program, n.Args = program, quiet()
 	n.Start()
 	n.WaitReady()
 	restartCold := func() error {
@@ -79,22 +79,19 @@ func startOne(t *testing.T) running {
 }
 
 // startThree starts a cluster of three nodes.
-func startThree(t *testing.T, args ...string) running {
-	return runningCluster(harness.StartCluster(t, 3, append(quiet(), args...)...))
-}
-
-// startSlow starts a cluster whose fsyncs take as long as on a common cloud volume. The program is
-// built with a sleep after each fsync, because delays by strace cost too much CPU time.
-func startSlow(t *testing.T) running {
-	slow := harness.BuildEdited(t, slowFsync...)
+func startThree(t *testing.T, program string) running {
 	c := harness.NewCluster(t, 3, quiet()...)
 	for _, n := range c.Nodes {
-		n.Program = slow
+		n.Program = program
 	}
 	c.Start()
 	c.WaitReady()
 	return runningCluster(c)
 }
+
+// startSlow starts a cluster whose fsyncs take as long as on a common cloud volume. The program is
+// built with a sleep after each fsync, because delays by strace cost too much CPU time.
+func startSlow(t *testing.T) running { return startThree(t, harness.BuildEdited(t, slowFsync...)) }
 
 // slowFsync adds the sleep to the program.
 var slowFsync = []harness.Edit{

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/bench"
+	"mainstem/test/harness"
 )
 
 // soak is a long run at a part of the maximum load.
@@ -34,7 +35,7 @@ const (
 // reader of each stream. The scrub runs all the time, because it would otherwise start in the
 // middle.
 func measureSoak(t *testing.T, d time.Duration) *soak {
-	cluster := startThree(t, "--scrub-interval", "2m")
+	cluster := runningCluster(harness.StartCluster(t, 3, append(quiet(), "--scrub-interval", "2m")...))
 	c := bench.Config{
 		Scenario: "mixed", Connections: soakWriters, Streams: soakWriters, Readers: soakWriters,
 		Rate: bench.RateUnlimited, Duration: time.Duration(capacityShare * float64(d)),
