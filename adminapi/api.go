@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"encoding/json"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -13,9 +12,6 @@ import (
 	"mainstem/adminapi/wire"
 	"mainstem/internal/problem"
 )
-
-// bodyBytesMax limits the body of requests, except the record list of an earlier backup.
-const bodyBytesMax = 4096
 
 // Config configures an API. Endpoints whose part is nil do not exist.
 type Config struct {
@@ -40,13 +36,6 @@ type API struct {
 	mux     *http.ServeMux
 	routes  []route
 	backups *backups // nil without backups
-}
-
-// route is one endpoint.
-type route struct {
-	pattern string // of http.ServeMux
-	access  access
-	handler http.HandlerFunc
 }
 
 // New returns an API.
@@ -143,18 +132,3 @@ func Serves(path string) bool {
 
 // IsProfile reports whether path belongs to the profiles.
 func IsProfile(path string) bool { return strings.HasPrefix(path, wire.ProfilesPath) }
-
-func writeJSON(w http.ResponseWriter, v any) {
-	setHeaders(w, "application/json")
-	_ = json.NewEncoder(w).Encode(v) // an error means that the client has disconnected
-}
-
-// writeDone writes the response to a successful change.
-func writeDone(w http.ResponseWriter) { writeJSON(w, map[string]any{"done": true}) }
-
-func setHeaders(w http.ResponseWriter, contentType string) {
-	h := w.Header()
-	h.Set("Content-Type", contentType)
-	h.Set("Cache-Control", "no-store")
-	h.Set("X-Content-Type-Options", "nosniff")
-}

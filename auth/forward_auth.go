@@ -2,7 +2,6 @@ package auth
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -53,9 +52,6 @@ type ForwardAuth struct {
 	cache   *lru.Cache[requestHash, grantedRequest] // nil if disabled
 	failing atomic.Bool                             // the last request to the service failed
 }
-
-// requestHash identifies requests for which the service must return the same decision.
-type requestHash = [sha256.Size]byte
 
 // grantedRequest is the positive response of the service to a request.
 type grantedRequest struct {

@@ -74,6 +74,9 @@ var uncachedHeaders = []string{
 	"User-Agent",
 }
 
+// requestHash identifies requests for which the service must return the same decision.
+type requestHash = [sha256.Size]byte
+
 // hashRequest returns the cache key of a request. It covers everything on which the decision of the
 // service may depend: the method, the address, the host, the path, the query without the position
 // in the stream, and all headers except uncachedHeaders.

@@ -125,12 +125,3 @@ func (b *addressBook) endSearch(id string) {
 	defer b.mu.Unlock()
 	delete(b.searching, id)
 }
-
-func findMember(members []consensus.Member, id string) (consensus.Member, bool) {
-	for _, m := range members {
-		if m.ID == id {
-			return m, true
-		}
-	}
-	return consensus.Member{}, false
-}

@@ -27,11 +27,6 @@ type adminRequest struct {
 	Forwarded bool   `json:"forwarded,omitempty"` // by a member to the leader
 }
 
-// errRemoveLeader means that the leader cannot remove itself.
-var errRemoveLeader = errors.New("the next leader removes this node")
-
-func notMemberError(id string) error { return peer.Refuse("node %q is not a member", id) }
-
 // Remove removes a member from the cluster for good. It is refused if too few reachable voters
 // would remain.
 func (n *Node) Remove(ctx context.Context, id string) error {

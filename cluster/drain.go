@@ -46,14 +46,6 @@ type reportExchange interface {
 	reportsOfVoters(ctx context.Context) map[string]report
 }
 
-// Drain prepares the stop of this node: it waits until the other members have a quorum without it,
-// and transfers the leadership. The node continues to serve requests.
-//
-// It returns whether other members continue. If there are none, if all members stop, or if there is
-// no quorum, Drain does not wait. It also returns when ctx ends. Then the other members may have no
-// quorum.
-func (n *Node) Drain(ctx context.Context) (others bool) { return n.drainer.run(ctx) }
-
 // run implements Node.Drain.
 func (d *drainer) run(ctx context.Context) (others bool) {
 	defer d.departure.finish()

@@ -187,6 +187,21 @@ func (n *Node) RequestSnapshot() { n.group.RequestSnapshot() }
 // Group returns the Raft group of this node.
 func (n *Node) Group() *consensus.Group { return n.group }
 
+// Removed returns a channel that is closed when this node is not a member of its cluster any more.
+func (n *Node) Removed() <-chan struct{} { return n.exclusion.done }
+
+// StepDown transfers the leadership to another voter. It returns nil if this node is not the leader
+// any more, or was not before.
+func (n *Node) StepDown(ctx context.Context) error { return n.drainer.transfer.stepDown(ctx) }
+
+// Drain prepares the stop of this node: it waits until the other members have a quorum without it,
+// and transfers the leadership. The node continues to serve requests.
+//
+// It returns whether other members continue. If there are none, if all members stop, or if there is
+// no quorum, Drain does not wait. It also returns when ctx ends. Then the other members may have no
+// quorum.
+func (n *Node) Drain(ctx context.Context) (others bool) { return n.drainer.run(ctx) }
+
 // Close waits for requests in progress, transfers the leadership, and stops the node. It can be
 // called repeatedly.
 func (n *Node) Close() error {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -29,17 +28,6 @@ type exclusion struct {
 
 var errIsolated = errors.New("the cluster of this node was recovered without this node; " +
 	"the node does not take part in raft")
-
-func removedError(cluster string) error {
-	return fmt.Errorf("this node was removed from cluster %s and does not start with its old data; "+
-		"to make it a member again, empty its data directory and start it with --join", cluster)
-}
-
-func supersededError(own, newer string) error {
-	return fmt.Errorf("cluster %s was recovered as %s after the loss of a quorum, without the data of this node, "+
-		"so this node does not start; to make it a member again, run mainstem recover resync on its data directory, "+
-		"which keeps the old data aside, and start it with --join", own, newer)
-}
 
 // exclude stores the reason and closes done. After a restart, the node does not start.
 func (e *exclusion) exclude(key, value string, reason error) {
@@ -71,9 +59,6 @@ func (e *exclusion) firstReport(clusterID string) bool {
 	e.reported = append(e.reported, clusterID)
 	return true
 }
-
-// Removed returns a channel that is closed when this node is not a member of its cluster any more.
-func (n *Node) Removed() <-chan struct{} { return n.exclusion.done }
 
 // leaveRemoved is called after this node has detected its removal.
 func (e *exclusion) leaveRemoved() {

@@ -119,3 +119,12 @@ func (t *reportTable) hasOtherToken(id string) bool {
 	defer t.mu.Unlock()
 	return t.otherToken[id]
 }
+
+func findMember(members []consensus.Member, id string) (consensus.Member, bool) {
+	for _, m := range members {
+		if m.ID == id {
+			return m, true
+		}
+	}
+	return consensus.Member{}, false
+}

@@ -9,21 +9,6 @@ import (
 	"mainstem/peer"
 )
 
-// The methods of requests between nodes. The methods up to consensus.MethodsMax belong to package
-// consensus. Add new methods at the end.
-const (
-	methodReport                byte = consensus.MethodsMax + 1 + iota // report → report
-	methodJoin                                                         // joinRequest → joinResponse
-	methodBootstrapVote                                                // bootstrapRequest →
-	methodWithdrawBootstrapVote                                        // bootstrapRequest →
-	methodRemove                                                       // adminRequest →
-	methodTransfer                                                     // adminRequest →
-	methodRemovalNotice                                                // removalNotice →
-)
-
-// admissionMethods are available to nodes that are not members.
-var admissionMethods = map[byte]bool{methodJoin: true, methodBootstrapVote: true, methodWithdrawBootstrapVote: true}
-
 // requests implements peer.Membership and peer.Handler.
 type requests struct{ *Node }
 

@@ -22,10 +22,6 @@ const (
 	stepDownPause = 500 * time.Millisecond
 )
 
-// StepDown transfers the leadership to another voter. It returns nil if this node is not the leader
-// any more, or was not before.
-func (n *Node) StepDown(ctx context.Context) error { return n.drainer.transfer.stepDown(ctx) }
-
 // leadershipTransfer transfers the leadership of this node.
 type leadershipTransfer struct {
 	cfg      Config

@@ -1,9 +1,13 @@
 package deliver
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 )
+
+// errAddress means that the address or the host name of a webhook is not allowed.
+var errAddress = errors.New("webhooks cannot use this address")
 
 // forbiddenNetwork is a range of addresses to which no webhook may connect.
 type forbiddenNetwork struct {

@@ -11,9 +11,6 @@ import (
 
 const urlBytesMax = 2048
 
-// errAddress means that the address or the host name of a webhook is not allowed.
-var errAddress = errors.New("webhooks cannot use this address")
-
 // localDomains are top-level names that are only resolved in local networks. A webhook with such a
 // name is rejected when it is configured, because the check before each connection would always
 // fail.

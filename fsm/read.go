@@ -170,3 +170,22 @@ func startPosition(s *stream.State, from stream.From) (uint64, error) {
 	}
 	return 0, &stream.Rejection{Code: stream.InvalidOffset}
 }
+
+// readCached is like readChunk, but uses the chunk cache.
+func (m *Machine) readCached(v *publishedStream, chunk stream.Chunk, pos uint64, limit int) (stream.Chunk, error) {
+	s := v.state
+	key := chunkKey{s.Incarnation, pos, limit}
+	if s.End-pos <= uint64(limit) { // the chunk can reach the tail, so it can be longer the next time
+		return m.readChunk(v, chunk, pos, limit)
+	}
+	cached, readBefore := m.chunks.get(key)
+	if cached != nil {
+		chunk.Body, chunk.Next = cached.body, s.OffsetAt(cached.end)
+		return chunk, nil
+	}
+	chunk, err := m.readChunk(v, chunk, pos, limit)
+	if err == nil && readBefore && chunk.Next != chunk.Tail {
+		m.chunks.add(key, chunk.Body, chunk.Next.Pos)
+	}
+	return chunk, err
+}

@@ -172,3 +172,45 @@ func (c *streamCache) evict(s *cacheShard) {
 		c.removeIfUnused(s, w)
 	}
 }
+
+// publish makes committed streams visible to readers, together with their new records. It notifies
+// the watchers of a stream: it closes the channel that Machine.Watch has returned to them.
+func (c *streamCache) publish(streams []committedStream, records []pendingRecord) {
+	added := c.newBlocks(streams, records)
+	for _, committed := range streams {
+		s := c.shard(committed.name)
+		s.mu.Lock()
+		s.publications++
+		if committed.state != nil {
+			s.store(committed.name, committed.state)
+		} else {
+			delete(s.states, committed.name)
+		}
+		var changed chan struct{}
+		if w := s.watched[committed.name]; w != nil {
+			changed = c.update(s, w, committed.state, added)
+		}
+		s.mu.Unlock()
+		notify(changed)
+	}
+}
+
+// reset removes all cached data after the database was replaced, and notifies all watchers.
+func (c *streamCache) reset() {
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.publications++
+		clear(s.states)
+		var channels []chan struct{}
+		for _, w := range s.watched {
+			s.dropBlocks(w)
+			channels = append(channels, w.replaceChanged())
+			c.removeIfUnused(s, w)
+		}
+		s.mu.Unlock()
+		for _, changed := range channels {
+			notify(changed)
+		}
+	}
+}

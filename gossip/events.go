@@ -1,12 +1,14 @@
 package gossip
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/hashicorp/memberlist"
 )
+
+// refusedMax limits the nodes of other clusters about which a warning is logged.
+const refusedMax = 64
 
 // events implements the callback interfaces of memberlist for a Discovery.
 type events struct{ *Discovery }
@@ -83,7 +85,7 @@ func (d events) check(m *memberlist.Node) error {
 	case !d.isForeign(n):
 		return nil
 	}
-	if d.refused[n.NodeID] != n.ClusterID && len(d.refused) < seedsMax {
+	if d.refused[n.NodeID] != n.ClusterID && len(d.refused) < refusedMax {
 		d.refused[n.NodeID] = n.ClusterID
 		d.log.Warn("a node of another cluster was refused in gossip", "from", n.NodeID, "its_cluster", n.ClusterID,
 			"cluster", d.self.ClusterID)
@@ -120,23 +122,4 @@ func (d events) notify() {
 	case d.changed <- struct{}{}:
 	default:
 	}
-}
-
-// errOlderVersion is returned for nodes that cannot communicate with this one.
-var errOlderVersion = errors.New("its version is before 0.1.0, and it cannot communicate with this version; " +
-	"see docs/upgrading.md")
-
-func decodeNode(m *memberlist.Node) (Node, error) {
-	var n Node
-	if err := json.Unmarshal(m.Meta, &n); err != nil {
-		return n, fmt.Errorf("decode gossip metadata of %s: %w", m.Name, err)
-	}
-	if n.NodeID != m.Name || n.PeerAddr == "" {
-		return n, fmt.Errorf("the gossip metadata of %s is invalid", m.Name)
-	}
-	if n.Format == 0 {
-		return n, errOlderVersion
-	}
-	n.GossipAddr = m.Address()
-	return n, nil
 }

@@ -1,7 +1,6 @@
 package objectstore
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,17 +11,6 @@ import (
 
 // LocationHelp describes the locations that OpenForWriting and OpenForReading accept.
 const LocationHelp = `LOCATION is a directory, a file that ends in .tar, - for standard output or input, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azblob://CONTAINER/PREFIX.`
-
-// Store stores objects by name. It implements backup.Store, which documents the first three
-// methods.
-type Store interface {
-	Put(ctx context.Context, name string, content []byte) error
-	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	List(ctx context.Context) (ids []string, err error)
-	// Close releases the store. If success is false, a tar archive that is being written is
-	// discarded.
-	Close(success bool) error
-}
 
 // Config has what some locations need in addition to their name.
 type Config struct {

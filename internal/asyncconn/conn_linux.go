@@ -3,6 +3,7 @@ package asyncconn
 import (
 	"errors"
 	"net"
+	"sync"
 	"sync/atomic"
 	"syscall"
 
@@ -15,7 +16,7 @@ const discardBytesMax = 64 << 10
 
 // Conn is a connection with non-blocking writes. Only one goroutine at a time may use it.
 type Conn struct {
-	poller *Poller
+	table  *connTable // contains the connection until Close
 	conn   net.Conn
 	raw    syscall.RawConn
 	wake   func()
@@ -30,8 +31,8 @@ type Conn struct {
 	err     error
 }
 
-func newConn(p *Poller, conn net.Conn, raw syscall.RawConn, wake func()) *Conn {
-	c := &Conn{poller: p, conn: conn, raw: raw, wake: wake}
+func newConn(table *connTable, conn net.Conn, raw syscall.RawConn, wake func()) *Conn {
+	c := &Conn{table: table, conn: conn, raw: raw, wake: wake}
 	c.attempt = c.send
 	return c
 }
@@ -86,7 +87,7 @@ func (c *Conn) handle(events uint32) {
 
 // Close closes the connection. The kernel still delivers what was written.
 func (c *Conn) Close() error {
-	c.poller.remove(c)
+	c.table.remove(c)
 	if !c.Closed() {
 		c.discardInput()
 	}
@@ -105,4 +106,43 @@ func (c *Conn) discardInput() {
 		}
 		return true
 	})
+}
+
+// connTable finds the connection to which an event belongs.
+type connTable struct {
+	mu    sync.Mutex       // guards the fields below
+	conns map[uint64]*Conn // by number; nil after close
+	last  uint64           // number of the newest connection; file descriptors are reused, numbers are not
+}
+
+// add assigns a number to c. It returns false after close.
+func (t *connTable) add(c *Conn) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.conns == nil {
+		return false
+	}
+	t.last++
+	c.number = t.last
+	t.conns[c.number] = c
+	return true
+}
+
+// get returns nil if the connection was removed.
+func (t *connTable) get(number uint64) *Conn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.conns[number]
+}
+
+func (t *connTable) remove(c *Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.conns, c.number)
+}
+
+func (t *connTable) close() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.conns = nil
 }

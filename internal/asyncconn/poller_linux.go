@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"sync"
 	"syscall"
 	"time"
 
@@ -22,10 +21,7 @@ type Poller struct {
 	epoll *os.File
 	raw   syscall.RawConn
 	done  chan struct{} // closed when the goroutine has ended
-
-	mu    sync.Mutex // guards the fields below
-	conns map[uint64]*Conn
-	last  uint64 // number of the newest connection; file descriptors are reused, numbers are not
+	table connTable
 }
 
 // Open returns a Poller. The caller must close it.
@@ -37,7 +33,8 @@ func Open() (*Poller, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // the Go runtime polls only non-blocking files
 		return nil, errors.Join(fmt.Errorf("create epoll instance: %w", err), unix.Close(fd))
 	}
-	p := &Poller{epoll: os.NewFile(uintptr(fd), "epoll"), done: make(chan struct{}), conns: map[uint64]*Conn{}}
+	p := &Poller{epoll: os.NewFile(uintptr(fd), "epoll"), done: make(chan struct{})}
+	p.table.conns = map[uint64]*Conn{}
 	if p.raw, err = p.epoll.SyscallConn(); err != nil {
 		return nil, errors.Join(fmt.Errorf("create epoll instance: %w", err), p.epoll.Close())
 	}
@@ -84,18 +81,12 @@ func (p *Poller) add(conn net.Conn, wake func()) (*Conn, error) {
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return nil, err
 	}
-	c := newConn(p, conn, raw, wake)
-	p.mu.Lock()
-	if p.conns == nil {
-		p.mu.Unlock()
+	c := newConn(&p.table, conn, raw, wake)
+	if !p.table.add(c) {
 		return nil, ErrClosed
 	}
-	p.last++
-	c.number = p.last
-	p.conns[c.number] = c
-	p.mu.Unlock()
 	if err := p.watch(c); err != nil {
-		p.remove(c)
+		p.table.remove(c)
 		return nil, err
 	}
 	return c, nil
@@ -116,12 +107,6 @@ func (p *Poller) watch(c *Conn) error {
 	return errors.Join(epollErr, connErr, addErr)
 }
 
-func (p *Poller) remove(c *Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.conns, c.number)
-}
-
 // run passes events to the connections until the epoll instance is closed.
 func (p *Poller) run() {
 	defer close(p.done)
@@ -137,15 +122,10 @@ func (p *Poller) run() {
 	for p.raw.Read(wait) == nil {
 		for _, e := range events[:n] {
 			number := uint64(uint32(e.Fd)) | uint64(uint32(e.Pad))<<32
-			p.mu.Lock()
-			c := p.conns[number]
-			p.mu.Unlock()
-			if c != nil {
+			if c := p.table.get(number); c != nil {
 				c.handle(e.Events)
 			}
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.conns = nil
+	p.table.close()
 }

@@ -158,3 +158,11 @@ func checkProxies(s settings) (string, Level) {
 	}
 	return "", None
 }
+
+// openAt returns the finding for access that is open at the address in a setting.
+func (s settings) openAt(key, access string) (message string, level Level) {
+	if s.onLoopback(key) {
+		return fmt.Sprintf("%s at %s, which only this machine can reach", access, s[key]), Notice
+	}
+	return fmt.Sprintf("%s at %s", access, s[key]), Warning
+}

@@ -1,7 +1,6 @@
 package exposure
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -48,12 +47,4 @@ func (s settings) onLoopback(key string) bool {
 	}
 	address, err := netip.ParseAddrPort(s[key])
 	return err == nil && address.Addr().IsLoopback()
-}
-
-// openAt returns the finding for access that is open at the address in a setting.
-func (s settings) openAt(key, access string) (message string, level Level) {
-	if s.onLoopback(key) {
-		return fmt.Sprintf("%s at %s, which only this machine can reach", access, s[key]), Notice
-	}
-	return fmt.Sprintf("%s at %s", access, s[key]), Warning
 }

@@ -10,15 +10,6 @@ import (
 	"mainstem/auth"
 )
 
-// Format selects the headers in which trusted proxies describe the original request.
-type Format string
-
-const (
-	None       Format = "none"
-	XForwarded Format = "x-forwarded" // X-Forwarded-For, -Proto and -Host
-	RFC7239    Format = "forwarded"   // Forwarded
-)
-
 // Config configures a Filter. The zero value trusts no proxy.
 type Config struct {
 	Format  Format
@@ -58,7 +49,7 @@ func (f Filter) Handler(next http.Handler) http.Handler {
 		trusted := err == nil && f.trusts(peer.Addr())
 		var hops []hop
 		if trusted {
-			hops = f.hops(r.Header)
+			hops = f.cfg.Format.hops(r.Header)
 		}
 		for _, name := range names {
 			if !trusted || name != f.identity {

@@ -6,6 +6,15 @@ import (
 	"strings"
 )
 
+// Format selects the headers in which trusted proxies describe the original request.
+type Format string
+
+const (
+	None       Format = "none"
+	XForwarded Format = "x-forwarded" // X-Forwarded-For, -Proto and -Host
+	RFC7239    Format = "forwarded"   // Forwarded
+)
+
 // hop describes a request as one proxy received it.
 type hop struct {
 	from        string // address of the sender
@@ -13,8 +22,8 @@ type hop struct {
 }
 
 // hops returns what the proxies report, in the order in which the request passed them.
-func (f Filter) hops(h http.Header) (hops []hop) {
-	switch f.cfg.Format {
+func (f Format) hops(h http.Header) (hops []hop) {
+	switch f {
 	case RFC7239:
 		return parseForwarded(h["Forwarded"])
 	case XForwarded:

@@ -50,3 +50,12 @@ func (m metric) target() (target, prometheus.Collector) {
 	t.observer = h
 	return t, h
 }
+
+// target is the Prometheus metric of one measurement. One of the fields after scale is set.
+type target struct {
+	scale    float64 // converts the unit of the library
+	counter  prometheus.Counter
+	gauge    prometheus.Gauge
+	observer prometheus.Observer
+	byMember *prometheus.HistogramVec
+}

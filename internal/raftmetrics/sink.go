@@ -12,15 +12,6 @@ type sink struct {
 	targets map[string]target // by the name that the library uses
 }
 
-// target is the Prometheus metric of one measurement. One of the fields after scale is set.
-type target struct {
-	scale    float64 // converts the unit of the library
-	counter  prometheus.Counter
-	gauge    prometheus.Gauge
-	observer prometheus.Observer
-	byMember *prometheus.HistogramVec
-}
-
 // keyBytesMax is the longest name in the table.
 const keyBytesMax = 64
 

@@ -7,5 +7,6 @@
 //	peer port, gossip port ──────────────────────────────▶ cluster
 //
 // The ports are open before the node is. Until the node can serve requests, startup answers with 503.
-// config.go translates the settings to the Config structs of the packages.
+// run.go has the start, and stop.go the stop. config.go adds listeners and credentials to the Config
+// structs of the packages.
 package server

@@ -1,40 +1,17 @@
 package server
 
 import (
-	"context"
-	"errors"
-	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
-	"golang.org/x/sync/errgroup"
 
 	"mainstem/adminapi"
 	"mainstem/internal/closers"
-	"mainstem/internal/phase"
-	"mainstem/internal/resources"
-	"mainstem/internal/tracing"
 	"mainstem/node"
 	"mainstem/settings"
-	"mainstem/storage"
 )
-
-// readyPollInterval is the time between two checks whether a started node is ready.
-const readyPollInterval = 20 * time.Millisecond
-
-// Config configures Run.
-type Config struct {
-	Settings settings.Loaded
-	Version  string    // of the program
-	LogTo    io.Writer // receives the log
-	// Ready is called once, when the node can serve requests. nil: nothing is called.
-	Ready func(clients net.Addr, adminToken string)
-}
 
 // server is a running node with its ports.
 type server struct {
@@ -52,144 +29,6 @@ type server struct {
 	admin       *adminapi.API // nil until the node is open
 
 	opened closers.Stack
-}
-
-// Run runs a node until ctx ends, the node fails, or its cluster removes it. An error of the start has the
-// phase in which it occurred.
-func Run(ctx context.Context, cfg Config) (err error) {
-	s := &server{cfg: cfg.Settings, version: cfg.Version, recent: &adminapi.RecentLog{}, metrics: newRegistry(cfg.Version)}
-	s.log = newLogger(s.cfg.Log, cfg.LogTo, s.recent)
-	var deadline time.Time // end of the shutdown timeout
-	defer func() { err = errors.Join(err, s.close(deadline)) }()
-	if s.credentials, err = openCredentials(s.cfg.Config, s.log, s.metrics); err != nil {
-		return err
-	}
-	resources.LimitMemory(s.log)
-	defer resources.DelayGC()()
-	if err := s.openTracing(); err != nil {
-		return phase.Start.In(err)
-	}
-	s.logSettings()
-	if err := s.listen(); err != nil {
-		return phase.Bind.In(err)
-	}
-	ctx, end := context.WithCancel(ctx)
-	defer end()
-	tasks, ctx := errgroup.WithContext(ctx)
-	tasks.Go(s.ports.clients.serve)
-	if s.ports.admin != nil {
-		tasks.Go(s.ports.admin.serve)
-	}
-	tasks.Go(func() error { return s.credentials.run(ctx) })
-	if err = s.start(ctx); err == nil && s.node != nil {
-		s.awaitReady(ctx, cfg.Ready)
-		select {
-		case <-ctx.Done():
-		case <-s.node.Cluster.Removed():
-		}
-	}
-	deadline = time.Now().Add(s.cfg.Server.ShutdownTimeout)
-	s.stop()
-	end()
-	return errors.Join(err, tasks.Wait())
-}
-
-func (s *server) openTracing() error {
-	c := s.cfg.Tracing
-	if c.Endpoint == "" {
-		return nil
-	}
-	c.Version, c.Log = s.version, s.log
-	exporter, err := tracing.Open(c)
-	if err != nil {
-		return fmt.Errorf("observability.otlp_endpoint (--otlp-endpoint): %w", err)
-	}
-	s.opened.Push("traces", exporter.Close)
-	s.tracer = exporter.Tracer()
-	s.log.Info("sending traces", "to", c.Endpoint, "sample_ratio", c.SampleRatio)
-	return nil
-}
-
-// start opens the node. It returns nil early if ctx ends.
-func (s *server) start(ctx context.Context) error {
-	var data *node.Storage
-	for _, step := range []struct {
-		phase phase.Phase
-		do    func() error
-	}{
-		{phase.Open, func() (err error) { data, err = s.openStorage(); return err }},
-		{phase.Join, func() error { return s.openNode(data) }},
-		{phase.Start, s.serveNode},
-	} {
-		if ctx.Err() != nil {
-			return nil
-		}
-		s.startup.enter(step.phase)
-		if err := step.do(); err != nil {
-			return step.phase.In(adviseRecovery(err, s.cfg.Storage.DataDir))
-		}
-	}
-	return nil
-}
-
-func (s *server) openStorage() (*node.Storage, error) {
-	dir, err := s.openDataDir()
-	if err != nil {
-		return nil, err
-	}
-	data, err := node.OpenStorage(s.nodeConfig(dir))
-	if err != nil {
-		return nil, err
-	}
-	s.opened.Push("storage", data.Close)
-	return data, nil
-}
-
-func (s *server) openNode(data *node.Storage) (err error) {
-	if s.node, err = node.Open(data); err != nil {
-		return err
-	}
-	s.opened.Push("node", s.node.Close)
-	return nil
-}
-
-// serveNode passes all further requests to the node.
-func (s *server) serveNode() (err error) {
-	if s.admin, err = adminapi.New(s.adminConfig()); err != nil {
-		return err
-	}
-	s.startup.finish(s.routes())
-	return nil
-}
-
-// adviseRecovery adds to an error of damaged data how to repair the node.
-func adviseRecovery(err error, dir string) error {
-	if !errors.Is(err, storage.ErrCorrupt) {
-		return err
-	}
-	return fmt.Errorf("%w; if the other nodes of the cluster have a quorum, run mainstem recover resync --data-dir %s "+
-		"and start this node again with --join: the command keeps the old data in another directory, "+
-		"and the node receives its data from the other nodes", err, dir)
-}
-
-// awaitReady returns when the node is ready or has to stop.
-func (s *server) awaitReady(ctx context.Context, ready func(clients net.Addr, adminToken string)) {
-	tick := time.NewTicker(readyPollInterval)
-	defer tick.Stop()
-	for s.node.Cluster.Ready() != nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.node.Cluster.Removed():
-			return
-		case <-tick.C:
-		}
-	}
-	addr := s.ports.clients.listener.Addr()
-	s.log.Info("ready", "node", s.cfg.Cluster.NodeID, "clients", addr.String(), "version", s.version)
-	if ready != nil {
-		ready(addr, s.credentials.adminToken.Valid()[0])
-	}
 }
 
 // exit ends the process after an error that leaves data in an unknown state. It closes nothing, because

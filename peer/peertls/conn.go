@@ -13,17 +13,6 @@ import (
 	"sync"
 )
 
-// Label values of the metric that counts connections.
-const (
-	incoming = "in"
-	outgoing = "out"
-
-	plain      = "plain"
-	unverified = "unverified"
-	verified   = "verified"
-	refused    = "refused"
-)
-
 // Network opens the peer port of this node and connects to the peer ports of other nodes.
 type Network interface {
 	Listen() (net.Listener, error)

@@ -18,6 +18,17 @@ import (
 // warnInterval is the time between two warnings about the same node.
 const warnInterval = time.Minute
 
+// Label values of the metric that counts connections.
+const (
+	incoming = "in"
+	outgoing = "out"
+
+	plain      = "plain"
+	unverified = "unverified"
+	verified   = "verified"
+	refused    = "refused"
+)
+
 // Layer adds TLS to a network. It holds the last valid content of the certificate files.
 type Layer struct {
 	cfg      Config
@@ -25,12 +36,6 @@ type Layer struct {
 	current  atomic.Pointer[credentials]
 	warnings loglimit.Limiter
 	conns    *prometheus.CounterVec
-}
-
-// credentials are what one handshake uses.
-type credentials struct {
-	pair  tls.Certificate
-	roots *x509.CertPool
 }
 
 // Open reads the files. It returns a *filewatch.ReadError if a file cannot be read, and another
@@ -139,5 +144,3 @@ func (l *Layer) tlsConfig(check func(tls.ConnectionState) error) *tls.Config {
 const protocol = "mainstem-peer"
 
 var errProtocol = errors.New("it does not support the protocol " + protocol + " (ALPN)")
-
-var errNoCertificate = errors.New("it has shown no certificate")

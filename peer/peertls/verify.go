@@ -1,13 +1,23 @@
 package peertls
 
 import (
+	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"time"
 )
+
+// credentials are what one handshake uses.
+type credentials struct {
+	pair  tls.Certificate
+	roots *x509.CertPool
+}
+
+var errNoCertificate = errors.New("it has shown no certificate")
 
 // verify returns an error unless the first certificate of the chain was signed by a trusted
 // authority, has not expired, and allows the usage.
