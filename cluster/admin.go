@@ -136,7 +136,7 @@ func (n *Node) call(ctx context.Context, id string, method byte, body []byte) ([
 
 // removeMember removes a member on the leader.
 func (n *Node) removeMember(ctx context.Context, id string) error {
-	member, err := n.changes.remove(ctx, id, n.reportsOfVoters(ctx))
+	member, err := n.changes.remove(ctx, id, n.reporter.reportsOfVoters(ctx))
 	if errors.Is(err, errRemoveLeader) {
 		return peer.NoEffect(errors.Join(err, n.StepDown(ctx)))
 	}
@@ -173,6 +173,6 @@ func (n *Node) serveRemovalNotice(q removalNotice) (struct{}, error) {
 	if own := n.identity.clusterID(); q.ClusterID != own || q.NodeID != n.cfg.NodeID {
 		return struct{}{}, peer.Refuse("this is node %q of cluster %s", n.cfg.NodeID, own)
 	}
-	n.exchangeSoon()
+	n.reporter.exchangeSoon()
 	return struct{}{}, nil
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -57,40 +56,6 @@ func (s *diskSpace) check(envelope []byte) error {
 		return &NoSpaceError{*full}
 	}
 	return nil
-}
-
-// DiskChanged must be called when the level of the disk of this node has changed. It sends a report
-// to the leader at once, so that an unreachable member does not delay it.
-func (n *Node) DiskChanged() {
-	n.updateSpace()
-	n.reportTo(n.group.Leader().ID)
-	n.exchangeSoon()
-}
-
-// reportTo exchanges reports with a member in the background.
-func (n *Node) reportTo(id string) {
-	if id == "" || id == n.cfg.NodeID {
-		return
-	}
-	n.loops.Go(func() {
-		ctx, cancel := context.WithTimeout(n.ctx, reportTimeout)
-		defer cancel()
-		if _, err := n.exchangeWith(ctx, id); err != nil {
-			n.log.Debug("the disk level was not reported", "to", id, "err", err)
-		}
-	})
-}
-
-// updateSpace determines the voters whose disk is full. The leader reports a change to all members
-// at once.
-func (n *Node) updateSpace() {
-	if !n.space.update() || n.group.Leader().ID != n.cfg.NodeID {
-		return
-	}
-	members, _ := n.group.Members()
-	for _, m := range members {
-		n.reportTo(m.ID)
-	}
 }
 
 // update determines the voters whose disk is full, from their reports and from the report of the

@@ -3,6 +3,7 @@
 //
 //	Node ─▶ admission ────────▶ bootstrapVote
 //	     ─▶ memberChanges ────▶ featureLevels, diskSpace ─▶ reportTable
+//	     ─▶ drainer ─▶ reporter ─▶ featureLevels, diskSpace, departure, reportTable
 //	     ─▶ addressBook
 //	          │
 //	          ▼

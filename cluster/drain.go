@@ -32,18 +32,10 @@ type drainer struct {
 	admission *admission
 	exclusion *exclusion
 	reports   *reportTable
-	exchange  reportExchange
+	reporter  *reporter
 	transfer  *leadershipTransfer
 
-	departure departure
-}
-
-// reportExchange exchanges reports with the other members.
-type reportExchange interface {
-	// exchangeSoon starts an exchange with all members now.
-	exchangeSoon()
-	// reportsOfVoters returns the reports of the other voters that respond within an election timeout.
-	reportsOfVoters(ctx context.Context) map[string]report
+	departure *departure
 }
 
 // run implements Node.Drain.
@@ -51,7 +43,7 @@ func (d *drainer) run(ctx context.Context) (others bool) {
 	defer d.departure.finish()
 	since := d.departure.begin()
 	d.group.DeclineLeadership()
-	d.exchange.exchangeSoon()
+	d.reporter.exchangeSoon()
 	others = d.waitUntilDispensable(ctx, since)
 	d.departure.decide()
 	if others {
@@ -106,7 +98,7 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 	case len(voters)-1 < quorum:
 		return dispensability{canStop: true, reason: fmt.Sprintf("a quorum of %d voters needs all of them", len(voters))}
 	}
-	reports := d.exchange.reportsOfVoters(ctx)
+	reports := d.reporter.reportsOfVoters(ctx)
 	applied, staying, leaving, missing := d.machine.AppliedIndex(), 0, 0, []string(nil)
 	for _, v := range voters {
 		if v.ID == d.cfg.NodeID {

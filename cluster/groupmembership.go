@@ -50,12 +50,12 @@ func (n groupMembership) Level() byte { return byte(n.levels.current.Load()) }
 func (n groupMembership) LeaderChanged(id string) {
 	last, _ := n.reports.get(id)
 	n.tokens.setLeader(id, last.report)
-	n.exchangeSoon()
+	n.reporter.exchangeSoon()
 }
 
 // Lead implements consensus.Membership.
 func (n groupMembership) Lead(ctx context.Context) {
-	n.exchangeSoon()
+	n.reporter.exchangeSoon()
 	var running tasks.Group
 	running.Go(func() { n.changes.run(ctx) })
 	running.Go(func() { n.cfg.Lead(ctx) })

@@ -38,7 +38,7 @@ type Node struct {
 	drainer   *drainer
 	exclusion *exclusion
 	metrics   *metricset.Set
-	exchange  chan struct{} // starts an exchange of reports
+	reporter  *reporter
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -62,7 +62,7 @@ func Open(cfg Config, machine Machine, stores Stores, network peer.Network, disc
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, machine: machine, discovery: discovery, identity: identity,
-		exchange: make(chan struct{}, 1), closing: tasks.NewMutex(),
+		closing: tasks.NewMutex(),
 		reports: &reportTable{life: reportsReachable * cfg.StatusInterval, last: map[string]memberReport{}, otherToken: map[string]bool{}},
 		tokens:  &tokenAdopter{token: cfg.AdminToken, nodeID: cfg.NodeID, log: cfg.Log},
 	}
@@ -101,9 +101,16 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		cfg: cfg, log: cfg.Log, stable: stores.Stable, identity: n.identity, group: n.group, peers: n.peers, discovery: n.discovery,
 		seeds: n.seeds(), done: make(chan struct{}), unequal: map[string]int{},
 	}
+	departure := &departure{}
+	n.reporter = &reporter{
+		cfg: cfg, log: cfg.Log, machine: n.machine, discovery: n.discovery, identity: n.identity, group: n.group,
+		peers: n.peers, addresses: n.addresses, admission: n.admission, reports: n.reports, levels: n.levels,
+		space: n.space, tokens: n.tokens, exclusion: n.exclusion, departure: departure, due: newTrigger(),
+	}
 	n.drainer = &drainer{
 		cfg: cfg, log: cfg.Log, machine: n.machine, group: n.group, admission: n.admission, exclusion: n.exclusion, reports: n.reports,
-		exchange: n, transfer: &leadershipTransfer{cfg: cfg, log: cfg.Log, group: n.group, exchange: n},
+		reporter: n.reporter, departure: departure,
+		transfer: &leadershipTransfer{cfg: cfg, log: cfg.Log, group: n.group, reporter: n.reporter},
 	}
 	if n.metrics, err = metricset.Register(cfg.Metrics, nodeMetrics(n)...); err != nil {
 		return err
@@ -150,7 +157,7 @@ func (n *Node) runMember() {
 	case <-n.ctx.Done():
 		return
 	}
-	n.loops.Go(func() { n.exchangeReports(n.ctx) })
+	n.loops.Go(func() { n.reporter.run(n.ctx) })
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
 	if err := n.discovery.Publish(n.ownInfo()); err != nil {
@@ -183,6 +190,13 @@ func (n *Node) Applied(index, term uint64) { n.group.Applied(index, term) }
 
 // RequestSnapshot requests a snapshot of this node within about a second.
 func (n *Node) RequestSnapshot() { n.group.RequestSnapshot() }
+
+// DiskChanged must be called when the level of the disk of this node has changed. It reports the
+// level to the other members at once.
+func (n *Node) DiskChanged() {
+	n.reporter.updateSpace()
+	n.reporter.exchangeSoon()
+}
 
 // Group returns the Raft group of this node.
 func (n *Node) Group() *consensus.Group { return n.group }

@@ -73,7 +73,7 @@ func (n requests) Serve(ctx context.Context, r peer.Request) ([]byte, error) {
 	}
 	switch r.Method {
 	case methodReport:
-		return peer.ServeJSON(r.Body, func(q report) (report, error) { return n.serveReport(ctx, q) })
+		return peer.ServeJSON(r.Body, func(q report) (report, error) { return n.reporter.serveReport(ctx, q) })
 	case methodJoin:
 		return peer.ServeJSON(r.Body, func(q joinRequest) (joinResponse, error) { return n.serveJoin(ctx, q) })
 	case methodBootstrapVote:

@@ -27,7 +27,7 @@ type leadershipTransfer struct {
 	cfg      Config
 	log      *slog.Logger
 	group    *consensus.Group
-	exchange reportExchange
+	reporter *reporter
 }
 
 // stepDown implements Node.StepDown.
@@ -52,7 +52,7 @@ func (t *leadershipTransfer) to(ctx context.Context, id string) error {
 // target.
 func (t *leadershipTransfer) targets(ctx context.Context, id string) []consensus.Member {
 	for {
-		reports := t.exchange.reportsOfVoters(ctx)
+		reports := t.reporter.reportsOfVoters(ctx)
 		members, _ := t.group.Members()
 		targets := slices.DeleteFunc(members, func(m consensus.Member) bool {
 			r, responded := reports[m.ID]

@@ -76,7 +76,7 @@ var clusterMutants = []mutant{
 	{
 		name:   "a removed node returns with its data",
 		breaks: "a removed node becomes a member again",
-		edits:  []edit{{"cluster/reports.go", "removed = n.isRemoved(ctx, theirs.NodeID)", "removed = false"}},
+		edits:  []edit{{"cluster/reporter.go", "removed = r.isRemoved(ctx, theirs.NodeID)", "removed = false"}},
 		caught: []catcher{inUnit("cluster", "TestARemovedNodeDoesNotReturnWithItsData")},
 	},
 	{

@@ -1,0 +1,254 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"mainstem/consensus"
+	"mainstem/peer"
+)
+
+// reportTimeout limits one exchange of reports.
+const reportTimeout = time.Second
+
+// reporter exchanges reports with the other members. It creates the report of this node, and passes
+// the content of their reports to the parts that use it.
+type reporter struct {
+	cfg       Config
+	log       *slog.Logger
+	machine   Machine
+	discovery Discovery
+	identity  *ownIdentity
+	group     *consensus.Group
+	peers     *peer.Endpoint
+	addresses *addressBook
+	admission *admission
+
+	// The reports of other members change these parts.
+	reports   *reportTable
+	levels    *featureLevels
+	space     *diskSpace
+	tokens    *tokenAdopter
+	exclusion *exclusion
+	departure *departure
+
+	due trigger // starts an exchange with all members
+}
+
+// trigger requests one more run of a loop. Several requests during a run cause one further run.
+type trigger chan struct{}
+
+func newTrigger() trigger { return make(trigger, 1) }
+
+func (t trigger) request() {
+	select {
+	case t <- struct{}{}:
+	default:
+	}
+}
+
+// exchangeSoon starts an exchange of reports with all members. It does not block.
+func (r *reporter) exchangeSoon() { r.due.request() }
+
+// run exchanges reports with all other members until ctx ends: at each StatusInterval, and after
+// exchangeSoon. Each member has its own goroutine, so that a slow member does not delay the others.
+func (r *reporter) run(ctx context.Context) {
+	tick := time.NewTicker(r.cfg.StatusInterval)
+	defer tick.Stop()
+	var running sync.WaitGroup
+	defer running.Wait()
+	triggers := map[string]trigger{} // by node ID
+	for {
+		members, _ := r.group.Members()
+		r.reports.keep(members)
+		r.updateSpace()
+		for _, m := range members {
+			if m.ID != r.cfg.NodeID && triggers[m.ID] == nil {
+				due := newTrigger()
+				triggers[m.ID] = due
+				running.Go(func() { r.runForMember(ctx, m.ID, due) })
+			}
+		}
+		for id, due := range triggers {
+			if _, isMember := findMember(members, id); isMember {
+				due.request()
+			} else {
+				close(due)
+				delete(triggers, id)
+			}
+		}
+		select {
+		case <-tick.C:
+		case <-r.due:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// runForMember exchanges reports with one member at each request, until due is closed or ctx ends.
+func (r *reporter) runForMember(ctx context.Context, id string, due trigger) {
+	reachable := true
+	for {
+		select {
+		case _, open := <-due:
+			if !open {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+		r.exchangeOrSearch(ctx, id)
+		if last, ok := r.reports.get(id); ok && r.reports.isRecent(last) != reachable {
+			reachable = !reachable
+			r.logReachability(last, reachable)
+		}
+	}
+}
+
+// logReachability logs that a member has become reachable or unreachable.
+func (r *reporter) logReachability(last memberReport, reachable bool) {
+	switch id := last.NodeID; {
+	case reachable:
+		r.log.Info("member is reachable again", "member", id)
+	case last.leaving():
+		r.log.Info("member has stopped", "member", id)
+	default:
+		r.log.Warn("member is unreachable", "member", id, "last_report", time.Since(last.at).Round(time.Millisecond))
+	}
+}
+
+// updateSpace determines the voters whose disk is full. The leader reports a change to all members
+// at once.
+func (r *reporter) updateSpace() {
+	if r.space.update() && r.group.Leader().ID == r.cfg.NodeID {
+		r.exchangeSoon()
+	}
+}
+
+// exchangeOrSearch exchanges reports with a member. If the member does not respond or has moved, it
+// searches for it.
+func (r *reporter) exchangeOrSearch(ctx context.Context, id string) {
+	callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	theirs, err := r.exchangeWith(callCtx, id)
+	if err != nil {
+		r.log.Debug("no report", "from", id, "err", err)
+	}
+	if err != nil || theirs.PeerAddr != "" && theirs.PeerAddr != r.addresses.addrOf(id) {
+		last, _ := r.reports.get(id)
+		r.addresses.search(ctx, id, last.PeerAddr)
+	}
+}
+
+// exchangeWith sends the report of this node to a member and returns the report of the member.
+func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) {
+	addr := r.addresses.addrOf(id)
+	if addr == "" {
+		return report{}, errors.New("the address is unknown")
+	}
+	own := r.ownReport()
+	own.AdminToken = r.cfg.AdminToken.Offer()
+	own.Promised = r.departure.hasPromised(id)
+	start := time.Now()
+	theirs, err := peer.CallJSON[report](own, func(body []byte) ([]byte, error) {
+		return r.peers.Call(ctx, peer.Target{ID: id, Addr: addr}, peer.LaneSmall, methodReport, body)
+	})
+	r.reports.setOtherToken(id, peer.IsTokenRefusal(err) || err == nil && !haveCommonToken(own, theirs))
+	if err != nil {
+		return report{}, err
+	}
+	if theirs.NodeID != id {
+		return report{}, fmt.Errorf("node %q has responded", theirs.NodeID)
+	}
+	if theirs.Removed {
+		r.exclusion.leaveRemoved()
+	}
+	r.group.ObserveClock(id, theirs.Clock.Add(time.Since(start)/2))
+	r.storeReport(theirs)
+	return theirs, nil
+}
+
+// storeReport stores the report of a member.
+func (r *reporter) storeReport(theirs report) {
+	r.tokens.adoptFrom(theirs) // first, so that a node that is ready has the token
+	r.reports.put(theirs, theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex())
+	r.group.Observe(theirs.NodeID, consensus.Report{LogEnd: theirs.LogEnd, HasReaders: theirs.HasReaders})
+	r.updateSpace()
+	r.levels.observeAgreed(theirs.Agreed)
+	r.levels.update()
+	if theirs.GossipAddr != "" {
+		r.discovery.AddSeeds([]string{theirs.GossipAddr}) // gossip forgets a node that was away for long
+	}
+}
+
+// serveReport responds to the report of another node with the report of this node.
+func (r *reporter) serveReport(ctx context.Context, theirs report) (report, error) {
+	stays, removed, token := false, false, ""
+	if r.admission.isMember() {
+		members, _ := r.group.Members()
+		if _, ok := findMember(members, theirs.NodeID); ok && theirs.NodeID != r.cfg.NodeID {
+			stays = r.departure.promise(r.cfg.NodeID, theirs)
+			r.storeReport(theirs)
+			token = r.cfg.AdminToken.Offer()
+		} else {
+			removed = r.isRemoved(ctx, theirs.NodeID)
+		}
+	}
+	own := r.ownReport()
+	own.Stays, own.Removed, own.AdminToken = stays, removed, token
+	return own, nil
+}
+
+// isRemoved reports whether a node that has sent a report is not a member. Only the leader returns
+// true. The node then leaves the cluster for good, so a quorum has to confirm the leader and the
+// configuration.
+func (r *reporter) isRemoved(ctx context.Context, id string) bool {
+	members, err := r.group.ConfirmedMembers(ctx)
+	if err != nil || len(members) == 0 {
+		return false
+	}
+	_, ok := findMember(members, id)
+	return !ok
+}
+
+// ownReport returns the report of this node.
+func (r *reporter) ownReport() report {
+	id := r.identity.get()
+	return report{
+		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
+		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
+		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: r.group.Status().LastIndex, HasReaders: r.cfg.HasReaders(),
+		Closing: r.group.Draining(), Draining: r.departure.begun(),
+		Disk: r.cfg.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
+		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Note(),
+	}
+}
+
+// reportsOfVoters returns the reports of the other voters that respond within an election timeout.
+func (r *reporter) reportsOfVoters(ctx context.Context) map[string]report {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.ElectionTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards reports
+	reports := map[string]report{}
+	var exchanges sync.WaitGroup
+	members, _ := r.group.Members()
+	for _, m := range members {
+		if m.ID == r.cfg.NodeID || !m.Voter {
+			continue
+		}
+		exchanges.Go(func() {
+			if theirs, err := r.exchangeWith(ctx, m.ID); err == nil {
+				mu.Lock()
+				reports[m.ID] = theirs
+				mu.Unlock()
+			}
+		})
+	}
+	exchanges.Wait()
+	return reports
+}
