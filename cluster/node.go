@@ -52,13 +52,13 @@ type Node struct {
 // creates a cluster in the background. Open closes the discovery if it returns an error.
 func Open(cfg Config, machine Machine, stores Stores, network peer.Network, discovery Discovery) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
-		return nil, err
+		return nil, errors.Join(err, discovery.Close())
 	}
 	cfg = cfg.withDefaults()
 	cfg.Log = cfg.Log.With("node", cfg.NodeID)
 	identity, hasState, err := loadIdentity(cfg.NodeID, stores)
 	if err != nil {
-		return nil, err
+		return nil, errors.Join(err, discovery.Close())
 	}
 	n := &Node{
 		cfg: cfg, log: cfg.Log, machine: machine, discovery: discovery, identity: identity,
