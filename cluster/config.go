@@ -25,6 +25,36 @@ type Machine = consensus.Machine
 // Health reports whether the local database is damaged.
 type Health = consensus.Health
 
+// Local gives access to the parts of this node that the package does not import. Package node
+// implements it.
+type Local interface {
+	// Disk returns the state of the disk, or the zero value if it is not checked. See Node.DiskChanged.
+	Disk() Disk
+	// HasReaders reports whether clients wait for new data on this node.
+	HasReaders() bool
+	// Note returns short data for the other members; see Member.Note.
+	Note() json.RawMessage
+	// Lead runs the tasks of the leader until ctx ends. It is called when this node has become the
+	// leader and has applied all earlier entries.
+	Lead(ctx context.Context)
+}
+
+// DefaultLocal is the Local of a node that does not check its disk, always has readers, and has no
+// tasks as the leader.
+type DefaultLocal struct{}
+
+// Disk implements Local.
+func (DefaultLocal) Disk() Disk { return Disk{} }
+
+// HasReaders implements Local.
+func (DefaultLocal) HasReaders() bool { return true }
+
+// Note implements Local.
+func (DefaultLocal) Note() json.RawMessage { return nil }
+
+// Lead implements Local.
+func (DefaultLocal) Lead(ctx context.Context) { <-ctx.Done() }
+
 // Stores contain the durable state of a node.
 type Stores struct {
 	Log       consensus.LogStore // durable when StoreLogs returns
@@ -49,12 +79,9 @@ type Config struct {
 	StatusInterval    time.Duration // 1 s between two reports to each member
 	ReadyLagMax       uint64        // 1024 entries by which a ready node may lag behind the leader
 
-	JoinKeys   peer.JoinKeys          // nil: nodes do not authenticate each other
-	AdminToken AdminToken             // no token
-	Disk       func() Disk            // state of the disk of this node; nil: not checked. See Node.DiskChanged
-	HasReaders func() bool            // whether clients wait for new data on this node; nil: always true
-	Lead       func(context.Context)  // runs while this node is the leader and has applied all earlier entries
-	Note       func() json.RawMessage // short data for the other members, see Member.Note
+	JoinKeys   peer.JoinKeys // nil: nodes do not authenticate each other
+	AdminToken AdminToken    // no token
+	Local      Local         // DefaultLocal
 }
 
 // Validate returns an error that names the invalid setting.
@@ -96,17 +123,8 @@ func (c Config) withDefaults() Config {
 	if c.AdminToken == nil {
 		c.AdminToken = noAdminToken{}
 	}
-	if c.Disk == nil {
-		c.Disk = func() Disk { return Disk{} }
-	}
-	if c.HasReaders == nil {
-		c.HasReaders = func() bool { return true }
-	}
-	if c.Lead == nil {
-		c.Lead = func(ctx context.Context) { <-ctx.Done() }
-	}
-	if c.Note == nil {
-		c.Note = func() json.RawMessage { return nil }
+	if c.Local == nil {
+		c.Local = DefaultLocal{}
 	}
 	return c
 }

@@ -34,7 +34,7 @@ func (e *NoSpaceError) Remove(envelope []byte) (rest []byte, positions []int) {
 // voter would fail, and its process would end.
 type diskSpace struct {
 	nodeID  string
-	own     func() Disk
+	local   Local
 	log     *slog.Logger
 	group   *consensus.Group
 	reports *reportTable
@@ -64,7 +64,7 @@ func (s *diskSpace) check(envelope []byte) error {
 func (s *diskSpace) update() (changed bool) {
 	s.updating.Lock()
 	defer s.updating.Unlock()
-	s.group.SetDiskLevel(s.own().Level)
+	s.group.SetDiskLevel(s.local.Disk().Level)
 	members, _ := s.group.Members()
 	var full []string
 	for _, m := range members {
@@ -93,7 +93,7 @@ func (s *diskSpace) update() (changed bool) {
 // levelOf returns the disk level of a member, or "" if it is unreachable.
 func (s *diskSpace) levelOf(id string) DiskLevel {
 	if id == s.nodeID {
-		return s.own().Level
+		return s.local.Disk().Level
 	}
 	if r, ok := s.reports.recent(id); ok {
 		return r.Disk.Level

@@ -23,14 +23,14 @@ type disks struct {
 func (d *disks) options() clustertest.Options {
 	o := options()
 	o.Config = func(id string, cfg *cluster.Config) {
-		cfg.Disk = func() cluster.Disk {
+		cfg.Local = withDisk{f: func() cluster.Disk {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			if d.full[id] {
 				return cluster.Disk{Level: cluster.DiskFull, FreeBytes: 7, TotalBytes: 1000}
 			}
 			return cluster.Disk{Level: cluster.DiskOK, FreeBytes: 700, TotalBytes: 1000}
-		}
+		}}
 	}
 	return o
 }
@@ -240,3 +240,11 @@ func TestANodeWithAFullDiskTruncatesItsLog(t *testing.T) {
 		}
 	})
 }
+
+// withDisk replaces the method Disk.
+type withDisk struct {
+	cluster.DefaultLocal
+	f func() cluster.Disk
+}
+
+func (l withDisk) Disk() cluster.Disk { return l.f() }

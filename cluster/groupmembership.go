@@ -58,6 +58,6 @@ func (n groupMembership) Lead(ctx context.Context) {
 	n.reporter.exchangeSoon()
 	var running tasks.Group
 	running.Go(func() { n.changes.run(ctx) })
-	running.Go(func() { n.cfg.Lead(ctx) })
+	running.Go(func() { n.cfg.Local.Lead(ctx) })
 	running.Wait()
 }

@@ -45,7 +45,7 @@ func withHealth(opts clustertest.Options) (clustertest.Options, map[string]*heal
 	opts.Config = func(id string, c *cluster.Config) {
 		healths[id] = newHealth()
 		c.Health = healths[id]
-		c.Note = func() json.RawMessage { return fmt.Appendf(nil, `{"of":%q}`, id) }
+		c.Local = withNote{f: func() json.RawMessage { return fmt.Appendf(nil, `{"of":%q}`, id) }}
 		if before != nil {
 			before(id, c)
 		}
@@ -137,3 +137,11 @@ func TestADamagedMemberDoesNotBecomeAVoter(t *testing.T) {
 		}
 	})
 }
+
+// withNote replaces the method Note.
+type withNote struct {
+	cluster.DefaultLocal
+	f func() json.RawMessage
+}
+
+func (l withNote) Note() json.RawMessage { return l.f() }

@@ -222,10 +222,10 @@ func (r *reporter) ownReport() report {
 	return report{
 		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
 		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
-		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: r.group.Status().LastIndex, HasReaders: r.cfg.HasReaders(),
+		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: r.group.Status().LastIndex, HasReaders: r.cfg.Local.HasReaders(),
 		Closing: r.group.Draining(), Draining: r.departure.begun(),
-		Disk: r.cfg.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
-		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Note(),
+		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
+		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(),
 	}
 }
 

@@ -37,7 +37,7 @@ type report struct {
 	Damage      string    `json:"damage,omitempty"` // of the database
 
 	JoinTokens []string        `json:"join_tokens,omitempty"` // fingerprints
-	Note       json.RawMessage `json:"note,omitempty"`        // Config.Note
+	Note       json.RawMessage `json:"note,omitempty"`        // Local.Note
 	AdminToken string          `json:"token,omitempty"`       // Config.AdminToken; only sent to members
 }
 

@@ -42,7 +42,7 @@ type Member struct {
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
 
-	Note json.RawMessage `json:"-"` // Config.Note of the member; nil for this node
+	Note json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
 }
 
 // Status returns the status of the cluster. It sends no requests: the members report to each other
@@ -73,7 +73,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	m := Member{NodeID: member.ID, PeerAddr: member.Address, Voter: member.Voter}
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
-		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Disk(), n.cfg.Health.Damage()
+		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
 		return m
 	}
 	m.OtherJoinToken = n.reports.hasOtherToken(m.NodeID)

@@ -139,7 +139,7 @@ func TestLeadRunsOnlyOnTheLeader(t *testing.T) {
 		most := 0
 		o := options()
 		o.Config = func(id string, cfg *cluster.Config) {
-			cfg.Lead = func(ctx context.Context) {
+			cfg.Local = withLead{f: func(ctx context.Context) {
 				mu.Lock()
 				running[id]++
 				most = max(most, running[id])
@@ -148,7 +148,7 @@ func TestLeadRunsOnlyOnTheLeader(t *testing.T) {
 				mu.Lock()
 				running[id]--
 				mu.Unlock()
-			}
+			}}
 		}
 		c := clustertest.Of(t, 3, o)
 		for range 5 {
@@ -189,7 +189,7 @@ func TestNotificationsAreSentToMembersWithReaders(t *testing.T) {
 		o := options()
 		o.Config = func(id string, cfg *cluster.Config) {
 			cfg.CommitTimeout = commitTimeout
-			cfg.HasReaders = func() bool { _, yes := watched.Load(id); return yes }
+			cfg.Local = withReaders{f: func() bool { _, yes := watched.Load(id); return yes }}
 		}
 		c := clustertest.Of(t, 3, o)
 		leader := c.WaitLeader()
@@ -226,3 +226,19 @@ func TestNotificationsAreSentToMembersWithReaders(t *testing.T) {
 		}
 	})
 }
+
+// withLead replaces the method Lead.
+type withLead struct {
+	cluster.DefaultLocal
+	f func(ctx context.Context)
+}
+
+func (l withLead) Lead(ctx context.Context) { l.f(ctx) }
+
+// withReaders replaces the method HasReaders.
+type withReaders struct {
+	cluster.DefaultLocal
+	f func() bool
+}
+
+func (l withReaders) HasReaders() bool { return l.f() }

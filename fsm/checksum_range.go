@@ -6,7 +6,7 @@ import (
 	"mainstem/storage"
 )
 
-// passChecksumRanges calls OnChecksumRange for the ChecksumRange commands of the entry at index. It
+// passChecksumRanges calls the RangeHandler for the ChecksumRange commands of the entry at index. It
 // commits first, so that the view contains this entry and no later entry of the same batch.
 func (m *Machine) passChecksumRanges(index uint64) {
 	ranges := m.txn.checksumRanges
@@ -14,7 +14,7 @@ func (m *Machine) passChecksumRanges(index uint64) {
 		return
 	}
 	m.txn.checksumRanges = ranges[:0]
-	if m.onChecksumRange == nil {
+	if m.ranges == nil {
 		return
 	}
 	m.commit()
@@ -24,14 +24,14 @@ func (m *Machine) passChecksumRanges(index uint64) {
 			m.log.Warn("checksum range skipped", "index", index, "err", err)
 			return
 		}
-		m.onChecksumRange(index, r, v)
+		m.ranges.HandleRange(index, r, v)
 	}
 }
 
-// reportDamage calls OnDamage if err means that data is damaged. It returns err.
+// reportDamage notifies the Observer if err means that data is damaged. It returns err.
 func (m *Machine) reportDamage(err error) error {
 	if errors.Is(err, storage.ErrCorrupt) {
-		m.onDamage(err)
+		m.observer.ReportCorruption(err)
 	}
 	return err
 }

@@ -36,7 +36,7 @@ func unpaced(context.Context, int) error { return nil }
 
 func newChecksumNode(t *testing.T, fs vfs.FS) *checksumNode {
 	m := &checksumNode{sums: map[uint64][]storage.RangeSum{}}
-	m.node = openNode(t, fs, fsm.Config{OnChecksumRange: func(index uint64, r stream.ChecksumRange, v *storage.View) {
+	m.node = openNode(t, fs, fsm.Config{Ranges: rangeFunc(func(index uint64, r stream.ChecksumRange, v *storage.View) {
 		t.Cleanup(func() { v.Close() })
 		m.views = append(m.views, func() {
 			for from, more := r.From, true; more; {
@@ -52,7 +52,7 @@ func newChecksumNode(t *testing.T, fs vfs.FS) *checksumNode {
 				t.Error(err)
 			}
 		})
-	}})
+	})})
 	return m
 }
 
@@ -173,7 +173,7 @@ func TestChecksumsAreEqualAfterARestore(t *testing.T) {
 
 func TestReadsReportDamage(t *testing.T) {
 	var reported []error
-	n := openNode(t, vfs.NewMem(), fsm.Config{OnDamage: func(err error) { reported = append(reported, err) }})
+	n := openNode(t, vfs.NewMem(), fsm.Config{Observer: observer{onDamage: func(err error) { reported = append(reported, err) }}})
 	n.must(create("a", "text"))
 	b := n.engine.NewBatch()
 	b.PutStream("broken", []byte{0xff})

@@ -161,7 +161,7 @@ func TestForkReadsUncommittedAppends(t *testing.T) {
 func TestConfigurationEntriesAdvanceTheAppliedIndex(t *testing.T) {
 	var commits [][2]uint64
 	n := newNode(t)
-	m := openNode(t, vfs.NewMem(), fsm.Config{OnCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }})
+	m := openNode(t, vfs.NewMem(), fsm.Config{Observer: observer{onCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }}})
 	logs := []*raft.Log{entry(1, epoch, create("a", "x")), {Index: 2, Term: 2, Type: raft.LogConfiguration, Data: []byte("members")}}
 	results := m.ApplyBatch(logs)
 	if results[0] == nil || results[1] != nil || m.AppliedIndex() != 2 {
@@ -169,7 +169,7 @@ func TestConfigurationEntriesAdvanceTheAppliedIndex(t *testing.T) {
 	}
 	m.ApplyBatch([]*raft.Log{{Index: 5, Term: 3, Type: raft.LogConfiguration}}) // entries 3 and 4 were Noop and Barrier
 	if want := [][2]uint64{{2, 2}, {5, 3}}; !reflect.DeepEqual(commits, want) || m.AppliedIndex() != 5 {
-		t.Fatalf("OnCommit got %v, applied %d; want %v", commits, m.AppliedIndex(), want)
+		t.Fatalf("Committed got %v, applied %d; want %v", commits, m.AppliedIndex(), want)
 	}
 	n.apply(create("a", "x"))
 	if n.checksum().Hash != m.checksum().Hash {

@@ -13,8 +13,7 @@ import (
 	"mainstem/subs"
 )
 
-// Config configures a Machine. Zero values select the documented defaults. The callbacks are called
-// by the goroutine that applies log entries, so they must not block.
+// Config configures a Machine. Zero values select the documented defaults.
 type Config struct {
 	// CachedStreams limits the number of stream states in memory, separately for the writer and for
 	// readers. Default 32768.
@@ -26,38 +25,27 @@ type Config struct {
 	// ChunkCacheBytes limits the memory for chunks that several readers read. Default 64 MiB; a
 	// negative value disables the cache.
 	ChunkCacheBytes int64
-	// OnCommit is called after each commit with the index and the term of the last applied entry.
-	OnCommit func(index, term uint64)
-	// OnChecksumRange is called for each stream.ChecksumRange with a view of the database as of
-	// this entry. The function must close the view. If it is nil, the commands have no effect.
-	OnChecksumRange func(index uint64, r stream.ChecksumRange, v *storage.View)
-	// OnDamage is called each time a read finds damaged data. Unlike the others, any goroutine can
-	// call it.
-	OnDamage func(error)
+	Observer        Observer     // nil: none
+	Ranges          RangeHandler // nil: stream.ChecksumRange commands have no effect
 	// SkipEntries are log entries that the machine does not apply. An operator lists an entry that
 	// no version can apply. All replicas must skip the same entries.
 	SkipEntries []stream.EntryID
-	// OnErase is called after the data of a stream was erased. The data leaves the disk with the
-	// next snapshot.
-	OnErase func()
-	Log     *slog.Logger // default slog.Default()
+	Log         *slog.Logger // default slog.Default()
 }
 
 // Machine is the replicated state machine. The goroutine of Raft writes; any goroutine can read.
 type Machine struct {
-	engine          *storage.Engine
-	cache           *streamCache
-	subscriptions   *committedSubscriptions
-	applied         *appliedIndex
-	onCommit        func(index, term uint64)
-	onChecksumRange func(index uint64, r stream.ChecksumRange, v *storage.View)
-	onDamage        func(error)
-	skipEntries     []stream.EntryID
-	onErase         func()
-	purges          purges
-	log             *slog.Logger
-	chunks          *chunkCache
-	buffers         sync.Pool // of *[]byte, for chunks
+	engine        *storage.Engine
+	cache         *streamCache
+	subscriptions *committedSubscriptions
+	applied       *appliedIndex
+	observer      Observer
+	ranges        RangeHandler
+	skipEntries   []stream.EntryID
+	purges        purges
+	log           *slog.Logger
+	chunks        *chunkCache
+	buffers       sync.Pool // of *[]byte, for chunks
 
 	mu  sync.Mutex // guards txn, which ApplyBatch, snapshots and Restore use
 	txn *transaction
@@ -76,14 +64,8 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 	if cfg.ChunkCacheBytes == 0 {
 		cfg.ChunkCacheBytes = 64 << 20
 	}
-	if cfg.OnCommit == nil {
-		cfg.OnCommit = func(uint64, uint64) {}
-	}
-	if cfg.OnDamage == nil {
-		cfg.OnDamage = func(error) {}
-	}
-	if cfg.OnErase == nil {
-		cfg.OnErase = func() {}
+	if cfg.Observer == nil {
+		cfg.Observer = noObserver{}
 	}
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
@@ -93,18 +75,16 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		return nil, err
 	}
 	m := &Machine{
-		engine:          engine,
-		subscriptions:   newCommittedSubscriptions(),
-		cache:           newStreamCache(engine, cfg.CachedStreams, cfg.StreamCacheBytes),
-		chunks:          newChunkCache(max(cfg.ChunkCacheBytes, 0)),
-		applied:         newAppliedIndex(engine.Globals().Applied),
-		onCommit:        cfg.OnCommit,
-		onChecksumRange: cfg.OnChecksumRange,
-		onDamage:        cfg.OnDamage,
-		skipEntries:     cfg.SkipEntries,
-		onErase:         cfg.OnErase,
-		log:             cfg.Log,
-		txn:             txn,
+		engine:        engine,
+		subscriptions: newCommittedSubscriptions(),
+		cache:         newStreamCache(engine, cfg.CachedStreams, cfg.StreamCacheBytes),
+		chunks:        newChunkCache(max(cfg.ChunkCacheBytes, 0)),
+		applied:       newAppliedIndex(engine.Globals().Applied),
+		observer:      cfg.Observer,
+		ranges:        cfg.Ranges,
+		skipEntries:   cfg.SkipEntries,
+		log:           cfg.Log,
+		txn:           txn,
 	}
 	m.subscriptions.load(txn.subscriptions)
 	return m, nil
@@ -145,7 +125,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	}
 	if g := &m.txn.globals; g.Applied > before {
 		m.commit()
-		m.onCommit(g.Applied, g.Term)
+		m.observer.Committed(g.Applied, g.Term)
 	}
 	return results
 }
@@ -238,14 +218,14 @@ func (m *Machine) commit() {
 		m.cache.reset()
 		m.chunks.clear()
 		m.purges.add(erased)
-		m.onErase()
+		m.observer.Erased()
 	}
 	m.subscriptions.publish(m.txn.subscriptions)
 	m.txn.recycle()
 	m.applied.set(m.txn.globals.Applied)
 }
 
-// advanceTo sets the applied index to an entry without commands. It does not call OnCommit.
+// advanceTo sets the applied index to an entry without commands. It does not notify the Observer.
 func (m *Machine) advanceTo(index, term uint64) {
 	if index <= m.txn.globals.Applied {
 		return

@@ -57,7 +57,7 @@ func holds(t *testing.T, fs vfs.FS, dir string, data []byte) bool {
 
 func TestSnapshotRemovesErasedDataFromDisk(t *testing.T) {
 	fs, requests := vfs.NewMem(), 0
-	n := openNode(t, fs, fsm.Config{OnErase: func() { requests++ }})
+	n := openNode(t, fs, fsm.Config{Observer: observer{onErase: func() { requests++ }}})
 	sum := sha512.Sum512([]byte("data that does not compress"))
 	secret := string(sum[:])
 	n.must(create("src", secret))

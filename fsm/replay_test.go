@@ -65,7 +65,7 @@ func TestReplayAfterAPowerCutRestoresTheDatabase(t *testing.T) {
 
 func TestReplayedEntriesAreNotAppliedTwice(t *testing.T) {
 	var commits int
-	n := openNode(t, vfs.NewMem(), fsm.Config{OnCommit: func(uint64, uint64) { commits++ }})
+	n := openNode(t, vfs.NewMem(), fsm.Config{Observer: observer{onCommit: func(uint64, uint64) { commits++ }}})
 	n.must(create("a", "x"))
 	l := entry(2, epoch, add("a", "y"))
 	first := n.ApplyBatch([]*raft.Log{l})

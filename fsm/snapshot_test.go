@@ -136,7 +136,7 @@ func TestSnapshotRestoresAnotherNode(t *testing.T) {
 func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
 	fs := vfs.NewMem()
 	var commits [][2]uint64
-	n := openNode(t, fs, fsm.Config{OnCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }})
+	n := openNode(t, fs, fsm.Config{Observer: observer{onCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }}})
 	n.must(create("a", "x"))
 	persist(t, n, openSnapshots(t, fs, "snapshots"), 9, 4)
 	if got := n.engine.Persisted().Applied; got != 9 || n.AppliedIndex() != 9 {
@@ -146,7 +146,7 @@ func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
 	// both.
 	for _, h := range commits[1:] {
 		if h != [2]uint64{9, 4} {
-			t.Fatalf("OnCommit got entry %d with term %d, which does not exist", h[0], h[1])
+			t.Fatalf("Committed got entry %d with term %d, which does not exist", h[0], h[1])
 		}
 	}
 	if got := n.engine.Globals().Term; got != 4 {

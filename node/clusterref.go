@@ -35,16 +35,16 @@ func (r *clusterRef) wait(ctx context.Context) (*cluster.Node, error) {
 	}
 }
 
-// committed reports entries that the state machine has stored. It does nothing before the reference is
+// Committed reports entries that the state machine has stored. It does nothing before the reference is
 // set, because a node that still replays its log is not the leader.
-func (r *clusterRef) committed(index, term uint64) {
+func (r *clusterRef) Committed(index, term uint64) {
 	if n := r.node.Load(); n != nil {
 		n.Applied(index, term)
 	}
 }
 
-// erased requests a snapshot after data was erased.
-func (r *clusterRef) erased() {
+// Erased requests a snapshot after data was erased.
+func (r *clusterRef) Erased() {
 	if n := r.node.Load(); n != nil {
 		n.RequestSnapshot()
 	}
@@ -93,8 +93,8 @@ func (r *clusterRef) members() (members []scrub.Member) {
 	return members
 }
 
-// isLastReplica reports whether no other reachable voter has an undamaged replica.
-func (r *clusterRef) isLastReplica() bool {
+// IsLastReplica reports whether no other reachable voter has an undamaged replica.
+func (r *clusterRef) IsLastReplica() bool {
 	n := r.node.Load()
 	if n == nil {
 		return true

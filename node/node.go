@@ -16,9 +16,6 @@ import (
 	"mainstem/scrub"
 )
 
-// sweepInterval is the time between two searches of the leader for expired streams.
-const sweepInterval = 200 * time.Millisecond
-
 // Node is a running node.
 type Node struct {
 	*Storage
@@ -74,12 +71,17 @@ func (n *Node) openScrubber() (err error) {
 	return nil
 }
 
+// machineObserver implements fsm.Observer.
+type machineObserver struct {
+	*clusterRef
+	*scrub.Health
+}
+
 func (n *Node) openMachine() (err error) {
 	c := n.cfg.Machine
-	c.Log, c.OnDamage = n.cfg.Log, n.Health.ReportCorruption
-	c.OnCommit, c.OnErase = n.clusterRef.committed, n.clusterRef.erased
+	c.Log, c.Observer = n.cfg.Log, machineObserver{n.clusterRef, n.Health}
 	if n.scrubber != nil {
-		c.OnChecksumRange = n.scrubber.HandleRange
+		c.Ranges = n.scrubber
 	}
 	if n.Machine, err = fsm.New(n.Engine, c); err != nil || n.cfg.Webhooks == nil {
 		return err
@@ -95,7 +97,7 @@ func (n *Node) openMachine() (err error) {
 
 func (n *Node) openCluster() (err error) {
 	c := n.cfg.Cluster
-	c.NodeID, c.Health, c.HasReaders, c.Lead = n.cfg.ID, n.Health, n.Machine.HasWatchers, n.lead
+	c.NodeID, c.Health, c.Local = n.cfg.ID, n.Health, local{n}
 	c.Log, c.Metrics, c.Tracer = n.cfg.Log, n.cfg.Metrics, n.cfg.Tracer
 	if c.RestoreOnStart, err = n.isBehindSnapshot(); err != nil {
 		return err
@@ -105,12 +107,6 @@ func (n *Node) openCluster() (err error) {
 	}
 	if c.Now == nil {
 		c.Now = n.cfg.Now
-	}
-	if n.Space != nil {
-		c.Disk = n.disk
-	}
-	if n.scrubber != nil {
-		c.Note = n.scrubber.Checksums
 	}
 	n.Cluster, err = cluster.Open(c, n.cfg.Interceptor.Machine(n.Machine), n.Stores, n.cfg.Network, n.cfg.Discovery)
 	if err != nil {
@@ -149,23 +145,6 @@ func (n *Node) runInBackground() {
 		tasks.Wait()
 		return nil
 	})
-}
-
-// lead runs the tasks of the leader until ctx ends: it deletes expired streams, has the replicas compared,
-// and sends the wakes of subscriptions.
-func (n *Node) lead(ctx context.Context) {
-	if _, err := n.clusterRef.wait(ctx); err != nil {
-		return
-	}
-	var tasks sync.WaitGroup
-	tasks.Go(func() { n.Machine.Sweep(ctx, sweepInterval, n.cfg.Now, n.clusterRef.propose) })
-	if n.scrubber != nil {
-		tasks.Go(func() { n.scrubber.ProposeRanges(ctx, n.clusterRef.members, n.clusterRef.propose) })
-	}
-	if n.Webhooks != nil {
-		tasks.Go(func() { n.Webhooks.Run(ctx) })
-	}
-	tasks.Wait()
 }
 
 // Drain prepares the node for Close. Readiness fails at once. If there are other nodes, Drain waits until

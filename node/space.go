@@ -5,7 +5,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"mainstem/cluster"
 	"mainstem/storage"
 )
 
@@ -16,14 +15,20 @@ func (s *Storage) openSpace() (err error) {
 	}
 	c := *s.cfg.Space
 	c.Dir, c.Log, c.Metrics = s.cfg.Dir, s.cfg.Log, storage.NewSpaceMetrics(s.cfg.Metrics)
-	c.Pending, c.Changed = s.pendingBytes, func(storage.SpaceStatus) { s.clusterRef.diskChanged() }
+	c.User = spaceUser{s}
 	s.Space, err = storage.OpenSpace(c)
 	return err
 }
 
-// pendingBytes returns the disk space that the stores need for data that they have already accepted: the
+// spaceUser implements storage.SpaceUser.
+type spaceUser struct{ *Storage }
+
+// LevelChanged reports the new level to the other members.
+func (s spaceUser) LevelChanged(storage.SpaceStatus) { s.clusterRef.diskChanged() }
+
+// PendingBytes returns the disk space that the stores need for data that they have already accepted: the
 // tables in memory and the next file of the Raft log.
-func (s *Storage) pendingBytes() int64 {
+func (s spaceUser) PendingBytes() int64 {
 	if s.Engine == nil || s.raftLog == nil {
 		return 0 // openSpace calls it before they are open
 	}
@@ -42,11 +47,4 @@ func (s *Storage) monitorSpace() {
 		cancel()
 		return monitor.Wait()
 	})
-}
-
-// disk returns the state of the disk for the other members.
-func (s *Storage) disk() cluster.Disk {
-	r := s.Space.Status()
-	return cluster.Disk{Level: cluster.DiskLevel(r.Level.String()),
-		FreeBytes: r.Free, TotalBytes: r.Total, BallastBytes: r.Ballast}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/cluster"
@@ -51,10 +52,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	if err := storage.CheckUndamaged(cfg.FS, dir); err != nil {
 		return s, err
 	}
-	s.Health = scrub.NewHealth(scrub.HealthConfig{
-		Save:        func(d storage.Damage) error { return storage.SaveDamage(cfg.FS, dir, d) },
-		OnlyReplica: s.clusterRef.isLastReplica, Now: cfg.Now, Log: cfg.Log,
-	})
+	s.Health = scrub.NewHealth(scrub.HealthConfig{Replica: replica{s.clusterRef, cfg.FS, dir}, Now: cfg.Now, Log: cfg.Log})
 	metrics := storage.NewMetrics(cfg.Metrics)
 	if err := s.openDatabase(metrics); err != nil {
 		return s, err
@@ -96,3 +94,13 @@ func (s *Storage) isBehindSnapshot() (bool, error) {
 
 // Close closes all data. The Node must be closed before.
 func (s *Storage) Close() error { return s.opened.Close() }
+
+// replica implements scrub.Replica.
+type replica struct {
+	*clusterRef
+	fs  vfs.FS
+	dir storage.Dir
+}
+
+// SaveDamage writes the file DAMAGED.
+func (r replica) SaveDamage(d storage.Damage) error { return storage.SaveDamage(r.fs, r.dir, d) }

@@ -72,8 +72,7 @@ type Endpoint struct {
 	pending  handshakes
 	refusals loglimit.Limiter
 
-	ctx      context.Context // of the requests that are served; ends with Close
-	cancel   context.CancelFunc
+	cancel   context.CancelFunc // ends the requests that are served
 	loops    tasks.Group
 	draining chan struct{} // closed by Drain
 	serving  tasks.Gate    // connections that carry requests
@@ -94,12 +93,16 @@ func Listen(cfg Config) (*Endpoint, error) {
 		refusals: loglimit.Limiter{Interval: refusalLogInterval},
 	}
 	e.pool = newPool(e, &e.loops)
-	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.cancel = func() {} // until Serve
 	return e, nil
 }
 
-// Serve starts to accept connections. Call it once.
-func (e *Endpoint) Serve() { e.loops.Go(e.accept) }
+// Serve starts to accept connections. Call it once, and not concurrently with Close.
+func (e *Endpoint) Serve() {
+	ctx, cancel := context.WithCancel(context.Background())
+	e.cancel = cancel
+	e.loops.Go(func() { e.accept(ctx) })
+}
 
 // Call sends a request to a member and returns the response. Errors are those of Handler.Serve. An
 // error marked by NoEffect can also mean that the other node did not receive the request.
@@ -198,21 +201,21 @@ func (e *Endpoint) Close() error {
 }
 
 // accept accepts connections until Close.
-func (e *Endpoint) accept() {
+func (e *Endpoint) accept(ctx context.Context) {
 	for {
 		c, err := e.listener.Accept()
 		if err != nil {
-			if e.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
+			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
 			select { // the error may be temporary, for example too many open files
 			case <-time.After(acceptPause):
-			case <-e.ctx.Done():
+			case <-ctx.Done():
 				return
 			}
 			continue
 		}
-		if !e.pending.begin(c) || !e.loops.Go(func() { e.serve(c) }) {
+		if !e.pending.begin(c) || !e.loops.Go(func() { e.serve(ctx, c) }) {
 			e.pending.end(c)
 			c.Close()
 		}
@@ -220,7 +223,7 @@ func (e *Endpoint) accept() {
 }
 
 // serve performs the handshake of an accepted connection and serves the other node.
-func (e *Endpoint) serve(c net.Conn) {
+func (e *Endpoint) serve(ctx context.Context, c net.Conn) {
 	h, err := receive(c, e.cfg.NodeID, e.cfg.JoinKeys, func(h Hello) welcome { return e.decide(c, h) })
 	e.pending.end(c)
 	if err == nil && !e.track(c) {
@@ -241,7 +244,7 @@ func (e *Endpoint) serve(c net.Conn) {
 	}
 	defer e.serving.Leave()
 	s := &serverConn{conn: withChecksums(c), member: h.Kind == KindRPC, handler: e.cfg.Handler, writing: tasks.NewMutex()}
-	s.serve(e.ctx, e.draining)
+	s.serve(ctx, e.draining)
 }
 
 // decide returns the response to a dialler. A dialler whose certificate does not belong to its node

@@ -119,9 +119,9 @@ func FuzzPeerPort(f *testing.F) {
 			}
 			return nil, checkBatch(t, r.Body)
 		})
-		e := &Endpoint{cfg: cfg, ctx: t.Context(), draining: make(chan struct{}), conns: map[net.Conn]struct{}{}}
+		e := &Endpoint{cfg: cfg, draining: make(chan struct{}), conns: map[net.Conn]struct{}{}}
 		c := newScript(sent)
-		e.serve(c)
+		e.serve(t.Context(), c)
 		if len(e.conns) > 0 {
 			t.Fatal("the endpoint still holds the connection")
 		}

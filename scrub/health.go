@@ -11,15 +11,19 @@ import (
 // corruptionLogInterval limits how often a node logs that it continues to serve damaged data.
 const corruptionLogInterval = time.Minute
 
+// Replica is the data of this node.
+type Replica interface {
+	// SaveDamage stores the damage durably, so that the node does not use its data after a restart.
+	SaveDamage(d storage.Damage) error
+	// IsLastReplica reports whether no other node can serve reads.
+	IsLastReplica() bool
+}
+
 // HealthConfig configures Health.
 type HealthConfig struct {
-	// Save stores the damage durably, so that the node does not use its data after a restart. It is
-	// required.
-	Save func(storage.Damage) error
-	// OnlyReplica reports whether no other node can serve reads. By default, other nodes can.
-	OnlyReplica func() bool
-	Now         func() time.Time
-	Log         *slog.Logger // discards by default
+	Replica Replica // required
+	Now     func() time.Time
+	Log     *slog.Logger // discards by default
 }
 
 // Health records whether the data of this node is damaged. A damaged node stays damaged until its
@@ -35,9 +39,6 @@ type Health struct {
 
 // NewHealth returns the Health of a node without damage.
 func NewHealth(cfg HealthConfig) *Health {
-	if cfg.OnlyReplica == nil {
-		cfg.OnlyReplica = func() bool { return false }
-	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -64,7 +65,7 @@ func (h *Health) ReportCorruption(err error) {
 	if h.Damage() != "" {
 		return
 	}
-	onlyReplica := h.cfg.OnlyReplica() // without the lock, because it may call Damage
+	onlyReplica := h.cfg.Replica.IsLastReplica() // without the lock, because it may call Damage
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if !onlyReplica {
@@ -91,7 +92,7 @@ func (h *Health) setDamage(d storage.Damage) {
 		return
 	}
 	d.FoundAt = h.cfg.Now()
-	if err := h.cfg.Save(d); err != nil {
+	if err := h.cfg.Replica.SaveDamage(d); err != nil {
 		h.cfg.Log.Error("the damage could not be recorded; after a restart, this node uses the damaged data again",
 			"err", err)
 	}

@@ -19,19 +19,28 @@ type recordedHealth struct {
 func newRecordedHealth() *recordedHealth {
 	h := &recordedHealth{}
 	h.Health = scrub.NewHealth(scrub.HealthConfig{
-		Save: func(d storage.Damage) error {
-			if h.isDamaged() {
-				panic("the channel was closed before the damage was saved")
-			}
-			h.saved = append(h.saved, d)
-			return nil
-		},
-		OnlyReplica: func() bool { return h.onlyReplica && h.Damage() == "" },
-		// calls Damage like the status of the cluster
-		Now: func() time.Time { return time.Unix(1700000000, 0) },
+		Replica: h,
+		Now:     func() time.Time { return time.Unix(1700000000, 0) },
 	})
 	return h
 }
+
+func (h *recordedHealth) SaveDamage(d storage.Damage) error {
+	if h.isDamaged() {
+		panic("the channel was closed before the damage was saved")
+	}
+	h.saved = append(h.saved, d)
+	return nil
+}
+
+// IsLastReplica calls Damage like the status of the cluster.
+func (h *recordedHealth) IsLastReplica() bool { return h.onlyReplica && h.Damage() == "" }
+
+// oneOfSeveral is a scrub.Replica in a cluster with other replicas.
+type oneOfSeveral struct{ saveErr error }
+
+func (r oneOfSeveral) SaveDamage(storage.Damage) error { return r.saveErr }
+func (oneOfSeveral) IsLastReplica() bool               { return false }
 
 func (h *recordedHealth) isDamaged() bool {
 	select {
@@ -81,7 +90,7 @@ func TestOnlyReplicaServesReadsDespiteCorruption(t *testing.T) {
 }
 
 func TestDamageCountsIfItCannotBeSaved(t *testing.T) {
-	h := scrub.NewHealth(scrub.HealthConfig{Save: func(storage.Damage) error { return errors.New("no space") }})
+	h := scrub.NewHealth(scrub.HealthConfig{Replica: oneOfSeveral{errors.New("no space")}})
 	h.ReportCorruption(errors.New("a block"))
 	if h.Damage() != "a block" {
 		t.Fatalf("got damage %q", h.Damage())

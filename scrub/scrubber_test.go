@@ -56,7 +56,7 @@ func newGroup(t *testing.T, ids ...string) *group {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.health = scrub.NewHealth(scrub.HealthConfig{Save: func(storage.Damage) error { return nil }})
+		n.health = scrub.NewHealth(scrub.HealthConfig{Replica: oneOfSeveral{}})
 		n.scrub, err = scrub.New(scrub.Config{
 			NodeID: id, BytesPerSecond: bytesPerSecond, RangeBytes: rangeBytes, Interval: interval,
 			Health: n.health, Metrics: n.metrics,
@@ -253,7 +253,7 @@ func TestDifferenceWithoutMajorityIsCounted(t *testing.T) {
 func TestDamagedFileIsFoundWithoutReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		verified := 0
-		health := scrub.NewHealth(scrub.HealthConfig{Save: func(storage.Damage) error { return nil }})
+		health := scrub.NewHealth(scrub.HealthConfig{Replica: oneOfSeveral{}})
 		var broken atomic.Pointer[error]
 		s, err := scrub.New(scrub.Config{NodeID: "a", Health: health, Stores: []scrub.Store{
 			{Name: "first", Verify: func(ctx context.Context,

@@ -34,11 +34,11 @@ const exportIteratorBytes = 64 << 20
 func (v *View) Export(
 	ctx context.Context, exported func(incarnation uint64) (last uint64, ok bool), to ExportTarget,
 ) error {
-	x := &exporter{ctx: ctx, view: v, exported: exported, to: to}
+	x := &exporter{view: v, exported: exported, to: to}
 	for _, part := range []func() error{
-		func() error { return x.pairs(nil, []byte{prefixData}) },
-		x.records,
-		func() error { return x.pairs([]byte{prefixData + 1}, nil) },
+		func() error { return x.pairs(ctx, nil, []byte{prefixData}) },
+		func() error { return x.records(ctx) },
+		func() error { return x.pairs(ctx, []byte{prefixData + 1}, nil) },
 	} {
 		if err := part(); err != nil {
 			return wrapError("export the database", v.instance.dir, err)
@@ -54,7 +54,6 @@ func (v *View) Globals() (Globals, error) {
 }
 
 type exporter struct {
-	ctx      context.Context
 	view     *View
 	exported func(uint64) (uint64, bool) // see View.Export
 	to       ExportTarget
@@ -64,9 +63,9 @@ type exporter struct {
 }
 
 // pairs exports the pairs that are not records, from one key up to another.
-func (x *exporter) pairs(from, to []byte) error {
+func (x *exporter) pairs(ctx context.Context, from, to []byte) error {
 	for from, more := from, true; more; {
-		err := x.iterate(from, to, func(it *pebble.Iterator) (err error) {
+		err := x.iterate(ctx, from, to, func(it *pebble.Iterator) (err error) {
 			var tails tailReader
 			defer func() { err = errors.Join(err, tails.close()) }()
 			read := 0
@@ -115,9 +114,9 @@ func (x *exporter) withTail(it *pebble.Iterator, value []byte, tails *tailReader
 }
 
 // iterate calls fn with a new iterator.
-func (x *exporter) iterate(from, to []byte, fn func(*pebble.Iterator) error) error {
-	if err := x.ctx.Err(); err != nil {
-		return context.Cause(x.ctx)
+func (x *exporter) iterate(ctx context.Context, from, to []byte, fn func(*pebble.Iterator) error) error {
+	if err := ctx.Err(); err != nil {
+		return context.Cause(ctx)
 	}
 	it, err := x.view.snap.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
@@ -131,11 +130,11 @@ func (x *exporter) iterate(from, to []byte, fn func(*pebble.Iterator) error) err
 }
 
 // records exports the records of all incarnations.
-func (x *exporter) records() error {
+func (x *exporter) records(ctx context.Context) error {
 	from, upper := []byte{prefixData}, []byte{prefixData + 1}
 	for from != nil {
-		err := x.iterate(from, upper, func(it *pebble.Iterator) (err error) {
-			from, err = x.someRecords(it, from)
+		err := x.iterate(ctx, from, upper, func(it *pebble.Iterator) (err error) {
+			from, err = x.someRecords(ctx, it, from)
 			return err
 		})
 		if err != nil {
@@ -147,7 +146,7 @@ func (x *exporter) records() error {
 
 // someRecords exports up to exportIteratorBytes of records, beginning at a key. It returns the key
 // at which the next call must continue, or nil after the last record.
-func (x *exporter) someRecords(it *pebble.Iterator, from []byte) (next []byte, err error) {
+func (x *exporter) someRecords(ctx context.Context, it *pebble.Iterator, from []byte) (next []byte, err error) {
 	read := 0
 	for ok := it.SeekGE(from); ok; {
 		if read >= exportIteratorBytes {
@@ -158,7 +157,7 @@ func (x *exporter) someRecords(it *pebble.Iterator, from []byte) (next []byte, e
 			return nil, err
 		}
 		if x.current == nil || x.current.Incarnation != at.Incarnation {
-			if err := x.endIncarnation(); err != nil {
+			if err := x.endIncarnation(ctx); err != nil {
 				return nil, err
 			}
 			x.current = &at
@@ -182,18 +181,18 @@ func (x *exporter) someRecords(it *pebble.Iterator, from []byte) (next []byte, e
 	if err := it.Error(); err != nil {
 		return nil, err
 	}
-	return nil, x.endIncarnation()
+	return nil, x.endIncarnation(ctx)
 }
 
 // endIncarnation reports the current incarnation, if there is one.
-func (x *exporter) endIncarnation() error {
+func (x *exporter) endIncarnation(ctx context.Context) error {
 	if x.current == nil {
 		return nil
 	}
 	r := *x.current
 	x.current = nil
-	if err := x.ctx.Err(); err != nil {
-		return context.Cause(x.ctx)
+	if err := ctx.Err(); err != nil {
+		return context.Cause(ctx)
 	}
 	return x.to.Range(r)
 }

@@ -21,11 +21,7 @@ type SpaceConfig struct {
 	// disk. A negative value means no ballast.
 	BallastBytes int64
 
-	// Pending returns the number of bytes that the stores still have to write for accepted data. It
-	// is called by each measurement. nil: 0.
-	Pending func() int64
-	// Changed is called by OpenSpace and Run after each change of the level. It may be nil.
-	Changed func(SpaceStatus)
+	User SpaceUser // nil: none
 
 	Log     *slog.Logger  // nil: no messages
 	Metrics *SpaceMetrics // nil: not measured
@@ -33,6 +29,20 @@ type SpaceConfig struct {
 	// Usage measures the disk of a directory. nil: the operating system is asked.
 	Usage func(dir string) (vfs.DiskUsage, error)
 }
+
+// SpaceUser is the node that writes to the disk.
+type SpaceUser interface {
+	// PendingBytes returns the number of bytes that the stores still have to write for accepted data.
+	// Each measurement calls it.
+	PendingBytes() int64
+	// LevelChanged is called by OpenSpace and Run after each change of the level.
+	LevelChanged(status SpaceStatus)
+}
+
+type noSpaceUser struct{}
+
+func (noSpaceUser) PendingBytes() int64      { return 0 }
+func (noSpaceUser) LevelChanged(SpaceStatus) {}
 
 // Validate returns an error that names the first invalid field.
 func (c SpaceConfig) Validate() error {
@@ -52,11 +62,8 @@ func (c SpaceConfig) withDefaults() SpaceConfig {
 	if c.Usage == nil {
 		c.Usage = vfs.Default.GetDiskUsage
 	}
-	if c.Pending == nil {
-		c.Pending = func() int64 { return 0 }
-	}
-	if c.Changed == nil {
-		c.Changed = func(SpaceStatus) {}
+	if c.User == nil {
+		c.User = noSpaceUser{}
 	}
 	c.Log = orDiscard(c.Log)
 	return c
@@ -141,7 +148,7 @@ func (s *Space) MayCompact() bool {
 // available returns the available space, the watermarks, and the size of the ballast.
 func (s *Space) available(usage vfs.DiskUsage) (w watermarks, available, ballast int64) {
 	w, ballast = s.cfg.watermarks(int64(usage.TotalBytes)), s.ballast.size()
-	return w, int64(usage.AvailBytes) - s.cfg.Pending() - (w.ballast - ballast), ballast
+	return w, int64(usage.AvailBytes) - s.cfg.User.PendingBytes() - (w.ballast - ballast), ballast
 }
 
 // Run measures the disk periodically until ctx ends.
@@ -180,7 +187,7 @@ func (s *Space) measure() time.Duration {
 	s.cfg.Metrics.observe(status)
 	if level != before {
 		s.logLevel(status, available)
-		s.cfg.Changed(status)
+		s.cfg.User.LevelChanged(status)
 	}
 	if available > muchSpace*w.soft {
 		return slowInterval

@@ -22,9 +22,9 @@ type fakeDisk struct {
 	mu    sync.Mutex
 	total int64
 	free  int64 // without a ballast
-	pend  int64 // see SpaceConfig.Pending
+	pend  int64 // see PendingBytes
 	err   error
-	seen  []DiskLevel // of the calls of Changed
+	seen  []DiskLevel // of the calls of LevelChanged
 }
 
 func newFakeDisk(t *testing.T, total, free int64) *fakeDisk {
@@ -45,12 +45,12 @@ func (d *fakeDisk) usage(string) (vfs.DiskUsage, error) {
 }
 
 func (d *fakeDisk) config() SpaceConfig {
-	return SpaceConfig{
-		Dir: d.dir, Usage: d.usage,
-		Pending: func() int64 { d.mu.Lock(); defer d.mu.Unlock(); return d.pend },
-		Changed: func(r SpaceStatus) { d.mu.Lock(); defer d.mu.Unlock(); d.seen = append(d.seen, r.Level) },
-	}
+	return SpaceConfig{Dir: d.dir, Usage: d.usage, User: d}
 }
+
+func (d *fakeDisk) PendingBytes() int64 { d.mu.Lock(); defer d.mu.Unlock(); return d.pend }
+
+func (d *fakeDisk) LevelChanged(r SpaceStatus) { d.set(func() { d.seen = append(d.seen, r.Level) }) }
 
 func (d *fakeDisk) open() *Space {
 	d.t.Helper()

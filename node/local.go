@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"mainstem/cluster"
+)
+
+// sweepInterval is the time between two searches of the leader for expired streams.
+const sweepInterval = 200 * time.Millisecond
+
+// local implements cluster.Local.
+type local struct{ *Node }
+
+// Disk returns the state of the disk for the other members.
+func (n local) Disk() cluster.Disk {
+	if n.Space == nil {
+		return cluster.Disk{}
+	}
+	r := n.Space.Status()
+	return cluster.Disk{Level: cluster.DiskLevel(r.Level.String()),
+		FreeBytes: r.Free, TotalBytes: r.Total, BallastBytes: r.Ballast}
+}
+
+// HasReaders reports whether this node has live readers.
+func (n local) HasReaders() bool { return n.Machine.HasWatchers() }
+
+// Note returns the latest checksums of the database, which the other members compare with theirs.
+func (n local) Note() json.RawMessage {
+	if n.scrubber == nil {
+		return nil
+	}
+	return n.scrubber.Checksums()
+}
+
+// Lead runs the tasks of the leader until ctx ends: it deletes expired streams, has the replicas compared,
+// and sends the wakes of subscriptions.
+func (n local) Lead(ctx context.Context) {
+	if _, err := n.clusterRef.wait(ctx); err != nil {
+		return
+	}
+	var tasks sync.WaitGroup
+	tasks.Go(func() { n.Machine.Sweep(ctx, sweepInterval, n.cfg.Now, n.clusterRef.propose) })
+	if n.scrubber != nil {
+		tasks.Go(func() { n.scrubber.ProposeRanges(ctx, n.clusterRef.members, n.clusterRef.propose) })
+	}
+	if n.Webhooks != nil {
+		tasks.Go(func() { n.Webhooks.Run(ctx) })
+	}
+	tasks.Wait()
+}
