@@ -169,7 +169,8 @@ func validateBasePath(base string) error {
 	return nil
 }
 
-func (c Config) withDefaults() Config {
+// WithDefaults returns c with the defaults in place of zero values.
+func (c Config) WithDefaults() Config {
 	c.BasePath = cmp.Or(c.BasePath, "/v1/stream")
 	c.LongPollTimeout = cmp.Or(c.LongPollTimeout, 30*time.Second)
 	c.SSEReconnectInterval = cmp.Or(c.SSEReconnectInterval, time.Minute)

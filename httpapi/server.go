@@ -38,7 +38,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg = cfg.withDefaults()
+	cfg = cfg.WithDefaults()
 	limits, err := newLimits(cfg)
 	if err != nil {
 		return nil, err

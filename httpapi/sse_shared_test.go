@@ -67,7 +67,7 @@ func (d *discardConn) SetWriteDeadline(time.Time) error { d.deadlines++; return 
 
 // newDiscardSSEConn returns an SSE connection to a discardConn, and a chunk to send.
 func newDiscardSSEConn(protoMajor int, cursor uint64) (*sseConn, *discardConn, *stream.Chunk) {
-	cfg := Config{}.withDefaults()
+	cfg := Config{}.WithDefaults()
 	s := &Server{cfg: cfg, pools: newPools(), limits: &limits{responseMemory: newMemoryLimit(1 << 20)}}
 	d := &discardConn{header: http.Header{}}
 	c := &sseConn{

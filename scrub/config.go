@@ -57,7 +57,8 @@ func (c Config) Validate() error {
 	return nil
 }
 
-func (c Config) withDefaults() Config {
+// WithDefaults returns c with the defaults in place of zero values.
+func (c Config) WithDefaults() Config {
 	c.BytesPerSecond = cmp.Or(c.BytesPerSecond, 4<<20)
 	c.RangeBytes = cmp.Or(c.RangeBytes, 16<<20)
 	c.Interval = cmp.Or(c.Interval, time.Hour)

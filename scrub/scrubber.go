@@ -50,7 +50,7 @@ func New(cfg Config) (*Scrubber, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	cfg = cfg.withDefaults()
+	cfg = cfg.WithDefaults()
 	return &Scrubber{
 		cfg:     cfg,
 		limiter: rate.NewLimiter(rate.Limit(cfg.BytesPerSecond), int(min(cfg.BytesPerSecond, burstBytesMax))),
