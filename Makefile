@@ -126,6 +126,8 @@ rename-module: ## change the module path: make rename-module MODULE=example.org/
 	find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | OLD="$$old" NEW="$(MODULE)" \
 	  xargs -0 perl -pi -e 's{^((?:import )?\s*(?:[\w.]+ )?")\Q$$ENV{OLD}\E(?=[/"][^,]*$$)}{$$1$$ENV{NEW}}' && \
 	find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -w && \
+	OLD="$$old" NEW="$(MODULE)" perl -pi -e \
+	  's{(?<=["`])\Q$$ENV{OLD}\E(?=/)|(?<=-require |-replace )\Q$$ENV{OLD}\E(?=[=@])}{$$ENV{NEW}}g' docs/guides/go.md && \
 	echo "the module is now $(MODULE); it was $$old"
 
 clean: ## delete bin and .data

@@ -8,6 +8,8 @@ import (
 	"testing"
 )
 
+const goGuide = "docs/guides/go.md"
+
 // TestRenameModule renames a copy of the module and checks that all imports can be resolved.
 func TestRenameModule(t *testing.T) {
 	const renamed = "example.org/streams/mainstem"
@@ -37,13 +39,19 @@ func TestRenameModule(t *testing.T) {
 	if packages == 0 {
 		t.Fatalf("go list shows no package of %s:\n%s", renamed, imports)
 	}
+	guide := run("cat", goGuide)
+	for _, want := range []string{`"` + renamed + `/embed"`, "-require " + renamed + "@", "-replace " + renamed + "=../mainstem"} {
+		if !strings.Contains(guide, want) {
+			t.Errorf("%s does not contain %s", goGuide, want)
+		}
+	}
 	run("go", "build", "./client")
 }
 
-// copySources copies the Go files, the module files and the Makefile to dir.
+// copySources copies the Go files, the module files, the Makefile and goGuide to dir.
 func copySources(t *testing.T, dir string) {
 	t.Helper()
-	out, err := exec.Command("git", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum", "Makefile").Output()
+	out, err := exec.Command("git", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum", "Makefile", goGuide).Output()
 	if err != nil {
 		t.Skipf("git is necessary to list the sources: %v", err)
 	}

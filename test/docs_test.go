@@ -76,13 +76,7 @@ func newDocRun(t *testing.T, page string) *docRun {
 			ports[m[1]] = harness.FreeAddr(t)[len("127.0.0.1:"):]
 		}
 	}
-	module := harness.Module(t)
-	there, back := []string{
-		"../mainstem", harness.Root(t),
-		`"mainstem/`, `"` + module + "/", // an import in a Go file
-		"-require mainstem@", "-require " + module + "@",
-		"-replace mainstem=", "-replace " + module + "=",
-	}, []string(nil)
+	there, back := []string{"../mainstem", harness.Root(t)}, []string(nil)
 	for onPage, free := range ports {
 		there, back = append(there, onPage, free), append(back, free, onPage)
 	}
