@@ -27,7 +27,7 @@ const (
 // proxy on the same machine makes every client look local.
 type Guard struct {
 	Clients *auth.Authenticator
-	Token   *Token
+	Token   *Token // for the path of its file in errors; Clients checks the token
 	NodeID  string // for the error that names the file with the admin token
 }
 

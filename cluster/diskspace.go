@@ -60,7 +60,8 @@ func (s *diskSpace) check(envelope []byte) error {
 
 // update determines the voters whose disk is full, from their reports and from the report of the
 // leader, which may reach more members. Unreachable members do not count, because they receive no
-// data. update reports whether the result has changed.
+// data. update reports whether the result has changed. It also passes the disk level of this node to
+// the Raft group.
 func (s *diskSpace) update() (changed bool) {
 	s.updating.Lock()
 	defer s.updating.Unlock()
@@ -82,7 +83,7 @@ func (s *diskSpace) update() (changed bool) {
 	}
 	if len(full) == 0 {
 		s.full.Store(nil)
-		s.log.Info("new data is accepted again: all reachable members have disk space")
+		s.log.Info("new data is accepted again: all reachable voters have disk space")
 	} else {
 		s.full.Store(&full)
 		s.log.Warn("new data is rejected: members have no disk space", "full", full)

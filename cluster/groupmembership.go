@@ -53,7 +53,7 @@ func (n groupMembership) LeaderChanged(id string) {
 	n.reporter.exchangeSoon()
 }
 
-// Lead implements consensus.Membership.
+// Lead implements consensus.Membership. It updates the members, and runs the tasks of Local.Lead.
 func (n groupMembership) Lead(ctx context.Context) {
 	n.reporter.exchangeSoon()
 	var running tasks.Group

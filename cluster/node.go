@@ -229,7 +229,7 @@ func (n *Node) Close() error {
 
 func (n *Node) close() error {
 	if n.group != nil {
-		n.group.Drain()
+		n.group.StopCommands()
 		if s := n.group.Status(); s.Leading && !s.OnlyVoter && !n.drainer.departure.isFinished() {
 			if err := n.StepDown(context.Background()); err != nil {
 				n.log.Warn("leadership not transferred", "err", err)

@@ -39,7 +39,7 @@ func (n *Node) checkRunning() error {
 	switch {
 	case n.exclusion.isExcluded():
 		return errors.New("this node was removed from its cluster")
-	case n.group.Draining():
+	case n.group.Closing():
 		return errors.New("this node is stopping")
 	}
 	return nil

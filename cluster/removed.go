@@ -71,7 +71,7 @@ func (e *exclusion) leaveRemoved() {
 // stays if it has a leader: then the old cluster still has a quorum, and an operator has to decide.
 func (e *exclusion) observeCluster(clusterID, from string) {
 	own := e.identity.clusterID()
-	if !Supersedes(clusterID, own) || e.group.Draining() {
+	if !Supersedes(clusterID, own) || e.group.Closing() {
 		return
 	}
 	if leader := e.group.Leader().ID; leader != "" {

@@ -145,7 +145,8 @@ func (r *reporter) exchangeOrSearch(ctx context.Context, id string) {
 	}
 }
 
-// exchangeWith sends the report of this node to a member and returns the report of the member.
+// exchangeWith sends the report of this node to a member and returns the report of the member. It
+// applies that report. If the leader responds that this node was removed, the node leaves the cluster.
 func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) {
 	addr := r.addresses.addrOf(id)
 	if addr == "" {
@@ -158,7 +159,7 @@ func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) 
 	theirs, err := peer.CallJSON[report](own, func(body []byte) ([]byte, error) {
 		return r.peers.Call(ctx, peer.Target{ID: id, Addr: addr}, peer.LaneSmall, methodReport, body)
 	})
-	r.reports.setOtherToken(id, peer.IsTokenRefusal(err) || err == nil && !haveCommonToken(own, theirs))
+	r.reports.setOtherJoinToken(id, peer.IsTokenRefusal(err) || err == nil && !haveCommonToken(own, theirs))
 	if err != nil {
 		return report{}, err
 	}
@@ -169,14 +170,15 @@ func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) 
 		r.exclusion.leaveRemoved()
 	}
 	r.group.ObserveClock(id, theirs.Clock.Add(time.Since(start)/2))
-	r.storeReport(theirs)
+	r.applyReport(theirs)
 	return theirs, nil
 }
 
-// storeReport stores the report of a member.
-func (r *reporter) storeReport(theirs report) {
+// applyReport stores the report of a member and updates everything that depends on it.
+func (r *reporter) applyReport(theirs report) {
 	r.tokens.adoptFrom(theirs) // first, so that a node that is ready has the token
-	r.reports.put(theirs, theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex())
+	caughtUp := theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex()
+	r.reports.put(theirs, caughtUp)
 	r.group.Observe(theirs.NodeID, consensus.Report{LogEnd: theirs.LogEnd, HasReaders: theirs.HasReaders})
 	r.updateSpace()
 	r.levels.observeAgreed(theirs.Agreed)
@@ -193,7 +195,7 @@ func (r *reporter) serveReport(ctx context.Context, theirs report) (report, erro
 		members, _ := r.group.Members()
 		if _, ok := findMember(members, theirs.NodeID); ok && theirs.NodeID != r.cfg.NodeID {
 			stays = r.departure.promise(r.cfg.NodeID, theirs)
-			r.storeReport(theirs)
+			r.applyReport(theirs)
 			token = r.cfg.AdminToken.Offer()
 		} else {
 			removed = r.isRemoved(ctx, theirs.NodeID)
@@ -223,7 +225,7 @@ func (r *reporter) ownReport() report {
 		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
 		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
 		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: r.group.Status().LastIndex, HasReaders: r.cfg.Local.HasReaders(),
-		Closing: r.group.Draining(), Draining: r.departure.begun(),
+		Closing: r.group.Closing(), Draining: r.departure.begun(),
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(),
 	}

@@ -29,8 +29,8 @@ type report struct {
 	HasReaders  bool      `json:"has_readers,omitempty"` // clients wait for new data
 	Closing     bool      `json:"closing,omitempty"`
 	Draining    bool      `json:"draining,omitempty"` // it will stop; see departure
-	Promised    bool      `json:"promised,omitempty"` // it stays until the receiver is back
-	Stays       bool      `json:"stays,omitempty"`    // response to Draining: the sender stays
+	Promised    bool      `json:"promised,omitempty"` // request: the sender has promised to run until the receiver is back
+	Stays       bool      `json:"stays,omitempty"`    // response to Draining: the sender agrees to keep running
 	Removed     bool      `json:"removed,omitempty"`  // response: the receiver is not a member
 	Disk        Disk      `json:"disk"`
 	Full        []string  `json:"full,omitempty"`   // voters without disk space, according to the sender
@@ -108,13 +108,13 @@ func (t *reportTable) keep(members []consensus.Member) {
 	maps.DeleteFunc(t.otherToken, func(id string, _ bool) bool { return removed(id) })
 }
 
-func (t *reportTable) setOtherToken(id string, other bool) {
+func (t *reportTable) setOtherJoinToken(id string, other bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.otherToken[id] = other
 }
 
-func (t *reportTable) hasOtherToken(id string) bool {
+func (t *reportTable) hasOtherJoinToken(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.otherToken[id]

@@ -76,7 +76,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
 		return m
 	}
-	m.OtherJoinToken = n.reports.hasOtherToken(m.NodeID)
+	m.OtherJoinToken = n.reports.hasOtherJoinToken(m.NodeID)
 	if r, ok := n.reports.get(m.NodeID); ok {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note

@@ -11,7 +11,7 @@ import (
 	"mainstem/stream"
 )
 
-// closeTimeout limits how long Drain and Close wait for operations in progress.
+// closeTimeout limits how long StopCommands and Close wait for operations in progress.
 const closeTimeout = 10 * time.Second
 
 // Group is this node's part of a Raft group.
@@ -164,8 +164,8 @@ func (g *Group) Status() Status {
 	}
 }
 
-// Drain rejects new commands and waits for those in progress.
-func (g *Group) Drain() {
+// StopCommands rejects new commands and waits for those in progress.
+func (g *Group) StopCommands() {
 	// The futures of Raft complete while it runs, at the latest when this node is not the leader
 	// any more. After the shutdown of Raft, some never complete. So all callers that wait for one
 	// have to return before.
@@ -173,10 +173,10 @@ func (g *Group) Drain() {
 	g.wait("entries in progress", g.entries.inProgress.Close())
 }
 
-// Draining reports whether Drain was called.
-func (g *Group) Draining() bool { return g.proposer.batches.isClosed() }
+// Closing reports whether StopCommands was called.
+func (g *Group) Closing() bool { return g.proposer.batches.isClosed() }
 
-// Close stops the group. Call Drain first, and call Close once.
+// Close stops the group. Call StopCommands first, and call Close once.
 func (g *Group) Close() error {
 	g.wait("read indexes", g.reader.localRounds.close())
 	g.wait("read indexes for other nodes", g.reader.leaderRounds.close())

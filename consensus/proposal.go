@@ -76,9 +76,9 @@ func (p *proposal) remove(refusal error) bool {
 	return true
 }
 
-// finalError returns the error for the callers of a proposal that is not repeated. After an attempt
+// withUnknownOutcome returns the error for the callers of a proposal that is not repeated. After an attempt
 // with an unknown outcome, it contains peer.ErrOutcomeUnknown.
-func (p *proposal) finalError(err error) error {
+func (p *proposal) withUnknownOutcome(err error) error {
 	if p.unknown != nil && !errors.Is(err, peer.ErrOutcomeUnknown) {
 		return fmt.Errorf("%w (%w; then: %w)", peer.ErrOutcomeUnknown, p.unknown, err)
 	}

@@ -104,12 +104,12 @@ func (p *proposer) send(batch *batch) {
 			if b.remove(refusal) {
 				continue
 			}
-			p.finish(b, nil, b.finalError(refusal))
+			p.finish(b, nil, b.withUnknownOutcome(refusal))
 			return
 		}
 		p.log.Debug("proposal failed", "leader", leader.ID, "err", err)
 		if final := p.finalError(leader, deadline, err); final != nil {
-			p.finish(b, nil, b.finalError(final))
+			p.finish(b, nil, b.withUnknownOutcome(final))
 			return
 		}
 		select {

@@ -16,6 +16,8 @@ import (
 //
 // A session exists only in memory. After a restart, the node opens another, and the machine removes
 // the old one later.
+//
+// A session covers the retries of this node. stream.Producer covers the retries of clients.
 type session struct {
 	opening tasks.Mutex // held by the batch that opens a session
 

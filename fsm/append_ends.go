@@ -9,9 +9,9 @@ import "mainstem/stream"
 func (m *Machine) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit func(stream.Offset)) error {
 	v, err := m.cache.lookup(name)
 	if err != nil {
-		return m.reportDamage(err)
+		return m.reportCorruption(err)
 	}
-	return m.reportDamage(m.eachAppendEnd(name, v, chunk, visit))
+	return m.reportCorruption(m.eachAppendEnd(name, v, chunk, visit))
 }
 
 func (m *Machine) eachAppendEnd(

@@ -1,11 +1,5 @@
 package fsm
 
-import (
-	"errors"
-
-	"mainstem/storage"
-)
-
 // passChecksumRanges calls the RangeHandler for the ChecksumRange commands of the entry at index. It
 // commits first, so that the view contains this entry and no later entry of the same batch.
 func (m *Machine) passChecksumRanges(index uint64) {
@@ -26,12 +20,4 @@ func (m *Machine) passChecksumRanges(index uint64) {
 		}
 		m.ranges.HandleRange(index, r, v)
 	}
-}
-
-// reportDamage notifies the Observer if err means that data is damaged. It returns err.
-func (m *Machine) reportDamage(err error) error {
-	if errors.Is(err, storage.ErrCorrupt) {
-		m.observer.ReportCorruption(err)
-	}
-	return err
 }

@@ -12,7 +12,7 @@ import (
 func (m *Machine) Info(name stream.Name) (info stream.Info, ok bool, err error) {
 	s, err := m.cache.state(name)
 	if err != nil || s == nil {
-		return stream.Info{}, false, m.reportDamage(err)
+		return stream.Info{}, false, m.reportCorruption(err)
 	}
 	return s.Info(), true, nil
 }
@@ -20,7 +20,7 @@ func (m *Machine) Info(name stream.Name) (info stream.Info, ok bool, err error) 
 // List calls visit for the streams whose name begins with prefix, in the order of their names,
 // beginning after a name, until visit returns false.
 func (m *Machine) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
-	return m.reportDamage(m.engine.EachStream(prefix, string(after), visit))
+	return m.reportCorruption(m.engine.EachStream(prefix, string(after), visit))
 }
 
 // Read returns a chunk of up to limit bytes. A chunk ends with an append. If the next append alone
@@ -30,10 +30,10 @@ func (m *Machine) List(prefix string, after stream.Name, visit func(stream.Name,
 func (m *Machine) Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error) {
 	v, err := m.cache.lookup(name)
 	if err != nil {
-		return stream.Chunk{}, m.reportDamage(err)
+		return stream.Chunk{}, m.reportCorruption(err)
 	}
 	chunk, err := m.readWithReload(name, v, from, limit)
-	return chunk, m.reportDamage(err)
+	return chunk, m.reportCorruption(err)
 }
 
 // Watch returns a function that reads a stream repeatedly. read is like Read, but gets the newest
@@ -48,10 +48,10 @@ func (m *Machine) Watch(name stream.Name) (
 	read = func(from stream.From, limit int) (stream.Chunk, <-chan struct{}, error) {
 		v, err := m.cache.lookup(name)
 		if err != nil {
-			return stream.Chunk{}, nil, m.reportDamage(err)
+			return stream.Chunk{}, nil, m.reportCorruption(err)
 		}
 		chunk, err := m.readWithReload(name, v, from, limit)
-		return chunk, v.changed, m.reportDamage(err)
+		return chunk, v.changed, m.reportCorruption(err)
 	}
 	return read, func() { m.cache.unwatch(name) }
 }
@@ -188,4 +188,12 @@ func (m *Machine) readCached(v *publishedStream, chunk stream.Chunk, pos uint64,
 		m.chunks.add(key, chunk.Body, chunk.Next.Pos)
 	}
 	return chunk, err
+}
+
+// reportCorruption notifies the Observer if err means that data is damaged. It returns err.
+func (m *Machine) reportCorruption(err error) error {
+	if errors.Is(err, storage.ErrCorrupt) {
+		m.observer.ReportCorruption(err)
+	}
+	return err
 }

@@ -64,8 +64,8 @@ func (c *requestContext) newReadSession() (readSession, error) {
 // state.
 func (r *readSession) mustWait() bool { return !r.local && !r.current }
 
-// immediateConsensus is implemented by a Consensus that can often report without waiting that the
-// local database is current.
+// immediateConsensus is implemented by a Consensus that can report without waiting that the local
+// database is current, if this node is the only voter.
 type immediateConsensus interface{ IsCurrent() bool }
 
 // waitUntilCurrent waits until the local database contains everything that was committed before the

@@ -152,7 +152,7 @@ func (f *fanOut) watch(g *fanOutGroup) {
 	defer g.stop()
 	now, _ := stream.ParseFrom("now")
 	for {
-		_, changed, err := g.readStream(now, 1)
+		_, changed, err := g.readStream(now, 1) // only to get the channel for the next change
 		if changed == nil {
 			f.server.cfg.Log.Error("changes of a stream cannot be followed", "stream", string(g.name), "err", err)
 			f.mu.Lock()
