@@ -29,6 +29,13 @@ const (
 // a page with a mistyped name fails.
 var optionalPrograms = []string{"go", "node", "openssl", "ruby"}
 
+// guidesThatCannotRun need more than a shell. Other tests cover their topics.
+var guidesThatCannotRun = []string{
+	"docker-compose.md", // needs a container engine; see test/deploy/monitor
+	"kubernetes.md",     // needs a cluster; see test/deploy
+	"skip-entry.md",     // needs a defect in the program; see TestSkippedEntryChangesNothing
+}
+
 // TestExamplesInTheDocumentation runs the commands of all pages, and compares their output with the page.
 // The comment of example describes how pages mark their commands.
 func TestExamplesInTheDocumentation(t *testing.T) {
@@ -40,6 +47,9 @@ func TestExamplesInTheDocumentation(t *testing.T) {
 			runnable = runnable || e.language == "console" && e.mode != "check"
 		}
 		if !runnable {
+			if strings.HasPrefix(page, "docs/guides/") && !slices.Contains(guidesThatCannotRun, filepath.Base(page)) {
+				t.Errorf("%s has no command that this test can run", page)
+			}
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
