@@ -11,12 +11,12 @@ import (
 
 // wantErased checks that a read at an offset is rejected as erased, and that it names the first
 // offset that can be read.
-func (n *node) wantErased(name stream.Name, at, horizon stream.Offset) {
+func (n *node) wantErased(name stream.Name, at, earliest stream.Offset) {
 	n.t.Helper()
 	_, err := n.Read(name, stream.FromOffset(at), 1<<20)
 	var rej *stream.Rejection
-	if !errors.As(err, &rej) || rej.Code != stream.Erased || rej.Next != horizon {
-		n.t.Fatalf("read %q at %v: %v; want it to be rejected as erased before %v", name, at, err, horizon)
+	if !errors.As(err, &rej) || rej.Code != stream.Erased || rej.Next != earliest {
+		n.t.Fatalf("read %q at %v: %v; want it to be rejected as erased before %v", name, at, err, earliest)
 	}
 }
 

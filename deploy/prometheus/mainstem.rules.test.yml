@@ -69,7 +69,7 @@ tests:
       - expr: 'ALERTS{alertname="MainstemQuorumAtRisk",alertstate="firing"}'
         eval_time: 9m
         exp_samples: []
-  - name: "MemberDown: nobody hears of it"
+  - name: "MemberDown: no member reaches it"
     interval: 1m
     input_series:
       - {series: 'mainstem_member_reachable{job="m",instance="n1",member="n3"}', values: '1 0x10'}
@@ -79,7 +79,7 @@ tests:
         eval_time: 5m
         exp_samples:
           - {labels: 'ALERTS{alertname="MainstemMemberDown",alertstate="firing",job="m",member="n3",severity="warning"}', value: 1}
-  - name: "MemberDown: somebody hears of it"
+  - name: "MemberDown: one member reaches it"
     interval: 1m
     input_series:
       - {series: 'mainstem_member_reachable{job="m",instance="n1",member="n3"}', values: '0x10'}
