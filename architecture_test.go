@@ -77,37 +77,49 @@ var allowedImports = map[string][]string{
 	"internal/tracing":     {},
 }
 
+const (
+	echo       = "github.com/labstack/echo/v4"
+	pebble     = "github.com/cockroachdb/pebble/v2"
+	memberlist = "github.com/hashicorp/memberlist"
+	cobra      = "github.com/spf13/cobra"
+	raftWAL    = "github.com/hashicorp/raft-wal"
+	raftBolt   = "github.com/hashicorp/raft-boltdb/v2"
+)
+
 // forbiddenImports lists other packages that a package must not import, so that it keeps its topic.
 var forbiddenImports = map[string][]string{
-	"stream":             {"os", "net", "net/http", "io/fs", "math/rand", "log", "log/slog", "sync", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2"},
-	"storage":            {"net", "net/http", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/hashicorp/raft-wal", "github.com/hashicorp/raft-boltdb/v2"},
-	"raftlog":            {"net", "net/http", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/cockroachdb/pebble/v2"},
-	"fsm":                {"net", "net/http", "os", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/cockroachdb/pebble/v2"},
-	"consensus":          {"net/http", "os", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4", "github.com/cockroachdb/pebble/v2"},
-	"cluster":            {"net/http", "os", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4", "github.com/cockroachdb/pebble/v2", "github.com/hashicorp/raft-wal", "github.com/hashicorp/raft-boltdb/v2"},
-	"backup":             {"os", "net", "net/http", "log/slog", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist"},
-	"backup/objectstore": {"net", "log/slog", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/spf13/cobra"},
-	"doctor":             {"os", "io", "context", "net/http", "log/slog", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/spf13/cobra"},
-	"recovery":           {"os", "net", "net/http", "log/slog", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist"},
-	"auth":               {"github.com/labstack/echo/v4", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/hashicorp/memberlist"},
-	"scrub":              {"os", "net", "net/http", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4"},
-	"httpapi":            {"os", "io/fs", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/hashicorp/memberlist"},
-	"subs":               {"os", "net", "net/http", "io/fs", "math/rand", "math/rand/v2", "crypto/rand", "log", "log/slog", "sync", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2"},
-	"internal/filewatch": {"net", "net/http", "log/slog", "crypto/tls", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4"},
-	"peer":               {"os", "net/http", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4"},
-	"gossip":             {"os", "net/http", "github.com/hashicorp/raft", "github.com/labstack/echo/v4"},
-	"peer/peertls":       {"os", "net/http", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist", "github.com/labstack/echo/v4"},
-	"deliver":            {"io/fs", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4"},
-	"embed":              {"os", "io/fs", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/spf13/cobra"},
-	"node":               {"os", "net/http", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/spf13/cobra"},
-	"adminapi":           {"github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist"},
-	"settings":           {"log/slog", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist"},
-	"cli":                {"log/slog", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2", "github.com/labstack/echo/v4", "github.com/hashicorp/memberlist", "github.com/prometheus/client_golang/prometheus"},
-	"internal/exposure":  {"net", "net/http", "os", "github.com/hashicorp/raft"},
-	"internal/jointoken": {"net", "net/http", "github.com/hashicorp/raft", "github.com/hashicorp/memberlist"},
-	"adminapi/wire":      {"net", "net/http", "encoding/json", "log/slog", "os", "github.com/spf13/cobra", "github.com/labstack/echo/v4"},
-	"internal/asyncconn": {"github.com/labstack/echo/v4", "github.com/hashicorp/raft", "github.com/cockroachdb/pebble/v2"},
+	"stream":             {"os", "net", "net/http", "io/fs", "math/rand", "log", "log/slog", "sync", pebble},
+	"storage":            {"net", "net/http", echo, memberlist, raftWAL, raftBolt},
+	"raftlog":            {"net", "net/http", echo, memberlist, pebble},
+	"fsm":                {"net", "net/http", "os", echo, memberlist, pebble},
+	"consensus":          {"net/http", "os", memberlist, echo, pebble},
+	"cluster":            {"net/http", "os", memberlist, echo, pebble, raftWAL, raftBolt},
+	"backup":             {"os", "net", "net/http", "log/slog", pebble, echo, memberlist},
+	"backup/objectstore": {"net", "log/slog", pebble, echo, memberlist, cobra},
+	"doctor":             {"os", "io", "context", "net/http", "log/slog", pebble, echo, cobra},
+	"recovery":           {"os", "net", "net/http", "log/slog", echo, memberlist},
+	"auth":               {echo, pebble, memberlist},
+	"scrub":              {"os", "net", "net/http", memberlist, echo},
+	"httpapi":            {"os", "io/fs", pebble, memberlist},
+	"subs":               {"os", "net", "net/http", "io/fs", "math/rand", "math/rand/v2", "crypto/rand", "log", "log/slog", "sync", pebble},
+	"internal/filewatch": {"net", "net/http", "log/slog", "crypto/tls", memberlist, echo},
+	"peer":               {"os", "net/http", memberlist, echo},
+	"gossip":             {"os", "net/http", echo},
+	"peer/peertls":       {"os", "net/http", memberlist, echo},
+	"deliver":            {"io/fs", pebble, echo},
+	"embed":              {"os", "io/fs", echo, memberlist, cobra},
+	"node":               {"os", "net/http", echo, memberlist, cobra},
+	"adminapi":           {pebble, echo, memberlist},
+	"settings":           {"log/slog", pebble, echo, memberlist},
+	"cli":                {"log/slog", pebble, echo, memberlist, "github.com/prometheus/client_golang/prometheus"},
+	"internal/exposure":  {"net", "net/http", "os"},
+	"internal/jointoken": {"net", "net/http", memberlist},
+	"adminapi/wire":      {"net", "net/http", "encoding/json", "log/slog", "os", cobra, echo},
+	"internal/asyncconn": {echo, pebble},
 }
+
+// raftImporters are the only packages that may import hashicorp/raft (ADR 61).
+var raftImporters = []string{"consensus", "raftlog", "storage", "recovery", "fsm", "cluster/clustertest", "test/sim"}
 
 func TestImportsBetweenPackages(t *testing.T) {
 	seen, module := 0, modulePath(t)
@@ -122,6 +134,9 @@ func TestImportsBetweenPackages(t *testing.T) {
 			to, internal := strings.CutPrefix(imp, module+"/")
 			if internal && !slices.Contains(allowed, to) {
 				t.Errorf("%s imports %s, which allowedImports does not permit", from, to)
+			}
+			if imp == "github.com/hashicorp/raft" && !slices.Contains(raftImporters, from) {
+				t.Errorf("%s imports %s, which raftImporters does not permit", from, imp)
 			}
 			if slices.Contains(forbiddenImports[from], imp) {
 				t.Errorf("%s imports %s, which forbiddenImports excludes", from, imp)

@@ -2,7 +2,6 @@ package node
 
 import (
 	"fmt"
-	"time"
 
 	"mainstem/cluster"
 	"mainstem/storage"
@@ -37,13 +36,3 @@ func (errDraining) Error() string { return "this node is stopping" }
 
 // Reason returns the reason in responses to clients.
 func (errDraining) Reason() string { return "DRAINING" }
-
-// httpCluster adapts a cluster.Node to httpapi.Cluster. The second result of cluster.Node.LeaderContact has
-// another meaning: whether a leader is known.
-type httpCluster struct{ *cluster.Node }
-
-// LeaderContact returns the time of the last contact with a leader. ok is false if there was none.
-func (c httpCluster) LeaderContact() (at time.Time, ok bool) {
-	at, _ = c.Node.LeaderContact()
-	return at, !at.IsZero()
-}

@@ -4,7 +4,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/cluster"
-	"mainstem/internal/durable"
 	"mainstem/storage"
 )
 
@@ -12,10 +11,6 @@ import (
 type identityFile struct {
 	fs  vfs.FS
 	dir storage.Dir
-}
-
-func (s *Storage) identity() identityFile {
-	return identityFile{fs: durable.StrictFS(s.cfg.FS, s.cfg.Fatal), dir: s.cfg.dataDir()}
 }
 
 // Load implements cluster.IdentityStore.

@@ -174,3 +174,13 @@ func (n *Node) Close() error {
 	n.closing.Do(func() { n.closeErr = n.opened.Close() })
 	return n.closeErr
 }
+
+// httpCluster adapts a cluster.Node to httpapi.Cluster. The second result of cluster.Node.LeaderContact has
+// another meaning: whether a leader is known.
+type httpCluster struct{ *cluster.Node }
+
+// LeaderContact returns the time of the last contact with a leader. ok is false if there was none.
+func (c httpCluster) LeaderContact() (at time.Time, ok bool) {
+	at, _ = c.Node.LeaderContact()
+	return at, !at.IsZero()
+}

@@ -9,6 +9,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/internal/closers"
+	"mainstem/internal/durable"
 	"mainstem/raftlog"
 	"mainstem/scrub"
 	"mainstem/storage"
@@ -104,3 +105,7 @@ type replica struct {
 
 // SaveDamage writes the file DAMAGED.
 func (r replica) SaveDamage(d storage.Damage) error { return storage.SaveDamage(r.fs, r.dir, d) }
+
+func (s *Storage) identity() identityFile {
+	return identityFile{fs: durable.StrictFS(s.cfg.FS, s.cfg.Fatal), dir: s.cfg.dataDir()}
+}

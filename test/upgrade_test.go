@@ -219,21 +219,25 @@ func TestUpgradeFromOlderVersion(t *testing.T) {
 	rollingUpgrade(t, c, harness.Binary(t), func(int) {})
 }
 
-// olderVersion returns the release before this commit, or else the commit that added resetFile. In
-// that commit itself and in a clone without history, this is the current commit.
+// olderVersion returns the release before this commit, or else the commit that added resetFile. It
+// skips the test in a clone without history.
 func olderVersion(t *testing.T) string {
 	t.Helper()
 	if _, err := exec.Command("git", "-C", harness.Root(t), "rev-parse", "HEAD").Output(); err != nil {
 		t.Skip("the source is not in a git repository")
 	}
+	if git(t, "rev-parse", "--is-shallow-repository")[0] == "true" {
+		t.Skip("the clone has no history; run git fetch --unshallow")
+	}
 	releases := git(t, "tag", "--merged", "HEAD", "--no-contains", "HEAD", "--sort=-version:refname", "--list", "v[0-9]*")
 	if len(releases) > 0 {
 		return releases[0]
 	}
-	if added := git(t, "log", "--diff-filter=A", "--format=%H", "--", resetFile); len(added) > 0 {
-		return added[len(added)-1]
+	added := git(t, "log", "--follow", "--diff-filter=A", "--format=%H", "--", resetFile)
+	if len(added) == 0 {
+		t.Fatalf("no commit added %s", resetFile)
 	}
-	return "HEAD"
+	return added[len(added)-1]
 }
 
 // git returns the words that a git command prints.

@@ -30,6 +30,9 @@ func TestCompareWithBaseline(t *testing.T) {
 	}
 	table := []string{"| load | server | baseline | this version | ratio | ratios of the rounds |", "|---|---|---|---|---|---|"}
 	for _, row := range rows() {
+		if row.cold {
+			row.name, row.config.Megabytes = fmt.Sprintf("catch-up reads, %d MB, from disk", coldMegabytes), coldMegabytes
+		}
 		t.Run(row.ours+", "+strings.ReplaceAll(row.name, "/", " per "), func(t *testing.T) {
 			baseline, current := compareRow(t, row)
 			for _, v := range row.goal.values {
@@ -50,9 +53,6 @@ func compareRow(t *testing.T, row row) (baseline, current []*bench.Result) {
 			t.Skipf("%s is not set", envSlowBaseline)
 		}
 		programs = [2]string{os.Getenv(envSlowBaseline), harness.BuildEdited(t, slowFsync...)}
-	}
-	if row.cold {
-		row.config.Megabytes = coldMegabytes
 	}
 	start := startThree
 	if row.ours == oneNode {
