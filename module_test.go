@@ -26,7 +26,9 @@ func TestRenameModule(t *testing.T) {
 		return string(out)
 	}
 	run("make", "rename-module", "MODULE="+renamed)
-	imports := run("go", "list", "-f", `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} {{.}}{{end}}`, "./...")
+	imports := run("go", "list", "-f",
+		`{{.ImportPath}}{{range .Imports}} {{.}}{{end}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} `+
+			`{{.}}{{end}}`, "./...")
 	packages := 0
 	for _, path := range strings.Fields(imports) {
 		if path == old || strings.HasPrefix(path, old+"/") {
@@ -51,7 +53,8 @@ func TestRenameModule(t *testing.T) {
 // copySources copies the Go files, the module files, the Makefile and goGuide to dir.
 func copySources(t *testing.T, dir string) {
 	t.Helper()
-	out, err := exec.Command("git", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum", "Makefile", goGuide).Output()
+	out, err := exec.Command("git", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
+		"Makefile", goGuide).Output()
 	if err != nil {
 		t.Skipf("git is necessary to list the sources: %v", err)
 	}

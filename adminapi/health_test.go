@@ -38,8 +38,10 @@ type damageError struct{ error }
 func (damageError) Reason() string { return "REPLICA_DAMAGED" }
 
 func TestReadinessReturnsTheReasonOfTheFirstFailedCheck(t *testing.T) {
-	f := &fakeNode{checks: []cluster.Check{{Name: "ok"}, {Name: "reads", Err: damageError{errors.New("damaged")}}, {Name: "leader", Err: errors.New("none")}}}
-	if w := request(newAPI(t, f, ""), http.MethodGet, "/readyz", "", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "REPLICA_DAMAGED") {
+	f := &fakeNode{checks: []cluster.Check{{Name: "ok"}, {Name: "reads", Err: damageError{errors.New("damaged")}},
+		{Name: "leader", Err: errors.New("none")}}}
+	if w := request(newAPI(t, f, ""), http.MethodGet, "/readyz", "", ""); w.Code != 503 ||
+		!strings.Contains(w.Body.String(), "REPLICA_DAMAGED") {
 		t.Fatalf("got %d %s", w.Code, w.Body)
 	}
 }
@@ -60,7 +62,8 @@ func TestVerboseListsAllChecks(t *testing.T) {
 	f.checks[1].Err, f.clusterCheck = errors.New("no leader is known"), errors.New("no node may fail")
 	shows("/readyz?verbose", 503, "[+] reads", "[-] leader: no leader is known", "failed")
 	shows("/healthz?cluster&verbose", 503, "[-] failure-tolerance: no node may fail", "failed")
-	if w := request(a, http.MethodGet, "/healthz?cluster", "", ""); w.Code != 503 || !strings.Contains(w.Body.String(), "CLUSTER_NOT_HEALTHY") {
+	if w := request(a, http.MethodGet, "/healthz?cluster", "", ""); w.Code != 503 ||
+		!strings.Contains(w.Body.String(), "CLUSTER_NOT_HEALTHY") {
 		t.Errorf("got %d %s", w.Code, w.Body)
 	}
 }

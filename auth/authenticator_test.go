@@ -171,7 +171,8 @@ func TestKeyFileErrorsNameTheProblem(t *testing.T) {
 		"pattern":     {strings.Replace(good, `"**"`, `"a*"`, 1), "whole segments"},
 		"twice":       {good + good, "duplicate"},
 	} {
-		if _, err := OpenAPIKeys(APIKeysConfig{Path: write(t, "keys.toml", c.file)}); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := OpenAPIKeys(APIKeysConfig{Path: write(t, "keys.toml", c.file)}); err == nil ||
+			!strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)
 		}
 	}
@@ -179,15 +180,17 @@ func TestKeyFileErrorsNameTheProblem(t *testing.T) {
 
 func TestSignedURLsFromRails(t *testing.T) {
 	v := readVectors(t)
-	s, err := NewSignedURLs(SignedURLsConfig{Secrets: [][]byte{[]byte("an older secret of some length"), []byte(v.Secret)}, Now: v.now})
+	s, err := NewSignedURLs(SignedURLsConfig{Secrets: [][]byte{[]byte("an older secret of some length"),
+		[]byte(v.Secret)}, Now: v.now})
 	if err != nil {
 		t.Fatal(err)
 	}
 	a := &Authenticator{SignedURLs: s}
 	wants := map[string]string{
 		"bare": "read", "bare_write": "read append", "enveloped": "read", "newer_object": "read", "newer_text": "read",
-		"expired": "CREDENTIALS_EXPIRED", "purpose": "BAD_CREDENTIALS", "other_key": "BAD_CREDENTIALS", "no_permissions": "BAD_CREDENTIALS",
-		"no_stream": "BAD_CREDENTIALS", "not_json": "BAD_CREDENTIALS", "not_base64": "BAD_CREDENTIALS",
+		"expired": "CREDENTIALS_EXPIRED", "purpose": "BAD_CREDENTIALS", "other_key": "BAD_CREDENTIALS",
+		"no_permissions": "BAD_CREDENTIALS",
+		"no_stream":      "BAD_CREDENTIALS", "not_json": "BAD_CREDENTIALS", "not_base64": "BAD_CREDENTIALS",
 		"urlsafe": "other: read", "with_plus": "other: read",
 	}
 	others := map[string]stream.Name{"urlsafe": room + "%3F%3F%3F%3E%3E%3E", "with_plus": room + "~~~%3E%3E%3E"}

@@ -129,7 +129,8 @@ func TestRequestsAreRejectedWithoutTheService(t *testing.T) {
 	stopped := httptest.NewServer(nil)
 	stopped.Close()
 	for name, url := range map[string]string{"stopped": stopped.URL, "slow": slow.URL} {
-		_, rejection := forwardAuthenticator(t, ForwardAuthConfig{URL: url, Timeout: 50 * time.Millisecond}).Authenticate(requestWith(""))
+		_, rejection := forwardAuthenticator(t,
+			ForwardAuthConfig{URL: url, Timeout: 50 * time.Millisecond}).Authenticate(requestWith(""))
 		if rejection == nil || rejection.Status != http.StatusServiceUnavailable || rejection.Reason != "AUTH_UNAVAILABLE" {
 			t.Errorf("%s: got %+v", name, rejection)
 		}

@@ -17,9 +17,11 @@ func FuzzKeySets(f *testing.F) {
 		f.Add(vectors)
 	}
 	f.Add([]byte(`{"keys":[{"kty":"oct","k":"MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE","kid":"a"}]}`))
-	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","use":"sig"},{"kty":"EC","crv":"P-256","x":"","y":""}]}`))
+	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","use":"sig"},` +
+		`{"kty":"EC","crv":"P-256","x":"","y":""}]}`))
 	f.Add([]byte("-----BEGIN SECRET-----\nMDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=\n-----END SECRET-----\n"))
-	f.Add([]byte("-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END PUBLIC KEY-----\n"))
+	f.Add([]byte("-----BEGIN PUBLIC KEY-----\nMCowBQYDK2VwAyEA11qYAYKxCrfVS/7TyWQHOg7hcvPapiMlrwIaaPcHURo=\n-----END " +
+		"PUBLIC KEY-----\n"))
 	f.Fuzz(func(t *testing.T, content []byte) {
 		for what, parse := range map[string]func([]byte) ([]jwtKey, error){"JWKS": parseJWKS, "PEM": parsePEM} {
 			keys, err := parse(content)

@@ -181,7 +181,8 @@ func (c *creation) begin(ctx context.Context, h Header) error {
 	case h.BaseIndex != c.baseIndex:
 		return fmt.Errorf("the node sent the changes since log index %d, and the base is at %d", h.BaseIndex, c.baseIndex)
 	case base != nil && base.ID >= id:
-		return fmt.Errorf("the new backup %s is not later than its base %s; try again in a second, and check the clock of the node", id, base.ID)
+		return fmt.Errorf("the new backup %s is not later than its base %s; try again in a second, and check the clock of "+
+			"the node", id, base.ID)
 	}
 	if _, _, err := readManifest(ctx, c.store, id); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(fmt.Errorf("backup %s exists already; try again in a second", id), err)

@@ -10,9 +10,12 @@ import (
 )
 
 func TestClusterStatusPrintsTheResponse(t *testing.T) {
-	const response = `{"node_id":"b","cluster_id":"c1","leader":"a","term":7,"commit_index":42,"failure_tolerance":1,"out_of_space":["d"],"members":[` +
-		`{"node_id":"a","peer_addr":"h1:4438","http_addr":"h1:4437","version":"v1","voter":true,"leader":true,"reachable":true,"applied":42},` +
-		`{"node_id":"d","peer_addr":"h4:4438","http_addr":"h4:4437","version":"v1","voter":false,"reachable":false,"applied":40,"lag":2,` +
+	const response = `{"node_id":"b","cluster_id":"c1","leader":"a","term":7,"commit_index":42,"failure_tolerance":1,` +
+		`"out_of_space":["d"],"members":[` +
+		`{"node_id":"a","peer_addr":"h1:4438","http_addr":"h1:4437","version":"v1","voter":true,"leader":true,` +
+		`"reachable":true,"applied":42},` +
+		`{"node_id":"d","peer_addr":"h4:4438","http_addr":"h4:4437","version":"v1","voter":false,"reachable":false,` +
+		`"applied":40,"lag":2,` +
 		`"disk":{"level":"full","free_bytes":20971520,"total_bytes":1073741824}}]}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != wire.StatusPath {

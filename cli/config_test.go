@@ -10,7 +10,8 @@ import (
 
 func TestConfigCommandsDoNotStartANode(t *testing.T) {
 	harness.InDirWith(t,
-		map[string]string{"config/default.toml": "[cluster]\njoin = [\"localhost:1\", \"localhost:2\"]\nadmin_token = \"swordfish-swordfish\"\n"})
+		map[string]string{"config/default.toml": "[cluster]\njoin = [\"localhost:1\", \"localhost:2\"]\nadmin_token = " +
+			"\"swordfish-swordfish\"\n"})
 	out, errOut, code := runCommand(t, []string{"DS_SERVER__BIND_ADDRESS=127.0.0.1:9"}, "config", "show", "--sources",
 		"--data-dir=d", "--node-id=n")
 	if code != 0 {

@@ -23,7 +23,8 @@ func (s *streamCommands) createCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create NAME [DATA...]",
 		Short: "Create a stream",
-		Long: "Create one stream, empty or with DATA as its first data. If a stream with the same name and properties exists, the command " +
+		Long: "Create one stream, empty or with DATA as its first data. If a stream with the same name and properties " +
+			"exists, the command " +
 			"succeeds and changes nothing.",
 		Example: "  mainstem stream create chat/room-1 --content-type json\n" +
 			"  mainstem stream create logs/app --content-type text/plain --retain-age 168h",

@@ -188,9 +188,12 @@ func TestRealNodesOnLoopback(t *testing.T) {
 		found[f.GetName()] = true
 	}
 	for _, name := range []string{
-		"mainstem_raft_is_leader", "mainstem_raft_term", "mainstem_raft_commit_index", "mainstem_raft_applied_index", "mainstem_raft_peers",
-		"mainstem_raft_failure_tolerance", "mainstem_raft_leader_changes_total", "mainstem_raft_last_contact_seconds", "mainstem_append_stage_seconds",
-		"mainstem_batch_commands", "mainstem_batch_bytes", "mainstem_forwards_total", "mainstem_read_index_seconds", "mainstem_gossip_members",
+		"mainstem_raft_is_leader", "mainstem_raft_term", "mainstem_raft_commit_index", "mainstem_raft_applied_index",
+		"mainstem_raft_peers",
+		"mainstem_raft_failure_tolerance", "mainstem_raft_leader_changes_total", "mainstem_raft_last_contact_seconds",
+		"mainstem_append_stage_seconds",
+		"mainstem_batch_commands", "mainstem_batch_bytes", "mainstem_forwards_total", "mainstem_read_index_seconds",
+		"mainstem_gossip_members",
 	} {
 		if !found[name] {
 			t.Errorf("metric %s is missing", name)

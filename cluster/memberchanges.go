@@ -129,7 +129,8 @@ func (c *memberChanges) update() {
 // damaged, and has been caught up for StabilizationTime.
 func (c *memberChanges) canVote(id string) bool {
 	r, ok := c.reports.recent(id)
-	return ok && !r.leaving() && r.Damage == "" && !r.caughtUpSince.IsZero() && time.Since(r.caughtUpSince) >= c.cfg.StabilizationTime
+	return ok && !r.leaving() && r.Damage == "" && !r.caughtUpSince.IsZero() &&
+		time.Since(r.caughtUpSince) >= c.cfg.StabilizationTime
 }
 
 // remove removes a member. reports contains the voters that respond.

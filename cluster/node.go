@@ -63,8 +63,9 @@ func Open(cfg Config, machine Machine, stores Stores, network peer.Network, disc
 	n := &Node{
 		cfg: cfg, log: cfg.Log, machine: machine, discovery: discovery, identity: identity,
 		closing: tasks.NewMutex(),
-		reports: &reportTable{life: reportsReachable * cfg.StatusInterval, last: map[string]memberReport{}, otherToken: map[string]bool{}},
-		tokens:  &tokenAdopter{token: cfg.AdminToken, nodeID: cfg.NodeID, log: cfg.Log},
+		reports: &reportTable{life: reportsReachable * cfg.StatusInterval, last: map[string]memberReport{},
+			otherToken: map[string]bool{}},
+		tokens: &tokenAdopter{token: cfg.AdminToken, nodeID: cfg.NodeID, log: cfg.Log},
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	if err := n.open(stores, network, hasState); err != nil {

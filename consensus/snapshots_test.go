@@ -160,7 +160,8 @@ func TestTheReceptionOfASnapshotWithoutProgressIsAborted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				aborted := false
-				k := &watchedSink{SnapshotSink: slowSink{slow: test.write}, idle: time.AfterFunc(snapshotIdleTimeout, func() { aborted = true })}
+				k := &watchedSink{SnapshotSink: slowSink{slow: test.write},
+					idle: time.AfterFunc(snapshotIdleTimeout, func() { aborted = true })}
 				for range 4 {
 					time.Sleep(test.pause)
 					synctest.Wait()

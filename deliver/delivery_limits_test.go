@@ -44,10 +44,13 @@ func TestOneDomainOrAddressCannotUseAllSendSlots(t *testing.T) {
 		returns  bool // the addresses of the hosts are known
 		wantMost int
 	}{
-		"hosts of one domain":             {func(i int) string { return fmt.Sprintf("h%d.example.com", i) }, "", false, perDomain},
-		"domains without a known address": {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "", false, perUnknownAddress * perDomain},
-		"domains at one address":          {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "192.0.2.1", true, perAddress * perDomain},
-		"domains in one IPv6 network":     {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "2001:db8::1", true, perAddress * perDomain},
+		"hosts of one domain": {func(i int) string { return fmt.Sprintf("h%d.example.com", i) }, "", false, perDomain},
+		"domains without a known address": {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "", false,
+			perUnknownAddress * perDomain},
+		"domains at one address": {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "192.0.2.1",
+			true, perAddress * perDomain},
+		"domains in one IPv6 network": {func(i int) string { return fmt.Sprintf("h%d.example", i) }, "2001:db8::1",
+			true, perAddress * perDomain},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newDeliveryLimits(total, perDomain)

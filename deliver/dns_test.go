@@ -60,7 +60,8 @@ func (s *nameServer) serve(t *testing.T, conn net.Conn) (more bool) {
 		return false
 	}
 	q := query.Questions[0]
-	reply := dnsmessage.Message{Header: dnsmessage.Header{ID: query.ID, Response: true, Authoritative: true}, Questions: query.Questions}
+	reply := dnsmessage.Message{Header: dnsmessage.Header{ID: query.ID, Response: true, Authoritative: true},
+		Questions: query.Questions}
 	for _, a := range *s.addresses.Load() {
 		header := dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class}
 		switch {

@@ -624,7 +624,8 @@ func TestLinkingStepsNeedNoPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFakeLog()
 		for i := range 5000 {
-			b.streams[stream.Name(fmt.Sprintf("events/%04d", i))] = &stream.State{Incarnation: uint64(i + 1), End: 10, ContentType: "application/json"}
+			b.streams[stream.Name(fmt.Sprintf("events/%04d", i))] = &stream.State{Incarnation: uint64(i + 1), End: 10,
+				ContentType: "application/json"}
 		}
 		b.lastNumber = 5000
 		number := b.create(t, "p", subs.Config{Kind: subs.Webhook, URL: hook, Pattern: "events/*"})

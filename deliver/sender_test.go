@@ -19,7 +19,8 @@ import (
 )
 
 // target starts a receiver on loopback and counts its connections.
-func target(t *testing.T, start func(*httptest.Server), handle http.HandlerFunc) (server *httptest.Server, connections *atomic.Int64) {
+func target(t *testing.T, start func(*httptest.Server), handle http.HandlerFunc) (server *httptest.Server,
+	connections *atomic.Int64) {
 	t.Helper()
 	connections = new(atomic.Int64)
 	server = httptest.NewUnstartedServer(handle)

@@ -33,7 +33,8 @@ func TestSignatureIsOverTimeAndRawBody(t *testing.T) {
 		t.Fatal("the signature does not verify")
 	}
 	for name, message := range map[string]string{
-		"another time": "1778324211." + string(body), "another body": "1778324210." + strings.ToUpper(string(body)), "the body alone": string(body),
+		"another time": "1778324211." + string(body), "another body": "1778324210." + strings.ToUpper(string(body)),
+		"the body alone": string(body),
 	} {
 		if ed25519.Verify(record.Public, []byte(message), signed) {
 			t.Errorf("the signature is valid for %s", name)

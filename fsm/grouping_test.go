@@ -119,7 +119,8 @@ func TestCommitGroupingDoesNotChangeTheDatabase(t *testing.T) {
 func TestForkReadsUncommittedAppends(t *testing.T) {
 	commands := []stream.Command{create("src", "aa"), add("src", "bbb"), add("src", "cccc"),
 		forkOf("f", "src", &stream.Offset{Incarnation: 1, Pos: 5}, 2), forkOf("g", "f", &stream.Offset{Incarnation: 1, Pos: 2}, 3),
-		forkOf("bad", "src", &stream.Offset{Incarnation: 1, Pos: 4}, 0), forkOf("over", "src", &stream.Offset{Incarnation: 1, Pos: 2}, 4),
+		forkOf("bad", "src", &stream.Offset{Incarnation: 1, Pos: 4}, 0),
+		forkOf("over", "src", &stream.Offset{Incarnation: 1, Pos: 2}, 4),
 		add("f", "!"), stream.Delete{Name: "src"}}
 	for name, groups := range map[string][][][]stream.Command{
 		"one entry":        {{commands}},
@@ -161,7 +162,8 @@ func TestForkReadsUncommittedAppends(t *testing.T) {
 func TestConfigurationEntriesAdvanceTheAppliedIndex(t *testing.T) {
 	var commits [][2]uint64
 	n := newNode(t)
-	m := openNode(t, vfs.NewMem(), fsm.Config{Observer: observer{onCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }}})
+	m := openNode(t, vfs.NewMem(),
+		fsm.Config{Observer: observer{onCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }}})
 	logs := []*raft.Log{entry(1, epoch, create("a", "x")), {Index: 2, Term: 2, Type: raft.LogConfiguration, Data: []byte("members")}}
 	results := m.ApplyBatch(logs)
 	if results[0] == nil || results[1] != nil || m.AppliedIndex() != 2 {

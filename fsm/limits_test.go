@@ -82,7 +82,8 @@ func TestWakeEventsIgnoreLimits(t *testing.T) {
 	number := n.subscribe("s", subs.Config{Kind: subs.PullWake, Pattern: "e/*", WakeStream: "w/1"})
 	n.must(json("e/a", `[1]`))
 	before := n.engine.Globals().Stored
-	result := n.applyWithin(stream.Limits{StreamBytes: 1, TotalBytes: 1}, subs.Wrap(subs.StartWake{Number: number, WakeID: "w_1"}))[0]
+	result := n.applyWithin(stream.Limits{StreamBytes: 1, TotalBytes: 1},
+		subs.Wrap(subs.StartWake{Number: number, WakeID: "w_1"}))[0]
 	if out, rej, err := subs.Unwrap(result); err != nil || rej != nil || !out.WakeStarted {
 		t.Fatalf("got %+v, %v, %v", out, rej, err)
 	}

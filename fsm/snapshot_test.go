@@ -136,7 +136,10 @@ func TestSnapshotRestoresAnotherNode(t *testing.T) {
 func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
 	fs := vfs.NewMem()
 	var commits [][2]uint64
-	n := openNode(t, fs, fsm.Config{Observer: observer{onCommit: func(index, term uint64) { commits = append(commits, [2]uint64{index, term}) }}})
+	n := openNode(t, fs, fsm.Config{Observer: observer{onCommit: func(index, term uint64) {
+		commits = append(commits,
+			[2]uint64{index, term})
+	}}})
 	n.must(create("a", "x"))
 	persist(t, n, openSnapshots(t, fs, "snapshots"), 9, 4)
 	if got := n.engine.Persisted().Applied; got != 9 || n.AppliedIndex() != 9 {

@@ -21,10 +21,12 @@ func TestReadBetweenCommitAndPublication(t *testing.T) {
 		code     stream.Code // 0 means that the read returns want
 		want     string
 	}{
-		"deleted":      {[]stream.Command{stream.Delete{Name: "s"}}, stream.NotFound, ""},
-		"recreated":    {[]stream.Command{stream.Delete{Name: "s"}, stream.Create{Name: "s", ContentType: "text/plain", Body: stream.Payload{Data: []byte("new")}}}, 0, "new"},
-		"soft-deleted": {[]stream.Command{stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}}, stream.Delete{Name: "s"}}, 0, "hello"},
-		"grown":        {[]stream.Command{hello("s")}, 0, "hello"},
+		"deleted": {[]stream.Command{stream.Delete{Name: "s"}}, stream.NotFound, ""},
+		"recreated": {[]stream.Command{stream.Delete{Name: "s"},
+			stream.Create{Name: "s", ContentType: "text/plain", Body: stream.Payload{Data: []byte("new")}}}, 0, "new"},
+		"soft-deleted": {[]stream.Command{stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}},
+			stream.Delete{Name: "s"}}, 0, "hello"},
+		"grown": {[]stream.Command{hello("s")}, 0, "hello"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newReplica(t)
@@ -103,7 +105,8 @@ func TestUnwatchedStreamsAreRemovedFromTheCache(t *testing.T) {
 	for range unreadMax + 1 {
 		r.propose(0, 0, 0, hello("s"))
 	}
-	if got := cache.watched.Load(); got != 0 || len(cache.shard("s").watched) != 0 || cache.shard("s").cost != 0 || cache.shard("s").recent.Len() != 0 {
+	if got := cache.watched.Load(); got != 0 || len(cache.shard("s").watched) != 0 || cache.shard("s").cost != 0 ||
+		cache.shard("s").recent.Len() != 0 {
 		t.Fatalf("%d streams without watchers remain: %+v", got, cache.shard("s"))
 	}
 }

@@ -111,7 +111,8 @@ func (g *generator) command() stream.Command {
 	id := g.id()
 	s, ok := g.n.Subscription(id)
 	if !ok || g.IntN(12) == 0 {
-		c := subs.Config{Kind: subs.Kind(1 + g.IntN(2)), URL: "https://h/", WakeStream: subscribedNames[5+g.IntN(2)], LeaseTTL: 2 * time.Second}
+		c := subs.Config{Kind: subs.Kind(1 + g.IntN(2)), URL: "https://h/", WakeStream: subscribedNames[5+g.IntN(2)],
+			LeaseTTL: 2 * time.Second}
 		if g.IntN(3) > 0 {
 			c.Pattern = []string{"e/*", "**", "e/**", "*/a", "w/*"}[g.IntN(5)]
 		}
@@ -155,7 +156,8 @@ func (g *generator) command() stream.Command {
 		subs.RemoveStream{ID: id, Stream: g.name()},
 		ack, ack, ack,
 		subs.Continue{Number: s.Number},
-		[]subs.Command{subs.Delete{ID: id}, subs.PutKey{Key: subs.Key{Kid: g.wakeID()}, Rotate: true}, subs.Continue{Number: s.Number}}[g.IntN(3)],
+		[]subs.Command{subs.Delete{ID: id}, subs.PutKey{Key: subs.Key{Kid: g.wakeID()}, Rotate: true},
+			subs.Continue{Number: s.Number}}[g.IntN(3)],
 	}[g.IntN(17)])
 }
 

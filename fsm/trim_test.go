@@ -205,7 +205,9 @@ func TestRetentionSurvivesARestart(t *testing.T) {
 
 // Readers of trimmed data receive a rejection. The machine must not report missing data as damage.
 func TestTrimDuringReadsReportsNoDamage(t *testing.T) {
-	n := openNode(t, vfs.NewMem(), fsm.Config{Observer: observer{onDamage: func(err error) { t.Errorf("damage: %v", err) }}, StreamCacheBytes: -1, ChunkCacheBytes: -1})
+	n := openNode(t, vfs.NewMem(),
+		fsm.Config{Observer: observer{onDamage: func(err error) { t.Errorf("damage: %v", err) }}, StreamCacheBytes: -1,
+			ChunkCacheBytes: -1})
 	n.must(create("s", ""))
 	const appends, size = 3000, 16
 	for range appends {

@@ -28,18 +28,20 @@ func TestWatchNotifiesVisibleChanges(t *testing.T) {
 		later stream.Time
 		wakes bool
 	}{
-		"data":                    {nil, add("a", "x"), 0, true},
-		"closing":                 {nil, stream.Append{Name: "a", Close: true}, 0, true},
-		"data and closing":        {nil, stream.Append{Name: "a", ContentType: "text/plain", Body: stream.Payload{Data: []byte("x")}, Close: true}, 0, true},
+		"data":    {nil, add("a", "x"), 0, true},
+		"closing": {nil, stream.Append{Name: "a", Close: true}, 0, true},
+		"data and closing": {nil, stream.Append{Name: "a", ContentType: "text/plain",
+			Body: stream.Payload{Data: []byte("x")}, Close: true}, 0, true},
 		"delete":                  {nil, stream.Delete{Name: "a"}, 0, true},
 		"soft delete":             {[]stream.Command{forkOf("f", "a", nil, 0)}, stream.Delete{Name: "a"}, 0, true},
 		"expiry":                  {nil, stream.Expire{Name: "a"}, 100_000, true},
 		"expiry found by another": {nil, add("a", "x"), 100_000, true},
 		"touch":                   {nil, stream.Touch{Name: "a"}, 1000, false},
-		"rejected append":         {nil, stream.Append{Name: "a", ContentType: "text/html", Body: stream.Payload{Data: []byte("x")}}, 0, false},
-		"being forked":            {nil, forkOf("f", "a", nil, 0), 0, false},
-		"fork's own append":       {[]stream.Command{forkOf("f", "a", nil, 0)}, add("f", "x"), 0, false},
-		"another stream":          {nil, create("b", "x"), 0, false},
+		"rejected append": {nil,
+			stream.Append{Name: "a", ContentType: "text/html", Body: stream.Payload{Data: []byte("x")}}, 0, false},
+		"being forked":      {nil, forkOf("f", "a", nil, 0), 0, false},
+		"fork's own append": {[]stream.Command{forkOf("f", "a", nil, 0)}, add("f", "x"), 0, false},
+		"another stream":    {nil, create("b", "x"), 0, false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -40,7 +40,8 @@ func TestAllRoutesRequirePermissions(t *testing.T) {
 	s := n.serve(httpapi.Config{Authenticator: authenticator})
 	public := []string{"/v1/stream/__ds/jwks.json",
 		// These routes check the token of a wake.
-		"/v1/stream/__ds/subscriptions/:id/callback", "/v1/stream/__ds/subscriptions/:id/ack", "/v1/stream/__ds/subscriptions/:id/release"}
+		"/v1/stream/__ds/subscriptions/:id/callback", "/v1/stream/__ds/subscriptions/:id/ack",
+		"/v1/stream/__ds/subscriptions/:id/release"}
 	routes := 0
 	for _, route := range s.Routes() {
 		path := strings.Replace(route.Path, "*", "some/stream", 1)
@@ -131,12 +132,13 @@ func TestOtherSpellingsDoNotAvoidPermissions(t *testing.T) {
 		header       []string
 		status       int
 	}{
-		"itself":                 {"GET", "/v1/stream/a/b", nil, 200},
-		"another spelling":       {"GET", "/v1/stream/%61/b", nil, 200},
-		"HEAD":                   {"HEAD", "/v1/stream/a/b", nil, 200},
-		"HEAD of another":        {"HEAD", "/v1/stream/secret", nil, 403},
-		"HEAD as DELETE":         {"HEAD", "/v1/stream/a/b", []string{"X-HTTP-Method-Override", "DELETE"}, 200},
-		"a trim":                 {"PATCH", "/v1/stream/a/b", []string{"Stream-Earliest-Offset", "0000000000000001_0000000000000001"}, 403},
+		"itself":           {"GET", "/v1/stream/a/b", nil, 200},
+		"another spelling": {"GET", "/v1/stream/%61/b", nil, 200},
+		"HEAD":             {"HEAD", "/v1/stream/a/b", nil, 200},
+		"HEAD of another":  {"HEAD", "/v1/stream/secret", nil, 403},
+		"HEAD as DELETE":   {"HEAD", "/v1/stream/a/b", []string{"X-HTTP-Method-Override", "DELETE"}, 200},
+		"a trim": {"PATCH", "/v1/stream/a/b",
+			[]string{"Stream-Earliest-Offset", "0000000000000001_0000000000000001"}, 403},
 		"a method in lower case": {"get", "/v1/stream/secret", nil, 405},
 		"an encoded slash":       {"GET", "/v1/stream/a%2Fb", nil, 403},
 		"a doubled slash":        {"GET", "/v1/stream/a//b", nil, 403},
@@ -150,9 +152,10 @@ func TestOtherSpellingsDoNotAvoidPermissions(t *testing.T) {
 		"a method in a header":   {"POST", "/v1/stream/a/b", []string{"X-HTTP-Method-Override", "GET"}, 403},
 		"GET as DELETE":          {"GET", "/v1/stream/a/b?_method=DELETE", []string{"X-HTTP-Method", "DELETE"}, 200},
 		"close in another case":  {"POST", "/v1/stream/a/b", []string{"Stream-Closed", "TRUE"}, 403},
-		"a path in a header":     {"GET", "/v1/stream/secret", []string{"X-Original-URL", "/v1/stream/a/b", "X-Rewrite-URL", "/v1/stream/a/b"}, 403},
-		"a fork by full URL":     {"PUT", "/v1/stream/a/b", []string{"Stream-Forked-From", "http://example.com/v1/stream/secret"}, 400},
-		"without permission":     {"DELETE", "/v1/stream/none", nil, 403}, // not 404, which would reveal that the stream does not exist
+		"a path in a header": {"GET", "/v1/stream/secret",
+			[]string{"X-Original-URL", "/v1/stream/a/b", "X-Rewrite-URL", "/v1/stream/a/b"}, 403},
+		"a fork by full URL": {"PUT", "/v1/stream/a/b", []string{"Stream-Forked-From", "http://example.com/v1/stream/secret"}, 400},
+		"without permission": {"DELETE", "/v1/stream/none", nil, 403}, // not 404, which would reveal that the stream does not exist
 	} {
 		a := do(s, c.method, c.path, "", append(c.header, "Authorization", key, "Content-Type", "text/plain")...)
 		if a.status != c.status {
@@ -254,7 +257,8 @@ func TestStreamsAreSandboxed(t *testing.T) {
 		"head":       {"HEAD", "", 200, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			do(s, c.method, "/v1/stream/s"+c.query, "", c.headers...).want(t, c.status, "Content-Security-Policy", "sandbox; default-src 'none'")
+			do(s, c.method, "/v1/stream/s"+c.query, "", c.headers...).want(t, c.status, "Content-Security-Policy",
+				"sandbox; default-src 'none'")
 		})
 	}
 }

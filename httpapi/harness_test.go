@@ -49,7 +49,8 @@ func newMachine(tb testing.TB) *testMachine {
 
 func (m *testMachine) submit(c stream.Command, at time.Time) stream.Result {
 	envelope := stream.AppendToEnvelope(stream.NewEnvelope(nil), c)
-	if err := errors.Join(stream.SetTime(envelope, stream.TimeOf(at)), stream.SetFeatureLevel(envelope, stream.FeatureLevel)); err != nil {
+	if err := errors.Join(stream.SetTime(envelope, stream.TimeOf(at)),
+		stream.SetFeatureLevel(envelope, stream.FeatureLevel)); err != nil {
 		panic(err)
 	}
 	m.mu.Lock()

@@ -136,7 +136,8 @@ func TestTheSlowestReaderIsEndedToFreeMemory(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const size = 1 << 20
 			data := []byte(strings.Repeat("x", size))
-			r := immediateBackend{stream.Chunk{Info: stream.Info{ContentType: "text/plain", Closed: true}, Body: [][]byte{data}, Release: func() {}}}
+			r := immediateBackend{stream.Chunk{Info: stream.Info{ContentType: "text/plain", Closed: true},
+				Body: [][]byte{data}, Release: func() {}}}
 			s, err := httpapi.New(httpapi.Config{OutgoingBytesMax: 3*size + size/2}, r, r, r)
 			if err != nil {
 				t.Fatal(err)

@@ -77,7 +77,8 @@ func TestListingReturnsEachStreamOnce(t *testing.T) {
 	if got := listed(t, s, "").names(); len(got) != 30 {
 		t.Errorf("without a prefix: %v", got)
 	}
-	if got := listed(t, s, "prefix=logs%252f").names(); !slices.Equal(got, []string{"logs%2F00"}) { // The prefix can have any spelling.
+	// The prefix can have any spelling.
+	if got := listed(t, s, "prefix=logs%252f").names(); !slices.Equal(got, []string{"logs%2F00"}) {
 		t.Errorf("an escaped slash: %v", got)
 	}
 }
@@ -95,8 +96,10 @@ func TestListingDescribesStreams(t *testing.T) {
 			t.Fatalf("the listing contains %v", got)
 		}
 		b, f := p.Streams[0], p.Streams[1]
-		if b.ContentType != "application/octet-stream" || b.NextOffset != strings.ReplaceAll(stream.Offset{Incarnation: 2}.String(), "_", "") ||
-			b.Closed || b.CreatedAt != "2000-01-01T00:00:00Z" || b.ExpiresAt != "2100-01-01T00:00:00Z" || b.TTLSeconds != nil || b.ForkedFrom != "" {
+		if b.ContentType != "application/octet-stream" ||
+			b.NextOffset != strings.ReplaceAll(stream.Offset{Incarnation: 2}.String(), "_", "") ||
+			b.Closed || b.CreatedAt != "2000-01-01T00:00:00Z" || b.ExpiresAt != "2100-01-01T00:00:00Z" ||
+			b.TTLSeconds != nil || b.ForkedFrom != "" {
 			t.Errorf("b is %+v", b)
 		}
 		if f.ContentType != "application/json" || f.ForkedFrom != "a" || f.TTLSeconds == nil || *f.TTLSeconds != 60 || f.Closed {
@@ -150,7 +153,8 @@ func TestListingScansALimitedNumberOfStreams(t *testing.T) {
 	cfg := httpapi.Config{Authenticator: authenticator, ListingSecret: secret}
 	one, other := n.serve(cfg), n.serve(cfg)
 	first = listed(t, one, "", "Authorization", key)
-	if got := listed(t, other, "after="+url.QueryEscape(first.Next), "Authorization", key); !slices.Equal(got.names(), []string{"b"}) {
+	if got := listed(t, other, "after="+url.QueryEscape(first.Next), "Authorization", key); !slices.Equal(got.names(),
+		[]string{"b"}) {
 		t.Fatalf("the second page of another node is %+v", got)
 	}
 }

@@ -70,7 +70,8 @@ func TestEachRequestHasOneLogLine(t *testing.T) {
 		{http.MethodGet, "/v1/stream/gid://app/R/1?offset=-1&live=long-poll", "", map[string]any{
 			"ds.operation": "poll", "ds.live_mode": "long-poll",
 		}},
-		{http.MethodDelete, "/v1/stream/gid://app/R/1", "", map[string]any{"ds.operation": "delete", "http.response.status_code": 204.0}},
+		{http.MethodDelete, "/v1/stream/gid://app/R/1", "",
+			map[string]any{"ds.operation": "delete", "http.response.status_code": 204.0}},
 		{http.MethodGet, "/elsewhere", "", map[string]any{"ds.operation": "other", "ds.error_code": "NOT_FOUND"}},
 	} {
 		before := len(out.requests(t))

@@ -72,7 +72,8 @@ func TestProblemDetails(t *testing.T) {
 	n := newNode(t)
 	n.apply(true, create("s", text, "x"), stream.Append{Name: "s", Close: true})
 	s := n.serve(httpapi.Config{})
-	a := do(s, http.MethodPost, "/v1/stream/s?token=secret", "[1]", "Content-Type", "application/json", "Origin", "https://app.example")
+	a := do(s, http.MethodPost, "/v1/stream/s?token=secret", "[1]", "Content-Type", "application/json", "Origin",
+		"https://app.example")
 	a.want(t, 409, "Stream-Closed", "true", "Stream-Next-Offset", "0000000000000001_0000000000000001",
 		"X-Content-Type-Options", "nosniff", "Cross-Origin-Resource-Policy", "cross-origin", "Access-Control-Allow-Origin", "*")
 	var got map[string]any
@@ -99,7 +100,8 @@ func TestWritesToAFullDiskReturn507(t *testing.T) {
 	for _, method := range []string{http.MethodPut, http.MethodPost} {
 		a := do(s, method, "/v1/stream/s", "x", "Content-Type", "text/plain")
 		a.want(t, 507, "Retry-After", "5", "Content-Type", "application/problem+json")
-		for _, part := range []string{`"reason":"INSUFFICIENT_STORAGE"`, `"code":"UNAVAILABLE"`, `"status":507`, "nothing was written"} {
+		for _, part := range []string{`"reason":"INSUFFICIENT_STORAGE"`, `"code":"UNAVAILABLE"`, `"status":507`,
+			"nothing was written"} {
 			if !strings.Contains(a.text(), part) {
 				t.Fatalf("got %s, want it to contain %s", a.text(), part)
 			}
@@ -306,7 +308,8 @@ func TestBodiesOfAllLengthsAreStored(t *testing.T) {
 	for i, length := range []int{1, 511, 8 << 10, 8<<10 + 1, 1 << 20, 1<<20 + 1, 3<<20 + 7} {
 		want := strings.Repeat("0123456789abcdef", length/16+1)[:length]
 		for _, method := range []string{http.MethodPut, http.MethodPost} {
-			for kind, reader := range map[string]io.Reader{"known": strings.NewReader(want), "chunked": struct{ io.Reader }{strings.NewReader(want)}} {
+			for kind, reader := range map[string]io.Reader{"known": strings.NewReader(want),
+				"chunked": struct{ io.Reader }{strings.NewReader(want)}} {
 				name := fmt.Sprint(web.URL, "/v1/stream/", method, kind, i)
 				if method == http.MethodPost {
 					send(t, http.MethodPut, name, nil)

@@ -42,7 +42,8 @@ func TestSlowReadersAreDisconnectedOverTLS(t *testing.T) {
 				}
 			}
 			reused := false
-			trace := httptrace.WithClientTrace(t.Context(), &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { reused = i.Reused }})
+			trace := httptrace.WithClientTrace(t.Context(),
+				&httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { reused = i.Reused }})
 			r, err := http.NewRequestWithContext(trace, http.MethodHead, server.URL+"/v1/stream/s", nil)
 			if err != nil {
 				t.Fatal(err)

@@ -158,9 +158,11 @@ func TestStateOffsetsAreAddedOnceForAllReaders(t *testing.T) {
 		}
 	})
 	if allocs > raceAllocs || database.calls != 1 || string(chunk.Body[0]) != body {
-		t.Fatalf("%v allocations, %d calls of EachEnd, body %q; want at most %v, 1, %q", allocs, database.calls, chunk.Body[0], raceAllocs, body)
+		t.Fatalf("%v allocations, %d calls of EachEnd, body %q; want at most %v, 1, %q", allocs, database.calls,
+			chunk.Body[0], raceAllocs, body)
 	}
-	if text := string(chunk.Memo.Load().(*sharedEvents).events.text()); !strings.Contains(text, `"offset":"0000000000000001_0000000000000035"`) {
+	if text := string(chunk.Memo.Load().(*sharedEvents).events.text()); !strings.Contains(text,
+		`"offset":"0000000000000001_0000000000000035"`) {
 		t.Fatalf("got %q", text)
 	}
 }

@@ -403,7 +403,8 @@ func testReadersOfSharedEventsKeepTheirCursors(t *testing.T, newNode newNodeFunc
 		want := []string(nil)
 		for i := range 5 {
 			payload := []byte{0xff, byte(i)}
-			n.apply(true, stream.Append{Name: "s", ContentType: "application/octet-stream", Close: i == 4, Body: stream.Payload{Data: payload}})
+			n.apply(true, stream.Append{Name: "s", ContentType: "application/octet-stream", Close: i == 4,
+				Body: stream.Payload{Data: payload}})
 			want = append(want, base64.StdEncoding.EncodeToString(payload))
 			synctest.Wait()
 		}

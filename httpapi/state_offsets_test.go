@@ -59,7 +59,8 @@ func TestStateOffsetsChangeOnlyTheBody(t *testing.T) {
 		t.Errorf("got headers %v, want those of %v", a.header, stored.header)
 	}
 	keys, offsets := eventOffsets(t, a.text())
-	if got := strings.Join(keys, ""); got != "123" || len(keys) != 4 || offsets[3] != "" || offsets[1] != offsets[2] || offsets[0] == offsets[1] {
+	if got := strings.Join(keys, ""); got != "123" || len(keys) != 4 || offsets[3] != "" || offsets[1] != offsets[2] ||
+		offsets[0] == offsets[1] {
 		t.Fatalf("got %s", a.text())
 	}
 	for i, want := range map[int]string{0: "23", 1: "", 2: ""} { // A reader can continue with each offset.

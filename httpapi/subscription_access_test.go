@@ -35,14 +35,16 @@ func TestSubscriptionPermissions(t *testing.T) {
 	}
 	worker("GET", "/v1/stream/__ds/subscriptions", "").want(t, 403)
 	worker("GET", "/v1/stream/__ds/jwks.json", "").want(t, 200)
-	with([]string{"read", "append", "create", "delete"}, "events/**")("POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 403)
+	with([]string{"read", "append", "create", "delete"}, "events/**")("POST", subscriptionsPath+"p/claim",
+		`{"worker":"one"}`).want(t, 403)
 	worker("POST", subscriptionsPath+"p/claim", `{"worker":"one"}`).want(t, 200)
 	authenticator, key := authenticatorWith(t, []string{"read"}, "**")
 	gated := n.serve(httpapi.Config{Subscriptions: n, Webhooks: k, Authenticator: authenticator})
 	do(gated, "POST", subscriptionsPath+"p/ack", `{}`, "Authorization", key).wantRejection(t, 401, "TOKEN_INVALID")
 	sub, _ := n.Subscription("p")
 	token, _ := k.NewToken(t.Context(), sub.Number, 1)
-	do(gated, "POST", subscriptionsPath+"p/release", `{"wake_id":"`+sub.WakeID+`","generation":1}`, "Authorization", "Bearer "+token).want(t, 204)
+	do(gated, "POST", subscriptionsPath+"p/release", `{"wake_id":"`+sub.WakeID+`","generation":1}`, "Authorization",
+		"Bearer "+token).want(t, 204)
 	with([]string{"admin"}, "**")("DELETE", subscriptionsPath+"p", "").want(t, 204)
 }
 
@@ -84,7 +86,8 @@ func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
 		"subscribe to rooms":    {[]string{"subscribe"}, []string{"room/**"}, ofRooms},
 		"subscribe to one room": {[]string{"subscribe"}, []string{"room/a"}, nil},
 		"all but subscribe":     {[]string{"read", "append", "create", "delete"}, []string{"**"}, nil},
-		"rooms and wake":        {[]string{"subscribe", "append"}, []string{"room/**", "wake/*"}, append([]string{"create pulled", "show pulled"}, ofRooms...)},
+		"rooms and wake": {[]string{"subscribe", "append"}, []string{"room/**", "wake/*"},
+			append([]string{"create pulled", "show pulled"}, ofRooms...)},
 		"subscribe to all": {[]string{"subscribe"}, []string{"**"}, slices.DeleteFunc(slices.Clone(all), func(s string) bool {
 			return strings.Contains(s, "pulled") || s == "list" || s == "delete none"
 		})},
@@ -105,7 +108,8 @@ func TestSubscriptionsNeedPermissionsForAllTheirStreams(t *testing.T) {
 				if got := a.status != 403; got != wanted {
 					t.Errorf("%s: got %d %s", what, a.status, a.text())
 				}
-				if !wanted && (len(n.submitted) != written || strings.Contains(a.text(), "secret") && !strings.Contains(r.path+r.body, "secret")) {
+				if !wanted && (len(n.submitted) != written || strings.Contains(a.text(), "secret") &&
+					!strings.Contains(r.path+r.body, "secret")) {
 					t.Errorf("%s: %d commands, and the response %s", what, len(n.submitted)-written, a.text())
 				}
 			}
@@ -159,8 +163,9 @@ func TestWakeTokensAreValidOnlyForTheirWake(t *testing.T) {
 	written := len(n.submitted)
 	for path, method := range map[string]string{
 		"events/a?offset=-1": "GET", "events/a": "POST", "events/b": "PUT", "wake/pool": "DELETE",
-		"__ds/subscriptions": "GET", "__ds/subscriptions/p": "GET", "__ds/subscriptions/r": "PUT", "__ds/subscriptions/p/streams": "POST",
-		"__ds/subscriptions/p/claim": "POST", "__ds/subscriptions/q/ack": "POST", "__ds/subscriptions/q/release": "POST",
+		"__ds/subscriptions": "GET", "__ds/subscriptions/p": "GET", "__ds/subscriptions/r": "PUT",
+		"__ds/subscriptions/p/streams": "POST",
+		"__ds/subscriptions/p/claim":   "POST", "__ds/subscriptions/q/ack": "POST", "__ds/subscriptions/q/release": "POST",
 	} {
 		a := do(s, method, "/v1/stream/"+path, body, "Authorization", "Bearer "+token, "Content-Type", "application/json")
 		if a.status != 401 {

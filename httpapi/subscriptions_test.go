@@ -88,7 +88,8 @@ func (a *response) wantRejection(t *testing.T, status int, code string) map[stri
 	a.want(t, status, "Content-Type", "application/problem+json", "Cache-Control", "no-store")
 	m := a.parseJSON(t)
 	e, _ := m["error"].(map[string]any)
-	if e["code"] != code || m["reason"] != code || e["message"] == "" || m["detail"] != e["message"] || m["status"] != float64(status) {
+	if e["code"] != code || m["reason"] != code || e["message"] == "" || m["detail"] != e["message"] ||
+		m["status"] != float64(status) {
 		t.Fatalf("got %s, want %s", a.text(), code)
 	}
 	return e
@@ -107,7 +108,8 @@ func TestSubscriptionsHaveTheFormatOfTheProtocol(t *testing.T) {
 		`{"path":"events/old","link_type":"glob","acked_offset":"0000000000000001_0000000000000002"},` +
 		`{"path":"m/a","link_type":"explicit","acked_offset":"0000000000000000_0000000000000000"},` +
 		`{"path":"m/b","link_type":"explicit","acked_offset":"0000000000000000_0000000000000000"}],` +
-		`"webhook":{"url":"https://h.example/x","signing":{"alg":"ed25519","kid":"ds_1","jwks_url":"https://a.example/v1/stream/__ds/jwks.json"}},` +
+		`"webhook":{"url":"https://h.example/x","signing":{"alg":"ed25519","kid":"ds_1",` +
+		`"jwks_url":"https://a.example/v1/stream/__ds/jwks.json"}},` +
 		`"wake_stream":null,"lease_ttl_ms":1000,"created_at":"2030-03-17T17:46:40.000Z","status":"active","description":"d"}`
 	if got := a.text(); got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
@@ -117,7 +119,8 @@ func TestSubscriptionsHaveTheFormatOfTheProtocol(t *testing.T) {
 	if got := again.text(); got != want { // The base URL is that of the first request. It is not part of the configuration.
 		t.Fatalf("got  %s\nwant %s", got, want)
 	}
-	do(s, "PUT", subscriptionsPath+"s%201", strings.Replace(webhookConfig, `"d"`, `"e"`, 1)).wantRejection(t, 409, "SUBSCRIPTION_ALREADY_EXISTS")
+	do(s, "PUT", subscriptionsPath+"s%201", strings.Replace(webhookConfig, `"d"`, `"e"`, 1)).wantRejection(t, 409,
+		"SUBSCRIPTION_ALREADY_EXISTS")
 	if got := do(s, "GET", subscriptionsPath+"s%201", "").text(); got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
 	}
@@ -229,7 +232,8 @@ func newClaimedSubscription(t *testing.T) (n *testNode, s *httpapi.Server, token
 	a.want(t, 200, "Content-Type", "application/json")
 	number := sequenceOf(t, n, "p")
 	want := fmt.Sprintf(`{"wake_id":"w_2","generation":1,"token":"%d.1",`+
-		`"streams":[{"path":"events/a","link_type":"glob","acked_offset":"%s","tail_offset":"%s","has_pending":true}],"lease_ttl_ms":30000}`,
+		`"streams":[{"path":"events/a","link_type":"glob","acked_offset":"%s","tail_offset":"%s","has_pending":true}],`+
+		`"lease_ttl_ms":30000}`,
 		number, tail[:17]+"0000000000000000", tail)
 	if got := a.text(); got != want {
 		t.Fatalf("got  %s\nwant %s", got, want)
@@ -277,9 +281,11 @@ func TestClaimAndAck(t *testing.T) {
 	ack(fmt.Sprintf(`{"wake_id":%q}`, wake), auth...).wantRejection(t, 409, "FENCED")
 	ack(`{"wake_id":7}`, auth...).wantRejection(t, 400, "INVALID_REQUEST")
 	for _, offset := range []string{"-1", "now", "x", tail[:len(tail)-1] + "9"} {
-		ack(fmt.Sprintf(`{"wake_id":%q,"generation":1,"acks":[{"stream":"events/a","offset":%q}]}`, wake, offset), auth...).wantRejection(t, 409, "INVALID_OFFSET")
+		ack(fmt.Sprintf(`{"wake_id":%q,"generation":1,"acks":[{"stream":"events/a","offset":%q}]}`, wake, offset),
+			auth...).wantRejection(t, 409, "INVALID_OFFSET")
 	}
-	ack(fmt.Sprintf(`{"wake_id":%q,"generation":1,"acks":[{"stream":"events/none","offset":%q}]}`, wake, tail), auth...).wantRejection(t, 409, "INVALID_OFFSET")
+	ack(fmt.Sprintf(`{"wake_id":%q,"generation":1,"acks":[{"stream":"events/none","offset":%q}]}`, wake, tail),
+		auth...).wantRejection(t, 409, "INVALID_OFFSET")
 	do(s, "POST", subscriptionsPath+"p/callback", beat, auth...).wantRejection(t, 400, "INVALID_REQUEST")
 	ack(beat, auth...).want(t, 200)
 	done := fmt.Sprintf(`{"wake_id":%q,"generation":1,"acks":[{"path":"events/a","offset":%q}],"done":true}`, wake, tail)
@@ -296,7 +302,8 @@ func TestClaimAndAck(t *testing.T) {
 
 func TestReleasedWorkCanBeClaimedAgain(t *testing.T) {
 	n, s, token, wake, _ := newClaimedSubscription(t)
-	do(s, "POST", subscriptionsPath+"p/release", fmt.Sprintf(`{"wake_id":%q,"generation":1}`, wake), "Authorization", token).want(t, 204)
+	do(s, "POST", subscriptionsPath+"p/release", fmt.Sprintf(`{"wake_id":%q,"generation":1}`, wake), "Authorization",
+		token).want(t, 204)
 	do(s, "POST", subscriptionsPath+"p/claim", `{"worker":""}`).wantRejection(t, 400, "INVALID_REQUEST")
 	do(s, "POST", subscriptionsPath+"p/claim", `{"worker":"two"}`).want(t, 200)
 	if text := readAll(t, n, "wake/pool"); strings.Count(text, `"generation":2`) != 1 {

@@ -94,7 +94,8 @@ func (in inputs) create() (method, target, body string, headers []string) {
 		headers = append(headers, "Stream-Ttl", in.integer())
 	case 1:
 		headers = append(headers, "Stream-Expires-At", in.pick(
-			"0000-01-01T00:00:00+23:59", "1970-01-01T00:00:00Z", "9999-12-31T23:59:59-23:59", "2100-01-01T00:00:00."+in.text(2000, "1", "9")+"Z"))
+			"0000-01-01T00:00:00+23:59", "1970-01-01T00:00:00Z", "9999-12-31T23:59:59-23:59",
+			"2100-01-01T00:00:00."+in.text(2000, "1", "9")+"Z"))
 	}
 	if in.IntN(3) == 0 {
 		headers = append(headers, "Stream-Forked-From", "/v1/stream/"+in.path(), "Stream-Fork-Offset", in.offset())
@@ -104,7 +105,8 @@ func (in inputs) create() (method, target, body string, headers []string) {
 }
 
 func (in inputs) append() (method, target, body string, headers []string) {
-	headers = append(in.some("Stream-Seq", in.text(1024, "a", "é", "\xff"), "Stream-Closed", "true", "If-Match", `"`+in.offset()+`"`),
+	headers = append(in.some("Stream-Seq", in.text(1024, "a", "é", "\xff"), "Stream-Closed", "true", "If-Match",
+		`"`+in.offset()+`"`),
 		"Content-Type", in.contentType())
 	if in.IntN(2) == 0 {
 		headers = append(headers, "Producer-Id", in.text(1024, "a", "é", "\xff", " "),

@@ -99,7 +99,8 @@ func FuzzPeerPort(f *testing.F) {
 	const methodBatch, methodOther = 1, 2
 	envelope := stream.AppendToEnvelope(stream.NewEnvelope(nil),
 		stream.Append{Name: "a", ContentType: "text/plain", Body: stream.Payload{Data: []byte("hello")}})
-	conversation := sentBy(f, frame{id: 1, code: methodBatch, body: envelope}, frame{id: 2, code: methodOther, body: []byte(`{"node_id":"n2"}`)})
+	conversation := sentBy(f, frame{id: 1, code: methodBatch, body: envelope},
+		frame{id: 2, code: methodOther, body: []byte(`{"node_id":"n2"}`)})
 	for _, token := range []bool{false, true} {
 		f.Add(conversation, token)
 	}

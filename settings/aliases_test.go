@@ -89,5 +89,6 @@ func TestNotesNameTheSourceOfADeprecatedName(t *testing.T) {
 		t.Errorf("notes about names that are not deprecated: %q, %v", l.Notes, err)
 	}
 	_, err = loadServe(t, nil, []string{"DS_SERVER__PORT=1", "DS_SERVER__BIND_ADDRESS=:1"})
-	wantError(t, err, "[load_config] server.port: DS_SERVER__BIND_ADDRESS and DS_SERVER__PORT set the same value; remove one of them")
+	wantError(t, err, "[load_config] server.port: DS_SERVER__BIND_ADDRESS and DS_SERVER__PORT set the same value; "+
+		"remove one of them")
 }

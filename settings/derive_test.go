@@ -57,7 +57,8 @@ func TestStreamsAreLimitedByDefaultInMemoryOnly(t *testing.T) {
 	}{
 		"on disk":   {nil, nil, stream.Limits{}},
 		"in memory": {[]string{"--storage-mode=memory"}, nil, stream.Limits{StreamBytes: 10 << 20, TotalBytes: 100 << 20}},
-		"set":       {[]string{"--max-stream-bytes=5MiB", "--max-total-bytes=7"}, nil, stream.Limits{StreamBytes: 5 << 20, TotalBytes: 7}},
+		"set": {[]string{"--max-stream-bytes=5MiB", "--max-total-bytes=7"}, nil,
+			stream.Limits{StreamBytes: 5 << 20, TotalBytes: 7}},
 		"disabled": {[]string{"--storage-mode=memory", "--max-stream-bytes=0", "--max-total-bytes=0"}, nil,
 			stream.Limits{}},
 		"other name": {nil, []string{"DS_LIMITS__MAX_MEMORY_BYTES=104857600"}, stream.Limits{TotalBytes: 100 << 20}},

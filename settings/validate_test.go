@@ -38,36 +38,42 @@ func TestSettingsAreCheckedTogether(t *testing.T) {
 		args []string
 		want string // "" if the settings are valid
 	}{
-		"no data directory":        {[]string{}, "[validate_config] storage.data_dir (--data-dir)"},
-		"defaults":                 {[]string{"--data-dir=d"}, ""},
-		"node ID with a slash":     {[]string{"--data-dir=d", "--node-id=a/b"}, "[validate_config] cluster.node_id (--node-id)"},
-		"long node ID":             {[]string{"--data-dir=d", "--node-id=" + strings.Repeat("x", 65)}, "(--node-id)"},
-		"all interfaces":           {[]string{"--data-dir=d", "--peer-addr=0.0.0.0:4438"}, "[validate_config] cluster.advertise_host (--advertise-host)"},
+		"no data directory":    {[]string{}, "[validate_config] storage.data_dir (--data-dir)"},
+		"defaults":             {[]string{"--data-dir=d"}, ""},
+		"node ID with a slash": {[]string{"--data-dir=d", "--node-id=a/b"}, "[validate_config] cluster.node_id (--node-id)"},
+		"long node ID":         {[]string{"--data-dir=d", "--node-id=" + strings.Repeat("x", 65)}, "(--node-id)"},
+		"all interfaces": {[]string{"--data-dir=d", "--peer-addr=0.0.0.0:4438"},
+			"[validate_config] cluster.advertise_host (--advertise-host)"},
 		"no host":                  {[]string{"--data-dir=d", "--peer-addr=:4438"}, "(--advertise-host)"},
 		"advertised host":          {[]string{"--data-dir=d", "--peer-addr=0.0.0.0:4438", "--advertise-host=me"}, ""},
 		"all IPv6 interfaces":      {[]string{"--data-dir=d", "--peer-addr=[::]:4438"}, "(--advertise-host)"},
 		"peer port = client port":  {[]string{"--data-dir=d", "--peer-addr=127.0.0.1:4437"}, "(--peer-addr)"},
 		"gossip port = peer port":  {[]string{"--data-dir=d", "--gossip-addr=127.0.0.1:4438"}, "(--gossip-addr)"},
 		"same port, other address": {[]string{"--data-dir=d", "--addr=127.0.0.2:4438"}, ""},
-		"random ports":             {[]string{"--data-dir=d", "--addr=127.0.0.1:0", "--peer-addr=127.0.0.1:0", "--gossip-addr=127.0.0.1:0"}, ""},
-		"election < heartbeat":     {[]string{"--data-dir=d", "--raft-election-timeout=10ms"}, "(--raft-election-timeout)"},
-		"lease > heartbeat":        {[]string{"--data-dir=d", "--raft-leader-lease-timeout=1s"}, "(--raft-leader-lease-timeout)"},
-		"soft < hard watermark":    {[]string{"--data-dir=d", "--disk-soft-free=1GiB", "--disk-hard-free=2GiB"}, "(--disk-soft-free)"},
+		"random ports": {[]string{"--data-dir=d", "--addr=127.0.0.1:0", "--peer-addr=127.0.0.1:0",
+			"--gossip-addr=127.0.0.1:0"}, ""},
+		"election < heartbeat":  {[]string{"--data-dir=d", "--raft-election-timeout=10ms"}, "(--raft-election-timeout)"},
+		"lease > heartbeat":     {[]string{"--data-dir=d", "--raft-leader-lease-timeout=1s"}, "(--raft-leader-lease-timeout)"},
+		"soft < hard watermark": {[]string{"--data-dir=d", "--disk-soft-free=1GiB", "--disk-hard-free=2GiB"}, "(--disk-soft-free)"},
 		"soft < hard percentage": {[]string{"--data-dir=d", "--disk-soft-free=2%", "--disk-hard-free=5%"},
 			"[validate_config] storage.disk_soft_free (--disk-soft-free): 2% is less than storage.disk_hard_free, 5%"},
 		"relative base path":     {[]string{"--data-dir=d", "--stream-base-path=v1"}, "(--stream-base-path)"},
 		"base path with a query": {[]string{"--data-dir=d", "--stream-base-path=/v1?x"}, "(--stream-base-path)"},
 		"base path of the admin API": {[]string{"--data-dir=d", "--stream-base-path=/v1/cluster"},
 			"[validate_config] http.stream_base_path (--stream-base-path)"},
-		"body too large for Raft": {[]string{"--data-dir=d", "--max-body-bytes=33MiB"}, "[load_config] limits.max_body_bytes (--max-body-bytes)"},
-		"memory with other nodes": {[]string{"--storage-mode=memory", "--join=a:1"}, "[validate_config] storage.mode (--storage-mode): " +
-			"memory supports only a single node; remove this setting or cluster.join (--join)"},
+		"body too large for Raft": {[]string{"--data-dir=d", "--max-body-bytes=33MiB"},
+			"[load_config] limits.max_body_bytes (--max-body-bytes)"},
+		"memory with other nodes": {[]string{"--storage-mode=memory", "--join=a:1"},
+			"[validate_config] storage.mode (--storage-mode): " +
+				"memory supports only a single node; remove this setting or cluster.join (--join)"},
 		"memory for three nodes": {[]string{"--storage-mode=memory", "--bootstrap-expect=3"}, "[validate_config] storage.mode " +
 			"(--storage-mode): memory supports only a single node; remove this setting or cluster.bootstrap_expect (--bootstrap-expect)"},
 		"memory":                       {[]string{"--storage-mode=memory"}, ""},
 		"memory with a data directory": {[]string{"--storage-mode=memory", "--data-dir=d"}, ""},
-		"port out of range":            {[]string{"--data-dir=d", "--addr=127.0.0.1:70000"}, "[load_config] server.bind_address (--addr)"},
-		"no nodes expected":            {[]string{"--data-dir=d", "--bootstrap-expect=0"}, "[load_config] cluster.bootstrap_expect (--bootstrap-expect)"},
+		"port out of range": {[]string{"--data-dir=d", "--addr=127.0.0.1:70000"},
+			"[load_config] server.bind_address (--addr)"},
+		"no nodes expected": {[]string{"--data-dir=d", "--bootstrap-expect=0"},
+			"[load_config] cluster.bootstrap_expect (--bootstrap-expect)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := load(t, Serve, c.args, nil)
@@ -159,10 +165,12 @@ func TestClientTLSIsChecked(t *testing.T) {
 		"tls with authorities": {append(tls, "--tls-client-ca=a"),
 			[]string{"transport.tls.client_ca_path (--tls-client-ca): transport.mode tls does not use client certificates"}},
 		"http with files": {[]string{"--tls-cert=c", "--tls-alpn=h2"}, []string{
-			"transport.tls.cert_path (--tls-cert): transport.mode is http", "transport.tls.alpn_protocols (--tls-alpn): transport.mode is http"}},
-		"http2 without TLS":     {[]string{"--http-versions=http2"}, []string{"http2 needs transport.mode tls or mtls"}},
-		"h2c with TLS":          {append(tls, "--http-versions=h2c"), []string{"h2c needs transport.mode http"}},
-		"minimum above maximum": {[]string{"--tls-min-version=1.3", "--tls-max-version=1.2"}, []string{"1.3 is higher than transport.tls.max_version, 1.2"}},
+			"transport.tls.cert_path (--tls-cert): transport.mode is http",
+			"transport.tls.alpn_protocols (--tls-alpn): transport.mode is http"}},
+		"http2 without TLS": {[]string{"--http-versions=http2"}, []string{"http2 needs transport.mode tls or mtls"}},
+		"h2c with TLS":      {append(tls, "--http-versions=h2c"), []string{"h2c needs transport.mode http"}},
+		"minimum above maximum": {[]string{"--tls-min-version=1.3", "--tls-max-version=1.2"},
+			[]string{"1.3 is higher than transport.tls.max_version, 1.2"}},
 		"ALPN with an unsupported protocol": {append(tls, "--tls-alpn=h2,http/1.1"),
 			[]string{"h2 is offered, but transport.http.versions does not contain http2"}},
 		"ALPN without a supported protocol": {append(tls, "--http-versions=http1,http2", "--tls-alpn=http/1.1"),
@@ -175,8 +183,9 @@ func TestClientTLSIsChecked(t *testing.T) {
 
 func TestProductionProfilesRequireRestrictedAccess(t *testing.T) {
 	checkRejected(t, map[string]rejected{
-		"authentication": {[]string{"--profile=prod-tls"}, []string{"[validate_config] auth: profile prod-tls requires authentication"}},
-		"origins":        {[]string{"--profile=prod"}, []string{"[validate_config] http.cors_origins (--cors-origins)"}},
+		"authentication": {[]string{"--profile=prod-tls"},
+			[]string{"[validate_config] auth: profile prod-tls requires authentication"}},
+		"origins": {[]string{"--profile=prod"}, []string{"[validate_config] http.cors_origins (--cors-origins)"}},
 	})
 	checkAccepted(t, "--profile=prod", "--cors-origins=https://a.example", "--auth-keys=k")
 	checkAccepted(t, "--profile=prod", "--allow-wildcard-cors=true", "--allow-anonymous=true")

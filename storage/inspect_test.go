@@ -17,11 +17,12 @@ func TestMissingRecordsAtEndOfStreamAreDetected(t *testing.T) {
 		stored uint64 // Globals.Stored
 		want   string // part of the error, or ""
 	}{
-		"none":                        {func(*Batch) {}, 35, ""},
-		"the last one":                {func(b *Batch) { free(b, 5, 20, 30) }, 35, "have 25 bytes, want 35"},
-		"records in the stored state": {func(b *Batch) { free(b, 5, 10, 30) }, 15, `records of stream "a", which ends at 20, are missing`},
-		"all":                         {func(b *Batch) { free(b, 5, 0, 30) }, 5, `"a", which ends at 20`},
-		"an additional record":        {func(b *Batch) { putRecord(b, 5, 30, 4) }, 35, "have 39 bytes, want 35"},
+		"none":         {func(*Batch) {}, 35, ""},
+		"the last one": {func(b *Batch) { free(b, 5, 20, 30) }, 35, "have 25 bytes, want 35"},
+		"records in the stored state": {func(b *Batch) { free(b, 5, 10, 30) }, 15,
+			`records of stream "a", which ends at 20, are missing`},
+		"all":                  {func(b *Batch) { free(b, 5, 0, 30) }, 5, `"a", which ends at 20`},
+		"an additional record": {func(b *Batch) { putRecord(b, 5, 30, 4) }, 35, "have 39 bytes, want 35"},
 		"a fork without records": {func(b *Batch) {
 			putState(b, "b", stream.State{Incarnation: 6, OwnStart: 9, End: 9})
 		}, 35, ""},

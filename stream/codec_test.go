@@ -43,17 +43,21 @@ var sampleOffset = Offset{7, 300}
 // sampleCommands returns commands with all fields and without optional fields.
 func sampleCommands(t testing.TB) (names []string, commands map[string]Command) {
 	names = []string{"create-bare", "create-full", "create-fork", "create-fork-raw", "create-fork-tail", "create-json",
-		"append-bare", "append-full", "append-json", "append-if-match", "close", "delete", "touch", "expire", "open-session", "checksum-range", "subscription-command",
+		"append-bare", "append-full", "append-json", "append-if-match", "close", "delete", "touch", "expire",
+		"open-session", "checksum-range", "subscription-command",
 		"create-retention", "trim", "trim-to", "erase"}
 	return names, map[string]Command{
 		"create-bare": Create{Name: "a"},
-		"create-full": Create{Name: "a/b", ContentType: "text/plain", Lifetime: ttl(t, 3600), Closed: true, Body: Payload{Data: []byte("hi")}},
+		"create-full": Create{Name: "a/b", ContentType: "text/plain", Lifetime: ttl(t, 3600), Closed: true,
+			Body: Payload{Data: []byte("hi")}},
 		"create-fork": Create{Name: "f", Lifetime: expiresAt(t, 1896091200250),
 			Fork: &Fork{Source: "a//b", Offset: &sampleOffset, SubOffset: 3}},
-		"create-fork-raw":  Create{Name: "f", Body: Payload{Data: []byte("[1, 2]"), Raw: true}, Fork: &Fork{Source: "a", Offset: &Offset{}}},
+		"create-fork-raw": Create{Name: "f", Body: Payload{Data: []byte("[1, 2]"), Raw: true},
+			Fork: &Fork{Source: "a", Offset: &Offset{}}},
 		"create-fork-tail": Create{Name: "f", Fork: &Fork{Source: "a"}},
-		"create-json":      Create{Name: "j", ContentType: "application/json", Body: Payload{Data: []byte("1,{},"), Messages: []uint32{2, 3}}},
-		"append-bare":      Append{Name: "a", ContentType: "text/plain", Body: Payload{Data: []byte("x")}},
+		"create-json": Create{Name: "j", ContentType: "application/json",
+			Body: Payload{Data: []byte("1,{},"), Messages: []uint32{2, 3}}},
+		"append-bare": Append{Name: "a", ContentType: "text/plain", Body: Payload{Data: []byte("x")}},
 		"append-full": Append{Name: "a", ContentType: "text/plain", Body: Payload{Data: []byte("x\x00\xff")}, Seq: "00\xff1",
 			Producer: &Producer{"p-1", IntegerMax, 128}, Close: true},
 		"append-json": Append{Name: "j", ContentType: "application/json",
@@ -198,8 +202,10 @@ func TestResultBytesAreGolden(t *testing.T) {
 func sampleStates(t testing.TB) (names []string, states map[string]State) {
 	return []string{"bare", "full", "fork", "trimmed", "retained-for-fork"}, map[string]State{
 		"bare": {Incarnation: 1, ContentType: "text/plain"},
-		"full": {Incarnation: 300, ContentType: "application/json", Lifetime: ttl(t, 60), CreatedAt: 1896091200250, Deadline: 1896091260250,
-			IndexedDeadline: 1896091255250, End: 70000, Seq: "b\xff", Closed: true, ClosedBy: &Producer{"p", 2, 9}, ForkCount: 3, SoftDeleted: true},
+		"full": {Incarnation: 300, ContentType: "application/json", Lifetime: ttl(t, 60), CreatedAt: 1896091200250,
+			Deadline:        1896091260250,
+			IndexedDeadline: 1896091255250, End: 70000, Seq: "b\xff", Closed: true, ClosedBy: &Producer{"p", 2, 9},
+			ForkCount: 3, SoftDeleted: true},
 		"trimmed": {Incarnation: 1, ContentType: "text/plain", End: 1000, Retention: Retention{Bytes: 300, Age: 60},
 			Earliest: 700, FreedTo: 650, TrimAt: 1896091255250},
 		"retained-for-fork": {Incarnation: 1, ContentType: "text/plain", End: 1000, ForkCount: 1, Earliest: 700, FreedTo: 699,
@@ -231,7 +237,8 @@ func TestStateBytesAreGolden(t *testing.T) {
 	names = append(names, "outcome")
 	before, results := Session{UsedAt: 1896091200250, AnsweredBelow: 300}, sampleResults()
 	encoded["outcome"] = AppendSlot(nil, before, 302, results)
-	if s, sequence, got, err := DecodeSlot(encoded["outcome"]); err != nil || s != before || sequence != 302 || !reflect.DeepEqual(got, results) {
+	if s, sequence, got, err := DecodeSlot(encoded["outcome"]); err != nil || s != before || sequence != 302 ||
+		!reflect.DeepEqual(got, results) {
 		t.Fatalf("outcome: %v, %d, %v, %v", s, sequence, got, err)
 	}
 	golden(t, "states.golden", names, encoded)
@@ -265,7 +272,8 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 		"producer": func(b []byte) error { _, err := DecodeProducerState(b); return err },
 		"outcome":  func(b []byte) error { _, _, _, err := DecodeSlot(b); return err },
 	}
-	whole := map[string][][]byte{"results": {AppendResults(nil, sampleResults())}, "session": {AppendSession(nil, Session{9999, 77777})},
+	whole := map[string][][]byte{"results": {AppendResults(nil, sampleResults())},
+		"session":  {AppendSession(nil, Session{9999, 77777})},
 		"producer": {AppendProducerState(nil, ProducerState{1 << 30, 1 << 30})},
 		"outcome":  {AppendSlot(nil, Session{9999, 77777}, 77780, sampleResults())}}
 	_, commands := sampleCommands(t)

@@ -217,18 +217,21 @@ func TestAppendToClosedStream(t *testing.T) {
 		"close-only after append and close":   {closing(add("a", "y")), closeOnly, 0, "xy"},
 		"append and close repeated, no tuple": {closing(add("a", "y")), closing(add("a", "y")), Closed, "xy"},
 		"tuple repeated":                      {closing(by(add("a", "y"), "p", 1, 0)), closing(by(add("a", "y"), "p", 1, 0)), 0, "xy"},
-		"tuple repeated with another body":    {closing(by(add("a", "y"), "p", 1, 0)), closing(by(add("a", "zzz"), "p", 1, 0)), 0, "xy"},
-		"tuple repeated with another type":    {closing(by(add("a", "y"), "p", 1, 0)), Append{Name: "a", ContentType: "a/b", Body: Payload{Data: []byte("z")}, Producer: &Producer{"p", 1, 0}}, 0, "xy"},
-		"tuple repeated without close":        {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "y"), "p", 1, 0), 0, "xy"},
-		"tuple repeated, close-only":          {by(closeOnly, "p", 1, 0), by(closeOnly, "p", 1, 0), 0, "x"},
-		"next sequence":                       {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 1, 1), Closed, "xy"},
-		"other epoch":                         {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 2, 0), Closed, "xy"},
-		"stale epoch is closed, not fenced":   {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 0, 0), Closed, "xy"},
-		"other producer":                      {closing(by(add("a", "y"), "p", 1, 0)), closing(by(add("a", "y"), "q", 1, 0)), Closed, "xy"},
-		"other producer closes only":          {closing(by(add("a", "y"), "p", 1, 0)), by(closeOnly, "q", 0, 0), Closed, "xy"},
-		"producer after a plain close":        {closeOnly, by(closeOnly, "p", 0, 0), Closed, "x"},
-		"close-only after a producer's":       {closing(by(add("a", "y"), "p", 1, 0)), closeOnly, 0, "xy"},
-		"close-only ignores the type":         {closeOnly, Append{Name: "a", ContentType: "image/png", Close: true}, 0, "x"},
+		"tuple repeated with another body": {closing(by(add("a", "y"), "p", 1, 0)),
+			closing(by(add("a", "zzz"), "p", 1, 0)), 0, "xy"},
+		"tuple repeated with another type": {closing(by(add("a", "y"), "p", 1, 0)),
+			Append{Name: "a", ContentType: "a/b", Body: Payload{Data: []byte("z")}, Producer: &Producer{"p", 1, 0}}, 0, "xy"},
+		"tuple repeated without close":      {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "y"), "p", 1, 0), 0, "xy"},
+		"tuple repeated, close-only":        {by(closeOnly, "p", 1, 0), by(closeOnly, "p", 1, 0), 0, "x"},
+		"next sequence":                     {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 1, 1), Closed, "xy"},
+		"other epoch":                       {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 2, 0), Closed, "xy"},
+		"stale epoch is closed, not fenced": {closing(by(add("a", "y"), "p", 1, 0)), by(add("a", "z"), "p", 0, 0), Closed, "xy"},
+		"other producer": {closing(by(add("a", "y"), "p", 1, 0)),
+			closing(by(add("a", "y"), "q", 1, 0)), Closed, "xy"},
+		"other producer closes only":    {closing(by(add("a", "y"), "p", 1, 0)), by(closeOnly, "q", 0, 0), Closed, "xy"},
+		"producer after a plain close":  {closeOnly, by(closeOnly, "p", 0, 0), Closed, "x"},
+		"close-only after a producer's": {closing(by(add("a", "y"), "p", 1, 0)), closeOnly, 0, "xy"},
+		"close-only ignores the type":   {closeOnly, Append{Name: "a", ContentType: "image/png", Close: true}, 0, "x"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -264,7 +267,8 @@ func TestDuplicateDoesNotCloseTheStream(t *testing.T) {
 	if out := r.must(closing(by(add("a", "x"), "p", 0, 0))); out.Closed || !out.Duplicate || r.streams["a"].Closed {
 		t.Fatalf("%+v: a repeated append closed the stream", out)
 	}
-	if out := r.must(by(Append{Name: "a", Close: true}, "p", 0, 1)); !out.Closed || out.Duplicate || *out.Producer != (ProducerState{0, 1}) {
+	if out := r.must(by(Append{Name: "a", Close: true}, "p", 0, 1)); !out.Closed || out.Duplicate ||
+		*out.Producer != (ProducerState{0, 1}) {
 		t.Fatalf("%+v: close without data and with the next sequence", out)
 	}
 }

@@ -244,7 +244,8 @@ func TestForkCanBeCreatedClosedWithABody(t *testing.T) {
 	r.must(Create{Name: "j", ContentType: "application/json; charset=utf-8", Body: jsonBody(t, "1")})
 	c := fork("f", "j", nil, 0)
 	c.Closed, c.Body = true, Payload{Data: []byte("[2, 3]"), Raw: true}
-	if out := r.must(c); !out.Closed || r.text("f") != "1,2,3," || !bytes.Equal([]byte(out.ContentType), []byte("application/json; charset=utf-8")) {
+	if out := r.must(c); !out.Closed || r.text("f") != "1,2,3," ||
+		!bytes.Equal([]byte(out.ContentType), []byte("application/json; charset=utf-8")) {
 		t.Fatalf("%+v, %q", out, r.text("f"))
 	}
 	r.rejected(ConfigMismatch, fork("f", "j", nil, 0))
@@ -258,20 +259,24 @@ func TestRepeatedForkComparesTheForkPoint(t *testing.T) {
 		first, second Create
 		same          bool
 	}{
-		"equal":                      {fork("f", "src", at(1, 5), 1), fork("f", "src", at(1, 5), 1), true},
-		"offset left out":            {fork("f", "src", at(1, 5), 0), fork("f", "src", nil, 0), true},
-		"offset named later":         {fork("f", "src", nil, 0), fork("f", "src", at(1, 9), 0), true},
-		"another offset":             {fork("f", "src", at(1, 5), 0), fork("f", "src", at(1, 2), 0), false},
-		"zeros and the start":        {fork("f", "src", at(0, 0), 0), fork("f", "src", at(1, 0), 0), true},
-		"the start and zeros":        {fork("f", "src", at(1, 0), 0), fork("f", "src", at(0, 0), 0), true},
-		"zeros against the middle":   {fork("f", "src", at(1, 5), 0), fork("f", "src", at(0, 0), 0), false},
-		"another sub-offset":         {fork("f", "src", at(1, 5), 1), fork("f", "src", at(1, 5), 2), false},
-		"raw, not resolved":          {fork("f", "src", at(1, 2), 3), fork("f", "src", at(1, 5), 0), false},
-		"another source":             {fork("f", "src", nil, 0), fork("f", "other", nil, 0), false},
-		"type inherited, then named": {fork("f", "src", nil, 0), Create{Name: "f", ContentType: "text/plain", Fork: &Fork{Source: "src"}}, true},
-		"another type":               {fork("f", "src", nil, 0), Create{Name: "f", ContentType: "text/html", Fork: &Fork{Source: "src"}}, false},
-		"TTL added":                  {fork("f", "src", nil, 0), Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}}, false},
-		"TTL dropped":                {Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}}, fork("f", "src", nil, 0), false},
+		"equal":                    {fork("f", "src", at(1, 5), 1), fork("f", "src", at(1, 5), 1), true},
+		"offset left out":          {fork("f", "src", at(1, 5), 0), fork("f", "src", nil, 0), true},
+		"offset named later":       {fork("f", "src", nil, 0), fork("f", "src", at(1, 9), 0), true},
+		"another offset":           {fork("f", "src", at(1, 5), 0), fork("f", "src", at(1, 2), 0), false},
+		"zeros and the start":      {fork("f", "src", at(0, 0), 0), fork("f", "src", at(1, 0), 0), true},
+		"the start and zeros":      {fork("f", "src", at(1, 0), 0), fork("f", "src", at(0, 0), 0), true},
+		"zeros against the middle": {fork("f", "src", at(1, 5), 0), fork("f", "src", at(0, 0), 0), false},
+		"another sub-offset":       {fork("f", "src", at(1, 5), 1), fork("f", "src", at(1, 5), 2), false},
+		"raw, not resolved":        {fork("f", "src", at(1, 2), 3), fork("f", "src", at(1, 5), 0), false},
+		"another source":           {fork("f", "src", nil, 0), fork("f", "other", nil, 0), false},
+		"type inherited, then named": {fork("f", "src", nil, 0),
+			Create{Name: "f", ContentType: "text/plain", Fork: &Fork{Source: "src"}}, true},
+		"another type": {fork("f", "src", nil, 0),
+			Create{Name: "f", ContentType: "text/html", Fork: &Fork{Source: "src"}}, false},
+		"TTL added": {fork("f", "src", nil, 0),
+			Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}}, false},
+		"TTL dropped": {Create{Name: "f", Lifetime: ttl(t, 9), Fork: &Fork{Source: "src"}},
+			fork("f", "src", nil, 0), false},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

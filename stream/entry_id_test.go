@@ -10,7 +10,8 @@ func TestEntryIDs(t *testing.T) {
 	if got, err := ParseEntryID(id.String()); got != id || err != nil {
 		t.Fatalf("got %v, %v", got, err)
 	}
-	for _, s := range []string{"", "1042", "1042-", "-e3069283", "01-e3069283", "1-E3069283", "1-3069283", "1-e3069283 ", "x-e3069283"} {
+	for _, s := range []string{"", "1042", "1042-", "-e3069283", "01-e3069283", "1-E3069283", "1-3069283",
+		"1-e3069283 ", "x-e3069283"} {
 		if got, err := ParseEntryID(s); err == nil {
 			t.Errorf("%q was parsed as %s", s, got)
 		}

@@ -64,11 +64,13 @@ func TestCheckRejectsInvalidCommands(t *testing.T) {
 		"JSON with an empty message":          envelopeOf(Append{Name: "a", ContentType: "application/json", Body: json("1,", 0, 2)}),
 		"messages in plain text":              envelopeOf(Append{Name: "a", ContentType: "text/plain", Body: json("1,", 2)}),
 		"create with malformed JSON messages": envelopeOf(Create{Name: "a", ContentType: "application/json", Body: json("12", 2)}),
-		"fork with a framed body and no type": envelopeOf(Create{Name: "a", Fork: &Fork{Source: "b"}, Body: Payload{Data: []byte("1")}}),
-		"fork without a source":               envelopeOf(Create{Name: "a", Fork: &Fork{}}),
-		"TTL out of range":                    envelopeOf(Create{Name: "a", Lifetime: Lifetime{kind: lifetimeTTL, ttl: 1 << 63}}),
-		"malformed expiry time":               envelopeOf(Create{Name: "a", Lifetime: Lifetime{kind: lifetimeExpiresAt, at: 5, text: "soon"}}),
-		"retention out of range":              envelopeOf(Create{Name: "a", Retention: Retention{Age: 1 << 63}}),
+		"fork with a framed body and no type": envelopeOf(Create{Name: "a", Fork: &Fork{Source: "b"},
+			Body: Payload{Data: []byte("1")}}),
+		"fork without a source": envelopeOf(Create{Name: "a", Fork: &Fork{}}),
+		"TTL out of range":      envelopeOf(Create{Name: "a", Lifetime: Lifetime{kind: lifetimeTTL, ttl: 1 << 63}}),
+		"malformed expiry time": envelopeOf(Create{Name: "a",
+			Lifetime: Lifetime{kind: lifetimeExpiresAt, at: 5, text: "soon"}}),
+		"retention out of range": envelopeOf(Create{Name: "a", Retention: Retention{Age: 1 << 63}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			if err := CheckEnvelope(envelope, anyControl); err == nil {
@@ -95,7 +97,8 @@ func TestCheckOfAppendsDoesNotAllocate(t *testing.T) {
 	name := Name(strings.Repeat("rooms/", 12) + "messages")
 	e := envelopeOf(
 		Append{Name: name, ContentType: "text/plain", Body: Payload{Data: []byte("hello")}, Seq: "7", Producer: &Producer{"p", 1, 2}},
-		Append{Name: name, ContentType: "application/json", Body: Payload{Data: []byte("1,{},"), Messages: []uint32{2, 3}}, IfMatch: &sampleOffset},
+		Append{Name: name, ContentType: "application/json",
+			Body: Payload{Data: []byte("1,{},"), Messages: []uint32{2, 3}}, IfMatch: &sampleOffset},
 	)
 	if n := testing.AllocsPerRun(100, func() {
 		if err := CheckEnvelope(e, anyControl); err != nil {

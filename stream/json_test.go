@@ -15,17 +15,18 @@ func TestJSONFraming(t *testing.T) {
 		body     string
 		messages []string
 	}{
-		"object":                 {`{"event":"created"}`, []string{`{"event":"created"}`}},
-		"two in an array":        {`[{"a":1},{"b":2}]`, []string{`{"a":1}`, `{"b":2}`}},
-		"one level only":         {`[[1,2],[3,4]]`, []string{`[1,2]`, `[3,4]`}},
-		"two levels":             {`[[[1,2,3]]]`, []string{`[[1,2,3]]`}},
-		"inner empty array":      {`[[]]`, []string{`[]`}},
-		"empty array":            {`[]`, nil},
-		"empty array, spaces":    {" [ \n\t\r ] ", nil},
-		"scalars":                {`[1,"a",null,true,false,-0.5e+3]`, []string{`1`, `"a"`, `null`, `true`, `false`, `-0.5e+3`}},
-		"bare scalar":            {` "x" `, []string{`"x"`}},
-		"null is a message":      {`null`, []string{`null`}},
-		"large integers":         {`[9007199254740993,123456789012345678901234567890]`, []string{`9007199254740993`, `123456789012345678901234567890`}},
+		"object":              {`{"event":"created"}`, []string{`{"event":"created"}`}},
+		"two in an array":     {`[{"a":1},{"b":2}]`, []string{`{"a":1}`, `{"b":2}`}},
+		"one level only":      {`[[1,2],[3,4]]`, []string{`[1,2]`, `[3,4]`}},
+		"two levels":          {`[[[1,2,3]]]`, []string{`[[1,2,3]]`}},
+		"inner empty array":   {`[[]]`, []string{`[]`}},
+		"empty array":         {`[]`, nil},
+		"empty array, spaces": {" [ \n\t\r ] ", nil},
+		"scalars":             {`[1,"a",null,true,false,-0.5e+3]`, []string{`1`, `"a"`, `null`, `true`, `false`, `-0.5e+3`}},
+		"bare scalar":         {` "x" `, []string{`"x"`}},
+		"null is a message":   {`null`, []string{`null`}},
+		"large integers": {`[9007199254740993,123456789012345678901234567890]`,
+			[]string{`9007199254740993`, `123456789012345678901234567890`}},
 		"order and duplicates":   {`{"b":1,"a":2,"b":3}`, []string{`{"b":1,"a":2,"b":3}`}},
 		"inner whitespace stays": {"[ {\"a\" : 1 ,\n \"b\":[ 1 , 2 ] } , 2 ]", []string{"{\"a\" : 1 ,\n \"b\":[ 1 , 2 ] }", "2"}},
 		"brackets in strings":    {`["],[","{\"}","\\\"],[","\\"]`, []string{`"],["`, `"{\"}"`, `"\\\"],["`, `"\\"`}},
@@ -49,7 +50,8 @@ func TestInvalidJSONIsRejected(t *testing.T) {
 	for name, body := range map[string]string{
 		"blank": "  ", "word": "hello", "cut": `{"a":`, "two values": `{} {}`, "trailing comma": `[1,]`, "single quotes": `{'a':1}`,
 		"NaN": "NaN", "leading zero": "01", "comment": "1 // x", "byte order mark": "\xef\xbb\xbf{}", "control in string": "\"a\nb\"",
-		"invalid UTF-8": "\"a\xffb\"", "cut UTF-8": "[\"\xe2\x82\"]", "encoded surrogate": "\"\xed\xa0\x80\"", "form feed": "\f{}", "array left open": `[1,2`,
+		"invalid UTF-8": "\"a\xffb\"", "cut UTF-8": "[\"\xe2\x82\"]", "encoded surrogate": "\"\xed\xa0\x80\"",
+		"form feed": "\f{}", "array left open": `[1,2`,
 		"too deep": strings.Repeat("[", 20000) + strings.Repeat("]", 20000),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -151,9 +153,12 @@ func decodeJSON(t testing.TB, b []byte) (v any) {
 
 func TestJSONValidationMatchesEncodingJSON(t *testing.T) {
 	bodies := []string{
-		`-`, `-0`, `-01`, `0.`, `.5`, `1e`, `1e+`, `1E-2`, `1.5e+07`, `+1`, `0x1`, `1 2`, `tru`, `truex`, `nul`, `false `, `"`, `"\`, `"\u12"`, `"\u12G4"`, `"\x"`, "\"\x7f\"", "\"\x1f\"", "\"\x00\"",
-		`{`, `{}`, `{"a"}`, `{"a":}`, `{"a":1,}`, `{a:1}`, `{"a":1 "b":2}`, `{"a":1]`, `[1}`, `[1 2]`, `[,1]`, `[[],{}]`, `[{"a":[{"b":[]}]}]`, `]`, `}`, `,`, `[]]`, `[] 1`, `{"a":{"b":{}}}`, "[1\x00]", "1\x00", "\x00",
-		`"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\"`, `"aaaaaaa\nbbbbbbbbbbbbbbb\u00e9ccccccccc"`, "\"aaaaaaaaaaaa\nb\"", "\"1234567\"", "\"12345678\"", "\"123456789\"", "\"\x80234567890\"", "\"1234567890\xff\"",
+		`-`, `-0`, `-01`, `0.`, `.5`, `1e`, `1e+`, `1E-2`, `1.5e+07`, `+1`, `0x1`, `1 2`, `tru`, `truex`, `nul`, `false `,
+		`"`, `"\`, `"\u12"`, `"\u12G4"`, `"\x"`, "\"\x7f\"", "\"\x1f\"", "\"\x00\"",
+		`{`, `{}`, `{"a"}`, `{"a":}`, `{"a":1,}`, `{a:1}`, `{"a":1 "b":2}`, `{"a":1]`, `[1}`, `[1 2]`, `[,1]`, `[[],{}]`,
+		`[{"a":[{"b":[]}]}]`, `]`, `}`, `,`, `[]]`, `[] 1`, `{"a":{"b":{}}}`, "[1\x00]", "1\x00", "\x00",
+		`"aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa\"`, `"aaaaaaa\nbbbbbbbbbbbbbbb\u00e9ccccccccc"`, "\"aaaaaaaaaaaa\nb\"",
+		"\"1234567\"", "\"12345678\"", "\"123456789\"", "\"\x80234567890\"", "\"1234567890\xff\"",
 	}
 	for _, depth := range []int{63, 64, 65, 128, 129, 9998, 9999, 10000, 10001} {
 		for _, ends := range [][2]string{{"[", "]"}, {`{"a":`, "}"}, {`[{"a":`, "}]"}} {

@@ -164,7 +164,8 @@ func (m *model) append(c Append) expectation {
 	switch {
 	case code != 0:
 		return rejects(code)
-	case s.closed && (c.Producer != nil && s.closedBy != nil && *s.closedBy == *c.Producer || c.Producer == nil && c.Close && c.Body.Empty()):
+	case s.closed && (c.Producer != nil && s.closedBy != nil && *s.closedBy == *c.Producer || c.Producer == nil &&
+		c.Close && c.Body.Empty()):
 		s.renew(m.now)
 		return expectation{stream: s, duplicate: true}
 	case s.closed:
@@ -357,7 +358,8 @@ func TestRulesMatchASimpleModel(t *testing.T) {
 				}
 				compare(t, step, m.now, c, got, want)
 				for name, s := range m.streams {
-					if real := r.streams[name]; real == nil || real.SoftDeleted != s.deleted || real.Closed != s.closed || r.body(real) != s.body() {
+					if real := r.streams[name]; real == nil || real.SoftDeleted != s.deleted || real.Closed != s.closed ||
+						r.body(real) != s.body() {
 						t.Fatalf("step %d, after %T %+v: %q is %+v, the model has %+v", step, c, c, name, real, s)
 					}
 				}
@@ -366,8 +368,10 @@ func TestRulesMatchASimpleModel(t *testing.T) {
 				}
 			}
 			// Every rule must have been tested.
-			for _, code := range []Code{NotFound, Gone, ConfigMismatch, PathSoftDeleted, ContentTypeMismatch, SeqConflict, Closed, ProducerFenced,
-				EpochNotAtZero, ProducerGap, ForkSourceNotFound, ForkSourceDeleted, ForkTypeMismatch, ForkOffsetBeyondTail, InvalidSubOffset, InvalidOffset, TailMoved, Trimmed} {
+			for _, code := range []Code{NotFound, Gone, ConfigMismatch, PathSoftDeleted, ContentTypeMismatch, SeqConflict,
+				Closed, ProducerFenced,
+				EpochNotAtZero, ProducerGap, ForkSourceNotFound, ForkSourceDeleted, ForkTypeMismatch, ForkOffsetBeyondTail,
+				InvalidSubOffset, InvalidOffset, TailMoved, Trimmed} {
 				if codes[code] == 0 {
 					t.Errorf("no command was rejected with code %d", code)
 				}

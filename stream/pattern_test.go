@@ -13,7 +13,8 @@ func TestPatternsMatchWholeSegments(t *testing.T) {
 		{"a/b", "a/b", true}, {"a/b", "a/b/c", false}, {"a/b", "a", false},
 		{"a/*", "a/b", true}, {"a/*", "a/b/c", false}, {"a/*", "a", false}, {"a/*", "a/", true},
 		{"**", "a", true}, {"**", "a//b", true}, {"a/**", "a", true}, {"a/**", "a/b/c", true}, {"a/**", "ab", false},
-		{"**/z", "z", true}, {"**/z", "a/b/z", true}, {"**/z", "a/z/b", false}, {"a/**/z", "a/z", true}, {"a/**/b/**/z", "a/b/b/z", true},
+		{"**/z", "z", true}, {"**/z", "a/b/z", true}, {"**/z", "a/z/b", false}, {"a/**/z", "a/z", true},
+		{"a/**/b/**/z", "a/b/b/z", true},
 		{"*", "a/b", false}, {"a%2Fb", "a%2Fb", true}, {"a%2fb", "a/b", false}, {"a//b", "a//b", true}, {"a/b", "a//b", false},
 		{"%61/b", "a/b", true}, // escaped characters are equal to literal ones
 		{"A", "a", false}, {"a/%2A", "a/*", true}, {"a/%2A", "a/b", false},
@@ -47,8 +48,10 @@ func TestPatternCovers(t *testing.T) {
 		wide, narrow string
 		want         bool
 	}{
-		{"**", "a/**", true}, {"**", "**", true}, {"a/**", "**", false}, {"a/**", "a/*/b", true}, {"a/*", "a/**", false}, {"a/*", "a/b", true},
-		{"a/b", "a/*", false}, {"*", "*", true}, {"*", "**", false}, {"a/**", "a", true}, {"a/**/z", "a/**", false}, {"a/**/z", "a/x/**/z", true},
+		{"**", "a/**", true}, {"**", "**", true}, {"a/**", "**", false}, {"a/**", "a/*/b", true}, {"a/*", "a/**", false},
+		{"a/*", "a/b", true},
+		{"a/b", "a/*", false}, {"*", "*", true}, {"*", "**", false}, {"a/**", "a", true}, {"a/**/z", "a/**", false},
+		{"a/**/z", "a/x/**/z", true},
 		{"a/%2A", "a/*", false}, {"a/*", "a/%2A", true}, {"a/%2A", "a/%2a", true},
 	} {
 		p, err := ParsePattern(c.wide)

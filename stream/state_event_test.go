@@ -11,15 +11,24 @@ func TestStateEventsContainTheEndOfTheirAppend(t *testing.T) {
 	end := Offset{Incarnation: 3, Pos: 99}
 	const o = `"0000000000000003_0000000000000099"`
 	for name, tt := range map[string]struct{ body, want string }{
-		"change":                    {`{"type":"user","key":"1","value":{"headers":{"operation":"x"}},"headers":{"operation":"insert"}}`, `{"type":"user","key":"1","value":{"headers":{"operation":"x"}},"headers":{"operation":"insert","offset":` + o + `}},`},
-		"control":                   {`{"headers":{"control":"reset"}}`, `{"headers":{"control":"reset","offset":` + o + `}},`},
-		"two of one append":         {`[{"headers":{"operation":"a"}}, 7, {"headers":{"control":"b"}}]`, `{"headers":{"operation":"a","offset":` + o + `}},7,{"headers":{"control":"b","offset":` + o + `}},`},
-		"an offset of its own":      {`{"headers":{"offset":"mine","control":"reset"},"x":1}`, `{"headers":{"offset":` + o + `,"control":"reset"},"x":1},`},
-		"that is no text":           {`{"headers":{"control":"reset","offset" : null }}`, `{"headers":{"control":"reset","offset" : ` + o + ` }},`},
-		"an object for offset":      {`{"headers":{"offset":{"a":[1]},"control":"reset"}}`, `{"headers":{"offset":` + o + `,"control":"reset"}},`},
-		"spaces and numbers stay":   {"{ \"headers\" :\n { \"operation\" : \"x\" } , \"n\":1.0000000000000000000001 }", "{ \"headers\" :\n { \"operation\" : \"x\",\"offset\":" + o + " } , \"n\":1.0000000000000000000001 },"},
-		"escaped keys":              {`{"h\u0065aders":{"op\u0065ration":"x","\u006fffset":1}}`, `{"h\u0065aders":{"op\u0065ration":"x","\u006fffset":` + o + `}},`},
-		"the last of two headers":   {`{"headers":{"operation":"a"},"headers":{"control":"b"}}`, `{"headers":{"operation":"a"},"headers":{"control":"b","offset":` + o + `}},`},
+		"change": {`{"type":"user","key":"1","value":{"headers":{"operation":"x"}},` +
+			`"headers":{"operation":"insert"}}`,
+			`{"type":"user","key":"1","value":{"headers":{"operation":"x"}},"headers":{"operation":"insert","offset":` + o + `}},`},
+		"control": {`{"headers":{"control":"reset"}}`, `{"headers":{"control":"reset","offset":` + o + `}},`},
+		"two of one append": {`[{"headers":{"operation":"a"}}, 7, {"headers":{"control":"b"}}]`,
+			`{"headers":{"operation":"a","offset":` + o + `}},7,{"headers":{"control":"b","offset":` + o + `}},`},
+		"an offset of its own": {`{"headers":{"offset":"mine","control":"reset"},"x":1}`,
+			`{"headers":{"offset":` + o + `,"control":"reset"},"x":1},`},
+		"that is no text": {`{"headers":{"control":"reset","offset" : null }}`,
+			`{"headers":{"control":"reset","offset" : ` + o + ` }},`},
+		"an object for offset": {`{"headers":{"offset":{"a":[1]},"control":"reset"}}`,
+			`{"headers":{"offset":` + o + `,"control":"reset"}},`},
+		"spaces and numbers stay": {"{ \"headers\" :\n { \"operation\" : \"x\" } , \"n\":1.0000000000000000000001 }",
+			"{ \"headers\" :\n { \"operation\" : \"x\",\"offset\":" + o + " } , \"n\":1.0000000000000000000001 },"},
+		"escaped keys": {`{"h\u0065aders":{"op\u0065ration":"x","\u006fffset":1}}`,
+			`{"h\u0065aders":{"op\u0065ration":"x","\u006fffset":` + o + `}},`},
+		"the last of two headers": {`{"headers":{"operation":"a"},"headers":{"control":"b"}}`,
+			`{"headers":{"operation":"a"},"headers":{"control":"b","offset":` + o + `}},`},
 		"the last is no object":     {`{"headers":{"operation":"a"},"headers":1}`, ""},
 		"the last is no text":       {`{"headers":{"operation":"a","operation":1}}`, ""},
 		"no headers":                {`{"operation":"insert"}`, ""},
@@ -58,7 +67,8 @@ func TestStateEventsContainTheEndOfTheirAppend(t *testing.T) {
 }
 
 func TestAppendStateEventsDoesNotAllocate(t *testing.T) {
-	p, err := Frame("application/json", []byte(`[{"headers":{"operation":"insert"}},{"a":[1,2]},{"headers":{"control":"reset","offset":"x"}}]`))
+	p, err := Frame("application/json",
+		[]byte(`[{"headers":{"operation":"insert"}},{"a":[1,2]},{"headers":{"control":"reset","offset":"x"}}]`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +80,8 @@ func TestAppendStateEventsDoesNotAllocate(t *testing.T) {
 
 // The test compares the result with decoded JSON.
 func FuzzStateEvents(f *testing.F) {
-	for _, body := range []string{`{"headers":{"operation":"x"}}`, `[1,{"headers":{"control":"x","offset":{}}},"a"]`, `{"headers":{"operation":"x"},"headers":null}`,
+	for _, body := range []string{`{"headers":{"operation":"x"}}`, `[1,{"headers":{"control":"x","offset":{}}},"a"]`,
+		`{"headers":{"operation":"x"},"headers":null}`,
 		`{"h\u0065aders":{"\u006fffset":[],"control":"\""}}`, `{ "a" : [ { } ] , "headers" : { "operation" : "" , "b" : 1 } }`} {
 		f.Add([]byte(body))
 	}

@@ -7,7 +7,8 @@ import (
 
 // The test uses reflection, so that it also covers fields that are added later.
 func TestEqualExceptEndComparesAllOtherFields(t *testing.T) {
-	full := State{ClosedBy: &Producer{ID: "p", Epoch: 1, Seq: 2}, Inherited: []Span{{1, 0, 4}, {2, 4, 9}}, Origin: &Origin{Source: "s", SubOffset: 3}}
+	full := State{ClosedBy: &Producer{ID: "p", Epoch: 1, Seq: 2}, Inherited: []Span{{1, 0, 4}, {2, 4, 9}},
+		Origin: &Origin{Source: "s", SubOffset: 3}}
 	for name, base := range map[string]State{"of zeros": {}, "of a closed fork": full} {
 		t.Run(name, func(t *testing.T) {
 			var walk func(path string, at func(*State) reflect.Value)

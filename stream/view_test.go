@@ -177,7 +177,8 @@ func (r *replica) check(after Command) {
 			fail(name, s, "the expiry index is later than the deadline")
 		case s.Deadline == 0 && s.IndexedDeadline != 0:
 			fail(name, s, "indexed without a deadline")
-		case s.Origin != nil && (r.streams[s.Origin.Source] == nil || r.streams[s.Origin.Source].Incarnation != s.Origin.SourceIncarnation):
+		case s.Origin != nil && (r.streams[s.Origin.Source] == nil ||
+			r.streams[s.Origin.Source].Incarnation != s.Origin.SourceIncarnation):
 			fail(name, s, "the source does not exist")
 		case s.Origin == nil && (s.OwnStart != 0 || s.Inherited != nil):
 			fail(name, s, "inherited data without a source")

@@ -34,10 +34,11 @@ func TestCheckRejectsInvalidCommands(t *testing.T) {
 		"streams not sorted":  webhook(func(c *Create) { c.Config.Streams = []stream.Name{"b", "a"} }),
 		"negative lease":      webhook(func(c *Create) { c.Config.LeaseTTL = -1 }),
 		"name with zero byte": webhook(func(c *Create) { c.Config.Streams = []stream.Name{"a\x00"} }),
-		"wake stream's name":  AppendCommand(nil, Create{ID: "s", Config: Config{Kind: PullWake, Streams: []stream.Name{"a"}, WakeStream: "\x00", LeaseTTL: time.Minute}}),
-		"stream to add":       AppendCommand(nil, AddStreams{ID: "s", Streams: []stream.Name{"a", ""}}),
-		"stream to remove":    AppendCommand(nil, RemoveStream{ID: "s", Stream: "%2f"}),
-		"stream of a cursor":  AppendCommand(nil, Ack{Number: 9, Acks: []Cursor{{Stream: "a/./b"}}}),
+		"wake stream's name": AppendCommand(nil, Create{ID: "s",
+			Config: Config{Kind: PullWake, Streams: []stream.Name{"a"}, WakeStream: "\x00", LeaseTTL: time.Minute}}),
+		"stream to add":      AppendCommand(nil, AddStreams{ID: "s", Streams: []stream.Name{"a", ""}}),
+		"stream to remove":   AppendCommand(nil, RemoveStream{ID: "s", Stream: "%2f"}),
+		"stream of a cursor": AppendCommand(nil, Ack{Number: 9, Acks: []Cursor{{Stream: "a/./b"}}}),
 	} {
 		if err := CheckCommand(b); err == nil {
 			t.Errorf("%s: the command was accepted", name)

@@ -36,22 +36,28 @@ func golden(t *testing.T, file string, lines []string) {
 func sampleCommands() []Command {
 	at := stream.Offset{Incarnation: 7, Pos: 300}
 	return []Command{
-		Create{ID: "s", Config: Config{Kind: Webhook, Pattern: "a/*", Streams: []stream.Name{"b"}, URL: "https://h/", LeaseTTL: time.Minute, Description: "<d> é"}, BaseURL: "https://x/v1/stream"},
+		Create{ID: "s", Config: Config{Kind: Webhook, Pattern: "a/*", Streams: []stream.Name{"b"}, URL: "https://h/",
+			LeaseTTL: time.Minute, Description: "<d> é"}, BaseURL: "https://x/v1/stream"},
 		Create{ID: "p", Config: Config{Kind: PullWake, Streams: []stream.Name{"b"}, WakeStream: "w", LeaseTTL: time.Second}},
 		Delete{"s"}, AddStreams{ID: "s", Streams: []stream.Name{"a", "b%2Fc"}}, RemoveStream{"s", "a"}, Claim{"s", "worker", "w_1"},
 		Ack{Number: 9, Endpoint: PullWake, Token: 3, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at}}, Done: true},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", WebhookResponse: true},
-		Release{9, 3, 3, "w_1"}, StartWake{9, "w_2", -200}, RetryDelivery{9, 4, "w_2"}, Delivered{9, 4, "w_2"}, DeliveryFailed{9, 4, "w_2", 17},
+		Release{9, 3, 3, "w_1"}, StartWake{9, "w_2", -200}, RetryDelivery{9, 4, "w_2"}, Delivered{9, 4, "w_2"},
+		DeliveryFailed{9, 4, "w_2", 17},
 		ExpireLease{9, 4, 5}, Continue{9}, PutKey{Key{Kid: "ds_1", Public: []byte{1, 2}, Secret: []byte{3}, Encrypted: true}, true},
 		UpdateSubscriptions{"a"}, AddStreams{ID: "s", Streams: []stream.Name{"a"}, Quota: Quota{PerStream: 7}},
-		Create{ID: "q", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second}, Owner: "key a", Quota: Quota{PerClient: 5}},
+		Create{ID: "q", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second},
+			Owner: "key a", Quota: Quota{PerClient: 5}},
 	}
 }
 
 func sampleSubscription() *Subscription {
-	return &Subscription{ID: "s", Number: 9, Config: Config{Kind: Webhook, Pattern: "a/*", URL: "https://h/", LeaseTTL: time.Minute}, Hash: "00ff",
-		BaseURL: "https://x", CreatedAt: epoch, Owner: "key a", Generation: 4, WakeID: "w_2", Phase: Retrying, Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
-		NextAttempt: epoch + 2, Failed: true, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true, LinkedUpTo: "a/c", Deleted: true}
+	return &Subscription{ID: "s", Number: 9,
+		Config: Config{Kind: Webhook, Pattern: "a/*", URL: "https://h/", LeaseTTL: time.Minute}, Hash: "00ff",
+		BaseURL: "https://x", CreatedAt: epoch, Owner: "key a", Generation: 4, WakeID: "w_2", Phase: Retrying,
+		Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
+		NextAttempt: epoch + 2, Failed: true, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
+		LinkedUpTo: "a/c", Deleted: true}
 }
 
 func TestEncodingsAreGolden(t *testing.T) {
@@ -65,7 +71,8 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1"}}, {Rejection: &Rejection{Fenced, "d", "h", 4}}, {}} {
+	for _, r := range []Result{{Outcome: Outcome{9, 4, "w", true, true, true, true, "ds_1"}},
+		{Rejection: &Rejection{Fenced, "d", "h", 4}}, {}} {
 		b := AppendResult(nil, r)
 		if got, err := DecodeResult(b); err != nil || !reflect.DeepEqual(got, r) {
 			t.Fatalf("%+v: got %+v, %v", r, got, err)
@@ -83,7 +90,8 @@ func TestEncodingsAreGolden(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	line(b)
-	for _, f := range []Feed{{EndsWithEvents: true, ClientEnd: 3}, {Pass: &Pass{From: Ends{1, 2}, To: Ends{3, 4}, After: 5, Begin: 6}}} {
+	for _, f := range []Feed{{EndsWithEvents: true, ClientEnd: 3},
+		{Pass: &Pass{From: Ends{1, 2}, To: Ends{3, 4}, After: 5, Begin: 6}}} {
 		b := AppendFeed(nil, f)
 		if got, err := DecodeFeed(b); err != nil || !reflect.DeepEqual(got, f) {
 			t.Fatalf("got %+v, %v", got, err)

@@ -80,7 +80,8 @@ func TestAppendDuringAPassReachesAllSubscriptions(t *testing.T) {
 	first := all[0]
 	w.allPending(1, first)
 	w.must(0, StartWake{Number: first, WakeID: "w"})
-	w.must(0, Ack{Number: first, Generation: 1, WakeID: "w", WebhookResponse: true, Done: true, Acks: []Cursor{{"e/a", w.tail("e/a")}}})
+	w.must(0, Ack{Number: first, Generation: 1, WakeID: "w", WebhookResponse: true, Done: true,
+		Acks: []Cursor{{"e/a", w.tail("e/a")}}})
 	w.allPending(0, first)
 	w.add("e/a", 4)
 	w.allPending(0, first)

@@ -57,7 +57,8 @@ func TestPatternsMatchWholeSegments(t *testing.T) {
 }
 
 func TestInvalidPatternsAreRejected(t *testing.T) {
-	for _, bad := range []string{"", "/", "a*", "*a", "a/**b", "***", "__ds/x", "__ds", "a/%zz", "a/..", strings.Repeat("a/", 64) + "a", strings.Repeat("a", 1025)} {
+	for _, bad := range []string{"", "/", "a*", "*a", "a/**b", "***", "__ds/x", "__ds", "a/%zz", "a/..",
+		strings.Repeat("a/", 64) + "a", strings.Repeat("a", 1025)} {
 		if p, rej := ParsePattern(bad); rej == nil || rej.Code != InvalidRequest {
 			t.Errorf("%q was accepted as %q, %v", bad, p, rej)
 		}

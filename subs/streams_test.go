@@ -185,7 +185,8 @@ func TestKeyRotationKeepsTheOldKeyForADay(t *testing.T) {
 	if a, b := put("a", false), put("b", false); a != "a" || b != "a" {
 		t.Fatalf("got %s and %s, want the first", a, b)
 	}
-	if got := put("b", true); got != "b" || len(w.keys) != 2 || w.keys[0].Secret != nil || w.keys[0].RetiredAt != w.now || w.keys[1].RetiredAt != 0 {
+	if got := put("b", true); got != "b" || len(w.keys) != 2 || w.keys[0].Secret != nil ||
+		w.keys[0].RetiredAt != w.now || w.keys[1].RetiredAt != 0 {
 		t.Fatalf("got %s and %+v; want b, and the public key of a", got, w.keys)
 	}
 	if got := put("b", true); got != "b" || len(w.keys) != 2 {

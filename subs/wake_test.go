@@ -96,7 +96,8 @@ func TestWebhookWakeKeepsItsGenerationUntilDone(t *testing.T) {
 	}
 	snapshot := w.tail("e/a")
 	w.add("e/a", 4) // after the wake
-	out = w.must(time.Millisecond, Ack{Number: n, Generation: 1, WakeID: "w1", Acks: []Cursor{{"e/a", snapshot}}, Done: true, WebhookResponse: true})
+	out = w.must(time.Millisecond, Ack{Number: n, Generation: 1, WakeID: "w1", Acks: []Cursor{{"e/a", snapshot}},
+		Done: true, WebhookResponse: true})
 	if !out.Pending || w.acked("s", "e/a") != snapshot {
 		t.Fatalf("got %+v and %v; want pending links and the cursor at the tail of the first wake", out, w.acked("s", "e/a"))
 	}
@@ -314,7 +315,8 @@ func TestUnusableWakeStreamIsRetried(t *testing.T) {
 			}
 			w.must(0, Release{Number: n, Token: 1, Generation: 1, WakeID: "w2"})
 			w.setStream("wake/pool", good, false, 0)
-			if out := w.must(0, StartWake{Number: n, WakeID: "w3"}); !out.WakeStarted || len(w.events) != 1 || w.subs[n].Status() != "active" {
+			if out := w.must(0, StartWake{Number: n, WakeID: "w3"}); !out.WakeStarted || len(w.events) != 1 ||
+				w.subs[n].Status() != "active" {
 				t.Fatalf("after the wake stream was restored: %+v, %d events, %s", out, len(w.events), w.subs[n].Status())
 			}
 		})
@@ -336,7 +338,8 @@ func TestWakeRestartsAfterItsEventWasDeleted(t *testing.T) {
 	}
 	w.must(0, StartWake{Number: n, WakeID: "w3"})
 	w.create("wake/pool", 0)
-	if out := w.must(2*time.Second, StartWake{Number: n, WakeID: "w4"}); !out.WakeStarted || out.Generation != 2 || len(w.events) != 3 {
+	if out := w.must(2*time.Second, StartWake{Number: n, WakeID: "w4"}); !out.WakeStarted || out.Generation != 2 ||
+		len(w.events) != 3 {
 		t.Fatalf("got %+v and %d events, want one in the new stream", out, len(w.events))
 	}
 }

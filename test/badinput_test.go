@@ -92,7 +92,8 @@ func createBadStreams(t *testing.T, c *harness.Client) *strings.Replacer {
 	plain := harness.Headers("Content-Type", text)
 	must(201)(c.Create("bad/text", harness.Headers("Content-Type", text, "Stream-Expires-At", badExpiresAt), "abc"))
 	must(204)(c.Append("bad/text", harness.Headers("Content-Type", text, "Stream-Seq", "m"), "def"))
-	must(200)(c.Append("bad/text", harness.Headers("Content-Type", text, "Producer-Id", "known", "Producer-Epoch", "4", "Producer-Seq", "0"), "g"))
+	must(200)(c.Append("bad/text", harness.Headers("Content-Type", text, "Producer-Id", "known", "Producer-Epoch", "4",
+		"Producer-Seq", "0"), "g"))
 	must(201)(c.Create("bad/json", harness.Headers("Content-Type", "application/json"), `[{"a":1},{"a":2}]`))
 	must(201)(c.Create("bad/closed", harness.Headers("Content-Type", text, "Stream-Closed", "true"), "end"))
 	must(201)(c.Create("bad/forked", plain, "source"))
@@ -204,16 +205,23 @@ func sendRawRequests(t *testing.T, addr string) int {
 		"binary":                 "\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\r\n\r\n",
 		"bad escape in the path": "GET /v1/stream/%zz HTTP/1.1\r\nHost: x\r\n\r\n",
 		"no Host header":         "GET /v1/stream/a HTTP/1.1\r\n\r\n",
-		"two Content-Length":     "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
-		"negative length":        "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: -1\r\n\r\na",
-		"bad chunk":              "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\nZZ\r\na\r\n0\r\n\r\n",
-		"bad header name":        "GET /v1/stream/a HTTP/1.1\r\nHost: x\r\nBad Name: y\r\n\r\n",
-		"NUL in a header":        "PUT /v1/stream/bad/nul HTTP/1.1\r\nHost: x\r\nStream-Seq: a\x00b\r\n\r\n",
-		"headers too long":       "GET /v1/stream/a HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 200<<10) + "\r\n\r\n",
-		"incomplete body":        "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 100\r\n\r\nshort",
-		"incomplete chunk":       "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nTransfer-Encoding: chunked\r\n\r\n64\r\nshort",
-		"incomplete create":      "PUT /v1/stream/bad/new HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 100\r\n\r\nshort",
-		"length above the limit": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 99999999999\r\n\r\nabc",
+		"two Content-Length": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
+		"negative length": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: -1\r\n\r\na",
+		"bad chunk": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nTransfer-Encoding: chunked\r\n\r\nZZ\r\na\r\n0\r\n\r\n",
+		"bad header name":  "GET /v1/stream/a HTTP/1.1\r\nHost: x\r\nBad Name: y\r\n\r\n",
+		"NUL in a header":  "PUT /v1/stream/bad/nul HTTP/1.1\r\nHost: x\r\nStream-Seq: a\x00b\r\n\r\n",
+		"headers too long": "GET /v1/stream/a HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 200<<10) + "\r\n\r\n",
+		"incomplete body": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 100\r\n\r\nshort",
+		"incomplete chunk": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nTransfer-Encoding: chunked\r\n\r\n64\r\nshort",
+		"incomplete create": "PUT /v1/stream/bad/new HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 100\r\n\r\nshort",
+		"length above the limit": "POST /v1/stream/bad/text HTTP/1.1\r\nHost: x\r\nContent-Type: " +
+			"text/plain\r\nContent-Length: 99999999999\r\n\r\nabc",
 	}
 	for name, request := range cases {
 		t.Run("raw: "+name, func(t *testing.T) {

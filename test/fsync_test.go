@@ -75,7 +75,8 @@ func checkFsync(t *testing.T, count, quorum int) {
 				v.marker, v.durable, quorum, count, strings.Join(v.missing, "; "))
 		}
 	}
-	t.Logf("%d appends were acknowledged; the trace has %d calls and syncs of %d files and directories; number of nodes that were durable before the response: %v (quorum %d)",
+	t.Logf("%d appends were acknowledged; the trace has %d calls and syncs of %d files and directories; number of "+
+		"nodes that were durable before the response: %v (quorum %d)",
 		len(verdicts), len(calls), len(a.syncs), byCount, quorum)
 }
 

@@ -194,7 +194,8 @@ func (in *snapshotTest) installWithoutFault() {
 		}
 		was, is := before[n], readApplyStats(t, n)
 		count, slow := is.count-was.count, is.slow-was.slow
-		t.Logf("%s: peak memory %d MiB; %.0f applies, %.0f of them longer than 250 ms; longest apply since the start %.1f ms, before the snapshot %.1f ms",
+		t.Logf("%s: peak memory %d MiB; %.0f applies, %.0f of them longer than 250 ms; longest apply since the start %.1f "+
+			"ms, before the snapshot %.1f ms",
 			n.ID, peak>>20, count, slow, is.longest*1000, was.longest*1000)
 		if n != in.newNode && count < 1 || slow < 0 { // the new node can have no entries to apply
 			t.Errorf("%s: got %.0f applies and %.0f slow ones: the metrics are wrong", n.ID, count, slow)

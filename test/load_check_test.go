@@ -104,7 +104,8 @@ func (s *loadStream) checkOffsets(n *harness.Node, whole harness.Content) error 
 			}
 			before, suffix := bytes.CutSuffix(all, rest.Bytes())
 			if !suffix {
-				return fmt.Errorf("a read from %s, the offset after append %d of writer %d, returned other data than a read from the start", ack.Next, ack.Seq, w.number)
+				return fmt.Errorf("a read from %s, the offset after append %d of writer %d, returned other data than a read "+
+					"from the start", ack.Next, ack.Seq, w.number)
 			}
 			own := []byte(s.body(w.number, ack.Seq))
 			// The response to a repeated append can contain a later offset.

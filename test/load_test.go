@@ -165,7 +165,8 @@ func (l *load) logSummary(kills int) {
 			}
 		}
 	}
-	l.t.Logf("%d writers, %d streams, %d appends acknowledged (%d after a lost response), %d requests, %d retries, %d kills, longest time without an acknowledgement %v",
+	l.t.Logf("%d writers, %d streams, %d appends acknowledged (%d after a lost response), %d requests, %d retries, %d "+
+		"kills, longest time without an acknowledgement %v",
 		len(l.writers), len(l.streams), l.acked.Load(), duplicates, tries, retries, kills, l.gap.Longest())
 }
 

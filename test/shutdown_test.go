@@ -85,7 +85,8 @@ func testShutdown(t *testing.T, c *harness.Cluster, pick func(*harness.Cluster) 
 	if err != nil || string(got.Bytes()) != "here "+half.whole {
 		t.Fatalf("stream with the append in flight: got %q, %v, want %q", got.Bytes(), err, half.whole)
 	}
-	t.Logf("the node exited %v after SIGTERM; the long-poll got 204, the SSE connection ended, and the append was acknowledged", took.Round(time.Millisecond))
+	t.Logf("the node exited %v after SIGTERM; the long-poll got 204, the SSE connection ended, and the append was "+
+		"acknowledged", took.Round(time.Millisecond))
 }
 
 // async runs f in a goroutine and returns a function that waits for the result.

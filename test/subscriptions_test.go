@@ -80,7 +80,8 @@ func TestSubscriptionsWhileLeadersFail(t *testing.T) {
 			workers.finished, events, subscribedKills)
 	}
 	c.WaitEqual()
-	t.Logf("%d kills, %d appends to %d streams; webhook: %d deliveries of %d generations, all verified, %d keys; pool: %d events, %d claims by %d workers, %d finished, %d released, %d abandoned, refused %v",
+	t.Logf("%d kills, %d appends to %d streams; webhook: %d deliveries of %d generations, all verified, %d keys; pool: "+
+		"%d events, %d claims by %d workers, %d finished, %d released, %d abandoned, refused %v",
 		subscribedKills, load.appended.Load(), len(load.names), len(receiver.received()), len(generations), len(kids),
 		events, workers.claims, poolWorkers, workers.finished, workers.released, workers.abandoned, workers.errorCodes)
 }

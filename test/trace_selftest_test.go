@@ -56,7 +56,8 @@ func TestTraceAnalysisFindsMissingSyncs(t *testing.T) {
 			lineCreate, lineSyncDir, lineCreate),
 			"directory of /r/n1/raft/1.wal"},
 		"parent directory not synced": {replaceLine(validTrace, lineSyncUp), "directory of /r/n1/raft "},
-		"parent of the data directory not synced": {append([]string{`9 0.1 mkdirat(AT_FDCWD</>, "/r/n1", 0755) = 0 <0.01>`}, validTrace...),
+		"parent of the data directory not synced": {append([]string{`9 0.1 mkdirat(AT_FDCWD</>, "/r/n1", 0755) = 0 ` +
+			`<0.01>`}, validTrace...),
 			"directory of /r/n1 "},
 		"rename not synced": {replaceLine(validTrace, lineRead,
 			`9 1.4 openat(AT_FDCWD</>, "/r/n1/id.tmp", O_RDWR|O_CREAT, 0644) = 6</r/n1/id.tmp> <0.01>`,

@@ -10,7 +10,8 @@ import (
 )
 
 // LocationHelp describes the locations that OpenForWriting and OpenForReading accept.
-const LocationHelp = `LOCATION is a directory, a file that ends in .tar, - for standard output or input, s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azblob://CONTAINER/PREFIX.`
+const LocationHelp = `LOCATION is a directory, a file that ends in .tar, - for standard output or input, ` +
+	`s3://BUCKET/PREFIX, gs://BUCKET/PREFIX or azblob://CONTAINER/PREFIX.`
 
 // Config has what some locations need in addition to their name.
 type Config struct {

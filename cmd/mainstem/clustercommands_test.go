@@ -71,7 +71,8 @@ func TestOperatorCommandsReachTheNode(t *testing.T) {
 			f := &operatedFake{}
 			url, environ := serveAdminAPI(t, adminapi.Config{Cluster: f})
 			var out, errs bytes.Buffer
-			code := run(t.Context(), cli.Invocation{Args: append([]string{"cluster"}, c.args...), Environ: append(environ, "DS_URL="+url), Stdout: &out, Stderr: &errs})
+			code := run(t.Context(), cli.Invocation{Args: append([]string{"cluster"}, c.args...),
+				Environ: append(environ, "DS_URL="+url), Stdout: &out, Stderr: &errs})
 			if code != 0 || !strings.Contains(out.String(), c.out) || strings.Join(f.asked, "; ") != c.asked {
 				t.Fatalf("got exit code %d, %q, %q, asked %q", code, out.String(), errs.String(), f.asked)
 			}
@@ -94,7 +95,8 @@ func TestOperatorCommandsPrintErrors(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			url, environ := serveAdminAPI(t, adminapi.Config{Cluster: &operatedFake{err: c.err}})
 			var out, errs bytes.Buffer
-			code := run(t.Context(), cli.Invocation{Args: append([]string{"cluster", "--url", url}, c.args...), Environ: environ, Stdout: &out, Stderr: &errs})
+			code := run(t.Context(), cli.Invocation{Args: append([]string{"cluster", "--url", url}, c.args...),
+				Environ: environ, Stdout: &out, Stderr: &errs})
 			if code != 1 || !strings.Contains(errs.String(), c.want) {
 				t.Fatalf("got exit code %d and %q, want %q", code, errs.String(), c.want)
 			}

@@ -14,7 +14,8 @@ import (
 func tool(t *testing.T, base, stdin string, args ...string) (out, notes string, code int) {
 	t.Helper()
 	var o, e strings.Builder
-	code = run(t.Context(), cli.Invocation{Args: args, Environ: []string{"STREAM_URL=" + base}, Stdin: strings.NewReader(stdin), Stdout: &o, Stderr: &e})
+	code = run(t.Context(), cli.Invocation{Args: args, Environ: []string{"STREAM_URL=" + base},
+		Stdin: strings.NewReader(stdin), Stdout: &o, Stderr: &e})
 	return o.String(), e.String(), code
 }
 
@@ -65,7 +66,8 @@ const ofTheCrate = `{
 
 func TestImportOfAFileFromTheRustCrate(t *testing.T) {
 	_, base := dev(t)
-	works(t, base, ofTheCrate, "skipped over, which expired at 2020-01-01T00:00:00Z\nimported 3 streams with 4 messages, skipped 1", "import")
+	works(t, base, ofTheCrate, "skipped over, which expired at 2020-01-01T00:00:00Z\nimported 3 streams with 4 "+
+		"messages, skipped 1", "import")
 	if got := must(t, base, "", "", "read", "events/clicks", "-q"); got != `[{"a":1},[2,"x,"]]`+"\n" {
 		t.Errorf("JSON: %q", got)
 	}
@@ -123,7 +125,8 @@ func TestImportRestoresAnExport(t *testing.T) {
 			_, after, _ = strings.Cut(after, ",")
 			return before + after
 		}
-		if got, want := trim(must(t, to, "", "", "show", name, "--json")), trim(must(t, from, "", "", "show", name, "--json")); got != want {
+		if got, want := trim(must(t, to, "", "", "show", name, "--json")),
+			trim(must(t, from, "", "", "show", name, "--json")); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -131,14 +134,17 @@ func TestImportRestoresAnExport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{`{"format_version":1,"exported_at":"`, `"name":"text","config":{"content_type":"text/plain","ttl_seconds":3600,"expires_at":null,"created_closed":false}`,
-		`"name":"a/b/ /x","path":"a%2Fb/%20/x"`, `"closed":true,"total_bytes":6,"message_count":1,"next_offset":"0000000000000001_0000000000000006"`,
+	for _, want := range []string{`{"format_version":1,"exported_at":"`,
+		`"name":"text","config":{"content_type":"text/plain","ttl_seconds":3600,"expires_at":null,"created_closed":false}`,
+		`"name":"a/b/ /x","path":"a%2Fb/%20/x"`,
+		`"closed":true,"total_bytes":6,"message_count":1,"next_offset":"0000000000000001_0000000000000006"`,
 		`"retention_bytes":1048576,"retention_age_seconds":3600`} {
 		if !strings.Contains(string(content), want) {
 			t.Errorf("the file has no %s", want)
 		}
 	}
-	if got := works(t, from, "", "exported 1 streams with 3 messages", "export", "--stream=json"); !strings.Contains(got, base64.StdEncoding.EncodeToString([]byte(`{"n":12345678901234567890, "n":1}`))) {
+	if got := works(t, from, "", "exported 1 streams with 3 messages", "export",
+		"--stream=json"); !strings.Contains(got, base64.StdEncoding.EncodeToString([]byte(`{"n":12345678901234567890, "n":1}`))) {
 		t.Errorf("one stream: %s", got)
 	}
 }
@@ -181,7 +187,8 @@ func TestFailedImportLeavesNoIncompleteStream(t *testing.T) {
 		"nothing":         "",
 		"no messages":     `{"format_version":1,"streams":[{"name":"x","config":{"content_type":"text/plain"}}]}`,
 		"messages first":  `{"format_version":1,"streams":[{"messages":[],"name":"x","config":{}}]}`,
-		"no JSON message": `{"format_version":1,"streams":[{"name":"x","config":{"content_type":"application/json"},"messages":[{"data_base64":"ew=="}]}]}`,
+		"no JSON message": `{"format_version":1,"streams":[{"name":"x","config":{"content_type":"application/json"},` +
+			`"messages":[{"data_base64":"ew=="}]}]}`,
 	} {
 		out, notes, code := tool(t, base, file, "import")
 		if code == 0 || out != "" {
@@ -193,7 +200,8 @@ func TestFailedImportLeavesNoIncompleteStream(t *testing.T) {
 			}
 		}
 	}
-	if _, notes, code := tool(t, base, ofTheCrate+ofTheCrate, "import"); code == 0 || !strings.Contains(notes, "more data after the end") {
+	if _, notes, code := tool(t, base, ofTheCrate+ofTheCrate, "import"); code == 0 ||
+		!strings.Contains(notes, "more data after the end") {
 		t.Errorf("two files in one: exit %d, %s", code, notes)
 	}
 }

@@ -22,7 +22,8 @@ import (
 func ofStreams(t *testing.T, base, stdin string, args ...string) (out, notes string, code int) {
 	t.Helper()
 	var o, e strings.Builder
-	code = run(t.Context(), cli.Invocation{Args: append([]string{"stream"}, args...), Environ: []string{"STREAM_URL=" + base}, Stdin: strings.NewReader(stdin), Stdout: &o, Stderr: &e})
+	code = run(t.Context(), cli.Invocation{Args: append([]string{"stream"}, args...),
+		Environ: []string{"STREAM_URL=" + base}, Stdin: strings.NewReader(stdin), Stdout: &o, Stderr: &e})
 	return o.String(), e.String(), code
 }
 
@@ -49,7 +50,8 @@ func TestStreamCommands(t *testing.T) {
 	if got := must(t, base, "", "", "read", "chat/1", "--quiet"); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got := must(t, base, "", "", "read", "chat/1", "--lines", "-q"); got != "{\"n\":1}\n{\"n\":2}\n{\"n\":3}\n{\"n\":4}\n{\"n\":5}\n{\"n\":12345678901234567890}\n" {
+	if got := must(t, base, "", "", "read", "chat/1", "--lines",
+		"-q"); got != "{\"n\":1}\n{\"n\":2}\n{\"n\":3}\n{\"n\":4}\n{\"n\":5}\n{\"n\":12345678901234567890}\n" {
 		t.Errorf("lines: got %s", got)
 	}
 	must(t, base, "", "3600 s", "show", "chat/1")
@@ -66,7 +68,8 @@ func TestExitCodes(t *testing.T) {
 	_, base := dev(t)
 	must(t, base, "", "", "create", "a", "--content-type=text/plain", "--closed")
 	must(t, base, "", "", "create", "open", "--content-type=text/plain")
-	must(t, base, "a\nb\nc\n", "appended", "append", "open", "--lines", "--batch-size=2", "--if-match=-1") // each chunk must follow the previous one
+	// each chunk must follow the previous one
+	must(t, base, "a\nb\nc\n", "appended", "append", "open", "--lines", "--batch-size=2", "--if-match=-1")
 	file := filepath.Join(t.TempDir(), "keys.toml")
 	reader := addKey(t, file, "--name=r", "--scopes=read")
 	_, guarded := dev(t, "--auth-keys="+file)
@@ -78,9 +81,10 @@ func TestExitCodes(t *testing.T) {
 		want int
 		says string
 	}{
-		"no such stream":      {base, []string{"read", "none"}, 3, "404 STREAM_NOT_FOUND"},
-		"closed":              {base, []string{"append", "a", "x", "--content-type=text/plain"}, 4, "409 STREAM_CLOSED"},
-		"another tail":        {base, []string{"append", "open", "x", "--if-match=0000000000000001_0000000000000009"}, 4, "412 TAIL_MOVED"},
+		"no such stream": {base, []string{"read", "none"}, 3, "404 STREAM_NOT_FOUND"},
+		"closed":         {base, []string{"append", "a", "x", "--content-type=text/plain"}, 4, "409 STREAM_CLOSED"},
+		"another tail": {base, []string{"append", "open", "x", "--if-match=0000000000000001_0000000000000009"}, 4,
+			"412 TAIL_MOVED"},
 		"another type":        {base, []string{"create", "a", "--content-type=json"}, 4, "409"},
 		"no credentials":      {guarded, []string{"read", "a"}, 5, "401 NO_CREDENTIALS"},
 		"missing scope":       {guarded, []string{"create", "a", "--auth=Bearer " + reader}, 5, "403 NOT_ALLOWED"},
@@ -136,7 +140,8 @@ func TestRetriedTransferIsStoredOnce(t *testing.T) {
 	}
 	for name, flags := range map[string][]string{"bytes": nil, "lines": {"--lines"}} {
 		must(t, base, "", "", "create", name, "--content-type=text/plain")
-		must(t, through, "", "appended", append([]string{"append", name, "--file=" + file, "--batch-size=16KiB", "--producer=p"}, flags...)...)
+		must(t, through, "", "appended",
+			append([]string{"append", name, "--file=" + file, "--batch-size=16KiB", "--producer=p"}, flags...)...)
 		if got := must(t, base, "", "", "read", name, "-q"); got != content.String() {
 			t.Errorf("%s: got %d bytes, want %d, or others", name, len(got), content.Len())
 		}
@@ -155,7 +160,8 @@ func TestInterruptedTransferIsResumed(t *testing.T) {
 	}
 	content := bytes.Repeat([]byte("0123456789abcdef"), 64<<10) // 1 MiB
 	dir := t.TempDir()
-	file, state, out, kept := filepath.Join(dir, "in"), filepath.Join(dir, "state"), filepath.Join(dir, "out"), filepath.Join(dir, "offset")
+	file, state, out, kept := filepath.Join(dir, "in"), filepath.Join(dir, "state"), filepath.Join(dir, "out"),
+		filepath.Join(dir, "offset")
 	if err := os.WriteFile(file, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -175,14 +181,16 @@ func TestInterruptedTransferIsResumed(t *testing.T) {
 		}
 		s := httptest.NewServer(proxy)
 		defer s.Close()
-		return run(ctx, cli.Invocation{Args: append([]string{"stream"}, args...), Environ: []string{"STREAM_URL=" + s.URL + target.Path}, Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard})
+		return run(ctx, cli.Invocation{Args: append([]string{"stream"}, args...),
+			Environ: []string{"STREAM_URL=" + s.URL + target.Path}, Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard})
 	}
 	runs := 0
 	for code := 1; code != 0; runs++ {
 		if runs > 100 {
 			t.Fatal("the transfer does not end")
 		}
-		code = stopAfter(7, "append", "big", "--content-type=application/octet-stream", "--file="+file, "--batch-size=16KiB", "--producer=p", "--resume="+state)
+		code = stopAfter(7, "append", "big", "--content-type=application/octet-stream", "--file="+file,
+			"--batch-size=16KiB", "--producer=p", "--resume="+state)
 	}
 	if runs < 5 {
 		t.Errorf("it took only %d runs", runs)
@@ -206,7 +214,8 @@ func TestTailEndsWhenTheStreamIsClosed(t *testing.T) {
 	var out buffer
 	done := make(chan int, 1)
 	go func() {
-		done <- run(t.Context(), cli.Invocation{Args: []string{"stream", "tail", "log", "-q", "--url=" + base}, Stdout: &out, Stderr: io.Discard})
+		done <- run(t.Context(), cli.Invocation{Args: []string{"stream", "tail", "log", "-q", "--url=" + base},
+			Stdout: &out, Stderr: io.Discard})
 	}()
 	eventually(t, "the tail to print an append", func() bool {
 		must(t, base, "", "", "append", "log", `"live"`)
@@ -228,7 +237,8 @@ func TestLinesFromAPipeAreSentAtOnce(t *testing.T) {
 	r, w := io.Pipe()
 	done := make(chan int, 1)
 	go func() {
-		done <- run(t.Context(), cli.Invocation{Args: []string{"stream", "append", "log", "--lines", "-q", "--url=" + base}, Stdin: r, Stdout: io.Discard, Stderr: io.Discard})
+		done <- run(t.Context(), cli.Invocation{Args: []string{"stream", "append", "log", "--lines", "-q",
+			"--url=" + base}, Stdin: r, Stdout: io.Discard, Stderr: io.Discard})
 	}()
 	for i := range 3 {
 		line := fmt.Sprintf("line %d\n", i)

@@ -24,7 +24,8 @@ func TestListCommand(t *testing.T) {
 	if got := must(t, base, "", "", "list", "room/1", "-l"); !strings.Contains(got, "application/json  closed") {
 		t.Errorf("long: got %q", got)
 	}
-	if got := must(t, base, "", "", "list", "room/1", "--json"); !strings.Contains(got, `"name":"room/1"`) || strings.Count(got, "\n") != 1 {
+	if got := must(t, base, "", "", "list", "room/1", "--json"); !strings.Contains(got, `"name":"room/1"`) ||
+		strings.Count(got, "\n") != 1 {
 		t.Errorf("JSON: got %q", got)
 	}
 	if got := must(t, base, "", "", "list", "none"); got != "" {

@@ -66,7 +66,8 @@ func TestSubscriptionCommands(t *testing.T) {
 		t.Fatalf("%v in %s", err, text)
 	}
 	_, metrics := get(t, root+"/metrics")
-	for _, line := range []string{"\nmainstem_subscriptions 1\n", "\nmainstem_subscriptions_failed 1\n", "\nmainstem_subscription_wakes_total 0\n", "\nmainstem_subscription_lease_expiries_total 0\n"} {
+	for _, line := range []string{"\nmainstem_subscriptions 1\n", "\nmainstem_subscriptions_failed 1\n",
+		"\nmainstem_subscription_wakes_total 0\n", "\nmainstem_subscription_lease_expiries_total 0\n"} {
 		if !strings.Contains(metrics, line) {
 			t.Fatalf("metrics have no %q", line)
 		}

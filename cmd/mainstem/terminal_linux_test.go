@@ -71,7 +71,8 @@ func TestProgressBarAtATerminal(t *testing.T) {
 		{[]string{"read", "s", "--output", filepath.Join(t.TempDir(), "out"), "--quiet"}, false},
 	} {
 		tty, written := terminal(t)
-		code := run(t.Context(), cli.Invocation{Args: append([]string{"stream"}, c.args...), Environ: []string{"STREAM_URL=" + base}, Stdin: strings.NewReader(""), Stdout: &strings.Builder{}, Stderr: tty})
+		code := run(t.Context(), cli.Invocation{Args: append([]string{"stream"}, c.args...),
+			Environ: []string{"STREAM_URL=" + base}, Stdin: strings.NewReader(""), Stdout: &strings.Builder{}, Stderr: tty})
 		if out := written(); code != 0 || strings.Contains(out, "B/s)") != c.shows {
 			t.Errorf("%q: exit %d, shows %q, want a bar: %v", c.args, code, out, c.shows)
 		}

@@ -285,7 +285,8 @@ func TestProtocolIsNegotiatedByALPN(t *testing.T) {
 	for versions, attempts := range map[string]map[string]string{ // by the offered protocols: the negotiated one
 		"http1":       {"http/1.1": "http/1.1", "h2,http/1.1": "http/1.1", "h2": none, "spdy/3": none, "": ""},
 		"http1,http2": {"http/1.1,h2": "h2", "http/1.1": "http/1.1", "h2": "h2", "spdy/3": none, "": ""},
-		"http2":       {"h2,http/1.1": "h2", "spdy/3": none, "http/1.1": ""}, // the last handshake succeeds, but no request does; see below
+		// the last handshake succeeds, but no request does; see below
+		"http2": {"h2,http/1.1": "h2", "spdy/3": none, "http/1.1": ""},
 	} {
 		_, base := dev(t, newTLSDir(t, a).args(settings.ModeTLS, "--http-versions="+versions)...)
 		addr := strings.TrimSuffix(strings.TrimPrefix(base, "https://"), "/v1/stream")

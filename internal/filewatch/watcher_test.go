@@ -85,7 +85,8 @@ func TestUnchangedFilesAreAppliedOnce(t *testing.T) {
 		tick()
 	})
 	if want := []string{"one|two"}; !slices.Equal(w.attempts, want) || w.applied != 0 || len(w.rejections) != 0 {
-		t.Fatalf("Apply got %q, %d changes, rejections %q; want %q and no changes or rejections", w.attempts, w.applied, w.rejections, want)
+		t.Fatalf("Apply got %q, %d changes, rejections %q; want %q and no changes or rejections", w.attempts, w.applied,
+			w.rejections, want)
 	}
 }
 
@@ -125,7 +126,8 @@ func TestInvalidContentIsReportedOnceUntilItWasValidAgain(t *testing.T) {
 	if want := []string{"one", invalid, invalid, "two"}; !slices.Equal(w.attempts, want) {
 		t.Errorf("Apply got %q, want %q", w.attempts, want)
 	}
-	if len(w.rejections) != 3 || w.rejections[0] != "the content is invalid" || w.rejections[1] != "the content is invalid" || !strings.Contains(w.rejections[2], "no such file") {
+	if len(w.rejections) != 3 || w.rejections[0] != "the content is invalid" ||
+		w.rejections[1] != "the content is invalid" || !strings.Contains(w.rejections[2], "no such file") {
 		t.Errorf("rejections %q; want the invalid content twice and the missing file once", w.rejections)
 	}
 	if w.applied != 1 {
@@ -141,11 +143,13 @@ func TestOpenDistinguishesReadErrors(t *testing.T) {
 	}
 	w.write(t, 0, strings.Repeat("x", 65))
 	w.config.Files[0].Name = "the.setting"
-	if _, err := filewatch.Open(w.config); !errors.As(err, &readErr) || !strings.HasPrefix(err.Error(), "the.setting: ") || !strings.Contains(err.Error(), "limit of 64 bytes") {
+	if _, err := filewatch.Open(w.config); !errors.As(err, &readErr) ||
+		!strings.HasPrefix(err.Error(), "the.setting: ") || !strings.Contains(err.Error(), "limit of 64 bytes") {
 		t.Errorf("a file above the limit: got %v", err)
 	}
 	w.config.Files = append(w.config.Files, filewatch.File{Name: "another.setting", Path: w.paths[0] + ".none"})
-	if _, err := filewatch.Open(w.config); !errors.As(err, &readErr) || !strings.Contains(err.Error(), "the.setting: ") || !strings.Contains(err.Error(), "another.setting: open ") {
+	if _, err := filewatch.Open(w.config); !errors.As(err, &readErr) ||
+		!strings.Contains(err.Error(), "the.setting: ") || !strings.Contains(err.Error(), "another.setting: open ") {
 		t.Errorf("two files that cannot be read: got %v, want both named", err)
 	}
 }

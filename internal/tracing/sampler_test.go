@@ -11,7 +11,8 @@ import (
 func TestClientsCannotChangeTheShareOfTraces(t *testing.T) {
 	parent := func(remote bool, flags trace.TraceFlags) context.Context {
 		return trace.ContextWithSpanContext(t.Context(), trace.NewSpanContext(trace.SpanContextConfig{
-			TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{1}, TraceFlags: flags, Remote: remote, // an ID that a ratio of IDs always samples
+			// an ID that a ratio of IDs always samples
+			TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{1}, TraceFlags: flags, Remote: remote,
 		}))
 	}
 	const requests = 10_000

@@ -260,16 +260,22 @@ func TestANodeWithoutAProofOfIdentityIsRefused(t *testing.T) {
 		called string // the node ID that a claims to have; default: a
 		want   string // in a log, and in the error of one of the ends
 	}{
-		"the dialler's authority is another":         {a: offered{ca: other, trusts: ca}, b: valid, want: "unknown authority"},
-		"the listener's is":                          {a: valid, b: offered{ca: other, trusts: ca}, want: "unknown authority"},
-		"the dialler has another name":               {a: offered{ca: ca, names: []string{"c"}}, b: valid, want: "for none of the names of this node: a, 127.0.0.1"},
-		"the listener has":                           {a: valid, b: offered{ca: ca, names: []string{"c"}}, want: "for none of the names of this node: b, 127.0.0.1"},
-		"a name that is not an alternative":          {a: offered{ca: ca, names: []string{}, change: func(c *x509.Certificate) { c.Subject.CommonName = "a" }}, b: valid, want: "no alternative name"},
-		"another's id":                               {a: offered{ca: ca, names: []string{"a"}}, b: valid, called: "c", want: "for none of the names of this node: c"},
+		"the dialler's authority is another": {a: offered{ca: other, trusts: ca}, b: valid, want: "unknown authority"},
+		"the listener's is":                  {a: valid, b: offered{ca: other, trusts: ca}, want: "unknown authority"},
+		"the dialler has another name": {a: offered{ca: ca, names: []string{"c"}}, b: valid,
+			want: "for none of the names of this node: a, 127.0.0.1"},
+		"the listener has": {a: valid, b: offered{ca: ca, names: []string{"c"}},
+			want: "for none of the names of this node: b, 127.0.0.1"},
+		"a name that is not an alternative": {a: offered{ca: ca, names: []string{},
+			change: func(c *x509.Certificate) { c.Subject.CommonName = "a" }}, b: valid, want: "no alternative name"},
+		"another's id": {a: offered{ca: ca, names: []string{"a"}}, b: valid, called: "c",
+			want: "for none of the names of this node: c"},
 		"the certificate of the dialler has expired": {a: offered{ca: ca, change: expired}, b: valid, want: "expired"},
 		"that of the listener has":                   {a: valid, b: offered{ca: ca, change: expired}, want: "expired"},
-		"not for clients":                            {a: offered{ca: ca, change: func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }}, b: valid, want: "incompatible key usage"},
-		"not for servers":                            {a: valid, b: offered{ca: ca, change: func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }}, want: "incompatible key usage"},
+		"not for clients": {a: offered{ca: ca,
+			change: func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }}, b: valid, want: "incompatible key usage"},
+		"not for servers": {a: valid, b: offered{ca: ca,
+			change: func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[1:] }}, want: "incompatible key usage"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.called == "" {

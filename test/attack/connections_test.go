@@ -69,7 +69,8 @@ func postHead(path, key string, length int, headers string) []byte {
 	if key != "" {
 		headers += "Authorization: Bearer " + key + "\r\n"
 	}
-	return fmt.Appendf(nil, "POST /v1/stream/%s HTTP/1.1\r\nHost: a\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n%s\r\n", path, length, headers)
+	return fmt.Appendf(nil, "POST /v1/stream/%s HTTP/1.1\r\nHost: a\r\nContent-Type: "+
+		"application/octet-stream\r\nContent-Length: %d\r\n%s\r\n", path, length, headers)
 }
 
 func sendIncompleteRequests(ctx context.Context, t *testing.T, s *target) {
@@ -118,7 +119,8 @@ func stopReading(ctx context.Context, t *testing.T, s *target) {
 		if i%2 == 0 {
 			live = "&live=sse"
 		}
-		fmt.Fprintf(c, "GET /v1/stream/shared/reader?offset=-1%s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer %s\r\n\r\n", live, s.keys["reader"])
+		fmt.Fprintf(c, "GET /v1/stream/shared/reader?offset=-1%s HTTP/1.1\r\nHost: a\r\nAuthorization: Bearer %s\r\n\r\n",
+			live, s.keys["reader"])
 	}
 }
 

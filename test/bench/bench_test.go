@@ -16,7 +16,8 @@ import (
 
 // The environment variables of a run.
 const (
-	envBench  = "MAINSTEM_BENCH"        // "full": write docs/benchmarks.md; "soak": only its part about the soak; "check": run all rows for a short time
+	// "full": write docs/benchmarks.md; "soak": only its part about the soak; "check": run all rows for a short time
+	envBench  = "MAINSTEM_BENCH"
 	envRounds = "MAINSTEM_BENCH_ROUNDS" // number of rounds; 3 by default, 7 in a comparison
 	envSoak   = "MAINSTEM_BENCH_SOAK"   // duration of the soak; 10m by default, 0 for none
 	envOut    = "MAINSTEM_BENCH_OUT"    // path of the page; docs/benchmarks.md by default

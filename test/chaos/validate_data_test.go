@@ -201,7 +201,8 @@ func (d *dataValidator) checkBytes(o *op) {
 		d.v.fail(faultBytes, "%s: %s of %s at %s read from %s to %s, and the stream has %d bytes", d.name, o.Kind,
 			o.Client, o.Node, o.From, o.Next, len(d.content))
 	case o.Bytes != to-from || o.Hash != hash(d.content[from:to]):
-		d.v.fail(faultBytes, "%s: %s of %s at %s returned %d bytes from %s to %s that differ from the final content", d.name, o.Kind, o.Client, o.Node, o.Bytes, o.From, o.Next)
+		d.v.fail(faultBytes, "%s: %s of %s at %s returned %d bytes from %s to %s that differ from the final content",
+			d.name, o.Kind, o.Client, o.Node, o.Bytes, o.From, o.Next)
 	}
 }
 

@@ -97,7 +97,8 @@ func (v *validation) replicas(name string, ops []op) (end op, ok bool) {
 		}
 		if o.Status != end.Status || o.Hash != end.Hash || o.Bytes != end.Bytes || o.Next != end.Next ||
 			o.Closed != end.Closed {
-			v.fail(faultReplicas, "%s: %s has status %d, %d bytes to %s (closed %v), and %s has status %d, %d bytes to %s (closed %v)", name,
+			v.fail(faultReplicas, "%s: %s has status %d, %d bytes to %s (closed %v), and %s has status %d, %d bytes to %s "+
+				"(closed %v)", name,
 				end.Node, end.Status, end.Bytes, end.Next, end.Closed, o.Node, o.Status, o.Bytes, o.Next, o.Closed)
 		}
 	}

@@ -5,9 +5,11 @@ var clusterMutants = []mutant{
 		name:   "append acknowledged before commit",
 		breaks: "a leader counts an entry as stored when it was only sent. If the leader fails, the append is lost",
 		edits: []edit{
-			{"consensus/pipeline.go", "if p.newest == nil || first.Term", "if len(e.entries) > 0 || p.newest == nil || first.Term"}, // nothing is sent early
+			// nothing is sent early
+			{"consensus/pipeline.go", "if p.newest == nil || first.Term", "if len(e.entries) > 0 || p.newest == nil || first.Term"},
 			{"consensus/pipeline.go", "\treturn p.AppendPipeline.AppendEntries(q, a)\n",
-				"\tf, err := p.AppendPipeline.AppendEntries(q, a)\n\tif err != nil {\n\t\treturn nil, err\n\t}\n\ta.Success, a.Term = true, q.Term\n" +
+				"\tf, err := p.AppendPipeline.AppendEntries(q, a)\n\tif err != nil {\n\t\treturn nil, err\n\t}\n\ta.Success, " +
+					"a.Term = true, q.Term\n" +
 					"\tselect {\n\tcase p.responses <- f:\n\tcase <-p.done:\n\t}\n\treturn f, nil\n"},
 			{"consensus/pipeline.go", "\t\tp.ready = append(p.ready, f)\n\t\treturn true\n", "\t\treturn true\n"},
 		},
@@ -17,19 +19,23 @@ var clusterMutants = []mutant{
 		name:   "entries sent early count as stored",
 		breaks: "the same for entries that the leader sends before it has stored them",
 		edits: []edit{{"consensus/pipeline.go", "\tif end.response != nil {\n",
-			"\tif f.response == nil {\n\t\tf.response = &raft.AppendEntriesResponse{Term: q.Term, Success: true}\n\t}\n\tif end.response == nil {\n"}},
+			"\tif f.response == nil {\n\t\tf.response = &raft.AppendEntriesResponse{Term: q.Term, Success: true}\n\t}\n\tif " +
+				"end.response == nil {\n"}},
 		caught: []catcher{inUnit("consensus", "TestEntriesAreSentWhileTheyAreStored")},
 	},
 	{
 		name:   "no read index",
 		breaks: "a read misses appends that were acknowledged before it",
-		edits:  []edit{{"consensus/readindex.go", "index, err := r.localRounds.wait(ctx)\n\t\tif err == nil {", "index, err := uint64(0), error(nil)\n\t\tif err == nil {"}},
-		caught: []catcher{inUnit("consensus", "TestReadsSeeAcknowledgedCommands"), inUnit("test/sim", "TestReadsSeeAcknowledgedWrites"), inBattery("TestReadYourWrites")},
+		edits: []edit{{"consensus/readindex.go", "index, err := r.localRounds.wait(ctx)\n\t\tif err == nil {",
+			"index, err := uint64(0), error(nil)\n\t\tif err == nil {"}},
+		caught: []catcher{inUnit("consensus", "TestReadsSeeAcknowledgedCommands"),
+			inUnit("test/sim", "TestReadsSeeAcknowledgedWrites"), inBattery("TestReadYourWrites")},
 	},
 	{
 		name:   "read index without a quorum",
 		breaks: "a leader that does not know its successor returns old data",
-		edits:  []edit{{"consensus/readindex.go", "if err := r.quorum.confirm(servers, term, replaced); err != nil {", "if err := error(nil); err != nil && replaced != nil && servers != nil {"}},
+		edits: []edit{{"consensus/readindex.go", "if err := r.quorum.confirm(servers, term, replaced); err != nil {",
+			"if err := error(nil); err != nil && replaced != nil && servers != nil {"}},
 		caught: []catcher{inUnit("consensus", "TestReadsFailOnADisconnectedLeader")},
 	},
 	{
@@ -44,7 +50,8 @@ var clusterMutants = []mutant{
 	{
 		name:   "read index shared with later reads",
 		breaks: "a read misses appends that were acknowledged before it",
-		edits:  []edit{{"consensus/readindex.go", "\t\ts.next = nil\n\t\tif r == nil {", "\t\tif r != nil && r.index != 0 {\n\t\t\tr, s.next = nil, nil\n\t\t}\n\t\tif r == nil {"}},
+		edits: []edit{{"consensus/readindex.go", "\t\ts.next = nil\n\t\tif r == nil {",
+			"\t\tif r != nil && r.index != 0 {\n\t\t\tr, s.next = nil, nil\n\t\t}\n\t\tif r == nil {"}},
 		caught: []catcher{inUnit("consensus", "TestAReadRoundServesOnlyEarlierCallers")},
 	},
 	{
@@ -69,8 +76,10 @@ var clusterMutants = []mutant{
 	{
 		name:   "a voter without its data votes",
 		breaks: "an empty node can elect a leader that lacks acknowledged appends",
-		edits: []edit{{"cluster/memberchanges.go", "\t\tif err := c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}",
-			"\t\tif old.Voter {\n\t\t\treturn joinResponse{ClusterID: clusterID}, nil\n\t\t}\n\t\tif err := c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}"}},
+		edits: []edit{{"cluster/memberchanges.go",
+			"\t\tif err := c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}",
+			"\t\tif old.Voter {\n\t\t\treturn joinResponse{ClusterID: clusterID}, nil\n\t\t}\n\t\tif err := " +
+				"c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}"}},
 		caught: []catcher{inUnit("cluster", "TestAVoterWithoutItsDataReturnsAsNonVoter")},
 	},
 	{

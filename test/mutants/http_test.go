@@ -4,8 +4,10 @@ var httpMutants = []mutant{
 	{
 		name:   "expiry by the local clock",
 		breaks: "a node with a fast clock returns 404 for a stream that exists",
-		edits:  []edit{{"httpapi/ttl_renewal.go", "_, err := s.submit(ctx, stream.Expire{Name: name})", "err := error(&stream.Rejection{Code: stream.NotFound})"}},
-		caught: []catcher{inUnit("httpapi", "TestExpiryIsNotDecidedByTheLocalClock"), inUnit("test/sim", "TestReadsRenewTTLWithSkewedClocks")},
+		edits: []edit{{"httpapi/ttl_renewal.go", "_, err := s.submit(ctx, stream.Expire{Name: name})",
+			"err := error(&stream.Rejection{Code: stream.NotFound})"}},
+		caught: []catcher{inUnit("httpapi", "TestExpiryIsNotDecidedByTheLocalClock"),
+			inUnit("test/sim", "TestReadsRenewTTLWithSkewedClocks")},
 	},
 	{
 		name:   "204 without a last read",
@@ -22,7 +24,8 @@ var httpMutants = []mutant{
 	{
 		name:   "wrong offset in SSE events",
 		breaks: "a live reader that reconnects misses data",
-		edits:  []edit{{"httpapi/sse_encoding.go", "return appendControlEvent(b, chunk.Next, cursor", "return appendControlEvent(b, chunk.Tail, cursor"}},
+		edits: []edit{{"httpapi/sse_encoding.go", "return appendControlEvent(b, chunk.Next, cursor",
+			"return appendControlEvent(b, chunk.Tail, cursor"}},
 		caught: []catcher{inUnit("httpapi", "TestSSECatchesUpInChunksAndGoesLive")},
 	},
 }

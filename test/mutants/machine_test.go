@@ -16,8 +16,10 @@ var machineMutants = []mutant{
 	{
 		name:   "repeated batch without results",
 		breaks: "an append that was repeated after a failover gets a wrong offset",
-		edits:  []edit{{"fsm/machine.go", "return results, nil\n\t}\n\tresults = make(", "return make([]stream.Result, len(results)), nil\n\t}\n\tresults = make("}},
-		caught: []catcher{inUnit("fsm", "TestRepeatedBatchReturnsTheFirstResults"), inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("1").within(3)},
+		edits: []edit{{"fsm/machine.go", "return results, nil\n\t}\n\tresults = make(",
+			"return make([]stream.Result, len(results)), nil\n\t}\n\tresults = make("}},
+		caught: []catcher{inUnit("fsm", "TestRepeatedBatchReturnsTheFirstResults"),
+			inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("1").within(3)},
 	},
 	{
 		name:   "results of batches not stored",
@@ -60,7 +62,8 @@ var machineMutants = []mutant{
 		name:   "missed notification",
 		breaks: "a live reader does not notice new data",
 		edits: []edit{{"fsm/stream_cache.go", "\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)",
-			"\ts.mu.RUnlock()\n\ts.mu.RLock()\n\tif w := s.watched[name]; w != nil {\n\t\tv.changed = w.changed\n\t}\n\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)"}},
+			"\ts.mu.RUnlock()\n\ts.mu.RLock()\n\tif w := s.watched[name]; w != nil {\n\t\tv.changed = " +
+				"w.changed\n\t}\n\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)"}},
 		caught: []catcher{inUnit("fsm", "TestWatchMissesNoChange").within(3)},
 	},
 	{
@@ -68,7 +71,8 @@ var machineMutants = []mutant{
 		breaks: "a slow live reader misses data that is no longer in memory",
 		edits: []edit{
 			{"fsm/watched_stream.go", "|| pos < blocks[0].record.Start ||", "||"},
-			{"fsm/watched_stream.go", "\tif pos >= blocks[last].record.Start {", "\tif pos < blocks[0].record.Start {\n\t\treturn 0, true\n\t}\n\tif pos >= blocks[last].record.Start {"},
+			{"fsm/watched_stream.go", "\tif pos >= blocks[last].record.Start {",
+				"\tif pos < blocks[0].record.Start {\n\t\treturn 0, true\n\t}\n\tif pos >= blocks[last].record.Start {"},
 			{"fsm/chunk_reader.go", "c.err = &missingData{c.state.Incarnation, c.pos}\n\t\treturn 0, false", "c.pos = r.Start"},
 		},
 		caught: []catcher{inUnit("fsm", "TestCacheAndDatabaseReturnTheSameData")},
@@ -77,7 +81,8 @@ var machineMutants = []mutant{
 		name:   "entry applied before it is visible",
 		breaks: "a read immediately after an acknowledgement does not return the append",
 		edits: []edit{
-			{"fsm/machine.go", "\tm.cache.publish(changed, m.txn.finished)\n", "\tm.applied.set(m.txn.globals.Applied)\n\tm.cache.publish(changed, m.txn.finished)\n"},
+			{"fsm/machine.go", "\tm.cache.publish(changed, m.txn.finished)\n",
+				"\tm.applied.set(m.txn.globals.Applied)\n\tm.cache.publish(changed, m.txn.finished)\n"},
 			{"fsm/machine.go", "\tm.txn.recycle()\n\tm.applied.set(m.txn.globals.Applied)\n", "\tm.txn.recycle()\n"},
 		},
 		caught: []catcher{inUnit("fsm", "TestAppliedEntriesAreVisible").within(3)},

@@ -18,7 +18,8 @@ var ruleMutants = []mutant{
 		name:   "duplicate check after Stream-Seq",
 		breaks: "a repeated append of a producer gets status 409",
 		edits: []edit{{"stream/decide_append.go", "\tif c.Producer != nil {\n\t\tlast, known",
-			"\tif c.Seq != \"\" && c.Seq <= s.Seq {\n\t\treturn Outcome{}, &Rejection{Code: SeqConflict}\n\t}\n\tif c.Producer != nil {\n\t\tlast, known"}},
+			"\tif c.Seq != \"\" && c.Seq <= s.Seq {\n\t\treturn Outcome{}, &Rejection{Code: SeqConflict}\n\t}\n\tif " +
+				"c.Producer != nil {\n\t\tlast, known"}},
 		caught: []catcher{inUnit("stream", "TestAppendCheckOrder")},
 	},
 	{

@@ -4,7 +4,8 @@ var storageMutants = []mutant{
 	{
 		name:   "no fsync of the log",
 		breaks: "a power failure of a majority loses acknowledged appends",
-		edits:  []edit{{"raftlog/segmentfiles.go", "if err := f.WritableFile.Sync(); err != nil {", "if err := error(nil); err != nil {"}},
+		edits: []edit{{"raftlog/segmentfiles.go", "if err := f.WritableFile.Sync(); err != nil {",
+			"if err := error(nil); err != nil {"}},
 		caught: []catcher{inBattery("TestFsyncBeforeResponseThreeNodes"), inChaos("TestPowerCutsLoseNothing", "1")},
 	},
 	{
@@ -26,13 +27,15 @@ var storageMutants = []mutant{
 		breaks: "a snapshot lacks data that was only in memory, and the log no longer has it",
 		edits: []edit{{"storage/flush.go", "\tif err := in.flush(); err != nil {\n\t\treturn err\n\t}\n\tif err := in.db.Checkpoint",
 			"\tif err := in.db.Checkpoint"}},
-		caught: []catcher{inUnit("storage", "TestReplaceCrashLeavesOldOrNew"), inUnit("test/sim", "TestLaggingNodeIsRestoredFromASnapshot")},
+		caught: []catcher{inUnit("storage", "TestReplaceCrashLeavesOldOrNew"),
+			inUnit("test/sim", "TestLaggingNodeIsRestoredFromASnapshot")},
 	},
 	{
 		name:   "small files renamed before fsync",
 		breaks: "after a power failure, the files with the node identity or a snapshot can be empty",
 		edits:  []edit{{"internal/durable/files.go", "if err := f.Sync(); err != nil {", "if err := error(nil); err != nil {"}},
-		caught: []catcher{inUnit("internal/durable", "TestJSONFileHasOldOrNewContentAfterCrash"), inUnit("storage", "TestSnapshotCrashLeavesCompleteOnes")},
+		caught: []catcher{inUnit("internal/durable", "TestJSONFileHasOldOrNewContentAfterCrash"),
+			inUnit("storage", "TestSnapshotCrashLeavesCompleteOnes")},
 	},
 	{
 		name:   "log checksums ignored",
@@ -43,8 +46,10 @@ var storageMutants = []mutant{
 	{
 		name:   "lost vote not detected",
 		breaks: "a node that has lost its last vote votes again in the same term",
-		edits:  []edit{{"raftlog/stable.go", "if s.state.Sequence < s.sequence.number {", "if s.state.Sequence < s.sequence.number && false {"}},
-		caught: []catcher{inUnit("raftlog", "TestStableDetectsEarlierState"), inUnit("raftlog", "TestStableDetectsFlipsAndTruncations")},
+		edits: []edit{{"raftlog/stable.go", "if s.state.Sequence < s.sequence.number {",
+			"if s.state.Sequence < s.sequence.number && false {"}},
+		caught: []catcher{inUnit("raftlog", "TestStableDetectsEarlierState"),
+			inUnit("raftlog", "TestStableDetectsFlipsAndTruncations")},
 	},
 	{
 		name:   "vote not recorded after a crash",

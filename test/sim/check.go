@@ -115,7 +115,8 @@ func (r *Report) checkAppends(name string, ops []*Op, final Final) {
 			outcome = before
 		}
 		attempted[o.Data], outcomes[o.Data] = o, outcome
-		if o.Outcome() != Succeeded || o.Producer != "" && o.Status == 204 { // the response to a repeated append has the offset of the tail
+		// the response to a repeated append has the offset of the tail
+		if o.Outcome() != Succeeded || o.Producer != "" && o.Status == 204 {
 			continue
 		}
 		end := o.Next.Pos

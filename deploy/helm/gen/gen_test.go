@@ -77,7 +77,8 @@ func TestSchemaHasValuesAndSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"a":{"additionalProperties":false,"properties":{"b":{"description":"Text.","minimum":1,"type":"integer"}},"type":"object"},` +
+	const want = `{"a":{"additionalProperties":false,"properties":{"b":{"description":"Text.","minimum":1,` +
+		`"type":"integer"}},"type":"object"},` +
 		`"c":{"additionalProperties":false,"description":"Settings.","properties":{"x":{"additionalProperties":false,` +
 		`"properties":{"y_z":{"description":"about y","type":"boolean"}},"type":"object"}},"type":"object"}}`
 	if string(got) != want {

@@ -167,7 +167,8 @@ func startPrometheus(t *testing.T, program string, c *harness.Cluster) *promethe
 	if err != nil {
 		t.Fatal(err)
 	}
-	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\nscrape_configs:\n  - job_name: mainstem\n    static_configs: [{targets: [%s]}]\n",
+	config := fmt.Sprintf("global: {scrape_interval: 1s, evaluation_interval: 1s}\nrule_files: [%s]\nscrape_configs:\n "+
+		" - job_name: mainstem\n    static_configs: [{targets: [%s]}]\n",
 		rules, strings.Join(targets, ", "))
 	path := filepath.Join(dir, "prometheus.yml")
 	if err := os.WriteFile(path, []byte(config), 0o600); err != nil {

@@ -16,7 +16,8 @@ const prefix = "bench/"
 func openEtcd(ctx context.Context, o options) (store, error) {
 	e := &etcd{}
 	for w := range o.writers {
-		c, err := clientv3.New(clientv3.Config{Endpoints: o.servers[w%len(o.servers) : w%len(o.servers)+1], DialTimeout: 20 * time.Second})
+		c, err := clientv3.New(clientv3.Config{Endpoints: o.servers[w%len(o.servers) : w%len(o.servers)+1],
+			DialTimeout: 20 * time.Second})
 		if err != nil {
 			return nil, err
 		}

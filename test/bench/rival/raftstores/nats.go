@@ -18,7 +18,8 @@ type natsStreams struct {
 func openNATS(ctx context.Context, o options) (store, error) {
 	s := &natsStreams{name: func(w int) string { return fmt.Sprintf("w%d", w) }}
 	for w := range o.writers {
-		c, err := nats.Connect("nats://"+o.servers[w%len(o.servers)], nats.RetryOnFailedConnect(true), nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond))
+		c, err := nats.Connect("nats://"+o.servers[w%len(o.servers)], nats.RetryOnFailedConnect(true),
+			nats.MaxReconnects(-1), nats.ReconnectWait(100*time.Millisecond))
 		if err != nil {
 			return nil, err
 		}
@@ -29,7 +30,8 @@ func openNATS(ctx context.Context, o options) (store, error) {
 		s.js = append(s.js, js)
 	}
 	for w, js := range s.js {
-		cfg := jetstream.StreamConfig{Name: s.name(w), Subjects: []string{"bench." + s.name(w)}, Replicas: 3, Storage: jetstream.FileStorage}
+		cfg := jetstream.StreamConfig{Name: s.name(w), Subjects: []string{"bench." + s.name(w)}, Replicas: 3,
+			Storage: jetstream.FileStorage}
 		for {
 			err := create(ctx, js, cfg)
 			if err == nil {
