@@ -162,7 +162,7 @@ func (n *Node) sendRemovalNotice(ctx context.Context, id, addr string) {
 	})
 	if err != nil {
 		n.log.Info("the removed node did not receive a notice; it learns of its removal with its next report",
-			"node", id, "err", err)
+			"member", id, "err", err)
 	}
 }
 

@@ -58,7 +58,7 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 		if err := c.checkReplacement(old, q); err != nil {
 			return joinResponse{}, err
 		}
-		c.log.Warn("a member has returned without its data; it becomes a non-voter", "node", q.NodeID, "directory",
+		c.log.Warn("a member has returned without its data; it becomes a non-voter", "member", q.NodeID, "directory",
 			q.DirectoryID)
 		if err := c.group.RemoveMember(old.ID, version); err != nil {
 			return joinResponse{}, peer.NoEffect(fmt.Errorf("remove the old member %q: %w", q.NodeID, err))
@@ -68,7 +68,7 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 	if err := c.group.PutMember(consensus.Member{ID: q.NodeID, Address: q.PeerAddr}, version); err != nil {
 		return joinResponse{}, peer.NoEffect(fmt.Errorf("add node %q: %w", q.NodeID, err))
 	}
-	c.log.Info("new member, a non-voter", "node", q.NodeID, "addr", q.PeerAddr)
+	c.log.Info("new member, a non-voter", "member", q.NodeID, "addr", q.PeerAddr)
 	return joinResponse{ClusterID: clusterID}, nil
 }
 
@@ -111,14 +111,14 @@ func (c *memberChanges) update() {
 			moved := m
 			moved.Address = addr
 			err := c.group.PutMember(moved, version)
-			c.log.Info("member has moved", "node", m.ID, "from", m.Address, "to", addr, "err", err)
+			c.log.Info("member has moved", "member", m.ID, "from", m.Address, "to", addr, "err", err)
 			return
 		}
 		if !m.Voter && m.ID != c.cfg.NodeID && c.canVote(m.ID) {
-			c.log.Info("member has caught up; it becomes a voter", "node", m.ID)
+			c.log.Info("member has caught up; it becomes a voter", "member", m.ID)
 			m.Voter = true
 			if err := c.group.PutMember(m, version); err != nil {
-				c.log.Warn("the member did not become a voter", "node", m.ID, "err", err)
+				c.log.Warn("the member did not become a voter", "member", m.ID, "err", err)
 			}
 			return
 		}
@@ -159,7 +159,7 @@ func (c *memberChanges) remove(ctx context.Context, id string, reports map[strin
 	if err := c.group.RemoveMember(id, version); err != nil {
 		return removed, err
 	}
-	c.log.Warn("member removed", "node", id)
+	c.log.Warn("member removed", "member", id)
 	return member, nil
 }
 
