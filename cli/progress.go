@@ -21,7 +21,9 @@ func newProgress(to io.Writer, quiet bool, total, at int64) progress {
 	}
 	p := progress{progressbar.NewOptions64(total,
 		progressbar.OptionSetWriter(to), progressbar.OptionShowBytes(true), progressbar.OptionSetPredictTime(true),
-		progressbar.OptionThrottle(progressInterval), progressbar.OptionClearOnFinish())}
+		progressbar.OptionThrottle(progressInterval), progressbar.OptionClearOnFinish(),
+		// With another interval, the library starts a goroutine that has a data race with Set64.
+		progressbar.OptionSetSpinnerChangeInterval(0))}
 	p.set(at)
 	return p
 }
