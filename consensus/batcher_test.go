@@ -188,7 +188,8 @@ func TestClientsThatReturnSoonShareBatches(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, uint64(c)))
 			running.Go(func() {
 				for i := range turns {
-					time.Sleep(time.Duration(50+random.IntN(250)) * time.Microsecond)
+					// Nanoseconds prevent equal times, at which the scheduler would decide the order.
+					time.Sleep(time.Duration(50_000 + random.IntN(250_000)))
 					if err := b.do(t, fmt.Sprintf("%02d-%02d", c, i)); err != nil {
 						t.Error(err)
 					}
