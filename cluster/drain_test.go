@@ -105,9 +105,23 @@ func TestAllNodesCanDrainTogether(t *testing.T) {
 }
 
 // The node with the lower ID stops first.
+// One node may get a promise before the other has begun to drain, so each of them can be the first.
 func TestTwoOfThreeNodesDoNotStopTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
+		_, took := drain(c, 10*time.Second, "n1", "n2")
+		if min(took["n1"], took["n2"]) > 2*time.Second || max(took["n1"], took["n2"]) < 10*time.Second {
+			t.Errorf("the nodes could stop after %v; want one at once and one after the timeout", took)
+		}
+	})
+}
+
+func TestTheLowerOfTwoDrainingNodesStopsFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Of(t, 3, options())
+		synctest.Wait() // No report is in flight.
+		c.Node("n1").BeginDeparture()
+		c.Node("n2").BeginDeparture()
 		others, took := drain(c, 10*time.Second, "n1", "n2")
 		if !others["n1"] || took["n1"] > 2*time.Second {
 			t.Errorf("n1 could stop after %v, others %v", took["n1"], others["n1"])

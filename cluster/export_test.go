@@ -54,3 +54,6 @@ func (n *Node) CheckLevel(level byte) error { return n.levels.check(level) }
 
 // ForgetLevel makes this node accept all feature levels until it receives the next report.
 func (n *Node) ForgetLevel() { n.levels.current.Store(255) }
+
+// BeginDeparture performs only the first step of Drain.
+func (n *Node) BeginDeparture() { n.drainer.departure.begin() }
