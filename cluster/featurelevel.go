@@ -41,12 +41,14 @@ type featureLevels struct {
 	log     *slog.Logger
 	group   *consensus.Group
 	reports *reportTable
+	stable  consensus.StableStore // stores agreed
 
 	updating sync.Mutex    // held during update, so that the newest result remains
 	current  atomic.Uint32 // result of the last update; 0 before
 	// agreed is the highest level that all members supported at one time, as far as this node
 	// knows. The log may contain commands of this level. It counts for members without a report.
 	agreed atomic.Uint32
+	stored byte // the value of agreed in stable; only storeAgreed changes it after the start
 }
 
 // checkEnvelope returns an error if an envelope must not be proposed.
@@ -117,4 +119,26 @@ func (f *featureLevels) behind(needs byte) (ids []string) {
 	}
 	slices.Sort(ids)
 	return ids
+}
+
+// loadAgreed reads the agreed level of the last run. Without it, a cluster that restarts without one
+// of its members would reject commands that it has accepted before.
+func (f *featureLevels) loadAgreed() {
+	f.stored = stream.OldestFeatureLevel
+	if b, err := f.stable.Get([]byte(agreedLevelKey)); err == nil && len(b) == 1 {
+		f.stored = b[0]
+		f.observeAgreed(b[0])
+	}
+}
+
+// storeAgreed stores the agreed level if it has increased. Only one goroutine may call it.
+func (f *featureLevels) storeAgreed() {
+	level := f.agreedLevel()
+	if level <= f.stored {
+		return
+	}
+	f.stored = level
+	if err := f.stable.Set([]byte(agreedLevelKey), []byte{level}); err != nil {
+		f.log.Warn("the feature level of the cluster was not stored", "level", level, "err", err)
+	}
 }

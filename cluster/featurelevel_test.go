@@ -120,11 +120,13 @@ func TestAMemberWithoutAReportHasTheLowestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options()
 		above := byte(stream.FeatureLevel + 5)
-		o.Config = func(_ string, cfg *cluster.Config) { cfg.Level = &above }
+		level := byte(stream.OldestFeatureLevel)
+		o.Config = func(_ string, cfg *cluster.Config) { cfg.Level = &level }
 		c := clustertest.Of(t, 3, o)
 		for _, id := range []string{"n1", "n2", "n3"} {
 			c.Stop(id)
 		}
+		level = above // The stopped cluster is upgraded.
 		c.Start("n1", 3, "n1", "n2", "n3")
 		c.Start("n2", 3, "n1", "n2", "n3")
 		c.WaitReady("n1", "n2")

@@ -34,6 +34,8 @@ const (
 	// bootstrapKey contains the cluster that this node is creating. After a crash between the
 	// creation of the log and IdentityStore.Save, the node continues as a member of this cluster.
 	bootstrapKey = "mainstem-founding-cluster"
+	// agreedLevelKey contains the highest feature level that all members supported at one time.
+	agreedLevelKey = "mainstem-agreed-feature-level"
 )
 
 // ownIdentity is the identity of this node.

@@ -94,7 +94,9 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.exclusion = &exclusion{stable: stores.Stable, log: cfg.Log, identity: n.identity, group: n.group,
 		done: make(chan struct{})}
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports}
-	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports}
+	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports,
+		stable: stores.Stable}
+	n.levels.loadAgreed()
 	n.changes = &memberChanges{
 		cfg: cfg, log: cfg.Log, group: n.group, reports: n.reports, levels: n.levels, addresses: n.addresses, lock: tasks.NewMutex(),
 	}

@@ -66,6 +66,7 @@ func (r *reporter) run(ctx context.Context) {
 		members, _ := r.group.Members()
 		r.reports.keep(members)
 		r.updateSpace()
+		r.levels.storeAgreed()
 		for _, m := range members {
 			if m.ID != r.cfg.NodeID && triggers[m.ID] == nil {
 				due := newTrigger()
