@@ -42,6 +42,7 @@ type Machine struct {
 	observer      Observer
 	ranges        RangeHandler
 	skipEntries   []stream.EntryID
+	leases        leaseDeadlines
 	purges        purges
 	log           *slog.Logger
 	chunks        *chunkCache
@@ -110,6 +111,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		if l.Index <= m.txn.globals.Applied {
 			continue
 		}
+		m.txn.globals.Term = l.Term
 		if l.Type == raft.LogCommand && !m.isSkipped(l) {
 			result, err := m.applyEntry(l)
 			if err != nil {
@@ -120,7 +122,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			}
 			results[i] = result
 		}
-		m.txn.globals.Applied, m.txn.globals.Term = l.Index, l.Term
+		m.txn.globals.Applied = l.Index
 		m.passChecksumRanges(l.Index)
 	}
 	if g := &m.txn.globals; g.Applied > before {
@@ -221,6 +223,7 @@ func (m *Machine) commit() {
 		m.observer.Erased()
 	}
 	m.subscriptions.publish(m.txn.subscriptions)
+	m.leases.update(changed)
 	m.txn.recycle()
 	m.applied.set(m.txn.globals.Applied)
 }

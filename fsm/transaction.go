@@ -97,6 +97,9 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 	if c, ok := c.(stream.SubscriptionCommand); ok {
 		return t.subscriptions.execute(c.Encoded)
 	}
+	if c, ok := c.(stream.ExpireLease); ok && c.Term != t.globals.Term {
+		return stream.Result{}, nil // The election has restarted the lease.
+	}
 	return t.executeStream(c), nil
 }
 
@@ -172,6 +175,8 @@ func appendStart(c stream.Command, change *stream.Change) (name stream.Name, at 
 	n := len(change.Writes)
 	switch c := c.(type) {
 	case stream.Append:
+		name = c.Name
+	case stream.ExpireLease:
 		name = c.Name
 	case stream.Create:
 		name = c.Name
@@ -336,7 +341,7 @@ func (t *transaction) recycle() {
 	t.finished = t.finished[:0]
 }
 
-// stageStream adds the state of a stream and its entries in the time indexes to the batch, if it
+// stageStream adds the state of a stream and its entries in the indexes to the batch, if it
 // must be stored.
 func (t *transaction) stageStream(s *cachedStream) {
 	s.dirty = false
@@ -354,6 +359,10 @@ func (t *transaction) stageStream(s *cachedStream) {
 		t.batch.PutStream(s.name, t.buf)
 	}
 	t.stageTrimTime(s, trimAt)
+	if leased := next != nil && next.Lease.Active(); leased != s.leased {
+		t.batch.SetLeased(s.name, leased)
+		s.leased = leased
+	}
 	if indexed == s.expiryTime {
 		return
 	}

@@ -13,6 +13,7 @@ type cachedStream struct {
 	current        *stream.State // nil if the stream does not exist; replaced, never changed
 	expiryTime     stream.Time   // time of its entry in the stored expiry index; 0 for none
 	trimTime       stream.Time   // time of its entry in the stored trim index; 0 for none
+	leased         bool          // it has an entry in the stored index of writer leases
 	dirty          bool          // changed since the last commit
 	changedInEntry bool          // the current entry has changed more than the end of the data
 	mustStore      bool          // toStore must be written by the next commit
@@ -42,6 +43,7 @@ func (c *writerCache) get(name stream.Name) *cachedStream {
 		s = &cachedStream{name: name, current: loadState(c.engine, name)}
 		if s.current != nil {
 			s.expiryTime, s.trimTime = s.current.IndexedDeadline, s.current.TrimAt
+			s.leased = s.current.Lease.Active()
 		}
 	}
 	c.newer[name] = s

@@ -31,6 +31,9 @@ func (s *Server) append(c *requestContext) error {
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
+	if cmd.Lease != nil {
+		setLeaseHeader(h, cmd.Lease.Seconds)
+	}
 	status := http.StatusNoContent
 	if p := out.Producer; p != nil {
 		h[headerProducerEpoch] = []string{strconv.FormatUint(p.Epoch, 10)}
@@ -61,15 +64,18 @@ func (c *requestContext) parseAppend() (cmd stream.Append, err error) {
 	if cmd.IfMatch, err = parseIfMatch(h); err != nil {
 		return cmd, err
 	}
+	if cmd.Lease, err = c.parseLease(cmd.Name); err != nil {
+		return cmd, err
+	}
 	body, err := c.readBody()
 	if err != nil {
 		return cmd, err
 	}
 	if len(body) == 0 {
-		if !cmd.Close {
+		if !cmd.Close && cmd.Lease == nil {
 			return cmd, &stream.Rejection{Code: stream.EmptyBody}
 		}
-		return cmd, nil // §5.3: If the stream is closed without data, Content-Type is ignored.
+		return cmd, nil // §5.3: Without data, Content-Type is ignored.
 	}
 	if cmd.ContentType, err = parseContentType(h); err != nil {
 		return cmd, err

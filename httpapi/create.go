@@ -24,6 +24,9 @@ func (s *Server) create(c *requestContext) error {
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
+	if cmd.Lease != nil {
+		setLeaseHeader(h, cmd.Lease.Seconds)
+	}
 	status := http.StatusOK
 	if out.Created {
 		h[headerLocation] = []string{requestURL(c.Request())}
@@ -54,6 +57,9 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 		return cmd, err
 	}
 	if cmd.Fork, err = c.streamFork(); err != nil {
+		return cmd, err
+	}
+	if cmd.Lease, err = c.parseLease(cmd.Name); err != nil {
 		return cmd, err
 	}
 	body, err := c.readBody()

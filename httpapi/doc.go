@@ -14,7 +14,7 @@
 //	permissions    access.go (what each route requires), access_revocation.go (live reads)
 //	limits         limits.go (overview), limit_memory.go, limit_rate.go, limit_client.go (what
 //	               counts as one client), body.go (size of bodies), body_timeout.go, slow_reader.go
-//	writes         create.go, fork.go, append.go, delete.go, patch.go (trim and erase)
+//	writes         create.go, fork.go, append.go, delete.go, patch.go (trim and erase), lease.go
 //	reads          read.go (GET), read_query.go, consistency.go (when a read waits for the leader),
 //	               etag.go, head.go, state_offsets.go, ttl_renewal.go, damage.go (damaged database)
 //	listing        list.go, list_position.go

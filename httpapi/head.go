@@ -37,6 +37,9 @@ func (s *Server) head(c *requestContext) error {
 		h[headerExpiresAt] = []string{at}
 	}
 	setRetentionHeaders(h, &info)
+	if info.LeaseSeconds > 0 {
+		setLeaseHeader(h, info.LeaseSeconds)
+	}
 	if info.Closed {
 		h[headerClosed] = valTrue
 	}

@@ -31,6 +31,8 @@ const (
 	headerForkedFrom       = "Stream-Forked-From"
 	headerForkOffset       = "Stream-Fork-Offset"
 	headerForkSubOffset    = "Stream-Fork-Sub-Offset"
+	headerLease            = "Stream-Lease"
+	headerWill             = "Stream-Will"
 	headerNextOffset       = "Stream-Next-Offset"
 	headerRetentionAge     = "Stream-Retention-Age"
 	headerRetentionBytes   = "Stream-Retention-Bytes"

@@ -36,6 +36,7 @@ type listedStream struct {
 	ExpiresAt   string      `json:"expires_at,omitempty"`
 	ForkedFrom  stream.Name `json:"forked_from,omitempty"`
 
+	LeaseSeconds   uint64 `json:"lease_seconds,omitempty"`
 	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
@@ -99,7 +100,7 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 	l := listedStream{
 		Name: name, ContentType: string(s.ContentType), NextOffset: s.Tail().String(), Closed: s.Closed,
 		CreatedAt: time.UnixMilli(int64(s.CreatedAt)).UTC().Format(time.RFC3339Nano), ExpiresAt: s.Lifetime.ExpiresAtText(),
-		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age,
+		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
 	}
 	if ttl, ok := s.Lifetime.TTL(); ok {
 		seconds := uint64(ttl / time.Second)

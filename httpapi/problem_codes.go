@@ -63,6 +63,7 @@ var rejectionTypes = [...]problemType{
 	stream.StreamFull:           {http.StatusRequestEntityTooLarge, codeTooLarge, "STREAM_FULL"},
 	stream.StoreFull:            {http.StatusRequestEntityTooLarge, codeTooLarge, "STORE_FULL"},
 	stream.ForkTooDeep:          {http.StatusConflict, codeConflict, "FORK_TOO_DEEP"},
+	stream.LeaseNotAllowed:      {http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
 	stream.OutcomeUnknown:       {http.StatusServiceUnavailable, codeUnavailable, reasonUnknown},
 }
 

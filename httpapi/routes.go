@@ -55,6 +55,7 @@ func (s *Server) handle(op operation, needs requirements, h handler) echo.Handle
 		defer func() { c.finish(begin, recover()) }()
 		c.setCommonHeaders()
 		if err := c.serve(needs, h); err != nil {
+			c.renewLeaseAfterLimit(err)
 			c.writeError(err)
 		}
 		return nil

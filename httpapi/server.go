@@ -19,12 +19,14 @@ type Server struct {
 	database  Database
 	cluster   Cluster
 
-	echo     *echo.Echo
-	metrics  *metrics
-	limits   *limits
-	pools    *pools
-	renewals *ttlRenewals
-	fanOut   *fanOut
+	echo    *echo.Echo
+	metrics *metrics
+	limits  *limits
+	pools   *pools
+	fanOut  *fanOut
+
+	renewals      *renewals // of TTLs
+	leaseRenewals *renewals
 
 	drain        *drain
 	keysReplaced *broadcast // notifies live reads after a change of the accepted credentials
@@ -53,7 +55,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		drain:        newDrain(cfg.Jitter),
 		keysReplaced: newBroadcast(),
 	}
-	s.renewals, s.fanOut = newTTLRenewals(s), newFanOut(s)
+	s.renewals, s.leaseRenewals, s.fanOut = newTTLRenewals(s), newLeaseRenewals(s), newFanOut(s)
 	s.registerRoutes()
 	return s, nil
 }
@@ -70,6 +72,7 @@ func (s *Server) Run(ctx context.Context) error {
 	if s.cfg.Authenticator != nil {
 		running.Go(func() { s.watchCredentials(ctx) })
 	}
+	running.Go(func() { _ = s.leaseRenewals.run(ctx) }) // returns nil when ctx ends
 	defer running.Wait()
 	return s.renewals.run(ctx)
 }

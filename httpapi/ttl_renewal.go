@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -24,22 +25,34 @@ const (
 	liveRenewalIntervalMin = 100 * time.Millisecond
 )
 
-// ttlRenewals collects the streams that were read, so that many reads of a stream cause one
-// command. A read renews the TTL (§5.1, Stream-TTL).
-type ttlRenewals struct {
-	server *Server
-	urgent chan struct{} // capacity 1; starts the next batch without waiting for the interval
+// renewals collects streams whose TTL or lease must be renewed, so that many requests for a stream
+// cause one command. A read renews the TTL (§5.1, Stream-TTL).
+type renewals struct {
+	renew    func(context.Context, stream.Name) error // proposes the command
+	interval time.Duration                            // between two batches
+	log      *slog.Logger
+	urgent   chan struct{} // capacity 1; starts the next batch without waiting for the interval
 
 	mu      sync.Mutex // guards pending
 	pending map[stream.Name]struct{}
 }
 
-func newTTLRenewals(s *Server) *ttlRenewals {
-	return &ttlRenewals{server: s, urgent: make(chan struct{}, 1), pending: map[stream.Name]struct{}{}}
+func newRenewals(renew func(context.Context, stream.Name) error, interval time.Duration, log *slog.Logger) *renewals {
+	return &renewals{renew: renew, interval: interval, log: log,
+		urgent: make(chan struct{}, 1), pending: map[stream.Name]struct{}{}}
+}
+
+// newTTLRenewals returns renewals whose renew returns a *stream.Rejection if the stream has expired.
+func newTTLRenewals(s *Server) *renewals {
+	return newRenewals(func(ctx context.Context, name stream.Name) error {
+		s.metrics.ttlRenewals.Inc()
+		_, err := s.submit(ctx, stream.Touch{Name: name})
+		return err
+	}, s.cfg.TTLRenewalInterval, s.cfg.Log)
 }
 
 // add schedules a renewal. It returns false if too many are pending.
-func (r *ttlRenewals) add(name stream.Name) bool {
+func (r *renewals) add(name stream.Name) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.pending) >= pendingRenewalsMax {
@@ -51,7 +64,7 @@ func (r *ttlRenewals) add(name stream.Name) bool {
 }
 
 // sendNow sends the pending renewals without waiting for the interval.
-func (r *ttlRenewals) sendNow() {
+func (r *renewals) sendNow() {
 	select {
 	case r.urgent <- struct{}{}:
 	default:
@@ -59,7 +72,7 @@ func (r *ttlRenewals) sendNow() {
 }
 
 // take returns the pending renewals and removes them.
-func (r *ttlRenewals) take() map[stream.Name]struct{} {
+func (r *renewals) take() map[stream.Name]struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.pending) == 0 {
@@ -71,8 +84,8 @@ func (r *ttlRenewals) take() map[stream.Name]struct{} {
 }
 
 // run sends the pending renewals at each interval, and once more when ctx ends.
-func (r *ttlRenewals) run(ctx context.Context) error {
-	ticker := time.NewTicker(r.server.cfg.TTLRenewalInterval)
+func (r *renewals) run(ctx context.Context) error {
+	ticker := time.NewTicker(r.interval)
 	defer ticker.Stop()
 	for {
 		select {
@@ -88,7 +101,7 @@ func (r *ttlRenewals) run(ctx context.Context) error {
 	}
 }
 
-func (r *ttlRenewals) send(ctx context.Context) {
+func (r *renewals) send(ctx context.Context) {
 	names := r.take()
 	if len(names) == 0 {
 		return
@@ -106,15 +119,8 @@ func (r *ttlRenewals) send(ctx context.Context) {
 		})
 	}
 	if err := proposals.Wait(); err != nil && ctx.Err() == nil {
-		r.server.cfg.Log.Debug("TTL renewals failed; retrying", "streams", len(names), "err", err)
+		r.log.Debug("renewals failed; retrying", "streams", len(names), "err", err)
 	}
-}
-
-// renew proposes a renewal. It returns a *stream.Rejection if the stream has expired.
-func (r *ttlRenewals) renew(ctx context.Context, name stream.Name) error {
-	r.server.metrics.ttlRenewals.Inc()
-	_, err := r.server.submit(ctx, stream.Touch{Name: name})
-	return err
 }
 
 // latestLogTime returns the latest time that the log may have reached. Deadlines are compared with

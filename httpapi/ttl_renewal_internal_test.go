@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheNumberOfPendingRenewalsIsLimited(t *testing.T) {
-	r := newTTLRenewals(nil)
+	r := newTTLRenewals(&Server{})
 	for i := range pendingRenewalsMax {
 		if !r.add(stream.Name(strconv.Itoa(i))) {
 			t.Fatalf("number %d was rejected", i)

@@ -13,6 +13,7 @@ import (
 //	e incarnation       marker of an erased incarnation whose data forks inherit
 //	f name              feed: data of a stream that subscriptions need
 //	g                   Globals
+//	h name              index of the streams with a writer lease
 //	k number name       link from a subscription to a stream
 //	l name 0 number     link from a stream to a subscription, with its cursor
 //	n session           session of a proposer
@@ -31,6 +32,7 @@ const (
 	prefixErased       = 'e'
 	prefixFeed         = 'f'
 	prefixGlobals      = 'g'
+	prefixLease        = 'h'
 	prefixLinked       = 'k'
 	prefixLink         = 'l'
 	prefixSession      = 'n'

@@ -10,7 +10,8 @@ type Info struct {
 	Closed         bool
 	SoftDeleted    bool // deleted, but its data is kept for forks (§4.2)
 	Retention      Retention
-	Trimmed        bool // data before Earliest was removed
+	Trimmed        bool   // data before Earliest was removed
+	LeaseSeconds   uint64 // duration of the writer lease; 0 for none
 }
 
 // Chunk is the result of a read: the data of one or more complete appends.

@@ -45,8 +45,15 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 	names = []string{"create-bare", "create-full", "create-fork", "create-fork-raw", "create-fork-tail", "create-json",
 		"append-bare", "append-full", "append-json", "append-if-match", "close", "delete", "touch", "expire",
 		"open-session", "checksum-range", "subscription-command",
-		"create-retention", "trim", "trim-to", "erase"}
+		"create-retention", "trim", "trim-to", "erase",
+		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe"}
 	return names, map[string]Command{
+		"create-lease": Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
+		"heartbeat":    Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
+		"renew-lease":  RenewLease{"a"},
+		"expire-lease": ExpireLease{"a", LeaseVersion{7, 300, 2}, 5},
+		"probe":        Probe{},
+
 		"create-bare": Create{Name: "a"},
 		"create-full": Create{Name: "a/b", ContentType: "text/plain", Lifetime: ttl(t, 3600), Closed: true,
 			Body: Payload{Data: []byte("hi")}},
@@ -200,8 +207,9 @@ func TestResultBytesAreGolden(t *testing.T) {
 }
 
 func sampleStates(t testing.TB) (names []string, states map[string]State) {
-	return []string{"bare", "full", "fork", "trimmed", "retained-for-fork"}, map[string]State{
-		"bare": {Incarnation: 1, ContentType: "text/plain"},
+	return []string{"bare", "full", "fork", "trimmed", "retained-for-fork", "leased"}, map[string]State{
+		"leased": {Incarnation: 1, ContentType: "text/plain", Lease: Lease{Seconds: 30, Will: "gone", Number: 2}},
+		"bare":   {Incarnation: 1, ContentType: "text/plain"},
 		"full": {Incarnation: 300, ContentType: "application/json", Lifetime: ttl(t, 60), CreatedAt: 1896091200250,
 			Deadline:        1896091260250,
 			IndexedDeadline: 1896091255250, End: 70000, Seq: "b\xff", Closed: true, ClosedBy: &Producer{"p", 2, 9},
@@ -454,7 +462,8 @@ func FuzzEnvelope(f *testing.F) {
 }
 
 func TestCommandsThatAddData(t *testing.T) {
-	want := map[commandKind]bool{kindCreate: true, kindAppend: true, kindSubscriptionCommand: true}
+	want := map[commandKind]bool{kindCreate: true, kindAppend: true, kindSubscriptionCommand: true,
+		kindExpireLease: true, kindProbe: true}
 	_, commands := sampleCommands(t)
 	tested := map[commandKind]bool{}
 	for name, c := range commands {

@@ -17,6 +17,7 @@ type Create struct {
 	Body        Payload
 	Fork        *Fork
 	Retention   Retention
+	Lease       *LeaseRequest // applies only if the command creates the stream; nil for none
 }
 
 // Fork names the source of a fork and the fork point (§4.2).
@@ -34,7 +35,8 @@ type Append struct {
 	Seq         string // Stream-Seq; "" if absent
 	Producer    *Producer
 	Close       bool
-	IfMatch     *Offset // required tail; nil for any, the zero offset for an empty stream
+	IfMatch     *Offset       // required tail; nil for any, the zero offset for an empty stream
+	Lease       *LeaseRequest // nil for none; without Body and Close, the command is a heartbeat
 }
 
 // Delete deletes a stream (§5.4).
@@ -72,6 +74,24 @@ type Trim struct {
 // Erase removes the data of a soft-deleted stream although forks inherit it.
 type Erase struct{ Name Name }
 
+// RenewLease renews the writer lease of a stream for an append that a node has rejected because of a
+// limit.
+type RenewLease struct{ Name Name }
+
+// ExpireLease appends the will of a stream and closes it. It does nothing if the lease has another
+// version now.
+type ExpireLease struct {
+	Name    Name
+	Version LeaseVersion
+	// Term is the term of the leader that measured the time. Package fsm ignores the command in a log
+	// entry of another term, because an election restarts all leases.
+	Term uint64
+}
+
+// Probe changes nothing. It counts as adding data, so it succeeds only while the cluster accepts
+// appends.
+type Probe struct{}
+
 // commandKind is the first byte of an encoded command. Only add kinds at the end.
 type commandKind uint8
 
@@ -87,6 +107,9 @@ const (
 	kindSubscriptionCommand
 	kindTrim
 	kindErase
+	kindRenewLease
+	kindExpireLease
+	kindProbe
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -94,7 +117,7 @@ const (
 // here.
 func (k commandKind) addsData() bool {
 	switch k {
-	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase:
+	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease:
 		return false
 	}
 	return true
@@ -114,6 +137,9 @@ func (ChecksumRange) kind() commandKind       { return kindChecksumRange }
 func (SubscriptionCommand) kind() commandKind { return kindSubscriptionCommand }
 func (Trim) kind() commandKind                { return kindTrim }
 func (Erase) kind() commandKind               { return kindErase }
+func (RenewLease) kind() commandKind          { return kindRenewLease }
+func (ExpireLease) kind() commandKind         { return kindExpireLease }
+func (Probe) kind() commandKind               { return kindProbe }
 
 func (c Create) streamName() Name { return c.Name }
 func (c Append) streamName() Name { return c.Name }
@@ -126,3 +152,7 @@ func (c Erase) streamName() Name  { return c.Name }
 func (OpenSession) streamName() Name         { return "" }
 func (ChecksumRange) streamName() Name       { return "" }
 func (SubscriptionCommand) streamName() Name { return "" }
+func (Probe) streamName() Name               { return "" }
+
+func (c RenewLease) streamName() Name  { return c.Name }
+func (c ExpireLease) streamName() Name { return c.Name }

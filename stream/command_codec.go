@@ -14,7 +14,10 @@ const (
 	flagRaw
 	flagIfMatch
 	flagRetention
-	flagsKnown = 1<<iota - 1
+	flagLease
+
+	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease
+	appendFlags = flagClose | flagProducer | flagIfMatch | flagLease
 )
 
 // AppendCommand appends the encoding of c to b. Nodes forward a command and store it in the log in
@@ -27,7 +30,12 @@ func AppendCommand(b []byte, c Command) []byte {
 		return appendCreate(b, c)
 	case Append:
 		return appendAppend(b, c)
-	case Delete, Touch, Expire, OpenSession, Erase:
+	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe:
+		return b
+	case ExpireLease:
+		for _, n := range [...]uint64{c.Version.Incarnation, c.Version.End, c.Version.Number, c.Term} {
+			b = binary.AppendUvarint(b, n)
+		}
 		return b
 	case ChecksumRange:
 		b = appendBytes(b, c.From)
@@ -69,6 +77,12 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = d.trim(name)
 	case kindErase:
 		c = Erase{name}
+	case kindRenewLease:
+		c = RenewLease{name}
+	case kindExpireLease:
+		c = ExpireLease{name, LeaseVersion{d.uvarint(), d.uvarint(), d.uvarint()}, d.uvarint()}
+	case kindProbe:
+		c = Probe{}
 	default:
 		return nil, fmt.Errorf("stream: this version of mainstem does not support command kind %d; "+
 			"start the version that wrote it, or upgrade this node", k)
@@ -92,6 +106,9 @@ func (c Create) flags() (flags byte) {
 	if !c.Retention.IsNone() {
 		flags |= flagRetention
 	}
+	if c.Lease != nil {
+		flags |= flagLease
+	}
 	return flags
 }
 
@@ -109,11 +126,14 @@ func appendCreate(b []byte, c Create) []byte {
 		}
 		b = binary.AppendUvarint(b, f.SubOffset)
 	}
+	if c.Lease != nil {
+		b = appendLeaseRequest(b, c.Lease)
+	}
 	return appendPayload(b, c.Body)
 }
 
 func (d *decoder) create(name Name) Create {
-	flags := d.flags()
+	flags := d.flags(createFlags)
 	c := Create{Name: name, Closed: flags&flagClose != 0}
 	c.ContentType = d.contentType()
 	c.Lifetime = d.lifetime()
@@ -127,6 +147,9 @@ func (d *decoder) create(name Name) Create {
 			c.Fork.Offset = &at
 		}
 		c.Fork.SubOffset = d.uvarint()
+	}
+	if flags&flagLease != 0 {
+		c.Lease = d.leaseRequest()
 	}
 	c.Body = d.payload()
 	c.Body.Raw = flags&flagRaw != 0
@@ -143,6 +166,9 @@ func (c Append) flags() (flags byte) {
 	if c.IfMatch != nil {
 		flags |= flagIfMatch
 	}
+	if c.Lease != nil {
+		flags |= flagLease
+	}
 	return flags
 }
 
@@ -158,11 +184,14 @@ func appendAppend(b []byte, c Append) []byte {
 		b = binary.AppendUvarint(b, p.Epoch)
 		b = binary.AppendUvarint(b, p.Seq)
 	}
+	if c.Lease != nil {
+		b = appendLeaseRequest(b, c.Lease)
+	}
 	return appendPayload(b, c.Body)
 }
 
 func (d *decoder) append(name Name) Append {
-	flags := d.flags()
+	flags := d.flags(appendFlags)
 	c := Append{Name: name, Close: flags&flagClose != 0}
 	c.ContentType = d.contentType()
 	c.Seq = d.string()
@@ -172,6 +201,9 @@ func (d *decoder) append(name Name) Append {
 	}
 	if flags&flagProducer != 0 {
 		c.Producer = &Producer{ID: d.string(), Epoch: d.uvarint(), Seq: d.uvarint()}
+	}
+	if flags&flagLease != 0 {
+		c.Lease = d.leaseRequest()
 	}
 	c.Body = d.payload()
 	return c
@@ -189,9 +221,9 @@ func (d *decoder) trim(name Name) Trim {
 	return Trim{}
 }
 
-func (d *decoder) flags() byte {
+func (d *decoder) flags(known byte) byte {
 	f := d.byte()
-	if f&^flagsKnown != 0 {
+	if f&^known != 0 {
 		d.fail()
 	}
 	return f

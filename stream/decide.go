@@ -101,6 +101,11 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 		out, rej = d.trim(cmd)
 	case Erase:
 		out, rej = d.erase(cmd)
+	case RenewLease:
+		d.renewLease(cmd.Name)
+	case ExpireLease:
+		out, rej = d.expireLease(cmd)
+	case Probe: // changes nothing
 	case OpenSession:
 		out = d.openSession()
 	case ChecksumRange: // changes nothing; package fsm handles it
@@ -181,6 +186,7 @@ func (d *decision) deleteOrKeepForForks(name Name, s *State) {
 		if s.ForkCount > 0 {
 			soft := *s
 			soft.SoftDeleted, soft.Deadline, soft.IndexedDeadline, soft.TrimAt = true, 0, 0, 0
+			soft.Lease = s.Lease.ended()
 			d.put(name, soft)
 			return
 		}

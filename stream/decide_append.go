@@ -1,12 +1,15 @@
 package stream
 
 // append implements §5.2, §5.2.1 and §5.3. It checks in this order: closed, content type, producer,
-// If-Match, Stream-Seq, limits. A repeated append of a producer succeeds although the tail has
-// moved, because If-Match was true when the append was accepted.
+// If-Match, Stream-Seq, lease, limits. A repeated append of a producer succeeds although the tail
+// has moved, because If-Match was true when the append was accepted.
 func (d *decision) append(c Append) (Outcome, *Rejection) {
 	s, rej := d.existing(c.Name)
 	if rej != nil {
 		return Outcome{}, rej
+	}
+	if c.Lease != nil && c.Body.Empty() && !c.Close {
+		return d.heartbeat(c, *s)
 	}
 	if s.Closed {
 		return d.appendToClosed(c, s)
@@ -22,6 +25,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 		}
 		if duplicate {
 			d.renewTTL(c.Name, s)
+			d.renewLease(c.Name)
 			return Outcome{Next: s.Tail(), Duplicate: true, Producer: &last}, nil
 		}
 	}
@@ -31,13 +35,23 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if c.Seq != "" && c.Seq <= s.Seq {
 		return Outcome{}, &Rejection{Code: SeqConflict}
 	}
-	if s.End+uint64(len(c.Body.Data)) > offsetMax {
-		return Outcome{}, &Rejection{Code: StreamTooLong}
-	}
-	if rej := d.checkLimits(s, uint64(len(c.Body.Data))); rej != nil {
+	next := *s
+	if next.Lease, rej = requestedLease(s, c.Lease); rej != nil {
 		return Outcome{}, rej
 	}
-	return d.accept(c, *s), nil
+	if rej := d.checkSize(s, c.Body); rej != nil {
+		d.renewLease(c.Name) // The writer is alive.
+		return Outcome{}, rej
+	}
+	return d.accept(c, next), nil
+}
+
+// checkSize rejects a body for which the stream or the store has no room.
+func (d *decision) checkSize(s *State, body Payload) *Rejection {
+	if s.End+uint64(len(body.Data)) > offsetMax {
+		return &Rejection{Code: StreamTooLong}
+	}
+	return d.checkLimits(s, uint64(len(body.Data)))
 }
 
 // accept executes an append that has passed all checks.
@@ -50,6 +64,7 @@ func (d *decision) accept(c Append, s State) Outcome {
 	}
 	if c.Close {
 		s.Closed, s.ClosedBy = true, c.Producer
+		s.Lease = s.Lease.ended()
 	}
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)

@@ -23,6 +23,13 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if s.ContentType == "" {
 		s.ContentType = DefaultContentType
 	}
+	lease, rej := requestedLease(&s, c.Lease)
+	if rej != nil {
+		return Outcome{}, rej
+	}
+	if !s.Closed {
+		s.Lease = lease
+	}
 	body := c.Body
 	if body.Raw {
 		framed, err := Frame(s.ContentType, body.Data)

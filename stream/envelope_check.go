@@ -44,7 +44,7 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange:
+	case OpenSession, ChecksumRange, Probe:
 		return nil
 	case SubscriptionCommand:
 		return checkSubscription(c.Encoded)
@@ -69,7 +69,7 @@ func levelError(required, level byte) error {
 func checkAppend(b []byte, level byte) error {
 	d := decoder{b: b[1:]}
 	name := d.bytes()
-	flags := d.flags()
+	flags := d.flags(appendFlags)
 	contentType := d.contentType()
 	d.bytes() // Stream-Seq can have any value
 	inRange := true
@@ -80,6 +80,9 @@ func checkAppend(b []byte, level byte) error {
 		id, epoch, seq := d.bytes(), d.uvarint(), d.uvarint()
 		inRange = inRange && len(id) > 0 && len(id) <= producerIDBytesMax && epoch <= IntegerMax &&
 			seq <= IntegerMax
+	}
+	if flags&flagLease != 0 && d.leaseRequest().check() != nil {
+		inRange = false
 	}
 	framed := d.checkPayload(contentType)
 	if err := d.done(); err != nil {
@@ -144,6 +147,9 @@ func (c *Create) check() error {
 		}
 	}
 	if c.Lifetime.ttl > TTLSecondsMax || c.Retention.Age > TTLSecondsMax || c.Retention.Bytes > IntegerMax {
+		return errOutOfRange
+	}
+	if c.Lease != nil && c.Lease.check() != nil {
 		return errOutOfRange
 	}
 	if c.Lifetime.kind == lifetimeExpiresAt {

@@ -11,7 +11,10 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 1
+	FeatureLevel = 2
+
+	// leaseFeatureLevel added writer leases.
+	leaseFeatureLevel = 2
 )
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
@@ -21,12 +24,17 @@ func RequiredFeatureLevel(c Command) byte {
 		return flagsFeatureLevel(c.flags())
 	case Append:
 		return flagsFeatureLevel(c.flags())
+	case RenewLease, ExpireLease, Probe:
+		return leaseFeatureLevel
 	}
 	return OldestFeatureLevel
 }
 
 // flagsFeatureLevel returns the feature level that the flags of an encoded command require.
 func flagsFeatureLevel(flags byte) byte {
+	if flags&flagLease != 0 {
+		return leaseFeatureLevel
+	}
 	return OldestFeatureLevel
 }
 

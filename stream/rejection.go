@@ -31,14 +31,15 @@ const (
 	ForkOffsetBeyondTail
 	InvalidSubOffset
 	StreamTooLong
-	OutcomeUnknown // the batch may have been applied before, and its result is no longer stored
-	TailMoved      // the tail is not the offset in If-Match
-	Trimmed        // the data after the offset was removed by retention or a trim
-	StreamFull     // see Limits
-	StoreFull      // see Limits
-	Erased         // the data after the offset was erased from the source of a fork
-	NotDeleted     // Erase of a stream that is not deleted
-	ForkTooDeep    // see ForkSourcesMax
+	OutcomeUnknown  // the batch may have been applied before, and its result is no longer stored
+	TailMoved       // the tail is not the offset in If-Match
+	Trimmed         // the data after the offset was removed by retention or a trim
+	StreamFull      // see Limits
+	StoreFull       // see Limits
+	Erased          // the data after the offset was erased from the source of a fork
+	NotDeleted      // Erase of a stream that is not deleted
+	ForkTooDeep     // see ForkSourcesMax
+	LeaseNotAllowed // see LeaseRequest.RenewOnly
 	codeEnd
 )
 
@@ -90,6 +91,8 @@ var defaultMessages = [codeEnd]string{
 		"delete it first, then erase the data that is kept for its forks",
 	ForkTooDeep: "the source inherits data from too many other streams; " +
 		"fork a stream earlier in the chain, or copy the data into a new stream",
+	LeaseNotAllowed: "only a client that may close the stream can start, change or end a lease; " +
+		"use a credential with the scope append, or repeat the Stream-Lease that HEAD returns",
 	StreamTooLong: "the stream has reached the largest position that an offset can represent; " +
 		"continue in a new stream",
 }

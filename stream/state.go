@@ -21,6 +21,7 @@ type State struct {
 	Origin          *Origin   // nil if the stream is not a fork
 	ForkCount       uint64    // number of existing forks of this stream
 	SoftDeleted     bool      // the data is only kept for forks (§4.2)
+	Lease           Lease
 
 	Retention        Retention
 	Earliest         uint64 // start of the data that can be read
@@ -47,7 +48,7 @@ type Origin struct {
 func (s *State) EqualExceptEnd(o *State) bool {
 	return s.Incarnation == o.Incarnation && s.ContentType == o.ContentType && s.CreatedAt == o.CreatedAt &&
 		s.Lifetime == o.Lifetime && s.Deadline == o.Deadline && s.IndexedDeadline == o.IndexedDeadline &&
-		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq &&
+		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) &&
 		s.Retention == o.Retention && s.TrimAt == o.TrimAt && s.Earliest == o.Earliest &&
@@ -73,6 +74,11 @@ func (s *State) OffsetAt(pos uint64) Offset {
 
 // Tail returns the offset at the end of the data.
 func (s *State) Tail() Offset { return s.OffsetAt(s.End) }
+
+// LeaseVersion returns the current version of the writer lease.
+func (s *State) LeaseVersion() LeaseVersion {
+	return LeaseVersion{s.Incarnation, s.End, s.Lease.Number}
+}
 
 // EarliestOffset returns the first offset that can be read.
 func (s *State) EarliestOffset() Offset { return s.OffsetAt(s.Earliest) }
@@ -156,16 +162,17 @@ func (s *State) inheritedBy(pos uint64) []Span {
 // Info returns the description of the stream for readers.
 func (s *State) Info() Info {
 	return Info{
-		Incarnation: s.Incarnation,
-		ContentType: s.ContentType,
-		Lifetime:    s.Lifetime,
-		Deadline:    s.Deadline,
-		Earliest:    s.EarliestOffset(),
-		Tail:        s.Tail(),
-		Closed:      s.Closed,
-		SoftDeleted: s.SoftDeleted,
-		Retention:   s.Retention,
-		Trimmed:     s.Earliest > 0,
+		Incarnation:  s.Incarnation,
+		ContentType:  s.ContentType,
+		Lifetime:     s.Lifetime,
+		Deadline:     s.Deadline,
+		Earliest:     s.EarliestOffset(),
+		Tail:         s.Tail(),
+		Closed:       s.Closed,
+		SoftDeleted:  s.SoftDeleted,
+		Retention:    s.Retention,
+		Trimmed:      s.Earliest > 0,
+		LeaseSeconds: s.Lease.Seconds,
 	}
 }
 

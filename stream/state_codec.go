@@ -12,6 +12,7 @@ const (
 	stateInheritsLifetime
 	stateDeleted
 	stateRetention  // the state has fields of retention
+	stateLease      // the stream has or had a writer lease
 	stateFlagsKnown = 1<<iota - 1
 )
 
@@ -52,6 +53,11 @@ func AppendState(b []byte, s *State) []byte {
 		}
 		b = binary.AppendVarint(b, int64(s.TrimAt))
 	}
+	if s.Lease != (Lease{}) {
+		b = binary.AppendUvarint(b, s.Lease.Seconds)
+		b = appendBytes(b, s.Lease.Will)
+		b = binary.AppendUvarint(b, s.Lease.Number)
+	}
 	return b
 }
 
@@ -78,6 +84,9 @@ func (s *State) flags() (f byte) {
 	}
 	if s.hasRetentionFields() {
 		f |= stateRetention
+	}
+	if s.Lease != (Lease{}) {
+		f |= stateLease
 	}
 	return f
 }
@@ -129,6 +138,9 @@ func DecodeState(b []byte) (State, error) {
 		s.Earliest, s.FreedTo = d.uvarint(), d.uvarint()
 		s.RetainedForForks = Range{From: d.uvarint(), To: d.uvarint()}
 		s.TrimAt = Time(d.varint())
+	}
+	if flags&stateLease != 0 {
+		s.Lease = Lease{Seconds: d.uvarint(), Will: d.string(), Number: d.uvarint()}
 	}
 	return s, d.done()
 }

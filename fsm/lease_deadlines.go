@@ -1,0 +1,92 @@
+package fsm
+
+import (
+	"sync"
+	"time"
+
+	"mainstem/stream"
+)
+
+// leaseDeadlines holds the remaining time of each writer lease. Only the leader fills it. It is not
+// part of the replicated state.
+type leaseDeadlines struct {
+	mu     sync.Mutex                 // guards leases
+	leases map[stream.Name]*leaseTime // nil while this node is not the leader
+}
+
+type leaseTime struct {
+	version   stream.LeaseVersion
+	remaining time.Duration
+	renewed   bool // since the last call of advance; the time of that round does not count
+}
+
+// start begins to follow the commits.
+func (d *leaseDeadlines) start() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leases = map[stream.Name]*leaseTime{}
+}
+
+// stop discards all deadlines.
+func (d *leaseDeadlines) stop() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leases = nil
+}
+
+// load adds a lease that existed before start. It reads the state under the lock, so that it cannot
+// overwrite the result of a later commit.
+func (d *leaseDeadlines) load(name stream.Name, cache *streamCache) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	s, err := cache.state(name)
+	if err == nil {
+		d.set(name, s)
+	}
+	return err
+}
+
+// update is called after each commit, when the cache has the new states.
+func (d *leaseDeadlines) update(changed []committedStream) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.leases == nil {
+		return
+	}
+	for _, s := range changed {
+		d.set(s.name, s.state)
+	}
+}
+
+// set gives a new or renewed lease its full duration. The caller holds mu.
+func (d *leaseDeadlines) set(name stream.Name, s *stream.State) {
+	if s == nil || !s.Lease.Active() {
+		delete(d.leases, name)
+		return
+	}
+	if l, version := d.leases[name], s.LeaseVersion(); l == nil || l.version != version {
+		d.leases[name] = &leaseTime{version, time.Duration(s.Lease.Seconds) * time.Second, true}
+	}
+}
+
+func (d *leaseDeadlines) count() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.leases)
+}
+
+// advance subtracts time from all leases, and returns commands for at most limit expired ones.
+func (d *leaseDeadlines) advance(elapsed time.Duration, term uint64, limit int) (expired []stream.ExpireLease) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, l := range d.leases {
+		if l.renewed {
+			l.renewed = false
+			continue
+		}
+		if l.remaining -= elapsed; l.remaining <= 0 && len(expired) < limit {
+			expired = append(expired, stream.ExpireLease{Name: name, Version: l.version, Term: term})
+		}
+	}
+	return expired
+}

@@ -1,0 +1,61 @@
+package fsm
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/stream"
+)
+
+const (
+	// leaseInterval is the time between two rounds of ExpireLeases. A lease expires up to two
+	// intervals late.
+	leaseInterval = 200 * time.Millisecond
+	// leaseExpiriesMax limits the leases that expire in one round.
+	leaseExpiriesMax = 4096
+)
+
+// ExpireLeases closes the streams whose writer leases have expired, until ctx ends. The leader runs
+// it once for each term, so every lease has its full duration after an election. now must be a
+// monotonic clock.
+//
+// Each round first commits a stream.Probe. The time of the round counts only if this succeeds: a
+// writer must not lose its lease while the cluster cannot accept its appends (ADR 68).
+func (m *Machine) ExpireLeases(
+	ctx context.Context, now func() time.Time, submit func(context.Context, stream.Command) error,
+) {
+	m.leases.start()
+	defer m.leases.stop()
+	term := m.engine.Globals().Term // A leader has applied an entry of its own term before it runs tasks.
+	err := m.engine.EachLease(func(name stream.Name) error { return m.leases.load(name, m.cache) })
+	if m.reportCorruption(err) != nil {
+		m.log.Error("writer leases could not be read; some of them do not expire", "err", err)
+	}
+	tick := time.NewTicker(leaseInterval)
+	defer tick.Stop()
+	for last := now(); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		counts := m.leases.count() > 0 && submit(ctx, stream.Probe{}) == nil
+		elapsed := now().Sub(last)
+		last = last.Add(elapsed)
+		if !counts {
+			continue
+		}
+		if elapsed > 2*leaseInterval { // The process was paused, or the log was slow.
+			elapsed = leaseInterval
+		}
+		var proposals errgroup.Group
+		for _, c := range m.leases.advance(elapsed, term, leaseExpiriesMax) {
+			proposals.Go(func() error { return submit(ctx, c) })
+		}
+		if err := proposals.Wait(); err != nil && ctx.Err() == nil {
+			m.log.Warn("streams with expired writer leases were not closed; the next round tries again", "err", err)
+		}
+	}
+}

@@ -1,0 +1,90 @@
+package httpapi_test
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/httpapi"
+	"mainstem/stream"
+)
+
+const leasedPath = "/v1/stream/a"
+
+func TestLeaseHeaders(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	do(s, "PUT", leasedPath, "", "Content-Type", "application/json", "Stream-Lease", "30", "Stream-Will", `{"end":1}`).
+		want(t, 201, "Stream-Lease", "30")
+	do(s, "POST", leasedPath, "", "Stream-Lease", "20").want(t, 204, "Stream-Lease", "20")
+	do(s, "POST", leasedPath, "").want(t, 400)
+	for _, invalid := range [][]string{
+		{"Stream-Lease", "-1"},
+		{"Stream-Lease", "1.5"},
+		{"Stream-Lease", "86401"},
+		{"Stream-Will", "1"},
+		{"Stream-Lease", "0", "Stream-Will", "1"},
+		{"Stream-Lease", "5", "Stream-Will", "{"},
+		{"Stream-Lease", "5", "Stream-Will", "[]"},
+		{"Stream-Lease", "5", "Stream-Will", `"é"`},
+		{"Stream-Lease", "5", "Stream-Will", strings.Repeat("1", stream.WillBytesMax+1)},
+	} {
+		invalid = append(invalid, "Content-Type", "application/json")
+		do(s, "POST", leasedPath, "1", invalid...).want(t, 400)
+		do(s, "PUT", leasedPath+"2", "", invalid...).want(t, 400)
+		do(s, "HEAD", leasedPath, "", invalid...).want(t, 200, "Stream-Lease", "20")
+	}
+	if listing := do(s, "GET", "/v1/streams", "").text(); !strings.Contains(listing, `"lease_seconds":20`) {
+		t.Fatalf("the listing is %s", listing)
+	}
+	do(s, "POST", leasedPath, "", "Stream-Lease", "0").want(t, 204, "Stream-Lease", "0")
+	do(s, "HEAD", leasedPath, "").want(t, 200, "Stream-Lease", "")
+}
+
+func TestALeaseNeedsThePermissionToClose(t *testing.T) {
+	for scopes, want := range map[string]int{"create": 403, "create,append": 201} {
+		authenticator, key := authenticatorWith(t, strings.Split(scopes, ","), "**")
+		s := newNode(t).serve(httpapi.Config{Authenticator: authenticator})
+		do(s, "PUT", leasedPath, "", "Authorization", key, "Stream-Lease", "5").want(t, want)
+	}
+}
+
+func TestOnlyWritersRenewALeaseWithRejectedAppends(t *testing.T) {
+	for name, c := range map[string]struct {
+		scope  string
+		cfg    httpapi.Config
+		status int
+		renews bool
+	}{
+		"large body":         {"append", httpapi.Config{BodyBytesMax: 1}, 413, true},
+		"rate":               {"append", httpapi.Config{ClientRequestsPerSecond: 1}, 429, true},
+		"rate of a reader":   {"read", httpapi.Config{ClientRequestsPerSecond: 1}, 429, false},
+		"wrong content type": {"append", httpapi.Config{}, 409, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t)
+				n.apply(true, stream.Create{Name: "a", Lease: &stream.LeaseRequest{Seconds: 5}})
+				var key string
+				c.cfg.Authenticator, key = authenticatorWith(t, []string{c.scope}, "**")
+				s := n.serve(c.cfg)
+				defer run(s)()
+				var last *response
+				for range 50 {
+					last = do(s, "POST", leasedPath, "xx", "Authorization", key, "Content-Type", "text/plain")
+				}
+				last.want(t, c.status)
+				time.Sleep(time.Second)
+				want := uint64(1)
+				if c.renews {
+					want++ // All requests share one renewal.
+				}
+				var got uint64
+				err := n.List("", "", func(_ stream.Name, s *stream.State) bool { got = s.Lease.Number; return true })
+				if err != nil || got != want {
+					t.Fatalf("the lease has the number %d, want %d; error %v", got, want, err)
+				}
+			})
+		})
+	}
+}

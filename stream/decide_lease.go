@@ -1,0 +1,82 @@
+package stream
+
+import "cmp"
+
+// requestedLease returns the lease that a stream has after a request. r can be nil.
+func requestedLease(s *State, r *LeaseRequest) (Lease, *Rejection) {
+	if r == nil {
+		return s.Lease, nil
+	}
+	next := s.Lease.ended()
+	if r.Seconds > 0 {
+		next.Seconds, next.Will = r.Seconds, cmp.Or(r.Will, s.Lease.Will)
+	}
+	switch {
+	case next == s.Lease:
+		return next, nil
+	case r.RenewOnly:
+		return Lease{}, &Rejection{Code: LeaseNotAllowed}
+	}
+	if will, err := Frame(s.ContentType, []byte(next.Will)); err != nil || next.Will != "" && will.Empty() {
+		return Lease{}, &Rejection{Code: InvalidJSON,
+			Detail: "Stream-Will is not valid JSON, or is an empty array; send it like the body of an append"}
+	}
+	next.Number++
+	return next, nil
+}
+
+// heartbeat executes an Append without data that does not close the stream. It renews, starts,
+// changes or ends the lease. It changes neither the state of a producer nor Stream-Seq.
+func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
+	if s.Closed {
+		return out, &Rejection{Code: Closed, Next: s.Tail()}
+	}
+	if rej := d.checkEpoch(&s, c.Producer); rej != nil {
+		return out, rej
+	}
+	if s.Lease, rej = requestedLease(&s, c.Lease); rej != nil {
+		return out, rej
+	}
+	s.renewDeadline(d.now)
+	d.put(c.Name, s)
+	d.renewLease(c.Name)
+	return Outcome{Next: s.Tail()}, nil
+}
+
+// checkEpoch rejects a producer that another instance has replaced. p can be nil.
+func (d *decision) checkEpoch(s *State, p *Producer) *Rejection {
+	if p == nil {
+		return nil
+	}
+	if last, known := d.view.Producer(s.Incarnation, p.ID); known && p.Epoch < last.Epoch {
+		return &Rejection{Code: ProducerFenced, Epoch: last.Epoch}
+	}
+	return nil
+}
+
+// renewLease renews the lease of a stream, if it has one. An append with data does not need this,
+// because the new tail already renews the lease.
+func (d *decision) renewLease(name Name) {
+	if s := d.stream(name); s != nil && s.Lease.Active() {
+		next := *s
+		next.Lease.Number++
+		d.put(name, next)
+	}
+}
+
+// expireLease appends the will and closes the stream, unless the lease was renewed or has ended. It
+// omits a will that exceeds a limit.
+func (d *decision) expireLease(c ExpireLease) (Outcome, *Rejection) {
+	s, rej := d.existing(c.Name)
+	if rej != nil {
+		return Outcome{}, rej
+	}
+	if !s.Lease.Active() || s.LeaseVersion() != c.Version {
+		return Outcome{Next: s.Tail(), Closed: s.Closed}, nil
+	}
+	will, err := Frame(s.ContentType, []byte(s.Lease.Will))
+	if err != nil || d.checkSize(s, will) != nil {
+		will = Payload{}
+	}
+	return d.accept(Append{Name: c.Name, Body: will, Close: true}, *s), nil
+}
