@@ -14,13 +14,15 @@ import (
 // fakeAuthService is an authorisation service without a network. It permits alice to use the
 // streams below /v1/stream/alice/ and everything that does not belong to a user.
 type fakeAuthService struct {
-	requests []string
-	admin    string // value of the header X-Admin in responses
+	requests    []string
+	forkSources []string
+	admin       string // value of the header X-Admin in responses
 }
 
 func (a *fakeAuthService) RoundTrip(r *http.Request) (*http.Response, error) {
 	uri, w := r.Header.Get("X-Forwarded-Uri"), httptest.NewRecorder()
 	a.requests = append(a.requests, r.Header.Get("X-Forwarded-Method")+" "+uri)
+	a.forkSources = append(a.forkSources, r.Header.Values("Stream-Forked-From")...)
 	if a.admin != "" {
 		w.Header().Set("X-Admin", a.admin)
 	}

@@ -24,6 +24,9 @@ const bodyBytesCeiling = 32 << 20
 // Config configures a Server. A zero value selects the documented default.
 type Config struct {
 	BasePath string // path below which streams are served; /v1/stream
+	// Aliases are further paths that serve the same streams. nil selects /streams and /v1/streams, and an
+	// empty slice disables aliases. An alias that overlaps BasePath is ignored.
+	Aliases []string
 	// PublicURL is the scheme and host with which clients reach the cluster. By default it is taken
 	// from each request.
 	PublicURL   string
@@ -131,6 +134,9 @@ func (c Config) Validate() error {
 			return fmt.Errorf("httpapi: CORSOrigins: %w", err)
 		}
 	}
+	if err := validateAliases(c.Aliases); err != nil {
+		return fmt.Errorf("httpapi: Aliases: %w", err)
+	}
 	if c.BasePath == "" {
 		return nil
 	}
@@ -151,12 +157,10 @@ func validateOrigin(origin string) error {
 // validateBasePath requires a canonical path, so that the server can compare it with the beginning
 // of the path of a request as it was sent.
 func validateBasePath(base string) error {
-	rest, ok := strings.CutPrefix(base, "/")
-	if !ok {
+	if !strings.HasPrefix(base, "/") {
 		return fmt.Errorf("httpapi: BasePath %q does not begin with a slash", base)
 	}
-	name, err := stream.ParseName(rest)
-	if err != nil || string(name) != rest || strings.HasSuffix(base, "/") || strings.ContainsAny(base, ":*") {
+	if !isPlainPath(base) {
 		return fmt.Errorf("httpapi: BasePath %q is not a plain path; use a path such as /v1/stream", base)
 	}
 	for _, other := range []string{
@@ -167,6 +171,14 @@ func validateBasePath(base string) error {
 		}
 	}
 	return nil
+}
+
+// isPlainPath reports whether a path is absolute and canonical, and has no final slash and no
+// wildcard of the router.
+func isPlainPath(path string) bool {
+	rest, ok := strings.CutPrefix(path, "/")
+	name, err := stream.ParseName(rest)
+	return ok && err == nil && string(name) == rest && !strings.HasSuffix(path, "/") && !strings.ContainsAny(path, ":*")
 }
 
 // WithDefaults returns c with the defaults in place of zero values.
@@ -184,6 +196,9 @@ func (c Config) WithDefaults() Config {
 	c.InFlightBytesMax = cmp.Or(c.InFlightBytesMax, 64<<20)
 	c.OutgoingBytesMax = cmp.Or(c.OutgoingBytesMax, 128<<20)
 	c.LiveReadersMax = cmp.Or(c.LiveReadersMax, 100_000)
+	if c.Aliases == nil {
+		c.Aliases = []string{"/streams", "/v1/streams"}
+	}
 	if len(c.CORSOrigins) == 0 {
 		c.CORSOrigins = []string{"*"}
 	}

@@ -8,7 +8,7 @@
 //
 //	server         server.go, config.go, interfaces.go, drain.go (shutdown), pools.go
 //	each request   routes.go (list of all routes), request.go (order of the steps), response.go,
-//	               headers.go, cors.go
+//	               headers.go, cors.go, alias.go (other paths of the same streams)
 //	errors         problem.go (response), problem_codes.go (status and code of each error),
 //	               submit.go (errors of writes)
 //	permissions    access.go (what each route requires), access_revocation.go (live reads)

@@ -11,6 +11,9 @@ import (
 // Routes returns all registered routes.
 func (s *Server) Routes() []*echo.Route { return s.echo.Routes() }
 
+// CanonicalRequest is canonicalRequest.
+func (s *Server) CanonicalRequest(r *http.Request) *http.Request { return s.canonicalRequest(r) }
+
 // MetricsText returns the metrics in the text format of Prometheus.
 func (s *Server) MetricsText() string {
 	w := httptest.NewRecorder()

@@ -31,7 +31,7 @@ func (s *Server) parseFork(r *http.Request) (*stream.Fork, error) {
 		return nil, nil
 	}
 	fork := &stream.Fork{}
-	if fork.Source, err = s.parseForkSource(r, source); err != nil {
+	if fork.Source, err = s.parseForkSource(source); err != nil {
 		return nil, err
 	}
 	if hasOffset {
@@ -65,13 +65,10 @@ func parseSubOffset(value string, hasOffset bool) (uint64, error) {
 	return n, nil
 }
 
-// parseForkSource returns the stream with a path on this server, either as clients see the path or
-// without the part that http.StripPrefix has removed.
-func (s *Server) parseForkSource(r *http.Request, path string) (stream.Name, error) {
-	rest, ok := strings.CutPrefix(path, strippedPrefix(r)+s.base)
-	if !ok {
-		rest, ok = strings.CutPrefix(path, s.base)
-	}
+// parseForkSource returns the stream with a path on this server. canonicalRequest has already
+// replaced aliases and removed the prefix of http.StripPrefix.
+func (s *Server) parseForkSource(path string) (stream.Name, error) {
+	rest, ok := strings.CutPrefix(path, s.base)
 	if !ok {
 		return "", malformed(headerForkedFrom, "is not the path of a stream on this server",
 			"use the path of the source, for example "+s.base+"my-stream")

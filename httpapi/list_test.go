@@ -205,7 +205,8 @@ func TestTheListingPathIsNotAStream(t *testing.T) {
 	n := newNode(t)
 	mounted := http.StripPrefix("/outer", n.serve(httpapi.Config{BasePath: "/v1/stream"}))
 	do(mounted, "PUT", "/outer/v1/stream/s", "").want(t, 201)
-	do(mounted, "PUT", "/outer/v1/streams/s", "").want(t, 404)
+	do(mounted, "PUT", "/outer/v1/streams/s", "").want(t, 200) // an alias of the same stream
+	do(mounted, "PUT", "/outer/v1/streams", "").want(t, 405)
 	if got := do(mounted, "GET", "/outer/v1/streams", ""); got.status != 200 || !strings.Contains(got.text(), `"name":"s"`) {
 		t.Fatalf("got %d %s", got.status, got.text())
 	}

@@ -47,10 +47,6 @@ type subscriptionError struct {
 }
 
 var (
-	errNoRoute = &problem{
-		problemType: problemType{http.StatusNotFound, codeNotFound, "NO_ROUTE"},
-		detail:      "this path does not exist; streams are below the base path of the server",
-	}
 	errReserved = &problem{
 		problemType: problemType{http.StatusNotFound, codeNotFound, "RESERVED"},
 		detail:      "__ds is reserved for subscriptions; use another name for the stream",

@@ -105,7 +105,7 @@ func (c *requestContext) streamName() (stream.Name, error) {
 func (s *Server) parseStreamName(r *http.Request) (stream.Name, error) {
 	rest, ok := strings.CutPrefix(r.URL.EscapedPath(), s.base)
 	if !ok {
-		return "", errNoRoute
+		return "", s.noRouteError()
 	}
 	name, err := stream.ParseName(rest)
 	if err != nil {

@@ -28,18 +28,26 @@ func (s *Server) registerRoutes() {
 	e.HEAD(pathStreams, s.handle(opList, needsListing, s.list))
 	e.OPTIONS(pathStreams, s.handle(opPreflight, public, preflight))
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
-		noRoute := func(*requestContext) error { return routeError(err) }
+		noRoute := func(*requestContext) error { return s.routeError(err) }
 		_ = s.handle(opOther, public, noRoute)(c) // It writes the response and returns nil.
 	}
 }
 
 // routeError converts an error of the router.
-func routeError(err error) error {
+func (s *Server) routeError(err error) error {
 	var e *echo.HTTPError
 	if errors.As(err, &e) && e.Code == http.StatusMethodNotAllowed {
 		return errMethod
 	}
-	return errNoRoute
+	return s.noRouteError()
+}
+
+// noRouteError returns the error for an unknown path.
+func (s *Server) noRouteError() error {
+	return &problem{
+		problemType: problemType{http.StatusNotFound, codeNotFound, "NO_ROUTE"},
+		detail:      "this path does not exist; use a path below the base path, for example " + s.base + "my-stream",
+	}
 }
 
 // handler serves one request. It writes the response, or returns an error that describes the

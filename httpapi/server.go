@@ -14,7 +14,8 @@ import (
 // with http.StripPrefix.
 type Server struct {
 	cfg       Config
-	base      string // cfg.BasePath and a slash
+	base      string   // cfg.BasePath and a slash
+	aliases   []string // see aliasPrefixes
 	consensus Consensus
 	database  Database
 	cluster   Cluster
@@ -46,7 +47,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		return nil, err
 	}
 	s := &Server{
-		cfg: cfg, base: cfg.BasePath + "/",
+		cfg: cfg, base: cfg.BasePath + "/", aliases: aliasPrefixes(cfg),
 		consensus: consensus, database: checkedDatabase{database, cfg.Damaged}, cluster: cluster,
 		echo:         echo.New(),
 		metrics:      newMetrics(cfg.Metrics),
@@ -61,7 +62,9 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 }
 
 // ServeHTTP implements http.Handler.
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.echo.ServeHTTP(w, r) }
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.echo.ServeHTTP(w, s.canonicalRequest(r))
+}
 
 // Run does the background work of the server until ctx ends: it renews the TTL of streams that are
 // read, and ends live reads when the database is damaged or when the credential of the client is

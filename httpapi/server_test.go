@@ -44,7 +44,7 @@ func TestNamesAreLiteral(t *testing.T) {
 	for p, status := range map[string]int{
 		"/v1/stream/.": 400, "/v1/stream/a/../b": 400, "/v1/stream/%2e%2E/x": 400, "/v1/stream/": 400,
 		"/v1/stream/__ds": 404, "/v1/stream/__ds/subscriptions/x": 404, "/v1/stream/%5F%5Fds/x": 404,
-		"/v1/stream": 404, "/v1/streams/x": 404, "/": 404, "//v1/stream/x": 404, "/v1//stream/x": 404,
+		"/v1/stream": 404, "/v1/streamx/x": 404, "/": 404, "//v1/stream/x": 404, "/v1//stream/x": 404,
 		"/v1/stream/" + strings.Repeat("x", 1025): 414,
 	} {
 		for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodHead} {

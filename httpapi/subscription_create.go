@@ -138,8 +138,10 @@ func (a *subscriptionAPI) publicBase(r *http.Request) string {
 		return strings.TrimRight(cfg.PublicURL, "/") + cfg.BasePath
 	}
 	own := requestURL(r)
-	if i := strings.Index(own, a.server.base+subscriptionRoot+"/"); i >= 0 {
-		return own[:i] + cfg.BasePath
+	for _, prefix := range append([]string{a.server.base}, a.server.aliases...) {
+		if before, _, ok := strings.Cut(own, prefix+subscriptionRoot+"/"); ok {
+			return before + strings.TrimSuffix(prefix, "/")
+		}
 	}
 	return cfg.BasePath
 }

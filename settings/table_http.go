@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"mainstem/httpapi"
 	"mainstem/internal/forwarded"
 	"mainstem/stream"
 )
@@ -18,6 +19,10 @@ func httpSettings(c *Config) []setting {
 		{key: "http.stream_base_path", flag: "stream-base-path", def: "/v1/stream",
 			value: text(&c.HTTP.BasePath),
 			usage: "Path below which the node serves streams."},
+		{key: "http.stream_aliases", flag: "stream-aliases", def: "/streams,/v1/streams",
+			value: streamAliases(&c.HTTP.Aliases),
+			usage: "Further paths that serve the same streams, separated by commas. `none` or an empty list disables " +
+				"them. An alias that overlaps http.stream_base_path is ignored."},
 		{key: "http.cors_origins", flag: "cors-origins", def: "*",
 			value: origins(&c.HTTP.CORSOrigins),
 			usage: "Origins whose web pages may send requests, separated by commas. Writes from other pages get status " +
@@ -30,6 +35,27 @@ func httpSettings(c *Config) []setting {
 			usage: "Adds the end offset of the append to each event of the State Protocol in responses to reads, as " +
 				"headers.offset."},
 	}
+}
+
+// streamAliases accepts paths, or the word none, because an empty environment variable has no effect.
+func streamAliases(field *[]string) value {
+	var paths []string
+	v := list(&paths, "PATH", func(s string) (string, error) { return s, nil })
+	parse := v.set
+	v.set = func(s string) error {
+		if s == "none" {
+			s = ""
+		}
+		if err := parse(s); err != nil {
+			return err
+		}
+		if err := (httpapi.Config{Aliases: paths}).Validate(); err != nil {
+			return err
+		}
+		*field = append([]string{}, paths...) // nil would select the defaults.
+		return nil
+	}
+	return v
 }
 
 func connectionSettings(c *Config) []setting {

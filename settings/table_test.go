@@ -2,6 +2,7 @@ package settings
 
 import (
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -91,6 +92,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 	}
 	byKind := map[string][2]string{
 		"URL":          {"https://auth.example/check?x=1", "http://127.0.0.1:9/"},
+		"PATH,…":       {"/a,/b/c", "/d"},
 		"HEADER":       {"X-Admin", "Remote-Admin"},
 		"HEADER,…":     {"X-User,X-Role", "Remote-User"},
 		"text":         {"some-text", "other.text"},
@@ -164,11 +166,32 @@ func TestFlagsAndVariablesSetTheirFieldOnly(t *testing.T) {
 	}
 }
 
+func TestStreamAliasesCanBeDisabled(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "mainstem.toml")
+	if err := os.WriteFile(file, []byte("[http]\nstream_aliases = []\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, source := range map[string]struct{ args, environ []string }{
+		"flag":     {args: []string{"--stream-aliases="}},
+		"file":     {args: []string{"--config=" + file}},
+		"variable": {environ: []string{"DS_HTTP__STREAM_ALIASES=none"}},
+	} {
+		loaded, err := load(t, Serve, append(source.args, "--data-dir=d"), source.environ)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := loaded.HTTP.WithDefaults().Aliases; len(got) != 0 {
+			t.Fatalf("%s: got %q, want no aliases", name, got)
+		}
+	}
+}
+
 func TestInvalidValuesAreRejectedByName(t *testing.T) {
 	invalid := map[string][]string{
 		"text":           {"a\x00b", "a\nb"},
 		"HOST:PORT":      {"nowhere", "h:99999", "h:", ":-1", "a:b:c"},
 		"HOST:PORT,…":    {"nowhere", "a:1,b", ":4439", "h:0"},
+		"PATH,…":         {"a", "/a/", "/v1/cluster", "none,/a"},
 		"ENTRY,…":        {"7", "7-abcd"},
 		"ORIGIN,…":       {"a.example", "https://a.example/path", "*,x"},
 		"duration":       {"5", "fast", "0s", "-1s"},

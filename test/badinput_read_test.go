@@ -66,7 +66,7 @@ func badRest() map[string]invalidRequest {
 		"method: DELETE status":   {method: "DELETE", target: "/v1/cluster/status", status: 405},
 		"route: none":             {method: "GET", target: "/nothing/here", status: 404},
 		"route: root":             {method: "GET", target: "/", status: 404},
-		"route: not the base":     {method: "GET", target: "/v1/streams/a", status: 404},
+		"route: not the base":     {method: "GET", target: "/v1/streamx/a", status: 404},
 		"route: below the status": {method: "GET", target: "/v1/cluster/status/x", status: 404},
 	}
 }
