@@ -106,7 +106,8 @@ func (l Loaded) WriteTOML(w io.Writer, sources bool) error {
 		if sources {
 			line += "\t# " + row.Source
 		}
-		if row.Value == "" {
+		// An empty list that was set explicitly must still override the default.
+		if _, isSet := l.texts[row.Key]; row.Value == "" && (!isSet || !row.value.list) {
 			line = "# " + line
 		}
 		fmt.Fprintln(table, line)

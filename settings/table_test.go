@@ -183,6 +183,13 @@ func TestStreamAliasesCanBeDisabled(t *testing.T) {
 		if got := loaded.HTTP.WithDefaults().Aliases; len(got) != 0 {
 			t.Fatalf("%s: got %q, want no aliases", name, got)
 		}
+		var shown strings.Builder
+		if err := loaded.WriteTOML(&shown, false); err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(shown.String(), "\nhttp.stream_aliases = ") {
+			t.Fatalf("%s: the output of config show would enable the default aliases", name)
+		}
 	}
 }
 
