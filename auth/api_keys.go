@@ -154,7 +154,7 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 
 func parsePatterns(texts []string) (patterns []stream.Pattern, err error) {
 	for _, text := range texts {
-		p, err := stream.ParsePattern(text)
+		p, err := stream.ParseCredentialPattern(text)
 		if err != nil {
 			return nil, err
 		}

@@ -427,3 +427,19 @@ func FuzzCredentials(f *testing.F) {
 		}
 	})
 }
+
+func TestPermissionsForNamesWithEscapedSlashes(t *testing.T) {
+	patterns, err := parsePatterns([]string{"chat-runs%2F*"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]bool{"chat-runs%2f1": true, "chat-runs/*": false, "*": false, "**": false} {
+		subscription, err := stream.ParsePattern(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := patterns[0].Covers(subscription); got != want {
+			t.Fatalf("%s: got %v, want %v", text, got, want)
+		}
+	}
+}

@@ -21,7 +21,7 @@ type Pattern struct {
 // Segment is a part of a pattern between slashes.
 type Segment struct {
 	Kind SegmentKind
-	Text string // for Literal, in the canonical form of names
+	Text string // for Literal and Prefixed, in the canonical form of names
 }
 
 // SegmentKind is the kind of a segment.
@@ -29,14 +29,25 @@ type SegmentKind uint8
 
 // The kinds of segments.
 const (
-	Literal SegmentKind = iota
-	AnyOne              // *
-	AnyMany             // **
+	Literal  SegmentKind = iota
+	AnyOne               // *
+	AnyMany              // **
+	Prefixed             // text%2F*, only from ParseCredentialPattern
 )
 
 // ParsePattern parses a pattern. A literal star is written as %2A. Literal segments may use any
 // escaped form of a name.
-func ParsePattern(s string) (Pattern, error) {
+//
+// Replicated commands use this function. A change of the accepted syntax needs a new feature level.
+func ParsePattern(s string) (Pattern, error) { return parsePattern(s, parseSegment) }
+
+// ParseCredentialPattern is like ParsePattern, but a segment may also end with %2F*. This star stands
+// for the rest of the segment. The result must not be used in replicated commands.
+func ParseCredentialPattern(s string) (Pattern, error) {
+	return parsePattern(s, parseCredentialSegment)
+}
+
+func parsePattern(s string, parse func(string) (Segment, error)) (Pattern, error) {
 	switch {
 	case s == "":
 		return Pattern{}, errors.New("the pattern is empty; use one like events/*, or ** for all streams")
@@ -51,7 +62,7 @@ func ParsePattern(s string) (Pattern, error) {
 	}
 	p := Pattern{segments: make([]Segment, 0, len(parts))}
 	for i, part := range parts {
-		g, err := parseSegment(part)
+		g, err := parse(part)
 		if err != nil {
 			return Pattern{}, err
 		}
@@ -60,7 +71,7 @@ func ParsePattern(s string) (Pattern, error) {
 		}
 		p.segments = append(p.segments, g)
 	}
-	// Escaping can make the pattern longer. String must return a pattern that ParsePattern accepts.
+	// Escaping can make the pattern longer. String must return a pattern that its parser accepts.
 	if p.text = p.format(); len(p.text) > patternBytesMax {
 		return Pattern{}, fmt.Errorf("the pattern is longer than %d bytes after escaping; use a shorter one",
 			patternBytesMax)
@@ -87,6 +98,22 @@ func parseSegment(s string) (Segment, error) {
 	return Segment{Text: string(name)}, nil
 }
 
+func parseCredentialSegment(s string) (Segment, error) {
+	if !strings.HasSuffix(s, "%2F*") && !strings.HasSuffix(s, "%2f*") {
+		return parseSegment(s)
+	}
+	g, err := parseSegment(strings.TrimSuffix(s, "*"))
+	if err != nil {
+		return Segment{}, err
+	}
+	return Segment{Kind: Prefixed, Text: g.Text}, nil
+}
+
+// match reports whether g matches one segment of a name. g must not be AnyMany.
+func (g Segment) match(part string) bool {
+	return g.Kind == AnyOne || g.Text == part || g.Kind == Prefixed && strings.HasPrefix(part, g.Text)
+}
+
 // ExactPattern returns the pattern that matches only n.
 func ExactPattern(n Name) Pattern {
 	var p Pattern
@@ -111,12 +138,15 @@ func (p Pattern) format() string {
 			b.WriteString("**")
 		default:
 			b.WriteString(strings.ReplaceAll(g.Text, "*", "%2A"))
+			if g.Kind == Prefixed {
+				b.WriteByte('*')
+			}
 		}
 	}
 	return b.String()
 }
 
-// String returns the canonical form of the pattern, which ParsePattern accepts.
+// String returns the canonical form of the pattern, which its parser accepts.
 func (p Pattern) String() string { return p.text }
 
 // Segments returns the segments of the pattern. The caller must not change them.
@@ -152,7 +182,7 @@ func (p Pattern) Match(name Name) bool {
 		case at < len(pattern) && pattern[at].Kind == AnyMany:
 			back, from = at, n
 			at++
-		case at < len(pattern) && (pattern[at].Kind == AnyOne || pattern[at].Text == parts[n]):
+		case at < len(pattern) && pattern[at].match(parts[n]):
 			at++
 			n++
 		case back >= 0:
@@ -184,6 +214,8 @@ func (p Pattern) Covers(q Pattern) bool {
 				next[j+1] = row[j+1] || next[j] // ** matches no further segment, or one more
 			case AnyOne:
 				next[j+1] = row[j] && o.Kind != AnyMany
+			case Prefixed:
+				next[j+1] = row[j] && (o.Kind == Literal || o.Kind == Prefixed) && s.match(o.Text)
 			default:
 				next[j+1] = row[j] && o.Kind == Literal && s.Text == o.Text
 			}

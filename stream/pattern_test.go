@@ -96,3 +96,64 @@ func FuzzPatternsCover(f *testing.F) {
 		}
 	})
 }
+
+func credentialPattern(t *testing.T, s string) Pattern {
+	t.Helper()
+	p, err := ParseCredentialPattern(s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func TestOnlyCredentialPatternsMatchAfterAnEscapedSlash(t *testing.T) {
+	p := credentialPattern(t, "%61%2f*")
+	if p.String() != "a%2F*" {
+		t.Fatalf("got %s, want a%%2F*", p)
+	}
+	if _, err := ParsePattern(p.String()); err == nil {
+		t.Fatal("the syntax of replicated patterns has changed")
+	}
+	for name, want := range map[Name]bool{
+		"a%2F": true, "a%2F1": true, "a%2F1%2F2": true,
+		"a": false, "a/1": false, "a%2F1/2": false, "ba%2F1": false, "ab%2F1": false, "a%252F1": false,
+	} {
+		if p.Match(name) != want || p.Covers(ExactPattern(name)) != want {
+			t.Fatalf("%s: Match or Covers returns %v", name, !want)
+		}
+	}
+	for _, s := range []string{"a*", "a%2F**", "*%2F*", "a%2F*b", "a%252F*", "%%2F*",
+		strings.Repeat("a", patternBytesMax-3) + "%2F*"} {
+		if _, err := ParseCredentialPattern(s); err == nil {
+			t.Fatalf("%q is accepted", s)
+		}
+	}
+}
+
+func TestCredentialPatternsCoverOnlyWhatTheyMatch(t *testing.T) {
+	paths := func(segments ...string) (all []string) {
+		for _, a := range segments {
+			all = append(all, a)
+			for _, b := range segments {
+				all = append(all, a+"/"+b)
+			}
+		}
+		return all
+	}
+	patterns := paths("*", "**", "a", "a%2F", "a%2F*", "a%2F%2A", "a%2Fb%2F*", "%2F*")
+	names := paths("a", "a%2F", "a%2F*", "a%2Fb", "a%2Fb%2Fc", "%2Fa")
+	for _, wide := range patterns {
+		for _, narrow := range patterns {
+			p, q := credentialPattern(t, wide), credentialPattern(t, narrow)
+			covers := p.Covers(q)
+			if wide == narrow && !covers {
+				t.Fatalf("%s does not cover itself", p)
+			}
+			for _, n := range names {
+				if covers && q.Match(Name(n)) && !p.Match(Name(n)) {
+					t.Fatalf("%s covers %s, but only the second matches %s", p, q, n)
+				}
+			}
+		}
+	}
+}
