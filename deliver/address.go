@@ -9,7 +9,7 @@ import (
 // errAddress means that the address or the host name of a webhook is not allowed.
 var errAddress = errors.New("webhooks cannot use this address")
 
-// forbiddenNetwork is a range of addresses to which no webhook may connect.
+// forbiddenNetwork is a range of addresses that a check rejects.
 type forbiddenNetwork struct {
 	prefix netip.Prefix
 	name   string
@@ -49,6 +49,24 @@ var (
 	)
 )
 
+// neverAllowed lists networks that are rejected even if webhooks.allow contains them.
+var neverAllowed = networks(
+	"0.0.0.0/8", "this network",
+	"100.100.100.200/32", "a metadata service", // Alibaba
+	"168.63.129.16/32", "the host of a cloud machine",
+	"169.254.0.0/16", "link-local",
+	"192.0.0.192/32", "a metadata service", // Oracle
+	"224.0.0.0/4", "multicast",
+	"255.255.255.255/32", "broadcast",
+	"fd00:42::42/128", "a metadata service", // Scaleway
+	"fd00:c1::a9fe:a9fe/128", "a metadata service", // Oracle
+	"fd00:100::100:200/128", "a metadata service", // Alibaba
+	"fd00:ec2::/32", "a metadata service", // AWS, including the credentials of pods
+	"fd00:a9fe:a9fe::1/128", "a metadata service", // Akamai
+	"fd20:ce::254/128", "a metadata service", // Google
+	"fe80::/10", "link-local",
+)
+
 func networks(pairs ...string) []forbiddenNetwork {
 	var list []forbiddenNetwork
 	for i := 0; i < len(pairs); i += 2 {
@@ -77,11 +95,32 @@ func checkPublic(a netip.Addr) error {
 	return nil
 }
 
-// checkLoopback returns an error if an address is not on this machine. Plain HTTP, which is for
-// development, connects only to this machine.
+// checkLoopback returns an error if an address is not on this machine. It is the rule for the
+// hosts that AllowInsecure permits.
 func checkLoopback(a netip.Addr) error {
 	if !a.Unmap().IsLoopback() {
 		return fmt.Errorf("%w: %s is not a loopback address, and plain http is limited to these", errAddress, a)
+	}
+	return nil
+}
+
+// rejectPlainHTTP is the rule for plain HTTP to a target that is not listed.
+func rejectPlainHTTP(a netip.Addr) error {
+	return fmt.Errorf("%w: plain http to %s is not allowed", errAddress, a)
+}
+
+// checkListable returns an error if webhooks.allow cannot permit an address.
+func checkListable(a netip.Addr) error {
+	const advice = "webhooks.allow cannot permit it; use another address"
+	a = a.WithZone("").Unmap()
+	for _, n := range neverAllowed {
+		if n.prefix.Contains(a) {
+			return fmt.Errorf("%w: %s is %s (%s), and %s", errAddress, a, n.name, n.prefix, advice)
+		}
+	}
+	// The other IPv6 networks include NAT64, 6to4 and Teredo, which can lead to any IPv4 address.
+	if !a.Is4() && !a.IsLoopback() && !a.IsPrivate() && checkPublic(a) != nil {
+		return fmt.Errorf("%w: %s is a special-purpose IPv6 address, and %s", errAddress, a, advice)
 	}
 	return nil
 }

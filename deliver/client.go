@@ -1,10 +1,12 @@
 package deliver
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"syscall"
 	"time"
 )
@@ -19,22 +21,29 @@ const (
 	responseHeaderBytesMax = 16 << 10
 )
 
-// newClient returns a client that connects only to addresses that check accepts. The check runs for
-// each connection, after the DNS lookup, so a DNS server cannot return another address for the
-// connection than for the check. The client does not follow redirects. It uses no proxy, because a
-// proxy would connect to addresses without the check.
+// newClient returns a client that connects only to addresses that check or cfg.Allow accepts. The
+// check runs for each connection, after the DNS lookup, so a DNS server cannot return another address
+// for the connection than for the check. The client does not follow redirects. It uses no proxy,
+// because a proxy would connect to addresses without the check.
 func newClient(cfg Config, check func(netip.Addr) error) *http.Client {
-	dialer := &net.Dialer{
-		Timeout:   dialTimeout,
-		KeepAlive: keepAliveInterval,
-		Resolver:  cfg.Resolver,
-		Control: func(network, address string, _ syscall.RawConn) error {
-			return checkDial(network, address, check)
-		},
+	dial := func(ctx context.Context, network, hostPort string) (net.Conn, error) {
+		target := &url.URL{Host: hostPort} // The transport has added the default port.
+		host, port := canonicalHost(target.Hostname()), urlPort(target)
+		dialer := &net.Dialer{
+			Timeout:   dialTimeout,
+			KeepAlive: keepAliveInterval,
+			Resolver:  cfg.Resolver,
+			Control: func(network, address string, _ syscall.RawConn) error {
+				return checkDial(network, address, func(a netip.Addr) error {
+					return cfg.Allow.checkAddress(host, port, a, check(a))
+				})
+			},
+		}
+		return dialer.DialContext(ctx, network, hostPort)
 	}
 	return &http.Client{
 		Transport: &http.Transport{
-			DialContext:            dialer.DialContext,
+			DialContext:            dial,
 			TLSClientConfig:        cfg.TLS,
 			TLSHandshakeTimeout:    tlsHandshakeTimeout,
 			ForceAttemptHTTP2:      true,

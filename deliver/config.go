@@ -24,6 +24,8 @@ const (
 
 // Config configures a Deliverer. A zero value selects the documented default.
 type Config struct {
+	// Allow lists the targets that may have private addresses and may use plain HTTP.
+	Allow AllowList
 	// AllowInsecure permits webhooks at http://localhost and http://127.0.0.1.
 	AllowInsecure bool
 	// KeyEncryptionKey has 32 bytes and encrypts signing keys. Without it they are stored in plain
@@ -48,6 +50,8 @@ func (c Config) Validate() error {
 	case len(c.KeyEncryptionKey) != 0 && len(c.KeyEncryptionKey) != keyEncryptionKeyLen:
 		return fmt.Errorf("deliver: KeyEncryptionKey has %d bytes; use %d, or none",
 			len(c.KeyEncryptionKey), keyEncryptionKeyLen)
+	case len(c.Allow) > TargetsMax:
+		return fmt.Errorf("deliver: Allow has %d entries; use at most %d", len(c.Allow), TargetsMax)
 	case c.RequestTimeout < 0:
 		return fmt.Errorf("deliver: RequestTimeout is %v; use a positive duration, or 0 for 30 s", c.RequestTimeout)
 	case c.DeliveriesMax < 0 || c.DeliveriesMax > tasksMax/2:

@@ -34,7 +34,7 @@ func New(cfg Config, store Store, consensus Consensus) (*Deliverer, error) {
 
 // CheckURL rejects a webhook URL to which no request can be sent.
 func (d *Deliverer) CheckURL(raw string) *subs.Rejection {
-	if err := checkURL(raw, d.cfg.AllowInsecure); err != nil {
+	if err := d.cfg.Allow.checkURL(raw, d.cfg.AllowInsecure); err != nil {
 		return &subs.Rejection{Code: subs.WebhookURLRejected, Detail: "webhook.url: " + err.Error()}
 	}
 	return nil

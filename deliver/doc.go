@@ -6,7 +6,7 @@
 //	subs.Subscription.NextTask ──▶ leaderTasks ──▶ command: StartWake, RetryDelivery, …
 //	                                   │                  │ committed and accepted by the state machine
 //	                                   │                  ▼
-//	                                   └──────────▶ one HTTP request, only to a public address
+//	                                   └──────────▶ one HTTP request, only to a permitted address
 //	                                                      │
 //	                                                      ▼
 //	                               command: Delivered, DeliveryFailed, Ack

@@ -19,16 +19,20 @@ const responseBytesMax = 64 << 10
 
 // httpSender implements sender with HTTP requests.
 type httpSender struct {
+	allow         AllowList
 	allowInsecure bool
-	https         *http.Client // connects only to public addresses
-	http          *http.Client // connects only to loopback addresses, for development
+	https         *http.Client // connects only to public addresses and listed targets
+	http          *http.Client // plain HTTP to this machine, for development
+	listed        *http.Client // plain HTTP; connects only to listed targets
 }
 
 func newHTTPSender(cfg Config) *httpSender {
 	return &httpSender{
+		allow:         cfg.Allow,
 		allowInsecure: cfg.AllowInsecure,
 		https:         newClient(cfg, checkPublic),
 		http:          newClient(cfg, checkLoopback),
+		listed:        newClient(cfg, rejectPlainHTTP),
 	}
 }
 
@@ -37,7 +41,7 @@ func newHTTPSender(cfg Config) *httpSender {
 func (s *httpSender) send(
 	ctx context.Context, target string, body []byte, signature string, connected func(netip.Addr),
 ) (result, error) {
-	if err := checkURL(target, s.allowInsecure); err != nil {
+	if err := s.allow.checkURL(target, s.allowInsecure); err != nil {
 		return resultAddress, err // The configuration may have changed since the subscription was created.
 	}
 	request, err := http.NewRequestWithContext(traceAddress(ctx, connected), http.MethodPost, target, bytes.NewReader(body))
@@ -49,7 +53,10 @@ func (s *httpSender) send(
 	request.Header.Set(headerSignature, signature)
 	client := s.https
 	if request.URL.Scheme == "http" {
-		client = s.http
+		client = s.listed
+		if s.allowInsecure && isDevelopmentHost(request.URL.Hostname()) {
+			client = s.http
+		}
 	}
 	response, err := client.Do(request)
 	if err != nil {
@@ -96,6 +103,7 @@ func classifyError(err error) (result, error) {
 func (s *httpSender) closeIdle() {
 	s.https.CloseIdleConnections()
 	s.http.CloseIdleConnections()
+	s.listed.CloseIdleConnections()
 }
 
 // traceAddress returns a context for a request that calls connected with the address of each

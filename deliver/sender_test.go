@@ -138,7 +138,7 @@ func TestRedirectsAreNotFollowed(t *testing.T) {
 
 func TestNoProxyIsUsed(t *testing.T) {
 	s := newHTTPSender(Config{}.withDefaults())
-	for _, client := range []*http.Client{s.https, s.http} {
+	for _, client := range []*http.Client{s.https, s.http, s.listed} {
 		if client.Transport.(*http.Transport).Proxy != nil {
 			t.Fatal("the client uses a proxy, which connects without the address check")
 		}

@@ -77,6 +77,8 @@ func TestErrorsInFilesNameTheFile(t *testing.T) {
 			[]string{"http.allow_wildcard_cors (config/local.toml): 1 has the wrong type; use true|false"}},
 		"storage in memory": {local("[storage]\nacid_backend = \"in-memory\"\n"), nil, nil,
 			[]string{"storage.acid_backend (config/local.toml)", "set storage.mode to memory"}},
+		"too many webhook targets": {nil, []string{"--webhooks-allow=" + strings.Repeat("a,", 257)}, nil,
+			[]string{"[validate_config] webhooks.allow (--webhooks-allow)", "more than 256"}},
 		"two keys for webhooks": {nil, []string{"--webhooks-key-encryption-key-file=k"},
 			[]string{"DS_WEBHOOKS__KEY_ENCRYPTION_KEY=" + strings.Repeat("0f", 32)},
 			[]string{"[validate_config] webhooks.key_encryption_key_file (--webhooks-key-encryption-key-file)", "remove one of them"}},

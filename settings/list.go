@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"mainstem/deliver"
 	"mainstem/httpapi"
 	"mainstem/stream"
 )
@@ -97,6 +98,11 @@ func prefixes(field *[]netip.Prefix) value {
 		addr = addr.Unmap()
 		return netip.PrefixFrom(addr, addr.BitLen()), nil
 	})
+}
+
+// webhookTargets accepts hosts, hosts with a port, and networks.
+func webhookTargets(field *deliver.AllowList) value {
+	return list((*[]deliver.Target)(field), "TARGET", deliver.ParseTarget)
 }
 
 func headerNames(field *[]string) value { return list(field, "HEADER", parseHeaderName) }

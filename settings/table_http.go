@@ -281,10 +281,15 @@ func limitSettings(c *Config) []setting {
 
 func webhookSettings(c *Config) []setting {
 	return []setting{
+		{key: "webhooks.allow", flag: "webhooks-allow",
+			value: webhookTargets(&c.Webhooks.Allow),
+			usage: "Hosts and networks that webhooks may use with private addresses and with `http://`: up to 256 " +
+				"entries of the form `host`, `host:port` or CIDR. The node always rejects link-local and metadata " +
+				"addresses. Use the same list on all nodes."},
 		{key: "webhooks.allow_insecure", flag: "webhooks-allow-insecure", def: "false",
 			value: boolean(&c.Webhooks.AllowInsecure),
-			usage: "Permits webhooks at `http://localhost` and `http://127.0.0.1`, for development. The node always " +
-				"rejects other private addresses."},
+			usage: "Permits webhooks at `http://localhost` and `http://127.0.0.1`, for development. For other " +
+				"private addresses, use webhooks.allow."},
 		{key: "webhooks.key_encryption_key", secret: true,
 			value: encryptionKey(&c.Webhooks.KeyEncryptionKey),
 			usage: "Key that encrypts the private signing keys of webhooks: 32 bytes in base64 or hexadecimal, the " +

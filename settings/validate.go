@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"mainstem/adminapi/wire"
+	"mainstem/deliver"
 	"mainstem/httpapi"
 )
 
@@ -46,6 +47,9 @@ func (c *Config) validate(command, profile string) (problems []error) {
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)
 	problems = append(problems, c.validateRaft()...)
 	problems = append(problems, c.validateStorage(command)...)
+	check(len(c.Webhooks.Allow) <= deliver.TargetsMax,
+		"webhooks.allow (--webhooks-allow): the list has more than %d entries; list networks instead of hosts",
+		deliver.TargetsMax)
 	check(len(c.Webhooks.KeyEncryptionKey) == 0 || c.Webhooks.KeyPath == "",
 		"webhooks.key_encryption_key_file (--webhooks-key-encryption-key-file): webhooks.key_encryption_key is also set; "+
 			"remove one of them")

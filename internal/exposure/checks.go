@@ -60,7 +60,7 @@ func Checks() []Check {
 			Risk: "the network can read all streams",
 			Fix:  "set cluster.tls.mode to permissive on all nodes, and then to required: docs/guides/tls.md"},
 		{Name: "webhook targets", run: checkWebhooks,
-			OK:   "webhooks cannot reach private addresses",
+			OK:   "webhooks cannot reach private addresses outside of webhooks.allow",
 			Risk: "a client that may create subscriptions can send requests to programs on the machine of the node",
 			Fix:  "set webhooks.allow_insecure to false"},
 		{Name: "trusted proxies", run: checkProxies,
