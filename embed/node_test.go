@@ -132,7 +132,7 @@ func TestCloseEndsLiveReaders(t *testing.T) {
 	}
 	defer res.Body.Close()
 	lines := bufio.NewReader(res.Body)
-	if first, err := lines.ReadString('\n'); err != nil || first != "event: data\n" {
+	if first, err := lines.ReadString('\n'); err != nil || first != "retry: 500\n" {
 		t.Fatalf("got %q, %v", first, err)
 	}
 	if err := n.Close(); err != nil {

@@ -190,7 +190,7 @@ func (r *readSession) notModified(ctx context.Context, q *readQuery) (chunk stre
 }
 
 func (r *readSession) readLocal(q *readQuery) (stream.Chunk, error) {
-	return r.server.database.Read(q.name, q.from, r.server.cfg.ChunkBytes)
+	return r.server.database.Read(q.name, q.from, r.server.readLimit(q.mode))
 }
 
 // isUnchanged reports whether the stream has not changed since a chunk was read, so that it need

@@ -20,7 +20,7 @@
 //	listing        list.go, list_position.go
 //	long-polls     long_poll.go, live_reader.go (waits for changes), cursor.go
 //	SSE            sse.go (start), sse_conn.go (steps of a connection), sse_http_writer.go
-//	SSE events     sse_encoding.go, sse_utf8.go, sse_chunk.go, sse_shared.go (encoded once for all)
+//	SSE events     sse_encoding.go, sse_utf8.go, sse_size.go, sse_buffer.go, sse_shared.go (encoded once for all)
 //	SSE fan-out    sse_fanout.go (idle connections), sse_fanout_conn.go, sse_async_writer.go
 //	subscriptions  subscriptions.go (routes), subscription_access.go, subscription_create.go,
 //	               subscription_show.go, subscription_streams.go,

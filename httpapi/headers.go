@@ -16,6 +16,7 @@ const (
 	headerETag             = "Etag"
 	headerForwardedProto   = "X-Forwarded-Proto"
 	headerIfMatch          = "If-Match"
+	headerLastEventID      = "Last-Event-Id"
 	headerIfNoneMatch      = "If-None-Match"
 	headerLocation         = "Location"
 	headerOrigin           = "Origin"
@@ -57,6 +58,7 @@ var (
 	valSandbox     = []string{"sandbox; default-src 'none'"}
 	valNoStore     = []string{"no-store"}
 	valNoCache     = []string{"no-cache"}
+	valIdentity    = []string{"identity"}
 	valClose       = []string{"close"}
 	valNo          = []string{"no"}
 	valBase64      = []string{"base64"}

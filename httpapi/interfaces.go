@@ -90,5 +90,8 @@ type AsyncConn interface {
 	// Closed reports whether the client has closed the connection.
 	Closed() bool
 
+	// ResetOnClose makes Close discard unsent data and reset the connection.
+	ResetOnClose()
+
 	Close() error
 }

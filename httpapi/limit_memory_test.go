@@ -197,7 +197,9 @@ func (l *fullConn) Write(b []byte) (int, error) {
 	}
 	return 0, nil
 }
-func (l *fullConn) Closed() bool { return false }
+func (l *fullConn) Closed() bool  { return false }
+func (c *fullConn) ResetOnClose() {}
+
 func (l *fullConn) Close() error { l.closed.Store(true); return nil }
 
 func TestTheSlowestAsyncConnIsEndedToFreeMemory(t *testing.T) {

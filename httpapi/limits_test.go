@@ -198,7 +198,7 @@ func TestTheMemoryOfResponsesIsLimited(t *testing.T) {
 		t.Fatalf("got %s", a.text())
 	}
 	a = do(s, "GET", "/v1/stream/s?offset=-1&live=sse", "")
-	if a.want(t, 200); a.text() != "" {
+	if a.want(t, 200); a.text() != "retry: 500\n" {
 		t.Fatalf("got %d bytes", len(a.text()))
 	}
 	wantMetric(t, s, `mainstem_slow_readers_disconnected_total{reason="backlog"} 1`)

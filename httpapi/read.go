@@ -77,6 +77,10 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 	case longPoll:
 		return nil, s.longPoll(c, &session, &q, chunk)
 	case sse:
+		if q.resumed && chunk.EndOfStream() && chunk.Len() == 0 {
+			setPositionHeaders(c.Response().Header(), &session, &chunk)
+			return nil, c.writeNoContent() // An EventSource does not reconnect after 204.
+		}
 		return c.startSSE(&session, &q, chunk)
 	}
 	return nil, c.writeChunk(&session, &q, &chunk)

@@ -23,11 +23,12 @@ func (m readMode) operation() operation {
 
 // readQuery holds the parameters of a GET.
 type readQuery struct {
-	name   stream.Name
-	from   stream.From
-	mode   readMode
-	cursor string
-	tags   []string // values of If-None-Match
+	name    stream.Name
+	from    stream.From
+	mode    readMode
+	cursor  string
+	tags    []string // values of If-None-Match
+	resumed bool     // from is the value of Last-Event-ID
 }
 
 // parseReadQuery parses the parameters of §5.6 to §5.8. It ignores unknown parameters.
@@ -64,7 +65,24 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 		err = malformed("the parameter offset", "is missing", "add it to the live read: -1, now, or a Stream-Next-Offset")
 	}
 	q.tags = r.Header[headerIfNoneMatch]
+	if err == nil && q.mode == sse {
+		err = q.parseLastEventID(r.Header)
+	}
 	return q, err
+}
+
+// parseLastEventID replaces the offset of the URL, which an EventSource repeats when it reconnects.
+func (q *readQuery) parseLastEventID(h http.Header) error {
+	id, _, err := singleHeader(h, headerLastEventID)
+	if err != nil || id == "" {
+		return err
+	}
+	offset, err := stream.ParseOffset(id)
+	if err != nil {
+		return malformed("Last-Event-ID", "is not an offset", "send the id of the last event, or omit the header")
+	}
+	q.from, q.resumed = stream.FromOffset(offset), true
+	return nil
 }
 
 func parseReadMode(live parameter) (readMode, error) {

@@ -232,9 +232,10 @@ func TestAPanicDuringTheResponseClosesTheConnection(t *testing.T) {
 	}
 	web := httptest.NewUnstartedServer(s)
 	web.Config.ErrorLog = log.New(io.Discard, "", 0)
-	web.Start()
+	web.EnableHTTP2 = true // With HTTP/1.1, the response ends between two events, and the client reconnects.
+	web.StartTLS()
 	defer web.Close()
-	res, err := http.Get(web.URL + "/v1/stream/s?live=sse&offset=-1")
+	res, err := web.Client().Get(web.URL + "/v1/stream/s?live=sse&offset=-1")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,6 +7,9 @@ import (
 	"mainstem/stream"
 )
 
+// retryField makes an EventSource reconnect after 500 ms.
+var retryField = []byte("retry: 500\n")
+
 // startSSE sends the response header of an SSE connection (§5.8) and returns the connection, which
 // continues with chunk.
 func (c *requestContext) startSSE(session *readSession, q *readQuery, chunk stream.Chunk) (*sseConn, error) {
@@ -52,11 +55,13 @@ func (c *requestContext) writeSSEHeader(session *readSession, conn *sseConn) {
 	if chunk.EndOfStream() && chunk.Len() == 0 {
 		h[headerUpToDate], h[headerClosed] = valTrue, valTrue
 	}
-	if c.server.fanOut.accepts(c.Request()) {
-		conn.writer.(*httpEventWriter).detachable = true
-		h[headerConnection] = valClose // net/http cannot take the connection back for another request.
+	conn.writer.(*httpEventWriter).detachable = c.server.fanOut.accepts(c.Request())
+	if r := c.Request(); r.ProtoMajor == 1 && r.ProtoMinor >= 1 {
+		// The body ends with the connection (ADR 69). net/http does not send the value identity.
+		h["Transfer-Encoding"], h[headerConnection] = valIdentity, valClose
 	}
 	session.setStaleness(h)
 	h[headerCacheControl] = valNoCache
 	c.Response().WriteHeader(http.StatusOK)
+	_, _ = c.Response().Write(retryField) // The write of the first event flushes it and reports errors.
 }

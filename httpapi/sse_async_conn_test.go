@@ -1,11 +1,9 @@
 package httpapi_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net/http"
-	"strconv"
 	"sync/atomic"
 	"testing"
 
@@ -58,8 +56,8 @@ type fakeAsyncConn struct {
 
 	// guarded by res.mu
 	space    int
-	buffer   bytes.Buffer // the beginning of an HTTP chunk
-	complete bool         // The last chunk was received.
+	reset    bool
+	complete bool // The connection was closed without a reset.
 }
 
 func newFakeAsyncConn(res *response, bytesMax int, notify func()) *fakeAsyncConn {
@@ -80,7 +78,16 @@ func newFakeAsyncConn(res *response, bytesMax int, notify func()) *fakeAsyncConn
 
 func (c *fakeAsyncConn) Closed() bool { return c.disconnected.Load() }
 
+func (c *fakeAsyncConn) ResetOnClose() {
+	c.res.mu.Lock()
+	defer c.res.mu.Unlock()
+	c.reset = true
+}
+
 func (c *fakeAsyncConn) Close() error {
+	c.res.mu.Lock()
+	c.complete = !c.reset
+	c.res.mu.Unlock()
 	c.stopWatching()
 	close(c.closed)
 	return nil
@@ -102,31 +109,7 @@ func (c *fakeAsyncConn) Write(b []byte) (int, error) {
 			c.notify()
 		}()
 	}
-	c.buffer.Write(b[:n])
-	return n, c.decode()
-}
-
-// decode moves complete HTTP chunks from the buffer to the body of the response.
-func (c *fakeAsyncConn) decode() error {
-	for {
-		size, rest, ok := bytes.Cut(c.buffer.Bytes(), []byte("\r\n"))
-		if !ok {
-			return nil
-		}
-		n, err := strconv.ParseUint(string(size), 16, 32)
-		if err != nil || c.complete {
-			panic("not a chunk: " + strconv.Quote(c.buffer.String()))
-		}
-		if len(rest) < int(n)+2 {
-			return nil
-		}
-		if string(rest[n:n+2]) != "\r\n" {
-			panic("the size of a chunk is wrong: " + strconv.Quote(c.buffer.String()))
-		}
-		c.res.body.Write(rest[:n])
-		c.buffer.Next(len(size) + 2 + int(n) + 2)
-		c.complete = n == 0
-	}
+	return c.res.body.Write(b[:n])
 }
 
 var errNoTakeOver = errors.New("the connection cannot be taken from net/http")

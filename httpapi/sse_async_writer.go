@@ -6,9 +6,9 @@ type asyncEventWriter struct {
 	server *Server
 	conn   AsyncConn
 	sent   int64
-	chunk  httpChunk
-	unsent []byte      // the part of chunk that is not sent yet
-	memory memoryClaim // of chunk, unless it is shared
+	events eventText
+	unsent []byte      // the part of events that is not sent yet
+	memory memoryClaim // of events, unless it is shared
 }
 
 // isBlocked implements eventWriter.
@@ -16,16 +16,16 @@ func (w *asyncEventWriter) isBlocked() bool { return len(w.unsent) > 0 }
 
 // write implements eventWriter. It also returns false if there is not enough memory to keep the
 // unsent part.
-func (w *asyncEventWriter) write(events httpChunk) bool {
-	w.chunk, w.unsent = events, events.framed
-	w.sent += int64(len(events.framed))
+func (w *asyncEventWriter) write(events eventText) bool {
+	w.events, w.unsent = events, events.text
+	w.sent += int64(len(events.text))
 	if !w.flush() {
 		return false
 	}
-	if !w.isBlocked() || w.chunk.isShared() {
+	if !w.isBlocked() || w.events.isShared() {
 		return true
 	}
-	if !w.memory.claim(int64(len(w.chunk.framed))) { // The whole buffer is in use until the last byte is sent.
+	if !w.memory.claim(int64(len(w.events.text))) { // The whole buffer is in use until the last byte is sent.
 		w.server.metrics.disconnectedForMemory.Inc()
 		return false
 	}
@@ -46,14 +46,19 @@ func (w *asyncEventWriter) flush() bool {
 	return err == nil
 }
 
-// discard releases the chunk.
+// discard releases the events.
 func (w *asyncEventWriter) discard() {
-	w.server.pools.recycle(w.chunk)
+	w.server.pools.recycle(w.events)
 	w.memory.release()
-	w.chunk, w.unsent = httpChunk{}, nil
+	w.events, w.unsent = eventText{}, nil
 }
 
+// close resets the connection if only a part of the events was sent. The client would take a normal
+// end for the end of an event.
 func (w *asyncEventWriter) close() {
+	if w.isBlocked() && len(w.unsent) < len(w.events.text) {
+		w.conn.ResetOnClose()
+	}
 	w.discard()
 	_ = w.conn.Close() // The connection has ended in any case.
 }

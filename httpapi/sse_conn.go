@@ -31,7 +31,7 @@ type sseConn struct {
 type eventWriter interface {
 	// write returns false if the connection has failed. It must not be called while isBlocked
 	// returns true.
-	write(httpChunk) bool
+	write(eventText) bool
 	// isBlocked reports whether a part of the last chunk is not sent yet.
 	isBlocked() bool
 }
@@ -121,9 +121,9 @@ func (c *sseConn) readNext(now time.Time) (err error) {
 	}
 	c.renewal.renewIfDue(now)
 	if c.readStream == nil { // The fan-out waits for changes.
-		c.chunk, err = c.readAt(c.chunk.Next, c.server.cfg.ChunkBytes)
+		c.chunk, err = c.readAt(c.chunk.Next, c.server.readLimit(sse))
 	} else {
-		c.chunk, err = c.read(c.chunk.Next, c.server.cfg.ChunkBytes)
+		c.chunk, err = c.read(c.chunk.Next, c.server.readLimit(sse))
 	}
 	c.unsent = c.chunk.Len() > 0 || c.chunk.EndOfStream()
 	if !c.unsent {
@@ -134,6 +134,9 @@ func (c *sseConn) readNext(now time.Time) (err error) {
 
 // send sends the unsent chunk. It reports whether the client has caught up with the stream.
 func (c *sseConn) send(now time.Time) (caughtUp bool, err error) {
+	if err := c.limitLines(); err != nil {
+		return false, err
+	}
 	if c.utf8 && splitsCharacter(&c.chunk) {
 		hold, err := c.completeCharacter(now)
 		if err != nil {
@@ -179,7 +182,7 @@ func (c *sseConn) sendChunk(chunk *stream.Chunk) error {
 		if _, err := c.server.addStateOffsets(c.renewal.name, chunk); err != nil {
 			return err
 		}
-		events := c.server.pools.newHTTPChunk(func(b []byte) []byte { return appendEvents(b, format, chunk, c.cursor) })
+		events := c.server.pools.newEventText(func(b []byte) []byte { return appendEvents(b, format, chunk, c.cursor) })
 		if chunk.Release != nil {
 			chunk.Release()
 		}
@@ -195,10 +198,10 @@ func (c *sseConn) sendChunk(chunk *stream.Chunk) error {
 	if shared.cursor == c.cursor || format.closed {
 		return c.write(shared.events)
 	}
-	return c.write(c.server.pools.newHTTPChunk(func(b []byte) []byte { return shared.appendWithCursor(b, c.cursor) }))
+	return c.write(c.server.pools.newEventText(func(b []byte) []byte { return shared.appendWithCursor(b, c.cursor) }))
 }
 
-func (c *sseConn) write(events httpChunk) error {
+func (c *sseConn) write(events eventText) error {
 	if !c.writer.write(events) {
 		return errDisconnected
 	}

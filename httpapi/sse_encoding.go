@@ -34,8 +34,11 @@ type eventFormat struct {
 }
 
 // appendEvents appends the events of a chunk: a data event if the chunk has data, and a control
-// event.
+// event. The first of them has the offset after the chunk as its ID. The ID precedes the data,
+// because the official client delivers an incomplete event if any text follows a data line.
 func appendEvents(b []byte, format eventFormat, chunk *stream.Chunk, cursor uint64) []byte {
+	b = append(b, "id: "...)
+	b = append(chunk.Next.AppendTo(b), '\n')
 	if chunk.Len() > 0 {
 		b = appendDataEvent(b, format.encoding, chunk)
 	}

@@ -75,6 +75,9 @@ func (f *fanOut) takeOver(c *sseConn) bool {
 		return false
 	}
 	w.detachable = false // There is only one attempt.
+	if !c.heldUntil.IsZero() {
+		_ = w.conn.Flush() // retryField may still be buffered. The next write reports errors.
+	}
 	fc := &fanOutConn{sseConn: c, begin: w.begin, state: connRunning}
 	conn, err := f.server.cfg.AsyncConns.TakeOver(w.res.Writer, fc.wake)
 	if err != nil {

@@ -25,8 +25,7 @@ type fanOutConn struct {
 	timer        *time.Timer // wakes the connection
 	timerAt      time.Time   // when timer fires, by Config.Now
 	disconnectAt time.Time   // when a client that receives nothing is disconnected; zero if it receives data
-	closing      bool        // Only the end of the body must still be sent.
-	closed       bool        // The end of the body was sent.
+	closing      bool        // The connection ends when the last event is sent.
 
 	// guarded by fanOut.mu
 	group       *fanOutGroup
@@ -59,15 +58,8 @@ func (c *fanOutConn) serve(closeNow bool) (next connState) {
 	}
 	for !c.async.isBlocked() {
 		c.disconnectAt = time.Time{}
-		switch {
-		case c.closed:
+		if c.closing {
 			return c.disconnect()
-		case c.closing:
-			c.closed = true
-			if !c.async.write(lastChunk) {
-				return c.disconnect()
-			}
-			continue
 		}
 		until, err := c.step()
 		switch {

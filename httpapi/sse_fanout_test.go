@@ -69,8 +69,10 @@ func TestCloseWaitsForAsyncConnections(t *testing.T) {
 				synctest.Wait()
 				if blocked {
 					a.mu.Lock()
-					a.blocked = true
+					a.conn.space, a.conn.bytesMax = 5, 0 // The client accepts only a part of the next event.
 					a.mu.Unlock()
+					n.apply(true, appendTo("s", text, "y"))
+					synctest.Wait()
 				}
 				s.Drain(0)
 				begin := time.Now()
@@ -83,7 +85,7 @@ func TestCloseWaitsForAsyncConnections(t *testing.T) {
 					t.Fatal("the connection did not end")
 				}
 				if blocked != (err != nil) || blocked != (took >= 5*time.Second) || blocked == a.conn.complete {
-					t.Fatalf("got %v after %v, last chunk: %v", err, took, a.conn.complete)
+					t.Fatalf("got %v after %v, closed without a reset: %v", err, took, a.conn.complete)
 				}
 				if err := s.Close(context.Background()); err != nil {
 					t.Fatalf("close again: %v", err)
@@ -310,8 +312,8 @@ func TestAPanicEndsOneConnection(t *testing.T) {
 		if data, _ := parseSSE(t, good.text()); len(data) != 1 || good.ended() {
 			t.Fatalf("the other connection has %q", data)
 		}
-		if !bad.ended() || bad.conn.complete {
-			t.Fatal("the connection with the panic did not end, or ended regularly")
+		if !bad.ended() || !bad.conn.complete || strings.Contains(bad.text(), "streamClosed") {
+			t.Fatal("the connection with the panic did not end between events, or reported the end of the stream")
 		}
 	})
 }

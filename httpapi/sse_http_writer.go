@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -21,10 +23,25 @@ type httpEventWriter struct {
 	keepsDeadline bool
 	// detachable is set if the fan-out may take the connection from net/http.
 	detachable bool
+	inEvent    *atomic.Bool // see WithEventFlag; may be nil
+}
+
+type eventFlagKey struct{}
+
+// WithEventFlag returns the context for a connection. The server sets inEvent while an SSE event is
+// not completely written. The connection must be reset if it is closed in this state. A handler
+// cannot do that, because net/http closes the connection before a failed write returns.
+func WithEventFlag(ctx context.Context, inEvent *atomic.Bool) context.Context {
+	return context.WithValue(ctx, eventFlagKey{}, inEvent)
 }
 
 func newHTTPEventWriter(c *requestContext) *httpEventWriter {
+	var inEvent *atomic.Bool
+	if r := c.Request(); r.ProtoMajor == 1 { // HTTP/2 resets only the stream.
+		inEvent, _ = r.Context().Value(eventFlagKey{}).(*atomic.Bool)
+	}
 	return &httpEventWriter{
+		inEvent:       inEvent,
 		server:        c.server,
 		res:           c.Response(),
 		conn:          http.NewResponseController(c.Response().Writer),
@@ -38,8 +55,8 @@ func newHTTPEventWriter(c *requestContext) *httpEventWriter {
 func (w *httpEventWriter) isBlocked() bool { return false }
 
 // write implements eventWriter.
-func (w *httpEventWriter) write(events httpChunk) bool {
-	if !events.isShared() && !w.memory.claim(int64(len(events.framed))) {
+func (w *httpEventWriter) write(events eventText) bool {
+	if !events.isShared() && !w.memory.claim(int64(len(events.text))) {
 		w.server.metrics.disconnectedForMemory.Inc()
 		return false
 	}
@@ -48,10 +65,12 @@ func (w *httpEventWriter) write(events httpChunk) bool {
 		defer w.memory.release()
 		w.memory.beginTransfer(w)
 	}
-	err := w.memory.write(w.res, events.text())
+	w.setInEvent(true)
+	err := w.memory.write(w.res, events.text)
 	if err == nil {
 		err = w.conn.Flush()
 	}
+	w.setInEvent(err != nil)
 	if err != nil || !events.isShared() && !w.memory.endTransfer() {
 		w.server.countSlowReader(&w.memory, w.deadline)
 		return false // The buffer is not recycled, because HTTP/2 may still use data that it could not send.
@@ -61,6 +80,12 @@ func (w *httpEventWriter) write(events httpChunk) bool {
 		w.setDeadline(time.Time{})
 	}
 	return true
+}
+
+func (w *httpEventWriter) setInEvent(in bool) {
+	if w.inEvent != nil {
+		w.inEvent.Store(in)
+	}
 }
 
 // extendDeadline gives the next write at least SlowReaderTimeout. To set a deadline is as expensive

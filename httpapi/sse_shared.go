@@ -11,14 +11,14 @@ import (
 type sharedEvents struct {
 	format eventFormat
 	cursor uint64
-	events httpChunk
+	events eventText
 	// cursorStart and cursorEnd are the position of the cursor in the text. Events of a closed
 	// stream contain none.
 	cursorStart, cursorEnd int
 }
 
 // eventsFrameMax is the space that events need in addition to their data.
-const eventsFrameMax = 224 + chunkFrameMax
+const eventsFrameMax = 256
 
 // cachedEvents returns the events that another reader of the chunk has encoded, or nil.
 func cachedEvents(format eventFormat, chunk *stream.Chunk) *sharedEvents {
@@ -39,9 +39,9 @@ func encodeShared(format eventFormat, chunk *stream.Chunk, cursor uint64) *share
 		n += n/3 + 4
 	}
 	e := &sharedEvents{format: format, cursor: cursor}
-	e.events = frameChunk(appendEvents(make([]byte, chunkHeadMax, n+eventsFrameMax), format, chunk, cursor))
+	e.events.text = appendEvents(make([]byte, 0, n+eventsFrameMax), format, chunk, cursor)
 	if !format.closed {
-		e.cursorEnd = len(e.events.text()) - len(afterCursor(format.upToDate))
+		e.cursorEnd = len(e.events.text) - len(afterCursor(format.upToDate))
 		e.cursorStart = e.cursorEnd - digitsOf(cursor)
 	}
 	chunk.Memo.Store(e)
@@ -50,7 +50,7 @@ func encodeShared(format eventFormat, chunk *stream.Chunk, cursor uint64) *share
 
 // appendWithCursor appends the text of the events with another cursor.
 func (e *sharedEvents) appendWithCursor(b []byte, cursor uint64) []byte {
-	text := e.events.text()
+	text := e.events.text
 	b = append(b, text[:e.cursorStart]...)
 	b = strconv.AppendUint(b, cursor, 10)
 	return append(b, text[e.cursorEnd:]...)

@@ -33,7 +33,7 @@ func TestSharedEventsEqualSeparateEvents(t *testing.T) {
 				for _, cursor := range []uint64{7, 7, 12345, 8, 0} {
 					want := string(appendEvents(nil, format, &chunk, cursor))
 					e := encodeShared(format, &chunk, cursor)
-					got := string(e.events.text())
+					got := string(e.events.text)
 					if !closed && e.cursor != cursor {
 						got = string(e.appendWithCursor(nil, cursor))
 					}
@@ -161,7 +161,7 @@ func TestStateOffsetsAreAddedOnceForAllReaders(t *testing.T) {
 		t.Fatalf("%v allocations, %d calls of EachEnd, body %q; want at most %v, 1, %q", allocs, database.calls,
 			chunk.Body[0], raceAllocs, body)
 	}
-	if text := string(chunk.Memo.Load().(*sharedEvents).events.text()); !strings.Contains(text,
+	if text := string(chunk.Memo.Load().(*sharedEvents).events.text); !strings.Contains(text,
 		`"offset":"0000000000000001_0000000000000035"`) {
 		t.Fatalf("got %q", text)
 	}

@@ -46,6 +46,7 @@ func parseEvents(s string) (events []sseEvent) {
 			e.kind = value
 		case field == "data":
 			data = append(data, value)
+		case line == "retry: 500", field == "id" && len(value) == len(stream.Offset{}.String()):
 		case field != "":
 			events = append(events, sseEvent{"unexpected field", line})
 		}

@@ -151,7 +151,7 @@ func TestStreamsRemovedDuringAStateOffsetRead(t *testing.T) {
 				a := do(s, http.MethodGet, "/v1/stream/s?offset=-1"+live, "")
 				if live == "" {
 					a.want(t, tt.status, "ETag", "", "Content-Type", "application/problem+json")
-				} else if a.want(t, 200); a.text() != "" {
+				} else if a.want(t, 200); a.text() != "retry: 500\n" {
 					t.Fatalf("got %q", a.text())
 				}
 			}

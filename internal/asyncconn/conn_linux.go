@@ -85,6 +85,13 @@ func (c *Conn) handle(events uint32) {
 	}
 }
 
+// ResetOnClose makes Close discard unsent data and reset the connection.
+func (c *Conn) ResetOnClose() {
+	_ = c.raw.Control(func(fd uintptr) { // Both calls fail only if the connection has ended.
+		_ = unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+	})
+}
+
 // Close closes the connection. The kernel still delivers what was written.
 func (c *Conn) Close() error {
 	c.table.remove(c)

@@ -25,5 +25,8 @@ func (*Conn) Write([]byte) (int, error) { return 0, ErrUnsupported }
 // Closed returns true.
 func (*Conn) Closed() bool { return true }
 
+// ResetOnClose does nothing.
+func (*Conn) ResetOnClose() {}
+
 // Close does nothing.
 func (*Conn) Close() error { return nil }

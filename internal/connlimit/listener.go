@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -30,7 +31,7 @@ type Listener struct {
 }
 
 // New returns a Listener that accepts the connections of l. The http.Server that uses it must have the
-// hooks Track and WatchBodies.
+// hooks Track and ConnContext.
 func New(l net.Listener, cfg Config) *Listener {
 	c := &Listener{Listener: l, cfg: cfg, rejector: newRejector(cfg)}
 	c.replaced = prometheus.NewCounter(prometheus.CounterOpts{
@@ -102,13 +103,14 @@ func (c *Listener) Track(nc net.Conn, s http.ConnState) {
 	}
 }
 
-// WatchBodies is the ConnContext hook of the http.Server. It makes a connection replaceable while the
-// connection waits for a body that no handler reads.
-func (c *Listener) WatchBodies(ctx context.Context, nc net.Conn) context.Context {
+// ConnContext is a hook of the http.Server. It makes a connection replaceable while the
+// connection waits for a body that no handler reads, and resets it if it is closed within an SSE event.
+func (c *Listener) ConnContext(ctx context.Context, nc net.Conn) context.Context {
 	tracked := connOf(nc)
 	if tracked == nil {
 		return ctx
 	}
+	ctx = httpapi.WithEventFlag(ctx, &tracked.inEvent)
 	return httpapi.OnUnreadBody(ctx, func(waits bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -161,6 +163,7 @@ func (c *Listener) remove(tracked *conn) {
 type conn struct {
 	*net.TCPConn
 	listener *Listener
+	inEvent  atomic.Bool // an SSE event is being written
 
 	// guarded by listener.mu
 	state    http.ConnState
@@ -178,10 +181,13 @@ func connOf(nc net.Conn) *conn {
 	return tracked
 }
 
-// Close implements net.Conn.
+// Close implements net.Conn. It resets the connection within an SSE event.
 func (c *conn) Close() error {
 	c.listener.mu.Lock()
 	c.listener.remove(c)
 	c.listener.mu.Unlock()
+	if c.inEvent.Load() {
+		_ = c.SetLinger(0) // It fails only if the connection has ended.
+	}
 	return c.TCPConn.Close()
 }

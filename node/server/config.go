@@ -96,7 +96,7 @@ func httpServer(c settings.Server, h http.Handler, conns *connlimit.Listener, lo
 		IdleTimeout:       c.IdleTimeout,
 		MaxHeaderBytes:    int(c.HeaderBytesMax),
 		ConnState:         conns.Track,
-		ConnContext:       conns.WatchBodies,
+		ConnContext:       conns.ConnContext,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
 	}
 }

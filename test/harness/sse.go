@@ -84,6 +84,9 @@ func (t *Tail) Next() (Event, error) {
 			e.Data = strings.Join(data, "\n")
 			return e, nil
 		case line == "" || field == "": // an empty line, or a comment
+		case field == "retry":
+		case field == "id":
+			started = true
 		case field == "event":
 			e.Name, started = value, true
 		case field == "data":

@@ -174,7 +174,7 @@ def events(urls, name, tok)
             res.read_body do |piece|
               buffer << piece
               while (event = buffer.slice!(/\A.*?\n\n/m))
-                lines = event.lines(chomp: true).reject { |l| l.start_with?(":") || l.empty? }
+                lines = event.lines(chomp: true).reject { |l| l.start_with?(":", "id:", "retry:") || l.empty? }
                 next if lines.empty?
                 kind = lines.first.delete_prefix("event: ")
                 data = lines.drop(1).map { |l| l.sub(/\Adata: ?/, "") }.join("\n").force_encoding("UTF-8")

@@ -122,7 +122,7 @@ func (t *EventStream) Event() (e StreamEvent, err error) {
 		}
 		line = strings.TrimSuffix(line, "\n")
 		switch {
-		case strings.HasPrefix(line, ":"):
+		case strings.HasPrefix(line, ":"), strings.HasPrefix(line, "id: "), line == "retry: 500":
 		case strings.HasPrefix(line, "event: "):
 			kind = line[len("event: "):]
 		case strings.HasPrefix(line, "data:"):
