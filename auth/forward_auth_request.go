@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
+
+	"mainstem/stream"
 )
 
 // ownHeaders are headers of the request to the authorisation service that the client cannot set.
@@ -30,7 +33,7 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 		}
 	}
 	h.Set("X-Forwarded-Method", r.Method)
-	h.Set("X-Forwarded-Uri", r.URL.RequestURI())
+	h.Set("X-Forwarded-Uri", canonicalURI(r.URL))
 	h.Set("X-Forwarded-Host", r.Host)
 	h.Set("X-Forwarded-Proto", schemeOf(r))
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
@@ -42,6 +45,28 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 	return request.WithContext(ctx)
 }
 
+// canonicalURI returns the path in the canonical form of stream names, and the query. Otherwise a
+// client could write %73ecret to bypass a rule of the service for the stream secret.
+func canonicalURI(u *url.URL) string {
+	segments := strings.Split(u.EscapedPath(), "/")
+	for i, segment := range segments {
+		if name, err := stream.ParseName(segment); err == nil {
+			segments[i] = string(name)
+		}
+	}
+	uri := strings.Join(segments, "/")
+	if u.RawQuery != "" {
+		uri += "?" + u.RawQuery
+	}
+	return uri
+}
+
+// isProtocolHeader reports whether a header changes what a request does with a stream.
+func isProtocolHeader(name string) bool {
+	return strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") ||
+		name == "Last-Event-Id" || name == "Content-Type" || name == "If-Match"
+}
+
 func schemeOf(r *http.Request) string {
 	if r.TLS != nil {
 		return "https"
@@ -49,12 +74,15 @@ func schemeOf(r *http.Request) string {
 	return "http"
 }
 
-// endToEndHeaders returns a copy without hop-by-hop headers (RFC 9110 §7.6.1).
+// endToEndHeaders returns a copy without hop-by-hop headers (RFC 9110 §7.6.1). It keeps the headers
+// of the protocol, so that a client cannot hide them from the service by listing them in Connection.
 func endToEndHeaders(h http.Header) http.Header {
 	result := h.Clone()
 	for _, line := range h["Connection"] {
 		for name := range strings.SplitSeq(line, ",") {
-			result.Del(strings.TrimSpace(name))
+			if name = http.CanonicalHeaderKey(strings.TrimSpace(name)); !isProtocolHeader(name) {
+				delete(result, name)
+			}
 		}
 	}
 	for _, name := range []string{
