@@ -22,7 +22,8 @@ const (
 // monotonic clock.
 //
 // Each round first commits a stream.Probe. The time of the round counts only if this succeeds: a
-// writer must not lose its lease while the cluster cannot accept its appends (ADR 68).
+// writer must not lose its lease while the cluster cannot accept its appends (ADR 68). For the same
+// reason, a slow round counts as only one interval.
 func (m *Machine) ExpireLeases(
 	ctx context.Context, now func() time.Time, submit func(context.Context, stream.Command) error,
 ) {

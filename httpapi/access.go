@@ -141,7 +141,12 @@ func (c *requestContext) isPermitted(r requirement) (bool, error) {
 	if r.action != auth.Read {
 		return false, nil
 	}
-	_, rejection := c.server.cfg.Authenticator.Authenticate(c.getRequest(r.stream))
+	return c.serviceAccepts(c.getRequest(r.stream))
+}
+
+// serviceAccepts reports whether the authorisation service accepts another request of this client.
+func (c *requestContext) serviceAccepts(other *http.Request) (bool, error) {
+	_, rejection := c.server.cfg.Authenticator.Authenticate(other)
 	if rejection != nil && rejection.Status == http.StatusServiceUnavailable {
 		return false, &authError{rejection}
 	}

@@ -21,8 +21,8 @@ func newLeaseRenewals(s *Server) *renewals {
 	}, leaseRenewalInterval, s.cfg.Log)
 }
 
-// parseLease parses Stream-Lease and Stream-Will. It returns nil if both are absent. The rules check
-// the permission to close, because only the state in the log shows whether a request starts a lease.
+// parseLease parses Stream-Lease and Stream-Will. It returns nil if both are absent. stream.Decide
+// enforces RenewOnly, because only the state in the log shows whether a request starts a lease.
 func (c *requestContext) parseLease(name stream.Name) (*stream.LeaseRequest, error) {
 	h := c.Request().Header
 	seconds, err := optionalHeader(h, headerLease)
@@ -37,8 +37,20 @@ func (c *requestContext) parseLease(name stream.Name) (*stream.LeaseRequest, err
 	if err != nil || lease == nil {
 		return nil, err
 	}
-	lease.RenewOnly = c.principal != nil && !c.principal.Can(auth.Close, name)
-	return lease, nil
+	mayClose, err := c.mayClose(name)
+	lease.RenewOnly = !mayClose
+	return lease, err
+}
+
+// mayClose reports whether the client may close the stream of the request. An authorisation service
+// decides about a POST with Stream-Closed, so that a lease cannot bypass its rules.
+func (c *requestContext) mayClose(name stream.Name) (bool, error) {
+	if c.principal == nil || !c.principal.RequestOnly() {
+		return c.principal == nil || c.principal.Can(auth.Close, name), nil
+	}
+	closing := c.Request().Clone(c.Request().Context())
+	closing.Method, closing.Header[headerClosed] = http.MethodPost, valTrue
+	return c.serviceAccepts(closing)
 }
 
 func setLeaseHeader(h http.Header, seconds uint64) {

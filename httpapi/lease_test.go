@@ -88,3 +88,12 @@ func TestOnlyWritersRenewALeaseWithRejectedAppends(t *testing.T) {
 		})
 	}
 }
+
+func TestAServiceThatDeniesClosingPermitsOnlyHeartbeats(t *testing.T) {
+	n := newNode(t)
+	n.apply(true, stream.Create{Name: "a", Lease: &stream.LeaseRequest{Seconds: 60}})
+	s := serveWithDenyRules(t, n)
+	do(s, "POST", leasedPath, "", "Stream-Lease", "60").want(t, 204)
+	do(s, "POST", leasedPath, "", "Stream-Lease", "1").want(t, 403)
+	do(s, "PUT", leasedPath+"2", "", "Stream-Lease", "1").want(t, 403)
+}

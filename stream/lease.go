@@ -16,7 +16,7 @@ const (
 type Lease struct {
 	Seconds uint64 // 0 if the stream has no lease
 	Will    string // a request body in the content type of the stream; "" for none
-	// Number increases with each change of the lease, and with each renewal that does not move the
+	// Number increases when a LeaseRequest changes the lease, and when a renewal does not move the
 	// tail. It remains after the end of a lease, so that no number is used twice.
 	Number uint64
 }
