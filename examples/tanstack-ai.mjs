@@ -1,0 +1,46 @@
+// The transport for TanStack AI keeps a whole chat in one stream. Two tabs follow the same answer.
+// This package can store a token twice if the response to an append is lost: see docs/ai.md.
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { json } from "node:stream/consumers"
+import { durableStreamConnection, toDurableChatSessionResponse } from "@durable-streams/tanstack-ai-transport"
+import { fakeModel, origin, words } from "./lib/demo.mjs"
+
+const url = `${origin}/v1/stream/session/${crypto.randomUUID()}`
+
+// answer replaces chat() of @tanstack/ai, which needs an API key.
+async function* answer() {
+  const run = { runId: "1", threadId: "demo" }, messageId = "answer"
+  yield { type: "RUN_STARTED", ...run }
+  yield { type: "TEXT_MESSAGE_START", messageId, role: "assistant" }
+  for await (const delta of fakeModel()) yield { type: "TEXT_MESSAGE_CONTENT", messageId, delta }
+  yield { type: "TEXT_MESSAGE_END", messageId }
+  yield { type: "RUN_FINISHED", ...run }
+}
+
+const server = createServer(async (request, response) => {
+  const { messages } = await json(request)
+  const options = { stream: { writeUrl: url }, newMessages: messages.slice(-1), responseStream: answer() }
+  response.writeHead((await toDurableChatSessionResponse(options)).status).end()
+}).listen(0, "127.0.0.1")
+await once(server, "listening")
+
+// Pass such a connection to useChat.
+const connect = () => durableStreamConnection({ sendUrl: `http://127.0.0.1:${server.address().port}`, readUrl: url })
+
+async function tab() {
+  let text = ""
+  for await (const event of connect().subscribe()) {
+    if (event.type === "MESSAGES_SNAPSHOT") {
+      text = event.messages.find((message) => message.id === "answer")?.parts[0]?.content ?? ""
+    }
+    if (event.type === "TEXT_MESSAGE_CONTENT" && event.messageId === "answer") text += event.delta
+    if (event.type === "RUN_FINISHED") return text
+  }
+}
+
+await connect().send([{ id: "question", role: "user", parts: [{ type: "text", content: "Hello" }] }])
+for (const text of await Promise.all([tab(), tab()])) assert.equal(text, words.join(""))
+console.log(`Both tabs got all ${words.length} words.`)
+process.exit()
