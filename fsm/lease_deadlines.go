@@ -64,8 +64,13 @@ func (d *leaseDeadlines) set(name stream.Name, s *stream.State) {
 		delete(d.leases, name)
 		return
 	}
-	if l, version := d.leases[name], s.LeaseVersion(); l == nil || l.version != version {
-		d.leases[name] = &leaseTime{version, time.Duration(s.Lease.Seconds) * time.Second, true}
+	l := d.leases[name]
+	if l == nil {
+		l = &leaseTime{} // No lease has the zero version.
+		d.leases[name] = l
+	}
+	if version := s.LeaseVersion(); l.version != version {
+		*l = leaseTime{version: version, remaining: time.Duration(s.Lease.Seconds) * time.Second, renewed: true}
 	}
 }
 
