@@ -57,6 +57,7 @@ var allowedImports = map[string][]string{
 	"bench":               {}, // uses any server over HTTP
 	"test":                {},
 	"test/harness":        {},
+	"test/apps":           {},
 	"test/attack":         {}, // use the program as a process
 	"test/mutants":        {}, // edit the source files
 	"test/chaos":          {}, // use the program as a process

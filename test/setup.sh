@@ -1,16 +1,19 @@
 #!/usr/bin/env bash
 # Installs the programs that the end-to-end tests need, in addition to Go, Node.js and make: the npm packages of
-# test/conformance, strace, ruby and chromium. Does not change installed programs. Without ruby and chromium, some
-# tests are skipped.
+# test/conformance and examples, strace, haproxy, nginx, ruby and chromium. Does not change installed programs.
+# Without ruby and chromium, some tests are skipped.
 set -euo pipefail
-cd "$(dirname "$0")/conformance"
+cd "$(dirname "$0")"
 
-# npm writes this file last, so an interrupted installation is repeated.
-installed=node_modules/.package-lock.json
-if [ ! -e "$installed" ] || [ package-lock.json -nt "$installed" ] || [ package.json -nt "$installed" ]; then
-  npm ci --no-audit --no-fund
-  touch "$installed"
-fi
+for dir in conformance ../examples; do
+  # npm writes this file last, so an interrupted installation is repeated.
+  installed=$dir/node_modules/.package-lock.json
+  if [ ! -e $installed ] || [ $dir/package-lock.json -nt $installed ] || [ $dir/package.json -nt $installed ]; then
+    (cd $dir && npm ci --no-audit --no-fund)
+    touch $installed
+  fi
+done
+ln -sfn ../../examples/node_modules apps/node_modules
 
 as_root=()
 if [ "$(id -u)" != 0 ]; then as_root=(sudo -n); fi
@@ -19,6 +22,12 @@ install() {
     DEBIAN_FRONTEND=noninteractive "${as_root[@]}" apt-get install -y -qq --no-install-recommends "$@"
 }
 command -v strace >/dev/null || install strace
+for program in haproxy nginx; do
+  if PATH=$PATH:/usr/sbin command -v "$program" >/dev/null; then continue; fi
+  install "$program"
+  # The package starts a service, which the tests do not need.
+  "${as_root[@]}" systemctl disable --now "$program" 2>/dev/null || true
+done
 for program in ruby chromium; do
   command -v "$program" >/dev/null || install "$program" ||
     echo "could not install $program: the test that needs it is skipped" >&2

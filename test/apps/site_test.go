@@ -1,0 +1,100 @@
+package apps
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// stepTimeout limits each wait. It is long enough for a loaded machine.
+const stepTimeout = 2 * time.Minute
+
+// site is a cluster of three nodes behind a load balancer.
+type site struct {
+	*harness.Cluster
+	origin string // URL of the load balancer
+}
+
+// startBehindHAProxy starts three nodes with additional arguments, and HAProxy with the
+// configuration of the examples. It skips the test outside of `make battery`.
+func startBehindHAProxy(t *testing.T, args ...string) site {
+	t.Helper()
+	return startSite(t, args, "haproxy.cfg", "127.0.0.1:8080", "haproxy", "-f")
+}
+
+// startSite runs command with the path of a configuration as its last argument. The configuration
+// differs from the file in examples/load-balancer only in the addresses.
+func startSite(t *testing.T, args []string, file, listen string, command ...string) site {
+	t.Helper()
+	harness.Require(t)
+	config, err := os.ReadFile(filepath.Join(harness.Root(t), "examples", "load-balancer", file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, addr := harness.StartCluster(t, 3, args...), harness.FreeAddr(t)
+	addresses := strings.NewReplacer(listen, addr,
+		"127.0.0.1:4437", c.Nodes[0].Addr, "127.0.0.1:4447", c.Nodes[1].Addr, "127.0.0.1:4457", c.Nodes[2].Addr)
+	path := filepath.Join(t.TempDir(), file)
+	if err := os.WriteFile(path, []byte(addresses.Replace(string(config))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	binary, err := exec.LookPath(command[0])
+	if err != nil {
+		binary = filepath.Join("/usr/sbin", command[0]) // On Debian, only root has this directory in PATH.
+	}
+	startProgram(t, nil, binary, append(command[1:], path)...)
+	s := site{Cluster: c, origin: "http://" + addr}
+	client := harness.NewClient(s.origin)
+	defer client.CloseIdle()
+	harness.Eventually(t, stepTimeout, command[0]+" is ready", func() error {
+		if a, err := client.Get("/readyz", nil); err != nil || a.Status != http.StatusOK {
+			return fmt.Errorf("got %s, %v", a, err)
+		}
+		return nil
+	})
+	return s
+}
+
+// program is a process that ends with the test. Its output is printed if the test fails.
+type program struct {
+	*harness.Process
+	logPath string
+}
+
+func startProgram(t *testing.T, env []string, name string, args ...string) program {
+	t.Helper()
+	logPath := filepath.Join(t.TempDir(), "output")
+	p, err := harness.StartProcess(logPath, env, name, args...)
+	if err != nil {
+		t.Fatalf("%v; run test/setup.sh", err)
+	}
+	t.Cleanup(func() {
+		p.Kill()
+		if t.Failed() {
+			t.Logf("output of %s %v:\n%s", name, args, harness.LogTail(logPath, 60))
+		}
+	})
+	return program{p, logPath}
+}
+
+// waitOutput waits until the program has printed text. It fails the test if the program ends before.
+func (p program) waitOutput(t *testing.T, text string) {
+	t.Helper()
+	harness.Eventually(t, stepTimeout, "output", func() error {
+		running := p.Running()
+		if out, _ := os.ReadFile(p.logPath); strings.Contains(string(out), text) {
+			return nil
+		}
+		if !running {
+			t.Fatalf("the program ended before it printed %q", text)
+		}
+		return fmt.Errorf("the program has not printed %q", text)
+	})
+}
