@@ -18,7 +18,7 @@ const (
 )
 
 func TestBootstrapThreeNodes(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	orders := map[string][]int{"last first": {2, 0, 1}, "middle first": {1, 2, 0}}
 	for name, order := range orders {
 		t.Run(name, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestBootstrapThreeNodes(t *testing.T) {
 }
 
 func TestJoinThroughFollower(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	follower := c.Followers()[1]
 	if a, err := follower.Client().Create("before", harness.Headers("Content-Type", text), "kept"); err != nil ||
@@ -94,7 +94,7 @@ func TestStartSingleNode(t *testing.T) {
 }
 
 func TestJoiningNodeCreatesNoCluster(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "lost")
 	n.Join = []string{harness.FreeAddr(t)}
 	n.Start()
@@ -127,7 +127,7 @@ func TestChangedNodeIDIsRejected(t *testing.T) {
 // TestNodeOfOtherClusterIsRejected replaces a member by a node with the same ID and addresses that
 // belongs to another cluster.
 func TestNodeOfOtherClusterIsRejected(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	checkWrites(t, c.Nodes)
 	member := c.Followers()[0]

@@ -15,7 +15,7 @@ const (
 )
 
 func TestTypeScriptClient(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]
 	out := runNode(t, clientTimeout, nil, "clients.mjs", follower.URL())

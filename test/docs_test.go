@@ -39,7 +39,7 @@ var guidesThatCannotRun = []string{
 // TestExamplesInTheDocumentation runs the commands of all pages, and compares their output with the page.
 // The comment of example describes how pages mark their commands.
 func TestExamplesInTheDocumentation(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	for _, page := range docPages(t) {
 		examples := readExamples(t, page)
 		runnable := false

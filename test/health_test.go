@@ -28,7 +28,7 @@ var requiredMetrics = []string{
 }
 
 func TestHealthAndMetrics(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	checkWrites(t, c.Nodes)
 	leaders := 0.0

@@ -28,7 +28,7 @@ func newClusterWithToken(t *testing.T) (c *harness.Cluster, token string) {
 // TestNodeWithoutJoinTokenIsRejected starts nodes that want to join a cluster: without a join
 // token, with another one and with the right one.
 func TestNodeWithoutJoinTokenIsRejected(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c, token := newClusterWithToken(t)
 	c.Start()
 	c.WaitReady()
@@ -62,7 +62,7 @@ func TestNodeWithoutJoinTokenIsRejected(t *testing.T) {
 // TestReplaceJoinToken replaces the join token under load with the steps in
 // docs/guides/rotate-secrets.md.
 func TestReplaceJoinToken(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c, shared := newClusterWithToken(t)
 	next := harness.JoinTokenIn(t, harness.Dir(t))
 	read := func(path string) string {
@@ -131,7 +131,7 @@ func waitForGossip(t *testing.T, n *harness.Node, nodes int) {
 // TestForgedGossip sends gossip messages with wrong peer addresses to each node. With a join token,
 // nodes cannot read them. Without one, they must ignore the wrong addresses.
 func TestForgedGossip(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	encrypted, _ := newClusterWithToken(t)
 	for name, c := range map[string]*harness.Cluster{"with a join token": encrypted, "without": harness.NewCluster(t, 3)} {
 		t.Run(name, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 // TestChangePeerTLS changes TLS between nodes on a running cluster, from off to required and back,
 // with a restart of each node for each step. No append can fail.
 func TestChangePeerTLS(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c, token := newClusterWithToken(t)
 	c.Start()
 	c.WaitReady()

@@ -12,7 +12,7 @@ import (
 // TestNormalOperationLogsNoWarnings checks that no node logs a warning when nodes start, restart,
 // join and stop.
 func TestNormalOperationLogsNoWarnings(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, longElectionTimeouts...)
 	if a, err := c.Nodes[0].Client().Create("quiet", harness.Headers("Content-Type", text), "x"); err != nil ||
 		a.Status != 201 {

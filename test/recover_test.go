@@ -104,7 +104,7 @@ func (l *lineWriters) read(t *testing.T, n *harness.Node) (counts [lineWriterCou
 // TestRecoverLostMajority kills two of three nodes under load and creates a new cluster from the
 // third one. The old nodes cannot return with their data.
 func TestRecoverLostMajority(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	l := startLineWriters(t, c.URLs())
 	mark := l.waitAcks(t, appendsBeforeKill)
@@ -208,7 +208,7 @@ func growToThreeNodes(t *testing.T, c *harness.Cluster, base, lost *harness.Node
 // TestResyncDamagedNode damages the Raft log of a node and repairs the node with `mainstem recover
 // resync`. Package recovery tests the other kinds of damage.
 func TestResyncDamagedNode(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	l := startPlainLoad(t, c.URLs()[:2])
 	l.waitAcks(appendsPerStep)

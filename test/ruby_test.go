@@ -24,7 +24,7 @@ const (
 // TestRubyClient runs test/ruby/rails.rb, which sends the requests of the Ruby client and the Rails
 // gem to a follower. Meanwhile, the test kills the leader.
 func TestRubyClient(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	if _, err := exec.LookPath("ruby"); err != nil {
 		t.Skip("ruby is not installed, and test/setup.sh could not install it")
 	}

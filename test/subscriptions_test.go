@@ -30,7 +30,7 @@ const (
 // subscriptions must be at the tails. Only one worker can claim each generation, and all signatures
 // must be valid.
 func TestSubscriptionsWhileLeadersFail(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, "--webhooks-allow-insecure")
 	calls := subscriptionClient{c.Nodes}
 	receiver := startReceiver(t, calls, nil)
@@ -149,7 +149,7 @@ func (l *subscribedLoad) stop(t *testing.T) {
 // TestWebhookRetriesAfterRestart kills all nodes while a webhook waits for its next attempt. The
 // delay must not start again from the beginning, and the attempt cannot come too early.
 func TestWebhookRetriesAfterRestart(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, "--webhooks-allow-insecure")
 	calls := subscriptionClient{c.Nodes}
 	receiver := startReceiver(t, calls, func(w http.ResponseWriter,

@@ -38,7 +38,7 @@ func TestNewerVersionMatchesTheSource(t *testing.T) { harness.ApplyEdits(t, newe
 // new command. No append can fail. The new command must be rejected until the last node is
 // upgraded. After that, the old version cannot open the data.
 func TestRollingUpgrade(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	newer := harness.BuildEdited(t, newerVersion...)
 	c := harness.StartCluster(t, 3)
 	createConditional(t, c.Nodes[0])
@@ -197,7 +197,7 @@ const resetFile = "docs/adr/0065-formats-start-at-version-1.md"
 // TestUpgradeFromOlderVersion upgrades three nodes to this version under load. The older version is
 // the last release, or the first commit with compatible formats if there is no release yet.
 func TestUpgradeFromOlderVersion(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	commit := olderVersion(t)
 	dir := t.TempDir()
 	archive, source := filepath.Join(dir, "source.tar"), filepath.Join(dir, "source")

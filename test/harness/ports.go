@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"syscall"
 	"testing"
 )
 
@@ -42,6 +43,9 @@ func FreeAddr(t testing.TB) string {
 }
 
 func isFree(addr string) bool {
+	// A process that another test starts now would keep the sockets open until it executes its program.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return false
