@@ -5,16 +5,28 @@ VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || cat VERSI
 GO      ?= go
 FUZZTIME ?= 5s
 
-# All packages except the end-to-end tests, which need the binary.
-PRODUCT := $(shell $(GO) list ./... 2>/dev/null | grep -vE '/test(/harness)?$$')
+# All targets, and the tests that build programs, use the same flags. Each package is then compiled once.
+# make check runs vet.
+export CGO_ENABLED ?= 0
+export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
 
-.PHONY: help build dev cluster docs check test test-short battery chaos soak deploy-test monitor-test backup-test image bench bench-compare mutants fuzz rename-module clean
+# All packages except the end-to-end tests, which need the binary. Only targets that use the list compute it.
+PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
+
+.PHONY: help build dev cluster docs check test test-short test-faults test-deploy battery chaos soak
+.PHONY: monitor-test backup-test image bench bench-compare mutants fuzz rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
+# go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mainstem ./cmd/mainstem
+	@echo "Building bin/mainstem. The first build compiles about 700 packages and takes a few minutes."
+	@set -o pipefail; $(GO) build -v -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mainstem ./cmd/mainstem 2>&1 | \
+	  while IFS= read -r line; do \
+	    if [[ $$line == *[[:space:]:]* ]]; then echo "$$line" >&2; \
+	    elif (( ++count % 25 == 0 )); then echo "  $$count packages after $$SECONDS s: $$line"; fi; \
+	  done
 
 dev: build ## run one node on http://127.0.0.1:4437; its data is deleted at the end
 	@exec bin/mainstem dev
@@ -46,15 +58,15 @@ check: ## check the format of the code, run the linters, and search for known vu
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
 
-test: build check ## run all tests; installs the programs that they need
-	$(GO) test $(PRODUCT)
+# The slowest packages start first. Many tests wait, so one more package runs than there are processors.
+test: build ## run the tests of all packages and the end-to-end tests; installs the programs that they need
+	@$(GO) test -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./cmd/mainstem ./test/sim $(PRODUCT)
 	$(MAKE) --no-print-directory battery
-	$(call chaos,slice,10m)
-	$(MAKE) --no-print-directory deploy-test
 
+# harness.Parallel limits how many tests run at the same time.
 battery: build ## run the end-to-end tests with the binary
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -v ./test ./test/harness ./test/attack ./test/apps
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v ./test ./test/harness
 
 # Uses a new mount namespace if possible, so that the disks of the tests disappear even if the run is killed.
 define chaos
@@ -62,6 +74,11 @@ define chaos
 	@$$(unshare --mount --propagation private true 2>/dev/null && echo unshare --mount --propagation private) \
 	  env MAINSTEM_CHAOS=$(1) $(GO) test -count=1 -timeout $(2) -v ./test/chaos
 endef
+
+test-faults: build ## run attacks, faults, and applications during faults, each for a short time
+	test/setup.sh
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -p 1 -v ./test/attack ./test/apps
+	$(call chaos,slice,10m)
 
 chaos: build ## run the fault tests (25 minutes); MAINSTEM_CHAOS_SEED=NUMBER repeats a run
 	$(call chaos,all,60m)
@@ -79,7 +96,7 @@ mutants: build ## check that the tests detect deliberate bugs, and write the tab
 # Uses new namespaces if possible, because the tests need fixed ports and addresses. The first run builds the
 # programs for the tests.
 ALONE := unshare --mount --net --pid --fork --mount-proc --kill-child --propagation private
-deploy-test: build monitor-test backup-test ## test the Helm chart, also with the controllers of Kubernetes
+test-deploy: build monitor-test backup-test ## test the Helm chart, also with the controllers of Kubernetes
 	$(GO) test -c -o bin/deploy.test ./test/deploy
 	@tools=$$(test/deploy/setup.sh) && cd test/deploy && \
 	  $$($(ALONE) true 2>/dev/null && echo $(ALONE) env MAINSTEM_DEPLOY_ALONE=1) \
@@ -107,7 +124,7 @@ bench-compare: build ## compare the speed with another version (25 minutes): mak
 	MAINSTEM_BENCH_BASELINE="$(abspath $(BASELINE))" $(GO) test -count=1 -timeout 80m -v \
 	  -run '^TestCompareWithBaseline$$/$(ROWS)' ./test/bench
 
-test-short: check ## run the tests that take less than a minute
+test-short: ## run the tests that take less than a minute
 	$(GO) test -short $(PRODUCT)
 
 fuzz: ## run each fuzz test for FUZZTIME (5s)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	shortAttack  = 3 * time.Second  // in make test
+	shortAttack  = 3 * time.Second  // in make test-faults
 	soakAttack   = time.Minute      // in make soak
 	soakBaseline = 20 * time.Second // without an attack, for comparison
 	// soakSlowdown is how much the p99 latency of other clients may grow during an attack.

@@ -44,7 +44,7 @@ func startControlPlane(t *testing.T) *controlPlane {
 	etcd, server, manager := tool(t, "etcd"), tool(t, "kube-apiserver"), tool(t, "kube-controller-manager")
 	tool(t, "kubectl")
 	if os.Getenv(envIsolated) == "" {
-		t.Skipf("SKIPPED: this test needs its own network namespace; run make deploy-test as root (%s is not set)",
+		t.Skipf("SKIPPED: this test needs its own network namespace; run make test-deploy as root (%s is not set)",
 			envIsolated)
 	}
 	if err := ip("link", "set", "lo", "up"); err != nil {

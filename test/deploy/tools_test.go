@@ -23,7 +23,7 @@ func tool(t *testing.T, name string) string {
 	t.Helper()
 	dir := os.Getenv(envTools)
 	if dir == "" {
-		t.Skipf("%s is not set; run make deploy-test", envTools)
+		t.Skipf("%s is not set; run make test-deploy", envTools)
 	}
 	path := filepath.Join(dir, name)
 	if _, err := os.Stat(path); err != nil {

@@ -2,6 +2,6 @@
 // with a Prometheus that reads the metrics of three nodes; docs/metrics.md; the compose file; and
 // the container image, with podman or docker.
 //
-// The tests need the programs that setup.sh installs. `make deploy-test` installs them and sets
+// The tests need the programs that setup.sh installs. `make test-deploy` installs them and sets
 // MAINSTEM_MONITOR to their directory. Without this variable, most tests are skipped.
 package monitor

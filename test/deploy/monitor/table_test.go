@@ -17,7 +17,7 @@ var labelPattern = regexp.MustCompile(`[{,]([a-z_]+)="`)
 func checkMetricsPage(t *testing.T, pages []string) {
 	t.Helper()
 	want := "# Metrics\n\n`/metrics` returns these metrics. A test compares this page with a running cluster, and\n" +
-		"`MAINSTEM_UPDATE=1 make deploy-test` updates it. In addition, there are the metrics of the Go runtime\n" +
+		"`MAINSTEM_UPDATE=1 make test-deploy` updates it. In addition, there are the metrics of the Go runtime\n" +
 		"(`go_…`) and of the process (`process_…`). Metrics with the label `member` or `use` exist only if there is\n" +
 		"another member or a certificate.\n\n| metric | type | labels | meaning |\n|---|---|---|---|\n"
 	for _, row := range tableRows(pages) {

@@ -17,7 +17,7 @@ func toolsDir(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv(envTools)
 	if dir == "" {
-		t.Skipf("%s is not set; run make deploy-test", envTools)
+		t.Skipf("%s is not set; run make test-deploy", envTools)
 	}
 	return dir
 }
