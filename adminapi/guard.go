@@ -45,6 +45,9 @@ func (g Guard) protect(a access, next http.Handler) http.Handler {
 
 // admit reports whether the client can administer the node. If not, it writes the response.
 func (g Guard) admit(w http.ResponseWriter, r *http.Request) bool {
+	// The router decodes escapes, so an authorisation service must see the decoded path too.
+	r = r.Clone(r.Context())
+	r.URL.RawPath = ""
 	principal, rejection := g.Clients.Authenticate(r)
 	switch {
 	case rejection == nil && principal.Can(auth.Admin, ""):

@@ -33,3 +33,22 @@ func TestOnlyLocalClientsGetThePathOfTheToken(t *testing.T) {
 		}
 	}
 }
+
+func TestEscapesDoNotHideAPathFromTheService(t *testing.T) {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Forwarded-Uri") != "/v1/cluster/backup" {
+			w.Header().Set("Admin", "true")
+		}
+	}))
+	defer service.Close()
+	forward, err := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: service.URL, AdminHeader: "Admin"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	guard := Guard{Clients: &auth.Authenticator{ForwardAuth: forward}}
+	for path, want := range map[string]bool{"/v1/cluster/%73tatus": true, "/v1/cluster/%62ackup": false} {
+		if got := guard.admit(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)); got != want {
+			t.Fatalf("%s: got admitted %v, want %v", path, got, want)
+		}
+	}
+}

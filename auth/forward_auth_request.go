@@ -6,11 +6,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
-
-	"mainstem/stream"
 )
 
 // ownHeaders are headers of the request to the authorisation service that the client cannot set.
@@ -33,7 +30,7 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 		}
 	}
 	h.Set("X-Forwarded-Method", r.Method)
-	h.Set("X-Forwarded-Uri", canonicalURI(r.URL))
+	h.Set("X-Forwarded-Uri", r.URL.RequestURI()) // The caller has made the path canonical.
 	h.Set("X-Forwarded-Host", r.Host)
 	h.Set("X-Forwarded-Proto", schemeOf(r))
 	if host, _, err := net.SplitHostPort(r.RemoteAddr); err == nil {
@@ -43,22 +40,6 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 		Method: http.MethodGet, URL: &u, Host: r.Host, Header: h, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 	}
 	return request.WithContext(ctx)
-}
-
-// canonicalURI returns the path in the canonical form of stream names, and the query. Otherwise a
-// client could write %73ecret to bypass a rule of the service for the stream secret.
-func canonicalURI(u *url.URL) string {
-	segments := strings.Split(u.EscapedPath(), "/")
-	for i, segment := range segments {
-		if name, err := stream.ParseName(segment); err == nil {
-			segments[i] = string(name)
-		}
-	}
-	uri := strings.Join(segments, "/")
-	if u.RawQuery != "" {
-		uri += "?" + u.RawQuery
-	}
-	return uri
 }
 
 // isProtocolHeader reports whether a header changes what a request does with a stream.

@@ -1,13 +1,13 @@
 package httpapi
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 
 	"mainstem/adminapi/wire"
+	"mainstem/stream"
 )
 
 const (
@@ -57,8 +57,8 @@ func aliasPrefixes(cfg Config) (prefixes []string) {
 	return prefixes
 }
 
-// canonicalRequest returns r with the base path in place of aliases, in the URL and in
-// Stream-Forked-From. It runs before routing and authentication, so an alias cannot bypass a rule.
+// canonicalRequest returns r with canonical paths in the URL and in Stream-Forked-From. It runs before
+// routing and authentication, so neither an alias nor an escape such as %73ecret can bypass a rule.
 // RequestURI keeps the path that the client has sent. r is copied if it needs a change.
 func (s *Server) canonicalRequest(r *http.Request) *http.Request {
 	u, header := s.canonicalURL(r.URL), r.Header
@@ -77,20 +77,70 @@ func (s *Server) canonicalRequest(r *http.Request) *http.Request {
 	return &canonical
 }
 
-// canonicalURL returns u, or a copy with the base path if u is below an alias. Like the router, it
-// does not decode escapes before it compares paths.
+// canonicalURL returns u, or a copy with the canonical path.
 func (s *Server) canonicalURL(u *url.URL) *url.URL {
-	rest, ok := s.cutAlias(cmp.Or(u.RawPath, u.Path))
-	if !ok {
+	// Without RawPath, the path has the escapes of net/url. They are canonical except for five characters.
+	if u.RawPath == "" && strings.HasPrefix(u.Path, s.base) && !strings.ContainsAny(u.Path, "!'()*") {
 		return u
 	}
-	if u.RawPath == "" {
-		rest = (&url.URL{Path: rest}).EscapedPath()
+	sent := sentPath(u)
+	path := s.canonicalPath(sent)
+	if path == sent {
+		return u
 	}
 	canonical := *u
-	canonical.RawPath = s.base + rest
-	canonical.Path, _ = url.PathUnescape(canonical.RawPath) // net/http rejects malformed escapes.
+	canonical.RawPath = path
+	canonical.Path, _ = url.PathUnescape(path) // net/http rejects malformed escapes.
 	return &canonical
+}
+
+// sentPath returns the path with the escapes of the client. EscapedPath alone turns %2F into a slash
+// if the path also has a character such as | without an escape.
+func sentPath(u *url.URL) string {
+	if u.RawPath != "" {
+		return u.RawPath
+	}
+	return u.EscapedPath()
+}
+
+// canonicalPath returns the base path and the canonical name for a path below the base path or an
+// alias. It returns other paths unchanged. Like the router, it compares prefixes without decoding them.
+func (s *Server) canonicalPath(path string) string {
+	rest, isAlias := s.cutAlias(path)
+	if !isAlias {
+		var ok bool
+		if rest, ok = strings.CutPrefix(path, s.base); !ok {
+			return path
+		}
+	}
+	name := canonicalEscapes(rest)
+	if isReserved(stream.Name(name)) && !isReserved(stream.Name(rest)) {
+		name = rest // Only a literal __ds leads to the subscription API. The request gets 404.
+	}
+	if !isAlias && name == rest {
+		return path
+	}
+	return s.base + name
+}
+
+// canonicalEscapes gives a path the escapes of a stream name. The path need not be a valid name: the
+// subscription API has longer paths, and handlers reject invalid names only after the authentication.
+func canonicalEscapes(path string) string {
+	parts := make([]string, 0, 1)
+	for path != "" {
+		n := min(len(path), stream.NameBytesMax)
+		if n < len(path) {
+			if i := strings.IndexByte(path[n-2:n], '%'); i >= 0 {
+				n += i - 2 // A part must not end within an escape.
+			}
+		}
+		part, err := stream.ParseNamePrefix(path[:n])
+		if err != nil {
+			part = path[:n] // The handler rejects the malformed escape.
+		}
+		parts, path = append(parts, part), path[n:]
+	}
+	return strings.Join(parts, "")
 }
 
 // canonicalForkSource returns the path of a stream below the base path. path may begin with mount,
@@ -99,12 +149,12 @@ func (s *Server) canonicalForkSource(mount, path string) string {
 	candidates := [...]string{strings.TrimPrefix(path, mount), path}
 	for _, candidate := range candidates {
 		if strings.HasPrefix(candidate, s.base) {
-			return candidate
+			return s.canonicalPath(candidate)
 		}
 	}
 	for _, candidate := range candidates {
-		if rest, ok := s.cutAlias(candidate); ok {
-			return s.base + rest
+		if _, ok := s.cutAlias(candidate); ok {
+			return s.canonicalPath(candidate)
 		}
 	}
 	return path

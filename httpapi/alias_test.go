@@ -115,3 +115,25 @@ func TestCanonicalRequestsAreNotCopied(t *testing.T) {
 		}
 	}
 }
+
+func TestAllSpellingsOfAPathNameOneStream(t *testing.T) {
+	for sent, name := range map[string]string{
+		"d%2Fb|c": "d%2Fb%7Cc", "d%2fb^c": "d%2Fb%5Ec", "d%2Fä": "d%2F%C3%A4", "a%21": "a!", "a[": "a%5B",
+		strings.Repeat("%61", 1000) + "%2F|": strings.Repeat("a", 1000) + "%2F%7C",
+	} {
+		for _, base := range []string{"/outer/v1/stream/", "/outer/streams/"} {
+			n, service := newNode(t), &fakeAuthService{}
+			s := http.StripPrefix("/outer", n.serve(httpapi.Config{}))
+			do(s, "PUT", base+sent, "").want(t, 201)
+			do(s, "PUT", base+sent+"2", "", "Stream-Forked-From", base+sent).want(t, 201)
+			do(s, "HEAD", base+name+"2", "").want(t, 200)
+			do(s, "PUT", base+strings.Repeat("%2F", 400)+sent, "").want(t, 414)
+
+			s = http.StripPrefix("/outer", n.serve(httpapi.Config{Authenticator: service.authenticator(t, "")}))
+			do(s, "PUT", base+sent, "", "Stream-Forked-From", base+sent)
+			if want := "/v1/stream/" + name; service.requests[0] != "PUT "+want || service.forkSources[0] != want {
+				t.Fatalf("the service received %q and %q, want %s", service.requests, service.forkSources, want)
+			}
+		}
+	}
+}

@@ -78,7 +78,7 @@ func (s *Server) parseForkSource(path string) (stream.Name, error) {
 
 // strippedPrefix returns the part of the path that http.StripPrefix has removed.
 func strippedPrefix(r *http.Request) string {
-	prefix, ok := strings.CutSuffix(requestPath(r), r.URL.EscapedPath())
+	prefix, ok := strings.CutSuffix(requestPath(r), sentPath(r.URL))
 	if !ok {
 		return ""
 	}
