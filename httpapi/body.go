@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // readBody returns the body of the request, or errTooLarge after at most one byte more than the
@@ -48,6 +49,7 @@ func (c *requestContext) copyBody(from io.Reader, length, limit int64) ([]byte, 
 		bytesMax = limit + 1 // One byte more shows that the body is too long.
 	}
 	var data []byte
+	var renewalDue time.Time
 	for {
 		if len(data) == cap(data) {
 			if int64(len(data)) == length {
@@ -70,6 +72,8 @@ func (c *requestContext) copyBody(from io.Reader, length, limit int64) ([]byte, 
 			return data, nil
 		case err != nil:
 			return nil, bodyError(err)
+		case n > 0 && int64(len(data)) != length:
+			renewalDue = c.renewLeaseDuringUpload(renewalDue)
 		}
 	}
 }

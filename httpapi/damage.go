@@ -37,6 +37,11 @@ func (d checkedDatabase) Info(name stream.Name) (stream.Info, bool, error) {
 	return info, ok, d.check(err)
 }
 
+func (d checkedDatabase) ProducerEpoch(name stream.Name, id string) (uint64, error) {
+	epoch, err := d.Database.ProducerEpoch(name, id)
+	return epoch, d.check(err)
+}
+
 func (d checkedDatabase) Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error) {
 	chunk, err := d.Database.Read(name, from, limit)
 	return chunk, d.check(err)

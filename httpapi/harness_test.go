@@ -154,6 +154,10 @@ func (n *testNode) database() *testMachine {
 
 func (n *testNode) Info(name stream.Name) (stream.Info, bool, error) { return n.database().Info(name) }
 
+func (n *testNode) ProducerEpoch(name stream.Name, id string) (uint64, error) {
+	return n.database().ProducerEpoch(name, id)
+}
+
 func (n *testNode) Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error) {
 	n.mu.Lock()
 	n.reads++

@@ -31,6 +31,9 @@ type Database interface {
 	// is set for a deleted stream that forks still use.
 	Info(name stream.Name) (info stream.Info, ok bool, err error)
 
+	// ProducerEpoch returns the epoch of a producer of a stream, or 0 if there is no such producer.
+	ProducerEpoch(name stream.Name, id string) (uint64, error)
+
 	// Read returns data from a position. The chunk ends at the end of an append and has at most
 	// limit bytes, unless it consists of one larger append.
 	Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error)

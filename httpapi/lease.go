@@ -11,7 +11,7 @@ import (
 	"mainstem/stream"
 )
 
-// leaseRenewalInterval is the time between two batches of renewals for rejected appends.
+// leaseRenewalInterval is the time between two batches of renewals for rejected or slow appends.
 const leaseRenewalInterval = 200 * time.Millisecond
 
 func newLeaseRenewals(s *Server) *renewals {
@@ -57,25 +57,55 @@ func setLeaseHeader(h http.Header, seconds uint64) {
 	h[headerLease] = []string{strconv.FormatUint(seconds, 10)}
 }
 
-// renewLeaseAfterLimit renews the lease of a stream if a limit of this node has rejected an append.
-// Such a request shows that the writer is alive. The renewal does not delay the response.
+// renewLeaseAfterLimit renews the lease of a stream if a limit has rejected an append. Such a request
+// shows that the writer is alive.
 func (c *requestContext) renewLeaseAfterLimit(rejection error) {
-	if c.operation != opAppend || !isLimitError(rejection) {
-		return
-	}
-	name, err := c.streamName()
-	if err != nil || c.authorize(needsAppend) != nil { // The limits apply before the permissions.
-		return
-	}
-	if info, ok, err := c.server.database.Info(name); err == nil && ok && info.LeaseSeconds > 0 {
-		c.server.leaseRenewals.add(name)
+	// The limits apply before the permissions.
+	if c.operation == opAppend && isLimitError(rejection) && c.authorize(needsAppend) == nil {
+		c.scheduleLeaseRenewal()
 	}
 }
 
-// isLimitError reports whether a request was rejected for its size, for the rate of its client, or
-// for the memory of this node.
+// renewLeaseDuringUpload is called when a part of a body has arrived. It renews the lease of an append
+// once per interval. due is the result of the previous call, or zero for the first part.
+func (c *requestContext) renewLeaseDuringUpload(due time.Time) time.Time {
+	now := time.Now()
+	if c.operation != opAppend || now.Before(due) {
+		return due
+	}
+	if !due.IsZero() {
+		c.scheduleLeaseRenewal()
+	}
+	return now.Add(leaseRenewalInterval)
+}
+
+// scheduleLeaseRenewal renews the lease of the stream in the background, unless the producer of the
+// request is fenced. It reads the local replica, because a rejected request must be cheap.
+func (c *requestContext) scheduleLeaseRenewal() {
+	name, err := c.streamName()
+	if err != nil {
+		return
+	}
+	s := c.server
+	if info, ok, err := s.database.Info(name); err != nil || !ok || info.LeaseSeconds == 0 {
+		return
+	}
+	producer, err := parseProducer(c.Request().Header)
+	if err != nil {
+		return
+	}
+	if producer != nil {
+		if epoch, err := s.database.ProducerEpoch(name, producer.ID); err != nil || producer.Epoch < epoch {
+			return
+		}
+	}
+	s.leaseRenewals.add(name)
+}
+
+// isLimitError reports whether a request was rejected for its size, for the rate of its client, for
+// the memory of this node, or on its way to the log. The probes of the leader detect none of these.
 func isLimitError(err error) bool {
 	var p *problem
-	return errors.As(err, &p) &&
-		(p == errTooLarge || p.status == http.StatusTooManyRequests || p.reason == errRequestMemory.reason)
+	return errors.As(err, &p) && (p.reason == errTooLarge.reason || p.status == http.StatusTooManyRequests ||
+		p.reason == errRequestMemory.reason || p.reason == reasonNotWritten)
 }

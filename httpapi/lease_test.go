@@ -1,6 +1,8 @@
 package httpapi_test
 
 import (
+	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -79,11 +81,7 @@ func TestOnlyWritersRenewALeaseWithRejectedAppends(t *testing.T) {
 				if c.renews {
 					want++ // All requests share one renewal.
 				}
-				var got uint64
-				err := n.List("", "", func(_ stream.Name, s *stream.State) bool { got = s.Lease.Number; return true })
-				if err != nil || got != want {
-					t.Fatalf("the lease has the number %d, want %d; error %v", got, want, err)
-				}
+				wantLeaseNumber(t, n, want)
 			})
 		})
 	}
@@ -96,4 +94,83 @@ func TestAServiceThatDeniesClosingPermitsOnlyHeartbeats(t *testing.T) {
 	do(s, "POST", leasedPath, "", "Stream-Lease", "60").want(t, 204)
 	do(s, "POST", leasedPath, "", "Stream-Lease", "1").want(t, 403)
 	do(s, "PUT", leasedPath+"2", "", "Stream-Lease", "1").want(t, 403)
+}
+
+// wantLeaseNumber checks the number of the only lease. It starts at 1, and each renewal without data adds 1.
+func wantLeaseNumber(t *testing.T, n *testNode, want uint64) {
+	t.Helper()
+	var got uint64
+	err := n.List("", "", func(_ stream.Name, s *stream.State) bool { got = s.Lease.Number; return true })
+	if err != nil || got != want {
+		t.Fatalf("the lease has the number %d, want %d; error %v", got, want, err)
+	}
+}
+
+// leaseWriter returns the headers of the first append of a producer in an epoch.
+func leaseWriter(epoch string, more ...string) []string {
+	return append(more, "Content-Type", "text/plain", "Producer-Id", "p", "Producer-Epoch", epoch, "Producer-Seq", "0")
+}
+
+// newLeasedNode returns a node with a lease of 5 seconds whose writer has the epoch 2.
+func newLeasedNode(t *testing.T) *testNode {
+	n := newNode(t)
+	n.apply(true, create("a", "text/plain", "x"))
+	do(n.serve(httpapi.Config{}), "POST", leasedPath, "x", leaseWriter("2", "Stream-Lease", "5")...).want(t, 200)
+	return n
+}
+
+func TestAFencedProducerDoesNotRenewALease(t *testing.T) {
+	for status, cfg := range map[int]httpapi.Config{
+		413: {BodyBytesMax: 1}, 429: {BodyBytesMax: 1, ClientRequestsPerSecond: 1},
+	} {
+		for epoch, want := range map[string]uint64{"1": 1, "invalid": 1, "2": 2, "3": 2} {
+			synctest.Test(t, func(t *testing.T) {
+				n := newLeasedNode(t)
+				s := n.serve(cfg)
+				defer run(s)()
+				for range 50 {
+					do(s, "POST", leasedPath, "xx", leaseWriter(epoch)...)
+				}
+				do(s, "POST", leasedPath, "xx", leaseWriter("1")...).want(t, status)
+				time.Sleep(time.Second)
+				wantLeaseNumber(t, n, want)
+			})
+		}
+	}
+}
+
+func TestAnAppendThatDoesNotReachTheLogRenewsALease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLeasedNode(t)
+		s := n.serve(httpapi.Config{})
+		n.submitErr = errors.New("the leader has reached its limit for forwarded batches")
+		do(s, "POST", leasedPath, "x", leaseWriter("3")...).want(t, 503)
+		n.submitErr = nil
+		defer run(s)()
+		time.Sleep(time.Second)
+		wantLeaseNumber(t, n, 2)
+	})
+}
+
+func TestASlowUploadRenewsALeaseWhileBytesArrive(t *testing.T) {
+	for epoch, want := range map[string]uint64{"1": 1, "3": 4} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newLeasedNode(t)
+			s := n.serve(httpapi.Config{})
+			defer run(s)()
+			body, sender := io.Pipe()
+			defer synctest.Wait()
+			defer sender.Close()
+			r := request("POST", leasedPath, "", leaseWriter(epoch)...)
+			r.Body, r.ContentLength = body, 100
+			go doRequest(s, r)
+			for range 4 {
+				if _, err := io.WriteString(sender, "x"); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(3 * time.Second)
+			}
+			wantLeaseNumber(t, n, want)
+		})
+	}
 }

@@ -25,6 +25,9 @@ const (
 // reasonUnknown means that a write may have happened or not.
 const reasonUnknown = "OUTCOME_UNKNOWN"
 
+// reasonNotWritten means that the log did not accept a command.
+const reasonNotWritten = "NOT_WRITTEN"
+
 // problemType classifies an error response.
 type problemType struct {
 	status       int

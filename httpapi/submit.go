@@ -82,5 +82,5 @@ func submitError(err error) error {
 			"nothing was written; try again after the upgrade of all nodes; "+
 			wire.StatusPath+" shows the feature level of each node", err)
 	}
-	return unavailable("NOT_WRITTEN", "the cluster cannot write now; nothing was written; try again", err)
+	return unavailable(reasonNotWritten, "the cluster cannot write now; nothing was written; try again", err)
 }
