@@ -32,7 +32,7 @@ func (s *Server) append(c *requestContext) error {
 		h[headerClosed] = valTrue
 	}
 	if cmd.Lease != nil {
-		setLeaseHeader(h, cmd.Lease.Seconds)
+		c.setEffectiveLease(cmd.Lease, out.Closed, out.Duplicate)
 	}
 	status := http.StatusNoContent
 	if p := out.Producer; p != nil {

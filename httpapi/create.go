@@ -25,7 +25,7 @@ func (s *Server) create(c *requestContext) error {
 		h[headerClosed] = valTrue
 	}
 	if cmd.Lease != nil {
-		setLeaseHeader(h, cmd.Lease.Seconds)
+		c.setEffectiveLease(cmd.Lease, out.Closed, !out.Created)
 	}
 	status := http.StatusOK
 	if out.Created {

@@ -57,6 +57,28 @@ func setLeaseHeader(h http.Header, seconds uint64) {
 	h[headerLease] = []string{strconv.FormatUint(seconds, 10)}
 }
 
+// setEffectiveLease sets Stream-Lease to the duration that the stream has after a successful request.
+// A repeated request does not change the lease, so the duration comes from the database. The header is
+// omitted if that read fails, because the request itself has succeeded.
+func (c *requestContext) setEffectiveLease(requested *stream.LeaseRequest, closed, repeated bool) {
+	seconds := requested.Seconds
+	switch {
+	case closed:
+		seconds = 0
+	case repeated:
+		session := readSession{server: c.server}
+		if session.waitUntilCurrent(c.Request().Context()) != nil {
+			return
+		}
+		info, _, err := c.server.database.Info(c.name)
+		if err != nil {
+			return
+		}
+		seconds = info.LeaseSeconds
+	}
+	setLeaseHeader(c.Response().Header(), seconds)
+}
+
 // renewLeaseAfterLimit renews the lease of a stream if a limit has rejected an append. Such a request
 // shows that the writer is alive.
 func (c *requestContext) renewLeaseAfterLimit(rejection error) {

@@ -174,3 +174,14 @@ func TestASlowUploadRenewsALeaseWhileBytesArrive(t *testing.T) {
 		})
 	}
 }
+
+func TestResponsesShowTheEffectiveLease(t *testing.T) {
+	s := newLaggingNode(t).serve(httpapi.Config{})
+	do(s, "PUT", leasedPath, "", "Content-Type", "text/plain", "Stream-Lease", "5").want(t, 201, "Stream-Lease", "5")
+	do(s, "PUT", leasedPath, "", "Content-Type", "text/plain", "Stream-Lease", "6").want(t, 200, "Stream-Lease", "5")
+	do(s, "POST", leasedPath, "x", leaseWriter("1", "Stream-Lease", "7")...).want(t, 200, "Stream-Lease", "7")
+	do(s, "POST", leasedPath, "x", leaseWriter("1", "Stream-Lease", "8")...).want(t, 204, "Stream-Lease", "7")
+	do(s, "POST", leasedPath, "", "Stream-Closed", "true", "Stream-Lease", "7").want(t, 204, "Stream-Lease", "0")
+	do(s, "PUT", leasedPath+"2", "").want(t, 201, "Stream-Lease", "")
+	do(s, "PUT", leasedPath+"2", "", "Stream-Lease", "5").want(t, 200, "Stream-Lease", "0")
+}
