@@ -37,6 +37,10 @@ func (c *requestContext) parseLease(name stream.Name) (*stream.LeaseRequest, err
 	if err != nil || lease == nil {
 		return nil, err
 	}
+	if int64(len(lease.Will)) > c.server.cfg.BodyBytesMax {
+		return nil, &problem{problemType: errTooLarge.problemType,
+			detail: "Stream-Will is larger than limits.max_body_bytes; nothing was written; send a shorter will"}
+	}
 	mayClose, err := c.mayClose(name)
 	lease.RenewOnly = !mayClose
 	return lease, err

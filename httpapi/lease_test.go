@@ -185,3 +185,10 @@ func TestResponsesShowTheEffectiveLease(t *testing.T) {
 	do(s, "PUT", leasedPath+"2", "").want(t, 201, "Stream-Lease", "")
 	do(s, "PUT", leasedPath+"2", "", "Stream-Lease", "5").want(t, 200, "Stream-Lease", "0")
 }
+
+func TestTheWillHasTheLimitOfABody(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{BodyBytesMax: 3})
+	do(s, "PUT", leasedPath, "", "Stream-Lease", "5", "Stream-Will", "1234").want(t, 413)
+	do(s, "PUT", leasedPath, "abc", "Stream-Lease", "5", "Stream-Will", "123").want(t, 201)
+	do(s, "POST", leasedPath, "", "Stream-Lease", "5", "Stream-Will", "1234").want(t, 413)
+}
