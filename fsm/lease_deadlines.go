@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mainstem/stream"
@@ -12,6 +13,8 @@ import (
 type leaseDeadlines struct {
 	mu     sync.Mutex                 // guards leases
 	leases map[stream.Name]*leaseTime // nil while this node is not the leader
+
+	expiries atomic.Uint64 // streams that an expiry has closed; every replica counts them
 }
 
 type leaseTime struct {

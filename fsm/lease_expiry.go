@@ -60,3 +60,9 @@ func (m *Machine) ExpireLeases(
 		}
 	}
 }
+
+// ActiveLeases returns the number of writer leases while ExpireLeases runs, and 0 otherwise.
+func (m *Machine) ActiveLeases() int { return m.leases.count() }
+
+// ExpiredLeases returns the number of streams that this machine has closed for an expired writer lease.
+func (m *Machine) ExpiredLeases() uint64 { return m.leases.expiries.Load() }

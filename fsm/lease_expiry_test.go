@@ -72,3 +72,17 @@ func TestTheWillWakesSubscriptions(t *testing.T) {
 		t.Fatalf("%d links were pending before the will and %d after it, want 0 and 1", before, after)
 	}
 }
+
+func TestOnlyExpiriesThatCloseAStreamAreCounted(t *testing.T) {
+	n := newNode(t)
+	current := n.createLeased()
+	earlier, renewed := current, current
+	earlier.Term--
+	renewed.Version.Number--
+	for _, c := range []stream.ExpireLease{earlier, renewed, current, current} {
+		n.must(c)
+	}
+	if got := n.ExpiredLeases(); got != 1 {
+		t.Fatalf("got %d expired leases, want 1", got)
+	}
+}

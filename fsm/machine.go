@@ -193,6 +193,9 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 		if err != nil {
 			return nil, err
 		}
+		if _, ok := c.(stream.ExpireLease); ok && result.Outcome.Closed && len(t.change.Streams) > 0 {
+			m.leases.expiries.Add(1)
+		}
 		results = append(results, result)
 	}
 	if status == stream.BatchNew {

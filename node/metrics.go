@@ -36,3 +36,14 @@ func registerSubscriptionMetrics(r prometheus.Registerer, m *fsm.Machine) {
 	counter("mainstem_subscription_lease_expiries_total", "Number of expired leases that this node has applied.",
 		func(f fsm.SubscriptionStats) uint64 { return f.LeasesExpired })
 }
+
+// registerLeaseMetrics registers the metrics of writer leases.
+func registerLeaseMetrics(r prometheus.Registerer, m *fsm.Machine) {
+	r.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "mainstem_writer_leases",
+			Help: "Number of active writer leases on the leader, and 0 on other nodes."},
+			func() float64 { return float64(m.ActiveLeases()) }),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "mainstem_writer_lease_expiries_total",
+			Help: "Number of streams that this node has closed because their writer lease expired."},
+			func() float64 { return float64(m.ExpiredLeases()) }))
+}

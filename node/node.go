@@ -83,8 +83,12 @@ func (n *Node) openMachine() (err error) {
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}
-	if n.Machine, err = fsm.New(n.Engine, c); err != nil || n.cfg.Webhooks == nil {
+	if n.Machine, err = fsm.New(n.Engine, c); err != nil {
 		return err
+	}
+	registerLeaseMetrics(n.cfg.Metrics, n.Machine)
+	if n.cfg.Webhooks == nil {
+		return nil
 	}
 	w := *n.cfg.Webhooks
 	w.Log, w.Metrics = n.cfg.Log, n.cfg.Metrics
