@@ -347,12 +347,14 @@ func TestFullDisks(t *testing.T) {
 }
 
 // TestOneFullDisk fills the disk of one node at once. All nodes must reject appends until there is
-// space again.
+// space again. A writer lease must not expire in that time.
 func TestOneFullDisk(t *testing.T) {
 	c, disks := startOnSmallDisks(t)
 	createKept(t, c)
 	follow, were := followStream(t, c, "kept"), pids(c)
 	for round, victim := range []*harness.Node{c.Leader(), c.Followers()[0]} {
+		leased := fmt.Sprint("leased-", round)
+		heartbeatsEnded := holdLease(t, victim, leased)
 		hog := disks[victim].Mount + "/hog"
 		if err := allocateSpace(hog); err != nil {
 			t.Fatal(err)
@@ -372,6 +374,7 @@ func TestOneFullDisk(t *testing.T) {
 		if ballast, err := metric(victim, "mainstem_ballast_bytes"); err != nil || ballast != 0 {
 			t.Fatalf("ballast of %s: got %v bytes, error %v, want 0", victim.ID, ballast, err)
 		}
+		checkLeaseRemains(t, c, leased, heartbeatsEnded)
 		if err := os.Remove(hog); err != nil {
 			t.Fatal(err)
 		}
@@ -387,6 +390,7 @@ func TestOneFullDisk(t *testing.T) {
 			}
 			return nil
 		})
+		checkLeaseExpires(t, victim, leased, round+1)
 	}
 	c.WaitEqual()
 }
