@@ -55,14 +55,21 @@ func (c *Client) listPage(ctx context.Context, prefix, after string, limit int) 
 	if limit > 0 {
 		query.Set("limit", strconv.Itoa(limit))
 	}
-	target, err := c.listURL()
+	targets, err := c.listURLs()
 	if err != nil {
 		return page{}, err
 	}
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target + "?" + query.Encode(), idempotent: true})
-	if isStatus(err, http.StatusNotFound) {
-		return page{}, fmt.Errorf("%s does not list streams; only Mainstem does: %w", target, err)
+	var p page
+	for _, target := range targets {
+		if p, err = c.getPage(ctx, target+"?"+query.Encode(), after); !isStatus(err, http.StatusNotFound) {
+			return p, err
+		}
 	}
+	return page{}, fmt.Errorf("%s does not list streams; only Mainstem does: %w", targets[0], err)
+}
+
+func (c *Client) getPage(ctx context.Context, target, after string) (page, error) {
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true})
 	if err != nil {
 		return page{}, err
 	}
@@ -77,17 +84,21 @@ func (c *Client) listPage(ctx context.Context, prefix, after string, limit int) 
 	return p, nil
 }
 
-// listURL returns the URL of the list endpoint, /v1/streams. If the base URL ends with the default
-// path /v1/stream, the endpoint is next to it, below the same mount point. Otherwise it is at the
-// root.
-func (c *Client) listURL() (string, error) {
+// listURLs returns the possible URLs of the list endpoint, /v1/streams. If the base URL ends with the
+// default path or a default alias, the endpoint is below the same mount point. Otherwise it is at the
+// root. A path such as /api/streams can be a mounted alias or a base path, so it has both URLs.
+func (c *Client) listURLs() ([]string, error) {
 	u, err := url.Parse(c.base)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	mount, isDefault := strings.CutSuffix(strings.TrimSuffix(u.EscapedPath(), "/"), "/v1/stream")
-	if !isDefault {
-		mount = ""
+	below := func(mount string) string { return u.Scheme + "://" + u.Host + mount + "/v1/streams" }
+	if mount, ok := strings.CutSuffix(u.EscapedPath(), "/v1/stream/"); ok {
+		return []string{below(mount)}, nil
 	}
-	return u.Scheme + "://" + u.Host + mount + "/v1/streams", nil
+	mount, isAlias := strings.CutSuffix(u.EscapedPath(), "/streams/")
+	if mount = strings.TrimSuffix(mount, "/v1"); isAlias && mount != "" {
+		return []string{below(mount), below("")}, nil
+	}
+	return []string{below("")}, nil
 }
