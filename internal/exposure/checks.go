@@ -3,6 +3,7 @@ package exposure
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"strings"
 )
 
@@ -61,8 +62,8 @@ func Checks() []Check {
 			Fix:  "set cluster.tls.mode to permissive on all nodes, and then to required: docs/guides/tls.md"},
 		{Name: "webhook targets", run: checkWebhooks,
 			OK:   "webhooks cannot reach private addresses outside of webhooks.allow",
-			Risk: "a client that may create subscriptions can send requests to programs on the machine of the node",
-			Fix:  "set webhooks.allow_insecure to false"},
+			Risk: "a client that may create subscriptions can send requests to internal services",
+			Fix:  "set webhooks.allow_insecure to false, and list only the receivers in webhooks.allow"},
 		{Name: "trusted proxies", run: checkProxies,
 			OK:   "clients cannot forge their addresses",
 			Risk: "every client can forge its address, and limits per client have no effect",
@@ -142,7 +143,23 @@ func checkPeerTLS(s settings) (string, Level) {
 	return s.openAt("cluster.peer_address", fmt.Sprintf("nodes connect without TLS (cluster.tls.mode is %s)", mode))
 }
 
+// A network with a shorter prefix is larger than the usual network of containers or of one site.
+const (
+	webhookPrefixMinV4 = 16
+	webhookPrefixMinV6 = 48
+)
+
 func checkWebhooks(s settings) (string, Level) {
+	for entry := range strings.SplitSeq(s["webhooks.allow"], ",") {
+		network, err := netip.ParsePrefix(strings.TrimSpace(entry))
+		bitsMin := webhookPrefixMinV6
+		if network.Addr().Is4() {
+			bitsMin = webhookPrefixMinV4
+		}
+		if err == nil && network.Bits() < bitsMin {
+			return fmt.Sprintf("webhooks.allow contains %s, which is larger than /%d", network, bitsMin), Warning
+		}
+	}
 	if s["webhooks.allow_insecure"] != "true" {
 		return "", None
 	}

@@ -49,8 +49,11 @@ func TestChecksFindWhatIsOpen(t *testing.T) {
 			[]string{"joining"}},
 		"no peer port": {map[string]string{"cluster.tls.mode": "off", "cluster.join_token_file": "",
 			"cluster.peer_address": ""}, nil, nil},
-		"in memory": {map[string]string{"cluster.tls.mode": "off", "storage.mode": "memory"}, nil, nil},
-		"webhooks":  {map[string]string{"webhooks.allow_insecure": "true"}, []string{"webhook targets"}, nil},
+		"in memory":  {map[string]string{"cluster.tls.mode": "off", "storage.mode": "memory"}, nil, nil},
+		"webhooks":   {map[string]string{"webhooks.allow_insecure": "true"}, []string{"webhook targets"}, nil},
+		"receivers":  {map[string]string{"webhooks.allow": "a:80,10.42.0.0/16,fd12::/48"}, nil, nil},
+		"large IPv4": {map[string]string{"webhooks.allow": "a, 10.0.0.0/15"}, []string{"webhook targets"}, nil},
+		"large IPv6": {map[string]string{"webhooks.allow": "fd12::/47"}, []string{"webhook targets"}, nil},
 		"proxies": {map[string]string{"proxy.trusted_proxies": "10.0.0.1, 0.0.0.0/0"},
 			[]string{"trusted proxies"}, nil},
 	} {
