@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +18,7 @@ const (
 	defaultRetryTimeout = 30 * time.Second
 	retryDelayMin       = 100 * time.Millisecond
 	retryDelayMax       = 5 * time.Second
+	dialTimeout         = 5 * time.Second // if there are other nodes
 
 	// headerTimeout limits the wait for the header of a response. It is longer than a server waits
 	// for new data in a long-poll.
@@ -26,6 +29,12 @@ const (
 type Config struct {
 	// URL is the base URL of the streams, such as http://127.0.0.1:4437/v1/stream.
 	URL string
+	// OtherURLs are the base URLs of further nodes of the same cluster, with the same path as URL. If a
+	// node fails, the client continues with the next one.
+	OtherURLs []string
+	// AllowStale permits reads while the cluster has no leader. Read, Head and List then use the replica
+	// of a node for the rest of the life of the client. Client.Stale reports whether this has happened.
+	AllowStale bool
 	// Authorization is the value of the Authorization header, such as "Bearer KEY".
 	Authorization string
 	// RetryTimeout limits the time in which a request is repeated. The default is 30 s. If it is
@@ -36,25 +45,29 @@ type Config struct {
 	HTTPClient *http.Client
 }
 
-// Client sends requests to one server. It is safe for concurrent use.
+// Client sends requests to one server or cluster. It is safe for concurrent use.
 type Client struct {
 	http          *http.Client
 	base          string // URL of the streams; ends with a slash
 	authorization string
 	retryTimeout  time.Duration
+	allowStale    bool
+
+	nodes    []*url.URL
+	failures atomic.Uint64 // modulo the number of nodes, it is the index of the current node
+	stale    atomic.Bool   // reads use the replica of the current node
 }
 
-// New returns a client. It returns an error if cfg.URL is invalid, and does not connect to the
+// New returns a client. It returns an error if a URL is invalid, and does not connect to the
 // server.
 func New(cfg Config) (*Client, error) {
-	u, err := url.Parse(cfg.URL)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" {
-		return nil, fmt.Errorf("%q is not a base URL of streams; use a URL such as http://127.0.0.1:4437/v1/stream",
-			cfg.URL)
+	nodes, err := parseNodes(append([]string{cfg.URL}, cfg.OtherURLs...))
+	if err != nil {
+		return nil, err
 	}
 	c := &Client{
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
-		authorization: cfg.Authorization, retryTimeout: cfg.RetryTimeout,
+		authorization: cfg.Authorization, retryTimeout: cfg.RetryTimeout, allowStale: cfg.AllowStale, nodes: nodes,
 	}
 	if c.retryTimeout == 0 {
 		c.retryTimeout = defaultRetryTimeout
@@ -62,9 +75,30 @@ func New(cfg Config) (*Client, error) {
 	if c.http == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
 		transport.ResponseHeaderTimeout = headerTimeout
+		if len(nodes) > 1 {
+			transport.DialContext = (&net.Dialer{Timeout: dialTimeout}).DialContext
+		}
 		c.http = &http.Client{Transport: transport}
 	}
 	return c, nil
+}
+
+// Stale reports whether the client has begun to read from a node without a leader. See Config.AllowStale.
+func (c *Client) Stale() bool { return c.stale.Load() }
+
+func parseNodes(urls []string) (nodes []*url.URL, err error) {
+	for _, text := range urls {
+		u, err := url.Parse(text)
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery+u.Fragment != "" {
+			return nil, fmt.Errorf("%q is not a base URL of streams; use a URL such as http://127.0.0.1:4437/v1/stream",
+				text)
+		}
+		if nodes = append(nodes, u); strings.TrimSuffix(u.Path, "/") != strings.TrimSuffix(nodes[0].Path, "/") {
+			return nil, fmt.Errorf("%s and %s have different paths; use the same path for all nodes",
+				nodes[0].Redacted(), u.Redacted())
+		}
+	}
+	return nodes, nil
 }
 
 // request is an HTTP request that can be sent several times.
@@ -73,6 +107,7 @@ type request struct {
 	url        string
 	header     http.Header
 	body       []byte
+	staleOK    bool // A node without a leader can respond from its replica.
 	idempotent bool // A repetition has no effect if the server has already executed the request.
 }
 
@@ -84,7 +119,8 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	}
 	delay, deadline := retryDelayMin, time.Now().Add(c.retryTimeout)
 	uncertain := false // an earlier attempt may have been executed
-	for {
+	for attempt := 1; ; attempt++ {
+		failures := c.failures.Load()
 		res, err := c.send(ctx, r)
 		if err == nil {
 			return res, nil
@@ -92,7 +128,17 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if uncertain && r.method == http.MethodDelete && isStatus(err, http.StatusNotFound) {
 			return &http.Response{StatusCode: http.StatusNoContent, Header: http.Header{}, Body: http.NoBody}, nil
 		}
+		if attempt >= len(c.nodes) && c.needsReplica(ctx, r, err) {
+			c.stale.Store(true)
+			continue
+		}
 		wait := max(delay+rand.N(delay), retryAfter(err))
+		if ctx.Err() == nil && isNodeFailure(err) {
+			c.failures.CompareAndSwap(failures, failures+1) // Concurrent requests count a failure once.
+			if attempt%len(c.nodes) != 0 {                  // The client waits only after it has tried all nodes.
+				wait = 0
+			}
+		}
 		if !r.canRepeat(err) || time.Now().Add(wait).After(deadline) {
 			return nil, r.finalError(ctx, err)
 		}
@@ -100,15 +146,35 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			return nil, r.finalError(ctx, err)
 		}
 		uncertain = uncertain || !notExecuted(err)
-		delay = min(2*delay, retryDelayMax)
+		if wait > 0 {
+			delay = min(2*delay, retryDelayMax)
+		}
 	}
 }
 
-// send sends a request once. It returns an *Error if the status is not a success.
+// needsReplica reports whether a request has failed because there is no leader, and may use a replica instead.
+func (c *Client) needsReplica(ctx context.Context, r request, err error) bool {
+	if !c.allowStale || !r.staleOK || c.Stale() || !isStatus(err, http.StatusServiceUnavailable) {
+		return false
+	}
+	if r.method == http.MethodHead {
+		err = c.explainHead(ctx, r.url, err)
+	}
+	var e *Error
+	return errors.As(err, &e) && e.Reason == "NO_LEADER"
+}
+
+// send sends a request once, to the current node. It returns an *Error if the status is not a
+// success.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, r.url, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
+	}
+	node := c.nodes[c.failures.Load()%uint64(len(c.nodes))]
+	req.URL.Scheme, req.URL.User, req.URL.Host, req.Host = node.Scheme, node.User, node.Host, node.Host
+	if r.staleOK && c.Stale() {
+		req.Header.Set("Stream-Read-Consistency", "local")
 	}
 	for name, values := range r.header {
 		req.Header[name] = values
@@ -131,7 +197,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 func (r request) canRepeat(err error) bool {
 	var e *Error
 	if !errors.As(err, &e) {
-		return r.idempotent || notExecuted(err)
+		return !isHandshakeError(err) && (r.idempotent || notExecuted(err))
 	}
 	switch e.Status {
 	case http.StatusTooManyRequests:
@@ -163,4 +229,21 @@ func sleep(ctx context.Context, d time.Duration) error {
 	case <-time.After(d):
 		return nil
 	}
+}
+
+// explainHead returns the error of a GET request in place of the error of a HEAD request, because
+// only the response to a GET request contains a reason.
+func (c *Client) explainHead(ctx context.Context, target string, err error) error {
+	var e *Error
+	if !errors.As(err, &e) || e.Detail != "" {
+		return err
+	}
+	res, getErr := c.send(ctx, request{method: http.MethodGet, url: target + "?offset=now"})
+	if errors.As(getErr, &e) {
+		return getErr
+	}
+	if getErr == nil {
+		res.Body.Close()
+	}
+	return err
 }

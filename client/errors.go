@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,6 +20,10 @@ const errorBytesMax = 64 << 10 // of the body of an error response
 // ErrOutcomeUnknown matches the error of an append that ended without a definite response. The server
 // may or may not have stored the data.
 var ErrOutcomeUnknown = errors.New("outcome unknown")
+
+// ErrStale is the error of a Read that has returned all data of a node without a leader.
+var ErrStale = errors.New("the data may be stale: the node has no contact with a quorum, " +
+	"so recent changes may be missing")
 
 // unknownOutcomeError is the error of an append that the server may have executed.
 type unknownOutcomeError struct{ cause error }
@@ -99,5 +104,16 @@ func notExecuted(err error) bool {
 			e.Status == http.StatusServiceUnavailable && e.Reason != "" && e.Reason != "OUTCOME_UNKNOWN"
 	}
 	var op *net.OpError
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.As(err, &op) && op.Op == "dial"
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.As(err, &op) && op.Op == "dial" || isHandshakeError(err)
+}
+
+// isHandshakeError reports whether TLS has failed for a reason that a repetition does not change.
+func isHandshakeError(err error) bool {
+	return errors.Is(err, http.ErrSchemeMismatch) || errors.As(err, new(*tls.CertificateVerificationError))
+}
+
+// isNodeFailure reports whether another node could have a different result.
+func isNodeFailure(err error) bool {
+	var e *Error
+	return !errors.As(err, &e) || e.Status >= http.StatusInternalServerError
 }

@@ -69,7 +69,7 @@ func (c *Client) listPage(ctx context.Context, prefix, after string, limit int) 
 }
 
 func (c *Client) getPage(ctx context.Context, target, after string) (page, error) {
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true})
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: true})
 	if err != nil {
 		return page{}, err
 	}

@@ -25,6 +25,7 @@ type Chunk struct {
 	UpToDate    bool   // the chunk ends at the tail
 	Closed      bool   // the stream is closed, and the chunk ends at its tail
 
+	stale  bool   // the node has no leader
 	cursor string // for the next long-poll
 }
 
@@ -32,7 +33,8 @@ type Chunk struct {
 //
 // A chunk whose transfer is interrupted is read again, so that the sequence contains all data once
 // and in order. If a request fails, the sequence ends with the error. The caller can then continue
-// from the Next of the last chunk.
+// from the Next of the last chunk. If no node has a leader, the sequence ends with ErrStale after the
+// available data, unless Config.AllowStale is set.
 func (c *Client) Read(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, false)
 }
@@ -47,6 +49,7 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 	return func(yield func(Chunk, error) bool) {
 		cursor, wait := "", follow && offset == Now
 		lastSuccess := time.Now()
+		leaderless := 0 // number of nodes that had neither a leader nor more data
 		for {
 			chunk, err := c.readChunk(ctx, name, offset, cursor, wait)
 			var interrupted *interruptedError
@@ -56,6 +59,19 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 			}
 			if !yield(chunk, err) || err != nil || chunk.Closed || chunk.UpToDate && !follow {
 				return
+			}
+			if chunk.stale && !chunk.UpToDate && chunk.Next == offset { // Only a leader can confirm the tail.
+				switch leaderless++; {
+				case follow:
+					wait = true
+				case leaderless < len(c.nodes):
+					c.failures.Add(1)
+				case c.allowStale && leaderless == len(c.nodes):
+					c.stale.Store(true)
+				default:
+					yield(Chunk{}, ErrStale)
+					return
+				}
 			}
 			wait = wait || chunk.UpToDate
 			offset, cursor, lastSuccess = chunk.Next, chunk.cursor, time.Now()
@@ -77,7 +93,7 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 			target += "&cursor=" + url.QueryEscape(cursor)
 		}
 	}
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true})
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: !wait})
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -94,6 +110,7 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 		Data: data, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		UpToDate: isTrue(h.Get("Stream-Up-To-Date")) || res.StatusCode == http.StatusNoContent,
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
+		stale: h.Get("Stream-Staleness") != "",
 	}, nil
 }
 

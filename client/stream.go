@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -193,28 +192,11 @@ func (c *Client) Head(ctx context.Context, name string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	res, err := c.do(ctx, request{method: http.MethodHead, url: target, idempotent: true})
+	res, err := c.do(ctx, request{method: http.MethodHead, url: target, idempotent: true, staleOK: true})
 	if err != nil {
 		return Info{}, c.explainHead(ctx, target, err)
 	}
 	return infoFromHeader(name, res.Header), res.Body.Close()
-}
-
-// explainHead returns the error of a GET request in place of the error of a HEAD request, because
-// only the response to a GET request contains a reason.
-func (c *Client) explainHead(ctx context.Context, target string, err error) error {
-	var e *Error
-	if !errors.As(err, &e) || e.Detail != "" {
-		return err
-	}
-	res, getErr := c.send(ctx, request{method: http.MethodGet, url: target + "?offset=now"})
-	if errors.As(getErr, &e) {
-		return getErr
-	}
-	if getErr == nil {
-		res.Body.Close()
-	}
-	return err
 }
 
 // Delete deletes a stream. If it does not exist, the error is an *Error with status 404.
