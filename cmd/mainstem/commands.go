@@ -90,10 +90,13 @@ func versionCommand() *cobra.Command {
 // docsCommand prints the generated pages of the documentation. `make docs` writes them.
 func docsCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    "docs command-line|configuration",
-		Short:  "Print a generated page of the documentation",
+		Use:    "docs command-line|configuration|man DIRECTORY",
+		Short:  "Print a generated page of the documentation, or write the man pages",
 		Hidden: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 && args[0] == "man" {
+				return cli.WriteManPages(cmd.Root(), buildVersion(), args[1])
+			}
 			switch strings.Join(args, " ") {
 			case "command-line":
 				fmt.Fprint(cmd.OutOrStdout(), cli.Reference(cmd.Root()))
