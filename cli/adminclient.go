@@ -9,14 +9,13 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"mainstem/adminapi/wire"
@@ -31,14 +30,16 @@ const (
 
 // adminTokenHelp explains in the help of commands where the admin token comes from.
 const adminTokenHelp = `The command finds the admin token of a node that the same user runs on this machine. For
-other nodes, set ` + wire.TokenVariable + ` to the content of the file ` + wire.TokenFile + ` in the
+other nodes, set --token or ` + wire.TokenVariable + ` to the content of the file ` + wire.TokenFile + ` in the
 data directory of any node.`
 
-// adminClient sends requests to the endpoints for operators. If the environment contains an admin
+// adminClient sends requests to the endpoints for operators. If the user has supplied a
 // token, all requests contain it. Otherwise, adminClient reads the token of a node on this machine
 // when a node requires one, and sends it to nodes on this machine only.
 type adminClient struct {
-	configured bool         // the token comes from the environment
+	target     *target
+	urls       []string     // of the nodes that target selects
+	configured bool         // the token comes from target
 	dataDirs   []string     // of nodes on this machine
 	local      *http.Client // connects to this machine only
 
@@ -47,12 +48,22 @@ type adminClient struct {
 }
 
 func newAdminClient(environ []string) *adminClient {
-	token := settings.Variable(environ, wire.TokenVariable)
-	c := &adminClient{configured: token != "", token: token, local: newLocalClient()}
+	c := &adminClient{target: newAdminTarget(environ), local: newLocalClient()}
 	if dir := settings.Variable(environ, dataDirVariable); dir != "" {
 		c.dataDirs = []string{dir}
 	}
 	return c
+}
+
+// addTargetFlags adds the flags that select the nodes to cmd and its subcommands. They take effect before the
+// command runs.
+func (c *adminClient) addTargetFlags(cmd *cobra.Command) {
+	c.target.addFlags(cmd.PersistentFlags())
+	cmd.PersistentPreRunE = func(*cobra.Command, []string) error {
+		s, err := c.target.resolve()
+		c.urls, c.token, c.configured = mapURLs(s.URLs, nodeURL), s.Token, s.Token != ""
+		return err
+	}
 }
 
 // addFlag adds the flag for the data directory that contains the admin token.
@@ -99,32 +110,6 @@ func newNodeRequest(ctx context.Context, method, node, path string, body []byte)
 	}
 	return req, nil
 }
-
-// withScheme returns a URL for HOST:PORT, and any URL unchanged.
-func withScheme(address string) string {
-	if address == "" || strings.Contains(address, "://") {
-		return address
-	}
-	return "http://" + address
-}
-
-// explainConnectionError replaces the error of a refused connection with a message that contains
-// the solution.
-func explainConnectionError(err error, to *url.URL) error {
-	if !errors.Is(err, syscall.ECONNREFUSED) {
-		return err
-	}
-	return &refusedError{host: to.Host}
-}
-
-// refusedError is the error of a refused connection.
-type refusedError struct{ host string }
-
-func (e *refusedError) Error() string {
-	return e.withoutSolution() + "; start a node with `mainstem dev`, or name another node with --url"
-}
-
-func (e *refusedError) withoutSolution() string { return "nothing listens on " + e.host }
 
 // statusError is the error of a response that is not a success.
 type statusError struct {
@@ -195,7 +180,7 @@ func sendCopy(client *http.Client, req *http.Request, token string) (*http.Respo
 		}
 	}
 	if token != "" {
-		again.Header.Set("Authorization", "Bearer "+token)
+		again.Header.Set("Authorization", authorization(token))
 	}
 	return client.Do(again)
 }

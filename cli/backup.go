@@ -48,7 +48,7 @@ func newBackupCommand(in Invocation) *cobra.Command {
 	}
 	cmd.PersistentFlags().BoolVar(&b.json, "json", false, "print the result as JSON")
 	cmd.PersistentFlags().BoolVarP(&b.quiet, "quiet", "q", false, "print neither progress nor the result")
-	cmd.AddCommand(b.createCommand(in.Environ), b.listCommand(), b.verifyCommand(), b.restoreCommand(in.Environ))
+	cmd.AddCommand(b.createCommand(), b.listCommand(), b.verifyCommand(), b.restoreCommand(in.Environ))
 	return cmd
 }
 
@@ -79,7 +79,7 @@ type backupCreate struct {
 	bytesPerSecond int64
 }
 
-func (b *backupCommands) createCommand(environ []string) *cobra.Command {
+func (b *backupCommands) createCommand() *cobra.Command {
 	c := &backupCreate{backupCommands: b}
 	cmd := &cobra.Command{
 		Use:   "create LOCATION",
@@ -97,7 +97,7 @@ func (b *backupCommands) createCommand(environ []string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd.Context(), args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.url, "url", nodeURL(environ), "`URL` of the node that sends the data ("+settings.URLName+")")
+	c.addTargetFlags(cmd)
 	c.addFlag(f)
 	f.BoolVar(&c.full, "full", false, "create a complete backup, even if there is an earlier one")
 	f.BoolVar(&c.local, "local", false,
@@ -155,7 +155,11 @@ func (c *backupCreate) Open(ctx context.Context, base backup.Request) (io.ReadCl
 	if c.local {
 		query.Set(wire.ParamLocal, "true")
 	}
-	req, err := newNodeRequest(ctx, http.MethodPost, c.url, wire.BackupPath+"?"+query.Encode(), base.Records)
+	node, err := c.selectNode(ctx)
+	if err != nil {
+		return nil, err
+	}
+	req, err := newNodeRequest(ctx, http.MethodPost, node, wire.BackupPath+"?"+query.Encode(), base.Records)
 	if err != nil {
 		return nil, err
 	}
@@ -176,7 +180,7 @@ func (c *backupCreate) Open(ctx context.Context, base backup.Request) (io.ReadCl
 	if json.Unmarshal(body, &p) == nil && p.Reason == wire.ReasonBaseMismatch {
 		return nil, fmt.Errorf("%w: %s", backup.ErrBaseMismatch, problemDetail(body))
 	}
-	return nil, newStatusError(c.url, res, body)
+	return nil, newStatusError(node, res, body)
 }
 
 func (c *backupCreate) limitRate(ctx context.Context, body io.ReadCloser) io.ReadCloser {

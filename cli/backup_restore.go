@@ -32,14 +32,15 @@ type backupRestore struct {
 	dataDir, nodeID, peerAddr string
 
 	// For single streams.
-	streams            []string
-	into, auth, prefix string
-	onConflict         conflictPolicy
-	environ            []string
+	streams    []string
+	prefix     string
+	onConflict conflictPolicy
+	into       *target
 }
 
 func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
-	r := &backupRestore{backupCommands: b, environ: environ}
+	r := &backupRestore{backupCommands: b, into: newStreamTarget(environ)}
+	r.into.defaultURL = ""
 	cmd := &cobra.Command{
 		Use:   "restore LOCATION",
 		Short: "Restore a backup as a new cluster, or single streams of it",
@@ -64,9 +65,9 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 	f.StringArrayVar(&r.streams, "streams", nil,
 		"restore the streams that match `PATTERN`, where * stands for one segment and ** for any number of segments; "+
 			"you can repeat this flag")
-	f.StringVar(&r.into, "into", settings.Variable(environ, streamURLVariable),
-		"base `URL` for the restored streams ("+streamURLVariable+")")
-	f.StringVar(&r.auth, "auth", "", authHelp)
+	r.into.addFlags(f)
+	addFlagAlias(f, "url", "into")
+	addFlagAlias(f, "token", "auth")
 	f.StringVar(&r.prefix, "prefix", "", "`PREFIX` for the names of the restored streams")
 	r.onConflict.addFlag(cmd, conflictFail)
 	return cmd
@@ -93,7 +94,8 @@ func (r *backupRestore) check() error {
 		return errors.New("--data-dir needs --node-id, the ID of the first node of the new cluster")
 	case r.dataDir != "":
 		return settings.CheckAddress(r.peerAddr)
-	case r.into == "":
+	}
+	if _, err := r.into.resolve(); errors.Is(err, errNoURL) {
 		return errors.New("--streams needs --into, the base URL for the restored streams, such as " + defaultStreamURL)
 	}
 	return r.onConflict.check()
@@ -129,7 +131,11 @@ func (r *backupRestore) exit(err error) {
 
 // restoreStreams appends the data of the selected streams to new streams.
 func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) error {
-	to, err := newClient(ctx, "--into", r.into, r.auth, r.environ)
+	into, err := r.into.resolve()
+	if err != nil {
+		return err
+	}
+	to, err := newClient(ctx, into, client.Config{})
 	if err != nil {
 		return err
 	}

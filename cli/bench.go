@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/schollz/progressbar/v3"
@@ -26,7 +28,8 @@ func newBenchCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "bench",
 		Short: "Measure the performance of a server or a disk",
-		Long: "Measure the performance of a server that implements the Durable Streams protocol, or of a disk.\n\n" +
+		Long: "Measure the performance of a server that implements the Durable Streams protocol, or of a disk. " +
+			"The connections are distributed over all URLs.\n\n" +
 			"The command reads all data back. If the server has lost, duplicated, reordered or rejected messages, " +
 			"the exit code is 1. The command needs CPU time itself. If it runs on the same machine as the server, " +
 			"compare the result only with other results from this machine.",
@@ -44,6 +47,8 @@ func newBenchCommand(in Invocation) *cobra.Command {
 // benchScenario holds the flags of a scenario.
 type benchScenario struct {
 	config         bench.Config
+	target         *target
+	headers        []string // of --header, without the token
 	against        []string
 	rounds         int
 	json           bool
@@ -51,14 +56,18 @@ type benchScenario struct {
 }
 
 func scenarioCommand(in Invocation, name string) *cobra.Command {
-	b := &benchScenario{config: bench.Defaults(name), stdout: in.Stdout, stderr: in.Stderr}
+	b := &benchScenario{config: bench.Defaults(name), target: newStreamTarget(in.Environ),
+		stdout: in.Stdout, stderr: in.Stderr}
 	cmd := &cobra.Command{
 		Use: name, Short: bench.Help(name), Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
 	}
 	f, c := cmd.Flags(), &b.config
-	f.StringSliceVar(&c.Targets, "target", []string{defaultStreamURL},
-		"base `URLS` of the nodes of the server; connections are distributed over them")
+	b.target.addFlags(f)
+	f.StringSliceVar(&c.Targets, "target", nil,
+		"complete base `URLS` of any server, in place of --url; variables and contexts then do not apply")
+	cmd.MarkFlagsMutuallyExclusive("target", "url")
+	cmd.MarkFlagsMutuallyExclusive("target", "context")
 	f.DurationVar(&c.Duration, "duration", c.Duration, "duration of the measurement")
 	f.DurationVar(&c.Warmup, "warmup", c.Warmup, "duration of the load before the measurement")
 	f.IntVar(&c.Connections, "connections", c.Connections, "`NUMBER` of concurrent writers or readers")
@@ -74,7 +83,7 @@ func scenarioCommand(in Invocation, name string) *cobra.Command {
 		f.IntVar(&c.Megabytes, "megabytes", c.Megabytes, "size of the stream in `MB`")
 	}
 	f.BoolVar(&c.Bytes, "bytes", false, "send bytes instead of JSON messages")
-	f.StringArrayVar(&c.Headers, "header", nil,
+	f.StringArrayVar(&b.headers, "header", nil,
 		"`HEADER` of every request, such as 'Name: value'; you can repeat this flag")
 	f.DurationVar(&c.Timeout, "timeout", c.Timeout, "time limit of a request, and of the last deliveries")
 	f.BoolVar(&c.Blind, "blind", false, "do not read the data back")
@@ -88,7 +97,28 @@ func scenarioCommand(in Invocation, name string) *cobra.Command {
 	return cmd
 }
 
+// selectServer sets the URLs and the headers of the measured server.
+func (b *benchScenario) selectServer() error {
+	token := b.target.token
+	if b.config.Targets == nil {
+		s, err := b.target.resolve()
+		if err != nil {
+			return err
+		}
+		b.config.Targets, token = mapURLs(s.URLs, withStreamPath), s.Token
+	}
+	b.config.Headers = b.headers
+	isAuthorization := func(header string) bool { return strings.HasPrefix(strings.ToLower(header), "authorization:") }
+	if token != "" && !slices.ContainsFunc(b.headers, isAuthorization) {
+		b.config.Headers = append([]string{"Authorization: " + authorization(token)}, b.headers...)
+	}
+	return checkToken(token)
+}
+
 func (b *benchScenario) run(ctx context.Context) error {
+	if err := b.selectServer(); err != nil {
+		return err
+	}
 	var removeBar func()
 	b.config.Progress, removeBar = benchProgress(b.stderr)
 	if err := b.config.Validate(); err != nil {
@@ -122,6 +152,7 @@ func (b *benchScenario) run(ctx context.Context) error {
 func (b *benchScenario) compare(ctx context.Context, show func(*bench.Result) error) error {
 	other := b.config
 	other.Targets, other.Label, other.Pids = b.against, "", nil
+	other.Headers = b.headers // The other server must not receive the token.
 	if err := other.Validate(); err != nil {
 		return fmt.Errorf("--against: %w", err)
 	}

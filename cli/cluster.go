@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"strings"
@@ -19,7 +20,7 @@ func newClusterCommand(in Invocation) *cobra.Command {
 		Long: "Show and change the members of a cluster. Every node accepts the commands; the leader executes them.\n\n" +
 			adminTokenHelp,
 	}
-	n.addFlags(cmd, in.Environ)
+	n.addFlags(cmd)
 	cmd.AddCommand(n.statusCommand(), n.joinCommand(), n.removeCommand(), n.scaleDownCommand(), n.transferCommand(),
 		newTokenCommand(in))
 	return cmd
@@ -51,6 +52,9 @@ func (n *nodeClient) joinCommand() *cobra.Command {
 		SuggestFor: []string{"add"},
 		Args:       argCount(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(n.urls) > 1 {
+				return errors.New("several nodes are selected; name only the new node with --url")
+			}
 			return n.change(cmd.Context(), http.MethodPost, wire.JoinPath, wire.Change{Address: args[0]},
 				"joined")
 		},

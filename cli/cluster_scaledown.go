@@ -110,7 +110,7 @@ func (n *nodeClient) selectMembers(ctx context.Context, s scaleDown) ([]string, 
 		return nil, fmt.Errorf("decode the response: %w", err)
 	}
 	if len(members) == 0 {
-		return nil, fmt.Errorf("%s does not belong to a cluster yet", n.url)
+		return nil, fmt.Errorf("%s does not belong to a cluster yet", n.urls[0])
 	}
 	return s.selectFrom(members), nil
 }

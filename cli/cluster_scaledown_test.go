@@ -76,7 +76,8 @@ func TestScaleDownRemovesTheHighestNumberFirst(t *testing.T) {
 			server := httptest.NewServer(&c.cluster)
 			defer server.Close()
 			var out bytes.Buffer
-			n := &nodeClient{adminClient: newAdminClient(nil), url: server.URL, out: &out}
+			n := &nodeClient{adminClient: newAdminClient(nil), out: &out}
+			n.urls = []string{server.URL}
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			if c.err != "" && !c.cluster.reject {
 				ctx, cancel = context.WithTimeout(context.Background(), 100*time.Millisecond)

@@ -92,7 +92,7 @@ func newDebugCommand(in Invocation) *cobra.Command {
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
 	}
-	b.addURLFlag(bundle, in.Environ)
+	b.addTargetFlags(bundle)
 	b.addFlag(bundle.Flags())
 	bundle.Flags().StringVarP(&b.output, "output", "o", "",
 		"new `FILE` to write; - for the standard output (default mainstem-debug-TIME.tar.gz)")
@@ -108,9 +108,6 @@ func newDebugCommand(in Invocation) *cobra.Command {
 func (b *debugBundle) run(ctx context.Context) error {
 	if b.profile < 0 || b.profile > cpuProfileMax {
 		return fmt.Errorf("--profile %s: use 0s to %s", b.profile, cpuProfileMax)
-	}
-	if err := b.checkURLs(); err != nil {
-		return err
 	}
 	if err := b.writeFile(ctx); err != nil {
 		return err

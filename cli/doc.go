@@ -9,6 +9,9 @@
 //	bench                          bench*.go                                packages bench, doctor
 //	config, auth                   config.go, auth.go                       packages settings, auth
 //
+// target selects the URLs and the token of each command from flags, variables and saved contexts
+// (context*.go).
+//
 // The commands use a node only through its endpoints. nodeClient sends the requests of a command to
 // one node, and adminClient adds the admin token.
 //

@@ -33,7 +33,8 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 		Use:   "doctor",
 		Short: "Find problems of a cluster, and their solutions",
 		Long: "Check all members of a cluster, and print each problem with its solution. The command requests the " +
-			"nodes of --url, and then the members that these report.\n\n" +
+			"nodes of --url, and then the members that these report. If the nodes have a separate port for " +
+			"operators (server.admin_address), use this port.\n\n" +
 			adminTokenHelp + "\n\n" +
 			"The exit code is 1 if a finding has the level of --fail-on or a worse one. The levels are ok, unknown, " +
 			"warning and critical. Unknown means that a node did not return the data for a check; if no node " +
@@ -43,7 +44,7 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return d.run(cmd.Context()) },
 	}
-	d.addURLFlag(cmd, in.Environ)
+	d.addTargetFlags(cmd)
 	cmd.Flags().StringSliceVar(&d.dirs, "data-dir", nil,
 		"data `DIRECTORY` on this machine; the command checks its free space and its state, "+
 			"and measures the disk for 3 s")
@@ -56,9 +57,6 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 func (d *doctorCommand) run(ctx context.Context) error {
 	if d.failOn != string(doctor.Warning) && d.failOn != string(doctor.Critical) {
 		return fmt.Errorf("--fail-on %q: use warning or critical", d.failOn)
-	}
-	if err := d.checkURLs(); err != nil {
-		return err
 	}
 	d.dataDirs = append(d.dataDirs, d.dirs...)
 	x := doctor.Examination{At: time.Now(), Members: d.collect(ctx), TokenVariable: wire.TokenVariable}

@@ -1,13 +1,13 @@
 package cli
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"mainstem/adminapi/wire"
-	"mainstem/settings"
 )
 
 const healthTimeout = 5 * time.Second
@@ -19,7 +19,8 @@ func newHealthCommand(in Invocation) *cobra.Command {
 		Use:   "health",
 		Short: "Check that a node is alive or ready",
 		Long: "Check that a node is alive, or, with --ready, that it can serve requests. The exit code is 0 if it is, " +
-			"and 1 if not. Container images can use this command as their health check.",
+			"and 1 if not. With several URLs, all nodes must pass. " +
+			"Container images can use this command as their health check.",
 		Example: "  mainstem health --ready",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -27,15 +28,18 @@ func newHealthCommand(in Invocation) *cobra.Command {
 			if ready {
 				path = wire.ReadyPath
 			}
-			body, err := n.fetch(cmd.Context(), healthTimeout, http.MethodGet, n.url, path, nil)
-			if err != nil {
-				return err
+			var errs []error
+			for _, node := range n.urls {
+				body, err := n.fetch(cmd.Context(), healthTimeout, http.MethodGet, node, path, nil)
+				if err == nil {
+					_, err = in.Stdout.Write(body)
+				}
+				errs = append(errs, explainTLSError(err))
 			}
-			_, err = in.Stdout.Write(body)
-			return err
+			return errors.Join(errs...)
 		},
 	}
-	cmd.Flags().StringVar(&n.url, "url", nodeURL(in.Environ), "`URL` of the node ("+settings.URLName+")")
+	n.addTargetFlags(cmd)
 	cmd.Flags().BoolVar(&ready, "ready", false, "check that the node can serve requests")
 	return cmd
 }

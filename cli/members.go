@@ -12,13 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/adminapi/wire"
 	"mainstem/cluster"
 	"mainstem/doctor"
-	"mainstem/settings"
 )
 
 const (
@@ -29,23 +27,6 @@ const (
 // memberCollector collects the state of all members of a cluster.
 type memberCollector struct {
 	*adminClient
-	urls []string // of at least one member
-}
-
-func (c *memberCollector) addURLFlag(cmd *cobra.Command, environ []string) {
-	cmd.Flags().StringSliceVar(&c.urls, "url", []string{nodeURL(environ)},
-		"`URLS` of one or more nodes ("+settings.URLName+"); "+
-			"if the nodes have a separate port for operators (server.admin_address), use this port")
-}
-
-func (c *memberCollector) checkURLs() error {
-	if len(c.urls) == 0 {
-		return errors.New("--url is empty")
-	}
-	for i, address := range c.urls {
-		c.urls[i] = withScheme(address)
-	}
-	return nil
 }
 
 // collect requests the state of the given nodes, and then of the other members that they report.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -11,22 +10,15 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"mainstem/settings"
 )
 
-const (
-	defaultNodeURL = "http://127.0.0.1:4437"
-	// nodeTimeout limits a request to a node. It is longer than a node waits for a change of the
-	// cluster.
-	nodeTimeout = 15 * time.Second
-)
+// nodeTimeout limits a request to a node. It is longer than a node waits for a change of the cluster.
+const nodeTimeout = 15 * time.Second
 
 // nodeClient sends the requests of a command to one node, and prints the responses.
 type nodeClient struct {
 	*adminClient
-	url  string // of the node
-	json bool   // print responses as JSON
+	json bool // print responses as JSON
 	out  io.Writer
 }
 
@@ -35,16 +27,24 @@ func newNodeClient(in Invocation) *nodeClient {
 }
 
 // addFlags adds the flags that all commands of a group need.
-func (n *nodeClient) addFlags(cmd *cobra.Command, environ []string) {
+func (n *nodeClient) addFlags(cmd *cobra.Command) {
 	f := cmd.PersistentFlags()
-	f.StringVar(&n.url, "url", nodeURL(environ), "`URL` of any node ("+settings.URLName+")")
+	n.addTargetFlags(cmd)
 	f.BoolVar(&n.json, "json", false, "print the response as JSON")
 	n.addFlag(f)
 }
 
-// nodeURL returns the default URL of a node.
-func nodeURL(environ []string) string {
-	return cmp.Or(settings.Variable(environ, settings.URLName), defaultNodeURL)
+// selectNode returns the URL for the next request. Of several nodes, it keeps the same one while this node
+// accepts connections.
+func (n *nodeClient) selectNode(ctx context.Context) (string, error) {
+	if len(n.urls) > 1 {
+		urls, err := reachableFirst(ctx, n.urls)
+		if err != nil {
+			return "", err
+		}
+		n.urls = urls
+	}
+	return n.urls[0], nil
 }
 
 // request sends a request and returns the body of the response. A body that is not nil is sent as
@@ -57,7 +57,11 @@ func (n *nodeClient) request(ctx context.Context, method, path string, body any)
 			return nil, fmt.Errorf("encode the request: %w", err)
 		}
 	}
-	return n.fetch(ctx, nodeTimeout, method, n.url, path, content)
+	node, err := n.selectNode(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return n.fetch(ctx, nodeTimeout, method, node, path, content)
 }
 
 // show requests path and prints the response. With --json, it prints the body. Otherwise, it

@@ -5,9 +5,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-
-	"mainstem/adminapi/wire"
-	"mainstem/settings"
 )
 
 const referenceIntro = `# Command line
@@ -18,14 +15,8 @@ Each command prints its part of this page with ` + "`--help`" + `. The output of
 ` + "`mainstem completion bash|zsh|fish|powershell`" + ` makes a shell complete commands, flags and the names
 of streams.
 
-These environment variables replace flags that many commands need:
-
-| variable | content | default |
-|---|---|---|
-| ` + "`" + streamURLVariable + "`" + ` | base URL of the streams | ` + "`" + defaultStreamURL + "`" + ` |
-| ` + "`" + streamAuthVariable + "`" + ` | API key or token for streams | |
-| ` + "`" + settings.URLName + "`" + ` | URL of a node, for the commands that operate a cluster | ` + "`" + defaultNodeURL + "`" + ` |
-| ` + "`" + wire.TokenVariable + "`" + ` | admin token, for the same commands | token of a node on the same machine |
+All commands that use a server have the flags ` + "`--url`, `--token` and `--context`" + `. [The shell
+guide](guides/shell.md#select-a-server) describes them and their environment variables.
 `
 
 // Reference returns docs/command-line.md, which describes the commands below root.

@@ -35,7 +35,7 @@ func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 	root.AddGroup(commandGroups()...)
 	prepare(root)
 	if err := root.ExecuteContext(ctx); err != nil {
-		phase.Report(in.Stderr, err)
+		phase.Report(in.Stderr, explainTLSError(err))
 		return exitCode(err)
 	}
 	return 0
@@ -70,5 +70,6 @@ func Commands(in Invocation) []*cobra.Command {
 		newSubscriptionCommand(in))
 	add(groupCluster, newClusterCommand(in), newAuthCommand(), newBackupCommand(in), newRecoverCommand(in),
 		newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
+	add("", newContextCommand(in))
 	return all
 }

@@ -1,19 +1,15 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"mime"
-	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,12 +18,6 @@ import (
 )
 
 const (
-	streamURLVariable  = "STREAM_URL"
-	streamAuthVariable = "STREAM_AUTH"
-	streamPath         = "/v1/stream"
-	defaultStreamURL   = defaultNodeURL + streamPath
-
-	dialTimeout     = 5 * time.Second
 	inputBufferSize = 64 << 10 // size of a pipe on Linux
 	jsonType        = "application/json"
 )
@@ -39,9 +29,6 @@ const (
 	exitUnauthorized   = 5
 	exitOutcomeUnknown = 6
 )
-
-const authHelp = "API `KEY`, token, or complete value of the Authorization header; " +
-	"the variable " + streamAuthVariable + " has the same effect, and hides the key from the list of processes"
 
 const exitCodeHelp = `Exit codes:
 
@@ -78,12 +65,13 @@ type streamCommands struct {
 	progress io.Writer // for results and progress, so that out contains only data
 	environ  []string
 
-	url, auth   string
+	target      *target
 	json, quiet bool
 }
 
 func newStreamCommands(in Invocation) *streamCommands {
-	return &streamCommands{in: in.Stdin, out: in.Stdout, progress: in.Stderr, environ: in.Environ}
+	return &streamCommands{in: in.Stdin, out: in.Stdout, progress: in.Stderr, environ: in.Environ,
+		target: newStreamTarget(in.Environ)}
 }
 
 func newStreamCommand(in Invocation) *cobra.Command {
@@ -110,9 +98,8 @@ func newStreamCommand(in Invocation) *cobra.Command {
 // addFlags adds the flags that select the server.
 func (s *streamCommands) addFlags(cmd *cobra.Command) {
 	f := cmd.PersistentFlags()
-	f.StringVar(&s.url, "url", cmp.Or(settings.Variable(s.environ, streamURLVariable), defaultStreamURL),
-		"base `URL` of the streams, or URL of a node ("+streamURLVariable+")")
-	f.StringVar(&s.auth, "auth", "", authHelp)
+	s.target.addFlags(f)
+	addFlagAlias(f, "token", "auth")
 	f.BoolVarP(&s.quiet, "quiet", "q", false, "print neither progress nor the result")
 }
 
@@ -120,66 +107,24 @@ func (s *streamCommands) addJSONFlag(cmd *cobra.Command) {
 	cmd.PersistentFlags().BoolVar(&s.json, "json", false, "print the result as JSON, one object per line")
 }
 
-// authorization returns the value of the Authorization header. A key without a scheme is a bearer
-// token.
-func authorization(auth string) string {
-	if auth == "" || strings.Contains(auth, " ") {
-		return auth
-	}
-	return "Bearer " + auth
-}
-
-// connect returns a client for a server that accepts connections. Without this check, the client
-// would repeat the first request for 30 s if no server is running.
+// connect returns a client for the server that the flags select.
 func (s *streamCommands) connect(ctx context.Context) (*client.Client, error) {
-	return newClient(ctx, "--url", s.url, s.auth, s.environ)
-}
-
-// newClient is connect for the values of flags. urlFlag is the name of the flag with the URL.
-func newClient(ctx context.Context, urlFlag, address, auth string, environ []string) (*client.Client, error) {
-	auth = cmp.Or(auth, settings.Variable(environ, streamAuthVariable))
-	address = withStreamPath(withScheme(address))
-	c, err := client.New(client.Config{URL: address, Authorization: authorization(auth)})
+	to, err := s.target.resolve()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", urlFlag, err)
+		return nil, err
 	}
-	return c, checkServer(ctx, address)
+	return newClient(ctx, to, client.Config{})
 }
 
-// withStreamPath adds the default path of the streams to a URL without a path, so that the URL of a node
-// is sufficient. A URL with the path / remains unchanged.
-func withStreamPath(address string) string {
-	u, err := url.Parse(address)
-	if err != nil || u.Host == "" || u.Path != "" {
-		return address
-	}
-	return u.JoinPath(streamPath).String()
-}
-
-// checkServer returns an error if no connection to a server is possible. It does not check a server
-// behind a proxy.
-func checkServer(ctx context.Context, address string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodHead, address, nil)
+// newClient completes cfg, and returns a client for a server that accepts connections. Without this check, the
+// client would repeat the first request for 30 s if no server is running. to must be normalized.
+func newClient(ctx context.Context, to server, cfg client.Config) (*client.Client, error) {
+	urls, err := reachableFirst(ctx, mapURLs(to.URLs, withStreamPath))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if proxy, err := http.ProxyFromEnvironment(req); proxy != nil || err != nil {
-		return err
-	}
-	dialer := net.Dialer{Timeout: dialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", hostPort(req.URL))
-	if err != nil {
-		return explainConnectionError(err, req.URL)
-	}
-	return conn.Close()
-}
-
-func hostPort(u *url.URL) string {
-	port := u.Port()
-	if port == "" {
-		port = u.Scheme // net.Dial accepts the names http and https
-	}
-	return net.JoinHostPort(u.Hostname(), port)
+	cfg.URL, cfg.OtherURLs, cfg.Authorization = urls[0], urls[1:], authorization(to.Token)
+	return client.New(cfg)
 }
 
 // clientFunc executes a command that needs a client.

@@ -27,12 +27,12 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 		Long: "List, show and delete subscriptions. Clients create subscriptions over HTTP.\n\n" +
 			adminTokenHelp,
 	}
-	s.addFlags(cmd, in.Environ)
+	s.addFlags(cmd)
 	cmd.PersistentFlags().StringVar(&s.basePath, "stream-base-path", streamPath,
 		"`PATH` of the streams on the server")
 	cmd.AddCommand(
 		&cobra.Command{
-			Use: "list", Short: "List the subscriptions", Args: noArgs, SuggestFor: []string{"ls"},
+			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },
 		},
 		&cobra.Command{

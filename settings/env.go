@@ -11,8 +11,10 @@ const (
 	envPrefix       = "DS_" // of all variables of Mainstem
 	profileVariable = envPrefix + "PROFILE"
 
-	// URLName is the variable with the URL of a node for commands. It is not a setting of a node.
-	URLName = envPrefix + "URL"
+	// These variables select the server of a command. They are not settings of a node.
+	URLName     = envPrefix + "URL"
+	TokenName   = envPrefix + "TOKEN"
+	ContextName = envPrefix + "CONTEXT"
 )
 
 // env returns the environment variable of the setting, DS_SECTION__KEY.
@@ -37,7 +39,8 @@ func readEnv(rows []setting, environ []string) layer {
 	l := layer{texts: map[string]string{}, name: setting.env}
 	for _, pair := range environ {
 		name, text, _ := strings.Cut(pair, "=")
-		if !strings.HasPrefix(name, envPrefix) || name == URLName || name == profileVariable || serviceLink.MatchString(name) {
+		if !strings.HasPrefix(name, envPrefix) || serviceLink.MatchString(name) ||
+			slices.Contains([]string{URLName, TokenName, ContextName, profileVariable}, name) {
 			continue
 		}
 		if key, known := keys[name]; !known {

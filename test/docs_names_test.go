@@ -25,7 +25,7 @@ var (
 	messageForm      = regexp.MustCompile("`([a-z][A-Za-z ,:…]*)`")
 	joinedForm       = regexp.MustCompile("\" \\+\\s*\"")
 	reasonForm       = regexp.MustCompile("`([A-Z]+(?:_[A-Z]+)+)`")
-	programVariables = []string{"DS_URL", "DS_PROFILE", "DS_SECTION__KEY"}
+	programVariables = []string{"DS_URL", "DS_TOKEN", "DS_CONTEXT", "DS_PROFILE", "DS_SECTION__KEY"}
 	otherNames       = []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "http.request.method", "http.response.status_code",
 		"no space left on device", "input/output error", "freeze of the leader"}
 )

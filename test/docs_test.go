@@ -118,6 +118,11 @@ func (r *docRun) prepare(ports map[string]string) {
 			r.env = append(r.env, variable)
 		}
 	}
+	// The examples must not use the saved contexts of the user. The go tool keeps its settings.
+	if config, err := os.UserConfigDir(); err == nil && os.Getenv("GOENV") == "" {
+		r.env = append(r.env, "GOENV="+filepath.Join(config, "go", "env"))
+	}
+	r.env = append(r.env, "XDG_CONFIG_HOME="+filepath.Join(r.dir, ".config"))
 	clients := "127.0.0.1:" + ports["4437"]
 	r.env = append(r.env, "PATH="+bin+":"+os.Getenv("PATH"), "TMPDIR="+temporary, "CURL_HOME="+r.dir, "LC_ALL=C.UTF-8",
 		"DS_SERVER__BIND_ADDRESS="+clients, "DS_URL=http://"+clients, "STREAM_URL=http://"+clients+"/v1/stream",
