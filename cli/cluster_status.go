@@ -26,7 +26,7 @@ func printStatus(out io.Writer, s cluster.Status) error {
 	fmt.Fprintln(w, "\nNODE\tROLE\tREACHABLE\tAPPLIED\tLAG\tDISK\tCLIENTS\tPEERS\tVERSION")
 	for _, m := range s.Members {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n",
-			m.NodeID, role(m), yesNo(m.Reachable), m.Applied, m.Lag, diskText(m.Disk), m.HTTPAddr, m.PeerAddr, m.Version)
+			m.NodeID, role(m), yesNo(m.Reachable), m.Applied, m.Lag, m.Disk, m.HTTPAddr, m.PeerAddr, m.Version)
 	}
 	return w.Flush()
 }
@@ -43,28 +43,8 @@ func role(m cluster.Member) string {
 	return "non-voter"
 }
 
-// diskText returns the level of a disk and its free space. It shows the free space in bytes,
-// because a percentage does not say whether the space is sufficient.
-func diskText(d cluster.Disk) string {
-	if d.Level == "" || d.TotalBytes == 0 {
-		return "unknown"
-	}
-	return fmt.Sprintf("%s, %s free", d.Level, formatBytes(d.FreeBytes))
-}
-
 // formatBytes returns a size for people, such as 1.5 GiB.
-func formatBytes(n int64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, prefix := float64(n)/unit, 0
-	for value >= unit && prefix < len("KMGTP")-1 {
-		value /= unit
-		prefix++
-	}
-	return fmt.Sprintf("%.1f %ciB", value, "KMGTP"[prefix])
-}
+func formatBytes(n int64) string { return cluster.FormatBytes(n) }
 
 // newTable returns a writer that aligns columns, which are separated by tabs.
 func newTable(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }

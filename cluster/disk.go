@@ -22,12 +22,33 @@ type Disk struct {
 	FreeBytes    int64     `json:"free_bytes"`
 	TotalBytes   int64     `json:"total_bytes"`
 	BallastBytes int64     `json:"ballast_bytes"`
+
+	// RequiredBytes is the free space at which a low or full disk gets a better level.
+	RequiredBytes int64 `json:"required_bytes,omitempty"`
 }
 
-// String returns the level and the free share of the disk, for operators.
+// String returns the level and the free space of the disk, for operators. It uses bytes, because a
+// percentage does not say whether the space is sufficient.
 func (d Disk) String() string {
-	if d.Level == "" || d.TotalBytes == 0 {
-		return "(unknown)"
+	switch {
+	case d.Level == "" || d.TotalBytes == 0:
+		return "unknown"
+	case d.RequiredBytes > 0:
+		return fmt.Sprintf("%s: %s free, %s required", d.Level, FormatBytes(d.FreeBytes), FormatBytes(d.RequiredBytes))
 	}
-	return fmt.Sprintf("%s, %d%% free", d.Level, 100*d.FreeBytes/d.TotalBytes)
+	return fmt.Sprintf("%s, %s free", d.Level, FormatBytes(d.FreeBytes))
+}
+
+// FormatBytes returns a size for people, such as 1.5 GiB.
+func FormatBytes(n int64) string {
+	const unit = 1024
+	if n < unit {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, prefix := float64(n)/unit, 0
+	for value >= unit && prefix < len("KMGTP")-1 {
+		value /= unit
+		prefix++
+	}
+	return fmt.Sprintf("%.1f %ciB", value, "KMGTP"[prefix])
 }

@@ -114,7 +114,7 @@ func nodeProblems() map[string]problem {
 		"settings": {func(f *fixture) { f.member("a").Settings, f.member("a").SettingsErr = nil, errors.New("403") },
 			[]string{"warning settings: the settings of a could not be read: 403"}},
 		"low disk space": {func(f *fixture) { f.memberIn("b", "b").Disk.Level = cluster.DiskLow },
-			[]string{"warning disk space: disk space of b: low, 50% free"}},
+			[]string{"warning disk space: disk space of b: low, 50 B free"}},
 		"full disk": {func(f *fixture) { f.memberIn("b", "b").Disk.Level = cluster.DiskFull },
 			[]string{"critical disk space: disk space of b: full"}},
 		"damaged database": {func(f *fixture) { f.memberIn("b", "b").Damage = "bad checksum" },

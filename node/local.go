@@ -22,7 +22,7 @@ func (n local) Disk() cluster.Disk {
 	}
 	r := n.Space.Status()
 	return cluster.Disk{Level: cluster.DiskLevel(r.Level.String()),
-		FreeBytes: r.Free, TotalBytes: r.Total, BallastBytes: r.Ballast}
+		FreeBytes: r.Free, TotalBytes: r.Total, BallastBytes: r.Ballast, RequiredBytes: r.Required}
 }
 
 // HasReaders reports whether this node has live readers.

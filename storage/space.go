@@ -86,6 +86,9 @@ type SpaceStatus struct {
 	Free    int64 // bytes that any process can use
 	Total   int64 // size of the disk
 	Ballast int64 // size of the ballast file
+
+	// Required is the value of Free at which the level improves. It is 0 at DiskOK.
+	Required int64
 }
 
 const (
@@ -181,6 +184,9 @@ func (s *Space) measure() time.Duration {
 		ballast = s.createBallast(w.ballast)
 	}
 	status := SpaceStatus{Level: level, Free: int64(usage.AvailBytes), Total: int64(usage.TotalBytes), Ballast: ballast}
+	if level != DiskOK {
+		status.Required = w.toLeave(level) + status.Free - available
+	}
 	s.mu.Lock()
 	s.status, s.measureFailed = status, false
 	s.mu.Unlock()

@@ -59,12 +59,20 @@ func (c SpaceConfig) watermarks(total int64) watermarks {
 // exceeds the watermark by a quarter of the hard watermark, so that it does not change with each
 // write.
 func (w watermarks) level(current DiskLevel, available int64) DiskLevel {
-	margin := w.hard / 4
 	switch {
-	case available < w.hard, current == DiskFull && available < w.hard+margin:
+	case available < w.hard, current == DiskFull && available < w.toLeave(DiskFull):
 		return DiskFull
-	case available < w.soft, current != DiskOK && available < w.soft+margin:
+	case available < w.soft, current != DiskOK && available < w.toLeave(DiskLow):
 		return DiskLow
 	}
 	return DiskOK
+}
+
+// toLeave returns the available space at which a disk leaves the level DiskFull or DiskLow.
+func (w watermarks) toLeave(level DiskLevel) int64 {
+	margin := w.hard / 4
+	if level == DiskFull {
+		return w.hard + margin
+	}
+	return w.soft + margin
 }
