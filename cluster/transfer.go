@@ -3,9 +3,10 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"mainstem/consensus"
@@ -40,25 +41,35 @@ func (t *leadershipTransfer) to(ctx context.Context, id string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferElections*t.cfg.ElectionTimeout)
 	defer cancel()
-	targets := t.targets(ctx, id)
+	targets, obstacles := t.targets(ctx, id)
 	if len(targets) == 0 {
-		return errors.New("transfer leadership: no other voter is reachable")
+		return fmt.Errorf("node %q remains the leader: %s", t.cfg.NodeID,
+			cmp.Or(strings.Join(obstacles, "; "), "there is no other voter"))
 	}
 	return t.group.Transfer(ctx, targets)
 }
 
 // targets returns the voters that can take over the leadership, in order of preference. It waits
 // until at least one voter has responded: nothing can be written while Raft tries to reach a
-// target.
-func (t *leadershipTransfer) targets(ctx context.Context, id string) []consensus.Member {
+// target. If there is no target, obstacles contains the reason for each voter.
+func (t *leadershipTransfer) targets(ctx context.Context, id string) (targets []consensus.Member, obstacles []string) {
 	for {
 		reports := t.reporter.reportsOfVoters(ctx)
 		members, _ := t.group.Members()
-		targets := slices.DeleteFunc(members, func(m consensus.Member) bool {
-			r, responded := reports[m.ID]
-			return !responded || id != "" && m.ID != id || r.Damage != "" ||
-				r.LogEnd+t.cfg.ReadyLagMax < t.group.Status().LastIndex
-		})
+		var found []string
+		for _, m := range members {
+			if m.ID == t.cfg.NodeID || !m.Voter || id != "" && m.ID != id {
+				continue
+			}
+			if obstacle := t.obstacle(m, reports); obstacle != "" {
+				found = append(found, obstacle)
+			} else {
+				targets = append(targets, m)
+			}
+		}
+		if obstacles == nil { // the timeout can interrupt a later attempt, and then all voters seem unreachable
+			obstacles = found
+		}
 		slices.SortStableFunc(targets, func(a, b consensus.Member) int {
 			one, other := reports[a.ID], reports[b.ID]
 			if one.leaving() != other.leaving() {
@@ -70,14 +81,28 @@ func (t *leadershipTransfer) targets(ctx context.Context, id string) []consensus
 			return cmp.Compare(other.LogEnd, one.LogEnd)
 		})
 		if len(targets) > 0 {
-			return targets
+			return targets, nil
 		}
 		select {
 		case <-time.After(transferPause):
 		case <-ctx.Done():
-			return nil
+			return nil, obstacles
 		}
 	}
+}
+
+// obstacle returns why a voter cannot become the leader, or "" if it can.
+func (t *leadershipTransfer) obstacle(m consensus.Member, reports map[string]report) string {
+	r, responded := reports[m.ID]
+	switch last := t.group.Status().LastIndex; {
+	case !responded:
+		return fmt.Sprintf("node %q is unreachable at %s (start it, or check the network)", m.ID, m.Address)
+	case r.Damage != "":
+		return fmt.Sprintf("the database of node %q is damaged (see docs/runbooks/CorruptionDetected.md)", m.ID)
+	case r.LogEnd+t.cfg.ReadyLagMax < last:
+		return fmt.Sprintf("node %q is %d log entries behind (wait until it has caught up)", m.ID, last-r.LogEnd)
+	}
+	return ""
 }
 
 // serve transfers the leadership at the request of an operator, to one voter or to any if to is "".
