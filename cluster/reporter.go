@@ -93,7 +93,7 @@ func (r *reporter) run(ctx context.Context) {
 
 // runForMember exchanges reports with one member at each request, until due is closed or ctx ends.
 func (r *reporter) runForMember(ctx context.Context, id string, due trigger) {
-	reachable := true
+	state := reachabilityLog{log: r.log.With("member", id), life: r.reports.life, seen: time.Now()}
 	for {
 		select {
 		case _, open := <-due:
@@ -103,23 +103,9 @@ func (r *reporter) runForMember(ctx context.Context, id string, due trigger) {
 		case <-ctx.Done():
 			return
 		}
-		r.exchangeOrSearch(ctx, id)
-		if last, ok := r.reports.get(id); ok && r.reports.isRecent(last) != reachable {
-			reachable = !reachable
-			r.logReachability(last, reachable)
-		}
-	}
-}
-
-// logReachability logs that a member has become reachable or unreachable.
-func (r *reporter) logReachability(last memberReport, reachable bool) {
-	switch id := last.NodeID; {
-	case reachable:
-		r.log.Info("member is reachable again", "member", id)
-	case last.leaving():
-		r.log.Info("member has stopped", "member", id)
-	default:
-		r.log.Warn("member is unreachable", "member", id, "last_report", time.Since(last.at).Round(time.Millisecond))
+		err := r.exchangeOrSearch(ctx, id)
+		last, _ := r.reports.get(id)
+		state.update(last, err)
 	}
 }
 
@@ -132,8 +118,8 @@ func (r *reporter) updateSpace() {
 }
 
 // exchangeOrSearch exchanges reports with a member. If the member does not respond or has moved, it
-// searches for it.
-func (r *reporter) exchangeOrSearch(ctx context.Context, id string) {
+// searches for it. It returns the error of the exchange.
+func (r *reporter) exchangeOrSearch(ctx context.Context, id string) error {
 	callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	theirs, err := r.exchangeWith(callCtx, id)
@@ -144,6 +130,7 @@ func (r *reporter) exchangeOrSearch(ctx context.Context, id string) {
 		last, _ := r.reports.get(id)
 		r.addresses.search(ctx, id, last.PeerAddr)
 	}
+	return err
 }
 
 // exchangeWith sends the report of this node to a member and returns the report of the member. It

@@ -124,15 +124,16 @@ func (g *Group) watchKnownLeader(ctx context.Context, r *instance) {
 	defer r.DeregisterObserver(o)
 	tick := time.NewTicker(leaderPollInterval)
 	defer tick.Stop()
-	warned := false
+	var warned time.Time // zero while there is a leader
 	for {
 		g.updateKnownLeader(r)
 		g.node.refreshSingle()
-		if missing := g.LeaderlessFor() >= noLeaderWarnElections*g.cfg.ElectionTimeout; missing != warned {
-			warned = missing
-			if missing {
-				g.log.Warn("no leader is known, so nothing can be written", "since", g.leader.get().Since)
-			}
+		switch {
+		case g.LeaderlessFor() < noLeaderWarnElections*g.cfg.ElectionTimeout:
+			warned = time.Time{}
+		case time.Since(warned) >= repeatInterval:
+			warned = time.Now()
+			g.log.Warn("no leader is known, so nothing can be written", "since", g.leader.get().Since)
 		}
 		select {
 		case <-observations:

@@ -14,9 +14,9 @@ import (
 	"mainstem/internal/loglimit"
 )
 
-// repeatInterval is the time between two equal messages of raft above level Debug. Raft repeats
+// repeatInterval is the time between two equal warnings or errors of raft. Raft repeats
 // some messages with every failed heartbeat.
-const repeatInterval = 10 * time.Second
+const repeatInterval = time.Minute
 
 // levelsMax lowers the level of messages that need less attention than raft assumes.
 var levelsMax = map[string]slog.Level{
@@ -35,6 +35,9 @@ var levelsMax = map[string]slog.Level{
 
 	// Group logs that the leader was lost, and warns if there is no new one.
 	"failed to contact quorum of nodes, stepping down":         slog.LevelInfo,
+	"Election timeout reached, restarting election":            slog.LevelDebug,
+	"entering candidate state":                                 slog.LevelDebug,
+	"pre-vote campaign failed, waiting for election timeout":   slog.LevelDebug,
 	"no known peers, aborting election":                        slog.LevelDebug,
 	"not part of stable configuration, aborting election":      slog.LevelDebug,
 	"heartbeat timeout reached, starting election":             slog.LevelInfo,
@@ -42,12 +45,12 @@ var levelsMax = map[string]slog.Level{
 
 	// Package cluster logs a warning about an unreachable member, unless the member has announced
 	// that it stops.
-	"failed to heartbeat to":                    slog.LevelInfo,
-	"failed to contact":                         slog.LevelInfo,
+	"failed to heartbeat to":                    slog.LevelDebug,
+	"failed to contact":                         slog.LevelDebug,
 	"failed to appendEntries to":                slog.LevelInfo,
 	"failed to pipeline appendEntries":          slog.LevelDebug,
-	"failed to start pipeline replication to":   slog.LevelInfo,
-	"failed to make requestVote RPC":            slog.LevelInfo,
+	"failed to start pipeline replication to":   slog.LevelDebug,
+	"failed to make requestVote RPC":            slog.LevelDebug,
 	"failed to send snapshot to":                slog.LevelWarn,
 	"peer has newer term, stopping replication": slog.LevelInfo,
 
@@ -94,7 +97,7 @@ func (r *raftLogger) Accept(_ string, level hclog.Level, msg string, args ...any
 	if slices.Contains(args, any(raft.ErrNothingNewToSnapshot)) {
 		to = slog.LevelDebug // normal after the node has received a snapshot
 	}
-	if to > slog.LevelInfo && !r.warnings.Allow(msg) {
+	if level >= hclog.Warn && to > slog.LevelDebug && !r.warnings.Allow(msg) {
 		to = slog.LevelDebug
 	}
 	if !r.log.Enabled(context.Background(), to) {

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"log/slog"
+	"time"
+)
+
+// reminderInterval is the time between two log messages about a problem that continues.
+const reminderInterval = time.Minute
+
+// reachabilityLog logs when a member becomes unreachable or reachable, and one reminder per minute in
+// between.
+type reachabilityLog struct {
+	log    *slog.Logger
+	life   time.Duration // of a report
+	seen   time.Time     // of the last report, or of the first attempt to get one
+	logged time.Time     // zero while the member is reachable
+}
+
+// update is called after each exchange with the last report of the member, if any, and the error.
+func (l *reachabilityLog) update(last memberReport, err error) {
+	before := l.seen
+	if last.at.After(l.seen) {
+		l.seen = last.at
+	}
+	switch age := time.Since(l.seen); {
+	case age <= l.life:
+		if !l.logged.IsZero() {
+			l.log.Info("member is reachable again", "after", l.seen.Sub(before).Round(time.Second))
+		}
+		l.logged = time.Time{}
+		return
+	case l.logged.IsZero() && last.leaving():
+		l.log.Info("member has stopped")
+	case l.logged.IsZero():
+		l.log.Warn("member is unreachable", "for", age.Round(time.Second), "err", err)
+	case time.Since(l.logged) >= reminderInterval:
+		l.log.Warn("member is still unreachable", "for", age.Round(time.Second), "err", err)
+	default:
+		return
+	}
+	l.logged = time.Now()
+}
