@@ -94,7 +94,7 @@ func TestMetricsAndChecksDescribeTheMembers(t *testing.T) {
 			failing[check.Name] = check.Err != nil
 		}
 		if want := (map[string]bool{"leader": false, "failure-tolerance": true, "voters-reachable": true,
-			"voters-undamaged": false,
+			"voters-undamaged": false, "members-ready": false,
 			"voters-caught-up": false, "disk-space": false}); !maps.Equal(failing, want) {
 			t.Fatalf("got %v, want %v", failing, want)
 		}

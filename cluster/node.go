@@ -39,6 +39,7 @@ type Node struct {
 	exclusion *exclusion
 	metrics   *metricset.Set
 	reporter  *reporter
+	poll      *voterPoll
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -109,7 +110,9 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		cfg: cfg, log: cfg.Log, machine: n.machine, discovery: n.discovery, identity: n.identity, group: n.group,
 		peers: n.peers, addresses: n.addresses, admission: n.admission, reports: n.reports, levels: n.levels,
 		space: n.space, tokens: n.tokens, exclusion: n.exclusion, departure: departure, due: newTrigger(),
+		ready: n.Ready,
 	}
+	n.poll = &voterPoll{reporter: n.reporter, lock: tasks.NewMutex()}
 	n.drainer = &drainer{
 		cfg: cfg, log: cfg.Log, machine: n.machine, group: n.group, admission: n.admission, exclusion: n.exclusion, reports: n.reports,
 		reporter: n.reporter, departure: departure,

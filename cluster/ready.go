@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"strings"
 )
 
 // Check is the result of one health check.
@@ -93,42 +91,4 @@ func (n *Node) checkCaughtUp() error {
 		return fmt.Errorf("this node is %d log entries behind the leader", r.Applied-applied)
 	}
 	return nil
-}
-
-// ClusterChecks returns the conditions under which the cluster tolerates the failure of a node, as
-// this node sees them. A cluster with one node never passes all checks.
-func (n *Node) ClusterChecks() []Check {
-	st := n.Status(context.Background())
-	var unreachable, damaged, behind []string
-	for _, m := range st.Members {
-		switch {
-		case !m.Voter:
-		case !m.Reachable:
-			unreachable = append(unreachable, m.NodeID)
-		case m.Damage != "":
-			damaged = append(damaged, m.NodeID)
-		case m.Lag > n.cfg.ReadyLagMax:
-			behind = append(behind, m.NodeID)
-		}
-	}
-	tolerant := error(nil)
-	if st.FailureTolerance < 1 {
-		tolerant = errors.New("the failure tolerance is 0")
-	}
-	return []Check{
-		{"leader", n.checkLeader()},
-		{"failure-tolerance", tolerant},
-		{"voters-reachable", errorIfAny("unreachable: ", unreachable)},
-		{"voters-undamaged", errorIfAny("damaged databases: ", damaged)},
-		{"voters-caught-up", errorIfAny("behind in the log: ", behind)},
-		{"disk-space", errorIfAny("full disks: ", st.OutOfSpace)},
-	}
-}
-
-// errorIfAny returns nil if there are no nodes.
-func errorIfAny(message string, nodes []string) error {
-	if len(nodes) == 0 {
-		return nil
-	}
-	return errors.New(message + strings.Join(nodes, ", "))
 }

@@ -27,6 +27,7 @@ type reporter struct {
 	peers     *peer.Endpoint
 	addresses *addressBook
 	admission *admission
+	ready     func() error // Node.Ready
 
 	// The reports of other members change these parts.
 	reports   *reportTable
@@ -209,13 +210,17 @@ func (r *reporter) isRemoved(ctx context.Context, id string) bool {
 // ownReport returns the report of this node.
 func (r *reporter) ownReport() report {
 	id := r.identity.get()
+	notReady := ""
+	if err := r.ready(); err != nil {
+		notReady = err.Error()
+	}
 	return report{
 		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
 		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
 		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: r.group.Status().LastIndex, HasReaders: r.cfg.Local.HasReaders(),
 		Closing: r.group.Closing(), Draining: r.departure.begun(),
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
-		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(),
+		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady,
 	}
 }
 

@@ -33,8 +33,9 @@ type report struct {
 	Stays       bool      `json:"stays,omitempty"`    // response to Draining: the sender agrees to keep running
 	Removed     bool      `json:"removed,omitempty"`  // response: the receiver is not a member
 	Disk        Disk      `json:"disk"`
-	Full        []string  `json:"full,omitempty"`   // voters without disk space, according to the sender
-	Damage      string    `json:"damage,omitempty"` // of the database
+	Full        []string  `json:"full,omitempty"`      // voters without disk space, according to the sender
+	Damage      string    `json:"damage,omitempty"`    // of the database
+	NotReady    string    `json:"not_ready,omitempty"` // error of Node.Ready
 
 	JoinTokens []string        `json:"join_tokens,omitempty"` // fingerprints
 	Note       json.RawMessage `json:"note,omitempty"`        // Local.Note

@@ -78,7 +78,7 @@ func (s *startup) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		h.Set("Access-Control-Allow-Methods", "*")
 		h.Set("Access-Control-Allow-Headers", "*")
 		w.WriteHeader(http.StatusNoContent)
-	case r.URL.Path == wire.LivePath || r.URL.Path == wire.HealthPath:
+	case r.URL.Path == wire.LivePath || r.URL.Path == wire.HealthPath && !r.URL.Query().Has("cluster"):
 		h.Set("Content-Type", "text/plain; charset=utf-8")
 		_, _ = w.Write([]byte("ok\n")) // an error means that the client has disconnected
 	case r.URL.Path == wire.StartPath:

@@ -44,7 +44,8 @@ func TestRequestsGet503DuringTheStart(t *testing.T) {
 
 func TestStartingNodeIsAlive(t *testing.T) {
 	s := new(startup)
-	for path, want := range map[string]int{"/livez": 200, "/healthz": 200, "/readyz": 503, "/startupz": 503} {
+	for path, want := range map[string]int{"/livez": 200, "/healthz": 200, "/readyz": 503, "/startupz": 503,
+		"/healthz?cluster": 503, "/healthz?verbose&cluster=1": 503} {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 		if w.Code != want {
