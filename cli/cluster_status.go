@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"mainstem/cluster"
 )
 
 func printStatus(out io.Writer, s cluster.Status) error {
+	printSummary(out, s.Summary)
+	if s.Waiting != nil {
+		return nil
+	}
 	w := newTable(out)
 	fmt.Fprintf(w, "cluster\t%s\n", orNone(s.ClusterID))
 	fmt.Fprintf(w, "reported by\t%s\n", s.NodeID)
@@ -25,10 +31,34 @@ func printStatus(out io.Writer, s cluster.Status) error {
 	}
 	fmt.Fprintln(w, "\nNODE\tROLE\tREACHABLE\tAPPLIED\tLAG\tDISK\tCLIENTS\tPEERS\tVERSION")
 	for _, m := range s.Members {
+		if !m.Reachable { // The values of its last report may be wrong by now.
+			fmt.Fprintf(w, "%s\t%s\t%s\t-\t-\t-\t%s\t%s\t-\n",
+				m.NodeID, role(m), unreachableText(m), cmp.Or(m.HTTPAddr, "-"), m.PeerAddr)
+			continue
+		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%d\t%s\t%s\t%s\t%s\n",
 			m.NodeID, role(m), yesNo(m.Reachable), m.Applied, m.Lag, m.Disk, m.HTTPAddr, m.PeerAddr, m.Version)
 	}
 	return w.Flush()
+}
+
+// printSummary prints the sentence about the cluster, and each problem with its solution.
+func printSummary(out io.Writer, s cluster.Summary) {
+	if s.Text == "" {
+		return // from an older version
+	}
+	fmt.Fprintln(out, s.Text)
+	for _, p := range s.Problems {
+		fmt.Fprintf(out, "  problem: %s\n      fix: %s\n", p.Message, p.Fix)
+	}
+	fmt.Fprintln(out)
+}
+
+func unreachableText(m cluster.Member) string {
+	if m.UnreachableSeconds == 0 {
+		return "no"
+	}
+	return fmt.Sprintf("no (%s)", cluster.FormatAge(time.Duration(m.UnreachableSeconds)*time.Second))
 }
 
 func role(m cluster.Member) string {

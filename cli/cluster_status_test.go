@@ -11,11 +11,13 @@ import (
 
 func TestClusterStatusPrintsTheResponse(t *testing.T) {
 	const response = `{"node_id":"b","cluster_id":"c1","leader":"a","term":7,"commit_index":42,"failure_tolerance":1,` +
+		`"summary":{"text":"One sentence.","problems":[{"message":"d is unreachable","fix":"start it"}]},` +
 		`"out_of_space":["d"],"members":[` +
 		`{"node_id":"a","peer_addr":"h1:4438","http_addr":"h1:4437","version":"v1","voter":true,"leader":true,` +
-		`"reachable":true,"applied":42},` +
+		`"reachable":true,"applied":42,` +
+		`"disk":{"level":"full","free_bytes":58720256,"required_bytes":67108864,"total_bytes":1073741824}},` +
 		`{"node_id":"d","peer_addr":"h4:4438","http_addr":"h4:4437","version":"v1","voter":false,"reachable":false,` +
-		`"applied":40,"lag":2,` +
+		`"applied":40,"lag":2,"unreachable_seconds":12,` +
 		`"disk":{"level":"full","free_bytes":20971520,"total_bytes":1073741824}}]}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != wire.StatusPath {
@@ -33,7 +35,9 @@ func TestClusterStatusPrintsTheResponse(t *testing.T) {
 			"cluster            c1\n", "reported by        b\n", "leader             a\n", "term               7\n",
 			"commit index       42\n", "failure tolerance  1\n",
 			"appends            rejected, because the disk of d is full\n",
-			"a     leader     yes", "d     non-voter  no         40       2    full, 20.0 MiB free",
+			"a     leader     yes", "d     non-voter  no (12s)   -        -    -  ",
+			"42       0    full: 56.0 MiB free, 64.0 MiB required",
+			"One sentence.\n  problem: d is unreachable\n      fix: start it\n\ncluster ",
 		}},
 		"as JSON":          {[]string{"--url", server.URL, "--json"}, []string{response}},
 		"URL without http": {[]string{"--url", server.Listener.Addr().String(), "--json"}, []string{response}},

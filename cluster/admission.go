@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mainstem/consensus"
@@ -19,6 +21,8 @@ const (
 	admissionPause = 500 * time.Millisecond
 	// admissionLogInterval is the time between two log messages of a node that waits for a cluster.
 	admissionLogInterval = 10 * time.Second
+	// admissionWarnTime is the time after which these messages become one warning per minute.
+	admissionWarnTime = 30 * time.Second
 )
 
 // admission makes a new node a member of a cluster. The node joins an existing cluster, or creates
@@ -33,6 +37,7 @@ type admission struct {
 	discovery Discovery
 	seeds     []string // the join addresses without the one of this node
 
+	waiting       atomic.Pointer[Problem] // result of the last attempt
 	bootstrapVote bootstrapVote
 	mu            sync.Mutex     // held while this node becomes a member
 	done          chan struct{}  // closed when this node is a member
@@ -78,13 +83,20 @@ func (a *admission) become(ctx context.Context, clusterID string, initial []cons
 // run tries to become a member until it succeeds or ctx ends. Another node may also make this node
 // a member; see requests.CheckCaller.
 func (a *admission) run(ctx context.Context) {
-	var logged time.Time
+	began := time.Now()
+	var logged, warned time.Time
 	for {
 		missing := a.try(ctx)
 		if missing == "" {
 			return
 		}
-		if time.Since(logged) >= admissionLogInterval {
+		fix := a.advice()
+		a.waiting.Store(&Problem{Message: a.cfg.NodeID + " waits for " + missing, Fix: fix})
+		switch late := time.Since(began) >= admissionWarnTime; {
+		case late && time.Since(warned) >= reminderInterval:
+			warned = time.Now()
+			a.log.Warn("this node is still not a member of a cluster", "waits_for", missing, "fix", fix)
+		case !late && time.Since(logged) >= admissionLogInterval:
 			logged = time.Now()
 			a.log.Info("waiting for a cluster", "for", missing)
 		}
@@ -97,6 +109,32 @@ func (a *admission) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// advice says what an operator can do if this node does not become a member.
+func (a *admission) advice() string {
+	const checkJoin = "check that --join lists their gossip addresses, that TCP and UDP reach these ports, " +
+		"and that all nodes have the same join token"
+	own, nodes, expect := a.identity.clusterID(), a.discovery.Nodes(), a.cfg.BootstrapExpect
+	members, err := membersOf(nodes, own)
+	switch conflicts := a.discovery.Conflicts(); {
+	case len(conflicts) > 0:
+		return conflicts[0].Fix()
+	case err != nil:
+		return "restart this node with only the addresses of one cluster in --join"
+	case len(members) > 0:
+		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node"
+	case own != "":
+		return "start the members of the cluster; " + checkJoin
+	case slices.ContainsFunc(nodes, func(n gossip.Node) bool { return n.Expect != expect }):
+		return "restart the new nodes with the same value of --bootstrap-expect"
+	case expect > 1:
+		return fmt.Sprintf("start %d nodes with different node IDs; %s", expect, checkJoin)
+	case len(nodes) > 0:
+		return fmt.Sprintf("to create a new cluster, restart the %[1]d new nodes with --bootstrap-expect %[1]d; "+
+			"to join an existing cluster, add a running member to --join", len(nodes)+1)
+	}
+	return "start the other nodes; " + checkJoin + "; the nodes of a new cluster also need --bootstrap-expect"
 }
 
 // try makes one attempt to become a member. It returns what is missing, or "" if this node is a member.

@@ -12,6 +12,8 @@ type Discovery interface {
 	AddSeeds(addrs []string)
 	// Nodes returns the other live nodes in any order.
 	Nodes() []gossip.Node
+	// Conflicts returns the nodes that are refused because of a mistake in the setup.
+	Conflicts() []gossip.Conflict
 	// Changed returns a channel that receives a value after the result of Nodes has changed.
 	Changed() <-chan struct{}
 	// Addr returns the gossip address of this node, or "" if other nodes cannot reach it.

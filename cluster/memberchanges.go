@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"mainstem/consensus"
+	"mainstem/gossip"
 	"mainstem/internal/tasks"
 	"mainstem/peer"
 )
@@ -36,6 +37,7 @@ type memberChanges struct {
 	reports   *reportTable
 	levels    *featureLevels
 	addresses *addressBook
+	conflicts gossip.Conflicts // new nodes with the node ID of a live member
 
 	lock tasks.Mutex // held during a change, including its checks
 }
@@ -74,14 +76,18 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 
 // checkReplacement returns an error if the old member is alive. Then two nodes have the same node ID.
 func (c *memberChanges) checkReplacement(old consensus.Member, q joinRequest) error {
+	conflict := Conflict{Kind: DuplicateNodeID, NodeID: q.NodeID, PeerAddr: q.PeerAddr}
 	if q.NodeID == c.cfg.NodeID {
+		c.conflicts.Observe(conflict)
 		return peer.Refuse("%q is the node ID of the leader; use another node ID for the new node", q.NodeID)
 	}
 	if r, ok := c.reports.recent(q.NodeID); ok && r.DirectoryID != q.DirectoryID {
+		c.conflicts.Observe(conflict)
 		return peer.NoEffect(fmt.Errorf("node ID %q was in use at %s less than %v ago; "+
 			"use another node ID for the new node, or wait",
 			q.NodeID, old.Address, c.reports.life))
 	}
+	c.conflicts.Forget(conflict)
 	return nil
 }
 

@@ -40,6 +40,7 @@ type Node struct {
 	metrics   *metricset.Set
 	reporter  *reporter
 	poll      *voterPoll
+	summary   summarizer
 
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
@@ -110,7 +111,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		cfg: cfg, log: cfg.Log, machine: n.machine, discovery: n.discovery, identity: n.identity, group: n.group,
 		peers: n.peers, addresses: n.addresses, admission: n.admission, reports: n.reports, levels: n.levels,
 		space: n.space, tokens: n.tokens, exclusion: n.exclusion, departure: departure, due: newTrigger(),
-		ready: n.Ready,
+		ready: n.Ready, conflicts: n.ownConflicts,
 	}
 	n.poll = &voterPoll{reporter: n.reporter, lock: tasks.NewMutex()}
 	n.drainer = &drainer{
@@ -146,6 +147,7 @@ func (n *Node) start(hasState bool) error {
 		}
 	}
 	n.loops.Go(n.runMember)
+	n.loops.Go(n.watchSummary)
 	n.peers.Serve()
 	if err := n.discovery.Start(n.ownInfo(), a.seeds); err != nil {
 		return fmt.Errorf("start gossip: %w", err)

@@ -27,7 +27,8 @@ type reporter struct {
 	peers     *peer.Endpoint
 	addresses *addressBook
 	admission *admission
-	ready     func() error // Node.Ready
+	ready     func() error      // Node.Ready
+	conflicts func() []Conflict // Node.ownConflicts
 
 	// The reports of other members change these parts.
 	reports   *reportTable
@@ -221,6 +222,7 @@ func (r *reporter) ownReport() report {
 		Closing: r.group.Closing(), Draining: r.departure.begun(),
 		Disk: r.cfg.Local.Disk(), Full: r.space.fullVoters(), Damage: r.cfg.Health.Damage(),
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady,
+		Conflicts: r.conflicts(),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 // Status describes the cluster as this node sees it.
 type Status struct {
+	Summary          Summary  `json:"summary"`
 	NodeID           string   `json:"node_id"`
 	ClusterID        string   `json:"cluster_id"`
 	Leader           string   `json:"leader"` // "" if no leader is known
@@ -21,9 +22,13 @@ type Status struct {
 	FailureTolerance int      `json:"failure_tolerance"`
 	OutOfSpace       []string `json:"out_of_space"` // voters whose full disks prevent new data
 	Members          []Member `json:"members"`
+
+	Conflicts []Conflict `json:"conflicts"`         // nodes that are refused because of a mistake in the setup
+	Waiting   *Problem   `json:"waiting,omitempty"` // why this node is not a member yet
 }
 
-// Member describes one member of the cluster.
+// Member describes one member of the cluster. The values of an unreachable member are from its last
+// report.
 type Member struct {
 	NodeID    string `json:"node_id"`
 	PeerAddr  string `json:"peer_addr"`
@@ -38,11 +43,19 @@ type Member struct {
 	Disk      Disk   `json:"disk"`
 	Damage    string `json:"damage,omitempty"` // of its database, which then serves no reads
 
+	// UnreachableSeconds is the age of the last report of an unreachable member. It is 0 if this node
+	// has received no report since its start.
+	UnreachableSeconds int64 `json:"unreachable_seconds,omitempty"`
+
 	// OtherJoinToken is true if this node and the member have no join token in common. Open connections
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
 
 	Note json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
+
+	// behind is true if the member lagged by more than ReadyLagMax entries when its report arrived. Lag
+	// also counts the entries since then.
+	behind bool
 }
 
 // Status returns the status of the cluster. It sends no requests: the members report to each other
@@ -63,9 +76,18 @@ func (n *Node) Status(context.Context) Status {
 		st.Members = append(st.Members, m)
 	}
 	for i := range st.Members {
-		st.Members[i].Lag = head - st.Members[i].Applied
+		m := &st.Members[i]
+		m.Lag = head - m.Applied
+		if m.NodeID == st.NodeID {
+			m.behind = m.Lag > n.cfg.ReadyLagMax
+		}
 	}
 	st.FailureTolerance = failureTolerance(st.Members)
+	st.Conflicts = n.conflicts(st.Members)
+	if !n.admission.isMember() {
+		st.Waiting = n.admission.waiting.Load()
+	}
+	st.Summary = n.summary.summarize(st, n.cfg.Now())
 	return st
 }
 
@@ -80,6 +102,10 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	if r, ok := n.reports.get(m.NodeID); ok {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
+		m.behind = r.caughtUpSince.IsZero()
+		if !m.Reachable {
+			m.UnreachableSeconds = int64(time.Since(r.at).Seconds())
+		}
 	}
 	return m
 }
@@ -87,7 +113,11 @@ func (n *Node) statusOf(member consensus.Member) Member {
 // failureTolerance returns the number of reachable voters that can fail before the cluster stops
 // accepting writes.
 func failureTolerance(members []Member) int {
-	voters, reachable := 0, 0
+	voters, reachable := countVoters(members)
+	return max(0, reachable-(voters/2+1))
+}
+
+func countVoters(members []Member) (voters, reachable int) {
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -96,7 +126,7 @@ func failureTolerance(members []Member) int {
 			}
 		}
 	}
-	return max(0, reachable-(voters/2+1))
+	return voters, reachable
 }
 
 // Leader returns the leader and the time at which this node detected it.

@@ -15,6 +15,9 @@ func (Disabled) AddSeeds([]string) {}
 // Nodes returns nil.
 func (Disabled) Nodes() []Node { return nil }
 
+// Conflicts returns nil.
+func (Disabled) Conflicts() []Conflict { return nil }
+
 // Changed returns a channel that never receives a value.
 func (Disabled) Changed() <-chan struct{} { return nil }
 

@@ -33,22 +33,22 @@ const (
 
 // Discovery finds other nodes with memberlist, and publishes this one.
 type Discovery struct {
-	cfg     Config
-	log     *slog.Logger
-	list    atomic.Pointer[memberlist.Memberlist]
-	older   loglimit.Limiter // warnings about nodes with an older version
-	changed chan struct{}
-	stop    chan struct{}
-	loops   tasks.Group
+	cfg       Config
+	log       *slog.Logger
+	list      atomic.Pointer[memberlist.Memberlist]
+	warnings  loglimit.Limiter // about refused nodes
+	conflicts Conflicts
+	changed   chan struct{}
+	stop      chan struct{}
+	loops     tasks.Group
 
-	mu      sync.Mutex // guards the fields below
-	self    Node
-	meta    []byte // self, encoded
-	seeds   []string
-	nodes   map[string]Node   // live nodes except this one, by node ID
-	refused map[string]string // clusters of refused nodes, by node ID
-	own     string            // the address that memberlist publishes
-	closed  bool
+	mu     sync.Mutex // guards the fields below
+	self   Node
+	meta   []byte // self, encoded
+	seeds  []string
+	nodes  map[string]Node // live nodes except this one, by node ID
+	own    string          // the address that memberlist publishes
+	closed bool
 
 	released bool // the port is already closed
 
@@ -64,7 +64,7 @@ func Open(cfg Config) (*Discovery, error) {
 	}
 	d := &Discovery{
 		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: make(chan struct{}, 1), stop: make(chan struct{}),
-		nodes: map[string]Node{}, refused: map[string]string{}, older: loglimit.Limiter{Interval: refusalInterval},
+		nodes: map[string]Node{}, warnings: loglimit.Limiter{Interval: refusalInterval},
 	}
 	if err := d.listen(); err != nil {
 		return nil, err
@@ -167,6 +167,9 @@ func (d *Discovery) Nodes() []Node {
 	}
 	return out
 }
+
+// Conflicts returns the nodes that gossip refuses because of a mistake in the setup.
+func (d *Discovery) Conflicts() []Conflict { return d.conflicts.List() }
 
 // Changed returns a channel that receives a value after a node was added or changed, or has left.
 func (d *Discovery) Changed() <-chan struct{} { return d.changed }

@@ -7,9 +7,6 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// refusedMax limits the nodes of other clusters about which a warning is logged.
-const refusedMax = 64
-
 // events implements the callback interfaces of memberlist for a Discovery.
 type events struct{ *Discovery }
 
@@ -65,6 +62,13 @@ func (d events) NotifyMerge(nodes []*memberlist.Node) error {
 
 // NotifyConflict implements memberlist.ConflictDelegate.
 func (d events) NotifyConflict(existing, other *memberlist.Node) {
+	// Only a conflict with this node is certain. Another node may have moved to a new address.
+	if n, err := decodeNode(other); err == nil && n.NodeID == d.cfg.NodeID {
+		d.conflicts.Observe(Conflict{Kind: DuplicateNodeID, NodeID: n.NodeID, PeerAddr: n.PeerAddr})
+	}
+	if !d.warnings.Allow("duplicate " + existing.Name) {
+		return
+	}
 	d.log.Error("two nodes use the same node ID; give each node its own", "id", existing.Name, "one",
 		existing.Address(), "other", other.Address())
 }
@@ -76,7 +80,7 @@ func (d events) check(m *memberlist.Node) error {
 	defer d.mu.Unlock()
 	switch {
 	case errors.Is(err, errOlderVersion):
-		if d.older.Allow(m.Name) {
+		if d.warnings.Allow("older " + m.Name) {
 			d.log.Warn("a node with an older version was refused in gossip", "from", m.Name, "err", err)
 		}
 		return err
@@ -85,8 +89,9 @@ func (d events) check(m *memberlist.Node) error {
 	case !d.isForeign(n):
 		return nil
 	}
-	if d.refused[n.NodeID] != n.ClusterID && len(d.refused) < refusedMax {
-		d.refused[n.NodeID] = n.ClusterID
+	conflict := Conflict{Kind: OtherCluster, NodeID: n.NodeID, PeerAddr: n.PeerAddr, ClusterID: n.ClusterID}
+	d.conflicts.Observe(conflict)
+	if d.warnings.Allow(conflict.Key()) {
 		d.log.Warn("a node of another cluster was refused in gossip", "from", n.NodeID, "its_cluster", n.ClusterID,
 			"cluster", d.self.ClusterID)
 	}

@@ -123,6 +123,9 @@ func (g *Gossip) notify() {
 	}
 }
 
+// Conflicts implements cluster.Discovery. It detects none.
+func (d *Discovery) Conflicts() []gossip.Conflict { return nil }
+
 // Changed implements cluster.Discovery.
 func (d *Discovery) Changed() <-chan struct{} { return d.changed }
 

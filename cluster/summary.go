@@ -1,0 +1,168 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// Severity rates the state of a cluster.
+type Severity string
+
+// The values of Severity.
+const (
+	SeverityOK       Severity = "ok"
+	SeverityWarning  Severity = "warning"  // Writes are accepted, but there is a problem.
+	SeverityCritical Severity = "critical" // Writes are not accepted.
+)
+
+// Summary is the short form of a Status.
+type Summary struct {
+	Level         Severity `json:"level"`
+	Text          string   `json:"text"` // one sentence: are writes accepted, how many nodes may fail, since when
+	AcceptsWrites bool     `json:"accepts_writes"`
+	// Since is the time at which this node detected the last change of AcceptsWrites or of the failure
+	// tolerance. It is never before the start of this node.
+	Since    time.Time `json:"since"`
+	Problems []Problem `json:"problems"` // the reasons for the level
+}
+
+// Problem is something that needs the attention of an operator.
+type Problem struct {
+	Message string `json:"message"`
+	Fix     string `json:"fix"`
+}
+
+// summarizer creates summaries, and holds the time of the last change.
+type summarizer struct {
+	mu        sync.Mutex // guards the fields below
+	accepts   bool
+	tolerance int
+	since     time.Time
+}
+
+// summarize returns the summary of a status.
+func (s *summarizer) summarize(st Status, now time.Time) Summary {
+	text, accepts := describeWrites(st)
+	since := s.observe(accepts, st.FailureTolerance, now)
+	summary := Summary{
+		Level: SeverityOK, AcceptsWrites: accepts, Since: since.UTC(), Problems: problemsOf(st),
+		Text: fmt.Sprintf("%s (for %s, since %s UTC).", text, FormatAge(now.Sub(since)),
+			since.UTC().Format(time.DateTime)),
+	}
+	switch {
+	case !accepts:
+		summary.Level = SeverityCritical
+	case len(summary.Problems) > 0:
+		summary.Level = SeverityWarning
+	}
+	return summary
+}
+
+// observe returns the time since which the cluster is in this state.
+func (s *summarizer) observe(accepts bool, tolerance int, now time.Time) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !accepts {
+		tolerance = 0 // an outage does not begin again when another node fails
+	}
+	if s.since.IsZero() || accepts != s.accepts || tolerance != s.tolerance {
+		s.accepts, s.tolerance, s.since = accepts, tolerance, now
+	}
+	return s.since
+}
+
+// describeWrites says whether writes are accepted. Without a leader, the text is only about this node,
+// because the nodes that it cannot reach may have a quorum.
+func describeWrites(st Status) (text string, accepted bool) {
+	voters, reachable := countVoters(st.Members)
+	switch {
+	case len(st.Members) == 0:
+		return fmt.Sprintf("Node %s accepts no writes, because it is not a member of a cluster yet", st.NodeID), false
+	case st.Leader == "" && reachable <= voters/2:
+		return fmt.Sprintf("Node %s accepts no writes, because it reaches %d of %d voters and needs %d",
+			st.NodeID, reachable, voters, voters/2+1), false
+	case st.Leader == "":
+		return fmt.Sprintf("Node %s accepts no writes, because it has no leader", st.NodeID), false
+	case slices.ContainsFunc(st.Members, func(m Member) bool { return m.Leader && m.Damage != "" }):
+		return "The cluster accepts no writes, because the database of the leader is damaged", false
+	case len(st.OutOfSpace) > 0:
+		return fmt.Sprintf("The cluster accepts no new data, because the disk of %s is full",
+			strings.Join(st.OutOfSpace, ", ")), false
+	case len(st.Members) == 1:
+		return "The cluster accepts writes, and its only node must not fail", true
+	case st.FailureTolerance == 0:
+		return "The cluster accepts writes, but no node may fail", true
+	}
+	return fmt.Sprintf("The cluster accepts writes, and %d of %d nodes may fail", st.FailureTolerance, reachable), true
+}
+
+func problemsOf(st Status) []Problem {
+	problems := []Problem{}
+	if st.Waiting != nil {
+		problems = append(problems, *st.Waiting)
+	}
+	for _, m := range st.Members {
+		if message, fix := problemOf(m); message != "" {
+			problems = append(problems, Problem{m.NodeID + " " + message, fix})
+		}
+	}
+	for _, c := range st.Conflicts {
+		problems = append(problems, Problem{c.String(), c.Fix()})
+	}
+	if len(st.Members) == 2 {
+		problems = append(problems, Problem{"two nodes tolerate no failure", "add a third node"})
+	}
+	return problems
+}
+
+// problemOf returns the most important problem of a member, without its name, or "".
+func problemOf(m Member) (message, fix string) {
+	switch {
+	case m.OtherJoinToken:
+		return "has another join token", "give all nodes the same cluster.join_token_file"
+	case !m.Reachable:
+		return "is unreachable", "start the node, or check the network to " + m.PeerAddr
+	case m.Damage != "":
+		return "has a damaged database", "replace its data: docs/runbooks/CorruptionDetected.md"
+	case m.Disk.Level == DiskFull, m.Disk.Level == DiskLow:
+		return fmt.Sprintf("needs disk space (%v)", m.Disk),
+			"delete streams or other files, or enlarge the disk: docs/guides/full-disk.md"
+	case !m.Voter:
+		return "is not a voter yet", "wait until it has caught up"
+	case m.behind:
+		return fmt.Sprintf("is %d log entries behind", m.Lag),
+			"wait, or check its disk and its load: docs/runbooks/ApplyLag.md"
+	}
+	return "", ""
+}
+
+// FormatAge returns a duration for people, with at most two units, such as 3h12m.
+func FormatAge(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d >= day:
+		return fmt.Sprintf("%dd%dh", d/day, d%day/time.Hour)
+	case d >= time.Hour:
+		return fmt.Sprintf("%dh%dm", d/time.Hour, d%time.Hour/time.Minute)
+	}
+	return max(d, 0).Truncate(time.Second).String()
+}
+
+// watchSummary updates Summary.Since until the node closes, also if no client requests the status.
+func (n *Node) watchSummary() {
+	tick := time.NewTicker(n.cfg.StatusInterval)
+	defer tick.Stop()
+	for {
+		leader := n.group.Leader()
+		n.Status(n.ctx)
+		select {
+		case <-leader.Changed:
+		case <-tick.C:
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
