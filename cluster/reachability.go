@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"errors"
 	"log/slog"
 	"time"
+
+	"mainstem/peer"
 )
 
 // reminderInterval is the time between two log messages about a problem that continues.
@@ -19,6 +22,9 @@ type reachabilityLog struct {
 
 // update is called after each exchange with the last report of the member, if any, and the error.
 func (l *reachabilityLog) update(last memberReport, err error) {
+	if peer.IsTokenRefusal(err) {
+		err = errors.New("handshake refused") // package peer logs the reason and the solution
+	}
 	before := l.seen
 	if last.at.After(l.seen) {
 		l.seen = last.at
@@ -32,6 +38,8 @@ func (l *reachabilityLog) update(last memberReport, err error) {
 		return
 	case l.logged.IsZero() && last.leaving():
 		l.log.Info("member has stopped")
+	case l.logged.IsZero() && last.at.IsZero(): // normal while the nodes start one after the other
+		l.log.Info("member has not responded yet", "err", err)
 	case l.logged.IsZero():
 		l.log.Warn("member is unreachable", "for", age.Round(time.Second), "err", err)
 	case time.Since(l.logged) >= reminderInterval:
