@@ -57,3 +57,6 @@ func (n *Node) ForgetLevel() { n.levels.current.Store(255) }
 
 // BeginDeparture performs only the first step of Drain.
 func (n *Node) BeginDeparture() { n.drainer.departure.begin() }
+
+// Polls returns how often ClusterChecks has requested reports.
+func (n *Node) Polls() uint64 { return n.poll.count.Load() }

@@ -171,6 +171,9 @@ func TestBallastIsRemovedOnlyWhenDiskIsFull(t *testing.T) {
 			t.Fatalf("step %d, %d MiB free: got %+v, want %v with a ballast of %d",
 				i, step.free/mib, got, step.level, step.ballast)
 		}
+		if got := s.Status(); step.free == 95*mib && got.Required != 96*mib {
+			t.Fatalf("got %+v, want the free space of the next step as Required", got)
+		}
 	}
 	want := []DiskLevel{DiskLow, DiskFull, DiskLow, DiskOK}
 	if len(d.seen) != len(want) {
