@@ -38,13 +38,14 @@ func (c *memberCollector) collect(ctx context.Context) []doctor.Member {
 		// One of the nodes is on this machine, and its admin token is valid for all members.
 		given = c.requestAll(ctx, c.urls, nil)
 	}
-	responded := map[string]bool{}
+	responded := map[[2]string]bool{}
 	var all []doctor.Member
 	for _, m := range given {
-		if m.Responds() && responded[m.ID] {
+		node := [2]string{m.Status.ClusterID, m.ID} // two clusters can use the same node IDs
+		if m.Responds() && responded[node] {
 			continue // two URLs of the same node
 		}
-		responded[m.ID] = m.Responds()
+		responded[node] = m.Responds()
 		all = append(all, m)
 	}
 	urls, ids := otherMembers(all)

@@ -26,20 +26,23 @@ func clusterChecks() []check {
 		{name: "availability", ok: "all members respond", run: checkAvailability,
 			risk: "the cluster stops accepting writes when a majority of its voters fails",
 			fix:  "check that the process of the node runs, and read its log"},
-		{name: "peer connections", needs: everyStatus, ok: "all members can connect to each other",
+		{name: "peer connections", needs: everyMember, ok: "all members can connect to each other",
 			run:  checkPeerConnections,
 			risk: "the cluster stops accepting writes if the leader cannot reach a majority of the voters",
 			fix: "if there is a problem with the join tokens, solve it first; " +
 				"then check the network, the firewall and the certificates between their peer ports"},
-		{name: "join tokens", needs: everyStatus, ok: "the nodes have a common join token, or need none",
+		{name: "join tokens", needs: everyMember, ok: "the nodes have a common join token, or need none",
 			run:  checkJoinTokens,
 			risk: "the nodes do not find each other with gossip, and cannot connect again after an interruption",
 			fix: "write the same content to the file of cluster.join_token_file on every node; " +
 				"a restart is not necessary: docs/security.md"},
-		{name: "leader", needs: everyStatus, ok: "all nodes are in the same cluster and have a leader", run: checkLeader,
+		{name: "leader", needs: everyMember, ok: "all nodes are in the same cluster and have a leader", run: checkLeader,
 			risk: "without a leader, the cluster accepts no writes",
-			fix: "start the voters that do not respond; if a majority is lost permanently, " +
-				"create a new cluster from the others with `mainstem recover`: docs/guides/lost-majority.md"},
+			fix: "run this command again, because an election takes some seconds; " +
+				"then check the connections between the voters: docs/runbooks/NoLeader.md"},
+		{name: "membership", needs: everyStatus, ok: "no node waits for a cluster or is refused", run: checkMembership,
+			risk: "a node that is not a member serves no requests and holds no copy of the data",
+			fix:  "start all nodes of a new cluster with the same --bootstrap-expect and --join"},
 		{name: "failure tolerance", needs: anyStatus, run: checkFailureTolerance,
 			risk: "the cluster stops accepting writes when more voters fail than it tolerates",
 			fix:  "start the voters that do not respond, or add nodes until the number of voters is odd and at least 3"},
@@ -50,10 +53,10 @@ func clusterChecks() []check {
 			ok:   "all nodes have the same value of cluster.bootstrap_expect",
 			risk: "new nodes with different values can create several clusters, or none",
 			fix:  "start all nodes with the same --bootstrap-expect: the number of nodes that create the cluster"},
-		{name: "versions", needs: anyStatus, ok: "all nodes run the same version", run: checkVersions,
+		{name: "versions", needs: everyReport, ok: "all nodes run the same version", run: checkVersions,
 			risk: "the cluster does not use new features until all members support them",
 			fix:  "upgrade the other nodes, one at a time: docs/upgrading.md"},
-		{name: "lag", needs: anyStatus, ok: "all members are up to date", run: checkLag,
+		{name: "lag", needs: everyReport, ok: "all members are up to date", run: checkLag,
 			risk: "reads on this node wait or return old data, and the node cannot replace the leader quickly",
 			fix:  "check the disk and the load of the machine: docs/runbooks/ApplyLag.md"},
 		{name: "backup", needs: everyMetrics, run: checkBackup,
@@ -79,8 +82,10 @@ func checkAvailability(x Examination) (results []result) {
 		}
 		r := critical(m.Name(), "%s does not respond: %v", m.Name(), m.Err)
 		if member, ok := members[m.ID]; ok {
-			r = r.withFix("check that the process of %[1]s runs, and read its log; if the node is lost permanently, "+
-				"run `mainstem cluster remove %[1]s`", m.ID)
+			if x.view().Leader != "" { // a removal needs a leader
+				r = r.withFix("check that the process of %[1]s runs, and read its log; "+
+					"if the node is lost permanently, run `mainstem cluster remove %[1]s`", m.ID)
+			}
 			if !member.Voter {
 				r.level = Warning
 			}
@@ -91,32 +96,16 @@ func checkAvailability(x Examination) (results []result) {
 }
 
 func checkPeerConnections(x Examination) (results []result) {
-	responding := map[string]bool{}
+	clusterOf := map[string]string{}
 	for _, m := range x.responding() {
-		responding[m.ID] = true
+		clusterOf[m.ID] = m.Status.ClusterID
 	}
 	for _, m := range x.responding() {
 		for _, other := range m.Status.Members {
-			if !other.Reachable && responding[other.NodeID] {
+			if !other.Reachable && clusterOf[other.NodeID] == m.Status.ClusterID {
 				results = append(results, critical(m.ID, "%s cannot reach %s", m.ID, other.NodeID))
 			}
 		}
-	}
-	return results
-}
-
-func checkLeader(x Examination) (results []result) {
-	clusters := map[string][]string{}
-	for _, m := range x.responding() {
-		if m.Status.Leader == "" {
-			results = append(results, critical(m.ID, "%s has no leader", m.ID))
-		}
-		clusters[m.Status.ClusterID] = append(clusters[m.Status.ClusterID], m.ID)
-	}
-	if len(clusters) > 1 {
-		results = append(results, critical("", "the nodes belong to different clusters: %s", describeGroups(clusters)).
-			withFix("choose the cluster to keep; save the streams of the others with `mainstem export`, stop their nodes, "+
-				"and start these with empty data directories and --join"))
 	}
 	return results
 }
@@ -134,8 +123,7 @@ func describeGroups(nodes map[string][]string) string {
 func checkFailureTolerance(x Examination) []result {
 	status := x.view()
 	if len(status.Members) == 0 {
-		return []result{critical("", "no node that responds is a member of a cluster").
-			withFix("start the nodes with --bootstrap-expect and --join, or run `mainstem cluster join GOSSIP_ADDRESS`")}
+		return []result{noCluster()}
 	}
 	voters := 0
 	for _, m := range status.Members {
@@ -145,6 +133,9 @@ func checkFailureTolerance(x Examination) []result {
 	}
 	tolerated := fmt.Sprintf("%d more of %d voters can fail", status.FailureTolerance, voters)
 	switch {
+	case status.Leader == "":
+		return []result{critical("", "the cluster has no leader, so it tolerates no failure").
+			withFix("see the check \"leader\"")}
 	case voters == 1:
 		return []result{okay("the cluster has one voter; if this node fails, the cluster serves no requests")}
 	case status.FailureTolerance == 0 && voters > 2:
@@ -169,6 +160,9 @@ func checkClocks(x Examination) []result {
 				offset, ahead, behind = o, other, m.ID
 			}
 		}
+	}
+	if len(x.view().Members) == 0 {
+		return []result{noCluster()}
 	}
 	if ahead == "" && len(x.view().Members) < 2 {
 		return []result{okay("there is only one node")}
@@ -207,7 +201,7 @@ func checkBootstrapExpect(x Examination) []result {
 func checkVersions(x Examination) []result {
 	nodes := map[string][]string{}
 	for _, m := range x.latestMembers() {
-		if m.Version != "" {
+		if m.Reachable && m.Version != "" {
 			nodes[m.Version] = append(nodes[m.Version], m.NodeID)
 		}
 	}

@@ -35,12 +35,20 @@ type Member struct {
 // Responds reports whether the status of the member is known.
 func (m Member) Responds() bool { return m.Err == nil }
 
+// isAdmitted reports whether the node responds and is a member of a cluster.
+func (m Member) isAdmitted() bool { return len(m.Status.Members) > 0 }
+
 // Name returns the ID of the member, or its URL if the ID is unknown.
 func (m Member) Name() string { return cmp.Or(m.ID, m.URL) }
 
 // responding returns the members whose status is known.
 func (x Examination) responding() []Member {
 	return slices.DeleteFunc(slices.Clone(x.Members), func(m Member) bool { return !m.Responds() })
+}
+
+// admitted returns the nodes that respond and are members of a cluster.
+func (x Examination) admitted() []Member {
+	return slices.DeleteFunc(x.responding(), func(m Member) bool { return !m.isAdmitted() })
 }
 
 // view returns the status with the best information about the cluster: the status of the leader, or
@@ -55,7 +63,7 @@ func (x Examination) view() (best cluster.Status) {
 		}
 		return 1
 	}
-	for i, m := range x.responding() {
+	for i, m := range x.admitted() {
 		if c := cmp.Compare(rank(m.Status), rank(best)); i == 0 || c > 0 || c == 0 && m.Status.Term > best.Term {
 			best = m.Status
 		}
@@ -64,7 +72,7 @@ func (x Examination) view() (best cluster.Status) {
 }
 
 // latestMembers returns the members of the cluster. Disk, damage and version of a member that
-// responds are from its own status, which is newer than what other members have.
+// responds are from its own status, which is newer than what other members have. It counts as reachable.
 func (x Examination) latestMembers() []cluster.Member {
 	members := slices.Clone(x.view().Members)
 	for i, m := range members {
@@ -72,6 +80,7 @@ func (x Examination) latestMembers() []cluster.Member {
 			for _, own := range other.Status.Members {
 				if other.ID == m.NodeID && own.NodeID == m.NodeID {
 					members[i].Disk, members[i].Damage, members[i].Version = own.Disk, own.Damage, own.Version
+					members[i].Reachable = true
 				}
 			}
 		}

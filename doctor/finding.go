@@ -61,6 +61,7 @@ type result struct {
 	node    string
 	message string
 	fix     string // replaces the fix of the check
+	risk    string // replaces the risk of the check
 }
 
 func (r result) withFix(format string, args ...any) result {
@@ -87,7 +88,7 @@ func (x Examination) Findings() []Finding {
 		for _, r := range x.results(c) {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message}
 			if r.level != OK {
-				f.Risk, f.Fix = c.risk, cmp.Or(r.fix, c.fix)
+				f.Risk, f.Fix = cmp.Or(r.risk, c.risk), cmp.Or(r.fix, c.fix)
 			}
 			findings = append(findings, f)
 		}

@@ -94,6 +94,9 @@ func (f *fixture) examination() Examination {
 	x := Examination{At: f.at, Directories: f.directories, TokenVariable: "TOKEN"}
 	for _, m := range f.members {
 		if m.Responds() {
+			if !strings.Contains(strings.Join(f.metrics[m.ID], ""), "fsync") {
+				f.addWrites(m.ID, "0.008", 500)
+			}
 			m.Metrics = ParseMetrics([]byte(strings.Join(f.metrics[m.ID], "\n") + "\n"))
 		}
 		x.Members = append(x.Members, *m)

@@ -14,9 +14,13 @@ const (
 	noInput       input = iota // The check also examines members that do not respond.
 	anyStatus                  // the status of one member
 	everyStatus                // the status of every member
+	everyMember                // the same, and every node has joined a cluster
+	everyReport                // a recent report of every member in the status of one member
 	everyMetrics               // the metrics of every member
 	everySettings              // the settings of every member
 )
+
+const seeMembership = `see the check "membership"`
 
 // errNoResponse is the reason for missing input if the caller gives none.
 var errNoResponse = errors.New("there was no response")
@@ -29,6 +33,13 @@ func (x Examination) missing(needs input) []result {
 	}
 	if len(x.Members) == 0 {
 		return []result{{level: Unknown, message: "no node was examined", fix: "name a node with --url"}}
+	}
+	if (needs == everyMember || needs == everyReport) && len(x.responding()) > 0 && len(x.admitted()) == 0 {
+		return []result{noCluster()}
+	}
+	if (needs == anyStatus || needs == everyReport) && len(x.clusters()) > 1 {
+		return []result{{level: Unknown, message: "the nodes belong to different clusters",
+			fix: "name the nodes of one cluster with --url"}}
 	}
 	var results []result
 	var reasons []string
@@ -43,8 +54,33 @@ func (x Examination) missing(needs input) []result {
 		return []result{{level: Unknown, message: strings.Join(reasons, "; "), fix: results[0].fix}}
 	case needs == anyStatus:
 		return nil
+	case needs == everyReport:
+		return x.missingReports()
 	}
 	return results
+}
+
+// missingReports returns a result for each member whose values in the status are outdated.
+func (x Examination) missingReports() (results []result) {
+	for _, m := range x.view().Members {
+		if m.Reachable {
+			continue
+		}
+		r := result{level: Unknown, node: m.NodeID, message: m.NodeID + " sends no reports to the other members",
+			fix: "check its connections to them"}
+		for _, asked := range x.Members {
+			if asked.ID == m.NodeID && !asked.isAdmitted() {
+				r = x.missingFrom(asked, everyMember)
+			}
+		}
+		results = append(results, r)
+	}
+	return results
+}
+
+// noCluster is the result of a check that needs a cluster if there is none.
+func noCluster() result {
+	return result{level: Unknown, message: "no node that responds is a member of a cluster", fix: seeMembership}
 }
 
 // missingFrom says why a member has no input. The message is empty if it has the input.
@@ -58,6 +94,8 @@ func (x Examination) missingFrom(m Member, needs input) result {
 	case !m.Responds():
 		r.message = m.Name() + " does not respond"
 		r.fix = "start the node, or correct --url; use https:// if the node uses TLS"
+	case needs == everyMember && !m.isAdmitted():
+		r.message, r.fix = m.ID+" is not a member of a cluster", seeMembership
 	case needs == everyMetrics && m.Metrics == nil:
 		r.message = "the metrics of " + m.ID + " could not be read"
 		r.fix = "run this command again, and read the log of the node if the metrics are still missing"

@@ -22,7 +22,7 @@ func memberChecks() []check {
 	return []check{
 		{name: "settings", needs: everyStatus, ok: "the settings of all nodes can be read", run: checkSettings,
 			risk: "mistakes in the settings of this node are not found"},
-		{name: "disk space", needs: anyStatus, ok: "all nodes have enough free disk space", run: checkDiskSpace,
+		{name: "disk space", needs: everyReport, ok: "all nodes have enough free disk space", run: checkDiskSpace,
 			risk: "when the disk of one voter is full, the cluster rejects all appends",
 			fix:  "free disk space on this machine, or enlarge the volume of the data directory: docs/runbooks/DiskWatermark.md"},
 		{name: "damage", needs: everyMetrics, ok: "no node has found damaged data", run: checkDamage,
@@ -52,7 +52,7 @@ func checkSettings(x Examination) (results []result) {
 func checkDiskSpace(x Examination) (results []result) {
 	levels := map[cluster.DiskLevel]Level{cluster.DiskLow: Warning, cluster.DiskFull: Critical}
 	for _, m := range x.latestMembers() {
-		if level := levels[m.Disk.Level]; level != "" {
+		if level := levels[m.Disk.Level]; level != "" && m.Reachable {
 			r := warning(m.NodeID, "disk space of %s: %v", m.NodeID, m.Disk)
 			r.level = level
 			results = append(results, r)
@@ -85,6 +85,11 @@ func checkFsync(x Examination) (results []result) {
 		seconds, writes := m.Metrics.quantile(0.99, "mainstem_fsync_seconds", "store", "log")
 		p99 := time.Duration(min(seconds, FsyncMax.Seconds()) * float64(time.Second))
 		level := rateFsync(p99)
+		if m.Metrics != nil && writes < fsyncSamplesMin {
+			results = append(results, result{level: Unknown, node: m.ID,
+				message: m.ID + " has written too little since its start to rate its disk",
+				fix:     "run this command later, or measure the disk with --data-dir"})
+		}
 		if writes < fsyncSamplesMin || level == OK {
 			continue
 		}

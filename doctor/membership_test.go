@@ -1,0 +1,74 @@
+package doctor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"mainstem/cluster"
+)
+
+func (f *fixture) neverFormed() {
+	for _, m := range f.members {
+		m.Status = cluster.Status{NodeID: m.ID, Waiting: &cluster.Problem{Message: "waits", Fix: "advice of the node"}}
+	}
+}
+
+func TestRecoveryIsRecommendedOnlyForALostMajority(t *testing.T) {
+	const recovery = "mainstem recover`"
+	for name, c := range map[string]struct {
+		change func(*fixture)
+		want   string
+	}{
+		"lost majority": {func(f *fixture) { f.stop("b"); f.stop("c") }, recovery},
+		"majority without data": {func(f *fixture) {
+			for _, id := range []string{"b", "c"} {
+				f.stop(id)
+				f.member(id).Err = nil
+			}
+		}, recovery},
+		"election":      {func(f *fixture) { f.stop("c") }, "an election"},
+		"isolated node": {func(f *fixture) { f.member("a").Status.Leader = "a" }, "other nodes have a leader"},
+		"never formed":  {(*fixture).neverFormed, "advice of the node"},
+		"two clusters":  {func(f *fixture) { f.stop("c"); f.member("b").Status.ClusterID = "two" }, "mixed up"},
+		"duplicate node ID": {func(f *fixture) {
+			f.member("a").Status.Conflicts = []cluster.Conflict{{Kind: cluster.DuplicateNodeID, NodeID: "b"}}
+		}, "its own --node-id"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture()
+			for _, m := range f.members {
+				m.Status.Leader = ""
+			}
+			c.change(f)
+			got := fmt.Sprint(f.examination().Findings())
+			if !strings.Contains(got, c.want) || c.want != recovery && strings.Contains(got, recovery) {
+				t.Fatalf("got %s, want only the advice %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestChecksWithoutCurrentValuesAreUnknown(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*fixture)
+		checks []string
+	}{
+		"stopped member": {func(f *fixture) { f.stop("c") }, []string{"versions", "lag", "disk space"}},
+		"two clusters": {func(f *fixture) { f.member("b").Status.ClusterID = "two" },
+			[]string{"failure tolerance", "lag"}},
+		"few writes": {func(f *fixture) { f.addWrites("a", "0.5", 20) }, []string{"fsync"}},
+		"never formed": {(*fixture).neverFormed,
+			[]string{"versions", "lag", "disk space", "peer connections", "join tokens", "leader", "clocks"}},
+	} {
+		f := newFixture()
+		c.change(f)
+		findings := f.examination().Findings()
+		for _, check := range c.checks {
+			if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Check == check && f.Level == Unknown }) {
+				t.Errorf("%s: the check %s is not unknown: %+v", name, check, findings)
+			}
+		}
+	}
+}
