@@ -8,6 +8,53 @@ import (
 	"testing"
 )
 
+type dashboard struct {
+	Panels      []panel
+	Annotations struct {
+		List []struct{ Name, Expr string }
+	}
+}
+
+type panel struct {
+	Type, Title, Description string
+	Collapsed                bool
+	Panels                   []panel // of a collapsed row
+	Options                  struct{ Content string }
+	Targets                  []struct {
+		RefID, Expr string
+		Instant     bool
+	}
+}
+
+func readDashboard(t *testing.T) (board dashboard) {
+	t.Helper()
+	if err := json.Unmarshal([]byte(read(t, "deploy", "grafana", "mainstem.json")), &board); err != nil {
+		t.Fatal(err)
+	}
+	return board
+}
+
+func TestDashboardShowsFiveValuesFirst(t *testing.T) {
+	var visible []string
+	for _, p := range readDashboard(t).Panels[1:] {
+		if p.Type == "row" {
+			if !p.Collapsed || len(p.Panels) < 2 || p.Panels[0].Options.Content == "" {
+				t.Errorf("row %q is not collapsed, or has no description", p.Title)
+			}
+			continue
+		}
+		visible = append(visible, p.Title)
+		// A range query would show the last good value after all nodes have stopped.
+		if p.Description == "" || !p.Targets[0].Instant {
+			t.Errorf("panel %q has no description, or no instant query", p.Title)
+		}
+	}
+	want := []string{"Writes accepted", "Nodes that may fail", "Append latency, p99", "Errors", "Free disk"}
+	if !slices.Equal(visible, want) {
+		t.Errorf("got %q, want %q", visible, want)
+	}
+}
+
 // allExpressions returns the expressions of the rules and of the dashboard, by their location.
 func allExpressions(t *testing.T) map[string]string {
 	t.Helper()
@@ -15,21 +62,12 @@ func allExpressions(t *testing.T) map[string]string {
 	for _, r := range rules(t) {
 		all["rule "+r.Alert+r.Record+" "+r.Labels["severity"]] = r.Expr
 	}
-	var board struct {
-		Panels []struct {
-			Title   string
-			Targets []struct{ RefID, Expr string }
-		}
-		Annotations struct {
-			List []struct{ Name, Expr string }
-		}
-	}
-	if err := json.Unmarshal([]byte(read(t, "deploy", "grafana", "mainstem.json")), &board); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range board.Panels {
-		for _, target := range p.Targets {
-			all["panel "+p.Title+" "+target.RefID] = expandVariables(target.Expr)
+	board := readDashboard(t)
+	for _, outer := range board.Panels {
+		for _, p := range append(outer.Panels, outer) {
+			for _, target := range p.Targets {
+				all["panel "+p.Title+" "+target.RefID] = expandVariables(target.Expr)
+			}
 		}
 	}
 	for _, a := range board.Annotations.List {
