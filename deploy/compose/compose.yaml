@@ -63,7 +63,13 @@ services:
   prometheus:
     profiles: [metrics]
     image: prom/prometheus:v3.5.0
+    command:
+      - --config.file=/etc/prometheus/prometheus.yml
+      - --storage.tsdb.path=/prometheus
+      - --web.external-url=http://127.0.0.1:9090
+      - --web.user-assets=/etc/prometheus/docs # for the links from alerts to runbooks
     volumes:
+      - ../../docs:/etc/prometheus/docs:ro
       - ./prometheus.yml:/etc/prometheus/prometheus.yml:ro
       - ../prometheus/mainstem.rules.yml:/etc/prometheus/mainstem.rules.yml:ro
       - prometheus:/prometheus

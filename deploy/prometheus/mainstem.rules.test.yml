@@ -1,6 +1,7 @@
 # Tests when each alert fires and when it does not. Run them with: promtool test rules FILE
 rule_files: [mainstem.rules.yml]
 evaluation_interval: 1m
+group_eval_order: [mainstem-records, mainstem-alerts]
 tests:
   - name: "NoLeader: no node knows one"
     interval: 1m
@@ -337,4 +338,109 @@ tests:
     promql_expr_test:
       - expr: 'ALERTS{alertname="MainstemClockSkew",alertstate="firing"}'
         eval_time: 10m
+        exp_samples: []
+  - name: "AllNodesDown: the job has another name"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="m",instance="n1"}', values: '1 1 0x30'}
+      - {series: 'mainstem_build_info{job="m",instance="n1"}', values: '1 1 stale'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemAllNodesDown",alertstate="firing"}'
+        eval_time: 25m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemAllNodesDown",alertstate="firing",job="m",severity="critical"}'
+            value: 1
+  - name: "AllNodesDown: no node has ever started"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '0x10'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '0x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemAllNodesDown",alertstate="firing"}'
+        eval_time: 4m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemAllNodesDown",alertstate="firing",job="mainstem",severity="critical"}'
+            value: 1
+    external_url: http://prometheus.example:9090
+    alert_rule_test:
+      - alertname: MainstemAllNodesDown
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: {job: mainstem, severity: critical}
+            exp_annotations:
+              summary: No node of mainstem responds
+              description: Prometheus cannot read the metrics of any node. The cluster probably serves no requests.
+              runbook_url: http://prometheus.example:9090/user/runbooks/AllNodesDown.md
+  - name: "AllNodesDown: one node runs, and another program is down"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '0x10'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '1x10'}
+      - {series: 'up{job="web",instance="w"}', values: '0x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemAllNodesDown",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples: []
+  - name: "ScrapeFailed: one node is down"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '0x10'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemScrapeFailed",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemScrapeFailed",alertstate="firing",job="mainstem",instance="n1",severity="warning"}'
+            value: 1
+  - name: "ScrapeFailed: AllNodesDown fires instead"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '0x10'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '0x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemScrapeFailed",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples: []
+  - name: "TargetsAbsent: there never was a target"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="web",instance="w"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing"}'
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing",severity="critical"}'
+            value: 1
+  - name: "TargetsAbsent: the only cluster disappears"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="m",instance="n1"}', values: '1 1 stale'}
+      - {series: 'mainstem_build_info{job="m",instance="n1"}', values: '1 1 stale'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing",job="m",severity="critical"}'
+            value: 1
+  - name: "TargetsAbsent: one of two clusters disappears"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '0x10'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '1x10'}
+      - {series: 'up{job="m",instance="n1"}', values: '1 1 stale'}
+      - {series: 'mainstem_build_info{job="m",instance="n1"}', values: '1 1 stale'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing",job="m",severity="critical"}'
+            value: 1
+  - name: "TargetsAbsent: a pod gets a new address"
+    interval: 1m
+    input_series:
+      - {series: 'up{job="mainstem",instance="n1"}', values: '1 1 stale'}
+      - {series: 'up{job="mainstem",instance="n2"}', values: '_ _ _ 1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing"}'
+        eval_time: 8m
         exp_samples: []

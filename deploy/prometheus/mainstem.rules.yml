@@ -1,8 +1,12 @@
-# Recording rules and alerts of Mainstem. The labels job and namespace identify a cluster. The annotation
-# runbook_url is a path in this repository: add the URL of your copy in front of it.
+# Recording rules and alerts of Mainstem. The labels job and namespace identify a cluster. Prometheus serves the
+# runbooks if you start it with --web.user-assets; see docs/guides/monitoring.md.
 groups:
   - name: mainstem-records
     rules:
+      # The targets that are nodes: their job has "mainstem" in its name, or they were nodes within the last day.
+      - record: mainstem:up
+        expr: >-
+          up{job=~".*mainstem.*"} or (up and on (namespace, job, instance) last_over_time(mainstem_build_info[1d]))
       - record: mainstem:append_errors:ratio_rate5m
         expr: >-
           sum by (namespace, job) (rate(mainstem_http_requests_total{operation="append",code=~"5.."}[5m]))
@@ -28,6 +32,34 @@ groups:
 
   - name: mainstem-alerts
     rules:
+      - alert: MainstemAllNodesDown
+        expr: >-
+          max by (namespace, job) (mainstem:up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} responds"
+          description: "Prometheus cannot read the metrics of any node. The cluster probably serves no requests."
+          runbook_url: "{{ $externalURL }}/user/runbooks/AllNodesDown.md"
+      - alert: MainstemScrapeFailed
+        expr: >-
+          mainstem:up == 0 and on (namespace, job) mainstem:up == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} returns no metrics"
+          description: "The node is down, or Prometheus cannot reach it. Alerts about its disk and data cannot fire."
+          runbook_url: "{{ $externalURL }}/user/runbooks/ScrapeFailed.md"
+      - alert: MainstemTargetsAbsent
+        expr: >-
+          (group by (namespace, job) (last_over_time(mainstem:up[1d])) unless on (namespace, job) mainstem:up)
+          or on () absent(mainstem:up)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus finds no node of {{ or $labels.job "Mainstem" }}'
+          description: "All nodes were removed, or the scrape configuration is wrong. No other alert can fire."
+          runbook_url: "{{ $externalURL }}/user/runbooks/TargetsAbsent.md"
       - alert: MainstemNoLeader
         expr: >-
           max by (namespace, job) (mainstem_raft_has_leader) == 0
@@ -36,7 +68,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no leader"
           description: "The cluster rejects all writes, and all reads that must return the latest data."
-          runbook_url: docs/runbooks/NoLeader.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/NoLeader.md"
       - alert: MainstemQuorumAtRisk
         expr: >-
           max by (namespace, job) (mainstem_raft_failure_tolerance) == 0 and max by (namespace, job) (mainstem_raft_voters) > 1
@@ -45,7 +77,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} does not tolerate another failure"
           description: "If one more voter fails, the cluster rejects all writes."
-          runbook_url: docs/runbooks/QuorumAtRisk.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/QuorumAtRisk.md"
       - alert: MainstemMemberDown
         expr: >-
           max by (namespace, job, member) (mainstem_member_reachable) == 0
@@ -54,7 +86,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} is unreachable"
           description: "No other member has received a response from it for two minutes."
-          runbook_url: docs/runbooks/MemberDown.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/MemberDown.md"
       - alert: MainstemLeaderFlapping
         expr: >-
           max by (namespace, job) (increase(mainstem_raft_leader_changes_total[15m])) > 6
@@ -62,7 +94,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} changes its leader too often"
           description: "The leader changed {{ $value | humanize }} times in 15 minutes. Each change delays writes."
-          runbook_url: docs/runbooks/LeaderFlapping.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/LeaderFlapping.md"
       - alert: MainstemFsyncSlow
         expr: >-
           histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(mainstem_fsync_seconds_bucket{store="log"}[5m]))) > 0.1
@@ -71,7 +103,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
           description: "1 % of the fsync calls for the log take {{ $value | humanizeDuration }} or longer. Every write waits for them."
-          runbook_url: docs/runbooks/FsyncSlow.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/FsyncSlow.md"
       - alert: MainstemApplyLag
         expr: >-
           max by (namespace, job, member) (mainstem_member_lag_entries) > 1000 unless max by (namespace, job, member) (mainstem_member_reachable) == 0
@@ -80,7 +112,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.job }} is behind"
           description: "It is {{ $value | humanize }} log entries behind the other members. It is not ready, so clients use the other nodes."
-          runbook_url: docs/runbooks/ApplyLag.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/ApplyLag.md"
       - alert: MainstemDiskWillFill
         expr: >-
           predict_linear(mainstem_disk_free_bytes[6h], 24 * 3600) < 0 and mainstem_disk_free_bytes / mainstem_disk_total_bytes < 0.5
@@ -89,7 +121,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
           description: "The forecast uses the last six hours. When the disk is full, the cluster rejects creates and appends."
-          runbook_url: docs/runbooks/DiskWillFill.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/DiskWillFill.md"
       - alert: MainstemDiskWatermark
         expr: >-
           max by (namespace, job, instance) (mainstem_disk_watermark) == 1
@@ -98,7 +130,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full"
           description: "The free space is below the soft limit. Below the hard limit, the cluster rejects creates and appends."
-          runbook_url: docs/runbooks/DiskWatermark.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/DiskWatermark.md"
       - alert: MainstemDiskWatermark
         expr: >-
           max by (namespace, job, instance) (mainstem_disk_watermark) == 2
@@ -107,7 +139,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
           description: "All nodes of the cluster reject creates and appends with status 507."
-          runbook_url: docs/runbooks/DiskWatermark.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/DiskWatermark.md"
       - alert: MainstemReplicaDivergence
         expr: >-
           max by (namespace, job, instance) (mainstem_replica_damaged) == 1 or sum by (namespace, job, instance) (increase(mainstem_scrub_mismatch_total[1h])) > 0
@@ -115,7 +147,7 @@ groups:
         annotations:
           summary: "The data of {{ $labels.instance }} differs from the other replicas"
           description: "Replicas differ at the same index of the log, or the node has stopped serving reads because its data is damaged."
-          runbook_url: docs/runbooks/ReplicaDivergence.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/ReplicaDivergence.md"
       - alert: MainstemCorruptionDetected
         expr: >-
           sum by (namespace, job, instance, store) (increase(mainstem_corruption_total[1h])) > 0
@@ -123,7 +155,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has damaged data"
           description: "The node found a wrong checksum in its {{ $labels.store }}."
-          runbook_url: docs/runbooks/CorruptionDetected.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/CorruptionDetected.md"
       - alert: MainstemCertificateExpiry
         expr: >-
           min by (namespace, job, instance, use) (mainstem_certificate_expiry_timestamp_seconds) - time() < 14 * 86400
@@ -132,7 +164,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires soon"
           description: "The certificate for {{ $labels.use }} expires in {{ $value | humanizeDuration }}."
-          runbook_url: docs/runbooks/CertificateExpiry.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/CertificateExpiry.md"
       - alert: MainstemCertificateExpiry
         expr: >-
           min by (namespace, job, instance, use) (mainstem_certificate_expiry_timestamp_seconds) - time() < 2 * 86400
@@ -141,7 +173,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two days"
           description: "The certificate for {{ $labels.use }} expires in {{ $value | humanizeDuration }}."
-          runbook_url: docs/runbooks/CertificateExpiry.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/CertificateExpiry.md"
       - alert: MainstemBackupStale
         expr: >-
           time() - (max by (namespace, job) (mainstem_last_backup_timestamp_seconds) > 0) > 26 * 3600
@@ -150,7 +182,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has no recent backup"
           description: "The last backup was made {{ $value | humanizeDuration }} ago."
-          runbook_url: docs/runbooks/BackupStale.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/BackupStale.md"
       - alert: MainstemAppendErrorBudgetBurn
         expr: >-
           mainstem:append_errors:ratio_rate5m > 14.4 * 0.001 and mainstem:append_errors:ratio_rate1h > 14.4 * 0.001
@@ -159,7 +191,7 @@ groups:
         annotations:
           summary: "Many appends to {{ $labels.job }} fail"
           description: "{{ $value | humanizePercentage }} of all appends fail with a 5xx status. At this rate, the error budget of 0.1 % per month lasts two days."
-          runbook_url: docs/runbooks/AppendErrorBudgetBurn.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/AppendErrorBudgetBurn.md"
       - alert: MainstemAppendErrorBudgetBurn
         expr: >-
           mainstem:append_errors:ratio_rate30m > 6 * 0.001 and mainstem:append_errors:ratio_rate6h > 6 * 0.001
@@ -168,7 +200,7 @@ groups:
         annotations:
           summary: "Some appends to {{ $labels.job }} fail"
           description: "{{ $value | humanizePercentage }} of all appends fail with a 5xx status. At this rate, the error budget of 0.1 % per month lasts five days."
-          runbook_url: docs/runbooks/AppendErrorBudgetBurn.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/AppendErrorBudgetBurn.md"
       - alert: MainstemDeliveryLag
         expr: >-
           histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(mainstem_live_delivery_seconds_bucket[5m]))) > 1 or max by (namespace, job, instance) (mainstem_subscriptions_oldest_pending_seconds) > 3600
@@ -177,7 +209,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} delivers data late"
           description: "Live readers or a subscription have waited {{ $value | humanizeDuration }} for data that is available."
-          runbook_url: docs/runbooks/DeliveryLag.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/DeliveryLag.md"
       - alert: MainstemClockSkew
         expr: >-
           max by (namespace, job, member) (abs(mainstem_member_clock_offset_seconds)) > 1
@@ -186,4 +218,4 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.member }} is wrong"
           description: "It differs from the clock of another member by {{ $value | humanizeDuration }}."
-          runbook_url: docs/runbooks/ClockSkew.md
+          runbook_url: "{{ $externalURL }}/user/runbooks/ClockSkew.md"

@@ -70,7 +70,38 @@ func TestPrometheusReadsTheCluster(t *testing.T) {
 		t.Logf("evaluated %d expressions; these have no result: %q", len(expressions), keys(empty))
 		return nil
 	})
+	p.waitForValue(t, expressions["panel Writes accepted A"], "1")
+	p.waitForValue(t, expressions["panel Nodes that may fail A"], "1")
 	checkAlertsAfterFailure(t, p, c)
+	checkOutage(t, p, c, expressions)
+}
+
+// checkOutage kills the other nodes. It checks the dashboard, the alert and the link to its runbook.
+func checkOutage(t *testing.T, p *prometheusServer, c *harness.Cluster, expressions map[string]string) {
+	t.Helper()
+	c.Leader().Kill()
+	p.waitForValue(t, expressions["panel Writes accepted A"], "0")
+	for _, n := range c.Nodes {
+		n.End()
+	}
+	p.waitForValue(t, expressions["panel Writes accepted A"], "-1")
+	p.waitForValue(t, `ALERTS{alertname="MainstemAllNodesDown"}`, "1")
+	a, err := p.client.Get("/user/runbooks/AllNodesDown.md", nil)
+	if err != nil || !strings.HasPrefix(string(a.Body), "# AllNodesDown") {
+		t.Errorf("runbook: got %s, error %v", a, err)
+	}
+}
+
+// waitForValue waits until an expression has exactly one result with this value.
+func (p *prometheusServer) waitForValue(t *testing.T, expr, want string) {
+	t.Helper()
+	harness.Eventually(t, evaluationTimeout, expr+" is "+want, func() error {
+		found, err := p.query(expr)
+		if err == nil && (len(found) != 1 || found[0].Value[1] != want) {
+			err = fmt.Errorf("got %v", found)
+		}
+		return err
+	})
 }
 
 // checkAlertsAfterFailure kills a follower and waits until the expressions of the alerts have a
@@ -176,7 +207,7 @@ func startPrometheus(t *testing.T, program string, c *harness.Cluster) *promethe
 	}
 	proc, err := harness.StartProcess(filepath.Join(dir, "log"), nil, program, "--config.file", path,
 		"--storage.tsdb.path", filepath.Join(dir, "data"),
-		"--web.listen-address", addr)
+		"--web.listen-address", addr, "--web.user-assets", inRepository(t, "docs"))
 	if err != nil {
 		t.Fatal(err)
 	}

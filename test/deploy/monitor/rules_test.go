@@ -37,10 +37,10 @@ func rules(t *testing.T) (all []rule) {
 }
 
 // alertNames are the names of all alerts without the prefix. docs/runbooks has a page for each.
-var alertNames = []string{"AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry", "ClockSkew",
-	"CorruptionDetected", "DeliveryLag",
+var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
+	"ClockSkew", "CorruptionDetected", "DeliveryLag",
 	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "MemberDown", "NoLeader", "QuorumAtRisk",
-	"ReplicaDivergence"}
+	"ReplicaDivergence", "ScrapeFailed", "TargetsAbsent"}
 
 func TestAlertsHaveRunbooks(t *testing.T) {
 	var seen []string
@@ -50,11 +50,11 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 		}
 		name := strings.TrimPrefix(r.Alert, "Mainstem")
 		seen = append(seen, name)
-		if want := "docs/runbooks/" + name + ".md"; r.Annotations["runbook_url"] != want {
+		if want := "{{ $externalURL }}/user/runbooks/" + name + ".md"; r.Annotations["runbook_url"] != want {
 			t.Errorf("%s: got runbook %q, want %q", name, r.Annotations["runbook_url"], want)
 			continue
 		}
-		page := read(t, filepath.FromSlash(r.Annotations["runbook_url"]))
+		page := read(t, "docs", "runbooks", name+".md")
 		for _, part := range []string{"# " + name + "\n", "\n## Check\n", "\n## Fix\n"} {
 			if !strings.Contains(page, part) {
 				t.Errorf("the runbook of %s does not contain %q", name, part)
