@@ -246,3 +246,27 @@ func TestNodesAuthenticateByDefault(t *testing.T) {
 		t.Fatalf("the chart created %v although a Secret exists", own)
 	}
 }
+
+func TestAlertsLinkToTheDocsURL(t *testing.T) {
+	rendered := render(t, validValues["runbooks"])
+	if !strings.Contains(rendered, `"https://git.example/docs/runbooks/NoLeader.md"`) ||
+		strings.Contains(rendered, "$externalURL") {
+		t.Error("the links to the runbooks do not use docsURL")
+	}
+	if _, err := tryRender(t, `metrics: {prometheusRule: {docsURL: 'https://a/"{{ x }}'}}`); err == nil {
+		t.Error("the chart accepts a URL that changes the rules")
+	}
+}
+
+func TestBackupsGoToAnObjectStore(t *testing.T) {
+	job := findKind(t, parse(t, render(t, validValues["backup"])), "CronJob")
+	container := fmt.Sprint(job.at("spec", "jobTemplate", "spec", "template", "spec", "containers"))
+	for _, want := range []string{"[backup create s3://bucket/main?region=eu-west-1]", "ADMIN_TOKEN", "name:bucket"} {
+		if !strings.Contains(container, want) {
+			t.Errorf("got %s, want %q in it", container, want)
+		}
+	}
+	if _, err := tryRender(t, "backup: {location: /tmp}"); err == nil {
+		t.Error("the chart accepts a directory, which is lost with the pod")
+	}
+}

@@ -224,6 +224,19 @@ probes:
     # @schema {"minimum": 1}
     failureThreshold: 6
 
+backup:
+  # -- Destination of scheduled backups: an s3://, gs:// or azblob:// URL. Empty: no CronJob.
+  # @schema {"pattern": "^((s3|gs|azblob)://.+)?$"}
+  location: ""
+  # -- Schedule of the CronJob, in UTC. An alert fires if the last backup is older than 26 hours.
+  # @schema {"minLength": 1}
+  schedule: "17 2 * * *"
+  # -- Secret whose keys become environment variables of the backup, such as AWS_ACCESS_KEY_ID.
+  existingSecret: ""
+  # -- Seconds after which Kubernetes stops a backup, so that the next one can start.
+  # @schema {"minimum": 1}
+  timeoutSeconds: 21600
+
 metrics:
   serviceMonitor:
     # -- Create a ServiceMonitor for the Prometheus Operator.
@@ -237,6 +250,9 @@ metrics:
   prometheusRule:
     # -- Create a PrometheusRule with the alerts. Each alert has a runbook in docs/runbooks.
     enabled: false
+    # -- URL of the directory docs in your copy of the repository, for links to runbooks. Empty: Prometheus serves them.
+    # @schema {"pattern": "^(https?://[A-Za-z0-9._~:/%@+-]+)?$"}
+    docsURL: ""
     # -- Labels of the PrometheusRule. Prometheus selects it by them.
     # @schema {"additionalProperties": {"type": "string"}}
     labels: {}

@@ -105,6 +105,17 @@ monitoring:
         matchLabels:
           name: monitoring
 
+backup:
+  backup:
+    location: s3://bucket/main?region=eu-west-1
+    existingSecret: bucket
+
+runbooks:
+  metrics:
+    prometheusRule:
+      enabled: true
+      docsURL: https://git.example/docs/
+
 network policy:
   networkPolicy:
     clients:

@@ -10,5 +10,9 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- .Files.Get "files/mainstem.rules.yml" | nindent 2 }}
+  {{- $rules := .Files.Get "files/mainstem.rules.yml" }}
+  {{- with .Values.metrics.prometheusRule.docsURL }}
+  {{- $rules = replace "{{ $externalURL }}/user" (trimSuffix "/" .) $rules }}
+  {{- end }}
+  {{- $rules | nindent 2 }}
 {{- end }}
