@@ -26,12 +26,14 @@ func TestNodeOfVersionBefore010IsRefused(t *testing.T) {
 
 func TestConflictsAreConfirmedLimitedAndForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := events{&Discovery{cfg: Config{NodeID: "a"}, self: Node{ClusterID: "own"}, log: slog.New(slog.DiscardHandler)}}
+		d := events{&Discovery{cfg: Config{NodeID: "a"}, self: Node{ClusterID: "own"},
+			log: slog.New(slog.DiscardHandler)}}
 		twin := &memberlist.Node{Name: "a", Meta: []byte(`{"i":"a","p":"twin:1","f":1}`)}
 		for _, want := range []int{0, ConflictsMax} {
 			d.NotifyConflict(twin, twin)
 			for i := range 10 * ConflictsMax {
-				d.NotifyAlive(&memberlist.Node{Name: "o", Meta: fmt.Appendf(nil, `{"i":"o","p":"o:1","f":1,"c":"%d"}`, i)})
+				d.NotifyAlive(&memberlist.Node{Name: "o",
+					Meta: fmt.Appendf(nil, `{"i":"o","p":"o:1","f":1,"c":"%d"}`, i)})
 			}
 			got := d.Conflicts()
 			if len(got) != want || want > 0 && (got[0].Kind != DuplicateNodeID || got[1].Kind != OtherCluster) {
