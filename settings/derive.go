@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"mainstem/peer/peertls"
+	"mainstem/storage"
 )
 
 // memTableBytesMax is the size of the largest memtable that Pebble supports.
@@ -35,7 +36,7 @@ func (l *Loaded) derive(command string) {
 	if len(c.TLS.ALPN) == 0 {
 		c.TLS.ALPN = c.TLS.alpnOfVersions()
 	}
-	c.Cluster.NodeID = cmp.Or(c.Cluster.NodeID, hostName())
+	c.Cluster.NodeID = c.nodeID()
 	if command == Dev {
 		c.Cluster.NodeID = "dev"
 		c.Storage.Temporary = c.Storage.DataDir == "" && !c.Storage.InMemory()
@@ -57,6 +58,16 @@ func (l *Loaded) derive(command string) {
 	}
 	c.Peers.TLS.NodeID, c.Peers.TLS.Host = c.Cluster.NodeID, c.Peers.Host()
 	c.Tracing.NodeID = c.Cluster.NodeID
+}
+
+// nodeID returns the configured ID, or else the one in the data directory, or else the host name. Each
+// new container on a volume has another host name.
+func (c *Config) nodeID() string {
+	id := c.Cluster.NodeID
+	if id == "" && c.Storage.DataDir != "" && !c.Storage.InMemory() {
+		id = storage.StoredNodeID(storage.Dir(c.Storage.DataDir))
+	}
+	return cmp.Or(id, hostName())
 }
 
 // hostName returns the name of this machine, or "" if it has none.

@@ -92,7 +92,7 @@ func clusterSettings(c *Config) []setting {
 		{key: "cluster.node_id", flag: "node-id", command: Serve,
 			value: text(&c.Cluster.NodeID),
 			usage: "Name of the node, which must be unique in the cluster. The data directory stores it, and it cannot " +
-				"change later. Default: the host name."},
+				"change later. Default: the stored name, or the host name at the first start."},
 		{key: "cluster.peer_address", flag: "peer-addr", def: "127.0.0.1:4438", command: Serve,
 			value: address(&c.Peers.Addr),
 			usage: "Address on which the node accepts connections from other nodes. Without a join token, the node " +

@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -59,7 +58,7 @@ func (c *Config) validate(command, profile string) (problems []error) {
 	if command != Serve {
 		return problems
 	}
-	if err := validateNodeID(cmp.Or(c.Cluster.NodeID, hostName())); err != nil {
+	if err := validateNodeID(c.nodeID()); err != nil {
 		problems = append(problems, err)
 	}
 	return append(problems, c.validatePeers()...)

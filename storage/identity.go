@@ -42,6 +42,16 @@ func ReadIdentity(fs vfs.FS, dir Dir) (id Identity, found bool, err error) {
 	return id, true, nil
 }
 
+// StoredNodeID returns the node ID in a directory on the local disk, or "" if it cannot read one. It does
+// not change or lock the directory. ClaimIdentity reports why an identity cannot be read.
+func StoredNodeID(dir Dir) string {
+	id, _, err := ReadIdentity(vfs.Default, dir)
+	if err != nil {
+		return ""
+	}
+	return id.NodeID
+}
+
 // checkNoData returns an error if the directory has data although node.json is missing.
 func checkNoData(fs vfs.FS, dir Dir) error {
 	for _, path := range [...]string{dir.Stable(), dir.Log(), dir.Database(), dir.Snapshots()} {

@@ -1,0 +1,27 @@
+package settings
+
+import (
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/storage"
+)
+
+func TestDefaultNodeIDIsTheStoredOne(t *testing.T) {
+	dirOf := func(id string) string {
+		dir := t.TempDir()
+		if err := storage.ClaimIdentity(vfs.Default, storage.Dir(dir), id); err != nil {
+			t.Fatal(err)
+		}
+		return "--data-dir=" + dir
+	}
+	for want, args := range map[string][]string{"stored": nil, "given": {"--node-id=given"}} {
+		l, err := load(t, Serve, append(args, dirOf("stored")), nil)
+		if err != nil || l.Cluster.NodeID != want || l.Peers.TLS.NodeID != want {
+			t.Fatalf("got %q, for TLS %q, error %v, want %q", l.Cluster.NodeID, l.Peers.TLS.NodeID, err, want)
+		}
+	}
+	_, err := load(t, Serve, []string{dirOf("../other")}, nil)
+	wantError(t, err, "is not valid")
+}
