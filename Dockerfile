@@ -1,5 +1,5 @@
 # syntax=docker/dockerfile:1
-# The image contains the program, CA certificates and time zones, and nothing else.
+# The image contains the program, licences, CA certificates and time zones, and nothing else.
 #
 # The argument PARTS selects where these files come from: with "build", this file builds them; with
 # "host", deploy/image.sh has written them to the directory bin/image.
@@ -12,7 +12,7 @@ RUN go mod download
 COPY . .
 ARG VERSION=dev
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/mainstem ./cmd/mainstem \
- && mkdir -p /out/data /out/tmp && chmod 1777 /out/tmp \
+ && mkdir -p /out/data /out/tmp /out/licenses && chmod 1777 /out/tmp && cp LICENSE NOTICE /out/licenses/ \
  && cp /etc/ssl/certs/ca-certificates.crt /usr/local/go/lib/time/zoneinfo.zip /out/
 
 FROM scratch AS host
@@ -29,6 +29,7 @@ LABEL org.opencontainers.image.title="mainstem" \
       org.opencontainers.image.revision="${REVISION}"
 COPY --from=parts /out/ca-certificates.crt /etc/ssl/certs/
 COPY --from=parts /out/zoneinfo.zip /usr/share/zoneinfo.zip
+COPY --from=parts /out/licenses /licenses
 COPY --from=parts /out/mainstem /mainstem
 COPY --from=parts --chown=65532:65532 /out/data /data
 COPY --from=parts /out/tmp /tmp

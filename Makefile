@@ -1,20 +1,21 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || cat VERSION 2>/dev/null || echo dev)
+# Only make release omits the commit.
+VERSION ?= $(shell cat VERSION)$(addprefix +,$(shell git describe --always --dirty --exclude '*' 2>/dev/null))
 GO      ?= go
 FUZZTIME ?= 5s
 
 # All targets, and the tests that build programs, use the same flags. Each package is then compiled once.
 # make check runs vet.
-export CGO_ENABLED ?= 0
+export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
 
 # All packages except the end-to-end tests, which need the binary. Only targets that use the list compute it.
 PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
 
 .PHONY: help build dev cluster docs check test test-short test-faults test-deploy battery chaos soak
-.PHONY: monitor-test backup-test image bench bench-compare mutants fuzz rename-module clean
+.PHONY: monitor-test backup-test image release bench bench-compare mutants fuzz rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -32,15 +33,7 @@ dev: build ## run one node on http://127.0.0.1:4437; its data is deleted at the 
 	@exec bin/mainstem dev
 
 cluster: build ## run three nodes on http://127.0.0.1:4437, :4447 and :4457 with data in .data; Ctrl-C stops them
-	@set -m; mkdir -p .data; pids=""; \
-	for n in 1 2 3; do \
-	  port=$$((4427 + 10 * n)); \
-	  bin/mainstem serve --node-id "n$$n" --data-dir ".data/n$$n" --addr "127.0.0.1:$$port" \
-	    --peer-addr "127.0.0.1:$$((port + 1))" --gossip-addr "127.0.0.1:$$((port + 2))" \
-	    --join 127.0.0.1:4439,127.0.0.1:4449,127.0.0.1:4459 --bootstrap-expect 3 & pids="$$pids $$!"; \
-	done; \
-	set +m; trap 'trap "" INT TERM; kill -TERM $$pids 2>/dev/null; wait; exit 0' INT TERM; \
-	wait
+	@exec deploy/cluster.sh
 
 docs: ## generate docs/command-line.md, docs/configuration.md and the pages of the Helm chart
 	@for page in command-line configuration; do \
@@ -96,11 +89,12 @@ mutants: build ## check that the tests detect deliberate bugs, and write the tab
 # Uses new namespaces if possible, because the tests need fixed ports and addresses. The first run builds the
 # programs for the tests.
 ALONE := unshare --mount --net --pid --fork --mount-proc --kill-child --propagation private
-test-deploy: build monitor-test backup-test ## test the Helm chart, also with the controllers of Kubernetes
+test-deploy: build monitor-test backup-test ## test the release and the Helm chart; the first run builds Kubernetes
 	$(GO) test -c -o bin/deploy.test ./test/deploy
 	@tools=$$(test/deploy/setup.sh) && cd test/deploy && \
+	  MAINSTEM_DEPLOY=$$tools ../../bin/deploy.test -test.timeout 20m -test.v -test.run TestMakeRelease && \
 	  $$($(ALONE) true 2>/dev/null && echo $(ALONE) env MAINSTEM_DEPLOY_ALONE=1) \
-	  env MAINSTEM_DEPLOY=$$tools ../../bin/deploy.test -test.timeout 30m -test.v
+	  env MAINSTEM_DEPLOY=$$tools ../../bin/deploy.test -test.timeout 30m -test.v -test.skip TestMakeRelease
 
 # Also uses a new network namespace if possible.
 monitor-test: build ## test alerts, dashboard and metrics with Prometheus, the compose file and the image
@@ -113,7 +107,10 @@ backup-test: build ## test a backup of one gigabyte
 	MAINSTEM_BATTERY=1 MAINSTEM_BACKUP_MB=1024 $(GO) test -count=1 -timeout 20m -v -run '^TestBackupAndRestore$$' ./test
 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image
-	deploy/image.sh
+	VERSION=$(VERSION) deploy/image.sh
+
+release: ## build programs, packages, image and chart in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
+	@deploy/release.sh
 
 bench: build ## run the benchmarks (30 minutes on a machine without other load) and write docs/benchmarks.md
 	test/bench/setup.sh
@@ -147,5 +144,5 @@ rename-module: ## change the module path: make rename-module MODULE=example.org/
 	  's{(?<=["`])\Q$$ENV{OLD}\E(?=/)|(?<=-require |-replace )\Q$$ENV{OLD}\E(?=[=@])}{$$ENV{NEW}}g' docs/guides/go.md && \
 	echo "the module is now $(MODULE); it was $$old"
 
-clean: ## delete bin and .data
-	rm -rf bin .data
+clean: ## delete bin, dist and .data
+	rm -rf bin dist .data

@@ -5,6 +5,8 @@
 #   PARTS    with the value host, the script compiles the program on this machine and copies the CA
 #            certificates and time zones of this machine, so that no base image is downloaded
 #   ENGINE   command with options, for example 'podman --storage-driver vfs'
+#   FILES    for PARTS=host: a directory from deploy/release.sh with the program and its licences
+# The arguments are further options for the build.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -22,7 +24,13 @@ fi
 if [ "$PARTS" = host ]; then
   out=bin/image
   rm -rf "$out" && mkdir -p "$out/data" "$out/tmp" && chmod 1777 "$out/tmp"
-  CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$out/mainstem" ./cmd/mainstem
+  mkdir "$out/licenses" && cp LICENSE NOTICE "$out/licenses/"
+  if [ -n "${FILES:-}" ]; then
+    cp "$FILES/mainstem" "$out/"
+    cp "$FILES/THIRD_PARTY_LICENSES" "$out/licenses/"
+  else
+    CGO_ENABLED=0 GOOS=linux go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$out/" ./cmd/mainstem
+  fi
   cp "$(go env GOROOT)/lib/time/zoneinfo.zip" "$out/"
   for f in /etc/ssl/certs/ca-certificates.crt /etc/pki/tls/certs/ca-bundle.crt /etc/ssl/cert.pem; do
     if [ -e "$f" ]; then cp -L "$f" "$out/ca-certificates.crt"; break; fi
@@ -35,4 +43,5 @@ fi
 
 format=()
 case $ENGINE in *podman*|*buildah*) format=(--format docker) ;; esac # the default format, OCI, does not support health checks
-$ENGINE build "${format[@]}" --build-arg "PARTS=$PARTS" --build-arg "VERSION=$VERSION" --build-arg "REVISION=$revision" -t "$IMAGE" .
+$ENGINE build ${format[@]+"${format[@]}"} --build-arg "PARTS=$PARTS" --build-arg "VERSION=$VERSION" \
+  --build-arg "REVISION=$revision" -t "$IMAGE" "$@" .

@@ -18,9 +18,9 @@ clusterDomain: cluster.local
 commonLabels: {}
 
 image:
-  # -- Image without tag.
+  # -- Image without tag. Build and push it first: see docs/releases.md. `make release` sets it in the packaged chart.
   # @schema {"minLength": 1}
-  repository: ghcr.io/mainstem/mainstem
+  repository: localhost/mainstem
   # -- Tag of the image. The default is the appVersion of the chart.
   tag: ""
   # -- Digest of the image (`sha256:…`). If it is set, the tag is ignored.

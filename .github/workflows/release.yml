@@ -1,0 +1,62 @@
+# Tests a tag, builds the release, pushes the image and publishes the files. See docs/releases.md.
+name: release
+
+on:
+  push:
+    tags: ["v[0-9]*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # a test upgrades from the previous release
+          persist-credentials: false
+      - name: Compare the tag with VERSION and CHANGELOG.md
+        run: |
+          if [ "$GITHUB_REF_NAME" != "v$(cat VERSION)" ] || ! grep -qxF "## $(cat VERSION)" CHANGELOG.md; then
+            echo "VERSION or CHANGELOG.md does not match $GITHUB_REF_NAME. Update them, and create the tag again."
+            exit 1
+          fi
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true, cache: false}
+      - name: Run all tests as root, because they mount disks and create networks
+        run: sudo env "PATH=$PATH" .ci/run
+
+  release:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true, cache: false}
+      - name: Log in to the registry
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+        run: |
+          : "${REGISTRY:?set this variable of the repository; see docs/releases.md}"
+          buildah login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_PASSWORD"
+      - name: Build the files and push the image
+        env:
+          REGISTRY: ${{ vars.REGISTRY }}
+        run: make release PUSH=1
+      - name: Follow the README with the packaged program
+        run: test/tour.sh dist
+      - name: Publish the files
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          awk -v version="$(cat VERSION)" '/^## / { found = $2 == version; next } found' CHANGELOG.md |
+            gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file - dist/*

@@ -1,0 +1,23 @@
+# The deb and rpm packages. deploy/release.sh copies this directory next to the program and runs nfpm there.
+name: mainstem
+version: ${VERSION}
+arch: ${ARCH}
+section: database
+maintainer: The Mainstem Authors
+license: Apache-2.0
+description: A clustered, replicated store of append-only streams
+recommends: [ca-certificates]
+contents:
+  - {src: mainstem, dst: /usr/bin/mainstem}
+  - {src: mainstem.service, dst: /usr/lib/systemd/system/mainstem.service}
+  - {src: mainstem.toml, dst: /etc/mainstem/mainstem.toml, type: config|noreplace}
+  - {src: LICENSE, dst: /usr/share/doc/mainstem/copyright}
+  - {src: NOTICE, dst: /usr/share/doc/mainstem/NOTICE}
+  - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/mainstem/THIRD_PARTY_LICENSES}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/mainstem/CHANGELOG.md}
+scripts:
+  postinstall: postinstall.sh
+  preremove: preremove.sh
+overrides:
+  deb: {depends: [passwd]}
+  rpm: {depends: [/usr/sbin/useradd]}

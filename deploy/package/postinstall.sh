@@ -1,0 +1,15 @@
+#!/bin/sh
+# Does not start the node, because a node without cluster settings creates a cluster of its own.
+# Does not restart it either, because the nodes of a cluster must restart one after the other.
+set -e
+getent group mainstem >/dev/null || groupadd --system mainstem
+getent passwd mainstem >/dev/null ||
+  useradd --system --gid mainstem --home-dir /var/lib/mainstem --shell /usr/sbin/nologin mainstem
+if [ -d /run/systemd/system ]; then
+  systemctl daemon-reload
+  if systemctl --quiet is-active mainstem; then
+    echo "The previous version still runs. On one node after the other, run: systemctl restart mainstem"
+    exit 0
+  fi
+fi
+echo "Edit /etc/mainstem/mainstem.toml, then run: systemctl enable --now mainstem"
