@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that the end-to-end tests need, in addition to Go, Node.js and make: the npm packages of
-# test/conformance and examples, strace, haproxy, nginx, ruby and chromium. Does not change installed programs.
-# Without ruby and chromium, some tests are skipped.
+# test/conformance and examples, strace, haproxy, nginx, ruby, chromium, zsh and rpm. Does not change installed
+# programs. Without the last four, some tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -28,7 +28,7 @@ for program in haproxy nginx; do
   # The package starts a service, which the tests do not need.
   "${as_root[@]}" systemctl disable --now "$program" 2>/dev/null || true
 done
-for program in ruby chromium; do
+for program in ruby chromium zsh rpm; do
   command -v "$program" >/dev/null || install "$program" ||
     echo "could not install $program: the test that needs it is skipped" >&2
 done

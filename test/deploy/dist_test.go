@@ -1,0 +1,91 @@
+package deploy
+
+import (
+	"debug/elf"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// TestMakeRelease builds a release for this machine and reads each file with the program for its format.
+// make test-deploy runs it with access to the network, because the release downloads its tools.
+func TestMakeRelease(t *testing.T) {
+	helm, root, dist := tool(t, "helm"), harness.Root(t), t.TempDir()
+	content, err := os.ReadFile(filepath.Join(root, "VERSION"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	version := strings.TrimSpace(string(content))
+	name, image := "mainstem_"+version+"_linux_"+runtime.GOARCH, "mainstem_"+version+"_image.tar"
+	if _, err := run("", "make", "-C", root, "release", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+dist,
+		"REGISTRY=registry.example/team"); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dist)
+	files := []string{"/usr/bin/mainstem", "/usr/lib/systemd/system/mainstem.service", "/etc/mainstem/mainstem.toml"}
+	for what, c := range map[string]struct {
+		needs, command string
+		want           []string
+	}{
+		"checksums": {"sha256sum", "sha256sum -c checksums.txt", []string{".deb: OK", ".rpm: OK", ".tgz: OK"}},
+		"archive":   {"tar", "tar -xzf $0.tar.gz; ./mainstem --version", []string{"mainstem " + version + " "}},
+		"licences": {"tar", "tar -xzOf $0.tar.gz NOTICE THIRD_PARTY_LICENSES",
+			[]string{"The Mainstem Authors", "hashicorp/raft@", "The Go Authors"}},
+		"SBOM": {"cat", "cat $0.cdx.json", []string{"CycloneDX", "pkg:golang/github.com/hashicorp/raft@"}},
+		"deb":  {"dpkg-deb", "dpkg-deb --contents $0.deb", files},
+		"rpm":  {"rpm", "rpm --checksig $0.rpm; rpm -qlp $0.rpm", files},
+		"settings": {"dpkg-deb", "dpkg-deb -x $0.deb .; usr/bin/mainstem config check --config ." + files[2],
+			[]string{"ok"}},
+		"image": {"buildah", `b="buildah --root $PWD/images --runroot $PWD/run --storage-driver vfs"
+			$b inspect "$($b pull --quiet oci-archive:` + image + `)"; $b rmi --all`,
+			[]string{`"architecture": "` + runtime.GOARCH, `image.version": "` + version + `"`}},
+		"chart": {helm, "$1 template mainstem-" + version + ".tgz --kube-version " + kubeVersion,
+			[]string{"registry.example/team/mainstem:" + version}},
+		"version of the source chart": {helm, "$1 show chart " + filepath.Join(root, "deploy/helm/mainstem"),
+			[]string{"appVersion: " + version + "\n"}},
+	} {
+		t.Run(what, func(t *testing.T) {
+			if _, err := exec.LookPath(c.needs); err != nil {
+				t.Skipf("SKIPPED: %v", err)
+			}
+			got, err := run("", "sh", "-ec", c.command, name, helm)
+			for _, want := range c.want {
+				if err != nil || !strings.Contains(got, want) {
+					t.Fatalf("got %.2000q, %v, want %q in it", got, err, want)
+				}
+			}
+		})
+	}
+	program, err := elf.Open("mainstem")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer program.Close()
+	if program.Section(".interp") != nil {
+		t.Error("the program is not static")
+	}
+	out, err := run("", filepath.Join(root, "test", "tour.sh"), dist, "bash", harness.FreeAddr(t))
+	t.Log(out)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestReleaseScriptRejectsInvalidVariables(t *testing.T) {
+	for variable, want := range map[string]string{
+		"REGISTRY=a|b":            "use a host and a path",
+		"PLATFORMS=linux/../x":    "PLATFORMS contains",
+		"PUSH=1":                  "cannot push the image",
+		"DIST=" + harness.Root(t): "is not empty",
+	} {
+		_, err := run("", "env", "DIST="+t.TempDir(), "PLATFORMS=darwin/arm64", variable, "../../deploy/release.sh")
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", variable, err, want)
+		}
+	}
+}
