@@ -1,19 +1,19 @@
-// A reader stops during an answer, and a second reader continues at its offset. No Redis is needed.
+// The API of resumable-stream, without Redis. A reader stops during an answer and resumes it on another server.
 import assert from "node:assert/strict"
-import { stream } from "@durable-streams/client"
+import { text } from "node:stream/consumers"
 import { fakeModel, origin, words } from "./lib/demo.mjs"
-import { startWriter } from "./lib/writer.mjs"
+import { createResumableStreamContext } from "./lib/resumable-stream.mjs"
 
-const url = `${origin}/v1/stream/chat/${crypto.randomUUID()}`
-const { done } = await startWriter(url, fakeModel(), { will: "[incomplete]" })
-await new Promise((resolve) => setTimeout(resolve, 1000))
+const options = { url: `${origin}/v1/stream`, waitUntil: null }
+const one = createResumableStreamContext(options), other = createResumableStreamContext(options)
+const id = crypto.randomUUID()
 
-const first = await stream({ url, live: false })
-const received = await first.json()
-console.log(`The first reader got ${received.length} words and stopped at ${first.offset}.`)
+const first = (await one.createNewResumableStream(id, () => ReadableStream.from(fakeModel()))).getReader()
+const { value: start } = await first.read()
+await first.cancel()
+console.log(`The reader stopped after ${start.length} characters.`)
 
-const second = await stream({ url, offset: first.offset, live: "sse", json: true })
-for await (const word of second.jsonStream()) received.push(word)
-await done
-assert.deepEqual(received, words)
-console.log(`Together, the readers got each of the ${words.length} words once.`)
+const rest = await text(await other.resumeExistingStream(id, start.length))
+assert.equal(start + rest, words.join(""))
+assert.equal(await other.hasExistingStream(id), "DONE")
+console.log(`The reader resumed and got each of the ${words.length} words once.`)

@@ -1,11 +1,11 @@
 // The transport for TanStack AI keeps a whole chat in one stream. Two tabs follow the same answer.
-// This package can store a token twice if the response to an append is lost: see docs/ai.md.
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { json } from "node:stream/consumers"
 import { durableStreamConnection, toDurableChatSessionResponse } from "@durable-streams/tanstack-ai-transport"
 import { fakeModel, origin, words } from "./lib/demo.mjs"
+import { writerFetch } from "./lib/writer.mjs"
 
 const url = `${origin}/v1/stream/session/${crypto.randomUUID()}`
 
@@ -21,7 +21,9 @@ async function* answer() {
 
 const server = createServer(async (request, response) => {
   const { messages } = await json(request)
-  const options = { stream: { writeUrl: url }, newMessages: messages.slice(-1), responseStream: answer() }
+  // writerFetch prevents duplicate tokens. It has no will here, because a lease would close the whole chat.
+  const stream = { writeUrl: url, fetchClient: writerFetch() }
+  const options = { stream, newMessages: messages.slice(-1), responseStream: answer() }
   response.writeHead((await toDurableChatSessionResponse(options)).status).end()
 }).listen(0, "127.0.0.1")
 await once(server, "listening")
@@ -34,6 +36,7 @@ async function tab() {
   for await (const event of connect().subscribe()) {
     if (event.type === "MESSAGES_SNAPSHOT") {
       text = event.messages.find((message) => message.id === "answer")?.parts[0]?.content ?? ""
+      if (text.endsWith(words.at(-1))) return text // The tab has joined after the answer.
     }
     if (event.type === "TEXT_MESSAGE_CONTENT" && event.messageId === "answer") text += event.delta
     if (event.type === "RUN_FINISHED") return text

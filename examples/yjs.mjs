@@ -5,12 +5,13 @@ import * as Y from "yjs"
 import { fakeModel, origin, waitFor, words } from "./lib/demo.mjs"
 
 // The package adds /v1/stream to dsServerUrl.
-await new YjsServer({ host: "127.0.0.1", port: 3001, dsServerUrl: origin }).start()
+const port = Number(process.env.PORT ?? 3001)
+await new YjsServer({ host: "127.0.0.1", port, dsServerUrl: origin }).start()
 const docId = crypto.randomUUID()
 
 async function openEditor() {
   const doc = new Y.Doc()
-  const provider = new YjsProvider({ doc, docId, baseUrl: "http://127.0.0.1:3001/v1/yjs/notes" })
+  const provider = new YjsProvider({ doc, docId, baseUrl: `http://127.0.0.1:${port}/v1/yjs/notes` })
   provider.on("error", console.error)
   await waitFor("the document", () => provider.synced)
   return doc.getText("text")

@@ -1,20 +1,20 @@
-import { createServer } from "node:http"
-import { json } from "node:stream/consumers"
+import { toDurableStreamResponse } from "@durable-streams/aisdk-transport"
 import { convertToModelMessages, streamText } from "ai"
-import { origin } from "../lib/demo.mjs"
-import { startWriter } from "../lib/writer.mjs"
-import { model } from "./model.mjs"
-
-async function chat(request, response) {
-  const { messages } = await json(request)
+import { serve } from "../lib/http.mjs"
+import { protectWrites } from "../lib/writer.mjs"
+import { model, streamsUrl } from "./settings.mjs"
+const active = new Map() // URL of the current answer by chat. With several servers, use your database.
+async function POST(request) { // /api/chat
+  const { id, messages } = await request.json()
+  const writeUrl = new URL(`chat/${encodeURIComponent(id)}/${crypto.randomUUID()}`, streamsUrl)
   const answer = streamText({ model, messages: await convertToModelMessages(messages) })
-  const streamUrl = `${origin}/v1/stream/chat/${crypto.randomUUID()}`
-  const will = { type: "error", errorText: "The answer is incomplete. Ask again." }
-  const { done } = await startWriter(streamUrl, answer.toUIMessageStream(), { will })
-  done.catch(console.error)
-  response.writeHead(201, { Location: streamUrl }).end()
+  protectWrites(writeUrl, { will: { type: "error", errorText: "The answer is incomplete. Ask again." } })
+  active.set(id, writeUrl)
+  const waitUntil = (written) => written.then(() => active.get(id) === writeUrl && active.delete(id))
+  return toDurableStreamResponse({ source: answer.toUIMessageStream(), stream: { writeUrl }, waitUntil })
 }
-createServer((request, response) => chat(request, response).catch((error) => {
-  console.error(error)
-  response.writeHead(500).end()
-})).listen(3000, "127.0.0.1", () => process.send?.("ready"))
+function GET(request) { // /api/chat/ID/stream
+  const streamUrl = active.get(decodeURIComponent(new URL(request.url).pathname.split("/")[3]))
+  return streamUrl ? Response.json({ streamUrl }) : new Response(null, { status: 204 })
+}
+serve({ POST, GET })
