@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the programs that the end-to-end tests need, in addition to Go, Node.js and make: the npm packages of
-# test/conformance and examples, strace, haproxy, nginx, ruby, chromium, zsh and rpm. Does not change installed
+# test/conformance and examples, strace, python3, haproxy, nginx, ruby, chromium, zsh and rpm. Does not change installed
 # programs. Without the last four, some tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -22,6 +22,7 @@ install() {
     DEBIAN_FRONTEND=noninteractive "${as_root[@]}" apt-get install -y -qq --no-install-recommends "$@"
 }
 command -v strace >/dev/null || install strace
+command -v python3 >/dev/null || install python3
 for program in haproxy nginx; do
   if PATH=$PATH:/usr/sbin command -v "$program" >/dev/null; then continue; fi
   install "$program"

@@ -1,0 +1,193 @@
+package apps
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// The programs of these tests check their own results. Each test runs its programs at the same time,
+// because they mostly wait for the fake model.
+
+func TestExamplesRun(t *testing.T) {
+	s := startBehindHAProxy(t, "--stream-aliases=/streams,/chat")
+	for _, p := range []program{
+		startScript(t, s.origin, "examples/ai-sdk/chat.mjs"),
+		// The example application of the transport has a URL without a path, which needs the alias /chat.
+		startScript(t, s.origin, "examples/ai-sdk/chat.mjs", "DURABLE_STREAMS_URL="+s.origin),
+		startScript(t, s.origin, "examples/tanstack-ai.mjs"),
+		startScript(t, s.origin, "examples/resumable.mjs"),
+		startScript(t, s.origin, "examples/streamdb.mjs"),
+		startScript(t, s.origin, "examples/yjs.mjs", portVariable(harness.FreeAddr(t))),
+		startScript(t, s.origin, "examples/writer.py"),
+	} {
+		outputAfterSuccess(t, p)
+	}
+}
+
+func TestRecordedFrameworksWork(t *testing.T) {
+	harness.Require(t)
+	agents := harness.FreeAddr(t)
+	s := startBehindHAProxy(t, "--webhooks-allow="+agents)
+	for _, p := range []program{
+		startScript(t, s.origin, "test/apps/replay-durable-stream.mjs chat"),
+		startScript(t, s.origin, "test/apps/replay-durable-stream.mjs takeover"),
+		startScript(t, s.origin, "test/apps/replay-electric-agents.mjs", portVariable(agents)),
+	} {
+		outputAfterSuccess(t, p)
+	}
+}
+
+func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
+	const lease = 5 * time.Second // default of writerFetch
+	s := startBehindHAProxy(t)
+	for name, p := range map[string]program{
+		"AI SDK":      startScript(t, s.origin, "examples/ai-sdk/chat.mjs --kill"),
+		"TanStack AI": startScript(t, s.origin, "test/apps/replay-durable-stream.mjs kill"),
+	} {
+		took, err := time.ParseDuration(submatch(t, outputAfterSuccess(t, p), `ended (\d+) ms after`) + "ms")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%s: the stream ended %v after the kill", name, took)
+		if os.Getenv("MAINSTEM_SOAK") == "1" && took > lease+time.Second {
+			t.Errorf("%s: got %v, want at most %v", name, took, lease+time.Second)
+		}
+	}
+}
+
+func TestLostResponsesDuplicateNoTokens(t *testing.T) {
+	harness.Require(t)
+	node := harness.StartCluster(t, 3).Followers()[0]
+	python := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")
+	for _, p := range []program{
+		startScript(t, startLossyProxy(t, node.Addr), "examples/ai-sdk/chat.mjs"),
+		startScript(t, startLossyProxy(t, node.Addr), "examples/tanstack-ai.mjs"),
+		startScript(t, startLossyProxy(t, node.Addr), "examples/resumable.mjs"),
+		startScript(t, startLossyProxy(t, node.Addr), "test/apps/resumable-stream.mjs"),
+	} {
+		outputAfterSuccess(t, p)
+	}
+
+	a, err := node.Client().Read(submatch(t, outputAfterSuccess(t, python), `/v1/stream/([^?]+)`), "-1", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got, want []string
+	for i := range 50 {
+		want = append(want, fmt.Sprintf("w%d ", i+1))
+	}
+	if err := json.Unmarshal(a.Body, &got); err != nil || !slices.Equal(got, want) || !a.Closed() {
+		t.Fatalf("writer.py: got %s, want a closed stream with %q", a, want)
+	}
+}
+
+func TestDocumentedServerIsTheExample(t *testing.T) {
+	root := harness.Root(t)
+	server := fileText(t, filepath.Join(root, "examples", "ai-sdk", "server.mjs"))
+	if !strings.Contains(fileText(t, filepath.Join(root, "docs", "ai.md")), "```js\n"+server+"```") {
+		t.Fatal("docs/ai.md differs from examples/ai-sdk/server.mjs; copy the file into the page")
+	}
+	if lines := strings.Count(server, "\n"); lines > 20 {
+		t.Fatalf("the server has %d lines, want at most 20", lines)
+	}
+}
+
+// startLossyProxy returns the URL of a proxy that ends some connections after the node has responded.
+// It loses the first response and then every fifth, separately for PUT, append, heartbeat and close.
+// The test fails unless the node recognises a repeated append.
+func startLossyProxy(t *testing.T, addr string) string {
+	t.Helper()
+	var (
+		mu       sync.Mutex // guards writes
+		writes   = map[string]int{}
+		repeated atomic.Bool
+	)
+	server := httptest.NewServer(&httputil.ReverseProxy{
+		Rewrite:      func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", addr },
+		ErrorLog:     log.New(io.Discard, "", 0),
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
+		ModifyResponse: func(response *http.Response) error {
+			r := response.Request
+			if r.Method != http.MethodPut && r.Method != http.MethodPost {
+				return nil
+			}
+			if r.ContentLength > 0 && r.Header.Get("Producer-Id") != "" && response.StatusCode == http.StatusNoContent {
+				repeated.Store(true)
+			}
+			kind := fmt.Sprint(r.Method, r.ContentLength > 0, r.Header.Get("Stream-Closed"), response.StatusCode)
+			mu.Lock()
+			defer mu.Unlock()
+			writes[kind]++
+			if writes[kind]%5 == 1 {
+				return net.ErrClosed
+			}
+			return nil
+		},
+	})
+	t.Cleanup(func() {
+		server.Close()
+		if !repeated.Load() {
+			t.Error("a writer repeated no append with producer headers")
+		}
+	})
+	return server.URL
+}
+
+// startScript starts a Node.js or Python program. command has its path in the repository and its arguments.
+func startScript(t *testing.T, origin, command string, env ...string) program {
+	t.Helper()
+	args, interpreter := strings.Fields(command), "node"
+	if filepath.Ext(args[0]) == ".py" {
+		interpreter = "python3"
+	}
+	args[0] = filepath.Join(harness.Root(t), args[0])
+	return startProgram(t, append(env, "MAINSTEM_ORIGIN="+origin), interpreter, args...)
+}
+
+// outputAfterSuccess waits until the program ends with exit code 0, and returns its output.
+func outputAfterSuccess(t *testing.T, p program) string {
+	t.Helper()
+	code, err := p.Wait(stepTimeout)
+	output := fileText(t, p.logPath)
+	if code != 0 || err != nil {
+		t.Fatalf("got exit code %d, %v, want 0; output:\n%s", code, err, output)
+	}
+	return output
+}
+
+func portVariable(addr string) string { return "PORT=" + addr[strings.LastIndex(addr, ":")+1:] }
+
+func fileText(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+func submatch(t *testing.T, text, pattern string) string {
+	t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	if match == nil {
+		t.Fatalf("got %q, want a match of %s", text, pattern)
+	}
+	return match[1]
+}
