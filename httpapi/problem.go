@@ -194,6 +194,9 @@ func setRejectionHeaders(h http.Header, r *stream.Rejection) {
 	case stream.ProducerGap:
 		h[headerProducerExpected] = []string{strconv.FormatUint(r.Expected, 10)}
 		h[headerProducerReceived] = []string{strconv.FormatUint(r.Received, 10)}
+		// The Yjs server forwards appends of pages without Origin, and does not expose these headers
+		// itself. A page that cannot read them waits forever.
+		h["Access-Control-Expose-Headers"] = valExposedHeaders
 	}
 }
 

@@ -347,6 +347,18 @@ func send(t *testing.T, method, url string, body io.Reader) {
 	}
 }
 
+func TestProducerGapExposesHeadersWithoutOrigin(t *testing.T) {
+	n := newNode(t)
+	n.apply(true, create("s", text, "x"))
+	s := n.serve(httpapi.Config{CORSOrigins: []string{"https://a.example"}})
+	a := do(s, http.MethodPost, "/v1/stream/s", "y", "Content-Type", "text/plain",
+		"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "1")
+	a.want(t, 409, "Producer-Expected-Seq", "0", "Access-Control-Allow-Origin", "")
+	if got := a.header.Get("Access-Control-Expose-Headers"); !strings.Contains(got, "Producer-Expected-Seq") {
+		t.Fatalf("got the exposed headers %q, want Producer-Expected-Seq", got)
+	}
+}
+
 func TestCORSHeaders(t *testing.T) {
 	n := newNode(t)
 	n.apply(true, create("s", text, "x"))
