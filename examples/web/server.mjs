@@ -4,6 +4,7 @@ import { createServer } from "node:http"
 import { fakeModel, origin } from "../lib/demo.mjs"
 import { startWriter } from "../lib/writer.mjs"
 
+const port = process.env.PORT ?? 3002
 const page = readFileSync(new URL("index.html", import.meta.url))
 createServer(async (request, response) => {
   if (request.url !== "/") return response.writeHead(200, { "Content-Type": "text/html" }).end(page)
@@ -11,4 +12,4 @@ createServer(async (request, response) => {
   const { done } = await startWriter(url, fakeModel(), { will: "[incomplete]" })
   done.catch(console.error)
   response.writeHead(303, { Location: `/?stream=${encodeURIComponent(url)}` }).end()
-}).listen(3002, "127.0.0.1", () => console.log("Open http://127.0.0.1:3002"))
+}).listen(port, "127.0.0.1", () => console.log(`Open http://127.0.0.1:${port}`))

@@ -19,27 +19,38 @@ const stepTimeout = 2 * time.Minute
 // site is a cluster of three nodes behind a load balancer.
 type site struct {
 	*harness.Cluster
-	origin string // URL of the load balancer
+	origin      string // URL of the load balancer
+	http2Origin string // URL of its port with TLS and HTTP/2
 }
 
 // startBehindHAProxy starts three nodes with additional arguments, and HAProxy with the
 // configuration of the examples. It skips the test outside of `make battery`.
 func startBehindHAProxy(t *testing.T, args ...string) site {
 	t.Helper()
-	return startSite(t, args, "haproxy.cfg", "127.0.0.1:8080", "haproxy", "-f")
+	return startSite(t, args, "haproxy.cfg", "bind 127.0.0.1:8080",
+		"bind %s\n bind %s ssl crt %s alpn h2,http/1.1", "haproxy", "-f")
+}
+
+// startBehindNginx is startBehindHAProxy for nginx. Without a master process, nginx keeps its user.
+func startBehindNginx(t *testing.T, args ...string) site {
+	t.Helper()
+	return startSite(t, args, "nginx.conf", "listen 127.0.0.1:8081;",
+		"listen %s; listen %s ssl http2; ssl_certificate %s; ssl_certificate_key %[3]s;",
+		"nginx", "-g", "master_process off;", "-p", t.TempDir(), "-c")
 }
 
 // startSite runs command with the path of a configuration as its last argument. The configuration
-// differs from the file in examples/load-balancer only in the addresses.
-func startSite(t *testing.T, args []string, file, listen string, command ...string) site {
+// differs from the file in examples/load-balancer only in the addresses and in a second port.
+// listenFormat replaces the line listen. Its arguments are both addresses and the certificate.
+func startSite(t *testing.T, args []string, file, listen, listenFormat string, command ...string) site {
 	t.Helper()
 	harness.Require(t)
 	config, err := os.ReadFile(filepath.Join(harness.Root(t), "examples", "load-balancer", file))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, addr := harness.StartCluster(t, 3, args...), harness.FreeAddr(t)
-	addresses := strings.NewReplacer(listen, addr,
+	c, addr, tlsAddr := harness.StartCluster(t, 3, args...), harness.FreeAddr(t), harness.FreeAddr(t)
+	addresses := strings.NewReplacer(listen, fmt.Sprintf(listenFormat, addr, tlsAddr, writeCertificateAndKey(t)),
 		"127.0.0.1:4437", c.Nodes[0].Addr, "127.0.0.1:4447", c.Nodes[1].Addr, "127.0.0.1:4457", c.Nodes[2].Addr)
 	path := filepath.Join(t.TempDir(), file)
 	if err := os.WriteFile(path, []byte(addresses.Replace(string(config))), 0o600); err != nil {
@@ -50,7 +61,7 @@ func startSite(t *testing.T, args []string, file, listen string, command ...stri
 		binary = filepath.Join("/usr/sbin", command[0]) // On Debian, only root has this directory in PATH.
 	}
 	startProgram(t, nil, binary, append(command[1:], path)...)
-	s := site{Cluster: c, origin: "http://" + addr}
+	s := site{Cluster: c, origin: "http://" + addr, http2Origin: "https://" + tlsAddr}
 	client := harness.NewClient(s.origin)
 	defer client.CloseIdle()
 	harness.Eventually(t, stepTimeout, command[0]+" is ready", func() error {
@@ -60,6 +71,17 @@ func startSite(t *testing.T, args []string, file, listen string, command ...stri
 		return nil
 	})
 	return s
+}
+
+// writeCertificateAndKey returns the path of one file with a certificate for 127.0.0.1 and its key.
+func writeCertificateAndKey(t *testing.T) string {
+	t.Helper()
+	cert, key := harness.NewAuthority(t).Issue(nil, "127.0.0.1")
+	path := filepath.Join(t.TempDir(), "site.pem")
+	if err := os.WriteFile(path, append(cert, key...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 // program is a process that ends with the test. Its output is printed if the test fails.

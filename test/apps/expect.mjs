@@ -1,0 +1,19 @@
+// These functions work in Node.js and in a page.
+export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))
+
+// until waits up to a minute for a condition.
+export async function until(description, condition) {
+  for (const deadline = Date.now() + 60_000; !condition(); await sleep(20)) {
+    if (Date.now() > deadline) throw new Error(`timeout while waiting for ${description}`)
+  }
+}
+
+// expectNumbers waits until received returns at least count numbers. They must be 0, 1, 2 and so on.
+export function expectNumbers(reader, received, count) {
+  return until(`${count} messages at ${reader}`, () => {
+    const got = received()
+    const wrong = got.findIndex((n, i) => n !== i)
+    if (wrong >= 0) throw new Error(`${reader}: got message ${got[wrong]}, want ${wrong}`)
+    return got.length >= count
+  })
+}

@@ -1,0 +1,36 @@
+// Three readers use HTTP/2 to a node without a load balancer. docs/ai.md lists the results.
+import { stream } from "@durable-streams/client"
+import { resumingFetch } from "../../examples/lib/reader.mjs"
+import { retryingFetch } from "../../examples/lib/writer.mjs"
+import { expectNumbers, until } from "./expect.mjs"
+
+const json = { "Content-Type": "application/json" }
+const got = {}
+const errors = {}
+let url
+let written = 0
+
+export async function start({ origin }) {
+  url = `${origin}/v1/stream/numbers`
+  await retryingFetch(url, { method: "PUT", headers: json })
+  const clients = { plain: { live: "sse" }, helper: { live: "sse", fetch: resumingFetch }, poll: { live: "long-poll" } }
+  for (const [name, options] of Object.entries(clients)) {
+    got[name] = []
+    const response = await stream({ url, ...options })
+    response.subscribeJson(({ items }) => void got[name].push(...items))
+    response.closed.catch((error) => (errors[name] = error))
+  }
+  await progress()
+}
+
+export async function progress() {
+  const headers = { ...json, "Producer-Id": "p", "Producer-Epoch": "0", "Producer-Seq": String(written) }
+  await retryingFetch(url, { method: "POST", headers, body: String(written++) })
+  for (const name in got) await expectNumbers(name, () => got[name], written)
+}
+
+export async function expectPlainClientFailed() {
+  await until("an error of the plain client; if it survives now, review ADR 71", () => errors.plain)
+  if (errors.plain.message !== "network error") throw errors.plain
+  delete got.plain
+}

@@ -1,0 +1,66 @@
+// Tests resumingFetch with real responses that end or break after every byte. Usage:
+//   node resuming.mjs ORIGIN
+import assert from "node:assert/strict"
+import { stream } from "@durable-streams/client"
+
+const realFetch = fetch
+const prepared = [] // The next requests get these responses.
+globalThis.fetch = async (...args) => prepared.shift() ?? realFetch(...args)
+const { resumingFetch } = await import("../../examples/lib/reader.mjs")
+
+// cut returns a response with the first n bytes, in pieces that split lines and characters.
+function cut({ bytes, headers }, n, ending) {
+  let sent = 0
+  const pull = (controller) => {
+    if (sent < n) controller.enqueue(bytes.slice(sent, (sent = Math.min(n, sent + 1 + (n % 50)))))
+    else controller[ending](new TypeError("network error"))
+  }
+  return new Response(new ReadableStream({ pull }, { highWaterMark: 0 }), { headers })
+}
+
+async function record(url) {
+  const response = await fetch(url)
+  return { headers: response.headers, bytes: new Uint8Array(await response.arrayBuffer()) }
+}
+
+async function read(url, ...responses) {
+  prepared.push(...responses)
+  const response = await stream({ url, live: "sse", fetch: resumingFetch, sseResilience: { minConnectionDuration: 0 } })
+  let got = ""
+  for await (const text of response.textStream()) got += text
+  assert.equal(prepared.length, 0)
+  return got
+}
+
+const bodies = { "text/plain": "€\nevent: control\n\ntwo", "application/json": `[{"a":\n"é"}]`, "image/png": "\0\r\n" }
+for (const [type, body] of Object.entries(bodies)) {
+  const url = `${process.argv[2]}/v1/stream/${type}`
+  await fetch(url, { method: "PUT", headers: { "Content-Type": type } })
+  const { headers } = await record(`${url}?offset=-1`)
+  await fetch(url, { method: "POST", body, headers: { "Content-Type": type, "Stream-Closed": "true" } })
+  const events = await record(`${url}?offset=-1&live=sse`)
+  for (const ending of ["close", "error"]) {
+    for (let n = 0; n <= events.bytes.length; n++) {
+      const got = await read(url, new Response("", { headers }), cut(events, n, ending))
+      assert.equal(got, body, `${type}: got ${JSON.stringify(got)} with ${ending} after ${n} bytes`)
+    }
+  }
+  assert.equal(await read(url, cut(await record(`${url}?offset=-1`), 2, "error")), body)
+}
+
+const live = `${process.argv[2]}/v1/stream/open?offset=-1&live=sse`
+assert.equal((await resumingFetch(live)).status, 404)
+await fetch(live.split("?")[0], { method: "PUT" })
+const abort = new AbortController()
+const text = (await resumingFetch(live, { signal: abort.signal })).text()
+abort.abort()
+await assert.rejects(text, { name: "AbortError" })
+
+const headers = { "Content-Type": "text/event-stream" }
+await new Promise((cancel) => {
+  prepared.push(new Response(new ReadableStream({ cancel }), { headers }))
+  resumingFetch(live).then((response) => response.body.cancel())
+})
+prepared.push(new Response("data: of a model\n\n", { headers }))
+assert.equal(await (await resumingFetch("/api/chat")).text(), "data: of a model\n\n")
+console.log("all checks passed")
