@@ -42,6 +42,26 @@ func NewSignedURLs(cfg SignedURLsConfig) (*SignedURLs, error) {
 	return &SignedURLs{cfg}, nil
 }
 
+// ParseSigningSecret returns the bytes of a secret for signed URLs. It decodes a text that begins with
+// "hex:" or "base64:", because a key that Rails derives is binary. The error does not contain the text.
+func ParseSigningSecret(text string) ([]byte, error) {
+	if encoded, ok := strings.CutPrefix(text, "hex:"); ok {
+		secret, err := hex.DecodeString(strings.TrimSpace(encoded))
+		if err != nil {
+			return nil, errors.New(`the secret after "hex:" is not hexadecimal; use two digits per byte, in one line`)
+		}
+		return secret, nil
+	}
+	if encoded, ok := strings.CutPrefix(text, "base64:"); ok {
+		secret, err := decodeBase64(strings.TrimSpace(encoded))
+		if err != nil {
+			return nil, errors.New(`the secret after "base64:" is not base64; encode it again, in one line`)
+		}
+		return secret, nil
+	}
+	return []byte(text), nil
+}
+
 // railsEnvelope is the payload of a token that has an expiry or a purpose.
 type railsEnvelope struct {
 	Rails *railsMessage `json:"_rails"`

@@ -151,11 +151,13 @@ func authSettings(c *Config) []setting {
 				"it changes."},
 		{key: "auth.signed_url.secret", secret: true,
 			value: text(&c.Auth.SignedURLSecret),
-			usage: "Secret with which a Rails application signs the tokens in its URLs, with at least 16 bytes. There " +
-				"is no flag, because other users can read the command line of a process."},
+			usage: "Secret with which a Rails application signs the tokens in its URLs, with at least 16 bytes. " +
+				"Write a binary key as `hex:…` or `base64:…`. " +
+				"There is no flag, because other users can read the command line of a process."},
 		{key: "auth.signed_url.secret_path", flag: "auth-signed-url-secrets",
 			value: text(&c.Auth.SignedURLSecretPath),
-			usage: "File with secrets for signed URLs, one per line. The node accepts all of them."},
+			usage: "File with secrets for signed URLs, one per line: text, `hex:…` or `base64:…`. The node " +
+				"accepts all of them."},
 		{key: "auth.jwt.key_path", flag: "auth-jwt-key",
 			value: text(&c.Auth.JWTs.KeyPath),
 			usage: "PEM file with the public keys or certificates that verify JWTs, or with shared secrets in blocks " +

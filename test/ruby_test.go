@@ -3,6 +3,7 @@ package test
 import (
 	"bufio"
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -96,7 +97,8 @@ func startWithAPIKey(t *testing.T, n int, scopes string, args ...string) (*harne
 		t.Fatalf("%v: %s", err, shown.String())
 	}
 	keys, secrets := filepath.Join(dir, "keys.toml"), filepath.Join(dir, "secrets")
-	for path, content := range map[string]string{keys: entry.String(), secrets: railsSecret + "\n"} {
+	secret := "hex:" + hex.EncodeToString([]byte(railsSecret)) + "\n"
+	for path, content := range map[string]string{keys: entry.String(), secrets: secret} {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}

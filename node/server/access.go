@@ -58,20 +58,21 @@ func openAuthenticator(cfg settings.Config, token auth.Secrets, log *slog.Logger
 // signedURLSecrets returns the secret of the settings, and those of the file, which has one per
 // line.
 func signedURLSecrets(a settings.Auth) (secrets [][]byte, err error) {
-	if a.SignedURLSecret != "" {
-		secrets = append(secrets, []byte(a.SignedURLSecret))
-	}
-	if a.SignedURLSecretPath == "" {
-		return secrets, nil
-	}
-	content, err := os.ReadFile(a.SignedURLSecretPath)
-	if err != nil {
-		return nil, err
-	}
-	for line := range strings.Lines(string(content)) {
-		if line = strings.TrimRight(line, "\r\n"); line != "" {
-			secrets = append(secrets, []byte(line))
+	var content []byte
+	if a.SignedURLSecretPath != "" {
+		if content, err = os.ReadFile(a.SignedURLSecretPath); err != nil {
+			return nil, err
 		}
+	}
+	for line := range strings.Lines(a.SignedURLSecret + "\n" + string(content)) {
+		if line = strings.TrimRight(line, "\r\n"); line == "" {
+			continue
+		}
+		secret, err := auth.ParseSigningSecret(line)
+		if err != nil {
+			return nil, err
+		}
+		secrets = append(secrets, secret)
 	}
 	return secrets, nil
 }
