@@ -160,13 +160,13 @@ func startPosition(s *stream.State, from stream.From) (uint64, error) {
 			return 0, rej
 		}
 		return pos, nil
-	case stream.OlderIncarnation:
-		return 0, &stream.Rejection{Code: stream.Gone,
-			Detail: "the offset belongs to another stream, or to a deleted stream at this path; read from -1"}
-	case stream.BeyondTail, stream.NewerIncarnation:
+	case stream.OlderIncarnation, stream.NewerIncarnation: // Next distinguishes this from a deleted stream.
+		return 0, &stream.Rejection{Code: stream.Gone, Next: s.Tail(),
+			Detail: "the offset does not belong to this stream"}
+	case stream.BeyondTail:
 		return 0, &stream.Rejection{Code: stream.InvalidOffset,
 			Detail: "the offset is beyond the tail of the stream; " +
-				"read from a Stream-Next-Offset of this stream"}
+				"read from a Stream-Next-Offset of this stream, or start again from -1"}
 	}
 	return 0, &stream.Rejection{Code: stream.InvalidOffset}
 }

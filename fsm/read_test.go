@@ -92,7 +92,7 @@ func TestReadRejectsInvalidOffsets(t *testing.T) {
 	}{
 		"inside an append":               {"a", at(2, 2), stream.InvalidOffset},
 		"beyond the tail":                {"a", at(2, 7), stream.InvalidOffset},
-		"later incarnation":              {"a", at(9, 0), stream.InvalidOffset},
+		"later incarnation":              {"a", at(9, 0), stream.Gone},
 		"earlier incarnation":            {"a", at(1, 3), stream.Gone},
 		"earlier incarnation's start":    {"a", at(1, 0), stream.Gone},
 		"another stream's, not in chain": {"f", at(3, 4), stream.Gone},

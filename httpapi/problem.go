@@ -31,7 +31,7 @@ type problemBody struct {
 	Type     string `json:"type"`
 	Title    string `json:"title"`
 	Status   int    `json:"status"`
-	Code     string `json:"code"`
+	Code     string `json:"code,omitempty"`
 	Reason   string `json:"reason"`
 	Detail   string `json:"detail"`
 	Instance string `json:"instance"`
@@ -54,6 +54,11 @@ var (
 	errNoSubscriptionRoute = &problem{
 		problemType: problemType{http.StatusNotFound, codeNotFound, "NO_ROUTE"},
 		detail:      "this path does not exist; use __ds/subscriptions/ID, a path below it, or __ds/jwks.json",
+	}
+	errForeignOffset = &problem{
+		problemType: problemType{http.StatusGone, codeGone, "FOREIGN_OFFSET"},
+		detail: "the offset does not belong to this stream; it may come from another server, another stream, " +
+			"or an earlier stream with this name; start again from -1",
 	}
 	errMethod = &problem{
 		problemType: problemType{http.StatusMethodNotAllowed, codeBadRequest, "METHOD_NOT_ALLOWED"},
@@ -123,6 +128,8 @@ func (c *requestContext) writeError(err error) {
 		c.writeAuthRejection(unauthenticated.Rejection)
 	case errors.As(err, &subscriptionRejection):
 		c.writeSubscriptionRejection(subscriptionRejection)
+	case errors.As(err, &rejection) && rejection.Code == stream.Gone && !rejection.Next.IsZero(): // The stream exists.
+		c.writeProblem(errForeignOffset.problemType, errForeignOffset.detail)
 	case errors.As(err, &rejection):
 		setRejectionHeaders(res.Header(), rejection)
 		c.writeProblem(rejectionType(rejection.Code), rejection.Error())
@@ -158,6 +165,11 @@ func (c *requestContext) writeProblem(t problemType, detail string) {
 func (c *requestContext) writeProblemBody(t problemType, detail string, e *subscriptionError) {
 	c.log.setProblem(t)
 	c.server.metrics.errors.WithLabelValues(t.reason).Inc()
+	if t == rejectionTypes[stream.SeqConflict] {
+		// Go clients expect different codes here, and use the status if there is none. The PHP client
+		// searches the body for these two words.
+		t.code, detail = "", "sequence conflict: "+detail
+	}
 	body, err := json.Marshal(problemBody{
 		Type: "about:blank", Title: http.StatusText(t.status), Status: t.status,
 		Code: t.code, Reason: t.reason, Detail: detail, Instance: c.Request().URL.EscapedPath(), Error: e,

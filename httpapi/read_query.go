@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"mainstem/stream"
@@ -20,6 +21,9 @@ const (
 func (m readMode) operation() operation {
 	return [...]operation{catchUp: opRead, longPoll: opLongPoll, sse: opSSE}[m]
 }
+
+// hexadecimalOffset matches the offsets of durable-streams-server, which clients send after a migration.
+var hexadecimalOffset = regexp.MustCompile(`^[0-9a-f]{16}_[0-9a-f]{16}$`)
 
 // readQuery holds the parameters of a GET.
 type readQuery struct {
@@ -61,6 +65,9 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 	switch {
 	case offset.isSet:
 		q.from, err = stream.ParseFrom(offset.value)
+		if err != nil && hexadecimalOffset.MatchString(offset.value) {
+			err = errForeignOffset
+		}
 	case q.mode != catchUp:
 		err = malformed("the parameter offset", "is missing", "add it to the live read: -1, now, or a Stream-Next-Offset")
 	}

@@ -55,7 +55,8 @@ func FuzzRequestsCauseNoServerError(f *testing.F) {
 			t.Fatalf("%s %s with %s %q: %d %s", r.Method, r.URL, fuzzedHeaders[int(header)%len(fuzzedHeaders)], value, w.Code, w.Body)
 		case w.Code >= 400 && r.Method != http.MethodHead:
 			var problem struct{ Code, Reason, Detail string }
-			if err := json.Unmarshal(w.Body.Bytes(), &problem); err != nil || problem.Code == "" || problem.Reason == "" ||
+			if err := json.Unmarshal(w.Body.Bytes(), &problem); err != nil || problem.Reason == "" ||
+				(problem.Code == "") != (problem.Reason == "SEQUENCE_CONFLICT") ||
 				problem.Detail == "" {
 				t.Fatalf("%d with the body %s (%v)", w.Code, w.Body, err)
 			}

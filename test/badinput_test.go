@@ -183,6 +183,12 @@ func checkProblem(a harness.Answer, headOnly bool) error {
 	if err := json.Unmarshal(a.Body, &p); err != nil {
 		return err
 	}
+	if p["reason"] == "SEQUENCE_CONFLICT" { // the only error without a code; see docs/errors.md
+		if p["code"] != nil {
+			return fmt.Errorf("a sequence conflict has the code %v", p["code"])
+		}
+		p["code"] = "CONFLICT"
+	}
 	for _, member := range []string{"type", "title", "code", "detail", "instance"} {
 		if s, ok := p[member].(string); !ok || s == "" {
 			return fmt.Errorf("member %s is %v", member, p[member])
