@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net"
@@ -21,6 +22,14 @@ const (
 	logLevelKey     = "observability.log_level"
 )
 
+const (
+	storageModeKey   = "storage.mode"
+	transportModeKey = "transport.mode"
+	acidBackendKey   = "storage.acid_backend"
+	acidInMemory     = "in-memory"
+	rustLogVariable  = "RUST_LOG"
+)
+
 // otherNames returns the settings of durable-streams-server that have another name here, or no
 // effect. The files and variables of that server thus work here too.
 func otherNames() []setting {
@@ -29,15 +38,17 @@ func otherNames() []setting {
 			value: seconds(),
 			usage: "Name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
 		{key: sseReconnectKey + "_secs", aliasOf: sseReconnectKey,
-			value: seconds(),
-			usage: "Name of transport.connection.sse_reconnect_interval in durable-streams-server, in seconds."},
+			value: secondsOrNever(),
+			usage: "Name of transport.connection.sse_reconnect_interval in durable-streams-server, in seconds. " +
+				"0 keeps connections open for up to a year."},
 		{key: "limits.max_memory_bytes", aliasOf: totalBytesKey,
 			value: sameSize(),
 			usage: "Name of limits.max_total_bytes in durable-streams-server. In Mainstem, the data is on disk."},
 		{key: "observability.rust_log", aliasOf: logLevelKey,
 			value: logFilter(),
-			usage: "Name of observability.log_level in durable-streams-server. In a filter, only the level without a " +
-				"target has an effect."},
+			usage: "Name of observability.log_level in durable-streams-server. In a filter, only the level for the " +
+				"whole server has an effect. The variable RUST_LOG also works: it overrides files, but no other " +
+				"variable."},
 		{key: "proxy.identity.require_tls",
 			value: boolean(new(bool)),
 			usage: "Setting of durable-streams-server without effect: the node accepts the header only with mtls."},
@@ -48,7 +59,7 @@ func otherNames() []setting {
 			value: seconds(),
 			usage: "Older name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
 		{key: "server.sse_reconnect_interval_secs", aliasOf: sseReconnectKey, deprecated: true,
-			value: seconds(),
+			value: secondsOrNever(),
 			usage: "Older name of transport.connection.sse_reconnect_interval in durable-streams-server, in " +
 				"seconds."},
 		{key: "tls.cert_path", aliasOf: tlsCertKey, deprecated: true,
@@ -63,11 +74,65 @@ func otherNames() []setting {
 		{key: "storage.acid_shard_count", deprecated: true,
 			value: count(new(int), 0, math.MaxInt32),
 			usage: "Setting of durable-streams-server without effect."},
-		{key: "storage.acid_backend", deprecated: true,
-			value: acidBackend(),
-			usage: "Setting of durable-streams-server without effect. Set storage.mode to memory to store streams in " +
-				"memory."},
+		{key: acidBackendKey, deprecated: true,
+			value: choice(new(string), "file", acidInMemory),
+			usage: "Setting of durable-streams-server. With storage.mode acid, in-memory means storage.mode memory. " +
+				"Otherwise it has no effect."},
 	}
+}
+
+// otherValues returns, by key, the other spellings of values that durable-streams-server accepts.
+func otherValues() map[string]map[string]string {
+	tlsVersions := map[string]string{"tls1.2": "1.2", "tls-1.2": "1.2", "tls1.3": "1.3", "tls-1.3": "1.3"}
+	return map[string]map[string]string{
+		storageModeKey: {"file": ModeFileDurable, "durable": ModeFileDurable, "fast": ModeFileFast, "redb": ModeACID},
+		acidBackendKey: {"memory": acidInMemory, "inmemory": acidInMemory},
+		"transport.http.versions": {
+			"h1": HTTP1, "1.1": HTTP1, "http1.1": HTTP1, "http/1.1": HTTP1, "h2": HTTP2, "2": HTTP2},
+		"transport.tls.alpn_protocols": {"h1": alpnHTTP1, HTTP1: alpnHTTP1, HTTP2: alpnHTTP2},
+		"transport.tls.min_version":    tlsVersions,
+		"transport.tls.max_version":    tlsVersions,
+		"proxy.forwarded_headers":      {"xforwarded": "x-forwarded"},
+	}
+}
+
+// replaceOtherValues replaces other spellings of values, also in lists.
+func (l *layer) replaceOtherValues() {
+	for key, spellings := range otherValues() {
+		text, found := l.texts[key]
+		if !found {
+			continue
+		}
+		words := strings.Split(strings.ToLower(text), ",")
+		for i, word := range words {
+			words[i] = cmp.Or(spellings[strings.TrimSpace(word)], word)
+		}
+		l.texts[key] = strings.Join(words, ",")
+	}
+}
+
+// rustLogLayer returns the layer of RUST_LOG. A filter without a level for this server is no error,
+// because the variable can be set for other programs.
+func rustLogLayer(environ []string) layer {
+	l := layer{texts: map[string]string{}, name: func(setting) string { return rustLogVariable }}
+	if level, err := logFilter().convert(Variable(environ, rustLogVariable)); err == nil {
+		l.texts[logLevelKey] = level
+	}
+	return l
+}
+
+// impliedLayer returns the modes that durable-streams-server derives from other settings. olderTLS
+// reports whether a layer has used the section [tls].
+func (l *Loaded) impliedLayer(olderTLS bool) layer {
+	causes := map[string]string{transportModeKey: "tls.cert_path", storageModeKey: acidBackendKey}
+	implied := layer{texts: map[string]string{}, name: func(s setting) string { return causes[s.key] }}
+	if olderTLS && l.sources[transportModeKey] == "default" {
+		implied.texts[transportModeKey] = ModeTLS
+	}
+	if l.Storage.Mode == ModeACID && l.texts[acidBackendKey] == acidInMemory {
+		implied.texts[storageModeKey] = ModeMemory
+	}
+	return implied
 }
 
 // replaceAliases replaces other names of settings by their keys, within one layer. A flag thus
@@ -107,6 +172,9 @@ func (l *layer) notes(table []setting) (notes []string) {
 		case !s.deprecated:
 		case s.aliasOf != "" && l.aliases[s.aliasOf].key == s.key:
 			notes = append(notes, fmt.Sprintf("%s: %s is an older name; use %s", l.name(s), s.key, s.aliasOf))
+		case s.key == acidBackendKey && l.texts[s.key] == acidInMemory:
+			notes = append(notes, fmt.Sprintf("%s: %s applies only with storage.mode acid; use storage.mode memory",
+				l.name(s), s.key))
 		case s.aliasOf == "" && found:
 			notes = append(notes, fmt.Sprintf("%s: %s has no effect; remove it", l.name(s), s.key))
 		}
@@ -148,18 +216,32 @@ func seconds() value {
 	}}
 }
 
+// secondsOrNever is like seconds, but converts 0 to a year.
+func secondsOrNever() value {
+	v := seconds()
+	v.convert = func(s string) (string, error) {
+		if s == "0" {
+			return "8760h", nil
+		}
+		return seconds().convert(s)
+	}
+	return v
+}
+
 // logFilter converts a filter of the Rust crate tracing-subscriber to a level. It uses the part
-// without a target, which applies to the whole program.
+// without a target, which applies to the whole program, or else the part for the server.
 func logFilter() value {
 	return value{kind: "filter", convert: func(s string) (string, error) {
-		for part := range strings.SplitSeq(s, ",") {
-			switch word := strings.ToLower(strings.TrimSpace(part)); word {
-			case "trace":
-				return "debug", nil
-			case "off":
-				return "error", nil
-			case "debug", "info", "warn", "error":
-				return word, nil
+		for _, target := range []string{"", "durable_streams_server="} {
+			for part := range strings.SplitSeq(strings.ToLower(s), ",") {
+				switch word := strings.TrimPrefix(strings.TrimSpace(part), target); word {
+				case "trace":
+					return "debug", nil
+				case "off":
+					return "error", nil
+				case "debug", "info", "warn", "error":
+					return word, nil
+				}
 			}
 		}
 		return "", fmt.Errorf("%q has no level without a target; use one of trace, debug, info, warn, error, off", s)

@@ -92,3 +92,45 @@ func TestNotesNameTheSourceOfADeprecatedName(t *testing.T) {
 	wantError(t, err, "[load_config] server.port: DS_SERVER__BIND_ADDRESS and DS_SERVER__PORT set the same value; "+
 		"remove one of them")
 }
+
+func TestValuesOfTheRustCrate(t *testing.T) {
+	const certificate = "DS_TLS__CERT_PATH=/c DS_TLS__KEY_PATH=/k "
+	for environ, c := range map[string]struct{ key, want string }{
+		"DS_STORAGE__MODE=file":    {storageModeKey, ModeFileDurable},
+		"DS_STORAGE__MODE=Durable": {storageModeKey, ModeFileDurable},
+		"DS_STORAGE__MODE=fast":    {storageModeKey, ModeFileFast},
+		"DS_STORAGE__MODE=redb":    {storageModeKey, ModeACID},
+
+		"DS_STORAGE__MODE=redb DS_STORAGE__ACID_BACKEND=in-memory": {storageModeKey, ModeMemory},
+		"DS_STORAGE__ACID_BACKEND=in-memory":                       {storageModeKey, ModeFileDurable},
+		"DS_TRANSPORT__CONNECTION__SSE_RECONNECT_INTERVAL_SECS=0":  {sseReconnectKey, "8760h"},
+
+		certificate: {transportModeKey, ModeTLS},
+		certificate + "DS_TRANSPORT__HTTP__VERSIONS=h1,h2":    {"transport.http.versions", "http1,http2"},
+		certificate + "DS_TRANSPORT__TLS__ALPN_PROTOCOLS=h1":  {"transport.tls.alpn_protocols", "http/1.1"},
+		certificate + "DS_TRANSPORT__TLS__MIN_VERSION=tls1.3": {"transport.tls.min_version", "1.3"},
+
+		certificate + "DS_TRANSPORT__MODE=mtls DS_TRANSPORT__TLS__CLIENT_CA_PATH=/a": {transportModeKey, ModeMTLS},
+
+		"RUST_LOG=hyper=off,warn":                         {logLevelKey, "warn"},
+		"RUST_LOG=durable_streams_server=trace":           {logLevelKey, "debug"},
+		"RUST_LOG=other_program=debug":                    {logLevelKey, "info"},
+		"RUST_LOG=warn DS_OBSERVABILITY__LOG_LEVEL=error": {logLevelKey, "error"},
+	} {
+		l, err := loadServe(t, nil, strings.Fields(environ))
+		if err != nil || l.texts[c.key] != c.want {
+			t.Errorf("%s: %s is %q, %v, want %q", environ, c.key, l.texts[c.key], err, c.want)
+		}
+	}
+}
+
+func TestProductionProfileNeedsADecisionAboutAuthentication(t *testing.T) {
+	environ := []string{"DS_PROFILE=prod", "DS_HTTP__CORS_ORIGINS=https://app.example"}
+	_, err := loadServe(t, nil, environ)
+	wantError(t, err, "DS_AUTH__ALLOW_ANONYMOUS=true")
+	for _, decision := range []string{"DS_AUTH__ALLOW_ANONYMOUS=true", "DS_AUTH__API_KEYS_PATH=/keys"} {
+		if _, err := loadServe(t, nil, append(environ, decision)); err != nil {
+			t.Fatalf("%s: %v", decision, err)
+		}
+	}
+}

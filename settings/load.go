@@ -62,14 +62,17 @@ func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []er
 	l.Profile = profile
 	layers := []layer{defaults(rows, command), profileLayer(profile)}
 	layers = append(layers, files...)
-	layers = append(layers, readEnv(rows, environ), changedFlags(rows, flags))
+	layers = append(layers, rustLogLayer(environ), readEnv(rows, environ), changedFlags(rows, flags))
+	olderTLS := false
 	for _, from := range layers {
+		olderTLS = olderTLS || from.texts["tls.cert_path"] != "" || from.texts["tls.key_path"] != ""
+		from.replaceOtherValues()
 		problems = append(problems, from.problems...)
 		problems = append(problems, from.replaceAliases(rows)...)
 		l.Notes = append(l.Notes, from.notes(rows)...)
 		problems = append(problems, l.apply(rows, from)...)
 	}
-	return l, problems
+	return l, append(problems, l.apply(rows, l.impliedLayer(olderTLS))...)
 }
 
 // apply stores the values of a layer. An invalid value is a problem, also if a later layer

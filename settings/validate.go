@@ -40,7 +40,7 @@ func (c *Config) validate(command, profile string) (problems []error) {
 				"or set http.allow_wildcard_cors (--allow-wildcard-cors)", profile)
 		check(c.allowAnonymous || c.Auth.required(), "auth: profile %s requires authentication; "+
 			"set auth.api_keys_path, auth.signed_url, auth.jwt or auth.forward, or permit access without credentials "+
-			"with auth.allow_anonymous (--allow-anonymous)", profile)
+			"with auth.allow_anonymous (--allow-anonymous, or DS_AUTH__ALLOW_ANONYMOUS=true)", profile)
 	}
 	problems = append(problems, c.TLS.validate()...)
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)

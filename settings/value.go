@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -231,17 +230,5 @@ func encryptionKey(field *[]byte) value {
 		}
 		*field = key
 		return nil
-	}}
-}
-
-// acidBackend accepts the values of storage.acid_backend that mean storage on disk.
-func acidBackend() value {
-	words := choice(new(string), "file", "in-memory")
-	return value{kind: words.kind, set: func(s string) error {
-		if s == "in-memory" {
-			return errors.New("the node would store streams on disk nevertheless; " +
-				"set storage.mode to memory to store them in memory")
-		}
-		return words.set(s)
 	}}
 }
