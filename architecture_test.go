@@ -29,6 +29,7 @@ var allowedImports = map[string][]string{
 	"cluster/clustertest": {"stream", "cluster", "consensus", "peer", "gossip"},
 	"auth":                {"stream", "internal/filewatch"},
 	"client":              {"stream"},
+	"migrate":             {"client", "internal/atomicfile"},
 	"recovery":            {"storage", "raftlog", "cluster"},
 	"backup":              {"stream", "storage"},
 	"backup/objectstore":  {"internal/atomicfile", "internal/durable"},
@@ -39,7 +40,7 @@ var allowedImports = map[string][]string{
 	"internal/durable":    {},
 	"internal/faultfs":    {},
 	"internal/atomicfile": {"internal/durable"},
-	"cli": {"stream", "storage", "cluster", "peer", "auth", "client", "recovery", "backup",
+	"cli": {"migrate", "stream", "storage", "cluster", "peer", "auth", "client", "recovery", "backup",
 		"backup/objectstore", "doctor", "bench", "settings", "internal/phase", "adminapi/wire", "internal/atomicfile",
 		"internal/jointoken", "raftlog"},
 	// to fill their Config structs

@@ -1,0 +1,231 @@
+package migrate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"time"
+
+	"mainstem/client"
+)
+
+// attemptsMax limits the consecutive attempts in which the position of a stream does not advance.
+const attemptsMax = 5
+
+var (
+	errDiffers = &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
+		Detail: "the target has a different stream with this name; use --on-conflict skip or replace"}
+	errTrimmed = errors.New("the copy cannot be compared with the source, because old data was trimmed; " +
+		"delete the stream on the target and import it again with --resume")
+	errMissing = errors.New("the stream does not exist on the source, or has expired")
+	errMoved   = errors.New("another client appends to the copy; stop that client")
+	errShort   = errors.New("the data of the source ends before its tail, possibly because of a cache; try again later")
+	errStuck   = errors.New("the offsets of the source do not increase, which the protocol forbids")
+)
+
+// Seconds converts seconds to a duration. It returns at most 292 years.
+func Seconds(n uint64) time.Duration {
+	return time.Duration(min(n, uint64(math.MaxInt64/time.Second))) * time.Second
+}
+
+// streamCopy brings the copy of one stream up to date.
+type streamCopy struct {
+	source, target *client.Client
+	positions      *Positions
+	info           client.Info // of the source
+	appended       func(bytes int)
+
+	// The state of the target in the current attempt.
+	existing  client.Info // at the start of the attempt
+	next      string      // offset after the data that was read or appended
+	unmatched []byte      // content that was read, and not yet found in the source
+	atTail    bool        // all existing data was read
+}
+
+// run copies at least the data up to c.info.Next.
+func (c *streamCopy) run(ctx context.Context) (err error) {
+	name := c.info.Name
+	furthest := c.positions.get(name).Source
+	for failures := 0; failures < attemptsMax; failures++ {
+		switch err = c.attempt(ctx); {
+		case err == nil || ctx.Err() != nil:
+			return err
+		case hasStatus(err, http.StatusBadRequest, http.StatusNotFound, http.StatusGone):
+			c.positions.set(name, position{}) // One of the streams may have been created again.
+		case !errors.Is(err, client.ErrOutcomeUnknown) && !hasStatus(err, http.StatusPreconditionFailed) &&
+			!errors.Is(err, errMoved) && !errors.Is(err, errShort):
+			return err
+		}
+		if at := c.positions.get(name).Source; at > furthest {
+			furthest, failures = at, 0
+		}
+	}
+	return err
+}
+
+func (c *streamCopy) attempt(ctx context.Context) error {
+	from, err := c.open(ctx)
+	if err != nil {
+		return err
+	}
+	closed, err := c.transfer(ctx, from)
+	switch {
+	case err != nil:
+		return err
+	case len(c.unmatched) > 0 && c.next > c.existing.Next:
+		return errMoved
+	case len(c.unmatched) > 0 || c.existing.Closed && !closed:
+		return errDiffers
+	case closed && !c.existing.Closed:
+		_, err = c.target.Append(ctx, c.info.Name, nil, client.AppendOptions{Close: true, IfMatch: c.next})
+	}
+	return wrap("close the copy", err)
+}
+
+// open finds or creates the copy, and returns the offset from which the source must be read.
+func (c *streamCopy) open(ctx context.Context) (from string, err error) {
+	name := c.info.Name
+	at := c.positions.get(name)
+	if at.Source > c.info.Next { // The source was created again.
+		at = position{}
+	}
+	if c.existing, err = c.target.Head(ctx, name); hasStatus(err, http.StatusNotFound) {
+		at = position{}
+		c.existing, err = c.create(ctx)
+	}
+	if err != nil {
+		return "", wrap("open the copy", err)
+	}
+	if mediaTypeOf(c.existing.ContentType) != mediaTypeOf(c.info.ContentType) {
+		return "", errDiffers
+	}
+	// This read also renews the TTL of the copy.
+	c.next, c.unmatched, c.atTail = cmp.Or(at.Target, client.Start), nil, false
+	if err := c.readTarget(ctx); err != nil || at.Source != "" {
+		return at.Source, err
+	}
+	if c.existing.Earliest != "" || c.info.Earliest != "" && len(c.unmatched) > 0 {
+		return "", errTrimmed
+	}
+	if c.info.Earliest != "" {
+		c.positions.set(name, position{c.info.Earliest, c.next})
+	}
+	return cmp.Or(c.info.Earliest, client.Start), nil
+}
+
+func (c *streamCopy) create(ctx context.Context) (created client.Info, err error) {
+	o := client.CreateOptions{ContentType: c.info.ContentType,
+		RetentionBytes: int64(c.info.RetentionBytes), RetentionAge: Seconds(c.info.RetentionAgeSeconds)}
+	switch {
+	case c.info.TTLSeconds != nil: // If the source sends both, a fixed time could delete a stream that is in use.
+		if o.TTL = Seconds(*c.info.TTLSeconds); o.TTL == 0 {
+			return created, errMissing
+		}
+	case c.info.ExpiresAt != "":
+		if o.ExpiresAt, err = time.Parse(time.RFC3339, c.info.ExpiresAt); err != nil {
+			return created, wrap("parse the expiry time of the source", err)
+		}
+		if !o.ExpiresAt.After(time.Now()) {
+			return created, errMissing
+		}
+	}
+	created, _, err = c.target.Create(ctx, c.info.Name, o)
+	return created, err
+}
+
+// transfer reads the source after an offset, and reports whether it has reached the end of a closed stream.
+func (c *streamCopy) transfer(ctx context.Context, from string) (closed bool, err error) {
+	if from == c.info.Next && len(c.unmatched) == 0 { // A read would renew the TTL of the source.
+		return c.info.Closed, nil
+	}
+	for chunk, err := range c.source.Read(ctx, c.info.Name, from) {
+		var content []byte
+		if err == nil {
+			content, err = mediaTypeOf(c.info.ContentType).content(chunk.Data)
+		}
+		switch atEnd := len(content) == 0 && (chunk.UpToDate || chunk.Closed); {
+		case hasStatus(err, http.StatusNotFound):
+			return false, errMissing
+		case err != nil:
+			return false, wrap("read the source", err)
+		case from != client.Start && chunk.Next < from, chunk.Next == from && !atEnd:
+			return false, errStuck
+		}
+		if err := c.store(ctx, content); err != nil {
+			return false, err
+		}
+		from, closed = chunk.Next, chunk.Closed
+		if len(c.unmatched) == 0 {
+			c.positions.set(c.info.Name, position{from, c.next})
+			if from >= c.info.Next { // A fast writer must not delay the other streams.
+				break
+			}
+		}
+	}
+	if from < c.info.Next {
+		return false, errShort
+	}
+	return closed || c.info.Closed, nil
+}
+
+// store compares content with the existing data of the copy, and appends the rest.
+func (c *streamCopy) store(ctx context.Context, content []byte) (err error) {
+	for len(content) > 0 && len(c.unmatched) > 0 {
+		n := min(len(content), len(c.unmatched))
+		if !bytes.Equal(content[:n], c.unmatched[:n]) {
+			return errDiffers
+		}
+		content, c.unmatched = content[n:], c.unmatched[n:]
+		if err := c.readTarget(ctx); err != nil {
+			return err
+		}
+	}
+	if len(content) > 0 && c.existing.Closed {
+		return errDiffers
+	}
+	for len(content) > 0 {
+		var body []byte
+		body, content = mediaTypeOf(c.info.ContentType).cutBatch(content)
+		options := client.AppendOptions{ContentType: c.info.ContentType, IfMatch: c.next}
+		if c.next, err = c.target.Append(ctx, c.info.Name, body, options); err != nil {
+			return wrap("append to the copy", err)
+		}
+		c.appended(len(body))
+	}
+	return nil
+}
+
+// readTarget fills c.unmatched. Afterwards, it is empty only if the copy has no more data.
+func (c *streamCopy) readTarget(ctx context.Context) error {
+	if len(c.unmatched) > 0 || c.atTail {
+		return nil
+	}
+	for chunk, err := range c.target.Read(ctx, c.info.Name, c.next) {
+		if err == nil {
+			c.unmatched, err = mediaTypeOf(c.info.ContentType).content(chunk.Data)
+		}
+		c.next, c.atTail = chunk.Next, chunk.UpToDate || chunk.Closed
+		if err != nil || len(c.unmatched) > 0 {
+			return wrap("read the copy", err)
+		}
+	}
+	return nil
+}
+
+func hasStatus(err error, statuses ...int) bool {
+	var e *client.Error
+	return errors.As(err, &e) && slices.Contains(statuses, e.Status)
+}
+
+// wrap adds the operation to an error. It returns nil for nil.
+func wrap(operation string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%s: %w", operation, err)
+}

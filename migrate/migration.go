@@ -1,0 +1,282 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/client"
+)
+
+// StreamsMax limits the streams of one migration, because it keeps a position for each in memory.
+const StreamsMax = 1_000_000
+
+const (
+	listPageSize   = 1000
+	passPause      = time.Second
+	failurePause   = 30 * time.Second // before a stream is tried again
+	reportInterval = 2 * time.Second  // also between two writes of the positions
+)
+
+// Config configures a migration.
+type Config struct {
+	Source    *client.Client
+	Target    *client.Client // must support If-Match
+	Names     []string       // nil selects the streams that the source lists
+	Prefix    string         // of the listed streams
+	Positions *Positions
+	Parallel  int  // number of streams that are copied at the same time; at least 1
+	Follow    bool // repeat the pass over all streams until the context ends
+
+	// Skip keeps a stream of the target that differs from the source. Replace deletes it, but not after
+	// this migration has found the two equal: clients may have switched to the target since.
+	Skip, Replace bool
+
+	// Progress is called periodically, and Problem when a stream has a new error. The calls do not overlap.
+	Progress func(Status)
+	Problem  func(error)
+}
+
+// Status counts the streams by the result of their last check.
+type Status struct {
+	Streams                          int
+	Copied, Skipped, Missing, Failed int
+	Bytes                            int64 // appended in this run
+}
+
+type result uint8
+
+const (
+	pending result = iota
+	copied
+	skipped
+	missing
+	failed
+)
+
+// entry is the state of one stream. One goroutine at a time changes it.
+type entry struct {
+	result    result // written under migration.mu
+	err       error
+	at        time.Time // of the result
+	closed    bool
+	wasCopied bool
+}
+
+type migration struct {
+	Config
+	entries map[string]*entry // only the goroutine of the passes uses the map
+
+	mu     sync.Mutex // guards the fields below and the callbacks
+	counts [failed + 1]int
+	bytes  int64
+}
+
+// Run copies the streams. Without cfg.Follow, it returns nil only if each stream was skipped or has
+// all data that the source had at the start. With cfg.Follow, it returns nil when ctx ends.
+func Run(ctx context.Context, cfg Config) (Status, error) {
+	m := &migration{Config: cfg, entries: map[string]*entry{}}
+	done := make(chan struct{})
+	g, running := errgroup.WithContext(ctx)
+	g.Go(func() error { return m.reportUntil(done) })
+	g.Go(func() error {
+		defer close(done)
+		if m.Follow {
+			return m.follow(running)
+		}
+		return cmp.Or(m.pass(running), m.incomplete())
+	})
+	err := g.Wait()
+	return m.status(), cmp.Or(err, wrap("save the positions", m.Positions.save()))
+}
+
+func (m *migration) reportUntil(done <-chan struct{}) error {
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-time.After(reportInterval):
+		}
+		if err := m.Positions.save(); err != nil {
+			return wrap("save the positions", err)
+		}
+		m.mu.Lock()
+		m.Progress(m.status())
+		m.mu.Unlock()
+	}
+}
+
+func (m *migration) status() Status {
+	s := Status{Copied: m.counts[copied], Skipped: m.counts[skipped], Missing: m.counts[missing],
+		Failed: m.counts[failed], Bytes: m.bytes}
+	s.Streams = m.counts[pending] + s.Copied + s.Skipped + s.Missing + s.Failed
+	return s
+}
+
+// follow repeats passes. It tolerates unavailable servers after both have worked once.
+func (m *migration) follow(ctx context.Context) error {
+	for worked := false; ctx.Err() == nil; {
+		err := m.pass(ctx)
+		worked = worked || err == nil || m.bytes > 0 || m.counts[copied] > 0
+		if err != nil && ctx.Err() == nil {
+			if !worked || hasStatus(err, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound) {
+				return err
+			}
+			m.mu.Lock()
+			m.Problem(fmt.Errorf("%w; trying again", err))
+			m.mu.Unlock()
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(passPause):
+		}
+	}
+	return nil
+}
+
+// incomplete returns an error if a stream has failed, or if a named stream is missing.
+func (m *migration) incomplete() error {
+	for name, e := range m.entries {
+		if e.result == failed {
+			return fmt.Errorf("%d streams failed, for example %s: %w", m.counts[failed], name, e.err)
+		}
+	}
+	if n := m.counts[missing]; n > 0 && m.Names != nil {
+		return &client.Error{Status: http.StatusNotFound, Reason: "STREAM_NOT_FOUND",
+			Detail: fmt.Sprintf("%d streams do not exist on the source; check their names and the path of --from", n)}
+	}
+	return nil
+}
+
+// pass checks each stream once. It returns only errors that concern all streams.
+func (m *migration) pass(ctx context.Context) error {
+	streams, err := m.list(ctx)
+	if err != nil {
+		return err
+	}
+	for name, e := range m.entries {
+		if _, ok := streams[name]; !ok {
+			m.record(name, e, missing, errMissing)
+		}
+	}
+	m.mu.Lock()
+	for name := range streams {
+		if m.entries[name] == nil {
+			m.entries[name] = &entry{}
+			m.counts[pending]++
+		}
+	}
+	m.mu.Unlock()
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(m.Parallel)
+	for name, info := range streams {
+		e := m.entries[name]
+		if running.Err() != nil || e.result == skipped || e.result == failed && time.Since(e.at) < failurePause {
+			continue
+		}
+		g.Go(func() error { return m.check(running, name, e, info) })
+	}
+	return cmp.Or(g.Wait(), context.Cause(ctx))
+}
+
+// list returns the selected streams by name. The values are nil unless the source has listed them.
+func (m *migration) list(ctx context.Context) (map[string]*client.Info, error) {
+	streams := map[string]*client.Info{}
+	if m.Names != nil {
+		for _, name := range m.Names {
+			streams[name] = nil
+		}
+		return streams, nil
+	}
+	count := 0
+	for info, err := range m.Source.List(ctx, m.Prefix, listPageSize) {
+		if err != nil {
+			return nil, fmt.Errorf("list the source: %w; name the streams as arguments or with --names", err)
+		}
+		if count++; count > StreamsMax {
+			return nil, fmt.Errorf("the source has more than %d streams; import parts with --prefix", StreamsMax)
+		}
+		streams[info.Name] = &info
+	}
+	return streams, nil
+}
+
+// check updates the copy of one stream and records the result.
+func (m *migration) check(ctx context.Context, name string, e *entry, listed *client.Info) error {
+	if listed != nil && m.isCurrent(e, *listed) {
+		return nil
+	}
+	info, err := m.Source.Head(ctx, name) // HEAD does not renew a TTL.
+	switch {
+	case hasStatus(err, http.StatusNotFound, http.StatusGone):
+		err = errMissing
+	case err != nil:
+		err = wrap("read the source", err)
+	case info.Next == "":
+		err = errors.New("the source has sent no Stream-Next-Offset; check that --from is the base URL of streams")
+	case m.isCurrent(e, info):
+		return nil
+	default:
+		err = m.copy(ctx, e, info)
+	}
+	switch {
+	case err == nil:
+		e.closed, e.wasCopied = info.Closed, true
+		m.record(name, e, copied, nil)
+	case ctx.Err() != nil || errors.As(err, new(*url.Error)) ||
+		hasStatus(err, http.StatusUnauthorized, http.StatusBadGateway, http.StatusServiceUnavailable):
+		m.record(name, e, pending, nil)
+		return wrap(name, err)
+	case errors.Is(err, errMissing):
+		m.record(name, e, missing, errMissing)
+	case errors.Is(err, errDiffers) && m.Skip:
+		m.record(name, e, skipped, errors.New("skipped, because the target has a different stream with this name"))
+	default:
+		m.record(name, e, failed, err)
+	}
+	return nil
+}
+
+// isCurrent reports whether the source is unchanged, and the TTL of the copy needs no renewal yet.
+func (m *migration) isCurrent(e *entry, info client.Info) bool {
+	return e.result == copied && e.closed == info.Closed && m.Positions.get(info.Name).Source == info.Next &&
+		(info.TTLSeconds == nil || time.Since(e.at) < Seconds(*info.TTLSeconds)/3)
+}
+
+func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error {
+	m.record(info.Name, e, pending, e.err)
+	info.ContentType = cmp.Or(info.ContentType, "application/octet-stream")
+	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, appended: func(n int) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.bytes += int64(n)
+	}}
+	if err := c.run(ctx); !errors.Is(err, errDiffers) || !m.Replace || e.wasCopied {
+		return err
+	}
+	if err := m.Target.Delete(ctx, info.Name); err != nil {
+		return wrap("delete the stream on the target", err)
+	}
+	return c.run(ctx)
+}
+
+func (m *migration) record(name string, e *entry, r result, err error) {
+	if r == missing { // A new stream with this name can have the same offsets.
+		m.Positions.set(name, position{})
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil && (e.err == nil || e.err.Error() != err.Error()) {
+		m.Problem(wrap(name, err))
+	}
+	m.counts[e.result]--
+	m.counts[r]++
+	e.result, e.err, e.at = r, err, time.Now()
+}

@@ -1,0 +1,56 @@
+package migrate
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"time"
+)
+
+// Some servers send a whole stream in one response, so the limits for a response are high.
+const (
+	responseBytesMax = 1 << 30
+	responseTimeout  = 15 * time.Minute
+	headerTimeout    = 90 * time.Second
+)
+
+var errResponseTooLarge = errors.New("the response is larger than 1 GiB; set a smaller chunk size on that server")
+
+// NewSourceHTTPClient returns a client that limits its connections, and the size and the duration of
+// responses. It follows no redirects, so that only the source receives its credentials.
+func NewSourceHTTPClient(connectionsMax int) *http.Client {
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	t.MaxConnsPerHost, t.MaxIdleConnsPerHost, t.MaxIdleConns = connectionsMax, connectionsMax, connectionsMax
+	t.ResponseHeaderTimeout = headerTimeout
+	return &http.Client{
+		Transport: limitedTransport{t, responseBytesMax}, Timeout: responseTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// limitedTransport limits the size of responses after decompression.
+type limitedTransport struct {
+	*http.Transport
+	bytesMax int64
+}
+
+func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	res, err := t.Transport.RoundTrip(r)
+	if err == nil {
+		res.Body = &limitedBody{res.Body, t.bytesMax}
+	}
+	return res, err
+}
+
+type limitedBody struct {
+	io.ReadCloser
+	remaining int64
+}
+
+func (b *limitedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	if b.remaining -= int64(n); b.remaining < 0 {
+		return 0, errResponseTooLarge
+	}
+	return n, err
+}
