@@ -142,7 +142,7 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) error {
 		}
 		if err == nil && !started {
 			started = true
-			e.file.beginStream(exportedStream(info))
+			e.file.beginStream(exportedStream(info, time.Now()))
 		}
 		if err == nil {
 			err = e.file.writeChunk(chunk)

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"mainstem/client"
+	"mainstem/migrate"
 	"mainstem/stream"
 )
 
@@ -57,7 +58,7 @@ type exportTotals struct {
 }
 
 // offset returns the offset after the messages in the form of durable-streams-server.
-func (t exportTotals) offset() string { return fmt.Sprintf("%016d_%016d", t.Messages, t.Bytes) }
+func (t exportTotals) offset() string { return fmt.Sprintf("%016x_%016x", t.Messages, t.Bytes) }
 
 // exportWriter writes an export. After the first error, err contains it, and all methods do nothing.
 type exportWriter struct {
@@ -160,11 +161,15 @@ func (e *exportWriter) close() error {
 	return e.err
 }
 
-func exportedStream(info client.Info) exportStream {
+func exportedStream(info client.Info, now time.Time) exportStream {
 	s := exportStream{
 		Config: exportConfig{ContentType: info.ContentType, TTL: info.TTLSeconds,
 			RetentionBytes: info.RetentionBytes, RetentionAge: info.RetentionAgeSeconds},
 		CreatedAt: info.CreatedAt,
+	}
+	if info.TTLSeconds != nil && info.ExpiresAt == "" {
+		// durable-streams-server expires a stream only by this time. The export has just renewed the TTL.
+		info.ExpiresAt = now.Add(migrate.Seconds(*info.TTLSeconds)).UTC().Format(time.RFC3339Nano)
 	}
 	if info.ExpiresAt != "" {
 		s.Config.ExpiresAt = &info.ExpiresAt

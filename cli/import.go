@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/migrate"
 )
 
 const (
@@ -42,23 +43,34 @@ type importedStream struct {
 
 func newImportCommand(in Invocation) *cobra.Command {
 	i := &importer{streamCommands: newStreamCommands(in)}
+	remote := &serverImport{streamCommands: i.streamCommands}
 	cmd := &cobra.Command{
-		Use:   "import",
-		Short: "Create streams from an export file",
+		Use:   "import [NAME...]",
+		Short: "Copy streams from an export file or another server",
 		Long: "Create streams with their messages from a file that `mainstem export` or durable-streams-server has " +
 			"written. The streams get new offsets. The import needs the permissions to create and append, and to " +
 			"delete for --on-conflict replace.\n\n" +
-			"If a stream cannot be imported completely, the command deletes it and fails. You can then repeat the " +
-			"import with --on-conflict skip.\n\n" +
-			exitCodeHelp,
+			"If a stream of a file cannot be imported completely, the command deletes it and fails. You can then " +
+			"repeat the import with --on-conflict skip.\n\n" +
+			serverImportHelp + exitCodeHelp,
 		Example: "  mainstem import --input streams.json\n" +
-			"  zcat rooms.json.gz | mainstem import --on-conflict replace",
-		Args: noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return i.run(cmd.Context()) },
+			"  zcat rooms.json.gz | mainstem import --on-conflict replace\n" +
+			"  mainstem import --from https://old.example/v1/stream --names names.txt --follow",
+		Args: remote.checkArgs,
+		RunE: func(cmd *cobra.Command, names []string) error {
+			if remote.from == "" {
+				return i.run(cmd.Context())
+			}
+			if !cmd.Flags().Changed("on-conflict") {
+				i.onConflict = conflictFail
+			}
+			return remote.run(cmd.Context(), names, i.onConflict)
+		},
 	}
 	i.addFlags(cmd)
 	cmd.Flags().StringVarP(&i.input, "input", "i", "", "`FILE` to read (default: the standard input)")
 	i.onConflict.addFlag(cmd, conflictSkip)
+	remote.addSourceFlags(cmd)
 	return cmd
 }
 
@@ -162,13 +174,13 @@ func (i *importer) beginStream(ctx context.Context, s exportStream) (created boo
 	if err != nil {
 		return false, err
 	}
-	options, err := s.createOptions()
+	options, expires, err := s.createOptions(time.Now())
 	if err != nil {
 		return false, err
 	}
-	if !options.ExpiresAt.IsZero() && !options.ExpiresAt.After(time.Now()) {
+	if !expires.IsZero() && !expires.After(time.Now()) {
 		i.skipped++
-		i.note("skipped %s, which expired at %s", name, options.ExpiresAt.Format(time.RFC3339))
+		i.note("skipped %s, which expired at %s", name, expires.Format(time.RFC3339))
 		return false, nil
 	}
 	available, err := i.onConflict.prepare(ctx, i.client, name)
@@ -190,18 +202,24 @@ func (i *importer) beginStream(ctx context.Context, s exportStream) (created boo
 	return true, nil
 }
 
-func (s *exportStream) createOptions() (o client.CreateOptions, err error) {
+// createOptions also returns the time at which the exported stream expires, or the zero time.
+func (s *exportStream) createOptions(now time.Time) (o client.CreateOptions, expires time.Time, err error) {
 	o.ContentType = s.Config.ContentType
-	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), time.Duration(s.Config.RetentionAge)*time.Second
-	switch {
-	case s.Config.TTL != nil: // durable-streams-server also writes an expiry time then, which moves with each read.
-		o.TTL = time.Duration(*s.Config.TTL) * time.Second
-	case s.Config.ExpiresAt != nil:
-		if o.ExpiresAt, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {
-			return o, fmt.Errorf("expires_at: %w", err)
+	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), migrate.Seconds(s.Config.RetentionAge)
+	if s.Config.ExpiresAt != nil {
+		if expires, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {
+			return o, expires, fmt.Errorf("expires_at: %w", err)
 		}
 	}
-	return o, nil
+	switch {
+	case s.Config.TTL == nil:
+		o.ExpiresAt = expires
+	case *s.Config.TTL == 0:
+		expires = now
+	default: // The expiry time moves with each read.
+		o.TTL = migrate.Seconds(*s.Config.TTL)
+	}
+	return o, expires, nil
 }
 
 // addMessage adds a message to the batch, and appends full batches.

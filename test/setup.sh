@@ -14,6 +14,7 @@ for dir in conformance ../examples; do
   fi
 done
 ln -sfn ../../examples/node_modules apps/node_modules
+bench/rival/setup.sh # the source of a migration test
 
 as_root=()
 if [ "$(id -u)" != 0 ]; then as_root=(sudo -n); fi

@@ -36,7 +36,7 @@ const ofTheCrate = `{
   "streams": [
     {
       "name": "events/clicks",
-      "config": {"content_type": "application/json", "ttl_seconds": 3600, "expires_at": "2026-01-31T13:00:00.123456789Z", "created_closed": false},
+      "config": {"content_type": "application/json", "ttl_seconds": 3600, "expires_at": "2100-01-31T13:00:00.123456789Z", "created_closed": false},
       "closed": true,
       "created_at": "2026-01-31T11:00:00Z",
       "updated_at": "2026-01-31T11:59:00Z",
@@ -90,6 +90,16 @@ func TestImportOfAFileFromTheRustCrate(t *testing.T) {
 	}
 }
 
+func TestImportDoesNotReviveAStreamWithATTL(t *testing.T) {
+	_, base := dev(t)
+	for old, expired := range map[string]string{"2100-01-31": "2020-01-31", `"ttl_seconds": 3600`: `"ttl_seconds": 0`} {
+		works(t, base, strings.Replace(ofTheCrate, old, expired, 1), "skipped events/clicks, which expired", "import")
+		if got := must(t, base, "", "", "list"); strings.Contains(got, "events/clicks") {
+			t.Fatalf("there are %q", got)
+		}
+	}
+}
+
 func TestImportRestoresAnExport(t *testing.T) {
 	_, from := dev(t)
 	binary := strings.Repeat("\x00\xff\n{", 700<<10) // several chunks
@@ -135,7 +145,8 @@ func TestImportRestoresAnExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`{"format_version":1,"exported_at":"`,
-		`"name":"text","config":{"content_type":"text/plain","ttl_seconds":3600,"expires_at":null,"created_closed":false}`,
+		`"name":"text","config":{"content_type":"text/plain","ttl_seconds":3600,"expires_at":"2`,
+		`_00000000002bc000"`, // the size of the binary stream
 		`"name":"a/b/ /x","path":"a%2Fb/%20/x"`,
 		`"closed":true,"total_bytes":6,"message_count":1,"next_offset":"0000000000000001_0000000000000006"`,
 		`"retention_bytes":1048576,"retention_age_seconds":3600`} {

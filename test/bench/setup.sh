@@ -4,11 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/rival"
 
-installed=node_modules/.package-lock.json
-if [ ! -e "$installed" ] || [ package.json -nt "$installed" ]; then
-  npm install --no-package-lock --no-audit --no-fund
-  touch "$installed"
-fi
+./setup.sh
 
 (
   cd raftstores
