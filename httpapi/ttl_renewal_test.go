@@ -42,7 +42,8 @@ func testWhichRequestsRenewTheTTL(t *testing.T, newNode newNodeFunc) {
 		"head after the TTL":            {http.MethodHead, "", 5, 5 * time.Second, nil, 0, 1, 404},
 		"local get after the TTL":       {get, "", 5, 5 * time.Second, local, 0, 0, 200},
 		"local head after the TTL":      {http.MethodHead, "", 5, 5 * time.Second, local, 0, 0, 200},
-		"get with an invalid offset":    {get, "?offset=9999999999999999_0000000000000000", 5, 0, nil, 0, 0, 400},
+		"get with an invalid offset":    {get, "?offset=0000000000000001_9999999999999999", 5, 0, nil, 0, 0, 400},
+		"get with a foreign offset":     {get, "?offset=9999999999999999_0000000000000000", 5, 0, nil, 0, 0, 410},
 		"get of a missing stream":       {get, "/x", 5, 0, nil, 0, 0, 404},
 	} {
 		t.Run(name, func(t *testing.T) {

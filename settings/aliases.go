@@ -219,6 +219,7 @@ func seconds() value {
 // secondsOrNever is like seconds, but converts 0 to a year.
 func secondsOrNever() value {
 	v := seconds()
+	v.kind = "seconds or 0"
 	v.convert = func(s string) (string, error) {
 		if s == "0" {
 			return "8760h", nil

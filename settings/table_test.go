@@ -204,14 +204,15 @@ func TestInvalidValuesAreRejectedByName(t *testing.T) {
 		"ORIGIN,…":       {"a.example", "https://a.example/path", "*,x"},
 		"duration":       {"5", "fast", "0s", "-1s"},
 		"seconds":        {"5s", "x", "0", "-1", "NaN", "1e300"},
+		"seconds or 0":   {"5s", "x", "-1", "NaN", "1e300"},
 		"number":         {"x", "-3", "1.5", "99999999999"},
 		"bytes":          {"x", "-1", "1.5MiB", "9999999999GB", "MiB"},
 		"NAME=VALUE,…":   {"swordfish", "a b=c", "a=b\x01"},
 		"ratio":          {"x", "-0.1", "1.5", "NaN", "5%"},
 		"port":           {"0", "65536", "-1", "http"},
-		"file|in-memory": {"in-memory", "disk"},
+		"file|in-memory": {"ram", "disk"},
 
-		"file-durable|acid|file-fast|memory": {"file", "Memory"},
+		"file-durable|acid|file-fast|memory": {"files", "file,memory"},
 
 		"text|json":                  {"xml"},
 		"debug|info|warn|error":      {"loud"},

@@ -129,11 +129,15 @@ func TestImportFromResumesATrimmedStream(t *testing.T) {
 	_, to := dev(t)
 	resume := "--resume=" + filepath.Join(t.TempDir(), "positions")
 	must(t, from, "", "created", "create", "s", "aa")
-	must(t, from, "aa", "appended", "append", "s")
-	must(t, from, "", "", "trim", "s", "0000000000000001_0000000000000002")
+	trimAndAppend := func() {
+		_, tail, _ := strings.Cut(must(t, from, "", "", "show", "s", "--json"), `"next_offset":"`)
+		tail, _, _ = strings.Cut(tail, `"`)
+		must(t, from, "", "", "trim", "s", tail)
+		must(t, from, "aa", "appended", "append", "s")
+	}
+	trimAndAppend()
 	works(t, to, "", "1 of 1", "import", "--from", from, resume)
-	must(t, from, "aa", "appended", "append", "s")
-	must(t, from, "", "", "trim", "s", "0000000000000001_0000000000000004")
+	trimAndAppend()
 	importFails(t, to, 1, "trimmed", "--from", from) // The data is equal, but at another position.
 	works(t, to, "", "1 of 1", "import", "--from", from, resume)
 	wantStreamData(t, to, "s", "aaaa")
