@@ -75,6 +75,7 @@ func New(cfg Config) (*Client, error) {
 	if c.http == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
 		transport.ResponseHeaderTimeout = headerTimeout
+		transport.MaxIdleConnsPerHost = transport.MaxIdleConns // Concurrent requests reuse their connections.
 		if len(nodes) > 1 {
 			transport.DialContext = (&net.Dialer{Timeout: dialTimeout}).DialContext
 		}
