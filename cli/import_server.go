@@ -112,7 +112,11 @@ func (s *serverImport) connectSource(ctx context.Context, from string) (*client.
 	if err != nil {
 		return nil, err
 	}
-	return c, checkServer(ctx, from)
+	var refused *refusedError
+	if err = checkServer(ctx, from); errors.As(err, &refused) {
+		return nil, errors.New(refused.withoutSolution() + "; check the URL of the source")
+	}
+	return c, err
 }
 
 // readNames returns the names of the arguments and the file in their canonical form, or nil if there

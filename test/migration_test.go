@@ -19,12 +19,12 @@ import (
 )
 
 func TestMigrationFromMainstem(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	migrateWithKills(t, harness.StartCluster(t, 1).Leader().URL())
 }
 
 func TestMigrationFromTheReferenceServer(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	addr, log := harness.FreeAddr(t), filepath.Join(t.TempDir(), "log")
 	_, port, _ := net.SplitHostPort(addr)
 	server, err := harness.StartProcess(log, os.Environ(), "node",

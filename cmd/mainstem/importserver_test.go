@@ -67,12 +67,12 @@ func TestImportFromSeparatesTokensAndLimitsConnections(t *testing.T) {
 		})
 	}
 	target := withToken(to, "Bearer new")
-	works(t, target, "", "40 of 40", "import", "--auth=new", "--from", withToken(from, "Bearer old"),
+	works(t, target, "", "40 of 40", "import", "--token=new", "--from", withToken(from, "Bearer old"),
 		"--from-token=old", "--parallel=3")
 	if len(connections) > 4 { // The client may close the connection of the listing.
 		t.Fatalf("the source had %d connections", len(connections))
 	}
-	works(t, target, "", "11 of 11", "import", "--auth=new", "--from", withToken(from, ""), "--prefix=s/1")
+	works(t, target, "", "11 of 11", "import", "--token=new", "--from", withToken(from, ""), "--prefix=s/1")
 	redirect := intercepted(t, from, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
 		http.Redirect(w, r, target+"/s/1", http.StatusTemporaryRedirect)
 	})

@@ -84,7 +84,7 @@ func kindSchema(kind string) schema {
 		return schema{"type": "integer"}
 	case kind == "ratio":
 		return schema{"type": "number", "minimum": 0, "maximum": 1}
-	case kind == "seconds":
+	case strings.HasPrefix(kind, "seconds"):
 		return schema{"type": []string{"number", "string"}}
 	case strings.HasPrefix(kind, "bytes"):
 		return schema{"type": []string{"string", "integer"}}
