@@ -121,20 +121,6 @@ func rustLogLayer(environ []string) layer {
 	return l
 }
 
-// impliedLayer returns the modes that durable-streams-server derives from other settings. olderTLS
-// reports whether a layer has used the section [tls].
-func (l *Loaded) impliedLayer(olderTLS bool) layer {
-	causes := map[string]string{transportModeKey: "tls.cert_path", storageModeKey: acidBackendKey}
-	implied := layer{texts: map[string]string{}, name: func(s setting) string { return causes[s.key] }}
-	if olderTLS && l.sources[transportModeKey] == "default" {
-		implied.texts[transportModeKey] = ModeTLS
-	}
-	if l.Storage.Mode == ModeACID && l.texts[acidBackendKey] == acidInMemory {
-		implied.texts[storageModeKey] = ModeMemory
-	}
-	return implied
-}
-
 // replaceAliases replaces other names of settings by their keys, within one layer. A flag thus
 // overrides a variable with another name.
 func (l *layer) replaceAliases(table []setting) (problems []error) {

@@ -38,22 +38,6 @@ func Load(command string, flags *pflag.FlagSet, environ []string) (Loaded, error
 	return *l, nil
 }
 
-// layer contains the settings from one source. Later layers override earlier ones.
-type layer struct {
-	texts    map[string]string    // values by key
-	name     func(setting) string // name of a setting in this source, for messages
-	problems []error              // texts that are not settings
-	aliases  map[string]setting   // by key: the other name under which the setting was found; see replaceAliases
-}
-
-// source returns the name under which a setting was found.
-func (l layer) source(s setting) string {
-	if alias, ok := l.aliases[s.key]; ok {
-		s = alias
-	}
-	return l.name(s)
-}
-
 // read returns the settings of all layers, before validate and derive.
 func read(command string, flags *pflag.FlagSet, environ []string) (*Loaded, []error) {
 	l := &Loaded{texts: map[string]string{}, sources: map[string]string{}}
@@ -101,4 +85,18 @@ func defaults(rows []setting, command string) layer {
 		}
 	}
 	return l
+}
+
+// impliedLayer returns the modes that durable-streams-server derives from other settings. olderTLS
+// reports whether a layer has used the section [tls].
+func (l *Loaded) impliedLayer(olderTLS bool) layer {
+	causes := map[string]string{transportModeKey: "tls.cert_path", storageModeKey: acidBackendKey}
+	implied := layer{texts: map[string]string{}, name: func(s setting) string { return causes[s.key] }}
+	if olderTLS && l.sources[transportModeKey] == "default" {
+		implied.texts[transportModeKey] = ModeTLS
+	}
+	if l.Storage.Mode == ModeACID && l.texts[acidBackendKey] == acidInMemory {
+		implied.texts[storageModeKey] = ModeMemory
+	}
+	return implied
 }

@@ -16,15 +16,6 @@ import (
 // of log lines, metrics and file names.
 var NodeIDForm = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
-// checkInto returns a function that appends an error to problems if a condition is false.
-func checkInto(problems *[]error) func(ok bool, format string, args ...any) {
-	return func(ok bool, format string, args ...any) {
-		if !ok {
-			*problems = append(*problems, fmt.Errorf(format, args...))
-		}
-	}
-}
-
 // validate checks conditions that concern several settings, or that depend on the command. Each
 // error names the key and the flag.
 func (c *Config) validate(command, profile string) (problems []error) {

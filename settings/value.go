@@ -232,3 +232,12 @@ func encryptionKey(field *[]byte) value {
 		return nil
 	}}
 }
+
+// checkInto returns a function that appends an error to problems if a condition is false.
+func checkInto(problems *[]error) func(ok bool, format string, args ...any) {
+	return func(ok bool, format string, args ...any) {
+		if !ok {
+			*problems = append(*problems, fmt.Errorf(format, args...))
+		}
+	}
+}
