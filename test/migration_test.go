@@ -56,12 +56,14 @@ func migrateWithKills(t *testing.T, from string) {
 	}
 	const jsonType, binaryType = "application/json", "application/octet-stream"
 	ok(source.Create("json", harness.Headers("Content-Type", jsonType, "Stream-TTL", "3600"), ""))
-	ok(source.Create("a/b", harness.Headers("Content-Type", binaryType, "Stream-Expires-At", "2100-01-01T00:00:00Z"), ""))
+	ok(source.Create("a/b",
+		harness.Headers("Content-Type", binaryType, "Stream-Expires-At", "2100-01-01T00:00:00Z"), ""))
 	ok(source.Create("empty", harness.Headers("Content-Type", jsonType, "Stream-Closed", "true"), ""))
 	names := []string{"json", "a/b", "empty"}
 	args := append([]string{"import", "--from", from}, names...)
 	complete := func(flags ...string) string {
-		out, err := exec.Command(harness.Binary(t), append(append(args, "--url", node.URL()), flags...)...).CombinedOutput()
+		flags = append(flags, "--url", node.URL())
+		out, err := exec.Command(harness.Binary(t), append(args, flags...)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -72,7 +74,8 @@ func migrateWithKills(t *testing.T, from string) {
 		// Equal messages cannot be distinguished from duplicates by their content.
 		messages := strings.Repeat(`{"text":"the same message"},[1,"],"],`, 1+round%3*16_000)
 		ok(source.Append("json", harness.Headers("Content-Type", jsonType), fmt.Sprintf("[%s%d]", messages, round)))
-		ok(source.Append("a/b", harness.Headers("Content-Type", binaryType), strings.Repeat("\x00\xff,", 1+round%3*200_000)))
+		ok(source.Append("a/b", harness.Headers("Content-Type", binaryType),
+			strings.Repeat("\x00\xff,", 1+round%3*200_000)))
 		if round == 4 { // Later rounds start from these positions, which become outdated.
 			complete(resume)
 			continue
