@@ -61,7 +61,10 @@ func (c *Chain) ReadStream(ctx context.Context, s Stream, batchBytes int, use fu
 		batch = append(batch, data...)
 		return nil
 	}
-	for position := s.State.EarliestOffset().Pos; position < s.State.End; {
+	if err := c.readRows(ctx, s.State.Compaction, add); err != nil {
+		return fmt.Errorf("stream %s: %w", s.Name, err)
+	}
+	for position := s.State.Earliest; position < s.State.End; {
 		owner, end := s.State.IncarnationAt(position)
 		reached, err := c.readAppends(ctx, owner, position, end, add)
 		if err == nil && reached != end {
@@ -77,6 +80,31 @@ func (c *Chain) ReadStream(ctx context.Context, s Stream, batchBytes int, use fu
 		return nil
 	}
 	return use(batch)
+}
+
+// readRows calls use for each row that a new reader receives. compaction can be nil.
+func (c *Chain) readRows(ctx context.Context, compaction *stream.Compaction, use func([]byte) error) (err error) {
+	if compaction == nil {
+		return nil
+	}
+	before, end := storage.RowKeys(compaction.Owner)
+	rows, err := openCursor(ctx, c.store, c.Manifest(), State, before, end)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, rows.close()) }()
+	for ; rows.key != nil && err == nil; err = rows.next(ctx) {
+		row, err := storage.ParseRow(rows.key, rows.value)
+		if err != nil {
+			return damaged(c.Manifest().ID, "%v", err)
+		}
+		if row.Pos < compaction.End && compaction.Shows(&row, compaction.End) {
+			if err := use(row.Message); err != nil {
+				return err
+			}
+		}
+	}
+	return err
 }
 
 // readAppends calls use for each append of an incarnation between two positions. It returns the

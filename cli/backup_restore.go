@@ -224,6 +224,9 @@ func createOptionsOf(s backup.Stream) (o client.CreateOptions, err error) {
 		o.TTL = ttl
 	}
 	o.RetentionBytes = int64(s.State.Retention.Bytes)
+	if s.State.IsCompacted() {
+		o.Compact = stream.CompactState
+	}
 	o.RetentionAge = time.Duration(s.State.Retention.Age) * time.Second
 	if text := s.State.Lifetime.ExpiresAtText(); text != "" {
 		o.ExpiresAt, err = time.Parse(time.RFC3339, text)

@@ -46,6 +46,7 @@ type exportConfig struct {
 
 	// Mainstem only.
 	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
+	Compact        string `json:"compact,omitempty"`
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
 }
 
@@ -164,7 +165,7 @@ func (e *exportWriter) close() error {
 func exportedStream(info client.Info, now time.Time) exportStream {
 	s := exportStream{
 		Config: exportConfig{ContentType: info.ContentType, TTL: info.TTLSeconds,
-			RetentionBytes: info.RetentionBytes, RetentionAge: info.RetentionAgeSeconds},
+			RetentionBytes: info.RetentionBytes, RetentionAge: info.RetentionAgeSeconds, Compact: info.Compact},
 		CreatedAt: info.CreatedAt,
 	}
 	if info.TTLSeconds != nil && info.ExpiresAt == "" {

@@ -204,7 +204,7 @@ func (i *importer) beginStream(ctx context.Context, s exportStream) (created boo
 
 // createOptions also returns the time at which the exported stream expires, or the zero time.
 func (s *exportStream) createOptions(now time.Time) (o client.CreateOptions, expires time.Time, err error) {
-	o.ContentType = s.Config.ContentType
+	o.ContentType, o.Compact = s.Config.ContentType, s.Config.Compact
 	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), migrate.Seconds(s.Config.RetentionAge)
 	if s.Config.ExpiresAt != nil {
 		if expires, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {

@@ -39,6 +39,7 @@ func (s *streamCommands) createCommand() *cobra.Command {
 	f.StringVar(&c.expiresAt, "expires-at", "", "delete the stream at this `TIME`, such as 2027-01-31T12:00:00Z")
 	f.StringVar(&c.retainSize, "retain-bytes", "",
 		"keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data")
+	f.StringVar(&c.options.Compact, "compact", "", "with the value state, keep only the last version of each row")
 	f.DurationVar(&c.options.RetentionAge, "retain-age", 0, "delete data that is older than this, in whole seconds")
 	f.StringVarP(&c.file, "file", "f", "", "`FILE` with the first data")
 	f.BoolVar(&c.options.Closed, "closed", false, "close the stream, so that it accepts no appends")

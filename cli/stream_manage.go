@@ -42,6 +42,9 @@ func (s *streamCommands) printInfo(info client.Info) error {
 	if info.RetentionBytes > 0 {
 		fmt.Fprintf(w, "retained bytes\t%d\n", info.RetentionBytes)
 	}
+	if info.Compact != "" {
+		fmt.Fprintf(w, "compaction\t%s\n", info.Compact)
+	}
 	if info.RetentionAgeSeconds > 0 {
 		fmt.Fprintf(w, "retained age\t%d s\n", info.RetentionAgeSeconds)
 	}

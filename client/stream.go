@@ -22,6 +22,7 @@ type Info struct {
 	ForkedFrom  string  `json:"forked_from,omitempty"` // only from List
 	ETag        string  `json:"etag,omitempty"`        // only from Head
 
+	Compact             string `json:"compact,omitempty"` // see CreateOptions
 	RetentionBytes      uint64 `json:"retention_bytes,omitempty"`
 	RetentionAgeSeconds uint64 `json:"retention_age_seconds,omitempty"`
 	Earliest            string `json:"earliest_offset,omitempty"` // earliest retained offset, if data was trimmed
@@ -36,7 +37,7 @@ func infoFromHeader(name string, h http.Header) Info {
 		Name: name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
-		Earliest: h.Get("Stream-Earliest-Offset"),
+		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
 	}
 	if h.Get("Stream-TTL") != "" {
 		ttl := number("Stream-TTL")
@@ -70,6 +71,9 @@ type CreateOptions struct {
 	// RetentionBytes. Zero means no limit.
 	RetentionAge   time.Duration // in whole seconds
 	RetentionBytes int64
+
+	// With Compact "state", Mainstem keeps only the last version of each row of the State Protocol.
+	Compact string
 }
 
 // Create creates a stream. If a stream with the same name and properties exists, Create returns it,
@@ -99,6 +103,7 @@ func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
 		}
 	}
 	set("Content-Type", o.ContentType)
+	set("Stream-Compact", o.Compact)
 	if o.TTL > 0 {
 		h.Set("Stream-TTL", seconds(o.TTL))
 	}

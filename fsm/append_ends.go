@@ -17,7 +17,7 @@ func (m *Machine) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit fun
 func (m *Machine) eachAppendEnd(
 	name stream.Name, v publishedStream, chunk *stream.Chunk, visit func(stream.Offset),
 ) error {
-	for from := chunk.From; ; {
+	for pos := chunk.FirstRecord(); ; {
 		s := v.state
 		if err := checkReadable(s); err != nil {
 			return err
@@ -27,16 +27,19 @@ func (m *Machine) eachAppendEnd(
 				Detail: "the stream was deleted during the read, and a new one exists at this path; " +
 					"read from -1"}
 		}
-		pos, err := startPosition(s, stream.FromOffset(from))
-		if err != nil || pos >= chunk.Next.Pos {
-			return err
+		if rej := s.CheckRetained(pos); rej != nil {
+			return rej
+		}
+		if pos >= chunk.Next.Pos {
+			return nil
 		}
 		reader := chunkReader{state: s, blocks: v.blocks, pos: pos, limit: int(chunk.Next.Pos - pos)}
 		reader.visit = func(end uint64) {
-			from = s.OffsetAt(end) // to continue here if the rest is missing
-			visit(from)
+			pos = end // to continue here if the rest is missing
+			visit(s.OffsetAt(end))
 		}
-		if err = reader.read(m.engine); err == nil || !isMissing(err) {
+		err := reader.read(m.engine)
+		if err == nil || !isMissing(err) {
 			return err
 		}
 		if v, err = m.reload(name, v, err); err != nil {

@@ -78,9 +78,9 @@ func TestLimitsApplyToEachEnvelopeOfABundle(t *testing.T) {
 // Limits apply to clients. A wake without its event would not reach a worker.
 func TestWakeEventsIgnoreLimits(t *testing.T) {
 	n := newNode(t)
-	n.must(json("w/1", `[1]`))
+	n.must(createJSON("w/1", `[1]`))
 	number := n.subscribe("s", subs.Config{Kind: subs.PullWake, Pattern: "e/*", WakeStream: "w/1"})
-	n.must(json("e/a", `[1]`))
+	n.must(createJSON("e/a", `[1]`))
 	before := n.engine.Globals().Stored
 	result := n.applyWithin(stream.Limits{StreamBytes: 1, TotalBytes: 1},
 		subs.Wrap(subs.StartWake{Number: number, WakeID: "w_1"}))[0]

@@ -60,7 +60,7 @@ func (m *Machine) readWithReload(
 	name stream.Name, v publishedStream, from stream.From, limit int,
 ) (stream.Chunk, error) {
 	for {
-		chunk, err := m.readState(&v, from, limit)
+		chunk, err := m.readState(name, &v, from, limit)
 		if err == nil || !isMissing(err) {
 			return chunk, err
 		}
@@ -94,15 +94,24 @@ func checkReadable(s *stream.State) error {
 	return nil
 }
 
-func (m *Machine) readState(v *publishedStream, from stream.From, limit int) (stream.Chunk, error) {
+func (m *Machine) readState(name stream.Name, v *publishedStream, from stream.From, limit int) (stream.Chunk, error) {
 	s := v.state
 	if err := checkReadable(s); err != nil {
 		return stream.Chunk{}, err
+	}
+	if s.Compaction != nil {
+		return m.readCompacted(name, v, from, limit)
 	}
 	pos, err := startPosition(s, from)
 	if err != nil {
 		return stream.Chunk{}, err
 	}
+	return m.readRecords(v, pos, limit)
+}
+
+// readRecords returns the chunk that begins at pos.
+func (m *Machine) readRecords(v *publishedStream, pos uint64, limit int) (stream.Chunk, error) {
+	s := v.state
 	chunk := stream.Chunk{Info: s.Info(), From: s.OffsetAt(pos)}
 	if pos == s.End {
 		chunk.Next = chunk.From
@@ -151,11 +160,14 @@ func startPosition(s *stream.State, from stream.From) (uint64, error) {
 	}
 	o, named := from.Offset()
 	if !named {
-		return s.Earliest, nil
+		return s.EarliestOffset().Pos, nil
 	}
 	pos, at := s.Locate(o)
 	switch at {
 	case stream.InStream:
+		if s.Compaction != nil { // Rows replace the records that were removed.
+			return pos, nil
+		}
 		if rej := s.CheckRetained(pos); rej != nil {
 			return 0, rej
 		}

@@ -44,7 +44,7 @@ func (n *node) subscribe(id subs.ID, c subs.Config) uint64 {
 	return out.Number
 }
 
-func json(name stream.Name, text string) stream.Create {
+func createJSON(name stream.Name, text string) stream.Create {
 	body, err := stream.Frame("application/json", []byte(text))
 	if err != nil {
 		panic(err)
@@ -53,7 +53,7 @@ func json(name stream.Name, text string) stream.Create {
 }
 
 func addJSON(name stream.Name, text string) stream.Append {
-	return stream.Append{Name: name, ContentType: "application/json", Body: json(name, text).Body}
+	return stream.Append{Name: name, ContentType: "application/json", Body: createJSON(name, text).Body}
 }
 
 // generator creates random commands that match the current state of a node.
@@ -76,7 +76,7 @@ func (g *generator) streamCommand() stream.Command {
 	name := g.name()
 	switch k := g.IntN(20); {
 	case k < 4:
-		c := json(name, []string{`[]`, `[1]`, `[{},2]`}[g.IntN(3)])
+		c := createJSON(name, []string{`[]`, `[1]`, `[{},2]`}[g.IntN(3)])
 		if g.IntN(4) == 0 {
 			c.Lifetime = ttl(g.n.t, "2")
 		}
@@ -276,7 +276,7 @@ func (n *node) due() (list []string) {
 func TestSnapshotContainsSubscriptions(t *testing.T) {
 	fs := vfs.NewMem()
 	from := openNode(t, fs, fsm.Config{})
-	from.must(json("e/a", `[]`))
+	from.must(createJSON("e/a", `[]`))
 	n := from.subscribe("s", subs.Config{Kind: subs.Webhook, Pattern: "e/*", URL: "https://h/"})
 	from.must(addJSON("e/a", `[1]`))
 	if out, rej := from.decide(subs.StartWake{Number: n, WakeID: "w_1"}); rej != nil || !out.WakeStarted {
@@ -354,8 +354,8 @@ func TestSubscriptionChangesNotifyWaiters(t *testing.T) {
 			}
 		}
 	}
-	notifies("an append to another stream", false, func() { n.must(json("f/a", `[1]`)) })
-	notifies("the first append", true, func() { n.must(json("e/a", `[1]`)) })
+	notifies("an append to another stream", false, func() { n.must(createJSON("f/a", `[1]`)) })
+	notifies("the first append", true, func() { n.must(createJSON("e/a", `[1]`)) })
 	notifies("an append to a pending stream", false, func() { n.must(addJSON("e/a", `[2]`)) })
 	if due := n.DueSubscriptions(n.now, 10); len(due) != 1 || due[0].Number != number {
 		t.Fatalf("due are %v", due)
@@ -390,7 +390,7 @@ func TestLinksReturnsPendingLinksIfThereAreMany(t *testing.T) {
 	var names []stream.Name
 	for i := range 30 {
 		names = append(names, stream.Name(fmt.Sprintf("e/%02d", i)))
-		n.must(json(names[i], `[]`))
+		n.must(createJSON(names[i], `[]`))
 	}
 	number := n.subscribe("s", subs.Config{Kind: subs.Webhook, Pattern: "e/*", URL: "https://h/"})
 	for _, i := range []int{3, 12, 29} {
@@ -409,7 +409,7 @@ func TestLinksReturnsPendingLinksIfThereAreMany(t *testing.T) {
 
 func TestExpiredStreamIsRemovedFromSubscriptions(t *testing.T) {
 	n := newNode(t)
-	c := json("e/a", `[1]`)
+	c := createJSON("e/a", `[1]`)
 	c.Lifetime = ttl(t, "1")
 	number := n.subscribe("s", subs.Config{Kind: subs.Webhook, Pattern: "e/*", URL: "https://h/"})
 	n.must(c)
@@ -427,7 +427,7 @@ func TestExpiredStreamIsRemovedFromSubscriptions(t *testing.T) {
 func TestAppendWritesNoKeyPerSubscription(t *testing.T) {
 	written := func(count int) (keys int) {
 		n := newNode(t)
-		n.must(json("e/a", `[]`))
+		n.must(createJSON("e/a", `[]`))
 		for i := range count {
 			n.subscribe(subs.ID(fmt.Sprint(i)), subs.Config{Kind: subs.Webhook, Streams: []stream.Name{"e/a"}, URL: "https://h/"})
 		}

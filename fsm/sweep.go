@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -23,6 +24,19 @@ func (m *Machine) Sweep(
 	ctx context.Context, interval time.Duration, now func() time.Time,
 	submit func(context.Context, stream.Command) error,
 ) {
+	m.repeat(ctx, interval, "removal of expired streams and old data failed", func() error {
+		return m.sweep(ctx, m.dueTime(now()), submit)
+	})
+}
+
+// dueTime returns the time up to which streams are due. The rules use the log time, which is ahead of
+// now if the clock of an earlier leader was.
+func (m *Machine) dueTime(now time.Time) stream.Time {
+	return max(stream.TimeOf(now), m.engine.Globals().Now)
+}
+
+// repeat runs a task in each interval until ctx ends. After an error, it logs warning and pauses.
+func (m *Machine) repeat(ctx context.Context, interval time.Duration, warning string, task func() error) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	pause := 0
@@ -35,8 +49,8 @@ func (m *Machine) Sweep(
 		if pause--; pause > 0 {
 			continue
 		}
-		if err := m.sweep(ctx, stream.TimeOf(now()), submit); err != nil && ctx.Err() == nil {
-			m.log.Warn("removal of expired streams and old data failed", "err", err)
+		if err := task(); err != nil && ctx.Err() == nil {
+			m.log.Warn(warning, "err", err)
 			pause = sweepSlow
 		}
 	}
@@ -45,13 +59,11 @@ func (m *Machine) Sweep(
 func (m *Machine) sweep(
 	ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error,
 ) error {
-	// The rules use the log time, which is ahead of now if the clock of an earlier leader was.
-	now = max(now, m.engine.Globals().Now)
-	due, err := m.engine.Due(now, sweepBatch)
+	due, err := m.engine.Due(storage.ExpiryIndex, now, sweepBatch)
 	if err != nil {
 		return err
 	}
-	trims, err := m.engine.TrimsDue(now, sweepBatch)
+	trims, err := m.engine.Due(storage.TrimIndex, now, sweepBatch)
 	if err != nil {
 		return err
 	}

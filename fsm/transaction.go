@@ -16,6 +16,7 @@ import (
 // therefore completed at the end of each entry, not of each commit, and a state is stored as it was
 // at the end of an entry.
 type transaction struct {
+	pendingRows
 	engine  *storage.Engine
 	batch   *storage.Batch
 	globals storage.Globals
@@ -73,6 +74,7 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		return nil, fmt.Errorf("load sessions: %w", err)
 	}
 	t := &transaction{
+		pendingRows: pendingRows{engine, map[uint64]rowChanges{}},
 		engine:      engine,
 		batch:       engine.NewBatch(),
 		globals:     engine.Globals(),
@@ -127,6 +129,9 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 	}
 	for _, w := range t.change.Writes {
 		t.addAppend(w)
+	}
+	for _, r := range t.change.Rows {
+		t.changeRow(r)
 	}
 	for _, f := range t.change.Freed {
 		if err := t.batch.FreeRecords(f.Incarnation, f.From, f.To); err != nil {
@@ -264,6 +269,7 @@ func (t *transaction) dropIncarnation(incarnation uint64) {
 			delete(t.producers, key)
 		}
 	}
+	t.dropRows(incarnation)
 	if err := t.batch.DropIncarnation(incarnation); err != nil {
 		panic(fmt.Sprintf("fsm: %v", err))
 	}
@@ -320,6 +326,7 @@ func (t *transaction) commit() ([]committedStream, error) {
 		t.batch.PutProducer(key.incarnation, key.id, t.buf)
 	}
 	clear(t.producers)
+	t.stageRows(t.batch)
 	t.subscriptions.stage(t.batch)
 	if err := t.engine.Commit(t.batch, t.globals); err != nil {
 		return nil, fmt.Errorf("commit entry %d: %w", t.globals.Applied, err)
@@ -350,40 +357,18 @@ func (t *transaction) stageStream(s *cachedStream) {
 	}
 	next := s.toStore
 	s.mustStore, s.toStore = false, nil
-	var indexed, trimAt stream.Time
 	if next == nil {
 		t.batch.DeleteStream(s.name)
 	} else {
-		indexed, trimAt = next.IndexedDeadline, next.TrimAt
 		t.buf = stream.AppendState(t.buf[:0], next)
 		t.batch.PutStream(s.name, t.buf)
 	}
-	t.stageTrimTime(s, trimAt)
-	if leased := next != nil && next.Lease.Active(); leased != s.leased {
-		t.batch.SetLeased(s.name, leased)
-		s.leased = leased
+	from, to := s.indexed, indexEntriesOf(next)
+	t.batch.Reschedule(storage.ExpiryIndex, s.name, from.expiry, to.expiry)
+	t.batch.Reschedule(storage.TrimIndex, s.name, from.trim, to.trim)
+	t.batch.Reschedule(storage.CompactionIndex, s.name, from.compaction, to.compaction)
+	if from.leased != to.leased {
+		t.batch.SetLeased(s.name, to.leased)
 	}
-	if indexed == s.expiryTime {
-		return
-	}
-	if s.expiryTime != 0 {
-		t.batch.DeleteDeadline(s.expiryTime, s.name)
-	}
-	if indexed != 0 {
-		t.batch.PutDeadline(indexed, s.name)
-	}
-	s.expiryTime = indexed
-}
-
-func (t *transaction) stageTrimTime(s *cachedStream, at stream.Time) {
-	if at == s.trimTime {
-		return
-	}
-	if s.trimTime != 0 {
-		t.batch.DeleteTrim(s.trimTime, s.name)
-	}
-	if at != 0 {
-		t.batch.PutTrim(at, s.name)
-	}
-	s.trimTime = at
+	s.indexed = to
 }

@@ -11,14 +11,29 @@ import (
 type cachedStream struct {
 	name           stream.Name
 	current        *stream.State // nil if the stream does not exist; replaced, never changed
-	expiryTime     stream.Time   // time of its entry in the stored expiry index; 0 for none
-	trimTime       stream.Time   // time of its entry in the stored trim index; 0 for none
-	leased         bool          // it has an entry in the stored index of writer leases
+	indexed        indexEntries  // as stored
 	dirty          bool          // changed since the last commit
 	changedInEntry bool          // the current entry has changed more than the end of the data
 	mustStore      bool          // toStore must be written by the next commit
 	toStore        *stream.State // the state after the last entry that changed more than the end
 	links          *linkCache    // links of subscriptions; nil until they are needed
+}
+
+// indexEntries are the entries of a stream in the indexes of the database. Zero values mean no entry.
+type indexEntries struct {
+	expiry, trim, compaction stream.Time
+	leased                   bool
+}
+
+func indexEntriesOf(s *stream.State) (e indexEntries) {
+	if s == nil {
+		return e
+	}
+	e.expiry, e.trim, e.leased = s.IndexedDeadline, s.TrimAt, s.Lease.Active()
+	if s.IsCompacted() {
+		e.compaction = s.Compaction.DueAt
+	}
+	return e
 }
 
 // writerCache caches streams in two generations. When the newer generation is full, it becomes the
@@ -41,10 +56,7 @@ func (c *writerCache) get(name stream.Name) *cachedStream {
 	s, ok := c.older[name]
 	if !ok {
 		s = &cachedStream{name: name, current: loadState(c.engine, name)}
-		if s.current != nil {
-			s.expiryTime, s.trimTime = s.current.IndexedDeadline, s.current.TrimAt
-			s.leased = s.current.Lease.Active()
-		}
+		s.indexed = indexEntriesOf(s.current)
 	}
 	c.newer[name] = s
 	return s

@@ -180,7 +180,7 @@ func (r *readSession) notModified(ctx context.Context, q *readQuery) (chunk stre
 			return false
 		}
 		chunk = stream.Chunk{Info: info, From: from, Next: info.Tail}
-		return info.Earliest.Compare(from) <= 0 && from.Pos < info.Tail.Pos &&
+		return info.RecordsStart <= from.Pos && from.Pos < info.Tail.Pos &&
 			info.Tail.Pos-from.Pos <= uint64(r.server.cfg.ChunkBytes) && q.isNotModified(&chunk)
 	}
 	if !check() {
@@ -227,6 +227,7 @@ func (r *readSession) markStale(q *readQuery, c *stream.Chunk, cause error) erro
 		return noLeaderError(cause)
 	}
 	r.stale = true
+	c.Next.Base = c.Base // A first read continues after the tail of this node.
 	return nil
 }
 

@@ -53,6 +53,9 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 	if cmd.Retention, err = parseRetention(h); err != nil {
 		return cmd, err
 	}
+	if cmd.Compact, err = parseCompact(h); err != nil {
+		return cmd, err
+	}
 	if cmd.Closed, err = parseClosed(h); err != nil {
 		return cmd, err
 	}
@@ -124,6 +127,14 @@ func parseRetention(h http.Header) (stream.Retention, error) {
 		return stream.Retention{}, err
 	}
 	return stream.ParseRetention(bytes, age)
+}
+
+func parseCompact(h http.Header) (bool, error) {
+	value, err := optionalHeader(h, headerCompact)
+	if err != nil {
+		return false, err
+	}
+	return stream.ParseCompact(value)
 }
 
 // parseClosed reports whether Stream-Closed is true. Any other value is the same as no header

@@ -24,7 +24,11 @@ func appendETag(b []byte, incarnation, start, end uint64, closed bool) []byte {
 }
 
 func chunkETag(c *stream.Chunk) string {
-	return string(appendETag(make([]byte, 0, 64), c.Incarnation, c.From.Pos, c.Next.Pos, c.EndOfStream()))
+	tag := appendETag(make([]byte, 0, 64), c.Incarnation, c.From.Pos, c.Next.Pos, c.EndOfStream())
+	if c.From.Pos < c.RecordsStart { // Each compaction can change the rows in the range.
+		tag = append(strconv.AppendUint(append(tag[:len(tag)-1], ":r"...), c.RecordsStart, 10), '"')
+	}
+	return string(tag)
 }
 
 func streamETag(i *stream.Info) string {

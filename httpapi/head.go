@@ -58,6 +58,9 @@ func setRetentionHeaders(h http.Header, info *stream.Info) {
 	if age := info.Retention.AgeText(); age != "" {
 		h[headerRetentionAge] = []string{age}
 	}
+	if info.Compacted {
+		h[headerCompact] = []string{stream.CompactState}
+	}
 	if info.Trimmed {
 		h[headerEarliestOffset] = []string{info.Earliest.String()}
 	}

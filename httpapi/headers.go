@@ -35,6 +35,7 @@ const (
 	headerLease            = "Stream-Lease"
 	headerWill             = "Stream-Will"
 	headerNextOffset       = "Stream-Next-Offset"
+	headerCompact          = "Stream-Compact"
 	headerRetentionAge     = "Stream-Retention-Age"
 	headerRetentionBytes   = "Stream-Retention-Bytes"
 	headerEarliestOffset   = "Stream-Earliest-Offset"

@@ -39,6 +39,7 @@ type listedStream struct {
 	LeaseSeconds   uint64 `json:"lease_seconds,omitempty"`
 	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
+	Compact        string `json:"compact,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
 	Earliest string `json:"earliest_offset,omitempty"`
 }
@@ -106,7 +107,10 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 		seconds := uint64(ttl / time.Second)
 		l.TTL = &seconds
 	}
-	if s.Earliest > 0 {
+	if s.IsCompacted() {
+		l.Compact = stream.CompactState
+	}
+	if s.IsTrimmed() {
 		l.Earliest = s.EarliestOffset().String()
 	}
 	if s.Origin != nil && c.canRead(s.Origin.Source) {

@@ -12,7 +12,8 @@ import (
 // longPoll responds with the data after the offset as soon as there is any, or with 204 after
 // LongPollTimeout (§5.7).
 func (s *Server) longPoll(c *requestContext, session *readSession, q *readQuery, chunk stream.Chunk) error {
-	if chunk.Len() == 0 && !chunk.Closed {
+	// An empty chunk moves the offset if compaction has removed all messages up to the tail.
+	if chunk.Len() == 0 && !chunk.Closed && chunk.Next == chunk.From {
 		var err error
 		if chunk, err = s.waitForChunk(c, session, q, chunk); err != nil {
 			return err

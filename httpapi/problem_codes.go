@@ -62,6 +62,8 @@ var rejectionTypes = [...]problemType{
 	stream.TailMoved:            {http.StatusPreconditionFailed, codeConflict, "TAIL_MOVED"},
 	stream.Trimmed:              {http.StatusGone, codeGone, "TRIMMED"},
 	stream.Erased:               {http.StatusGone, codeGone, "ERASED"},
+	stream.Compacted:            {http.StatusGone, codeGone, "COMPACTED"},
+	stream.NotStateChange:       {http.StatusBadRequest, codeBadRequest, "NOT_STATE_CHANGE"},
 	stream.NotDeleted:           {http.StatusConflict, codeConflict, "NOT_DELETED"},
 	stream.StreamFull:           {http.StatusRequestEntityTooLarge, codeTooLarge, "STREAM_FULL"},
 	stream.StoreFull:            {http.StatusRequestEntityTooLarge, codeTooLarge, "STORE_FULL"},

@@ -67,11 +67,12 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if chunk.Release != nil && q.mode != sse { // An SSE connection claims memory for each event.
-		if !c.responseMemory.claim(int64(chunk.Len())) {
+	// An SSE connection claims memory for each event.
+	if (chunk.Release != nil || chunk.RowEnds != nil) && q.mode != sse && !c.responseMemory.claim(int64(chunk.Len())) {
+		if chunk.Release != nil {
 			chunk.Release()
-			return nil, errResponseMemory
 		}
+		return nil, errResponseMemory
 	}
 	switch q.mode {
 	case longPoll:

@@ -125,7 +125,7 @@ func (c *sseConn) readNext(now time.Time) (err error) {
 	} else {
 		c.chunk, err = c.read(c.chunk.Next, c.server.readLimit(sse))
 	}
-	c.unsent = c.chunk.Len() > 0 || c.chunk.EndOfStream()
+	c.unsent = c.chunk.Next != c.chunk.From || c.chunk.Len() > 0 || c.chunk.EndOfStream()
 	if !c.unsent {
 		c.changedAt = time.Time{}
 	}

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"fmt"
 
 	"mainstem/stream"
@@ -15,20 +16,13 @@ func (s *Server) addStateOffsets(name stream.Name, chunk *stream.Chunk) (changed
 	}
 	n := chunk.Len()
 	body := make([]byte, 0, n+n/2)
-	pos, rest, pieces := chunk.From.Pos, chunk.Body[0], chunk.Body[1:]
-	err = s.database.EachAppendEnd(name, chunk, func(end stream.Offset) {
-		if len(rest) == 0 { // Each piece consists of whole appends.
-			rest, pieces = pieces[0], pieces[1:]
+	for i, end := range chunk.RowEnds {
+		body = stream.AppendStateEvents(body, chunk.Body[i], end)
+	}
+	if chunk.RowEnds == nil {
+		if body, err = s.appendRecordsWithOffsets(body, name, chunk); err != nil {
+			return false, err
 		}
-		size := end.Pos - pos
-		body = stream.AppendStateEvents(body, rest[:size], end)
-		pos, rest = end.Pos, rest[size:]
-	})
-	switch {
-	case err != nil:
-		return false, err
-	case pos != chunk.Next.Pos:
-		return false, fmt.Errorf("add offsets to %q: the last append ends at %d instead of %d", name, pos, chunk.Next.Pos)
 	}
 	if chunk.Release != nil {
 		chunk.Release()
@@ -38,9 +32,32 @@ func (s *Server) addStateOffsets(name stream.Name, chunk *stream.Chunk) (changed
 	return true, nil
 }
 
+// appendRecordsWithOffsets appends the data of a chunk without rows to body.
+func (s *Server) appendRecordsWithOffsets(body []byte, name stream.Name, chunk *stream.Chunk) ([]byte, error) {
+	pos, rest, pieces := chunk.FirstRecord(), chunk.Body[0], chunk.Body[1:]
+	err := s.database.EachAppendEnd(name, chunk, func(end stream.Offset) {
+		if len(rest) == 0 { // Each piece consists of whole appends.
+			rest, pieces = pieces[0], pieces[1:]
+		}
+		size := end.Pos - pos
+		body = stream.AppendStateEvents(body, rest[:size], end)
+		pos, rest = end.Pos, rest[size:]
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case pos != chunk.Next.Pos:
+		return nil, fmt.Errorf("add offsets to %q: the last append ends at %d instead of %d", name, pos, chunk.Next.Pos)
+	}
+	return body, nil
+}
+
 // addStateOffsets also claims the memory of the new body.
 func (c *requestContext) addStateOffsets(name stream.Name, chunk *stream.Chunk) error {
 	changed, err := c.server.addStateOffsets(name, chunk)
+	if err != nil && errors.Is(err, &stream.Rejection{Code: stream.Compacted}) {
+		return unavailable("COMPACTING", "the data was compacted during the read; try again", nil)
+	}
 	if err != nil || !changed {
 		return err
 	}

@@ -29,14 +29,15 @@ type Config struct {
 	// Dir is the data directory. The caller has locked it; see LockDir. "" keeps all data in memory.
 	Dir storage.Dir
 
-	Database storage.Config
-	RaftLog  raftlog.Config
-	Space    *storage.SpaceConfig // nil: free disk space is not monitored
-	Machine  fsm.Config
-	Scrub    *scrub.Config // nil: data is not verified in the background
-	Cluster  cluster.Config
-	Webhooks *deliver.Config // nil: there are no subscriptions
-	HTTP     httpapi.Config
+	Database   storage.Config
+	RaftLog    raftlog.Config
+	Space      *storage.SpaceConfig // nil: free disk space is not monitored
+	Machine    fsm.Config
+	Compaction fsm.CompactionConfig
+	Scrub      *scrub.Config // nil: data is not verified in the background
+	Cluster    cluster.Config
+	Webhooks   *deliver.Config // nil: there are no subscriptions
+	HTTP       httpapi.Config
 
 	Environment
 }

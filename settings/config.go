@@ -27,16 +27,17 @@ type Config struct {
 	Auth    Auth
 	Log     Log
 
-	HTTP     httpapi.Config
-	Cluster  cluster.Config
-	Machine  fsm.Config
-	Database storage.Config
-	Space    storage.SpaceConfig
-	RaftLog  raftlog.Config
-	Scrub    scrub.Config
-	Webhooks Webhooks
-	Proxy    Proxy
-	Tracing  tracing.Config
+	HTTP       httpapi.Config
+	Cluster    cluster.Config
+	Machine    fsm.Config
+	Database   storage.Config
+	Space      storage.SpaceConfig
+	RaftLog    raftlog.Config
+	Compaction fsm.CompactionConfig
+	Scrub      scrub.Config
+	Webhooks   Webhooks
+	Proxy      Proxy
+	Tracing    tracing.Config
 
 	// Permissions for profiles for production.
 	allowWildcardCORS, allowAnonymous bool

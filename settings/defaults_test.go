@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"mainstem/cluster"
+	"mainstem/fsm"
 	"mainstem/httpapi"
 	"mainstem/scrub"
 )
@@ -20,6 +21,7 @@ func TestTableAndPackagesHaveTheSameDefaults(t *testing.T) {
 	for _, pair := range [][2]any{
 		{loaded.HTTP, httpapi.Config{}.WithDefaults()},
 		{loaded.Cluster.Config, cluster.Config{}.Config.WithDefaults()},
+		{loaded.Compaction, fsm.DefaultCompaction},
 		{loaded.Scrub, scrub.Config{}.WithDefaults()},
 	} {
 		table, pkg := reflect.ValueOf(pair[0]), reflect.ValueOf(pair[1])

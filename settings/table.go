@@ -39,7 +39,8 @@ func table(c *Config) []setting { return append(ownSettings(c), otherNames()...)
 
 // ownSettings returns the settings with the names that Mainstem uses.
 func ownSettings(c *Config) []setting {
-	return slices.Concat(serverSettings(c), storageSettings(c), clusterSettings(c), raftSettings(c), httpSettings(c),
+	return slices.Concat(serverSettings(c), storageSettings(c), compactionSettings(c), clusterSettings(c),
+		raftSettings(c), httpSettings(c),
 		connectionSettings(c), tlsSettings(c), proxySettings(c), authSettings(c), limitSettings(c), webhookSettings(c),
 		observabilitySettings(c))
 }

@@ -87,6 +87,19 @@ func storageSettings(c *Config) []setting {
 	}
 }
 
+func compactionSettings(c *Config) []setting {
+	return []setting{
+		{key: "compaction.min_age", flag: "compaction-min-age", def: "24h",
+			value: durationOrZero(&c.Compaction.MinAge),
+			usage: "Age below which the messages of a stream with Stream-Compact are not compacted. It can be 0. The " +
+				"value of the leader applies."},
+		{key: "compaction.delete_retention", flag: "compaction-delete-retention", def: "24h",
+			value: duration(&c.Compaction.DeleteRetention),
+			usage: "Time for which a delete message stays after it was compacted. A reader that has not received it " +
+				"by then must start again. The value of the leader applies."},
+	}
+}
+
 func clusterSettings(c *Config) []setting {
 	return []setting{
 		{key: "cluster.node_id", flag: "node-id", command: Serve,

@@ -241,3 +241,15 @@ func checkInto(problems *[]error) func(ok bool, format string, args ...any) {
 		}
 	}
 }
+
+// durationOrZero accepts a positive duration, or zero.
+func durationOrZero(field *time.Duration) value {
+	positive := duration(field)
+	return value{kind: "duration or 0", set: func(s string) error {
+		if d, err := time.ParseDuration(s); err != nil || d != 0 {
+			return positive.set(s)
+		}
+		*field = 0
+		return nil
+	}}
+}

@@ -56,30 +56,6 @@ func (b *Batch) PutRecord(incarnation, pos uint64, encoded ...[]byte) {
 	b.records = append(b.records, recordKey{incarnation, pos})
 }
 
-// PutDeadline adds a stream to the expiry index.
-func (b *Batch) PutDeadline(at stream.Time, name stream.Name) {
-	b.key = appendTimeKey(b.key[:0], prefixExpiry, at, name)
-	b.put()
-}
-
-// DeleteDeadline removes a stream from the expiry index.
-func (b *Batch) DeleteDeadline(at stream.Time, name stream.Name) {
-	b.key = appendTimeKey(b.key[:0], prefixExpiry, at, name)
-	b.delete()
-}
-
-// PutTrim adds a stream to the retention index.
-func (b *Batch) PutTrim(at stream.Time, name stream.Name) {
-	b.key = appendTimeKey(b.key[:0], prefixTrim, at, name)
-	b.put()
-}
-
-// DeleteTrim removes a stream from the retention index.
-func (b *Batch) DeleteTrim(at stream.Time, name stream.Name) {
-	b.key = appendTimeKey(b.key[:0], prefixTrim, at, name)
-	b.delete()
-}
-
 // Empty reports whether the batch has no changes.
 func (b *Batch) Empty() bool { return b.inner == nil || b.inner.Empty() }
 

@@ -15,12 +15,12 @@ const singleDeletesMax = 64
 
 type recordKey struct{ incarnation, pos uint64 }
 
-// DropIncarnation removes all records and producers of an incarnation, including those in this
-// batch.
+// DropIncarnation removes all records, rows and producers of an incarnation. This includes the records
+// and producers in this batch.
 func (b *Batch) DropIncarnation(incarnation uint64) error {
 	b.open() // sets target
 	err := b.engine.scan([]byte{prefixData}, []byte{prefixProducer + 1}, func(it *pebble.Iterator) error {
-		for _, prefix := range [...]byte{prefixData, prefixProducer} {
+		for _, prefix := range [...]byte{prefixData, prefixRowIndex, prefixRow, prefixProducer} {
 			b.key = appendIncarnation(b.key[:0], prefix, incarnation)
 			b.end = appendIncarnationEnd(b.end[:0], prefix, incarnation)
 			if err := b.deleteStored(it); err != nil {

@@ -161,13 +161,13 @@ func TestDropIncarnationKeepsOtherIncarnations(t *testing.T) {
 func TestDueIsSortedByTimeAndLimited(t *testing.T) {
 	e := openTest(t, vfs.NewMem())
 	commit(t, e, 1, func(b *Batch) {
-		b.PutDeadline(300, "c")
-		b.PutDeadline(5, "late in the alphabet: z")
-		b.PutDeadline(70000, "a")
-		b.PutDeadline(200, "gone")
-		b.PutDeadline(200, "b")
+		b.Reschedule(ExpiryIndex, "c", 0, 300)
+		b.Reschedule(ExpiryIndex, "late in the alphabet: z", 0, 5)
+		b.Reschedule(ExpiryIndex, "a", 0, 70000)
+		b.Reschedule(ExpiryIndex, "gone", 0, 200)
+		b.Reschedule(ExpiryIndex, "b", 0, 200)
 	})
-	commit(t, e, 2, func(b *Batch) { b.DeleteDeadline(200, "gone") })
+	commit(t, e, 2, func(b *Batch) { b.Reschedule(ExpiryIndex, "gone", 200, 0) })
 	for name, tc := range map[string]struct {
 		now   stream.Time
 		limit int
@@ -182,7 +182,7 @@ func TestDueIsSortedByTimeAndLimited(t *testing.T) {
 		"end of times": {1<<63 - 1, 10, []Due{{5, "late in the alphabet: z"}, {200, "b"}, {300, "c"}, {70000, "a"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := e.Due(tc.now, tc.limit)
+			got, err := e.Due(ExpiryIndex, tc.now, tc.limit)
 			if err != nil || !reflect.DeepEqual(got, tc.want) {
 				t.Fatalf("got %v, %v, want %v", got, err, tc.want)
 			}
@@ -197,7 +197,7 @@ func TestNamesAreListedByPrefixAfterName(t *testing.T) {
 			b.PutStream(name, stream.AppendState(nil, &stream.State{Incarnation: 1, Seq: string(name)}))
 		}
 		b.PutProducer(1, "x", nil)
-		b.PutDeadline(1, "a")
+		b.Reschedule(ExpiryIndex, "a", 0, 1)
 	})
 	for name, tc := range map[string]struct{ prefix, after, want string }{
 		"all":                   {"", "", "a a/1 a/2 a/3 ab b"},
@@ -239,8 +239,8 @@ func TestChecksumDoesNotDependOnGroupingOfCommits(t *testing.T) {
 	changes := func(b *Batch, n uint64) {
 		b.PutStream(stream.Name(fmt.Sprintf("s%d", n%5)), fmt.Appendf(nil, "state %d", n))
 		b.PutRecord(n%5, n, fmt.Appendf(nil, "record %d", n))
-		b.PutDeadline(stream.Time(n), "s")
-		b.DeleteDeadline(stream.Time(n-1), "s")
+		b.Reschedule(ExpiryIndex, "s", 0, stream.Time(n))
+		b.Reschedule(ExpiryIndex, "s", stream.Time(n-1), 0)
 		if n%50 == 0 {
 			drop(t, b, 3)
 		}

@@ -59,7 +59,7 @@ func someStreams(t *testing.T, e *Engine) {
 		b.PutStream("a", stream.AppendState(nil, &stream.State{Incarnation: 3}))
 		b.PutStream("b", stream.AppendState(nil, &stream.State{Incarnation: 4}))
 		b.PutProducer(3, "p", []byte("producer"))
-		b.PutDeadline(77, "a")
+		b.Reschedule(ExpiryIndex, "a", 0, 77)
 	})
 }
 

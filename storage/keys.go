@@ -2,9 +2,6 @@ package storage
 
 import (
 	"encoding/binary"
-	"fmt"
-
-	"mainstem/stream"
 )
 
 // The keys of the database. Do not change a prefix: snapshots of older versions must stay readable.
@@ -14,12 +11,15 @@ import (
 //	f name              feed: data of a stream that subscriptions need
 //	g                   Globals
 //	h name              index of the streams with a writer lease
+//	i incarnation id    index of the rows of a compacted stream: position of the row with this ID
 //	k number name       link from a subscription to a stream
 //	l name 0 number     link from a stream to a subscription, with its cursor
+//	m incarnation pos   row: a message that compaction has kept
 //	n session           session of a proposer
 //	n session slot      results of a batch, with the session after it
 //	n session sequence  results of a batch that has no slot
 //	p incarnation id    producer
+//	q time name         compaction index: time at which a stream must be compacted
 //	s name              state of a stream; its tail can be old, see moveToTail
 //	t time name         retention index: time at which a stream must be trimmed
 //	u number            subscription
@@ -33,10 +33,13 @@ const (
 	prefixFeed         = 'f'
 	prefixGlobals      = 'g'
 	prefixLease        = 'h'
+	prefixRowIndex     = 'i'
 	prefixLinked       = 'k'
 	prefixLink         = 'l'
+	prefixRow          = 'm'
 	prefixSession      = 'n'
 	prefixProducer     = 'p'
+	prefixCompaction   = 'q'
 	prefixStream       = 's'
 	prefixTrim         = 't'
 	prefixSubscription = 'u'
@@ -62,22 +65,6 @@ func appendIncarnation(b []byte, prefix byte, incarnation uint64) []byte {
 func appendDataKey(b []byte, incarnation, pos uint64) []byte {
 	b = appendIncarnation(b, prefixData, incarnation)
 	return binary.BigEndian.AppendUint64(b, pos)
-}
-
-// appendTimeKey appends a key of the expiry index or the retention index.
-func appendTimeKey(b []byte, prefix byte, at stream.Time, name stream.Name) []byte {
-	b = binary.BigEndian.AppendUint64(append(b, prefix), uint64(at))
-	return append(b, name...)
-}
-
-func parseTimeKey(key []byte) (Due, error) {
-	if len(key) < 9 {
-		return Due{}, fmt.Errorf("%w: key %x of a time index is too short", ErrCorrupt, key)
-	}
-	return Due{
-		At:   stream.Time(binary.BigEndian.Uint64(key[1:])),
-		Name: stream.Name(key[9:]),
-	}, nil
 }
 
 // appendIncarnationEnd appends the first key after all keys of an incarnation.

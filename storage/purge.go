@@ -16,9 +16,11 @@ func (e *Engine) Purge(ctx context.Context, incarnation uint64) error {
 	if err := in.flush(); err != nil {
 		return err
 	}
-	from, to := appendIncarnation(nil, prefixData, incarnation), appendIncarnationEnd(nil, prefixData, incarnation)
-	if err := in.db.Compact(ctx, from, to, false); err != nil {
-		return wrapError(fmt.Sprintf("purge incarnation %d", incarnation), in.dir, err)
+	for _, prefix := range [...]byte{prefixData, prefixRowIndex, prefixRow} {
+		from, to := appendIncarnation(nil, prefix, incarnation), appendIncarnationEnd(nil, prefix, incarnation)
+		if err := in.db.Compact(ctx, from, to, false); err != nil {
+			return wrapError(fmt.Sprintf("purge incarnation %d", incarnation), in.dir, err)
+		}
 	}
 	return nil
 }

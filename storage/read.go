@@ -1,13 +1,10 @@
 package storage
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"mainstem/stream"
 )
 
 // Producer returns the encoded state of a producer. The caller may keep it.
@@ -42,44 +39,6 @@ func successor(b []byte) []byte {
 	}
 	b[len(b)-1]++
 	return b
-}
-
-// Due is an entry of the expiry index or of the retention index.
-type Due struct {
-	At   stream.Time
-	Name stream.Name
-}
-
-// Due returns the entries of the expiry index up to now, oldest first, and at most limit.
-func (e *Engine) Due(now stream.Time, limit int) ([]Due, error) {
-	return e.due(prefixExpiry, now, limit)
-}
-
-// TrimsDue returns the entries of the retention index up to now, oldest first, and at most limit.
-func (e *Engine) TrimsDue(now stream.Time, limit int) ([]Due, error) {
-	return e.due(prefixTrim, now, limit)
-}
-
-func (e *Engine) due(prefix byte, now stream.Time, limit int) (due []Due, err error) {
-	if now < 0 || limit <= 0 {
-		return nil, nil
-	}
-	lower := []byte{prefix}
-	upper := binary.BigEndian.AppendUint64([]byte{prefix}, uint64(now)+1)
-	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok && len(due) < limit; ok = it.Next() {
-			d, err := parseTimeKey(it.Key())
-			if err != nil {
-				return err
-			}
-			due = append(due, d)
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, wrapError("read a time index", e.cfg.Dir, err)
-	}
-	return due, nil
 }
 
 // Records calls fn with the records of an incarnation in ascending order until fn returns false. It

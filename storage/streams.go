@@ -16,25 +16,31 @@ import (
 // Stream returns the state of a stream, or nil if it does not exist. The caller may keep it.
 func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
 	err = e.scan([]byte{prefixData}, []byte{prefixStream + 1}, func(it *pebble.Iterator) error {
-		var buf [128]byte
-		if !it.SeekPrefixGE(appendStreamKey(buf[:0], name)) {
-			return nil
-		}
-		encoded, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		if s, err = decodeState(name, encoded); err != nil {
-			return err
-		}
-		_, err = moveToTail(it, s)
-		s = s.SkipErased(e.IsErased)
+		s, err = e.readState(it, name)
 		return err
 	})
 	if err != nil {
 		return nil, wrapError("read stream "+string(name), e.cfg.Dir, err)
 	}
 	return s, nil
+}
+
+// readState returns the state of a stream, or nil. It changes the bounds of it.
+func (e *Engine) readState(it *pebble.Iterator, name stream.Name) (*stream.State, error) {
+	var buf [128]byte
+	if !it.SeekPrefixGE(appendStreamKey(buf[:0], name)) {
+		return nil, it.Error()
+	}
+	encoded, err := it.ValueAndErr()
+	if err != nil {
+		return nil, err
+	}
+	s, err := decodeState(name, encoded)
+	if err != nil {
+		return nil, err
+	}
+	_, err = moveToTail(it, s)
+	return s.SkipErased(e.IsErased), err
 }
 
 // EachStream calls fn with the streams whose names begin with prefix and come after the name after,

@@ -11,6 +11,8 @@ type Info struct {
 	SoftDeleted    bool // deleted, but its data is kept for forks (§4.2)
 	Retention      Retention
 	Trimmed        bool   // data before Earliest was removed
+	Compacted      bool   // created with Stream-Compact
+	RecordsStart   uint64 // data before this position was trimmed or compacted
 	LeaseSeconds   uint64 // duration of the writer lease; 0 for none
 }
 
@@ -18,7 +20,9 @@ type Info struct {
 type Chunk struct {
 	Info
 	From, Next Offset
+	Base       uint64   // Next.Base for a reader that is not told that it is up to date
 	Body       [][]byte // in order; each element holds complete appends; shared, read-only
+	RowEnds    []Offset // if Body holds rows: the end of the append of each element
 	Memo       Memo     // shared by all readers of the same Body; nil if there are no others
 	// Release returns the memory of Body for reuse. The caller may call it once, after
 	// the last use of Body, or not at all. It is nil if the memory is not reused.
@@ -46,3 +50,7 @@ func (c *Chunk) Len() (n int) {
 	}
 	return n
 }
+
+// FirstRecord returns the position at which Body begins, unless it holds rows. The position is after
+// From if compaction has removed all messages between them.
+func (c *Chunk) FirstRecord() uint64 { return max(c.From.Pos, c.RecordsStart) }

@@ -38,7 +38,7 @@ func golden(t *testing.T, file string, names []string, encoded map[string][]byte
 	}
 }
 
-var sampleOffset = Offset{7, 300}
+var sampleOffset = Offset{Incarnation: 7, Pos: 300}
 
 // sampleCommands returns commands with all fields and without optional fields.
 func sampleCommands(t testing.TB) (names []string, commands map[string]Command) {
@@ -48,11 +48,13 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"create-retention", "trim", "trim-to", "erase",
 		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe"}
 	return names, map[string]Command{
-		"create-lease": Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
-		"heartbeat":    Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
-		"renew-lease":  RenewLease{"a"},
-		"expire-lease": ExpireLease{"a", LeaseVersion{7, 300, 2}, 5},
-		"probe":        Probe{},
+		"create-lease":   Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
+		"heartbeat":      Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
+		"renew-lease":    RenewLease{"a"},
+		"expire-lease":   ExpireLease{"a", LeaseVersion{7, 300, 2}, 5},
+		"compact":        Compact{Name: "s", MinAge: 1000, DeleteRetention: 2},
+		"create-compact": Create{Name: "s", ContentType: "application/json", Compact: true},
+		"probe":          Probe{},
 
 		"create-bare": Create{Name: "a"},
 		"create-full": Create{Name: "a/b", ContentType: "text/plain", Lifetime: ttl(t, 3600), Closed: true,
@@ -184,11 +186,11 @@ func TestUnknownFlagsAreRejected(t *testing.T) {
 func sampleResults() []Result {
 	return []Result{
 		{Outcome: Outcome{Next: sampleOffset, Created: true, ContentType: "application/json"}},
-		{Outcome: Outcome{Next: Offset{1, 0}, Closed: true, Duplicate: true, Producer: &ProducerState{3, IntegerMax}}},
+		{Outcome: Outcome{Next: Offset{Incarnation: 1, Pos: 0}, Closed: true, Duplicate: true, Producer: &ProducerState{3, IntegerMax}}},
 		{Outcome: Outcome{Session: 9}},
 		{Outcome: Outcome{SubscriptionResult: []byte("\x01{}")}},
 		{Rejection: &Rejection{Code: NotFound}},
-		{Rejection: &Rejection{Code: Closed, Next: Offset{7, 300}}},
+		{Rejection: &Rejection{Code: Closed, Next: Offset{Incarnation: 7, Pos: 300}}},
 		{Rejection: &Rejection{Code: ProducerFenced, Epoch: 1 << 40}},
 		{Rejection: &Rejection{Code: ProducerGap, Expected: 3, Received: 900}},
 		{Rejection: &Rejection{Code: ConfigMismatch, Detail: "another content type"}},
@@ -220,7 +222,7 @@ func sampleStates(t testing.TB) (names []string, states map[string]State) {
 			RetainedForForks: Range{100, 300}},
 		"fork": {Incarnation: 9, ContentType: "text/plain", Lifetime: expiresAt(t, -1), OwnStart: 20, End: 30,
 			Inherited: []Span{{1, 0, 10}, {4, 10, 20}},
-			Origin:    &Origin{Source: "a//b", SourceIncarnation: 4, Offset: Offset{4, 20}, SubOffset: 2, InheritsLifetime: true}},
+			Origin:    &Origin{Source: "a//b", SourceIncarnation: 4, Offset: Offset{Incarnation: 4, Pos: 20}, SubOffset: 2, InheritsLifetime: true}},
 	}
 }
 
@@ -366,13 +368,13 @@ func FuzzCommandRoundTrip(f *testing.F) {
 			appended.Producer = &Producer{id, a, b}
 		}
 		if bits&32 != 0 {
-			appended.IfMatch = &Offset{inc, pos}
+			appended.IfMatch = &Offset{Incarnation: inc, Pos: pos}
 		}
 		create := Create{Name: Name(name), ContentType: ContentType(ct), Closed: bits&4 != 0, Body: body}
 		if bits&16 != 0 {
 			create.Fork = &Fork{Source: Name(src), SubOffset: a}
 			if bits&32 != 0 {
-				create.Fork.Offset = &Offset{inc, pos}
+				create.Fork.Offset = &Offset{Incarnation: inc, Pos: pos}
 			}
 		}
 		if bits&8 != 0 {
@@ -463,7 +465,7 @@ func FuzzEnvelope(f *testing.F) {
 
 func TestCommandsThatAddData(t *testing.T) {
 	want := map[commandKind]bool{kindCreate: true, kindAppend: true, kindSubscriptionCommand: true,
-		kindExpireLease: true, kindProbe: true}
+		kindExpireLease: true, kindProbe: true, kindCompact: true}
 	_, commands := sampleCommands(t)
 	tested := map[commandKind]bool{}
 	for name, c := range commands {

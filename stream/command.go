@@ -17,6 +17,7 @@ type Create struct {
 	Body        Payload
 	Fork        *Fork
 	Retention   Retention
+	Compact     bool          // Stream-Compact
 	Lease       *LeaseRequest // applies only if the command creates the stream; nil for none
 }
 
@@ -92,6 +93,14 @@ type ExpireLease struct {
 // appends.
 type Probe struct{}
 
+// Compact executes the next step of the compaction of a stream. It contains the settings of the
+// leader, so that all replicas use the same ones.
+type Compact struct {
+	Name            Name
+	MinAge          Time // younger messages are not compacted
+	DeleteRetention Time // how long a delete message stays after it was compacted
+}
+
 // commandKind is the first byte of an encoded command. Only add kinds at the end.
 type commandKind uint8
 
@@ -110,6 +119,7 @@ const (
 	kindRenewLease
 	kindExpireLease
 	kindProbe
+	kindCompact
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -140,6 +150,7 @@ func (Erase) kind() commandKind               { return kindErase }
 func (RenewLease) kind() commandKind          { return kindRenewLease }
 func (ExpireLease) kind() commandKind         { return kindExpireLease }
 func (Probe) kind() commandKind               { return kindProbe }
+func (Compact) kind() commandKind             { return kindCompact }
 
 func (c Create) streamName() Name { return c.Name }
 func (c Append) streamName() Name { return c.Name }
@@ -156,3 +167,4 @@ func (Probe) streamName() Name               { return "" }
 
 func (c RenewLease) streamName() Name  { return c.Name }
 func (c ExpireLease) streamName() Name { return c.Name }
+func (c Compact) streamName() Name     { return c.Name }

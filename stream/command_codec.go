@@ -15,8 +15,9 @@ const (
 	flagIfMatch
 	flagRetention
 	flagLease
+	flagCompact = flagProducer // Create has no producer, and Append has no Stream-Compact.
 
-	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease
+	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact
 	appendFlags = flagClose | flagProducer | flagIfMatch | flagLease
 )
 
@@ -37,6 +38,8 @@ func AppendCommand(b []byte, c Command) []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 		return b
+	case Compact:
+		return binary.AppendVarint(binary.AppendVarint(b, int64(c.MinAge)), int64(c.DeleteRetention))
 	case ChecksumRange:
 		b = appendBytes(b, c.From)
 		return binary.AppendUvarint(b, c.Bytes)
@@ -81,6 +84,8 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = RenewLease{name}
 	case kindExpireLease:
 		c = ExpireLease{name, LeaseVersion{d.uvarint(), d.uvarint(), d.uvarint()}, d.uvarint()}
+	case kindCompact:
+		c = Compact{name, Time(d.varint()), Time(d.varint())}
 	case kindProbe:
 		c = Probe{}
 	default:
@@ -93,6 +98,9 @@ func DecodeCommand(b []byte) (Command, error) {
 func (c Create) flags() (flags byte) {
 	if c.Closed {
 		flags |= flagClose
+	}
+	if c.Compact {
+		flags |= flagCompact
 	}
 	if c.Body.Raw {
 		flags |= flagRaw
@@ -134,7 +142,7 @@ func appendCreate(b []byte, c Create) []byte {
 
 func (d *decoder) create(name Name) Create {
 	flags := d.flags(createFlags)
-	c := Create{Name: name, Closed: flags&flagClose != 0}
+	c := Create{Name: name, Closed: flags&flagClose != 0, Compact: flags&flagCompact != 0}
 	c.ContentType = d.contentType()
 	c.Lifetime = d.lifetime()
 	if flags&flagRetention != 0 {

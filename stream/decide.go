@@ -1,6 +1,9 @@
 package stream
 
-import "fmt"
+import (
+	"fmt"
+	"iter"
+)
 
 // View is the state that the rules read. It includes the effects of all earlier commands. If the
 // implementation cannot read the state, it stops the node: a stopped replica can be repaired, but a
@@ -22,6 +25,11 @@ type View interface {
 	// cut: pos itself, or the start of the record that contains pos or may still grow beyond it.
 	// Storage removes complete records only.
 	FreeableEnd(incarnation, pos uint64) uint64
+	// Row returns the current row with an ID.
+	Row(incarnation uint64, id RowID) (Row, bool)
+	// Rows returns the rows from a position on, including hidden ones. A message is valid until the
+	// next row is read.
+	Rows(incarnation, from uint64) iter.Seq[Row]
 	// LastAllocated returns the last number that was allocated. Incarnations, sessions and
 	// subscriptions are numbered by one replicated counter.
 	LastAllocated() uint64
@@ -36,6 +44,7 @@ type Change struct {
 	Streams           []StreamChange
 	Producers         []ProducerChange
 	Writes            []Write
+	Rows              []RowChange
 	Dropped           []uint64     // incarnations whose complete data and producers are removed
 	Freed             []FreedRange // parts of the data of incarnations that remain
 	ErasedIncarnation uint64       // the incarnation in Dropped whose data was erased although forks inherit it; 0 for none
@@ -76,7 +85,7 @@ func (c *Change) Reset() {
 	c.Streams, c.Producers = c.Streams[:0], c.Producers[:0]
 	c.Writes, c.Dropped, c.Allocated, c.OpensSession = c.Writes[:0], c.Dropped[:0], 0, false
 	c.ErasedIncarnation = 0
-	c.Freed = c.Freed[:0]
+	c.Freed, c.Rows = c.Freed[:0], nil
 }
 
 // Decide executes a command at the log time now. It fills c, which must be empty, with the change,
@@ -99,6 +108,8 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 		out, rej = d.expire(cmd)
 	case Trim:
 		out, rej = d.trim(cmd)
+	case Compact:
+		out, rej = d.compact(cmd)
 	case Erase:
 		out, rej = d.erase(cmd)
 	case RenewLease:
@@ -187,6 +198,9 @@ func (d *decision) deleteOrKeepForForks(name Name, s *State) {
 			soft := *s
 			soft.SoftDeleted, soft.Deadline, soft.IndexedDeadline, soft.TrimAt = true, 0, 0, 0
 			soft.Lease = s.Lease.ended()
+			if soft.IsCompacted() {
+				soft.editCompaction().DueAt = 0
+			}
 			d.put(name, soft)
 			return
 		}

@@ -1,8 +1,8 @@
 package stream
 
-// append implements §5.2, §5.2.1 and §5.3. It checks in this order: closed, content type, producer,
-// If-Match, Stream-Seq, lease, limits. A repeated append of a producer succeeds although the tail
-// has moved, because If-Match was true when the append was accepted.
+// append implements §5.2, §5.2.1 and §5.3. It checks in this order: closed, content type, messages,
+// producer, If-Match, Stream-Seq, lease, limits. A repeated append of a producer succeeds although the
+// tail has moved, because If-Match was true when the append was accepted.
 func (d *decision) append(c Append) (Outcome, *Rejection) {
 	s, rej := d.existing(c.Name)
 	if rej != nil {
@@ -16,6 +16,9 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	}
 	if !c.Body.Empty() && !c.ContentType.SameMediaType(s.ContentType) {
 		return Outcome{}, &Rejection{Code: ContentTypeMismatch}
+	}
+	if rej := s.checkMessages(c.Body); rej != nil {
+		return Outcome{}, rej
 	}
 	if c.Producer != nil {
 		last, known := d.view.Producer(s.Incarnation, c.Producer.ID)
@@ -105,6 +108,9 @@ func (d *decision) renewTTL(name Name, s *State) {
 // write adds an append at the end of s.
 func (d *decision) write(s *State, a StoredAppend) {
 	d.change.Writes = append(d.change.Writes, Write{s.Incarnation, s.End, a})
+	if s.IsCompacted() && s.Earliest == s.End { // No earlier append waits for compaction.
+		d.scheduleCompact(s.editCompaction(), d.now)
+	}
 	s.End += uint64(len(a.Data))
 	s.scheduleTrim(d.now)
 }

@@ -23,6 +23,9 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if s.ContentType == "" {
 		s.ContentType = DefaultContentType
 	}
+	if rej := c.enableCompaction(&s); rej != nil {
+		return Outcome{}, rej
+	}
 	lease, rej := requestedLease(&s, c.Lease)
 	if rej != nil {
 		return Outcome{}, rej
@@ -30,13 +33,9 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if !s.Closed {
 		s.Lease = lease
 	}
-	body := c.Body
-	if body.Raw {
-		framed, err := Frame(s.ContentType, body.Data)
-		if err != nil {
-			return Outcome{}, err.(*Rejection)
-		}
-		body = framed
+	body, rej := c.firstAppend(&s)
+	if rej != nil {
+		return Outcome{}, rej
 	}
 	if s.End+uint64(len(partial.Data))+uint64(len(body.Data)) > offsetMax {
 		return Outcome{}, &Rejection{Code: StreamTooLong}
@@ -62,6 +61,34 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)
 	return createOutcome(&s, true), nil
+}
+
+// firstAppend returns the checked body for the new stream s.
+func (c *Create) firstAppend(s *State) (Payload, *Rejection) {
+	body := c.Body
+	if body.Raw {
+		var err error
+		if body, err = Frame(s.ContentType, body.Data); err != nil {
+			return body, err.(*Rejection)
+		}
+	}
+	return body, s.checkMessages(body)
+}
+
+// enableCompaction applies Stream-Compact to the new stream s.
+func (c *Create) enableCompaction(s *State) *Rejection {
+	switch {
+	case !c.Compact:
+		return nil
+	case c.Fork != nil:
+		return malformed("Stream-Compact", "is not possible for a fork", "omit it, or copy the rows to a new stream")
+	case !s.ContentType.JSON():
+		return malformed("Stream-Compact", "needs a JSON stream", "send Content-Type: application/json")
+	case !c.Retention.IsNone():
+		return malformed("Stream-Compact", "keeps all current rows", "omit Stream-Retention-Bytes and Stream-Retention-Age")
+	}
+	s.Compaction = &Compaction{Owner: s.Incarnation, Enabled: true}
+	return nil
 }
 
 func createOutcome(s *State, isNew bool) Outcome {
@@ -102,6 +129,8 @@ func (c *Create) mismatch(s *State) string {
 		return "lifetime (Stream-TTL or Stream-Expires-At)"
 	case c.Retention != s.Retention:
 		return "retention (Stream-Retention-Bytes or Stream-Retention-Age)"
+	case c.Compact != s.IsCompacted():
+		return "compaction (Stream-Compact)"
 	case c.Closed != s.Closed:
 		return "closed status (Stream-Closed)"
 	case (c.Fork == nil) != (s.Origin == nil):
@@ -163,6 +192,7 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 		s.TrimAt = max(d.now, 1) // inherited data can exceed the retention of the fork
 	}
 	s.OwnStart, s.End, s.Earliest, s.Inherited = pos, pos, source.Earliest, source.inheritedBy(pos)
+	s.Compaction = source.Compaction.inherited()
 	if len(s.Inherited) > ForkSourcesMax {
 		return partial, &Rejection{Code: ForkTooDeep}
 	}

@@ -8,11 +8,11 @@ import (
 func TestCreate(t *testing.T) {
 	r := newReplica(t)
 	out := r.must(Create{Name: "bare"})
-	if !out.Created || out.ContentType != DefaultContentType || out.Next != (Offset{1, 0}) || out.Closed {
+	if !out.Created || out.ContentType != DefaultContentType || out.Next != (Offset{Incarnation: 1, Pos: 0}) || out.Closed {
 		t.Fatalf("bare: %+v", out)
 	}
 	out = r.must(Create{Name: "closed", ContentType: "text/plain", Closed: true, Body: Payload{Data: []byte("all")}})
-	if !out.Created || !out.Closed || out.Next != (Offset{2, 3}) || r.text("closed") != "all" {
+	if !out.Created || !out.Closed || out.Next != (Offset{Incarnation: 2, Pos: 3}) || r.text("closed") != "all" {
 		t.Fatalf("closed with a body: %+v", out)
 	}
 	r.rejected(Closed, add("closed", "x"))

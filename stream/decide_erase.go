@@ -13,6 +13,7 @@ func (d *decision) erase(c Erase) (Outcome, *Rejection) {
 	}
 	next := *s
 	next.Earliest, next.FreedTo, next.RetainedForForks = s.End, s.End, Range{}
+	next.Compaction = nil
 	d.put(c.Name, next)
 	d.change.Dropped = append(d.change.Dropped, s.Incarnation)
 	d.change.ErasedIncarnation = s.Incarnation
@@ -35,5 +36,6 @@ func (s *State) SkipErased(erased func(incarnation uint64) bool) *State {
 	}
 	next := *s
 	next.ErasedTo, next.Earliest = to, max(s.Earliest, to)
+	next.Compaction = nil // Inherited rows precede all other data.
 	return &next
 }

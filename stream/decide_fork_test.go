@@ -45,11 +45,11 @@ func TestForkPoint(t *testing.T) {
 				return
 			}
 			out := r.must(fork("f", "src", tt.offset, 0))
-			if !out.Created || out.ContentType != "text/plain" || out.Next != (Offset{1, uint64(len(tt.body))}) || r.text("f") != tt.body {
+			if !out.Created || out.ContentType != "text/plain" || out.Next != (Offset{Incarnation: 1, Pos: uint64(len(tt.body))}) || r.text("f") != tt.body {
 				t.Fatalf("%+v, body %q; want %q and the offset of the source", out, r.text("f"), tt.body)
 			}
 			next := r.must(add("f", "!")).Next
-			if next != (Offset{2, uint64(len(tt.body)) + 1}) || r.text("f") != tt.body+"!" || r.text("src") != "aabbbcccc" {
+			if next != (Offset{Incarnation: 2, Pos: uint64(len(tt.body)) + 1}) || r.text("f") != tt.body+"!" || r.text("src") != "aabbbcccc" {
 				t.Fatalf("append to the fork: offset %v, body %q", next, r.text("f"))
 			}
 			r.must(add("src", "dd"))
@@ -217,7 +217,8 @@ func TestForksOfForks(t *testing.T) {
 	r.rejected(InvalidOffset, fork("x", "h", at(1, 9), 0)) // an offset of src after the fork point
 	r.rejected(InvalidOffset, fork("x", "h", at(2, 9), 0)) // an offset of f after the fork point
 	r.rejected(InvalidOffset, fork("x", "mid", at(3, 8), 0))
-	if got := r.offsets(r.streams["h"]); !slices.Equal(got, []Offset{{1, 0}, {1, 2}, {1, 5}, {2, 7}, {3, 8}, {3, 9}}) {
+	wantOffsets := []Offset{{1, 0, 0}, {1, 2, 0}, {1, 5, 0}, {2, 7, 0}, {3, 8, 0}, {3, 9, 0}}
+	if got := r.offsets(r.streams["h"]); !slices.Equal(got, wantOffsets) {
 		t.Fatalf("h has the offsets %v", got)
 	}
 }

@@ -17,9 +17,14 @@ func requestedLease(s *State, r *LeaseRequest) (Lease, *Rejection) {
 	case r.RenewOnly:
 		return Lease{}, &Rejection{Code: LeaseNotAllowed}
 	}
-	if will, err := Frame(s.ContentType, []byte(next.Will)); err != nil || next.Will != "" && will.Empty() {
+	will, err := Frame(s.ContentType, []byte(next.Will))
+	if err != nil || next.Will != "" && will.Empty() {
 		return Lease{}, &Rejection{Code: InvalidJSON,
 			Detail: "Stream-Will is not valid JSON, or is an empty array; send it like the body of an append"}
+	}
+	if rej := s.checkMessages(will); rej != nil {
+		rej.Detail = "Stream-Will: " + rej.Detail
+		return Lease{}, rej
 	}
 	next.Number++
 	return next, nil

@@ -17,23 +17,32 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 			return Outcome{}, rej
 		}
 		next.Earliest = max(next.Earliest, pos)
+		if pos >= s.Earliest {
+			next.Compaction = nil // The trim includes all inherited rows.
+		}
 	}
 	d.applyRetention(&next)
+	if next.Earliest > s.Earliest {
+		next.Compaction = nil
+	}
 	d.free(&next)
-	if next.Earliest != s.Earliest || next.FreedTo != s.FreedTo || next.TrimAt != s.TrimAt {
+	if !next.EqualExceptEnd(s) {
 		d.put(c.Name, next)
 	}
-	return Outcome{Next: next.Tail(), Closed: next.Closed, Earliest: next.OffsetAt(next.Earliest)}, nil
+	return Outcome{Next: next.Tail(), Closed: next.Closed, Earliest: next.EarliestOffset()}, nil
 }
 
 // trimPosition returns the position of an offset to which a stream can be trimmed.
 func (d *decision) trimPosition(s *State, to Offset) (uint64, *Rejection) {
+	if s.IsCompacted() {
+		return 0, malformed("a stream with Stream-Compact", "cannot be trimmed", "append delete messages instead")
+	}
 	pos, at := s.Locate(to)
 	switch at {
 	case InStream:
 	case OlderIncarnation:
 		return 0, &Rejection{Code: Gone,
-			Detail: "the offset belongs to an older stream at this path, which was deleted"}
+			Detail: "the offset does not belong to this stream; use a Stream-Next-Offset of this stream"}
 	case BeyondTail, NewerIncarnation:
 		return 0, &Rejection{Code: InvalidOffset,
 			Detail: "the offset is beyond the tail of the stream, which HEAD returns"}

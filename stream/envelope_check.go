@@ -50,6 +50,10 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return checkSubscription(c.Encoded)
 	case Create:
 		return c.check()
+	case Compact:
+		if min(c.MinAge, c.DeleteRetention) < 0 || max(c.MinAge, c.DeleteRetention) > IntegerMax {
+			return errOutOfRange
+		}
 	case Trim:
 		if c.To != nil && c.To.Pos > offsetMax {
 			return errOutOfRange

@@ -14,8 +14,8 @@ func TestIfMatchAppendsOnlyAtTheTail(t *testing.T) {
 	if rej := r.rejected(TailMoved, when(add("a", "y"), start)); rej.Next != first {
 		t.Fatalf("the rejection has the tail %v, want %v", rej.Next, first)
 	}
-	r.rejected(TailMoved, when(add("a", "y"), Offset{first.Incarnation, first.Pos + 1}))
-	r.rejected(TailMoved, when(add("a", "y"), Offset{first.Incarnation + 1, first.Pos}))
+	r.rejected(TailMoved, when(add("a", "y"), Offset{Incarnation: first.Incarnation, Pos: first.Pos + 1}))
+	r.rejected(TailMoved, when(add("a", "y"), Offset{Incarnation: first.Incarnation + 1, Pos: first.Pos}))
 	r.must(when(add("a", "y"), first))
 	if got := r.text("a"); got != "xy" {
 		t.Fatalf("the stream has %q", got)

@@ -11,16 +11,23 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 2
+	FeatureLevel = 3
 
 	// leaseFeatureLevel added writer leases.
 	leaseFeatureLevel = 2
+	// compactionFeatureLevel added compacted streams.
+	compactionFeatureLevel = 3
 )
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
 	switch c := c.(type) {
+	case Compact:
+		return compactionFeatureLevel
 	case Create:
+		if c.Compact {
+			return compactionFeatureLevel
+		}
 		return flagsFeatureLevel(c.flags())
 	case Append:
 		return flagsFeatureLevel(c.flags())

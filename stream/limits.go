@@ -20,7 +20,11 @@ func (s *State) StoredBytes() uint64 {
 		return 0
 	}
 	low := max(s.FreedTo, s.OwnStart)
-	return s.End - low + min(s.RetainedForForks.To, low) - min(s.RetainedForForks.From, low)
+	n := s.End - low + min(s.RetainedForForks.To, low) - min(s.RetainedForForks.From, low)
+	if s.Compaction != nil {
+		n += s.Compaction.Bytes
+	}
+	return n
 }
 
 // checkLimits rejects n more bytes for s if they exceed a limit. It never rejects 0 bytes.

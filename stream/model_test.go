@@ -395,7 +395,7 @@ func compare(t *testing.T, step int, now Time, c Command, got Result, want expec
 	}
 	next := out.Next.String()
 	if n := len(s.appends); n == 1 && s.appends[0].token == "" { // a new stream: its start offset is new, too
-		s.appends[0].token = Offset{out.Next.Incarnation, 0}.String()
+		s.appends[0].token = Offset{Incarnation: out.Next.Incarnation, Pos: 0}.String()
 	}
 	whole := uint64(0)
 	for _, a := range s.appends {
@@ -404,7 +404,7 @@ func compare(t *testing.T, step int, now Time, c Command, got Result, want expec
 	for i, a := range want.added { // for a fork with a body, only the last of two offsets is returned
 		a.token = next
 		if i < len(want.added)-1 {
-			a.token = Offset{out.Next.Incarnation, whole + a.size()}.String()
+			a.token = Offset{Incarnation: out.Next.Incarnation, Pos: whole + a.size()}.String()
 		}
 		if a.token <= s.tail() {
 			t.Fatalf("step %d: %T %+v: offset %s after %s", step, c, c, a.token, s.tail())

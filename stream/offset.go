@@ -10,6 +10,9 @@ import "cmp"
 type Offset struct {
 	Incarnation uint64 // the incarnation that returned the offset
 	Pos         uint64 // number of stored bytes before it
+	// Base is 0, except during the first read of a compacted stream. The reader then has no row that was
+	// deleted before this position (ADR 70). It is a third number in the text form. Only reads use it.
+	Base uint64
 }
 
 const (
@@ -25,7 +28,11 @@ func (o Offset) String() string { return string(o.AppendTo(make([]byte, 0, offse
 func (o Offset) AppendTo(b []byte) []byte {
 	b = appendDigits(b, o.Incarnation)
 	b = append(b, '_')
-	return appendDigits(b, o.Pos)
+	b = appendDigits(b, o.Pos)
+	if o.Base != 0 {
+		b = appendDigits(append(b, '_'), o.Base)
+	}
+	return b
 }
 
 // IsZero reports whether o is the zero offset, which means the start of any stream.
@@ -33,7 +40,7 @@ func (o Offset) IsZero() bool { return o == Offset{} }
 
 // Compare compares two offsets in the order of their text forms.
 func (o Offset) Compare(p Offset) int {
-	return cmp.Or(cmp.Compare(o.Incarnation, p.Incarnation), cmp.Compare(o.Pos, p.Pos))
+	return cmp.Or(cmp.Compare(o.Incarnation, p.Incarnation), cmp.Compare(o.Pos, p.Pos), cmp.Compare(o.Base, p.Base))
 }
 
 func appendDigits(b []byte, n uint64) []byte {
@@ -48,6 +55,12 @@ func appendDigits(b []byte, n uint64) []byte {
 
 // ParseOffset parses the text form. It accepts exactly what String returns.
 func ParseOffset(s string) (Offset, error) {
+	var base uint64
+	if len(s) == offsetLen+1+offsetDigits && s[offsetLen] == '_' {
+		if base, _ = parseDigits(s[offsetLen+1:]); base != 0 {
+			s = s[:offsetLen]
+		}
+	}
 	if len(s) != offsetLen || s[offsetDigits] != '_' {
 		return Offset{}, invalidOffset("is malformed")
 	}
@@ -56,7 +69,7 @@ func ParseOffset(s string) (Offset, error) {
 	if !ok1 || !ok2 {
 		return Offset{}, invalidOffset("is malformed")
 	}
-	return Offset{Incarnation: incarnation, Pos: pos}, nil
+	return Offset{Incarnation: incarnation, Pos: pos, Base: base}, nil
 }
 
 func parseDigits(s string) (n uint64, ok bool) {

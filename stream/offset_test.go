@@ -13,8 +13,8 @@ func TestOffsetTokens(t *testing.T) {
 		token  string
 	}{
 		"zero":    {Offset{}, "0000000000000000_0000000000000000"},
-		"small":   {Offset{1, 2}, "0000000000000001_0000000000000002"},
-		"largest": {Offset{offsetMax, offsetMax}, "9999999999999999_9999999999999999"},
+		"small":   {Offset{Incarnation: 1, Pos: 2}, "0000000000000001_0000000000000002"},
+		"largest": {Offset{Incarnation: offsetMax, Pos: offsetMax}, "9999999999999999_9999999999999999"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestParseFromHandlesSpecialValues(t *testing.T) {
 		t.Fatalf("ParseFrom(now) = %+v, %v", from, err)
 	}
 	from, err := ParseFrom("0000000000000001_0000000000000000")
-	if at, named := from.Offset(); err != nil || !named || at != (Offset{1, 0}) {
+	if at, named := from.Offset(); err != nil || !named || at != (Offset{Incarnation: 1, Pos: 0}) {
 		t.Fatalf("ParseFrom of an offset = %+v, %v", from, err)
 	}
 }
@@ -82,7 +82,7 @@ func FuzzOffsetSortsAsText(f *testing.F) {
 	f.Add(uint64(9), uint64(99), uint64(10), uint64(9))
 	f.Fuzz(func(t *testing.T, i1, p1, i2, p2 uint64) {
 		const n = offsetMax + 1
-		a, b := Offset{i1 % n, p1 % n}, Offset{i2 % n, p2 % n}
+		a, b := Offset{Incarnation: i1 % n, Pos: p1 % n}, Offset{Incarnation: i2 % n, Pos: p2 % n}
 		if got, err := ParseOffset(a.String()); err != nil || got != a {
 			t.Fatalf("parse(print(%v)) = %v, %v", a, got, err)
 		}

@@ -40,6 +40,8 @@ const (
 	NotDeleted      // Erase of a stream that is not deleted
 	ForkTooDeep     // see ForkSourcesMax
 	LeaseNotAllowed // see LeaseRequest.RenewOnly
+	NotStateChange  // a compacted stream accepts only changes of the State Protocol
+	Compacted       // a delete message after the offset was removed
 	codeEnd
 )
 
@@ -93,6 +95,9 @@ var defaultMessages = [codeEnd]string{
 		"fork a stream earlier in the chain, or copy the data into a new stream",
 	LeaseNotAllowed: "only a client that may close the stream can start, change or end a lease; " +
 		"use a credential with the scope append, or repeat the Stream-Lease that HEAD returns",
+	NotStateChange: "a stream with Stream-Compact accepts only changes of the State Protocol, such as " +
+		`{"type":"user","key":"1","value":{},"headers":{"operation":"insert"}}`,
+	Compacted: "compaction has removed a delete message after this offset; discard your rows and read from -1",
 	StreamTooLong: "the stream has reached the largest position that an offset can represent; " +
 		"continue in a new stream",
 }

@@ -63,11 +63,14 @@ type AppendBounds struct {
 // RetainedBytes returns the number of bytes that can be read.
 func (s *State) RetainedBytes() uint64 { return s.End - s.Earliest }
 
-// CheckRetained rejects a position whose data was trimmed or erased.
+// CheckRetained rejects a position whose data was trimmed, erased or compacted.
 func (s *State) CheckRetained(pos uint64) *Rejection {
 	switch {
 	case pos >= s.Earliest:
 		return nil
+	case s.Compaction != nil:
+		return &Rejection{Code: Compacted, Detail: "the data after this offset was compacted; use the offset " +
+			s.OffsetAt(s.Earliest).String() + " or a later one"}
 	case pos < s.ErasedTo:
 		return &Rejection{Code: Erased, Next: s.OffsetAt(s.Earliest)}
 	}
@@ -88,6 +91,9 @@ func (s *State) scheduleTrim(now Time) {
 // retainForFork keeps the own data before pos for a fork. Data before FreedTo does not exist any
 // more.
 func (s *State) retainForFork(pos uint64) {
+	if s.IsCompacted() {
+		s.editCompaction().ForksEnd = s.Earliest
+	}
 	if low := max(s.FreedTo, s.OwnStart); pos > low {
 		if s.RetainedForForks.To == 0 {
 			s.RetainedForForks.From = low
@@ -99,6 +105,10 @@ func (s *State) retainForFork(pos uint64) {
 // releaseForkData is called when the last fork is deleted. It schedules a trim that removes the
 // data that was kept only for forks.
 func (s *State) releaseForkData(now Time) {
+	if s.IsCompacted() && s.Compaction.ForksEnd > 0 { // Cleaning must search all rows at once.
+		c := s.editCompaction()
+		c.ForksEnd, c.CleanFrom, c.CleanAfter, c.DueAt = 0, 0, 1, max(now, 1)
+	}
 	if s.RetainedForForks.To == 0 {
 		return
 	}

@@ -22,9 +22,10 @@ type State struct {
 	ForkCount       uint64    // number of existing forks of this stream
 	SoftDeleted     bool      // the data is only kept for forks (§4.2)
 	Lease           Lease
+	Compaction      *Compaction // nil unless the stream is compacted or inherits rows
 
 	Retention        Retention
-	Earliest         uint64 // start of the data that can be read
+	Earliest         uint64 // start of the records that can be read
 	FreedTo          uint64 // own data before this position was removed, except RetainedForForks
 	RetainedForForks Range  // own data that forks may inherit
 	TrimAt           Time   // time of the next trim by retention; 0 for none
@@ -52,7 +53,8 @@ func (s *State) EqualExceptEnd(o *State) bool {
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) &&
 		s.Retention == o.Retention && s.TrimAt == o.TrimAt && s.Earliest == o.Earliest &&
-		s.FreedTo == o.FreedTo && s.RetainedForForks == o.RetainedForForks && s.ErasedTo == o.ErasedTo
+		s.FreedTo == o.FreedTo && s.RetainedForForks == o.RetainedForForks && s.ErasedTo == o.ErasedTo &&
+		equalPointees(s.Compaction, o.Compaction)
 }
 
 // equalPointees compares the values of two pointers. States that were read from storage have
@@ -66,10 +68,10 @@ func equalPointees[T comparable](a, b *T) bool {
 func (s *State) OffsetAt(pos uint64) Offset {
 	for i, span := range s.Inherited {
 		if pos <= span.To && (pos > span.From || i == 0) {
-			return Offset{span.Incarnation, pos}
+			return Offset{Incarnation: span.Incarnation, Pos: pos}
 		}
 	}
-	return Offset{s.Incarnation, pos}
+	return Offset{Incarnation: s.Incarnation, Pos: pos}
 }
 
 // Tail returns the offset at the end of the data.
@@ -81,7 +83,33 @@ func (s *State) LeaseVersion() LeaseVersion {
 }
 
 // EarliestOffset returns the first offset that can be read.
-func (s *State) EarliestOffset() Offset { return s.OffsetAt(s.Earliest) }
+func (s *State) EarliestOffset() Offset {
+	if s.Compaction != nil {
+		return s.OffsetAt(0)
+	}
+	return s.OffsetAt(s.Earliest)
+}
+
+// IsTrimmed reports whether the start of the stream was removed.
+func (s *State) IsTrimmed() bool { return s.Earliest > 0 && s.Compaction == nil }
+
+// IsCompacted reports whether the stream was created with Stream-Compact.
+func (s *State) IsCompacted() bool { return s.Compaction != nil && s.Compaction.Enabled }
+
+// editCompaction replaces s.Compaction with a copy that the caller may change.
+func (s *State) editCompaction() *Compaction {
+	c := *s.Compaction
+	s.Compaction = &c
+	return &c
+}
+
+// checkMessages rejects a body that the stream cannot compact.
+func (s *State) checkMessages(body Payload) *Rejection {
+	if !s.IsCompacted() {
+		return nil
+	}
+	return checkStateChanges(body)
+}
 
 // isTail reports whether o is the tail. The zero offset is the tail of a stream without data.
 func (s *State) isTail(o Offset) bool {
@@ -171,7 +199,9 @@ func (s *State) Info() Info {
 		Closed:       s.Closed,
 		SoftDeleted:  s.SoftDeleted,
 		Retention:    s.Retention,
-		Trimmed:      s.Earliest > 0,
+		Trimmed:      s.IsTrimmed(),
+		Compacted:    s.IsCompacted(),
+		RecordsStart: s.Earliest,
 		LeaseSeconds: s.Lease.Seconds,
 	}
 }

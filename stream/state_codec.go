@@ -13,7 +13,7 @@ const (
 	stateDeleted
 	stateRetention  // the state has fields of retention
 	stateLease      // the stream has or had a writer lease
-	stateFlagsKnown = 1<<iota - 1
+	stateCompaction // the last free flag; a further one needs a new stateVersion
 )
 
 // AppendState appends the encoding of s to b.
@@ -58,6 +58,9 @@ func AppendState(b []byte, s *State) []byte {
 		b = appendBytes(b, s.Lease.Will)
 		b = binary.AppendUvarint(b, s.Lease.Number)
 	}
+	if s.Compaction != nil {
+		b = appendCompaction(b, s.Compaction)
+	}
 	return b
 }
 
@@ -88,6 +91,9 @@ func (s *State) flags() (f byte) {
 	if s.Lease != (Lease{}) {
 		f |= stateLease
 	}
+	if s.Compaction != nil {
+		f |= stateCompaction
+	}
 	return f
 }
 
@@ -98,9 +104,6 @@ func DecodeState(b []byte) (State, error) {
 		return State{}, unknownVersion("the state of a stream", v, stateVersion)
 	}
 	flags := d.byte()
-	if flags&^stateFlagsKnown != 0 {
-		return State{}, errTruncated
-	}
 	s := State{
 		Incarnation:     d.uvarint(),
 		ContentType:     d.contentType(),
@@ -141,6 +144,9 @@ func DecodeState(b []byte) (State, error) {
 	}
 	if flags&stateLease != 0 {
 		s.Lease = Lease{Seconds: d.uvarint(), Will: d.string(), Number: d.uvarint()}
+	}
+	if flags&stateCompaction != 0 {
+		s.Compaction = d.compaction(s.Incarnation)
 	}
 	return s, d.done()
 }

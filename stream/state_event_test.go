@@ -73,7 +73,7 @@ func TestAppendStateEventsDoesNotAllocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	room := make([]byte, 0, 1024)
-	if n := testing.AllocsPerRun(100, func() { AppendStateEvents(room, p.Data, Offset{1, 2}) }); n != 0 {
+	if n := testing.AllocsPerRun(100, func() { AppendStateEvents(room, p.Data, Offset{Incarnation: 1, Pos: 2}) }); n != 0 {
 		t.Fatalf("got %v allocations, want none", n)
 	}
 }

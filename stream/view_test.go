@@ -10,6 +10,8 @@ import (
 
 // replica is a View in memory that also executes changes. After each command it checks invariants.
 type replica struct {
+	View // nil; the tests of package fsm cover the methods for rows
+
 	t             testing.TB
 	now           Time
 	limits        Limits
@@ -351,7 +353,7 @@ func closing(a Append) Append {
 	return a
 }
 
-func at(incarnation, pos uint64) *Offset { return &Offset{incarnation, pos} }
+func at(incarnation, pos uint64) *Offset { return &Offset{Incarnation: incarnation, Pos: pos} }
 
 func ascending(offsets []Offset) bool {
 	return slices.IsSortedFunc(offsets, func(a, b Offset) int { return cmp.Compare(a.String(), b.String()) })

@@ -28,6 +28,9 @@ type Options struct {
 	Delay  time.Duration // maximum random delay between nodes; 0: none
 	Log    *slog.Logger  // nil: discarded
 
+	// With DeleteRetention, state streams are compacted without a minimum age.
+	DeleteRetention time.Duration
+
 	Cluster func(*cluster.Config)
 	HTTP    func(*httpapi.Config)
 	Scrub   func(*scrub.Config)

@@ -115,6 +115,7 @@ func (p parts) config(n *Node) node.Config {
 	if p.opts.HTTP != nil {
 		p.opts.HTTP(&cfg.HTTP)
 	}
+	cfg.Compaction.DeleteRetention = p.opts.DeleteRetention
 	if p.opts.Scrub != nil {
 		p.opts.Scrub(cfg.Scrub)
 	}

@@ -88,7 +88,7 @@ func kindSchema(kind string) schema {
 		return schema{"type": []string{"number", "string"}}
 	case strings.HasPrefix(kind, "bytes"):
 		return schema{"type": []string{"string", "integer"}}
-	case kind == "duration":
+	case strings.HasPrefix(kind, "duration"):
 		return schema{"type": "string", "pattern": "^[0-9.]+(ns|us|ms|s|m|h)([0-9.]+(ns|us|ms|s|m|h))*$"}
 	case strings.HasSuffix(kind, ",…"):
 		return schema{"type": []string{"string", "array"}, "items": schema{"type": "string"}}

@@ -1,0 +1,106 @@
+package fsm
+
+import (
+	"cmp"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+// resetMessage makes a client of the State Protocol discard its rows.
+const resetMessage = `{"headers":{"control":"reset"}},`
+
+// readCompacted reads a stream whose old records were replaced by rows (ADR 70). A chunk contains
+// either rows or records. If the read needs rows, the function replaces the state in v with the one
+// that belongs to these rows.
+func (m *Machine) readCompacted(name stream.Name, v *publishedStream, from stream.From, limit int) (stream.Chunk, error) {
+	r := rowReader{from: from, limit: limit}
+	err := r.begin(v.state)
+	if err == nil && r.pos < v.state.Earliest {
+		storageErr := m.engine.StreamWithRows(name, func(s *stream.State, rows storage.RowReader) {
+			v.state = s
+			if err = r.begin(s); err == nil && r.pos < s.Earliest {
+				err = r.read(s, rows)
+			}
+		})
+		err = cmp.Or(storageErr, err)
+	}
+	if err != nil {
+		return stream.Chunk{}, err
+	}
+	s := v.state
+	var chunk stream.Chunk
+	if len(r.body) > 0 {
+		chunk = stream.Chunk{Info: s.Info(), Next: s.OffsetAt(r.pos), Body: r.body, RowEnds: r.ends}
+	} else if chunk, err = m.readRecords(v, r.pos, limit); err != nil {
+		return chunk, err
+	}
+	chunk.From, chunk.Base = r.start, r.base
+	if !chunk.UpToDate() {
+		chunk.Next.Base = r.base
+	}
+	return chunk, nil
+}
+
+// rowReader reads the rows of one chunk.
+type rowReader struct {
+	from  stream.From
+	limit int
+
+	start     stream.Offset // from as an offset
+	pos, base uint64
+	isReset   bool
+	body      [][]byte        // each element holds the rows of one append
+	ends      []stream.Offset // of these appends
+}
+
+// begin finds the position at which the read begins.
+func (r *rowReader) begin(s *stream.State) (err error) {
+	if err := checkReadable(s); err != nil {
+		return err
+	}
+	if r.pos, err = startPosition(s, r.from); err != nil {
+		return err
+	}
+	r.start, r.base = s.OffsetAt(r.pos), 0
+	if s.Compaction == nil { // The stream was replaced or trimmed during the read.
+		return nil
+	}
+	requested, _ := r.from.Offset()
+	r.start.Base = requested.Base
+	var rej *stream.Rejection
+	if r.pos, r.base, r.isReset, rej = s.Compaction.Resume(r.start); rej != nil {
+		return rej
+	}
+	return nil
+}
+
+// read reads rows up to the limit. It does not separate the rows of one append.
+func (r *rowReader) read(s *stream.State, rows storage.RowReader) error {
+	c, size, isFull := s.Compaction, 0, false
+	err := rows(c.Owner, r.pos, func(row stream.Row) bool {
+		if row.Pos >= c.End || !c.Shows(&row, r.base) {
+			return row.Pos < c.End
+		}
+		if n := len(r.ends); n == 0 || r.ends[n-1].Pos != row.AppendEnd {
+			r.body, r.ends = append(r.body, nil), append(r.ends, stream.Offset{
+				Incarnation: c.Owner, Pos: row.AppendEnd, Base: r.base})
+		}
+		last := len(r.body) - 1
+		size += len(row.Message)
+		if isFull = size > r.limit && last > 0; isFull {
+			r.body, r.ends = r.body[:last], r.ends[:last]
+			return false
+		}
+		r.body[last] = append(r.body[last], row.Message...)
+		return true
+	})
+	if r.pos = c.End; isFull {
+		r.pos = r.ends[len(r.ends)-1].Pos
+	}
+	if r.isReset {
+		r.body = append([][]byte{[]byte(resetMessage)}, r.body...)
+		r.ends = append([]stream.Offset{s.OffsetAt(0)}, r.ends...)
+	}
+	return err
+}

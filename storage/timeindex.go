@@ -1,0 +1,80 @@
+package storage
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"mainstem/stream"
+)
+
+// TimeIndex is an index that orders streams by the time at which the leader must submit a command.
+type TimeIndex byte
+
+// The time indexes.
+const (
+	ExpiryIndex     TimeIndex = prefixExpiry
+	TrimIndex       TimeIndex = prefixTrim
+	CompactionIndex TimeIndex = prefixCompaction
+)
+
+// Reschedule moves a stream in an index. The time 0 means that the stream is not in the index.
+func (b *Batch) Reschedule(index TimeIndex, name stream.Name, from, to stream.Time) {
+	if from == to {
+		return
+	}
+	if from != 0 {
+		b.key = appendTimeKey(b.key[:0], byte(index), from, name)
+		b.delete()
+	}
+	if to != 0 {
+		b.key = appendTimeKey(b.key[:0], byte(index), to, name)
+		b.put()
+	}
+}
+
+// Due is an entry of a TimeIndex.
+type Due struct {
+	At   stream.Time
+	Name stream.Name
+}
+
+// Due returns the entries of an index up to now, oldest first, and at most limit.
+func (e *Engine) Due(index TimeIndex, now stream.Time, limit int) (due []Due, err error) {
+	if now < 0 || limit <= 0 {
+		return nil, nil
+	}
+	lower := []byte{byte(index)}
+	upper := binary.BigEndian.AppendUint64([]byte{byte(index)}, uint64(now)+1)
+	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
+		for ok := it.First(); ok && len(due) < limit; ok = it.Next() {
+			d, err := parseTimeKey(it.Key())
+			if err != nil {
+				return err
+			}
+			due = append(due, d)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, wrapError("read a time index", e.cfg.Dir, err)
+	}
+	return due, nil
+}
+
+// appendTimeKey appends a key of a TimeIndex.
+func appendTimeKey(b []byte, prefix byte, at stream.Time, name stream.Name) []byte {
+	b = binary.BigEndian.AppendUint64(append(b, prefix), uint64(at))
+	return append(b, name...)
+}
+
+func parseTimeKey(key []byte) (Due, error) {
+	if len(key) < 9 {
+		return Due{}, fmt.Errorf("%w: key %x of a time index is too short", ErrCorrupt, key)
+	}
+	return Due{
+		At:   stream.Time(binary.BigEndian.Uint64(key[1:])),
+		Name: stream.Name(key[9:]),
+	}, nil
+}

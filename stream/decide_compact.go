@@ -1,0 +1,135 @@
+package stream
+
+import (
+	"bytes"
+	"fmt"
+)
+
+// A change of these values requires a new feature level.
+const (
+	// A Compact command ends after the append or the row that reaches one of these limits.
+	compactBytesMax    = 1 << 20
+	compactMessagesMax = 4096
+	// compactDelayMax limits the time until the next command, so that changed settings take effect.
+	compactDelayMax Time = 60 * 60 * 1000
+)
+
+// compact executes one bounded step of compaction and schedules the next one (ADR 70). A step either
+// cleans or adds rows, because the view does not include the changes of the current command.
+func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
+	current, rej := d.existing(cmd.Name)
+	if rej != nil || !current.IsCompacted() {
+		return Outcome{}, rej
+	}
+	s := *current
+	c := s.editCompaction()
+	if c.CleanAfter != 0 && c.CleanAfter+cmd.DeleteRetention <= d.now {
+		cleanRows(d.view, d.change, c, d.now-cmd.DeleteRetention)
+	} else {
+		d.addRows(&s, d.now-cmd.MinAge)
+		s.Earliest = c.End
+	}
+	d.free(&s)
+	c.DueAt = 0
+	if c.End < s.End {
+		d.scheduleCompact(c, d.appendContaining(&s, c.End).At+cmd.MinAge)
+	}
+	if c.CleanAfter != 0 {
+		d.scheduleCompact(c, c.CleanAfter+cmd.DeleteRetention)
+	}
+	d.put(cmd.Name, s)
+	return Outcome{Next: s.Tail(), Closed: s.Closed}, nil
+}
+
+// scheduleCompact makes the next Compact command due at the given time or earlier.
+func (d *decision) scheduleCompact(c *Compaction, at Time) {
+	if at = max(min(at, d.now+compactDelayMax), 1); c.DueAt == 0 || at < c.DueAt {
+		c.DueAt = at
+	}
+}
+
+// addRows converts the next appends to rows, except those that were written after cutoff.
+func (d *decision) addRows(s *State, cutoff Time) {
+	c := s.Compaction
+	rows, ids, end := d.nextMessages(s, cutoff)
+	last := make(map[RowID]int, len(ids))
+	for i, id := range ids {
+		last[id] = i
+	}
+	for i, row := range rows {
+		if last[ids[i]] != i {
+			continue
+		}
+		if previous, ok := d.view.Row(c.Owner, ids[i]); ok {
+			d.change.removeRow(c, previous, nil)
+		}
+		d.change.Rows = append(d.change.Rows, RowChange{Incarnation: c.Owner, Row: row, ID: &ids[i]})
+		c.Bytes += uint64(len(row.Message))
+		if row.IsDelete && c.CleanAfter == 0 {
+			c.CleanFrom, c.CleanAfter = row.Pos, row.CompactedAt
+		}
+	}
+	c.End = end
+}
+
+// nextMessages returns the messages for one step, their IDs, and the position after them.
+func (d *decision) nextMessages(s *State, cutoff Time) (rows []Row, ids []RowID, end uint64) {
+	start := s.Compaction.End
+	for end = start; end < s.End && end-start < compactBytesMax && len(rows) < compactMessagesMax; {
+		a, ok := d.view.AppendAt(s.Incarnation, end)
+		if !ok {
+			panic(fmt.Sprintf("stream: no append of incarnation %d at %d to compact", s.Incarnation, end))
+		}
+		if a.At > cutoff {
+			break
+		}
+		row := Row{Pos: end, AppendEnd: end + uint64(len(a.Data)), CompactedAt: max(d.now, 1)}
+		for _, n := range a.Messages {
+			change, _ := parseStateChange(a.Data[:n]) // The append has checked the message.
+			row.Message, row.IsDelete, a.Data = a.Data[:n], change.isDelete, a.Data[n:]
+			rows, ids = append(rows, row), append(ids, change.id())
+			row.Pos += uint64(n)
+		}
+		end = row.AppendEnd
+	}
+	return rows, ids, end
+}
+
+// cleanRows removes the delete messages that were compacted up to cutoff, and the hidden rows that
+// no fork reads.
+func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
+	count, size := 0, 0
+	for row := range v.Rows(c.Owner, c.CleanFrom) {
+		c.CleanFrom = row.Pos
+		switch {
+		case count >= compactMessagesMax || size >= compactBytesMax:
+			return
+		case row.HiddenFrom != 0:
+			if row.Pos >= c.ForksEnd {
+				change.removeRow(c, row, nil)
+			}
+		case row.IsDelete && row.CompactedAt > cutoff:
+			c.CleanAfter = row.CompactedAt
+			return
+		case row.IsDelete:
+			message, _ := parseStateChange(row.Message)
+			id := message.id()
+			change.removeRow(c, row, &id)
+			c.DeletesRemovedTo = row.AppendEnd
+		}
+		count, size = count+1, size+len(row.Message)
+	}
+	c.CleanAfter = 0
+}
+
+// removeRow removes a row, or hides it if forks can read it. For id, see RowChange.
+func (c *Change) removeRow(of *Compaction, row Row, id *RowID) {
+	removed := row.Pos >= of.ForksEnd
+	if removed {
+		of.Bytes -= uint64(len(row.Message))
+		row.Message = nil
+	} else {
+		row.HiddenFrom, row.Message = of.End+1, bytes.Clone(row.Message)
+	}
+	c.Rows = append(c.Rows, RowChange{Incarnation: of.Owner, Row: row, Removed: removed, ID: id})
+}
