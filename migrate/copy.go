@@ -119,7 +119,7 @@ func (c *streamCopy) open(ctx context.Context) (from string, err error) {
 }
 
 func (c *streamCopy) create(ctx context.Context) (created client.Info, err error) {
-	o := client.CreateOptions{ContentType: c.info.ContentType,
+	o := client.CreateOptions{ContentType: c.info.ContentType, Compact: c.info.Compact,
 		RetentionBytes: int64(c.info.RetentionBytes), RetentionAge: Seconds(c.info.RetentionAgeSeconds)}
 	switch {
 	case c.info.TTLSeconds != nil: // If the source sends both, a fixed time could delete a stream that is in use.
