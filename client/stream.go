@@ -22,6 +22,9 @@ type Info struct {
 	ForkedFrom  string  `json:"forked_from,omitempty"` // only from List
 	ETag        string  `json:"etag,omitempty"`        // only from Head
 
+	SizeBytes   *uint64 `json:"size_bytes,omitempty"`    // of the retained data; only from List
+	LastWriteAt string  `json:"last_write_at,omitempty"` // RFC 3339; only from List
+
 	Compact             string `json:"compact,omitempty"` // see CreateOptions
 	RetentionBytes      uint64 `json:"retention_bytes,omitempty"`
 	RetentionAgeSeconds uint64 `json:"retention_age_seconds,omitempty"`

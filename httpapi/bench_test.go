@@ -38,6 +38,7 @@ func (i immediateBackend) Watch(stream.Name) (func(stream.From, int) (stream.Chu
 func (immediateBackend) EachAppendEnd(stream.Name, *stream.Chunk, func(stream.Offset)) error {
 	panic("EachAppendEnd is only needed with StateOffsets")
 }
+func (immediateBackend) LastWrite(stream.Offset) (stream.Time, error) { return 0, nil }
 func (immediateBackend) List(string, stream.Name, func(stream.Name, *stream.State) bool) error {
 	return nil
 }

@@ -55,6 +55,11 @@ func (d checkedDatabase) List(prefix string, after stream.Name, visit func(strea
 	return d.check(d.Database.List(prefix, after, visit))
 }
 
+func (d checkedDatabase) LastWrite(tail stream.Offset) (stream.Time, error) {
+	at, err := d.Database.LastWrite(tail)
+	return at, d.check(err)
+}
+
 func (d checkedDatabase) Watch(name stream.Name) (func(stream.From, int) (stream.Chunk, <-chan struct{}, error), func()) {
 	read, stop := d.Database.Watch(name)
 	return func(from stream.From, limit int) (stream.Chunk, <-chan struct{}, error) {

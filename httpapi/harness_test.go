@@ -180,6 +180,10 @@ func (n *testNode) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit fu
 	return n.database().EachAppendEnd(name, chunk, visit)
 }
 
+func (n *testNode) LastWrite(tail stream.Offset) (stream.Time, error) {
+	return n.database().LastWrite(tail)
+}
+
 func (n *testNode) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
 	return n.database().List(prefix, after, visit)
 }

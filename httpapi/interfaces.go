@@ -47,6 +47,9 @@ type Database interface {
 	// must not change or keep the state.
 	List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error
 
+	// LastWrite returns the time of the append that ends at the tail of a stream, or 0 if there is none.
+	LastWrite(tail stream.Offset) (stream.Time, error)
+
 	// Watch prepares for repeated reads of a stream. read is like Read and also returns a channel
 	// that is closed after the next change. The change may be one that readers cannot see. stop
 	// must be called once, after the last call of read.

@@ -32,6 +32,8 @@ type listedStream struct {
 	NextOffset  string      `json:"next_offset"`
 	Closed      bool        `json:"closed"`
 	CreatedAt   string      `json:"created_at"`
+	SizeBytes   uint64      `json:"size_bytes"`
+	LastWriteAt string      `json:"last_write_at,omitempty"`
 	TTL         *uint64     `json:"ttl_seconds,omitempty"`
 	ExpiresAt   string      `json:"expires_at,omitempty"`
 	ForkedFrom  stream.Name `json:"forked_from,omitempty"`
@@ -42,6 +44,8 @@ type listedStream struct {
 	Compact        string `json:"compact,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
 	Earliest string `json:"earliest_offset,omitempty"`
+
+	ownTail stream.Offset // zero if the stream retains no data of its own
 }
 
 // listQuery is the query of a listing.
@@ -85,6 +89,9 @@ func (s *Server) list(c *requestContext) error {
 	if err != nil {
 		return err
 	}
+	if err := s.addLastWrites(page.Streams); err != nil {
+		return err
+	}
 	body, err := json.Marshal(page)
 	if err != nil {
 		return err
@@ -96,12 +103,30 @@ func (s *Server) list(c *requestContext) error {
 	return nil
 }
 
+// addLastWrites reads the time of the last append of each stream, which is not part of its state.
+func (s *Server) addLastWrites(streams []listedStream) error {
+	for i := range streams {
+		at, err := s.database.LastWrite(streams[i].ownTail)
+		if err != nil {
+			return err
+		}
+		if at != 0 {
+			streams[i].LastWriteAt = time.UnixMilli(int64(at)).UTC().Format(time.RFC3339Nano)
+		}
+	}
+	return nil
+}
+
 // describeStream includes the source of a fork only if the client may read the source.
 func (c *requestContext) describeStream(name stream.Name, s *stream.State) listedStream {
 	l := listedStream{
 		Name: name, ContentType: string(s.ContentType), NextOffset: s.Tail().String(), Closed: s.Closed,
 		CreatedAt: time.UnixMilli(int64(s.CreatedAt)).UTC().Format(time.RFC3339Nano), ExpiresAt: s.Lifetime.ExpiresAtText(),
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
+	}
+	l.SizeBytes = s.End - s.Earliest
+	if s.End > max(s.OwnStart, s.Earliest) {
+		l.ownTail = s.Tail()
 	}
 	if ttl, ok := s.Lifetime.TTL(); ok {
 		seconds := uint64(ttl / time.Second)

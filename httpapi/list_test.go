@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"mainstem/httpapi"
 	"mainstem/stream"
@@ -19,6 +20,8 @@ type page struct {
 		Name, ContentType, NextOffset, CreatedAt, ExpiresAt, ForkedFrom string
 		Closed                                                          bool
 		TTLSeconds                                                      *int
+		SizeBytes                                                       int
+		LastWriteAt                                                     string
 	}
 	Next string
 }
@@ -213,6 +216,25 @@ func TestTheListingPathIsNotAStream(t *testing.T) {
 	for _, path := range []string{"/v1/streams", "/v1"} {
 		if _, err := httpapi.New(httpapi.Config{BasePath: path}, n, n, n); err == nil {
 			t.Errorf("the base path %s hides the listing", path)
+		}
+	}
+}
+
+func TestListingHasSizesAndLastWrites(t *testing.T) {
+	n, now := newNode(t), time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	n.now = func() time.Time { return now }
+	s := n.serve(httpapi.Config{})
+	first := do(s, "PUT", base+"a", "12", "Content-Type", "text/plain")
+	now = now.Add(time.Minute)
+	do(s, "POST", base+"a", "345", "Content-Type", "text/plain").want(t, 204)
+	now = now.Add(time.Minute)
+	do(s, "PUT", base+"empty", "").want(t, 201)
+	do(s, "PUT", base+"fork", "", "Stream-Forked-From", base+"a").want(t, 201)
+	do(s, "PATCH", base+"a", "", "Stream-Earliest-Offset", first.Header().Get("Stream-Next-Offset")).want(t, 204)
+	streams := listed(t, s, "").Streams
+	for i, want := range []string{"3 2030-01-01T00:01:00Z", "0 ", "5 "} {
+		if got := fmt.Sprint(streams[i].SizeBytes, " ", streams[i].LastWriteAt); got != want {
+			t.Errorf("%s: got %q, want %q", streams[i].Name, got, want)
 		}
 	}
 }
