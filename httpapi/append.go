@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -24,7 +25,7 @@ func (s *Server) append(c *requestContext) error {
 		s.metrics.producerAppend(out, err)
 	}
 	if err != nil {
-		return err
+		return c.explainTypeMismatch(err, cmd.Name, cmd.ContentType)
 	}
 	h := c.Response().Header()
 	h[headerNextOffset] = []string{out.Next.String()}
@@ -44,6 +45,21 @@ func (s *Server) append(c *requestContext) error {
 	}
 	c.Response().WriteHeader(status)
 	return nil
+}
+
+// explainTypeMismatch adds both content types to the rejection of an append with a wrong one, and returns other
+// errors unchanged. Only a client that may read the stream receives its type.
+func (c *requestContext) explainTypeMismatch(err error, name stream.Name, sent stream.ContentType) error {
+	if !errors.Is(err, &stream.Rejection{Code: stream.ContentTypeMismatch}) {
+		return err
+	}
+	advice := err.Error()
+	info, ok, readErr := c.server.database.Info(name) // This replica may not have the stream yet.
+	if own := string(info.ContentType); readErr == nil && ok && info.ContentType != sent && c.canRead(name) {
+		advice = "the content type of this stream is " + own + "; send it as Content-Type, " +
+			"with curl: -H 'Content-Type: " + strings.ReplaceAll(own, "'", `'\''`) + "'"
+	}
+	return &stream.Rejection{Code: stream.ContentTypeMismatch, Detail: "you sent " + string(sent) + "; " + advice}
 }
 
 // parseAppend returns a command that uses the buffer of the body.
@@ -83,7 +99,7 @@ func (c *requestContext) parseAppend() (cmd stream.Append, err error) {
 	if cmd.ContentType == "" {
 		return cmd, &stream.Rejection{Code: stream.MissingContentType}
 	}
-	if cmd.Body, err = stream.Frame(cmd.ContentType, body); err != nil {
+	if cmd.Body, err = frameBody(cmd.ContentType, body); err != nil {
 		return cmd, err
 	}
 	if cmd.Body.Empty() {

@@ -1,15 +1,21 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"time"
+
+	"mainstem/stream"
 )
 
-// readBody returns the body of the request, or errTooLarge after at most one byte more than the
+const bodyLimitSetting = "limits.max_body_bytes"
+
+// readBody returns the body of the request, or an error after at most one byte more than the
 // limit. The result is part of a buffer that is reused after recycleBody.
 func (c *requestContext) readBody() ([]byte, error) {
 	r, s := c.Request(), c.server
@@ -22,7 +28,7 @@ func (c *requestContext) readBody() ([]byte, error) {
 		return nil, errContentEncoding
 	}
 	if r.ContentLength > s.cfg.BodyBytesMax {
-		return nil, errTooLarge
+		return nil, tooLarge(s.cfg.BodyBytesMax, bodyLimitSetting)
 	}
 	if r.ContentLength > firstBufferMax && !c.requestMemory.fits(min(r.ContentLength, secondBufferMax)) {
 		return nil, errRequestMemory
@@ -65,7 +71,7 @@ func (c *requestContext) copyBody(from io.Reader, length, limit int64) ([]byte, 
 		c.requestMemory.transferred(n)
 		switch {
 		case int64(len(data)) > limit:
-			return nil, errTooLarge
+			return nil, tooLarge(limit, bodyLimitSetting)
 		case err == io.EOF && int64(len(data)) < length:
 			return nil, errBodyIncomplete
 		case err == io.EOF:
@@ -108,4 +114,21 @@ func bodyError(err error) error {
 		return errBodyTimeout
 	}
 	return errBodyIncomplete
+}
+
+// frameBody is stream.Frame with the position of a syntax error in the message. stream.Frame does not report the
+// position, because its rejections can be replicated and must be the same in all versions.
+func frameBody(t stream.ContentType, body []byte) (stream.Payload, error) {
+	p, err := stream.Frame(t, body)
+	if err == nil {
+		return p, nil
+	}
+	var syntax *json.SyntaxError
+	if errors.Is(err, &stream.Rejection{Code: stream.InvalidJSON}) &&
+		errors.As(json.Unmarshal(body, new(struct{})), &syntax) {
+		err = &stream.Rejection{Code: stream.InvalidJSON, Detail: fmt.Sprintf(
+			"the body is not valid JSON at byte %d: %v; send one JSON value, or an array of messages",
+			syntax.Offset, syntax)}
+	}
+	return p, err
 }

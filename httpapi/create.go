@@ -79,7 +79,7 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 	if framing == "" {
 		framing = stream.DefaultContentType
 	}
-	cmd.Body, err = stream.Frame(framing, body)
+	cmd.Body, err = frameBody(framing, body)
 	return cmd, err
 }
 

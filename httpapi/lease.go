@@ -38,7 +38,7 @@ func (c *requestContext) parseLease(name stream.Name) (*stream.LeaseRequest, err
 		return nil, err
 	}
 	if int64(len(lease.Will)) > c.server.cfg.BodyBytesMax {
-		return nil, &problem{problemType: errTooLarge.problemType,
+		return nil, &problem{problemType: tooLargeType,
 			detail: "Stream-Will is larger than limits.max_body_bytes; nothing was written; send a shorter will"}
 	}
 	mayClose, err := c.mayClose(name)
@@ -132,6 +132,6 @@ func (c *requestContext) scheduleLeaseRenewal() {
 // the memory of this node, or on its way to the log. The probes of the leader detect none of these.
 func isLimitError(err error) bool {
 	var p *problem
-	return errors.As(err, &p) && (p.reason == errTooLarge.reason || p.status == http.StatusTooManyRequests ||
+	return errors.As(err, &p) && (p.reason == tooLargeType.reason || p.status == http.StatusTooManyRequests ||
 		p.reason == errRequestMemory.reason || p.reason == reasonNotWritten)
 }

@@ -136,7 +136,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		"reason")
 	m.disconnectedForTime = disconnected.WithLabelValues("deadline")
 	m.disconnectedForMemory = disconnected.WithLabelValues("backlog")
-	for _, p := range []*problem{errRequestMemory, errResponseMemory, errLiveReaders, errTooLarge} {
+	for _, p := range []*problem{errRequestMemory, errResponseMemory, errLiveReaders, {problemType: tooLargeType}} {
 		m.errors.WithLabelValues(p.reason) // Alerts need the value 0 before the first error.
 	}
 	return m

@@ -64,10 +64,7 @@ var (
 		problemType: problemType{http.StatusMethodNotAllowed, codeBadRequest, "METHOD_NOT_ALLOWED"},
 		detail:      "this path does not support the method; use one of those in the Allow header",
 	}
-	errTooLarge = &problem{
-		problemType: problemType{http.StatusRequestEntityTooLarge, codeTooLarge, "BODY_TOO_LARGE"},
-		detail:      "the body is larger than this server allows; nothing was written; split it into several requests",
-	}
+	tooLargeType      = problemType{http.StatusRequestEntityTooLarge, codeTooLarge, "BODY_TOO_LARGE"}
 	errBodyIncomplete = &problem{
 		problemType: problemType{http.StatusBadRequest, codeBadRequest, "BODY_INCOMPLETE"},
 		detail:      "the body ended early; nothing was written; send the request again",
@@ -96,6 +93,15 @@ var (
 		detail:      "an internal error occurred; the log of this node has the details",
 	}
 )
+
+// tooLarge returns the problem of a body that exceeds a limit. source names the setting or the purpose of the limit.
+func tooLarge(limit int64, source string) *problem {
+	return &problem{
+		problemType: tooLargeType,
+		detail: "the body is larger than the limit of " + strconv.FormatInt(limit, 10) + " bytes (" + source +
+			"); nothing was written; split it into several requests",
+	}
+}
 
 // unavailable returns a problem with status 503 and the code UNAVAILABLE.
 func unavailable(reason, detail string, cause error) *problem {

@@ -167,14 +167,14 @@ func invalidRequest(detail string) error {
 // parseJSON parses the body of a request.
 func (c *requestContext) parseJSON(into any) error {
 	if c.Request().ContentLength > subscriptionBodyMax {
-		return errTooLarge
+		return tooLarge(subscriptionBodyMax, "for subscriptions")
 	}
 	body, err := c.readBody()
 	switch {
 	case err != nil:
 		return err
 	case len(body) > subscriptionBodyMax:
-		return errTooLarge
+		return tooLarge(subscriptionBodyMax, "for subscriptions")
 	case len(body) == 0:
 		return invalidRequest("the body is empty; send a JSON object")
 	}
