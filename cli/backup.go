@@ -102,7 +102,8 @@ func (b *backupCommands) createCommand() *cobra.Command {
 	f.BoolVar(&c.full, "full", false, "create a complete backup, even if there is an earlier one")
 	f.BoolVar(&c.local, "local", false,
 		"back up the replica of the node as it is; use this if the cluster has no leader")
-	f.Int64Var(&c.bytesPerSecond, "bytes-per-second", 0, "largest transfer rate, a `NUMBER`; 0 for no limit")
+	f.Int64Var(&c.bytesPerSecond, "bytes-per-second", 0, "largest transfer rate, a `SIZE` such as 50M; 0 for no limit")
+	acceptSizes(f.Lookup("bytes-per-second"))
 	return cmd
 }
 
@@ -213,9 +214,9 @@ func (b *backupCommands) listCommand() *cobra.Command {
 		Short: "List backups",
 		Long: "List the backups in a location. The command also reports incomplete backups.\n\n" +
 			objectstore.LocationHelp,
-		SuggestFor: []string{"ls"},
-		Args:       argCount(1, 1),
-		RunE:       func(cmd *cobra.Command, args []string) error { return b.list(cmd.Context(), args[0]) },
+		Aliases: []string{"ls"},
+		Args:    argCount(1, 1),
+		RunE:    func(cmd *cobra.Command, args []string) error { return b.list(cmd.Context(), args[0]) },
 	}
 }
 

@@ -73,6 +73,7 @@ func scenarioCommand(in Invocation, name string) *cobra.Command {
 	f.IntVar(&c.Connections, "connections", c.Connections, "`NUMBER` of concurrent writers or readers")
 	f.IntVar(&c.Streams, "streams", c.Streams, "`NUMBER` of streams")
 	f.IntVar(&c.Size, "size", c.Size, "size of a message in `BYTES`")
+	acceptSizes(f.Lookup("size"))
 	f.IntVar(&c.Batch, "batch", c.Batch, "`NUMBER` of messages in one append")
 	if name == "fanout" || name == "mixed" {
 		f.IntVar(&c.Readers, "readers", c.Readers, "`NUMBER` of live readers of all streams")

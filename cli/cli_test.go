@@ -22,7 +22,7 @@ func TestUnknownCommandsAndFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"sream":                "mainstem: unknown command \"sream\" for \"mainstem\"; did you mean \"stream\"?\n",
 		"cluster stauts":       "unknown command \"stauts\" for \"mainstem cluster\"; did you mean \"status\"?",
-		"stream ls":            "did you mean \"list\"?",
+		"stream lst":           "did you mean \"list\"?",
 		"stream xyzxyz --json": "`mainstem stream --help` lists the commands",
 		"xyzxyz --port 1":      "unknown command \"xyzxyz\"",
 		"stream list --jsn":    "unknown flag: --jsn; did you mean --json?",
@@ -49,6 +49,9 @@ func TestHelp(t *testing.T) {
 		}
 		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
 		out, errOut, code := runCommand(t, nil, args...)
+		if cmd.Flags().Lookup(helpAllFlag) != nil {
+			out += mustRun(t, nil, strings.Join(args, " ")+"-all")
+		}
 		if code != 0 || errOut != "" || !strings.Contains(out, "Usage:") {
 			t.Errorf("%q: got code %d, %q, %q", args, code, out, errOut)
 		}

@@ -27,7 +27,7 @@ func (s *streamCommands) createCommand() *cobra.Command {
 			"exists, the command " +
 			"succeeds and changes nothing.",
 		Example: "  mainstem stream create chat/room-1 --content-type json\n" +
-			"  mainstem stream create logs/app --content-type text/plain --retain-age 168h",
+			"  mainstem stream create logs/app --content-type text/plain --retain-age 7d",
 		Args: argCount(1, 1000),
 		RunE: func(cmd *cobra.Command, args []string) error { return c.run(cmd.Context(), args[0], args[1:]) },
 	}

@@ -12,30 +12,12 @@ import (
 	"mainstem/settings"
 )
 
-const (
-	usageColumns = 100 // width of help texts
-
-	// settingAnnotation marks the flags of settings, which the help lists separately.
-	settingAnnotation = "setting"
-)
-
-// AddSettings adds the flags of the settings of a command, settings.Serve or settings.Dev, to cmd.
-func AddSettings(cmd *cobra.Command, command string) {
-	own := map[string]bool{}
-	cmd.Flags().VisitAll(func(f *pflag.Flag) { own[f.Name] = true })
-	settings.AddFlags(cmd, command)
-	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !own[f.Name] {
-			f.Annotations = map[string][]string{settingAnnotation: nil}
-		}
-	})
-}
-
 // prepare configures a command and all commands below it. By default, cobra prints the help and
 // returns the exit code 0 for an unknown command below a group such as `mainstem cluster`.
 func prepare(cmd *cobra.Command) {
 	cmd.Flags().SortFlags, cmd.PersistentFlags().SortFlags = false, false
 	cmd.DisableFlagsInUseLine = true
+	cmd.Flags().VisitAll(acceptDays)
 	for _, sub := range cmd.Commands() {
 		prepare(sub)
 	}
@@ -101,36 +83,6 @@ func description(cmd *cobra.Command) string {
 	return wrapText(cmd.Long, usageColumns)
 }
 
-// wrapText joins the lines of each paragraph and wraps it. It does not change lines that begin with
-// a space.
-func wrapText(text string, columns int) string {
-	var b strings.Builder
-	column := 0
-	for line := range strings.SplitSeq(strings.TrimSpace(text), "\n") {
-		if line == "" || line[0] == ' ' {
-			if column > 0 {
-				b.WriteByte('\n')
-			}
-			b.WriteString(line + "\n")
-			column = 0
-			continue
-		}
-		for word := range strings.FieldsSeq(line) {
-			switch {
-			case column > 0 && column+1+len(word) > columns:
-				b.WriteByte('\n')
-				column = 0
-			case column > 0:
-				b.WriteByte(' ')
-				column++
-			}
-			b.WriteString(word)
-			column += len(word)
-		}
-	}
-	return strings.TrimRight(b.String(), "\n")
-}
-
 // printUsage prints the usage, the examples, the subcommands and the flags of a command.
 func printUsage(w io.Writer, cmd *cobra.Command) error {
 	var b strings.Builder
@@ -140,7 +92,7 @@ func printUsage(w io.Writer, cmd *cobra.Command) error {
 	}
 	own, ofSettings := localFlags(cmd)
 	writeFlags(&b, "Flags:", own)
-	writeSettings(&b, ofSettings)
+	writeSettings(&b, cmd, ofSettings)
 	writeFlags(&b, "Common flags:", cmd.InheritedFlags())
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "\nUse `%s COMMAND --help` for more information about a command.\n", cmd.CommandPath())
@@ -187,7 +139,7 @@ func localFlags(cmd *cobra.Command) (own, ofSettings *pflag.FlagSet) {
 	own, ofSettings = pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	own.SortFlags, ofSettings.SortFlags = false, false
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if _, isSetting := f.Annotations[settingAnnotation]; isSetting {
+		if settings.Section(f) != "" {
 			ofSettings.AddFlag(f)
 		} else {
 			own.AddFlag(f)
@@ -200,23 +152,4 @@ func writeFlags(b *strings.Builder, title string, flags *pflag.FlagSet) {
 	if flags.HasAvailableFlags() {
 		fmt.Fprintf(b, "\n%s\n%s", title, flags.FlagUsagesWrapped(usageColumns))
 	}
-}
-
-// writeSettings writes the description of each flag below its name, because settings have long
-// names and descriptions.
-func writeSettings(b *strings.Builder, flags *pflag.FlagSet) {
-	if !flags.HasAvailableFlags() {
-		return
-	}
-	b.WriteString("\nSettings:\n")
-	const indent = "        "
-	flags.VisitAll(func(f *pflag.Flag) {
-		kind, usage := pflag.UnquoteUsage(f)
-		fmt.Fprintf(b, "  --%s %s", f.Name, kind)
-		if f.DefValue != "" {
-			fmt.Fprintf(b, " (default %s)", f.DefValue)
-		}
-		text := wrapText(usage, usageColumns-len(indent))
-		b.WriteString("\n" + indent + strings.ReplaceAll(text, "\n", "\n"+indent) + "\n")
-	})
 }

@@ -11,6 +11,8 @@ import (
 	"mainstem/internal/phase"
 )
 
+const sectionAnnotation = "section"
+
 // textFlag implements pflag.Value. It stores the text, which Load parses, so that Load can report
 // the problems of all flags, variables and files together.
 type textFlag struct {
@@ -38,6 +40,8 @@ func AddFlags(cmd *cobra.Command, command string) {
 	flags.String(configFlag, "", "TOML file with settings. It overrides the files in ./config.")
 	flags.String(profileFlag, "", "Built-in profile ("+strings.Join(profileNames(), ", ")+
 		"), or the name of a file in ./config. ("+profileVariable+")")
+	setSection(flags.Lookup(configFlag), "files")
+	setSection(flags.Lookup(profileFlag), "files")
 	completeFlag(cmd, configFlag, completeFiles("toml"))
 	completeFlag(cmd, profileFlag, completeWords(profileNames()))
 	for _, s := range table(new(Config)) {
@@ -46,6 +50,8 @@ func AddFlags(cmd *cobra.Command, command string) {
 		}
 		usage := strings.ReplaceAll(s.usage, "`", "'") // pflag uses a word in back quotes as the type of the flag
 		flags.Var(&textFlag{value: s.value, text: s.defaultFor(command)}, s.flag, usage+" ("+s.env()+")")
+		section, _, _ := strings.Cut(s.key, ".")
+		setSection(flags.Lookup(s.flag), section)
 		if s.value.boolean {
 			flags.Lookup(s.flag).NoOptDefVal = "true"
 		}
@@ -54,6 +60,13 @@ func AddFlags(cmd *cobra.Command, command string) {
 		}
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return phase.Load.In(ExplainFlag(cmd, err)) })
+}
+
+// Section returns the section of the setting of a flag, such as "storage". It returns "" for other flags.
+func Section(f *pflag.Flag) string { return strings.Join(f.Annotations[sectionAnnotation], "") }
+
+func setSection(f *pflag.Flag, section string) {
+	f.Annotations = map[string][]string{sectionAnnotation: {section}}
 }
 
 // ExplainFlag adds advice to the error for an unknown flag, and returns other errors unchanged.
@@ -71,7 +84,11 @@ func ExplainFlag(cmd *cobra.Command, err error) error {
 	if similar := mostSimilar("--"+name, names); similar != "" {
 		return fmt.Errorf("%w; did you mean %s?", err, similar)
 	}
-	return fmt.Errorf("%w; %s --help lists all flags", err, cmd.CommandPath())
+	help := "--help"
+	if cmd.Flags().Lookup("help-all") != nil {
+		help = "--help-all"
+	}
+	return fmt.Errorf("%w; %s %s lists all flags", err, cmd.CommandPath(), help)
 }
 
 // changedFlags returns the layer of the flags on the command line.

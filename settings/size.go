@@ -18,11 +18,13 @@ type sizeUnit struct {
 func sizeUnits() []sizeUnit {
 	return []sizeUnit{
 		{"KiB", 1 << 10}, {"MiB", 1 << 20}, {"GiB", 1 << 30}, {"TiB", 1 << 40},
+		{"Ki", 1 << 10}, {"Mi", 1 << 20}, {"Gi", 1 << 30}, {"Ti", 1 << 40},
+		{"K", 1 << 10}, {"M", 1 << 20}, {"G", 1 << 30}, {"T", 1 << 40},
 		{"KB", 1e3}, {"MB", 1e6}, {"GB", 1e9}, {"TB", 1e12}, {"B", 1},
 	}
 }
 
-// ParseSize returns the number of bytes in a text such as 4096, 64KiB or 10MB.
+// ParseSize returns the number of bytes in a text such as 4096, 64KiB or 10MB. 1G is short for 1GiB.
 func ParseSize(s string) (int64, error) {
 	digits, unit := s, int64(1)
 	for _, u := range sizeUnits() {

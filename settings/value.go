@@ -97,12 +97,12 @@ func ratio(field *float64) value {
 	}}
 }
 
-// duration accepts a positive duration as time.ParseDuration does.
+// duration accepts a positive duration as ParseDuration does.
 func duration(field *time.Duration) value {
 	return value{kind: "duration", set: func(s string) error {
-		d, err := time.ParseDuration(s)
+		d, err := ParseDuration(s)
 		if err != nil {
-			return fmt.Errorf("%q is not a duration such as 500ms, 30s or 2m", s)
+			return err
 		}
 		if d <= 0 {
 			return fmt.Errorf("%s is not greater than zero", s)

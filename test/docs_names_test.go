@@ -121,6 +121,9 @@ func (h *helpTexts) of(command string) string {
 		return text
 	}
 	out, err := exec.Command(harness.Binary(h.t), append(strings.Fields(command), "--help")...).CombinedOutput()
+	if err == nil && strings.Contains(string(out), "--help-all") {
+		out, err = exec.Command(harness.Binary(h.t), append(strings.Fields(command), "--help-all")...).CombinedOutput()
+	}
 	if err != nil {
 		h.t.Fatalf("mainstem %s --help: %v: %s", command, err, out)
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"testing"
 )
 
@@ -16,5 +17,31 @@ func TestCommandReferenceIsUpToDate(t *testing.T) {
 	}
 	if string(got) != want {
 		t.Fatal("docs/command-line.md differs from the help texts; run make docs")
+	}
+}
+
+func TestManPages(t *testing.T) {
+	dir := t.TempDir() + "/man1"
+	if _, errOut, code := runWith(t, nil, "docs", "man", dir); code != 0 {
+		t.Fatalf("got exit code %d and %q", code, errOut)
+	}
+	for page, want := range map[string]string{"mainstem": "mainstem-stream(1)", "mainstem-serve": "--max-body-bytes",
+		"mainstem-stream-append": "--url", "mainstem-backup-restore": "* stands for one segment and ** for"} {
+		if got, err := os.ReadFile(dir + "/" + page + ".1"); !strings.Contains(string(got), want) {
+			t.Errorf("%s: got %q, %v, want %q", page, got, err, want)
+		}
+	}
+}
+
+func TestHelpShowsTheMainSettings(t *testing.T) {
+	for command, want := range map[string]int{"serve": 8, "dev": 3} {
+		out, _, _ := runWith(t, nil, command, "--help")
+		if got := strings.Count(out, "\n  --"); got != want || strings.Count(out, "\n") > 60 {
+			t.Errorf("%s: got %d settings, want %d in at most 60 lines:\n%s", command, got, want, out)
+		}
+		out, _, code := runWith(t, nil, command, "--help-all")
+		if code != 0 || strings.Count(out, "Settings (transport):") != 1 || !strings.Contains(out, "--max-body-bytes") {
+			t.Errorf("%s --help-all: got code %d, %s", command, code, out)
+		}
 	}
 }

@@ -89,7 +89,7 @@ func kindSchema(kind string) schema {
 	case strings.HasPrefix(kind, "bytes"):
 		return schema{"type": []string{"string", "integer"}}
 	case strings.HasPrefix(kind, "duration"):
-		return schema{"type": "string", "pattern": "^[0-9.]+(ns|us|ms|s|m|h)([0-9.]+(ns|us|ms|s|m|h))*$"}
+		return schema{"type": "string", "pattern": "^[0-9.]+(ns|us|ms|s|m|h|d)([0-9.]+(ns|us|ms|s|m|h))*$"}
 	case strings.HasSuffix(kind, ",…"):
 		return schema{"type": []string{"string", "array"}, "items": schema{"type": "string"}}
 	case strings.Contains(kind, " or "):
