@@ -59,7 +59,9 @@ func (d *drainer) waitUntilDispensable(ctx context.Context, since time.Time) (ot
 	for {
 		result := d.checkDispensable(ctx, since)
 		if result.canStop {
-			d.log.Info("this node can stop", "why", result.reason)
+			if members, _ := d.group.Members(); len(members) > 1 {
+				d.log.Info("this node can stop", "why", result.reason)
+			}
 			return result.others
 		}
 		if time.Since(logged) >= drainLogInterval {

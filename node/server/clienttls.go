@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/internal/filewatch"
+	"mainstem/peer/peertls"
 	"mainstem/settings"
 )
 
@@ -47,7 +48,7 @@ func openClientTLS(cfg settings.TLS, log *slog.Logger, r prometheus.Registerer) 
 
 // load uses the content of the files for all further handshakes.
 func (c *clientTLS) load(content [][]byte) error {
-	pair, err := tls.X509KeyPair(content[0], content[1])
+	pair, err := peertls.ParseKeyPair(content[0], content[1])
 	if err != nil {
 		return fmt.Errorf("transport.tls.cert_path %s and key_path %s: %w", c.cfg.CertPath, c.cfg.KeyPath, err)
 	}

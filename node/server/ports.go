@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -78,11 +80,8 @@ func (s *server) listen() error {
 // listenTCP opens a port. It is closed with the server, or before.
 func (s *server) listenTCP(name, flag, addr string) (net.Listener, error) {
 	l, err := net.Listen("tcp", addr)
-	if errors.Is(err, unix.EADDRINUSE) {
-		err = fmt.Errorf("%w; stop the other process, or choose another port with %s HOST:PORT", err, flag)
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", flag, addr, err)
+		return nil, fmt.Errorf("%s %s: %w", flag, addr, adviseOtherPort(err, flag, addr))
 	}
 	s.opened.Push(name, func() error {
 		_ = l.Close() // the error means that the port was closed before
@@ -96,5 +95,17 @@ func (s *server) openGossip() (cluster.Discovery, error) {
 	if s.cfg.Peers.GossipAddr == "" {
 		return gossip.Disabled{}, nil
 	}
-	return gossip.Open(s.gossipConfig())
+	d, err := gossip.Open(s.gossipConfig())
+	return d, adviseOtherPort(err, "--gossip-addr", s.cfg.Peers.GossipAddr)
+}
+
+// adviseOtherPort adds an example to the error for a port that is in use, and returns other errors unchanged.
+func adviseOtherPort(err error, flag, addr string) error {
+	if err == nil || !strings.Contains(err.Error(), unix.EADDRINUSE.Error()) { // memberlist does not wrap errors
+		return err
+	}
+	host, text, _ := net.SplitHostPort(addr) // The settings have checked the address.
+	port, _ := strconv.Atoi(text)
+	return fmt.Errorf("%w; stop the other process, or choose another port, for example with %s %s",
+		err, flag, net.JoinHostPort(host, strconv.Itoa(port%64000+1000)))
 }

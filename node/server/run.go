@@ -46,7 +46,6 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if err := s.openTracing(); err != nil {
 		return phase.Start.In(err)
 	}
-	s.logSettings()
 	if err := s.listen(); err != nil {
 		return phase.Bind.In(err)
 	}
@@ -123,6 +122,7 @@ func (s *server) openStorage() (*node.Storage, error) {
 }
 
 func (s *server) openNode(data *node.Storage) (err error) {
+	s.logSettings() // after the ports and the storage, so that their errors are easy to see
 	if s.node, err = node.Open(data); err != nil {
 		return err
 	}

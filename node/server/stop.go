@@ -25,10 +25,10 @@ const (
 // last requests end. Then the ports are closed.
 func (s *server) stop() {
 	timeout := s.cfg.Server.ShutdownTimeout
-	s.log.Info("stopping", "node", s.cfg.Cluster.NodeID, "within", timeout)
 	ctx, cancel := context.WithTimeout(context.Background(), share(timeout, requestsShare))
 	defer cancel()
 	if s.node != nil {
+		s.log.Info("stopping", "node", s.cfg.Cluster.NodeID, "within", timeout)
 		s.node.Drain(ctx, share(timeout, quorumShare), s.cfg.Server.DrainSpread)
 	}
 	if s.admin != nil {
@@ -79,7 +79,7 @@ func (s *server) close(deadline time.Time) error {
 	go func() { closed <- s.opened.Close() }()
 	select {
 	case err := <-closed:
-		if err == nil {
+		if err == nil && s.node != nil {
 			s.log.Info("stopped", "node", s.cfg.Cluster.NodeID)
 		}
 		return err

@@ -86,7 +86,7 @@ func (l *Layer) Run(ctx context.Context) { l.files.Run(ctx) }
 // load uses the content of the files for later handshakes. In mode required it rejects a
 // certificate that other nodes would refuse. In mode permissive it only logs a warning.
 func (l *Layer) load(content [][]byte) error {
-	pair, err := tls.X509KeyPair(content[0], content[1])
+	pair, err := ParseKeyPair(content[0], content[1])
 	if err != nil {
 		return fmt.Errorf("cluster.tls.cert_path %s and key_path %s: %w", l.cfg.CertPath, l.cfg.KeyPath, err)
 	}

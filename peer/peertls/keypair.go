@@ -1,0 +1,18 @@
+package peertls
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+)
+
+// ParseKeyPair is tls.X509KeyPair with a solution in the error for an encrypted key.
+func ParseKeyPair(certPEM, keyPEM []byte) (tls.Certificate, error) {
+	pair, err := tls.X509KeyPair(certPEM, keyPEM)
+	if err != nil && (bytes.Contains(keyPEM, []byte("BEGIN ENCRYPTED PRIVATE KEY")) ||
+		bytes.Contains(keyPEM, []byte("Proc-Type: 4,ENCRYPTED"))) {
+		err = errors.New("the key is encrypted, and a node cannot ask for a passphrase; " +
+			"decrypt it with `openssl pkey -in KEY -out NEW-KEY`")
+	}
+	return pair, err
+}
