@@ -21,8 +21,8 @@ func newClusterCommand(in Invocation) *cobra.Command {
 			adminTokenHelp,
 	}
 	n.addFlags(cmd)
-	cmd.AddCommand(n.statusCommand(), n.joinCommand(), n.removeCommand(), n.scaleDownCommand(), n.transferCommand(),
-		newTokenCommand(in))
+	cmd.AddCommand(n.withWatch(in, n.statusCommand()), n.joinCommand(), n.removeCommand(), n.scaleDownCommand(),
+		n.transferCommand(), newTokenCommand(in))
 	return cmd
 }
 

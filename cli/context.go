@@ -156,7 +156,7 @@ func (c contextCommands) list() error {
 	if err != nil {
 		return err
 	}
-	w := newTable(c.in.Stdout)
+	w := newTable(withColours(c.in.Stdout, c.in.Environ, tableHeader()))
 	fmt.Fprintln(w, "NAME\tCURRENT\tTOKEN\tURLS")
 	for _, name := range slices.Sorted(maps.Keys(f.Contexts)) {
 		s := f.Contexts[name]

@@ -55,9 +55,11 @@ func (e *exporter) run(ctx context.Context) (err error) {
 	if e.prefix != "" && len(e.names) > 0 {
 		return errors.New("use --prefix or --stream, not both")
 	}
+	e.allowStale = true
 	if e.client, err = e.connect(ctx); err != nil {
 		return err
 	}
+	defer func() { err = reportStale(e.client, err) }()
 	err = writeOutput(e.output, e.out, func(w io.Writer) error {
 		e.file = newExportWriter(w, e.version, time.Now())
 		e.bar = newOutputProgress(e.progress, e.quiet, e.output, e.out)

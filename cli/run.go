@@ -24,7 +24,9 @@ type Invocation struct {
 func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.SetFlagErrorFunc(explainFlagError)
-	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { _ = printHelp(in.Stdout, cmd) })
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
+		_ = printHelp(withColours(in.Stdout, in.Environ, lineStarts(bold, `[A-Z][a-z ()]*:$`)), cmd)
+	})
 	root.SetUsageFunc(func(cmd *cobra.Command) error { return printUsage(in.Stderr, cmd) })
 	root.SetArgs(in.Args)
 	if slices.Equal(in.Args, []string{"--version"}) {
@@ -35,7 +37,7 @@ func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 	root.AddGroup(commandGroups()...)
 	prepare(root)
 	if err := root.ExecuteContext(ctx); err != nil {
-		phase.Report(in.Stderr, explainTLSError(err))
+		phase.Report(withColours(in.Stderr, in.Environ, lineStarts(red, `mainstem:|\[\w+\]`)), explainTLSError(err))
 		return exitCode(err)
 	}
 	return 0

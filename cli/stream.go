@@ -28,6 +28,7 @@ const (
 	exitConflict       = 4
 	exitUnauthorized   = 5
 	exitOutcomeUnknown = 6
+	exitStale          = 7
 )
 
 const exitCodeHelp = `Exit codes:
@@ -37,12 +38,15 @@ const exitCodeHelp = `Exit codes:
     3  the stream does not exist
     4  conflict: the stream is closed, has other properties, or has another tail
     5  the credentials are missing, invalid or insufficient
-    6  the outcome is unknown: an append may or may not have been stored`
+    6  the outcome is unknown: an append may or may not have been stored
+    7  the output may be stale, because the node has no contact with a quorum`
 
 // exitCode returns the exit code for the error of a command.
 func exitCode(err error) int {
 	var e *client.Error
 	switch {
+	case errors.Is(err, client.ErrStale):
+		return exitStale
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return exitOutcomeUnknown
 	case !errors.As(err, &e):
@@ -67,6 +71,7 @@ type streamCommands struct {
 
 	target      *target
 	json, quiet bool
+	allowStale  bool // the command only reads, and ends with reportStale
 }
 
 func newStreamCommands(in Invocation) *streamCommands {
@@ -113,7 +118,7 @@ func (s *streamCommands) connect(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newClient(ctx, to, client.Config{})
+	return newClient(ctx, to, client.Config{AllowStale: s.allowStale})
 }
 
 // newClient completes cfg, and returns a client for a server that accepts connections. Without this check, the
@@ -139,6 +144,30 @@ func (s *streamCommands) withClient(run clientFunc) func(*cobra.Command, []strin
 		}
 		return run(cmd.Context(), c, args)
 	}
+}
+
+// withReader is withClient for a command that only reads. Without a quorum, it uses the replica of a node.
+func (s *streamCommands) withReader(run clientFunc) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		s.allowStale = true
+		c, err := s.connect(cmd.Context())
+		if err != nil {
+			return err
+		}
+		return reportStale(c, run(cmd.Context(), c, args))
+	}
+}
+
+// reportStale returns the result of a command, or an error if the command has used a node without a leader.
+func reportStale(c *client.Client, result error) error {
+	const advice = "check the cluster with `mainstem cluster status`, and repeat the command later"
+	switch {
+	case !c.Stale():
+		return result
+	case result != nil: // not wrapped, because a stream that is missing on this replica may exist
+		return fmt.Errorf("%v; %v; %s", result, client.ErrStale, advice)
+	}
+	return fmt.Errorf("%w; %s", client.ErrStale, advice)
 }
 
 // printResult prints a result: with --json as JSON to the standard output, otherwise as text to the

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,7 @@ type streamAppend struct {
 	*streamCommands
 	file, contentType string
 	lines, close      bool
+	createMissing     bool
 	batchSize         string
 	seq, ifMatch      string
 	producer          string
@@ -49,6 +51,8 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.StringVarP(&a.file, "file", "f", "", "`FILE` with the data")
 	f.StringVar(&a.contentType, "content-type", "",
 		"content `TYPE` of the data; json is short for application/json (default: the type of the stream)")
+	f.BoolVar(&a.createMissing, "create", false,
+		"create the stream if it does not exist, with --content-type or else as application/octet-stream")
 	f.BoolVar(&a.lines, "lines", false, "split the data at the ends of lines")
 	f.StringVar(&a.batchSize, "batch-size", "1MiB", "largest `SIZE` of one append; a longer line is sent in one append")
 	f.BoolVar(&a.close, "close", false, "close the stream after the last append")
@@ -91,12 +95,9 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	if err != nil {
 		return err
 	}
-	if a.contentType = contentTypeOf(a.contentType); a.contentType == "" {
-		info, err := c.Head(ctx, name)
-		if err != nil {
-			return explainMissingStream(err, name, "create it with `mainstem stream create "+name+"`")
-		}
-		a.contentType = info.ContentType
+	advice := "add --create, or create it with `mainstem stream create " + name + "`"
+	if err := a.prepareStream(ctx, c, name); err != nil {
+		return explainMissingStream(err, name, advice)
 	}
 	state, err := loadTransfer(a.resume, transfer{Stream: name, File: a.file, Size: size, BatchBytes: batchBytes,
 		Lines: a.lines, Epoch: a.epoch})
@@ -115,13 +116,33 @@ func (a *streamAppend) run(ctx context.Context, name string, words []string) err
 	}
 	next, err := a.send(ctx, c, name, input, state)
 	if err != nil {
-		return explainMissingStream(err, name, "create it with `mainstem stream create "+name+"`")
+		return explainMissingStream(err, name, advice)
 	}
 	result := client.Info{Name: name, ContentType: a.contentType, Next: next, Closed: a.close}
 	if next == "" {
 		return a.printResult(result, "there was no more data to append to %s", name)
 	}
 	return a.printResult(result, "appended to %s; its tail is %s", name, next)
+}
+
+// prepareStream creates the stream if --create is set, and determines the content type of the data.
+func (a *streamAppend) prepareStream(ctx context.Context, c *client.Client, name string) error {
+	a.contentType = contentTypeOf(a.contentType)
+	if a.createMissing {
+		info, created, err := c.Create(ctx, name, client.CreateOptions{ContentType: a.contentType})
+		if err != nil && exitCode(err) != exitConflict { // A conflict means that it exists with other properties.
+			return err
+		}
+		if a.contentType = cmp.Or(a.contentType, info.ContentType); created {
+			a.note("created %s with the content type %s", name, a.contentType)
+		}
+	}
+	if a.contentType != "" {
+		return nil
+	}
+	info, err := c.Head(ctx, name)
+	a.contentType = info.ContentType
+	return err
 }
 
 // explainMissingStream returns an error with a solution for the command line if the stream does not

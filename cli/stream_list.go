@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,20 +21,21 @@ func (s *streamCommands) listCommand() *cobra.Command {
 		Short: "List streams",
 		Long: "List the names of all streams, or of those that begin with PREFIX. The list contains only streams that " +
 			"you may read. This command needs a Mainstem server.",
-		Example:    "  mainstem stream list chat/",
-		SuggestFor: []string{"ls"},
-		Args:       argCount(0, 1),
-		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+		Example: "  mainstem stream list chat/",
+		Aliases: []string{"ls"},
+		Args:    argCount(0, 1),
+		RunE: s.withReader(func(ctx context.Context, c *client.Client, args []string) error {
 			return s.list(ctx, c, strings.Join(args, ""), long)
 		}),
 	}
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
-		"print the content type, the state, the creation time and the tail, too")
+		"print the content type, the state, the size, the last write, the creation time and the tail, too")
 	return cmd
 }
 
 func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix string, long bool) error {
-	encoder, table := json.NewEncoder(s.out), newTable(s.out)
+	encoder := json.NewEncoder(s.out)
+	table := newTable(withColours(s.out, s.environ, tableHeader(), cells(green, "open"), cells(yellow, "closed")))
 	rows := 0
 	for info, err := range c.List(ctx, prefix, listPageSize) {
 		if err != nil {
@@ -43,12 +45,10 @@ func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix stri
 		case s.json:
 			err = encoder.Encode(info)
 		case long:
-			state := "open"
-			if info.Closed {
-				state = "closed"
+			if rows == 0 {
+				fmt.Fprintln(table, "NAME\tTYPE\tSTATE\tSIZE\tLAST WRITE\tCREATED\tTAIL")
 			}
-			_, err = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", info.Name, info.ContentType, state, info.CreatedAt,
-				info.Next)
+			_, err = fmt.Fprintln(table, streamRow(info))
 		default:
 			_, err = fmt.Fprintln(s.out, info.Name)
 		}
@@ -60,6 +60,27 @@ func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix stri
 		}
 	}
 	return table.Flush()
+}
+
+func streamRow(info client.Info) string {
+	state, size := "open", "-"
+	if info.Closed {
+		state = "closed"
+	}
+	if info.SizeBytes != nil {
+		size = formatBytes(int64(*info.SizeBytes))
+	}
+	return strings.Join([]string{info.Name, info.ContentType, state, size,
+		inWholeSeconds(info.LastWriteAt), inWholeSeconds(info.CreatedAt), info.Next}, "\t")
+}
+
+// inWholeSeconds shortens a time in the format of RFC 3339. It returns "-" if there is none.
+func inWholeSeconds(text string) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return "-"
+	}
+	return t.Format(time.RFC3339)
 }
 
 // newListCommand returns `mainstem list`, which has the same name in durable-streams-server.

@@ -35,7 +35,12 @@ func (s *streamCommands) readCommand() *cobra.Command {
 			"  mainstem stream read big --output data.bin --resume data.offset",
 		SuggestFor: []string{"cat"},
 		Args:       argCount(1, 1),
-		RunE:       r.withClient(r.run),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.follow {
+				return r.withClient(r.run)(cmd, args)
+			}
+			return r.withReader(r.run)(cmd, args)
+		},
 	}
 	r.addFlags(cmd, client.Start)
 	cmd.Flags().BoolVar(&r.follow, "follow", false,

@@ -147,6 +147,7 @@ func TestInvalidSelectionsAreRejected(t *testing.T) {
 		{"list --token a\r\nb", "token is invalid"},
 		{"list --url a" + strings.Repeat(",a", urlsMax), "at most 64"},
 		{"list --url " + plain + ",a/b", "different paths"},
+		{"cluster status --watch --interval 0", "100ms or more"},
 		{"cluster join a:1 --url a,b", "only the new node"},
 		{"list --url " + strings.Replace(plain, "http", "https", 1), "does not use TLS"},
 		{"stream append x y --content-type text/plain --url " + private.URL, "SSL_CERT_FILE"},

@@ -98,3 +98,31 @@ func stopTheLeader(t *testing.T, nodes []*process, clients []string) {
 		t.Fatalf("after the stop: got leader %q", st.Leader)
 	}
 }
+
+func TestReadsEndWithoutAQuorum(t *testing.T) {
+	if testing.Short() {
+		t.Skip("two nodes take seconds")
+	}
+	ports := freeAddresses(t, 6)
+	clients, peers, gossip := ports[:2], ports[2:4], ports[4:]
+	var nodes []*process
+	for i, id := range []string{"a", "b"} {
+		nodes = append(nodes, launch(t, "serve", "--node-id", id, "--data-dir", t.TempDir(), "--addr", clients[i],
+			"--peer-addr", peers[i], "--gossip-addr", gossip[i], "--join", strings.Join(gossip, ","),
+			"--bootstrap-expect", "2"))
+	}
+	awaitReady(t, clients...)
+	must(t, clients[1], "", "", "create", "room", "xyz")
+	must(t, clients[1], "", "xyz", "read", "room")
+	nodes[0].signal()
+	nodes[0].exit()
+	eventually(t, "no leader", func() bool { return statusOf(t, clients[1]).Leader == "" })
+	for command, want := range map[string]string{
+		"stream read room": "xyz", "stream list": "room", "export": "eHl6", "export --stream room": "eHl6",
+	} {
+		out, errOut, code := runWith(t, []string{"DS_URL=" + strings.Join(clients, ",")}, strings.Fields(command)...)
+		if code != 7 || !strings.Contains(out, want) || !strings.Contains(errOut, "the data may be stale") {
+			t.Errorf("%s: got code %d, %q, %q", command, code, out, errOut)
+		}
+	}
+}

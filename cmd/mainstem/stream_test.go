@@ -252,3 +252,14 @@ func TestLinesFromAPipeAreSentAtOnce(t *testing.T) {
 		t.Errorf("exit %d", code)
 	}
 }
+
+func TestAppendCreatesAMissingStream(t *testing.T) {
+	_, base := dev(t)
+	must(t, base, "", "created new", "append", "new", "1", "--create", "--content-type=json")
+	must(t, base, "", "appended", "append", "new", "2", "--create")
+	must(t, base, "", "[1,2]", "read", "new")
+	must(t, base, "", "", "create", "old", "--ttl=1d", "--retain-bytes=1G")
+	must(t, base, "", "appended", "append", "old", "x", "--create")
+	must(t, base, "", `"ttl_seconds":86400`, "ls", "old", "--json")
+	must(t, base, "", "open   1 B   2", "ls", "old", "-l")
+}

@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -125,5 +128,50 @@ func TestInterruptEndsAnAppendFromATerminal(t *testing.T) {
 	interrupt()
 	if code := <-ended; code != 1 || !strings.Contains(notes.String(), "interrupted; no data was appended") {
 		t.Errorf("got code %d, %q", code, notes.String())
+	}
+}
+
+func TestColoursOnlyOnATerminal(t *testing.T) {
+	_, base := dev(t)
+	must(t, base, "", "", "create", "s", "-q")
+	for command, want := range map[string]string{
+		"stream ls -l": "\x1b[32mopen\x1b[0m   0 B", "cluster status": "\x1b[32mleader\x1b[0m",
+		"doctor": "\x1b[32mok\x1b[0m", "sevre": "\x1b[31mmainstem:\x1b[0m", "serve --help": "\x1b[1mCluster:\x1b[0m",
+	} {
+		for _, environ := range []string{"TERM=xterm", "TERM=xterm NO_COLOR=1", "TERM=dumb"} {
+			tty, written := terminal(t)
+			run(t.Context(), cli.Invocation{Args: strings.Fields(command),
+				Environ: strings.Fields(environ + " DS_URL=" + base), Stdout: tty, Stderr: tty})
+			out, coloured := written(), environ == "TERM=xterm"
+			if strings.Contains(out, want) != coloured || strings.Contains(out, "\x1b") != coloured {
+				t.Errorf("%s with %s: got %q", command, environ, out)
+			}
+		}
+		out, errOut, _ := runWith(t, []string{"TERM=xterm", "DS_URL=" + base}, strings.Fields(command)...)
+		if strings.Contains(out+errOut, "\x1b") {
+			t.Errorf("%s without a terminal: got %q", command, out+errOut)
+		}
+	}
+}
+
+func TestWatchContinuesAfterAnError(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	broken := httptest.NewServer(http.NotFoundHandler())
+	defer broken.Close()
+	var requests atomic.Int64
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) == 3 {
+			interrupt()
+		}
+		w.Write([]byte("{}"))
+	}))
+	defer node.Close()
+	tty, written := terminal(t)
+	code := run(ctx, cli.Invocation{Args: strings.Fields("cluster status --watch --interval 100ms"),
+		Environ: []string{"TERM=xterm", "DS_URL=" + broken.URL + "," + node.URL}, Stdout: tty, Stderr: tty})
+	screens := strings.Split(written(), "\x1b[H\x1b[J")[1:]
+	if code != 0 || len(screens) != 3 || !strings.Contains(screens[0], "404") || !strings.Contains(screens[2], "NODE") {
+		t.Errorf("got code %d, %q", code, screens)
 	}
 }
