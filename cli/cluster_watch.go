@@ -32,6 +32,7 @@ func (n *nodeClient) withWatch(in Invocation, status *cobra.Command) *cobra.Comm
 
 func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 	out := withColours(w.in.Stdout, w.in.Environ, tableHeader(), lineStarts(red, "no status:|  problem:"),
+		lineStarts(green, "The cluster accepts writes,"), lineStarts(red, `(?:The cluster|Node \S+) accepts no \w+,`),
 		cells(green, "leader"), cells(red, `damaged|\(none\)|rejected,.*`), cells(red, `no|no \(.*?\)`),
 		cells(red, "full[,:].*?"), cells(yellow, "non-voter|low[,:].*?"))
 	if !w.watch {
