@@ -57,6 +57,10 @@ licences() {
 step "tools; the first run compiles nfpm and cyclonedx-gomod"
 for tool in $nfpm $cyclonedx; do GOBIN=$work go install -trimpath -ldflags '-s -w' "$tool"; done
 
+step "man pages"
+go run -trimpath -ldflags "-X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"
+gzip -9n "$work"/man1/*.1
+
 for platform in $PLATFORMS; do
   os=${platform%/*} arch=${platform#*/}
   name=mainstem_${VERSION}_${os}_$arch
@@ -65,7 +69,8 @@ for platform in $PLATFORMS; do
   GOOS=$os GOARCH=$arch go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$files/mainstem" ./cmd/mainstem
   GOOS=$os GOARCH=$arch licences >"$files/THIRD_PARTY_LICENSES"
   cp LICENSE NOTICE CHANGELOG.md deploy/package/* "$files"
-  pack "$DIST/$name.tar.gz" -C "$files" mainstem LICENSE NOTICE THIRD_PARTY_LICENSES CHANGELOG.md
+  cp -R "$work/man1" "$files"
+  pack "$DIST/$name.tar.gz" -C "$files" mainstem LICENSE NOTICE THIRD_PARTY_LICENSES CHANGELOG.md man1
   GOOS=$os GOARCH=$arch "$work/cyclonedx-gomod" bin -json -std -version "v$VERSION" -output "$DIST/$name.cdx.json" \
     "$files/mainstem"
   [ "$os" = linux ] || continue

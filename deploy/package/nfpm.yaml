@@ -11,6 +11,7 @@ contents:
   - {src: mainstem, dst: /usr/bin/mainstem}
   - {src: mainstem.service, dst: /usr/lib/systemd/system/mainstem.service}
   - {src: mainstem.toml, dst: /etc/mainstem/mainstem.toml, type: config|noreplace}
+  - {src: man1/*.1.gz, dst: /usr/share/man/man1/}
   - {src: LICENSE, dst: /usr/share/doc/mainstem/copyright}
   - {src: NOTICE, dst: /usr/share/doc/mainstem/NOTICE}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/mainstem/THIRD_PARTY_LICENSES}

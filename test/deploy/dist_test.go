@@ -27,7 +27,8 @@ func TestMakeRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Chdir(dist)
-	files := []string{"/usr/bin/mainstem", "/usr/lib/systemd/system/mainstem.service", "/etc/mainstem/mainstem.toml"}
+	files := []string{"/usr/bin/mainstem", "/usr/lib/systemd/system/mainstem.service", "/etc/mainstem/mainstem.toml",
+		"/usr/share/man/man1/mainstem.1.gz"}
 	for what, c := range map[string]struct {
 		needs, command string
 		want           []string
