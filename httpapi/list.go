@@ -134,6 +134,7 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 	}
 	if s.IsCompacted() {
 		l.Compact = stream.CompactState
+		l.SizeBytes += s.Compaction.Bytes
 	}
 	if s.IsTrimmed() {
 		l.Earliest = s.EarliestOffset().String()

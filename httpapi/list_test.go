@@ -238,3 +238,14 @@ func TestListingHasSizesAndLastWrites(t *testing.T) {
 		}
 	}
 }
+
+func TestListingCountsTheRowsOfACompactedStream(t *testing.T) {
+	n := newNode(t)
+	s := n.serve(httpapi.Config{})
+	do(s, "PUT", compactedPath, rowChange("a", "insert"), compactHeaders...).want(t, 201)
+	do(s, "POST", compactedPath, rowChange("a", "update"), compactHeaders...).want(t, 204)
+	n.apply(true, stream.Compact{Name: "a"})
+	if got, want := listed(t, s, "").Streams[0].SizeBytes, len(rowChange("a", "update"))+1; got != want {
+		t.Fatalf("got %d, want %d", got, want)
+	}
+}
