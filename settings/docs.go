@@ -61,7 +61,8 @@ variables that Kubernetes adds for a Service whose name begins with "ds".
 |---|---|---|
 %s
 In a TOML file, write texts in quotes, and numbers, ` + "`true` and `false`" + ` without. Write a list as an array of texts, or as one text
-with commas. Examples of durations are ` + "`500ms`, `30s`, `2m` and `1d`" + `. A size is a number of bytes, or a number with a unit:
+with commas. Examples of durations are ` + "`500ms`, `30s`, `2m` and `1d`" + `.
+A size is a number of bytes, or a number with a unit:
 ` + "`65536`, `64KiB`, `10MiB`, `10MB`. `1G` and `1Gi` mean `1GiB`" + `.
 "(serve)" in the column "default" means that ` + "`mainstem dev`" + ` does not use the setting.
 `

@@ -270,7 +270,8 @@ func TestFailedStartNamesItsPhaseAndLeavesNoFiles(t *testing.T) {
 		args []string // in addition to free and a data directory, which must not be created
 		want string
 	}{
-		"unknown flag":      {[]string{"--wat"}, "[load_config] unknown flag: --wat; mainstem serve --help-all lists all flags"},
+		"unknown flag": {[]string{"--wat"},
+			"[load_config] unknown flag: --wat; mainstem serve --help-all lists all flags"},
 		"flag without text": {[]string{"--join"}, "[load_config] flag needs an argument: --join"},
 		"malformed flag": {[]string{"--shutdown-timeout=soon"},
 			"[load_config] server.shutdown_timeout (--shutdown-timeout)"},
