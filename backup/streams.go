@@ -98,7 +98,7 @@ func (c *Chain) readRows(ctx context.Context, compaction *stream.Compaction, use
 		if err != nil {
 			return damaged(c.Manifest().ID, "%v", err)
 		}
-		if row.Pos < compaction.End && compaction.Shows(&row, compaction.End) {
+		if row.Pos < compaction.End && compaction.IsVisible(&row, compaction.End) {
 			if err := use(row.Message); err != nil {
 				return err
 			}

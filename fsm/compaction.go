@@ -36,7 +36,7 @@ func (m *Machine) CompactStreams(
 ) {
 	cfg = cmp.Or(cfg, DefaultCompaction)
 	m.repeat(ctx, compactionInterval, "compaction of state streams failed", func() (err error) {
-		// The time is fixed, so that the loop ends while clients append.
+		// The clock is read once, so that new appends cannot prolong the loop.
 		dueBy := m.dueTime(now())
 		for more := true; more && err == nil; {
 			more, err = m.compactDue(ctx, cfg, dueBy, submit)

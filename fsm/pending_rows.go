@@ -34,7 +34,7 @@ func (p *pendingRows) changeRow(c stream.RowChange) {
 		row = nil
 	}
 	changes.byPos[c.Row.Pos] = row
-	if c.Row.HiddenFrom != 0 {
+	if c.Row.HiddenFrom != 0 { // A hidden row is stored, but not indexed.
 		row = nil
 	}
 	if c.ID != nil {

@@ -47,7 +47,7 @@ type rowReader struct {
 	from  stream.From
 	limit int
 
-	start     stream.Offset // from as an offset
+	start     stream.Offset // requested by the reader
 	pos, base uint64
 	isReset   bool
 	body      [][]byte        // each element holds the rows of one append
@@ -79,7 +79,7 @@ func (r *rowReader) begin(s *stream.State) (err error) {
 func (r *rowReader) read(s *stream.State, rows storage.RowReader) error {
 	c, size, isFull := s.Compaction, 0, false
 	err := rows(c.Owner, r.pos, func(row stream.Row) bool {
-		if row.Pos >= c.End || !c.Shows(&row, r.base) {
+		if row.Pos >= c.End || !c.IsVisible(&row, r.base) {
 			return row.Pos < c.End
 		}
 		if n := len(r.ends); n == 0 || r.ends[n-1].Pos != row.AppendEnd {
@@ -95,7 +95,8 @@ func (r *rowReader) read(s *stream.State, rows storage.RowReader) error {
 		r.body[last] = append(r.body[last], row.Message...)
 		return true
 	})
-	if r.pos = c.End; isFull {
+	r.pos = c.End
+	if isFull {
 		r.pos = r.ends[len(r.ends)-1].Pos
 	}
 	if r.isReset {

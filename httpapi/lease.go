@@ -129,7 +129,8 @@ func (c *requestContext) scheduleLeaseRenewal() {
 }
 
 // isLimitError reports whether a request was rejected for its size, for the rate of its client, for
-// the memory of this node, or on its way to the log. The probes of the leader detect none of these.
+// the memory of this node, or on its way to the log. The leader does not pause leases for these limits,
+// because its probes still succeed.
 func isLimitError(err error) bool {
 	var p *problem
 	return errors.As(err, &p) && (p.reason == tooLargeType.reason || p.status == http.StatusTooManyRequests ||

@@ -12,16 +12,16 @@ type Compaction struct {
 	End              uint64 // equal to State.Earliest
 	DeletesRemovedTo uint64 // end of the last append whose delete message was removed
 
-	// Forks do not use the following fields.
+	// The following fields are zero in a fork.
 	Enabled  bool
 	Bytes    uint64 // of the messages of all rows
 	DueAt    Time   // time of the next Compact command; 0 for none
 	ForksEnd uint64 // forks can read the rows before this position
 	// Cleaning removes old delete messages, and hidden rows that no fork reads. It continues at
-	// CleanFrom when the delete retention has passed since CleanAfter. CleanAfter is 0 if there is
+	// CleanFrom when the delete retention has passed since RetentionStart. RetentionStart is 0 if there is
 	// nothing to remove.
-	CleanFrom  uint64
-	CleanAfter Time
+	CleanFrom      uint64
+	RetentionStart Time
 }
 
 // ParseCompact parses Stream-Compact. nil means that the header is absent.
@@ -40,21 +40,22 @@ func (c *Compaction) inherited() *Compaction {
 	return &Compaction{Owner: c.Owner, End: c.End, DeletesRemovedTo: c.DeletesRemovedTo}
 }
 
-// Shows reports whether a reader receives a row before c.End. For base, see Offset.
-func (c *Compaction) Shows(r *Row, base uint64) bool {
+// IsVisible reports whether a reader receives a row before c.End. base is the value of c.End at the
+// first request of the reader, or 0 after the reader was up to date.
+func (c *Compaction) IsVisible(r *Row, base uint64) bool {
 	hidden := r.HiddenFrom != 0 && (c.Enabled || r.HiddenFrom <= c.End)
 	return !hidden && (!r.IsDelete || r.Pos >= base)
 }
 
 // Resume returns the position and the base with which a reader at o continues. isReset means that a
-// first read begins again, because a delete message that it needs was removed.
+// reader that was never up to date begins again, because a delete message that it needs was removed.
 func (c *Compaction) Resume(o Offset) (pos, base uint64, isReset bool, rej *Rejection) {
 	current := max(c.End, 1) // 0 would mean no base
 	switch {
 	case o.Pos == 0:
 		return 0, current, false, nil
 	case max(o.Pos, o.Base) >= c.DeletesRemovedTo:
-		return o.Pos, min(o.Base, current), false, nil // This replica can be behind the previous one.
+		return o.Pos, min(o.Base, current), false, nil // The replica that returned o can be ahead.
 	case o.Base != 0:
 		return 0, current, true, nil
 	}
@@ -65,13 +66,13 @@ func appendCompaction(b []byte, c *Compaction) []byte {
 	for _, n := range [...]uint64{c.Owner, c.End, c.DeletesRemovedTo, c.Bytes, c.ForksEnd, c.CleanFrom} {
 		b = binary.AppendUvarint(b, n)
 	}
-	return binary.AppendVarint(binary.AppendVarint(b, int64(c.DueAt)), int64(c.CleanAfter))
+	return binary.AppendVarint(binary.AppendVarint(b, int64(c.DueAt)), int64(c.RetentionStart))
 }
 
 func (d *decoder) compaction(incarnation uint64) *Compaction {
 	c := &Compaction{
 		Owner: d.uvarint(), End: d.uvarint(), DeletesRemovedTo: d.uvarint(), Bytes: d.uvarint(),
-		ForksEnd: d.uvarint(), CleanFrom: d.uvarint(), DueAt: Time(d.varint()), CleanAfter: Time(d.varint()),
+		ForksEnd: d.uvarint(), CleanFrom: d.uvarint(), DueAt: Time(d.varint()), RetentionStart: Time(d.varint()),
 	}
 	c.Enabled = c.Owner == incarnation
 	return c

@@ -23,7 +23,7 @@ func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
 	}
 	s := *current
 	c := s.editCompaction()
-	if c.CleanAfter != 0 && c.CleanAfter+cmd.DeleteRetention <= d.now {
+	if c.RetentionStart != 0 && c.RetentionStart+cmd.DeleteRetention <= d.now {
 		cleanRows(d.view, d.change, c, d.now-cmd.DeleteRetention)
 	} else {
 		d.addRows(&s, d.now-cmd.MinAge)
@@ -34,8 +34,8 @@ func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
 	if c.End < s.End {
 		d.scheduleCompact(c, d.appendContaining(&s, c.End).At+cmd.MinAge)
 	}
-	if c.CleanAfter != 0 {
-		d.scheduleCompact(c, c.CleanAfter+cmd.DeleteRetention)
+	if c.RetentionStart != 0 {
+		d.scheduleCompact(c, c.RetentionStart+cmd.DeleteRetention)
 	}
 	d.put(cmd.Name, s)
 	return Outcome{Next: s.Tail(), Closed: s.Closed}, nil
@@ -61,12 +61,12 @@ func (d *decision) addRows(s *State, cutoff Time) {
 			continue
 		}
 		if previous, ok := d.view.Row(c.Owner, ids[i]); ok {
-			d.change.removeRow(c, previous, nil)
+			d.change.removeOrHideRow(c, previous, nil)
 		}
 		d.change.Rows = append(d.change.Rows, RowChange{Incarnation: c.Owner, Row: row, ID: &ids[i]})
 		c.Bytes += uint64(len(row.Message))
-		if row.IsDelete && c.CleanAfter == 0 {
-			c.CleanFrom, c.CleanAfter = row.Pos, row.CompactedAt
+		if row.IsDelete && c.RetentionStart == 0 {
+			c.CleanFrom, c.RetentionStart = row.Pos, row.CompactedAt
 		}
 	}
 	c.End = end
@@ -85,7 +85,7 @@ func (d *decision) nextMessages(s *State, cutoff Time) (rows []Row, ids []RowID,
 		}
 		row := Row{Pos: end, AppendEnd: end + uint64(len(a.Data)), CompactedAt: max(d.now, 1)}
 		for _, n := range a.Messages {
-			change, _ := parseStateChange(a.Data[:n]) // The append has checked the message.
+			change, _ := parseStateChange(a.Data[:n]) // The message was checked when it was appended.
 			row.Message, row.IsDelete, a.Data = a.Data[:n], change.isDelete, a.Data[n:]
 			rows, ids = append(rows, row), append(ids, change.id())
 			row.Pos += uint64(n)
@@ -106,30 +106,30 @@ func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
 			return
 		case row.HiddenFrom != 0:
 			if row.Pos >= c.ForksEnd {
-				change.removeRow(c, row, nil)
+				change.removeOrHideRow(c, row, nil)
 			}
 		case row.IsDelete && row.CompactedAt > cutoff:
-			c.CleanAfter = row.CompactedAt
+			c.RetentionStart = row.CompactedAt
 			return
 		case row.IsDelete:
 			message, _ := parseStateChange(row.Message)
 			id := message.id()
-			change.removeRow(c, row, &id)
+			change.removeOrHideRow(c, row, &id)
 			c.DeletesRemovedTo = row.AppendEnd
 		}
 		count, size = count+1, size+len(row.Message)
 	}
-	c.CleanAfter = 0
+	c.RetentionStart = 0
 }
 
-// removeRow removes a row, or hides it if forks can read it. For id, see RowChange.
-func (c *Change) removeRow(of *Compaction, row Row, id *RowID) {
+// removeOrHideRow removes a row, or hides it if forks can read it. For id, see RowChange.
+func (c *Change) removeOrHideRow(of *Compaction, row Row, id *RowID) {
 	removed := row.Pos >= of.ForksEnd
 	if removed {
 		of.Bytes -= uint64(len(row.Message))
 		row.Message = nil
 	} else {
-		row.HiddenFrom, row.Message = of.End+1, bytes.Clone(row.Message)
+		row.HiddenFrom, row.Message = of.End+1, bytes.Clone(row.Message) // Existing forks still see it.
 	}
 	c.Rows = append(c.Rows, RowChange{Incarnation: of.Owner, Row: row, Removed: removed, ID: id})
 }

@@ -107,7 +107,7 @@ func (s *State) retainForFork(pos uint64) {
 func (s *State) releaseForkData(now Time) {
 	if s.IsCompacted() && s.Compaction.ForksEnd > 0 { // Cleaning must search all rows at once.
 		c := s.editCompaction()
-		c.ForksEnd, c.CleanFrom, c.CleanAfter, c.DueAt = 0, 0, 1, max(now, 1)
+		c.ForksEnd, c.CleanFrom, c.RetentionStart, c.DueAt = 0, 0, 1, max(now, 1)
 	}
 	if s.RetainedForForks.To == 0 {
 		return

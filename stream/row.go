@@ -8,13 +8,13 @@ import (
 // RowID identifies a row of the State Protocol. It is the hash of its type and its key.
 type RowID [sha256.Size]byte
 
-// Row is a message that compaction has kept (ADR 70).
+// Row is the last message of a row, which compaction has kept (ADR 70).
 type Row struct {
 	Pos         uint64 // position of the first byte
 	AppendEnd   uint64 // end of the append that contained the message
 	CompactedAt Time
-	// HiddenFrom is 0, unless the row is kept only for forks. A fork then reads the row if its rows end
-	// before this position.
+	// HiddenFrom is 0, unless the row is kept only for forks. It is then visible only in forks whose
+	// Compaction.End is below HiddenFrom.
 	HiddenFrom uint64
 	IsDelete   bool
 	Message    []byte // with its comma

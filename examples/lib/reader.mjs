@@ -1,7 +1,7 @@
 const plainFetch = globalThis.fetch
 
 // resumingFetch is a fetch for the readers of the official client, in browsers and in Node.js.
-// After a broken response, the client reconnects and receives all data once. The function may also
+// After a broken response, the client reconnects and receives all data without gaps or duplicates. The function may also
 // replace globalThis.fetch: it does not change responses other than reads of streams.
 export async function resumingFetch(input, init) {
   const response = await plainFetch(input, init)

@@ -2,7 +2,7 @@ import { DurableStream } from "@durable-streams/client"
 
 const plainFetch = globalThis.fetch // protectWrites replaces the global function.
 const contentType = "application/json"
-const isFinal = ({ status }) => status < 500 && status !== 429
+const needsNoRetry = ({ status }) => status < 500 && status !== 429
 
 // retryingFetch repeats a request for up to a minute after a network error, 429 or 5xx.
 // Use it for appends only if they have producer headers.
@@ -11,7 +11,7 @@ export async function retryingFetch(url, init) {
   for (let delay = 50; ; delay = Math.min(2 * delay, 1000)) {
     try {
       const response = await plainFetch(url, init)
-      if (isFinal(response) || Date.now() > deadline) return response
+      if (needsNoRetry(response) || Date.now() > deadline) return response
       await response.body?.cancel()
     } catch (error) {
       if (init?.signal?.aborted || Date.now() > deadline) throw error
@@ -34,7 +34,7 @@ export function writerFetch({ id = crypto.randomUUID(), epoch = 0, will, leaseSe
     if (rejection) return new Response(rejection.body, rejection)
     const headers = new Headers(init.headers)
     const response = await (init.method === "PUT" ? create : append)(url, { ...init, headers })
-    if (!response.ok && isFinal(response) && init.method === "POST") {
+    if (!response.ok && needsNoRetry(response) && init.method === "POST") {
       stop()
       rejection = { status: response.status, headers: response.headers, body: await response.clone().text() }
     }
@@ -55,7 +55,7 @@ export function writerFetch({ id = crypto.randomUUID(), epoch = 0, will, leaseSe
   async function append(url, init) {
     const seq = Number(init.headers.get("Producer-Seq") ?? nextSeq)
     identify(init.headers, seq)
-    // Only the first append fences the old writer. It gets 412 if the old writer has appended since the PUT.
+    // Only the first append fences the old writer. The new writer gets 412 if the old writer has appended since the PUT.
     if (epoch > 0 && seq === 0 && tail) init.headers.set("If-Match", `"${tail}"`)
     try {
       const response = await retryingFetch(url, init)
@@ -72,7 +72,7 @@ export function writerFetch({ id = crypto.randomUUID(), epoch = 0, will, leaseSe
     identify(headers, 0)
     try {
       const response = await plainFetch(url, { method: "POST", headers })
-      if (!response.ok && isFinal(response)) stop()
+      if (!response.ok && needsNoRetry(response)) stop()
       await response.body?.cancel()
     } catch {
       // The next heartbeat replaces a failed one.
@@ -107,7 +107,7 @@ export function protectWrites(url, options) {
   writers.set(key, async (input, init) => {
     const response = await write(input, init)
     const isLast = new Headers(init?.headers).has("Stream-Closed") || (init?.method === "PUT" && !response.ok)
-    if (isLast && isFinal(response)) writers.delete(key)
+    if (isLast && needsNoRetry(response)) writers.delete(key)
     return response
   })
 }
