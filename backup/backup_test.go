@@ -186,7 +186,12 @@ func TestVerifyAcceptsOnlyTrimmedGaps(t *testing.T) {
 					t.Fatal(err)
 				}
 				s := *f.states["a"]
-				s.Earliest, s.RetainedForForks, s.FreedTo = c.earliest, c.pinned, c.earliest
+				// A second fork inherits the data after 30, so the retained range includes the gap.
+				s.Earliest, s.RetainedForForks, s.FreedTo = c.earliest, stream.Range{To: 40}, c.earliest
+				for name, r := range map[stream.Name]stream.Range{"f1": c.pinned, "f2": {From: 30, To: 40}} {
+					b.PutStream(name, stream.AppendState(nil, &stream.State{Incarnation: 9 + r.From, Earliest: r.From,
+						OwnStart: r.To, End: r.To, Inherited: []stream.Span{{Incarnation: 1, To: r.To}}}))
+				}
 				b.PutStream("a", stream.AppendState(nil, &s))
 			})
 			f.create()

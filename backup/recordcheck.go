@@ -33,7 +33,8 @@ type recordCheck struct {
 
 	// gaps has the positions without records, by incarnation. The state of a stream comes after all
 	// records and shows whether its gaps are data that was trimmed.
-	gaps map[uint64][]stream.Range
+	gaps         map[uint64][]stream.Range
+	withoutState map[uint64]bool // keys of gaps whose stream was not found yet
 }
 
 // newRecordCheck returns the check for the pairs that follow a key.
@@ -50,7 +51,8 @@ func (c *Chain) newRecordCheck(ctx context.Context, after []byte) (*recordCheck,
 	if err != nil {
 		return nil, err
 	}
-	k := &recordCheck{backupID: c.Manifest().ID, ranges: ranges, gaps: map[uint64][]stream.Range{}}
+	k := &recordCheck{backupID: c.Manifest().ID, ranges: ranges, gaps: map[uint64][]stream.Range{},
+		withoutState: map[uint64]bool{}}
 	if err := k.readRange(); err != nil {
 		return nil, errors.Join(err, ranges.close())
 	}
@@ -99,6 +101,7 @@ func (k *recordCheck) pair(ctx context.Context, c *cursor) (needed bool, err err
 			return false, k.missing(incarnation, gap)
 		}
 		k.gaps[incarnation] = append(k.gaps[incarnation], gap)
+		k.withoutState[incarnation] = true
 	}
 	k.started, k.last, k.expected = true, position, r.End()
 	return true, nil
@@ -116,8 +119,8 @@ func (k *recordCheck) endRange(ctx context.Context) error {
 	return k.readRange()
 }
 
-// explainGaps returns an error if the state of a stream does not explain the gaps in its records.
-// Trimming removes the records before the earliest retained offset, except those that forks need.
+// explainGaps returns an error if a stream can read a position without a record, also in the data
+// that it inherits. Other gaps are data that was trimmed or compacted.
 func (k *recordCheck) explainGaps(c *cursor) error {
 	if _, ok := storage.ParseStreamKey(c.key); !ok || len(k.gaps) == 0 {
 		return nil
@@ -126,13 +129,16 @@ func (k *recordCheck) explainGaps(c *cursor) error {
 	if err != nil {
 		return damaged(c.backup.ID, "state of a stream: %v", err)
 	}
-	for _, gap := range k.gaps[state.Incarnation] {
-		neededByForks := gap.To > state.RetainedForForks.From && gap.From < state.RetainedForForks.To
-		if neededByForks || gap.To > state.Earliest && !state.SoftDeleted {
-			return k.missing(state.Incarnation, gap)
+	delete(k.withoutState, state.Incarnation)
+	for pos := state.Earliest; pos < state.End && !state.SoftDeleted; {
+		owner, end := state.IncarnationAt(pos)
+		for _, gap := range k.gaps[owner] {
+			if gap.To > pos && gap.From < end {
+				return k.missing(owner, gap)
+			}
 		}
+		pos = end
 	}
-	delete(k.gaps, state.Incarnation)
 	return nil
 }
 
@@ -143,7 +149,7 @@ func (k *recordCheck) end(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, incarnation := range slices.Sorted(maps.Keys(k.gaps)) {
+	for _, incarnation := range slices.Sorted(maps.Keys(k.withoutState)) {
 		return k.missing(incarnation, k.gaps[incarnation][0])
 	}
 	return nil
