@@ -26,6 +26,9 @@ type httpEventWriter struct {
 	inEvent    *atomic.Bool // see WithEventFlag; may be nil
 }
 
+// bufferedEventMax is the size up to which an event fits into the buffers of net/http after a header.
+const bufferedEventMax = 1 << 10
+
 type eventFlagKey struct{}
 
 // WithEventFlag returns the context for a connection. The server sets inEvent while an SSE event is
@@ -64,6 +67,9 @@ func (w *httpEventWriter) write(events eventText) bool {
 	if !events.isShared() {
 		defer w.memory.release()
 		w.memory.beginTransfer(w)
+	}
+	if len(events.text) > bufferedEventMax {
+		_ = w.conn.Flush() // A buffered header would split the event into two writes. The write reports errors.
 	}
 	w.setInEvent(true)
 	err := w.memory.write(w.res, events.text)
