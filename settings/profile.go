@@ -22,10 +22,8 @@ func builtInProfiles() map[string]map[string]string {
 		defaultProfile:    {},
 		"dev":             {addrKey: "127.0.0.1:4437", logLevelKey: "debug"},
 		productionProfile: {"storage.data_dir": "/var/lib/mainstem"},
-		"prod-tls": {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeTLS,
-			"transport.http.versions": HTTP1 + "," + HTTP2},
-		"prod-mtls": {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeMTLS,
-			"transport.http.versions": HTTP1 + "," + HTTP2},
+		"prod-tls":        {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeTLS},
+		"prod-mtls":       {"storage.data_dir": "/var/lib/mainstem", "transport.mode": ModeMTLS},
 	}
 }
 
