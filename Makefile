@@ -80,7 +80,8 @@ SEEDS ?= 1000
 soak: build ## run the attack tests (10 minutes) and the simulation with SEEDS (1000) seeds (6 s of CPU time each)
 	test/setup.sh
 	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps
-	MAINSTEM_SIM_SEEDS=$(SEEDS) $(GO) test -count=1 -timeout 0 -v -run '^TestGuaranteesHoldUnderRandomFaults$$' ./test/sim
+	MAINSTEM_SIM_SEEDS=$(SEEDS) $(GO) test -count=1 -timeout 0 -v -run \
+	  '^Test(GuaranteesHold|CompactionKeepsTheRows)UnderRandomFaults$$' ./test/sim
 
 mutants: build ## check that the tests detect deliberate bugs, and write the table in docs/reliability.md
 	test/setup.sh && test/chaos/setup.sh

@@ -93,12 +93,13 @@ func (c *Chain) readRows(ctx context.Context, compaction *stream.Compaction, use
 		return err
 	}
 	defer func() { err = errors.Join(err, rows.close()) }()
+	var parser storage.RowParser
 	for ; rows.key != nil && err == nil; err = rows.next(ctx) {
-		row, err := storage.ParseRow(rows.key, rows.value)
+		row, isRow, err := parser.Parse(rows.key, rows.value)
 		if err != nil {
 			return damaged(c.Manifest().ID, "%v", err)
 		}
-		if row.Pos < compaction.End && compaction.IsVisible(&row, compaction.End) {
+		if isRow && row.Pos < compaction.End && compaction.IsVisible(&row, compaction.End) {
 			if err := use(row.Message); err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -145,6 +146,9 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) error {
 		if err == nil && !started {
 			started = true
 			e.file.beginStream(exportedStream(info, time.Now()))
+		}
+		if err == nil && info.Compact != "" && bytes.HasPrefix(chunk.Data, []byte(`[{"headers":{"control":`)) {
+			err = errors.New("the export took longer than compaction.delete_retention; raise it, and export again")
 		}
 		if err == nil {
 			err = e.file.writeChunk(chunk)

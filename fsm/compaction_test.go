@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -190,6 +191,9 @@ func TestCompactionWorksInBoundedSteps(t *testing.T) {
 	if stored := n.engine.Globals().Stored; added != 3 || cleaned != 3 || stored != 0 {
 		t.Fatalf("got %d and %d steps and %d bytes, want 3, 3 and 0", added, cleaned, stored)
 	}
+	if err := n.engine.Records(1, 0, func(uint64, []byte) bool { t.Error("a record remains"); return false }); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestForksLoseInheritedRowsByTrimAndErase(t *testing.T) {
@@ -208,6 +212,47 @@ func TestForksLoseInheritedRowsByTrimAndErase(t *testing.T) {
 	err := n.engine.Rows(tail.Incarnation, 0, func(stream.Row) bool { t.Error("a row remains"); return false })
 	if stored := n.engine.Globals().Stored; err != nil || stored != 0 {
 		t.Fatal(stored, err)
+	}
+}
+
+func TestLimitsCountOnlyWhatCompactionKeeps(t *testing.T) {
+	n, size := newNode(t), uint64(len(setRow(1, 1))+1)
+	n.must(createCompacted)
+	for i := range 10 {
+		n.must(appendChanges(setRow(1, 1)))
+		if i%9 == 0 {
+			n.must(stream.Create{Name: stream.Name(fmt.Sprint(i)), Fork: &stream.Fork{Source: "s"}})
+		}
+		n.compact(stream.Compact{})
+	}
+	if stored := n.engine.Globals().Stored; stored != 4*size { // two records, a hidden row and the current row
+		t.Fatalf("got %d bytes, want %d", stored, 4*size)
+	}
+}
+
+func TestHidingARowDoesNotCopyIt(t *testing.T) {
+	n := newNode(t)
+	n.must(createCompacted)
+	for key := range 1000 { // Small rows separate the blocks of the index from those of the large rows.
+		n.must(appendChanges(setRow(-1-key, 1)))
+	}
+	var deletes []string
+	for key := range 16 {
+		n.must(appendChanges(strings.Replace(setRow(key, 1), "{", "{"+strings.Repeat(" ", 1<<20), 1)))
+		deletes = append(deletes, setRow(key, 0))
+	}
+	n.compact(stream.Compact{})
+	n.must(stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}})
+	n.must(appendChanges(deletes...))
+	if err := n.engine.Purge(t.Context(), 1); err != nil { // ends the background work of the database
+		t.Fatal(err)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	n.must(stream.Compact{Name: "s"})
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 16<<20 {
+		t.Fatalf("the command has allocated %d bytes", allocated)
 	}
 }
 

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -10,35 +11,35 @@ import (
 	"mainstem/stream"
 )
 
-// pendingRows contains the uncommitted changes of the rows of compacted streams. Its methods Row and
-// Rows implement stream.View.
+// pendingRows contains the uncommitted changes of the rows of compacted streams. Its methods FindRow
+// and Rows implement stream.View.
 type pendingRows struct {
 	stored        *storage.Engine
 	byIncarnation map[uint64]rowChanges
 }
 
-// rowChanges contains the changes of one incarnation. nil means removed.
+// rowChanges contains the changes of one incarnation. A zero value means removed.
 type rowChanges struct {
-	byPos map[uint64]*stream.Row
-	byID  map[stream.RowID]*stream.Row
+	rows       map[uint64]*stream.Row // by position
+	hiddenFrom map[uint64]uint64      // by position
+	index      map[stream.RowID]stream.Range
 }
 
 func (p *pendingRows) changeRow(c stream.RowChange) {
 	changes, ok := p.byIncarnation[c.Incarnation]
 	if !ok {
-		changes = rowChanges{map[uint64]*stream.Row{}, map[stream.RowID]*stream.Row{}}
+		changes = rowChanges{map[uint64]*stream.Row{}, map[uint64]uint64{}, map[stream.RowID]stream.Range{}}
 		p.byIncarnation[c.Incarnation] = changes
 	}
-	row := &c.Row
-	if c.Removed {
-		row = nil
-	}
-	changes.byPos[c.Row.Pos] = row
-	if c.Row.HiddenFrom != 0 { // A hidden row is stored, but not indexed.
-		row = nil
-	}
-	if c.ID != nil {
-		changes.byID[*c.ID] = row
+	switch pos := c.Row.Pos; c.Action {
+	case stream.AddRow:
+		changes.rows[pos], changes.index[c.ID] = &c.Row, c.Row.Range()
+	case stream.RemoveRow:
+		changes.rows[pos], changes.index[c.ID] = nil, stream.Range{}
+	case stream.HideRow:
+		changes.hiddenFrom[pos], changes.index[c.ID] = c.Row.HiddenFrom, stream.Range{}
+	case stream.RemoveHiddenRow:
+		changes.rows[pos], changes.hiddenFrom[pos] = nil, 0
 	}
 }
 
@@ -47,49 +48,48 @@ func (p *pendingRows) dropRows(incarnation uint64) { delete(p.byIncarnation, inc
 // stageRows moves the changes to a batch.
 func (p *pendingRows) stageRows(batch *storage.Batch) {
 	for incarnation, changes := range p.byIncarnation {
-		for pos, row := range changes.byPos {
+		for pos, row := range changes.rows {
 			batch.SetRow(incarnation, pos, row)
 		}
-		for id, row := range changes.byID {
-			batch.IndexRow(incarnation, id, row)
+		for pos, from := range changes.hiddenFrom {
+			batch.SetRowHidden(incarnation, pos, from)
+		}
+		for id, at := range changes.index {
+			batch.IndexRow(incarnation, id, at)
 		}
 	}
 	clear(p.byIncarnation)
 }
 
-func (p *pendingRows) Row(incarnation uint64, id stream.RowID) (stream.Row, bool) {
-	switch row, changed := p.byIncarnation[incarnation].byID[id]; {
-	case row != nil:
-		return *row, true
-	case changed:
-		return stream.Row{}, false
+func (p *pendingRows) FindRow(incarnation uint64, id stream.RowID) (stream.Range, bool) {
+	if at, changed := p.byIncarnation[incarnation].index[id]; changed {
+		return at, at != stream.Range{}
 	}
-	row, ok, err := p.stored.Row(incarnation, id)
+	at, ok, err := p.stored.FindRow(incarnation, id)
 	if err != nil {
 		panic(fmt.Sprintf("fsm: %v", err))
 	}
-	return row, ok
+	return at, ok
 }
 
 // Rows relies on the fact that new rows follow all stored rows.
 func (p *pendingRows) Rows(incarnation, from uint64) iter.Seq[stream.Row] {
-	changes := p.byIncarnation[incarnation].byPos
+	changes := p.byIncarnation[incarnation]
 	return func(yield func(stream.Row) bool) {
-		next, more := from, true
-		err := p.stored.Rows(incarnation, from, func(stored stream.Row) bool {
-			row, changed := changes[stored.Pos]
-			if !changed {
-				row = &stored
+		more := true
+		visit := func(row stream.Row) bool {
+			if added, changed := changes.rows[row.Pos]; !changed || added != nil {
+				row.HiddenFrom = cmp.Or(changes.hiddenFrom[row.Pos], row.HiddenFrom)
+				more = yield(row)
 			}
-			next, more = stored.Pos+1, row == nil || yield(*row)
 			return more
-		})
-		if err != nil {
+		}
+		if err := p.stored.Rows(incarnation, from, visit); err != nil {
 			panic(fmt.Sprintf("fsm: %v", err))
 		}
-		for _, pos := range slices.Sorted(maps.Keys(changes)) {
-			if row := changes[pos]; more && pos >= next && row != nil {
-				more = yield(*row)
+		for _, pos := range slices.Sorted(maps.Keys(changes.rows)) {
+			if added := changes.rows[pos]; more && pos >= from && added != nil {
+				visit(*added)
 			}
 		}
 	}

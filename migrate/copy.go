@@ -162,7 +162,8 @@ func (c *streamCopy) transfer(ctx context.Context, from string) (closed bool, er
 		from, closed = chunk.Next, chunk.Closed
 		if len(c.unmatched) == 0 {
 			c.positions.set(c.info.Name, position{from, c.next})
-			if from >= c.info.Next { // A fast writer must not delay the other streams.
+			// A fast writer must not delay the other streams. Compacted rows are complete only at the tail.
+			if from >= c.info.Next && c.info.Compact == "" {
 				break
 			}
 		}

@@ -14,7 +14,8 @@ import (
 //	i incarnation id    index of the rows of a compacted stream: position of the row with this ID
 //	k number name       link from a subscription to a stream
 //	l name 0 number     link from a stream to a subscription, with its cursor
-//	m incarnation pos   row: a message that compaction has kept
+//	m incarnation pos 0 mark of a row that is kept only for forks
+//	m incarnation pos 1 row: a message that compaction has kept
 //	n session           session of a proposer
 //	n session slot      results of a batch, with the session after it
 //	n session sequence  results of a batch that has no slot

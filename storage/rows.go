@@ -9,9 +9,15 @@ import (
 	"mainstem/stream"
 )
 
+// The last byte of the key of a row. The mark of a hidden row precedes the row.
+const (
+	rowHidden  = 0
+	rowContent = 1
+)
+
 // SetRow stores the row of a compacted stream at a position. nil removes it.
 func (b *Batch) SetRow(incarnation, pos uint64, row *stream.Row) {
-	b.key = appendRowKey(b.key[:0], incarnation, pos)
+	b.key = appendRowKey(b.key[:0], incarnation, pos, rowContent)
 	if row == nil {
 		b.delete()
 		return
@@ -19,29 +25,38 @@ func (b *Batch) SetRow(incarnation, pos uint64, row *stream.Row) {
 	b.put(stream.AppendRow(nil, row))
 }
 
-// IndexRow makes an ID refer to a row. nil removes the ID from the index.
-func (b *Batch) IndexRow(incarnation uint64, id stream.RowID, row *stream.Row) {
-	b.key = appendRowIndexKey(b.key[:0], incarnation, id)
-	if row == nil {
+// SetRowHidden stores stream.Row.HiddenFrom. It has its own key, so that the row is not written again.
+func (b *Batch) SetRowHidden(incarnation, pos, from uint64) {
+	b.key = appendRowKey(b.key[:0], incarnation, pos, rowHidden)
+	if from == 0 {
 		b.delete()
 		return
 	}
-	b.end = binary.AppendUvarint(b.end[:0], row.Pos)
+	b.end = binary.BigEndian.AppendUint64(b.end[:0], from)
 	b.put(b.end)
 }
 
-// Row returns the row to which an ID refers. Only the goroutine that commits may call it, because it
-// reads two keys one after the other.
-func (e *Engine) Row(incarnation uint64, id stream.RowID) (row stream.Row, ok bool, err error) {
-	value, ok, err := e.get(appendRowIndexKey(nil, incarnation, id))
-	if ok && err == nil {
-		pos, _ := binary.Uvarint(value)
-		key := appendRowKey(nil, incarnation, pos)
-		if value, _, err = e.get(key); err == nil {
-			row, err = ParseRow(key, value)
-		}
+// IndexRow stores the positions of the row with an ID. The zero Range removes the ID from the index.
+func (b *Batch) IndexRow(incarnation uint64, id stream.RowID, at stream.Range) {
+	b.key = appendRowIndexKey(b.key[:0], incarnation, id)
+	if at == (stream.Range{}) {
+		b.delete()
+		return
 	}
-	return row, ok, wrapError("read a row", e.cfg.Dir, err)
+	b.end = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b.end[:0], at.From), at.To)
+	b.put(b.end)
+}
+
+// FindRow returns what IndexRow has stored.
+func (e *Engine) FindRow(incarnation uint64, id stream.RowID) (at stream.Range, ok bool, err error) {
+	value, ok, err := e.get(appendRowIndexKey(nil, incarnation, id))
+	switch {
+	case err != nil || !ok:
+		return at, false, wrapError("find a row", e.cfg.Dir, err)
+	case len(value) != 16:
+		return at, false, fmt.Errorf("%w: the index entry of row %x has the wrong length", ErrCorrupt, id)
+	}
+	return stream.Range{From: binary.BigEndian.Uint64(value), To: binary.BigEndian.Uint64(value[8:])}, true, nil
 }
 
 // Rows calls fn with the rows of an incarnation from a position on, until fn returns false. fn must
@@ -72,13 +87,14 @@ func (e *Engine) StreamWithRows(name stream.Name, read func(*stream.State, RowRe
 }
 
 func eachRow(it *pebble.Iterator, incarnation, from uint64, fn func(stream.Row) bool) error {
+	var parser RowParser
 	it.SetBounds(RowKeys(incarnation))
-	for ok := it.SeekGE(appendRowKey(nil, incarnation, from)); ok; ok = it.Next() {
+	for ok := it.SeekGE(appendRowKey(nil, incarnation, from, rowHidden)); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if err != nil {
 			return err
 		}
-		if row, err := ParseRow(it.Key(), value); err != nil || !fn(row) {
+		if row, isRow, err := parser.Parse(it.Key(), value); err != nil || isRow && !fn(row) {
 			return err
 		}
 	}
@@ -90,20 +106,28 @@ func RowKeys(incarnation uint64) (before, after []byte) {
 	return appendIncarnation(nil, prefixRow, incarnation), appendIncarnationEnd(nil, prefixRow, incarnation)
 }
 
-// ParseRow decodes the key and the value of a row. The message refers to the memory of value.
-func ParseRow(key, value []byte) (stream.Row, error) {
-	if len(key) != dataKeyLen {
-		return stream.Row{}, fmt.Errorf("%w: row key %x has the wrong length", ErrCorrupt, key)
+// RowParser decodes the pairs between the RowKeys, in the order of their keys.
+type RowParser struct{ hiddenFrom uint64 }
+
+// Parse returns isRow false for a pair that only describes the next row. The message refers to the
+// memory of value.
+func (p *RowParser) Parse(key, value []byte) (row stream.Row, isRow bool, err error) {
+	if len(key) != dataKeyLen+1 || key[dataKeyLen] == rowHidden && len(value) != 8 {
+		return row, false, fmt.Errorf("%w: row %x has the wrong length", ErrCorrupt, key)
 	}
-	row, err := stream.DecodeRow(binary.BigEndian.Uint64(key[9:]), value)
-	if err != nil {
-		return row, fmt.Errorf("%w: row %x: %w", ErrCorrupt, key, err)
+	if key[dataKeyLen] == rowHidden {
+		p.hiddenFrom = binary.BigEndian.Uint64(value)
+		return row, false, nil
 	}
-	return row, nil
+	if row, err = stream.DecodeRow(binary.BigEndian.Uint64(key[9:]), value); err != nil {
+		return row, false, fmt.Errorf("%w: row %x: %w", ErrCorrupt, key, err)
+	}
+	row.HiddenFrom, p.hiddenFrom = p.hiddenFrom, 0
+	return row, true, nil
 }
 
-func appendRowKey(b []byte, incarnation, pos uint64) []byte {
-	return binary.BigEndian.AppendUint64(appendIncarnation(b, prefixRow, incarnation), pos)
+func appendRowKey(b []byte, incarnation, pos uint64, part byte) []byte {
+	return append(binary.BigEndian.AppendUint64(appendIncarnation(b, prefixRow, incarnation), pos), part)
 }
 
 func appendRowIndexKey(b []byte, incarnation uint64, id stream.RowID) []byte {

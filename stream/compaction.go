@@ -17,6 +17,9 @@ type Compaction struct {
 	Bytes    uint64 // of the messages of all rows
 	DueAt    Time   // time of the next Compact command; 0 for none
 	ForksEnd uint64 // forks can read the rows before this position
+	// ForkRecordBytes is the size of the records before End that are kept for forks.
+	ForkRecordBytes uint64
+	Turns           uint64 // number of commands that had to choose between adding rows and cleaning
 	// Cleaning removes old delete messages, and hidden rows that no fork reads. It continues at
 	// CleanFrom when the delete retention has passed since RetentionStart. RetentionStart is 0 if there is
 	// nothing to remove.
@@ -63,7 +66,9 @@ func (c *Compaction) Resume(o Offset) (pos, base uint64, isReset bool, rej *Reje
 }
 
 func appendCompaction(b []byte, c *Compaction) []byte {
-	for _, n := range [...]uint64{c.Owner, c.End, c.DeletesRemovedTo, c.Bytes, c.ForksEnd, c.CleanFrom} {
+	for _, n := range [...]uint64{
+		c.Owner, c.End, c.DeletesRemovedTo, c.Bytes, c.ForkRecordBytes, c.Turns, c.ForksEnd, c.CleanFrom,
+	} {
 		b = binary.AppendUvarint(b, n)
 	}
 	return binary.AppendVarint(binary.AppendVarint(b, int64(c.DueAt)), int64(c.RetentionStart))
@@ -72,6 +77,7 @@ func appendCompaction(b []byte, c *Compaction) []byte {
 func (d *decoder) compaction(incarnation uint64) *Compaction {
 	c := &Compaction{
 		Owner: d.uvarint(), End: d.uvarint(), DeletesRemovedTo: d.uvarint(), Bytes: d.uvarint(),
+		ForkRecordBytes: d.uvarint(), Turns: d.uvarint(),
 		ForksEnd: d.uvarint(), CleanFrom: d.uvarint(), DueAt: Time(d.varint()), RetentionStart: Time(d.varint()),
 	}
 	c.Enabled = c.Owner == incarnation

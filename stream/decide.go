@@ -25,8 +25,8 @@ type View interface {
 	// cut: pos itself, or the start of the record that contains pos or may still grow beyond it.
 	// Storage removes complete records only.
 	FreeableEnd(incarnation, pos uint64) uint64
-	// Row returns the current row with an ID.
-	Row(incarnation uint64, id RowID) (Row, bool)
+	// FindRow returns the positions of the current row with an ID.
+	FindRow(incarnation uint64, id RowID) (Range, bool)
 	// Rows returns the rows from a position on, including hidden ones. A message is valid until the
 	// next row is read.
 	Rows(incarnation, from uint64) iter.Seq[Row]

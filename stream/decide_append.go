@@ -54,7 +54,13 @@ func (d *decision) checkSize(s *State, body Payload) *Rejection {
 	if s.End+uint64(len(body.Data)) > offsetMax {
 		return &Rejection{Code: StreamTooLong}
 	}
-	return d.checkLimits(s, uint64(len(body.Data)))
+	rej := d.checkLimits(s, uint64(len(body.Data)), d.view.Limits())
+	if rej != nil && s.IsCompacted() && hasOnlyDeletes(body) { // A full stream must be able to shrink.
+		limits := d.view.Limits()
+		limits.StreamBytes += min(limits.StreamBytes, offsetMax)
+		return d.checkLimits(s, uint64(len(body.Data)), limits)
+	}
+	return rej
 }
 
 // accept executes an append that has passed all checks.

@@ -1,7 +1,6 @@
 package stream
 
 import (
-	"bytes"
 	"fmt"
 )
 
@@ -23,7 +22,13 @@ func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
 	}
 	s := *current
 	c := s.editCompaction()
-	if c.RetentionStart != 0 && c.RetentionStart+cmd.DeleteRetention <= d.now {
+	canAdd := c.End < s.End && d.appendContaining(&s, c.End).At+cmd.MinAge <= d.now
+	canClean := c.RetentionStart != 0 && c.RetentionStart+cmd.DeleteRetention <= d.now
+	if canAdd && canClean { // They alternate, so that neither waits for ever.
+		c.Turns++
+		canClean = c.Turns%2 == 0
+	}
+	if canClean {
 		cleanRows(d.view, d.change, c, d.now-cmd.DeleteRetention)
 	} else {
 		d.addRows(&s, d.now-cmd.MinAge)
@@ -60,15 +65,16 @@ func (d *decision) addRows(s *State, cutoff Time) {
 		if last[ids[i]] != i {
 			continue
 		}
-		if previous, ok := d.view.Row(c.Owner, ids[i]); ok {
-			d.change.removeOrHideRow(c, previous, nil)
+		if previous, ok := d.view.FindRow(c.Owner, ids[i]); ok {
+			d.change.removeOrHideRow(c, previous, ids[i])
 		}
-		d.change.Rows = append(d.change.Rows, RowChange{Incarnation: c.Owner, Row: row, ID: &ids[i]})
+		d.change.Rows = append(d.change.Rows, RowChange{AddRow, c.Owner, ids[i], row})
 		c.Bytes += uint64(len(row.Message))
 		if row.IsDelete && c.RetentionStart == 0 {
 			c.CleanFrom, c.RetentionStart = row.Pos, row.CompactedAt
 		}
 	}
+	c.ForkRecordBytes += min(end, s.RetainedForForks.To) - min(c.End, s.RetainedForForks.To)
 	c.End = end
 }
 
@@ -106,15 +112,15 @@ func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
 			return
 		case row.HiddenFrom != 0:
 			if row.Pos >= c.ForksEnd {
-				change.removeOrHideRow(c, row, nil)
+				c.Bytes -= uint64(len(row.Message))
+				change.Rows = append(change.Rows, RowChange{RemoveHiddenRow, c.Owner, RowID{}, Row{Pos: row.Pos}})
 			}
 		case row.IsDelete && row.CompactedAt > cutoff:
 			c.RetentionStart = row.CompactedAt
 			return
 		case row.IsDelete:
 			message, _ := parseStateChange(row.Message)
-			id := message.id()
-			change.removeOrHideRow(c, row, &id)
+			change.removeOrHideRow(c, row.Range(), message.id())
 			c.DeletesRemovedTo = row.AppendEnd
 		}
 		count, size = count+1, size+len(row.Message)
@@ -122,14 +128,13 @@ func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
 	c.RetentionStart = 0
 }
 
-// removeOrHideRow removes a row, or hides it if forks can read it. For id, see RowChange.
-func (c *Change) removeOrHideRow(of *Compaction, row Row, id *RowID) {
-	removed := row.Pos >= of.ForksEnd
-	if removed {
-		of.Bytes -= uint64(len(row.Message))
-		row.Message = nil
+// removeOrHideRow removes a current row, or hides it if forks can read it.
+func (c *Change) removeOrHideRow(compaction *Compaction, at Range, id RowID) {
+	change := RowChange{RemoveRow, compaction.Owner, id, Row{Pos: at.From}}
+	if at.From < compaction.ForksEnd {
+		change.Action, change.Row.HiddenFrom = HideRow, compaction.End+1 // Existing forks still see it.
 	} else {
-		row.HiddenFrom, row.Message = of.End+1, bytes.Clone(row.Message) // Existing forks still see it.
+		compaction.Bytes -= at.To - at.From
 	}
-	c.Rows = append(c.Rows, RowChange{Incarnation: of.Owner, Row: row, Removed: removed, ID: id})
+	c.Rows = append(c.Rows, change)
 }

@@ -14,22 +14,20 @@ const ForkSourcesMax = 128
 
 // StoredBytes returns the number of bytes that the stream stores itself: without inherited data and
 // without removed data. If data is retained for forks, the result is computed from positions and
-// can be too high by a part of a record.
+// can be too high: by a part of a record, and by data that was trimmed between two forks.
 func (s *State) StoredBytes() uint64 {
 	if s == nil {
 		return 0
 	}
-	low := max(s.FreedTo, s.OwnStart)
-	n := s.End - low + min(s.RetainedForForks.To, low) - min(s.RetainedForForks.From, low)
-	if s.Compaction != nil {
-		n += s.Compaction.Bytes
+	if s.IsCompacted() {
+		return s.RetainedBytes() + s.Compaction.Bytes + s.Compaction.ForkRecordBytes
 	}
-	return n
+	low := max(s.FreedTo, s.OwnStart)
+	return s.End - low + min(s.RetainedForForks.To, low) - min(s.RetainedForForks.From, low)
 }
 
 // checkLimits rejects n more bytes for s if they exceed a limit. It never rejects 0 bytes.
-func (d *decision) checkLimits(s *State, n uint64) *Rejection {
-	limits := d.view.Limits()
+func (d *decision) checkLimits(s *State, n uint64, limits Limits) *Rejection {
 	switch {
 	case n == 0:
 		return nil

@@ -105,9 +105,12 @@ func (s *State) retainForFork(pos uint64) {
 // releaseForkData is called when the last fork is deleted. It schedules a trim that removes the
 // data that was kept only for forks.
 func (s *State) releaseForkData(now Time) {
-	if s.IsCompacted() && s.Compaction.ForksEnd > 0 { // Cleaning must search all rows at once.
+	if s.IsCompacted() {
 		c := s.editCompaction()
-		c.ForksEnd, c.CleanFrom, c.RetentionStart, c.DueAt = 0, 0, 1, max(now, 1)
+		c.ForkRecordBytes = 0
+		if c.ForksEnd > 0 { // Cleaning must search for hidden rows now.
+			c.ForksEnd, c.CleanFrom, c.RetentionStart, c.DueAt = 0, 0, 1, max(now, 1)
+		}
 	}
 	if s.RetainedForForks.To == 0 {
 		return

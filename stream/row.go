@@ -20,22 +20,35 @@ type Row struct {
 	Message    []byte // with its comma
 }
 
-// RowChange stores or removes a row.
+// Range returns the positions of the message.
+func (r *Row) Range() Range { return Range{r.Pos, r.Pos + uint64(len(r.Message))} }
+
+// RowChange changes a row and the index of rows. Only AddRow has a complete Row, so the cost of the
+// other actions does not depend on the size of the message.
 type RowChange struct {
+	Action      RowAction
 	Incarnation uint64
+	ID          RowID // not for RemoveHiddenRow, because the index has no hidden rows
 	Row         Row
-	Removed     bool
-	// ID is nil if the index of rows does not change. Otherwise the ID refers to Row afterwards, or to
-	// nothing if Row is removed or hidden.
-	ID *RowID
 }
+
+// RowAction is the kind of a RowChange.
+type RowAction uint8
+
+// The kinds of a RowChange.
+const (
+	AddRow RowAction = iota
+	RemoveRow
+	HideRow
+	RemoveHiddenRow
+)
 
 const (
 	rowVersion  = 1 // the first byte of an encoded Row
 	rowIsDelete = 1 // a flag
 )
 
-// AppendRow appends the encoding of r to b. It does not include the position.
+// AppendRow appends the encoding of r to b. It includes neither Pos nor HiddenFrom.
 func AppendRow(b []byte, r *Row) []byte {
 	var flags byte
 	if r.IsDelete {
@@ -43,7 +56,6 @@ func AppendRow(b []byte, r *Row) []byte {
 	}
 	b = binary.AppendUvarint(append(b, rowVersion, flags), r.AppendEnd)
 	b = binary.AppendVarint(b, int64(r.CompactedAt))
-	b = binary.AppendUvarint(b, r.HiddenFrom)
 	return appendBytes(b, r.Message)
 }
 
@@ -58,7 +70,6 @@ func DecodeRow(pos uint64, b []byte) (Row, error) {
 		IsDelete:    d.flags(rowIsDelete) != 0,
 		AppendEnd:   d.uvarint(),
 		CompactedAt: Time(d.varint()),
-		HiddenFrom:  d.uvarint(),
 		Message:     d.bytes(),
 	}
 	return r, d.done()

@@ -32,6 +32,17 @@ func checkStateChanges(body Payload) *Rejection {
 	return nil
 }
 
+func hasOnlyDeletes(body Payload) bool {
+	data := body.Data
+	for _, n := range body.Messages {
+		if change, _ := parseStateChange(data[:n]); !change.isDelete {
+			return false
+		}
+		data = data[n:]
+	}
+	return true
+}
+
 // parseStateChange parses a message. defect explains why it is not a change, or is empty. If an
 // object has the same key twice, the last one counts, as in JavaScript.
 func parseStateChange(message []byte) (c stateChange, defect string) {
@@ -91,7 +102,8 @@ func decodeString(value []byte) []byte {
 		return nil
 	}
 	decoded, replacement := []byte(text), []byte(string(utf8.RuneError))
-	if bytes.Count(decoded, replacement) > bytes.Count(value, replacement) {
+	escapes := bytes.ToLower(bytes.ReplaceAll(value, []byte(`\\`), nil))
+	if bytes.Count(decoded, replacement) > bytes.Count(value, replacement)+bytes.Count(escapes, []byte(`\ufffd`)) {
 		return nil
 	}
 	return decoded

@@ -28,7 +28,7 @@ func (d *decision) startWake(c StartWake) Outcome {
 // nothing if the wake stream does not accept the event.
 func (d *decision) announce(s *Subscription, wakeID string) bool {
 	state := d.view.Stream(s.Config.WakeStream)
-	if state == nil || !state.Exists(d.now) || state.Closed || !state.ContentType.JSON() {
+	if state == nil || !state.Exists(d.now) || state.Closed || !state.ContentType.JSON() || state.IsCompacted() {
 		return false
 	}
 	body, err := wakeEvent(s, d.pendingStream(s), s.Generation+1, d.now)

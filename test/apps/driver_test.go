@@ -40,7 +40,7 @@ func startWithChromium(t *testing.T, env []string, args ...string) program {
 	t.Helper()
 	chromium, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Skip("chromium is not installed, and test/setup.sh could not install it")
+		t.Fatal("chromium is not in PATH; install it, or run test/setup.sh")
 	}
 	p := startProgram(t, append(env, "CHROMIUM="+chromium), "node", args...)
 	t.Cleanup(func() { // The script closes the browser and removes its profile.

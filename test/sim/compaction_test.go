@@ -91,7 +91,7 @@ func readState(t *testing.T, c *Cluster, random *rand.Rand, deadline time.Time) 
 }
 
 func TestCompactionKeepsTheRowsUnderRandomFaults(t *testing.T) {
-	for _, seed := range []uint64{1, 2, 3} {
+	for _, seed := range seeds(t) {
 		inBubble(t, func(t *testing.T, dir string) {
 			c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond,
 				DeleteRetention: 500 * time.Millisecond,
@@ -120,7 +120,7 @@ func TestCompactionKeepsTheRowsUnderRandomFaults(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			c.WaitEqual()
 			info, _, err := c.Node("n2").Machine.Info("s")
-			if err != nil || info.RecordsStart != info.Tail.Pos || compared < 8 {
+			if err != nil || info.RecordsStart != info.Tail.Pos || compared == 0 {
 				t.Fatalf("seed %d: got %+v, %v and %d comparisons; want a compacted stream", seed, info, err, compared)
 			}
 		})

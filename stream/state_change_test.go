@@ -1,0 +1,17 @@
+package stream
+
+import "testing"
+
+func TestAFullCompactedStreamAcceptsSomeDeletes(t *testing.T) {
+	change := func(operation string) Append {
+		body, _ := frameJSON([]byte(`{"type":"t","key":"\\\uFFFD","value":1,"headers":{"operation":"` + operation + `"}}`))
+		return Append{Name: "s", ContentType: "application/json", Body: body}
+	}
+	r := newReplica(t)
+	r.limits.StreamBytes = uint64(len(change("insert").Body.Data))
+	r.must(Create{Name: "s", ContentType: "application/json", Compact: true})
+	r.must(change("insert"))
+	r.rejected(StreamFull, change("insert"))
+	r.must(change("delete"))
+	r.rejected(StreamFull, change("delete"))
+}
