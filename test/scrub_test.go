@@ -16,8 +16,9 @@ import (
 
 const (
 	scrubFillStreams = 8
-	scrubFillBody    = 256 << 10
-	scrubFills       = 8 // appends to each stream
+	scrubFillBody    = 32 << 10 // Pebble searches a damaged block for a flipped bit, which is slow in large blocks
+	scrubFills       = 64       // appends to each stream
+	tableBytesMin    = 256 << 10
 	scrubTimeout     = 60 * time.Second
 	flipInterval     = 3 * time.Second
 	reportTimeout    = 10 * time.Second
@@ -129,7 +130,7 @@ func flipBytes(n *harness.Node) error {
 			largest, size = path, info.Size()
 		}
 	}
-	if size < scrubFillBody {
+	if size < tableBytesMin {
 		return fmt.Errorf("the largest of %d tables has only %d bytes", len(tables), size)
 	}
 	f, err := os.OpenFile(largest, os.O_RDWR, 0)
