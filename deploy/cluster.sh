@@ -27,7 +27,7 @@ trap 'exit 0' INT TERM HUP
 set -m # Ctrl-C must not also reach the nodes, because a second signal ends a node at once.
 for n in 1 2 3; do
   bin/mainstem serve --node-id n$n --data-dir "$dir/n$n" --addr "$(address $n 0)" \
-    --peer-addr "$(address $n 1)" --gossip-addr "$(address $n 2)" --bootstrap-expect 3 \
+    --peer-addr "$(address $n 1)" --gossip-addr "$(address $n 2)" --bootstrap-expect 3 --shutdown-timeout 8s \
     --join "$(address 1 2),$(address 2 2),$(address 3 2)" >"$dir/n$n.log" 2>&1 &
   pids[n]=$!
 done
