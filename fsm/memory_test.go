@@ -21,7 +21,8 @@ func TestMemoryOfIdleStreams(t *testing.T) {
 		"not any more": {64, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
-			engine, err := storage.Open(storage.Config{Dir: t.TempDir(), FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 20})
+			// Without cgo, the tables in memory are on the heap, and their number varies. They must be small.
+			engine, err := storage.Open(storage.Config{Dir: t.TempDir(), FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 18})
 			if err != nil {
 				t.Fatal(err)
 			}
