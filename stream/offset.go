@@ -12,7 +12,7 @@ type Offset struct {
 	Pos         uint64 // number of stored bytes before it
 	// Base is 0, except during the first read of a compacted stream. The reader then has no row that was
 	// deleted before this position (ADR 70). It is a third number in the text form. Only reads use it.
-	Base uint64
+	Base uint64 `json:"-"`
 }
 
 const (
