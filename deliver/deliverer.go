@@ -16,6 +16,7 @@ type Deliverer struct {
 	keys      *keyring
 	sender    sender
 	metrics   *metrics
+	failures  lastErrors
 }
 
 // New returns a Deliverer. It starts no goroutine.
@@ -31,6 +32,9 @@ func New(cfg Config, store Store, consensus Consensus) (*Deliverer, error) {
 		metrics: newMetrics(cfg.Metrics),
 	}, nil
 }
+
+// LastErrors returns why the last deliveries of this node failed, by the number of the subscription.
+func (d *Deliverer) LastErrors() map[uint64]string { return d.failures.all() }
 
 // CheckURL rejects a webhook URL to which no request can be sent.
 func (d *Deliverer) CheckURL(raw string) *subs.Rejection {

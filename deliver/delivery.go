@@ -122,6 +122,7 @@ func (t *leaderTasks) attempt(ctx context.Context, key *signingKey, s *subs.Subs
 		return nil, ctx.Err() // The next leader repeats the delivery.
 	}
 	t.metrics.ended(result, t.cfg.Now().Sub(begin))
+	t.failures.record(s.Number, result, cause)
 	switch result {
 	case resultDone:
 		return subs.Ack{

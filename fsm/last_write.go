@@ -10,24 +10,40 @@ import (
 // LastWrite returns the time of the append that ends at the tail of a stream. It returns 0 if there is no such
 // append, or if its data was removed.
 func (m *Machine) LastWrite(tail stream.Offset) (at stream.Time, err error) {
-	if tail.Pos == 0 {
-		return 0, nil
+	err = m.appendBefore(tail, func(_, end uint64, t stream.Time) {
+		if end == tail.Pos {
+			at = t
+		}
+	})
+	return at, err
+}
+
+// AppendStart returns the start of the append that contains the byte before o, or 0 if its data was removed.
+func (m *Machine) AppendStart(o stream.Offset) (pos uint64, err error) {
+	err = m.appendBefore(o, func(start, _ uint64, _ stream.Time) { pos = start })
+	return pos, err
+}
+
+// appendBefore calls found with the append that contains the byte before o, if it is stored.
+func (m *Machine) appendBefore(o stream.Offset, found func(start, end uint64, at stream.Time)) error {
+	if o.Pos == 0 {
+		return nil
 	}
 	var parseErr error
-	err = m.engine.Records(tail.Incarnation, tail.Pos-1, func(start uint64, value []byte) bool {
+	err := m.engine.Records(o.Incarnation, o.Pos-1, func(first uint64, value []byte) bool {
 		var r stream.Record
-		if r, parseErr = stream.ParseRecord(start, value); parseErr == nil {
-			r.EachAppend(func(_, end uint64, t stream.Time) bool {
-				if end == tail.Pos {
-					at = t
+		if r, parseErr = stream.ParseRecord(first, value); parseErr == nil {
+			r.EachAppend(func(start, end uint64, at stream.Time) bool {
+				if start < o.Pos && o.Pos <= end {
+					found(start, end, at)
 				}
-				return end < tail.Pos
+				return end < o.Pos
 			})
 		}
 		return false
 	})
 	if parseErr != nil {
-		err = fmt.Errorf("%w: record before offset %s: %w", storage.ErrCorrupt, tail, parseErr)
+		err = fmt.Errorf("%w: record before offset %s: %w", storage.ErrCorrupt, o, parseErr)
 	}
-	return at, m.reportCorruption(err)
+	return m.reportCorruption(err)
 }

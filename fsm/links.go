@@ -65,3 +65,15 @@ func pendingOf(infos []subs.LinkInfo) []subs.LinkInfo {
 	}
 	return pending
 }
+
+// EachLinkOf calls visit with the subscriptions of a stream until visit returns false.
+func (m *Machine) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
+	return m.engine.LinksOf(name, 0, func(number uint64, encoded []byte) (bool, error) {
+		link, err := subs.DecodeLink(encoded)
+		if err != nil {
+			return false, err
+		}
+		s, ok := m.SubscriptionByNumber(number)
+		return !ok || s.Deleted || visit(s, link), nil
+	})
+}

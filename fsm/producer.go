@@ -15,3 +15,8 @@ func (m *Machine) ProducerEpoch(name stream.Name, id string) (uint64, error) {
 	p, err := stream.DecodeProducerState(encoded)
 	return p.Epoch, m.reportCorruption(err)
 }
+
+// EachProducer calls visit with the producers of an incarnation until visit returns false.
+func (m *Machine) EachProducer(incarnation uint64, visit func(id string, p stream.ProducerState) bool) error {
+	return m.reportCorruption(m.engine.EachProducer(incarnation, visit))
+}

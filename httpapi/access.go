@@ -172,6 +172,16 @@ func (c *requestContext) canRead(name stream.Name) bool {
 	return c.principal == nil || c.principal.Can(auth.Read, name)
 }
 
+// permittedActions returns what a client may do with an existing stream. p is nil without access control.
+func permittedActions(p *auth.Principal, name stream.Name) (actions []string) {
+	for _, a := range []auth.Action{auth.Read, auth.Append, auth.Close, auth.Delete} {
+		if p == nil || p.Can(a, name) {
+			actions = append(actions, a.String())
+		}
+	}
+	return actions
+}
+
 // authError is an error with the response to an unauthenticated request.
 type authError struct{ *auth.Rejection }
 

@@ -39,6 +39,10 @@ func (immediateBackend) EachAppendEnd(stream.Name, *stream.Chunk, func(stream.Of
 	panic("EachAppendEnd is only needed with StateOffsets")
 }
 func (immediateBackend) LastWrite(stream.Offset) (stream.Time, error) { return 0, nil }
+func (immediateBackend) AppendStart(stream.Offset) (uint64, error)    { return 0, nil }
+func (immediateBackend) EachProducer(uint64, func(string, stream.ProducerState) bool) error {
+	return nil
+}
 func (immediateBackend) List(string, stream.Name, func(stream.Name, *stream.State) bool) error {
 	return nil
 }

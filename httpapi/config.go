@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"cmp"
+	"context"
 	cryptorand "crypto/rand"
 	"fmt"
 	"log/slog"
@@ -72,6 +73,8 @@ type Config struct {
 
 	Subscriptions Subscriptions // nil disables subscriptions
 	Webhooks      Webhooks      // required with Subscriptions
+	// DeliveryErrors returns the last errors of webhooks by the number of the subscription. nil: they are unknown.
+	DeliveryErrors func(context.Context) map[uint64]string
 
 	// Damaged is closed when the local database is damaged and must not be read any more.
 	Damaged <-chan struct{}

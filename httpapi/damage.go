@@ -60,6 +60,15 @@ func (d checkedDatabase) LastWrite(tail stream.Offset) (stream.Time, error) {
 	return at, d.check(err)
 }
 
+func (d checkedDatabase) AppendStart(o stream.Offset) (uint64, error) {
+	pos, err := d.Database.AppendStart(o)
+	return pos, d.check(err)
+}
+
+func (d checkedDatabase) EachProducer(incarnation uint64, visit func(string, stream.ProducerState) bool) error {
+	return d.check(d.Database.EachProducer(incarnation, visit))
+}
+
 func (d checkedDatabase) Watch(name stream.Name) (func(stream.From, int) (stream.Chunk, <-chan struct{}, error), func()) {
 	read, stop := d.Database.Watch(name)
 	return func(from stream.From, limit int) (stream.Chunk, <-chan struct{}, error) {

@@ -180,6 +180,12 @@ func (n *testNode) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit fu
 	return n.database().EachAppendEnd(name, chunk, visit)
 }
 
+func (n *testNode) AppendStart(o stream.Offset) (uint64, error) { return n.database().AppendStart(o) }
+
+func (n *testNode) EachProducer(incarnation uint64, visit func(string, stream.ProducerState) bool) error {
+	return n.database().EachProducer(incarnation, visit)
+}
+
 func (n *testNode) LastWrite(tail stream.Offset) (stream.Time, error) {
 	return n.database().LastWrite(tail)
 }

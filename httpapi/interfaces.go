@@ -50,6 +50,12 @@ type Database interface {
 	// LastWrite returns the time of the append that ends at the tail of a stream, or 0 if there is none.
 	LastWrite(tail stream.Offset) (stream.Time, error)
 
+	// AppendStart returns the start of the append that contains the byte before o, or 0 if there is none.
+	AppendStart(o stream.Offset) (pos uint64, err error)
+
+	// EachProducer visits the IDs and states of the producers of a stream until visit returns false.
+	EachProducer(incarnation uint64, visit func(string, stream.ProducerState) bool) error
+
 	// Watch prepares for repeated reads of a stream. read is like Read and also returns a channel
 	// that is closed after the next change. The change may be one that readers cannot see. stop
 	// must be called once, after the last call of read.

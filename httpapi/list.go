@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"mainstem/stream"
@@ -20,7 +21,8 @@ const (
 
 // listPage is the body of a listing.
 type listPage struct {
-	Streams []listedStream `json:"streams"`
+	Streams  []listedStream `json:"streams"`
+	Prefixes []stream.Name  `json:"prefixes,omitempty"` // the folders
 	// Next is the value of the parameter after for the next page. The last page has no Next. Other
 	// pages may be short or empty.
 	Next string `json:"next,omitempty"`
@@ -43,16 +45,21 @@ type listedStream struct {
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
 	Compact        string `json:"compact,omitempty"`
 	// Earliest is the earliest retained offset. It is set if data was removed.
-	Earliest string `json:"earliest_offset,omitempty"`
+	Earliest string   `json:"earliest_offset,omitempty"`
+	Actions  []string `json:"actions,omitempty"`
 
 	ownTail stream.Offset // zero if the stream retains no data of its own
 }
 
 // listQuery is the query of a listing.
 type listQuery struct {
-	prefix string
-	after  stream.Name
-	limit  int
+	prefix     string
+	after      stream.Name
+	limit      int
+	folders    bool // delimiter=/
+	actions    bool
+	forkedFrom stream.Name
+	name       stream.Name // selects the details of one stream
 }
 
 // list responds to GET /v1/streams. The listing does not contain deleted streams that forks still
@@ -70,24 +77,17 @@ func (s *Server) list(c *requestContext) error {
 	if err := session.waitUntilCurrent(ctx); err != nil {
 		return noLeaderError(err)
 	}
-	page := listPage{Streams: []listedStream{}}
-	scanned, last := 0, stream.Name("")
-	err = s.database.List(q.prefix, q.after, func(name stream.Name, state *stream.State) bool {
-		if len(page.Streams) == q.limit || scanned == listScanMax {
-			page.Next = string(last)
-			if !c.canRead(last) {
-				page.Next = encryptPosition(s.cfg.ListingSecret(), last)
-			}
-			return false
-		}
-		scanned, last = scanned+1, name
-		if !state.SoftDeleted && c.canRead(name) {
-			page.Streams = append(page.Streams, c.describeStream(name, state))
-		}
-		return true
-	})
+	if q.name != "" {
+		return s.showDetails(c, q.name)
+	}
+	page, err := q.scan(c)
 	if err != nil {
 		return err
+	}
+	if q.actions {
+		for i, l := range page.Streams {
+			page.Streams[i].Actions = permittedActions(c.principal, l.Name)
+		}
 	}
 	if err := s.addLastWrites(page.Streams); err != nil {
 		return err
@@ -151,7 +151,7 @@ func (s *Server) parseListQuery(r *http.Request) (q listQuery, err error) {
 	if err != nil {
 		return q, malformed("the query", "has an invalid escape sequence", "write a percent sign as %25")
 	}
-	for _, name := range []string{"prefix", "after", "limit"} {
+	for _, name := range []string{"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name"} {
 		if len(values[name]) > 1 {
 			return q, malformed("the parameter "+name, "is repeated", "send it once")
 		}
@@ -171,5 +171,29 @@ func (s *Server) parseListQuery(r *http.Request) (q listQuery, err error) {
 		}
 		q.limit = int(n)
 	}
-	return q, nil
+	err = q.parseSelection(values)
+	return q, err
+}
+
+// parseSelection parses the parameters that select the entries and their fields.
+func (q *listQuery) parseSelection(values url.Values) (err error) {
+	if q.folders = values.Has("delimiter"); q.folders && values.Get("delimiter") != "/" {
+		return malformed("the parameter delimiter", "is not a slash", "use delimiter=/ or omit it")
+	}
+	if q.actions = values.Has("actions"); q.actions && values.Get("actions") != "true" {
+		return malformed("the parameter actions", "is not true", "use actions=true or omit it")
+	}
+	if q.after != "" && q.after == q.folderOf(q.after) && !strings.HasPrefix(values.Get("after"), encryptedPrefix) {
+		q.after += afterAllNames
+	}
+	if values.Has("name") && values.Has("prefix") { // A proxy may have permitted the request because of the prefix.
+		return malformed("the parameter name", "is combined with prefix", "send only one of them")
+	}
+	if values.Has("forked_from") {
+		q.forkedFrom, err = stream.ParseName(values.Get("forked_from"))
+	}
+	if err == nil && values.Has("name") {
+		q.name, err = stream.ParseName(values.Get("name"))
+	}
+	return err
 }

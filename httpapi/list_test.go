@@ -23,7 +23,8 @@ type page struct {
 		SizeBytes                                                       int
 		LastWriteAt                                                     string
 	}
-	Next string
+	Prefixes []string
+	Next     string
 }
 
 func (p page) names() (names []string) {

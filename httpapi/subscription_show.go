@@ -121,6 +121,10 @@ type listedSubscription struct {
 	Holder      *string      `json:"holder"`
 	Retries     uint32       `json:"retries"`
 	NextAttempt *int64       `json:"next_attempt_at"` // in Unix milliseconds
+
+	PendingSince stream.Time `json:"pending_since,omitempty"`
+	LastError    string      `json:"last_error,omitempty"`
+	CanWake      bool        `json:"can_wake,omitempty"`
 }
 
 // list responds to GET of all subscriptions, which is an extension of the protocol for operators.
@@ -139,6 +143,10 @@ func (a *subscriptionAPI) list(c *requestContext) error {
 		Subscriptions []listedSubscription `json:"subscriptions"`
 		Next          string               `json:"next,omitempty"`
 	}{Subscriptions: []listedSubscription{}}
+	var deliveryErrors map[uint64]string
+	if load := a.server.cfg.DeliveryErrors; load != nil {
+		deliveryErrors = load(r.Context())
+	}
 	a.subscriptions.EachSubscription(func(sub *subs.Subscription) bool {
 		if sub.Number <= after {
 			return true
@@ -146,7 +154,7 @@ func (a *subscriptionAPI) list(c *requestContext) error {
 		if len(page.Subscriptions) == listedSubscriptionsMax {
 			return false
 		}
-		page.Subscriptions = append(page.Subscriptions, describeListed(sub))
+		page.Subscriptions = append(page.Subscriptions, describeListed(sub, deliveryErrors[sub.Number]))
 		page.Next = strconv.FormatUint(sub.Number, 10)
 		return true
 	})
@@ -156,11 +164,18 @@ func (a *subscriptionAPI) list(c *requestContext) error {
 	return c.writeJSON(http.StatusOK, page)
 }
 
-func describeListed(s *subs.Subscription) listedSubscription {
+func describeListed(s *subs.Subscription, deliveryError string) listedSubscription {
 	l := listedSubscription{
 		ID: s.ID, Type: s.Config.Kind.String(), Status: s.Status(),
 		Pattern: nullIfEmpty(s.Config.Pattern), WakeStream: nullIfEmpty(s.Config.WakeStream), URL: nullIfEmpty(s.Config.URL),
 		Pending: s.Pending, Generation: s.Generation, Holder: nullIfEmpty(s.Holder), Retries: s.Retries,
+		PendingSince: s.PendingSince, CanWake: canWake(s),
+	}
+	switch {
+	case s.Failed && s.Config.Kind == subs.PullWake:
+		l.LastError = "the wake stream is missing, closed or not JSON"
+	case s.Failed:
+		l.LastError = deliveryError
 	}
 	if s.NextAttempt != 0 {
 		at := int64(s.NextAttempt)

@@ -182,3 +182,26 @@ func (q *wakeRequest) cursors() (list []subs.Cursor, err error) {
 	}
 	return list, nil
 }
+
+// canWake reports whether a wake waits for its next delivery or for a claim.
+func canWake(s *subs.Subscription) bool { return s.Phase == subs.Retrying || s.Phase == subs.Announced }
+
+// wake responds to POST of wake, which is an extension for operators. It ends the waiting wake without moving a
+// cursor. The leader then starts a new wake at once.
+func (a *subscriptionAPI) wake(c *requestContext, id subs.ID) error {
+	ctx := c.Request().Context()
+	s, err := a.find(ctx, id)
+	if err != nil {
+		return err
+	}
+	if !canWake(s) {
+		return &subs.Rejection{Code: subs.NoPendingWork,
+			Detail: "no wake waits for a retry or a claim; see the state of the subscription in the list"}
+	}
+	end := subs.Ack{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID,
+		Endpoint: s.Config.Kind, Token: s.Generation, Done: true}
+	if _, err := a.submit(ctx, end); err != nil {
+		return err
+	}
+	return c.writeNoContent()
+}

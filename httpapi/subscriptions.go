@@ -19,6 +19,8 @@ type Subscriptions interface {
 	// Links returns the linked streams of a subscription. If there are more than limit, it returns
 	// only those with pending data.
 	Links(number uint64, limit int) ([]subs.LinkInfo, error)
+	// EachLinkOf visits the subscriptions of a stream until visit returns false.
+	EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error
 }
 
 // Webhooks signs and verifies for subscriptions. *deliver.Deliverer implements it.
@@ -116,6 +118,8 @@ func (a *subscriptionAPI) serve(c *requestContext) error {
 		return post(a.claim)
 	case "ack":
 		return post(a.ack)
+	case "wake":
+		return post(a.wake)
 	case "release":
 		return post(a.release)
 	}

@@ -22,6 +22,9 @@ func (n *testNode) Subscription(id subs.ID) (*subs.Subscription, bool) {
 func (n *testNode) EachSubscription(fn func(*subs.Subscription) bool) {
 	n.database().EachSubscription(fn)
 }
+func (n *testNode) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
+	return n.database().EachLinkOf(name, visit)
+}
 func (n *testNode) Links(number uint64, limit int) ([]subs.LinkInfo, error) {
 	return n.database().Links(number, limit)
 }

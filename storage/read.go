@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"mainstem/stream"
 )
 
 // Producer returns the encoded state of a producer. The caller may keep it.
@@ -12,6 +14,25 @@ func (e *Engine) Producer(incarnation uint64, id string) (encoded []byte, ok boo
 	var buf [128]byte
 	encoded, ok, err = e.get(appendProducerKey(buf[:0], incarnation, id))
 	return encoded, ok, wrapError("read producer "+id, e.cfg.Dir, err)
+}
+
+// EachProducer calls fn with the producers of an incarnation in the order of their IDs, until fn returns false.
+func (e *Engine) EachProducer(incarnation uint64, fn func(id string, p stream.ProducerState) bool) error {
+	lower := appendIncarnation(nil, prefixProducer, incarnation)
+	err := e.scan(lower, appendIncarnationEnd(nil, prefixProducer, incarnation), func(it *pebble.Iterator) error {
+		for ok := it.First(); ok; ok = it.Next() {
+			encoded, err := it.ValueAndErr()
+			if err != nil {
+				return err
+			}
+			p, err := stream.DecodeProducerState(encoded)
+			if err != nil || !fn(string(it.Key()[len(lower):]), p) {
+				return err
+			}
+		}
+		return nil
+	})
+	return wrapError("list producers", e.cfg.Dir, err)
 }
 
 func (e *Engine) get(key []byte) (value []byte, ok bool, err error) {

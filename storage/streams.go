@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -60,6 +61,27 @@ func (e *Engine) EachName(prefix, after string, fn func(name stream.Name) bool) 
 		}
 		return nil
 	})
+}
+
+// CountStreams returns the number of streams that are not deleted. It reads the state of each stream.
+func (e *Engine) CountStreams(ctx context.Context) (n int64, err error) {
+	err = e.scanNames("", "", func(it *pebble.Iterator) error {
+		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
+			encoded, err := it.ValueAndErr()
+			if err != nil {
+				return err
+			}
+			s, err := stream.DecodeState(encoded)
+			if err != nil {
+				return err
+			}
+			if !s.SoftDeleted {
+				n++
+			}
+		}
+		return ctx.Err()
+	})
+	return n, err
 }
 
 func (e *Engine) scanNames(prefix, after string, fn func(*pebble.Iterator) error) error {

@@ -1,0 +1,120 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"mainstem/auth"
+	"mainstem/stream"
+	"mainstem/subs"
+)
+
+const (
+	detailEntriesMax = 1000     // producers, and subscriptions
+	recentBytes      = 64 << 10 // between the recent offset and the tail
+)
+
+// streamDetails describes one stream. A list is nil if the client may not see it.
+type streamDetails struct {
+	listedStream
+	RecentOffset      string               `json:"recent_offset"`
+	HasForks          bool                 `json:"has_forks"`
+	Producers         []listedProducer     `json:"producers"`
+	MoreProducers     bool                 `json:"more_producers,omitempty"`
+	Subscriptions     []linkedSubscription `json:"subscriptions"`
+	MoreSubscriptions bool                 `json:"more_subscriptions,omitempty"`
+}
+
+type listedProducer struct {
+	ID      string `json:"id"`
+	Epoch   uint64 `json:"epoch"`
+	LastSeq uint64 `json:"last_seq"`
+}
+
+type linkedSubscription struct {
+	ID          subs.ID `json:"id"`
+	Status      string  `json:"status"`
+	AckedOffset string  `json:"acked_offset"`
+	LagBytes    uint64  `json:"lag_bytes"`
+}
+
+// showDetails responds to GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
+// read as missing.
+func (s *Server) showDetails(c *requestContext, name stream.Name) error {
+	var state stream.State
+	found := false
+	err := s.database.List(string(name), "", func(first stream.Name, stored *stream.State) bool {
+		state, found = *stored, first == name && !stored.SoftDeleted
+		return false
+	})
+	if err != nil {
+		return err
+	}
+	if !found || !c.canRead(name) {
+		return &stream.Rejection{Code: stream.NotFound}
+	}
+	listed, p := []listedStream{c.describeStream(name, &state)}, c.principal
+	if err := s.addLastWrites(listed); err != nil {
+		return err
+	}
+	d := streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}
+	d.Actions = permittedActions(p, name)
+	if d.RecentOffset, err = recentOffset(s.database, &state); err != nil {
+		return err
+	}
+	isAdmin := p == nil || p.Can(auth.Admin, "")
+	// A writer that has the ID of a producer can fence it. A client that may close the stream gains nothing by that.
+	if isAdmin || !p.RequestOnly() && p.Can(auth.Close, name) {
+		if err := d.addProducers(s.database, &state); err != nil {
+			return err
+		}
+	}
+	if isAdmin && s.cfg.Subscriptions != nil {
+		if err := d.addSubscriptions(s.cfg.Subscriptions, &state); err != nil {
+			return err
+		}
+	}
+	return c.writeJSON(http.StatusOK, d)
+}
+
+// recentOffset returns an offset shortly before the tail. Clients cannot compute one, because offsets are opaque.
+func recentOffset(database Database, s *stream.State) (string, error) {
+	if s.End-s.Earliest <= recentBytes {
+		return "-1", nil
+	}
+	start, err := database.AppendStart(s.OffsetAt(s.End - recentBytes))
+	if err != nil || start <= s.Earliest {
+		return "-1", err
+	}
+	return s.OffsetAt(start).String(), nil
+}
+
+func (d *streamDetails) addProducers(database Database, s *stream.State) error {
+	d.Producers = []listedProducer{}
+	return database.EachProducer(s.Incarnation, func(id string, p stream.ProducerState) bool {
+		if d.MoreProducers = len(d.Producers) == detailEntriesMax; d.MoreProducers {
+			return false
+		}
+		d.Producers = append(d.Producers, listedProducer{id, p.Epoch, p.LastSeq})
+		return true
+	})
+}
+
+func (d *streamDetails) addSubscriptions(subscriptions Subscriptions, s *stream.State) error {
+	d.Subscriptions = []linkedSubscription{}
+	return subscriptions.EachLinkOf(d.Name, func(sub *subs.Subscription, l subs.Link) bool {
+		if d.MoreSubscriptions = len(d.Subscriptions) == detailEntriesMax; d.MoreSubscriptions {
+			return false
+		}
+		acked, at := s.Locate(l.Acked)
+		switch at {
+		case stream.InStream:
+		case stream.BeyondTail: // The link is newer than s.
+			acked = s.End
+		default:
+			acked = 0
+		}
+		d.Subscriptions = append(d.Subscriptions,
+			linkedSubscription{sub.ID, sub.Status(), l.Acked.String(), s.End - acked})
+		return true
+	})
+}

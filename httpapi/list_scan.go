@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"strings"
+
+	"mainstem/stream"
+)
+
+// afterAllNames is greater than each byte of a name.
+const afterAllNames = "\x7f"
+
+// folderOf returns the name up to the first slash after the prefix, or "" if the stream is listed itself.
+func (q listQuery) folderOf(name stream.Name) stream.Name {
+	rest, ok := strings.CutPrefix(string(name), q.prefix)
+	if slash := strings.IndexByte(rest, '/'); ok && q.folders && slash >= 0 {
+		return name[:len(q.prefix)+slash+1]
+	}
+	return ""
+}
+
+// selects reports whether a stream belongs to the result for this client.
+func (q listQuery) selects(c *requestContext, name stream.Name, s *stream.State) bool {
+	if q.forkedFrom != "" && (s.Origin == nil || s.Origin.Source != q.forkedFrom || !c.canRead(q.forkedFrom)) {
+		return false
+	}
+	return !s.SoftDeleted && c.canRead(name)
+}
+
+// scan returns one page. It lists a folder at the first stream in it that the client may read, and then continues
+// after the folder.
+func (q listQuery) scan(c *requestContext) (page listPage, err error) {
+	page.Streams = []listedStream{}
+	scanned, last, lastIsPublic := 0, stream.Name(""), false
+	for from, more := q.after, true; more && err == nil; {
+		more = false
+		err = c.server.database.List(q.prefix, from, func(name stream.Name, state *stream.State) bool {
+			if len(page.Streams)+len(page.Prefixes) == q.limit || scanned == listScanMax {
+				if page.Next = string(last); !lastIsPublic {
+					page.Next = encryptPosition(c.server.cfg.ListingSecret(), last)
+				}
+				return false
+			}
+			folder := q.folderOf(name)
+			// The plain name of a folder as a position means that the folder was listed.
+			scanned, last, lastIsPublic = scanned+1, name, c.canRead(name) && name != folder
+			switch {
+			case !q.selects(c, name, state):
+			case folder == "":
+				page.Streams = append(page.Streams, c.describeStream(name, state))
+			default:
+				page.Prefixes = append(page.Prefixes, folder)
+				last, lastIsPublic, from, more = folder, true, folder+afterAllNames, true
+			}
+			return !more
+		})
+	}
+	return page, err
+}
