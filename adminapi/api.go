@@ -22,6 +22,7 @@ type Config struct {
 	Cluster     Cluster
 	Replica     Replica // for checksums and, with Cluster, for backups
 	WebhookKeys WebhookKeys
+	Overview    Overview
 	Diagnosis   *Diagnosis
 	Metrics     *prometheus.Registry // MetricsPath returns its metrics; the metrics of backups are registered in it
 	Profiles    bool
@@ -62,6 +63,9 @@ func New(cfg Config) (*API, error) {
 	}
 	if cfg.WebhookKeys != nil {
 		a.add(webhookRoutes(cfg.WebhookKeys))
+	}
+	if cfg.Overview != nil {
+		a.add(overviewRoutes(cfg.Overview))
 	}
 	if cfg.Diagnosis != nil {
 		a.add(cfg.Diagnosis.routes())

@@ -16,6 +16,7 @@ import (
 	"mainstem/adminapi/wire"
 	"mainstem/auth"
 	"mainstem/cluster"
+	"mainstem/doctor"
 	"mainstem/storage"
 )
 
@@ -48,6 +49,8 @@ func (f *fakeNode) View() (*storage.View, error)                   { return nil,
 func (f *fakeNode) Damage() string                                 { return "" }
 func (f *fakeNode) LastBackup() (last storage.LastBackup, _ error) { return last, nil }
 func (f *fakeNode) SaveLastBackup(storage.LastBackup) error        { return f.record("backup") }
+func (f *fakeNode) Overview(context.Context) wire.Overview         { return wire.Overview{} }
+func (f *fakeNode) Findings(context.Context) []doctor.Finding      { return nil }
 
 const testToken = "admin-token-of-this-test"
 
@@ -68,6 +71,7 @@ func newAPI(t *testing.T, f *fakeNode, keys string) *API {
 	a, err := New(Config{
 		Guard: Guard{Clients: clients, Token: token, NodeID: "n1"}, Origins: []string{"https://a.example"},
 		Health: f, Cluster: f, Replica: f, WebhookKeys: f, Metrics: prometheus.NewRegistry(), Profiles: true,
+		Overview:  f,
 		Diagnosis: &Diagnosis{Log: &RecentLog{}, Secrets: strings.NewReplacer()},
 	})
 	if err != nil {
@@ -91,7 +95,7 @@ func request(h http.Handler, method, target, token, body string) *httptest.Respo
 // everyone must be in one of the two lists of this test.
 func TestEveryRouteIsProtectedOrOpenOnPurpose(t *testing.T) {
 	open := []string{wire.LivePath, wire.StartPath, wire.ReadyPath, wire.HealthPath, wire.MetricsPath}
-	openWithoutAccessControl := []string{wire.StatusPath, wire.MembersPath}
+	openWithoutAccessControl := []string{wire.StatusPath, wire.MembersPath, wire.OverviewPath}
 
 	keys := filepath.Join(t.TempDir(), "keys.toml")
 	reader, entry, err := auth.NewAPIKey("reader", []string{"read"}, []string{"**"})

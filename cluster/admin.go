@@ -176,3 +176,14 @@ func (n *Node) serveRemovalNotice(q removalNotice) (struct{}, error) {
 	n.reporter.exchangeSoon()
 	return struct{}{}, nil
 }
+
+// Describe returns the result of Config.Describe on a member, which can be this node.
+func (n *Node) Describe(ctx context.Context, id, topic string) ([]byte, error) {
+	switch {
+	case id != n.cfg.NodeID:
+		return n.call(ctx, id, methodDescribe, []byte(topic))
+	case n.cfg.Describe == nil:
+		return nil, peer.Refuse("this node has no description")
+	}
+	return n.cfg.Describe(ctx, topic)
+}

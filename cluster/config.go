@@ -82,6 +82,9 @@ type Config struct {
 	JoinKeys   peer.JoinKeys // nil: nodes do not authenticate each other
 	AdminToken AdminToken    // no token
 	Local      Local         // DefaultLocal
+
+	// Describe returns data of this node for Node.Describe of any member. nil: there is none.
+	Describe func(ctx context.Context, topic string) ([]byte, error)
 }
 
 // Validate returns an error that names the invalid setting.

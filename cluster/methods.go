@@ -12,6 +12,7 @@ const (
 	methodRemove                                                       // adminRequest →
 	methodTransfer                                                     // adminRequest →
 	methodRemovalNotice                                                // removalNotice →
+	methodDescribe                                                     // topic → see Config.Describe
 )
 
 // admissionMethods are available to nodes that are not members.

@@ -154,7 +154,7 @@ func checkClocks(x Examination) []result {
 	var offset float64 // in seconds; positive if the clock of ahead is ahead of the clock of behind
 	var ahead, behind string
 	for _, m := range x.responding() {
-		offsets := m.Metrics.byLabel("mainstem_member_clock_offset_seconds", "member")
+		offsets := m.Metrics.ByLabel("mainstem_member_clock_offset_seconds", "member")
 		for _, other := range slices.Sorted(maps.Keys(offsets)) {
 			if o := offsets[other]; ahead == "" || math.Abs(o) > math.Abs(offset) {
 				offset, ahead, behind = o, other, m.ID
@@ -223,7 +223,7 @@ func checkLag(x Examination) (results []result) {
 func checkBackup(x Examination) []result {
 	newest, known := 0.0, false
 	for _, m := range x.responding() {
-		if at, ok := m.Metrics.sum("mainstem_last_backup_timestamp_seconds"); ok {
+		if at, ok := m.Metrics.Sum("mainstem_last_backup_timestamp_seconds"); ok {
 			newest, known = max(newest, at), true
 		}
 	}

@@ -12,8 +12,25 @@ type Finding struct {
 	Check   string `json:"check"`
 	Node    string `json:"node,omitempty"` // empty if the finding is about the cluster
 	Message string `json:"message"`
-	Risk    string `json:"risk,omitempty"` // what can happen; empty at the level OK
-	Fix     string `json:"fix,omitempty"`  // what the operator should do; empty at the level OK
+	Risk    string `json:"risk,omitempty"`    // what can happen; empty at the level OK
+	Fix     string `json:"fix,omitempty"`     // what the operator should do; empty at the level OK
+	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
+}
+
+// Report is the JSON form of all findings.
+type Report struct {
+	Findings []Finding `json:"findings"`
+	Level    Level     `json:"level"`
+}
+
+// NewReport returns the report with the findings.
+func NewReport(findings []Finding) Report { return Report{findings, MaxLevel(findings)} }
+
+// runbooks has the runbook of each check that corresponds to an alert.
+var runbooks = map[string]string{
+	"availability": "MemberDown", "peer connections": "MemberDown", "leader": "NoLeader", "clocks": "ClockSkew",
+	"failure tolerance": "QuorumAtRisk", "lag": "ApplyLag", "backup": "BackupStale", "disk space": "DiskWatermark",
+	"damage": "CorruptionDetected", "fsync": "FsyncSlow", "certificates": "CertificateExpiry",
 }
 
 // Level is the severity of a finding.
@@ -89,6 +106,9 @@ func (x Examination) Findings() []Finding {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message}
 			if r.level != OK {
 				f.Risk, f.Fix = cmp.Or(r.risk, c.risk), cmp.Or(r.fix, c.fix)
+			}
+			if r.level.AtLeast(Warning) {
+				f.Runbook = runbooks[c.name]
 			}
 			findings = append(findings, f)
 		}

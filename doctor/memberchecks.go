@@ -68,11 +68,11 @@ func checkDamage(x Examination) (results []result) {
 		}
 	}
 	for _, m := range x.responding() {
-		if n, _ := m.Metrics.sum("mainstem_corruption_total"); n > 0 {
+		if n, _ := m.Metrics.Sum("mainstem_corruption_total"); n > 0 {
 			results = append(results, warning(m.ID, "%s has found damaged records, files or blocks (%v since its start)", m.ID, n).
 				withFix("read the log of the node, which names the files, and check its disk: docs/runbooks/CorruptionDetected.md"))
 		}
-		if n, _ := m.Metrics.sum("mainstem_scrub_mismatch_total"); n > 0 {
+		if n, _ := m.Metrics.Sum("mainstem_scrub_mismatch_total"); n > 0 {
 			results = append(results, warning(m.ID, "%s has found differences between the replicas (%v since its start)", m.ID, n).
 				withFix("follow docs/runbooks/ReplicaDivergence.md"))
 		}
@@ -102,7 +102,7 @@ func checkFsync(x Examination) (results []result) {
 
 func checkCertificates(x Examination) (results []result) {
 	for _, m := range x.responding() {
-		expiry := m.Metrics.byLabel("mainstem_certificate_expiry_timestamp_seconds", "use")
+		expiry := m.Metrics.ByLabel("mainstem_certificate_expiry_timestamp_seconds", "use")
 		for _, use := range slices.Sorted(maps.Keys(expiry)) {
 			at := time.Unix(int64(expiry[use]), 0).UTC()
 			left := at.Sub(x.At)

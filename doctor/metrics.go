@@ -19,8 +19,8 @@ func ParseMetrics(text []byte) Metrics {
 	return families
 }
 
-// sum returns the sum of all samples of a gauge or counter. ok is false if there are no samples.
-func (m Metrics) sum(name string) (sum float64, ok bool) {
+// Sum returns the sum of all samples of a gauge or counter. ok is false if there are no samples.
+func (m Metrics) Sum(name string) (sum float64, ok bool) {
 	samples := m[name].GetMetric()
 	for _, s := range samples {
 		sum += value(s)
@@ -33,8 +33,8 @@ func value(s *dto.Metric) float64 {
 	return s.GetGauge().GetValue() + s.GetCounter().GetValue() + s.GetUntyped().GetValue()
 }
 
-// byLabel returns the samples of a gauge by the value of a label.
-func (m Metrics) byLabel(name, label string) map[string]float64 {
+// ByLabel returns the samples of a gauge by the value of a label.
+func (m Metrics) ByLabel(name, label string) map[string]float64 {
 	values := map[string]float64{}
 	for _, s := range m[name].GetMetric() {
 		for _, l := range s.GetLabel() {

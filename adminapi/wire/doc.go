@@ -6,6 +6,8 @@
 //	GET     ProfilesPath and below                       profiles of net/http/pprof
 //	GET     StatusPath                                   returns cluster.Status
 //	GET     MembersPath                                  returns a list of cluster.Member
+//	GET     OverviewPath                                 returns an Overview
+//	GET     DoctorPath                                   returns a doctor.Report
 //	DELETE  MembersPath/NODE
 //	POST    JoinPath, TransferPath                       with a Change
 //	POST    RotateKeyPath

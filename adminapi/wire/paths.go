@@ -20,6 +20,8 @@ const (
 	PathPrefix     = "/v1/cluster/" // of all following paths
 	StatusPath     = "/v1/cluster/status"
 	MembersPath    = "/v1/cluster/members"
+	OverviewPath   = "/v1/cluster/overview"
+	DoctorPath     = "/v1/cluster/doctor"
 	JoinPath       = "/v1/cluster/join"
 	TransferPath   = "/v1/cluster/transfer-leader"
 	RotateKeyPath  = "/v1/cluster/rotate-webhook-key"

@@ -1,0 +1,48 @@
+package wire
+
+import "time"
+
+// Overview has the totals and the recent history of all members.
+type Overview struct {
+	Streams     *int64  `json:"streams"` // nil until the first count has ended
+	StoredBytes int64   `json:"stored_bytes"`
+	StepSeconds float64 `json:"step_seconds"` // between two points of History
+	History     []Point `json:"history"`      // oldest first
+
+	Events       []Event            `json:"events"`                // newest first
+	Backups      []Backup           `json:"backups"`               // the last one of each member, newest first
+	ClockOffsets map[string]float64 `json:"clock_offsets_seconds"` // of the other members
+	JoinAddress  string             `json:"join_address,omitempty"`
+	Missing      []string           `json:"missing"` // members that did not respond
+}
+
+// Point is the activity of all members during one step.
+type Point struct {
+	AppendsPerSecond float64 `json:"appends_per_second"`
+	LiveReaders      float64 `json:"live_readers"`
+	P99Seconds       float64 `json:"p99_seconds,omitempty"` // of appends; 0 if there were none
+}
+
+// Event is a change of a member.
+type Event struct {
+	At   time.Time `json:"at"`
+	Node string    `json:"node"`
+	Kind string    `json:"kind"`
+	Term uint64    `json:"term,omitempty"` // of EventElected
+}
+
+// The kinds of events.
+const (
+	EventStarted     = "started"
+	EventElected     = "elected"
+	EventUnreachable = "unreachable"
+	EventReachable   = "reachable"
+)
+
+// Backup is a complete backup.
+type Backup struct {
+	ID      string    `json:"id"`
+	Node    string    `json:"node"`
+	Index   uint64    `json:"index"`
+	TakenAt time.Time `json:"taken_at"`
+}
