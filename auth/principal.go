@@ -77,3 +77,27 @@ func (p *Principal) Expires() time.Time { return p.expires }
 // Revoked reports whether the key of the credential was removed or changed after the
 // authentication. The result can only change when Authenticator.Revision changes.
 func (p *Principal) Revoked() bool { return p.keyValid != nil && !p.keyValid() }
+
+// Grant describes permissions for people: actions on the streams that match one of the patterns.
+type Grant struct {
+	Actions []string `json:"actions"`
+	Streams []string `json:"streams"`
+}
+
+// Grants describes all permissions of the principal.
+func (p *Principal) Grants() []Grant {
+	grants := []Grant{}
+	for _, granted := range p.permissions {
+		g := Grant{Actions: []string{}, Streams: []string{}}
+		for a, name := range actionNames {
+			if granted.actions.has(Action(a)) {
+				g.Actions = append(g.Actions, name)
+			}
+		}
+		for _, pattern := range granted.streams {
+			g.Streams = append(g.Streams, pattern.String())
+		}
+		grants = append(grants, g)
+	}
+	return grants
+}
