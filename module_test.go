@@ -50,11 +50,11 @@ func TestRenameModule(t *testing.T) {
 	run("go", "build", "./client")
 }
 
-// copySources copies the Go files, the module files, the Makefile and goGuide to dir.
+// copySources copies the Go files, embedded files, the module files, the Makefile and goGuide to dir.
 func copySources(t *testing.T, dir string) {
 	t.Helper()
 	out, err := exec.Command("git", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
-		"Makefile", goGuide).Output()
+		"Makefile", "console", "docs/runbooks", goGuide).Output()
 	if err != nil {
 		t.Skipf("git is necessary to list the sources: %v", err)
 	}

@@ -54,6 +54,8 @@ type Server struct {
 	IdleTimeout       time.Duration
 	HeaderBytesMax    int64
 	ConnectionsMax    int // 0: as many as open files and memory allow
+	AllowedHosts      []string
+	Console           bool
 }
 
 // Storage selects where a node stores its data.

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/internal/forwarded"
 	"mainstem/stream"
@@ -30,10 +31,17 @@ func httpSettings(c *Config) []setting {
 		{key: "http.allow_wildcard_cors", flag: "allow-wildcard-cors", def: "false",
 			value: boolean(&c.allowWildcardCORS),
 			usage: "Permits http.cors_origins = \"*\" in the profiles for production."},
+		{key: "http.allowed_hosts", flag: "allowed-hosts",
+			value: list(&c.Server.AllowedHosts, "HOST", auth.ParseHost),
+			usage: "Further host names that a node without authentication and TLS accepts: `NAME`, `*.DOMAIN` or " +
+				"`*`. IP addresses, private names and the host of server.public_url need no entry."},
 		{key: "http.state_offsets", flag: "state-offsets", def: "false",
 			value: boolean(&c.HTTP.StateOffsets),
 			usage: "Adds the end offset of the append to each event of the State Protocol in responses to reads, as " +
 				"headers.offset."},
+		{key: "console.enabled", flag: "console", def: "true",
+			value: boolean(&c.Server.Console),
+			usage: "Serves the web console at /ui/."},
 	}
 }
 

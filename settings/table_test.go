@@ -86,6 +86,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 		"limits.max_header_bytes":    {"128KiB", "300000"},
 		"auth.jwt.algorithms":        {"HS256,ES256", "EdDSA"},
 		"cluster.admin_token":        {"an-admin-token-of-a-test", "another-admin-token"},
+		"console.enabled":            {"false", "true"},
 		"storage.mode":               {ModeFileFast, ModeACID},
 		"observability.log_format":   {"json", "json"},
 		"observability.log_level":    {"error", "debug"},
@@ -93,6 +94,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 	byKind := map[string][2]string{
 		"URL":           {"https://auth.example/check?x=1", "http://127.0.0.1:9/"},
 		"PATH,…":        {"/a,/b/c", "/d"},
+		"HOST,…":        {"a.example,*.b.example", "*"},
 		"HEADER":        {"X-Admin", "Remote-Admin"},
 		"HEADER,…":      {"X-User,X-Role", "Remote-User"},
 		"TARGET,…":      {"agents:3000,10.0.0.0/8", "worker"},
@@ -146,6 +148,9 @@ func TestFlagsAndVariablesSetTheirFieldOnly(t *testing.T) {
 			separate := []string{"--" + s.flag, first}
 			if s.value.boolean {
 				separate = separate[:1] // --flag means true
+				if first == "false" {
+					separate[0] = flag
+				}
 			}
 			for name, source := range map[string]struct{ args, environ []string }{
 				"variable":                       {nil, []string{s.env() + "=" + first}},
@@ -201,6 +206,7 @@ func TestInvalidValuesAreRejectedByName(t *testing.T) {
 		"HOST:PORT":      {"nowhere", "h:99999", "h:", ":-1", "a:b:c"},
 		"HOST:PORT,…":    {"nowhere", "a:1,b", ":4439", "h:0"},
 		"PATH,…":         {"a", "/a/", "/v1/cluster", "none,/a"},
+		"HOST,…":         {"a:80", "http://a", "*a.example", strings.Repeat("a", 300)},
 		"ENTRY,…":        {"7", "7-abcd"},
 		"ORIGIN,…":       {"a.example", "https://a.example/path", "*,x"},
 		"duration":       {"5", "fast", "0s", "-1s"},

@@ -21,7 +21,7 @@ func runDev(ctx context.Context, cfg settings.Loaded, out, logTo io.Writer) erro
 	}
 	return server.Run(ctx, server.Config{Settings: cfg, Version: buildVersion(), LogTo: logTo,
 		Ready: func(addr net.Addr, adminToken string) {
-			fmt.Fprint(out, greeting(cfg.TLS.Scheme()+"://"+dialable(addr)+cfg.HTTP.BasePath, data, adminToken))
+			fmt.Fprint(out, greeting(cfg.TLS.Scheme()+"://"+dialable(addr), cfg.Config, data, adminToken))
 		}})
 }
 
@@ -37,7 +37,11 @@ func dialable(addr net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func greeting(baseURL, data, adminToken string) string {
+func greeting(origin string, cfg settings.Config, data, adminToken string) string {
+	console := ""
+	if cfg.Server.Console {
+		console = "See your streams in the browser: " + origin + "/ui/\n\n"
+	}
 	return fmt.Sprintf(`Mainstem %s is running. Data: %s. Press Ctrl-C to stop.
 
   %s
@@ -48,7 +52,7 @@ Create a stream, append to it, and read it (add &live=sse to follow it):
   curl -i -X POST -H 'Content-Type: application/json' -d '{"text":"hello"}' %[3]s/hello
   curl -i '%[3]s/hello?offset=-1'
 
-Admin token, for administrative requests: %[4]s
+%[5]sAdmin token, for administrative requests: %[4]s
 
-`, buildVersion(), data, baseURL, adminToken)
+`, buildVersion(), data, origin+cfg.HTTP.BasePath, adminToken, console)
 }

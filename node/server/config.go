@@ -1,7 +1,9 @@
 package server
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 
 	"mainstem/adminapi"
@@ -11,6 +13,7 @@ import (
 	"mainstem/internal/connlimit"
 	"mainstem/internal/resources"
 	"mainstem/node"
+	"mainstem/overview"
 	"mainstem/settings"
 	"mainstem/storage"
 )
@@ -29,6 +32,8 @@ func (s *server) nodeConfig(dir storage.Dir) node.Config {
 	c.Cluster.AdvertiseHTTP = c.Peers.Advertised(s.ports.clients.listener.Addr())
 	c.Cluster.AdminToken = &s.credentials.adminToken
 	c.Cluster.JoinKeys = s.credentials.joinTokens.peerKeys
+	c.Cluster.Describe = s.describe
+	c.HTTP.DeliveryErrors = func(ctx context.Context) map[uint64]string { return s.overview.DeliveryErrors(ctx) }
 	c.HTTP.ListingSecret = s.credentials.sharedSecret()
 	c.HTTP.AsyncConns = s.asyncConns()
 	if s.credentials.clients.Required() {
@@ -50,9 +55,22 @@ func (s *server) nodeConfig(dir storage.Dir) node.Config {
 func (s *server) adminConfig() adminapi.Config {
 	return adminapi.Config{
 		Guard: s.guard(), Origins: s.cfg.HTTP.CORSOrigins,
-		Health: s.node, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks,
+		Health: s.node, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,
 		Diagnosis: diagnosis(s.cfg, s.version, s.recent), Metrics: s.metrics, Log: s.log,
 	}
+}
+
+func (s *server) overviewConfig() overview.Config {
+	c := overview.Config{
+		NodeID: s.cfg.Cluster.NodeID, Settings: s.cfg.Redacted(), Cluster: s.node.Cluster, Metrics: s.metrics,
+		CountStreams: s.node.Engine.CountStreams, LastBackup: s.node.LastBackup,
+		DeliveryErrors: s.node.Webhooks.LastErrors,
+		LeaderChanged:  func() <-chan struct{} { return s.node.Cluster.Group().Leader().Changed },
+	}
+	if _, port, err := net.SplitHostPort(s.cfg.Peers.GossipAddr); err == nil {
+		c.JoinAddress = net.JoinHostPort(s.cfg.Peers.Host(), port)
+	}
+	return c
 }
 
 func (s *server) guard() adminapi.Guard {

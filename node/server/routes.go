@@ -2,8 +2,15 @@ package server
 
 import (
 	"net/http"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
 
 	"mainstem/adminapi"
+	"mainstem/adminapi/wire"
+	"mainstem/auth"
+	"mainstem/console"
 	"mainstem/internal/forwarded"
 	"mainstem/internal/problem"
 )
@@ -22,7 +29,8 @@ func (s *server) clientHandler() http.Handler {
 			s.startup.ServeHTTP(w, r)
 		})
 	}
-	return forwarded.New(s.cfg.Proxy.Config).Handler(next)
+	next = s.withConsole(console.APIs{Streams: true, Cluster: s.ports.admin == nil}, next)
+	return s.checkHost(forwarded.New(s.cfg.Proxy.Config).Handler(next))
 }
 
 // adminHandler returns the handler of the admin port. It serves no streams, because operators may leave
@@ -38,7 +46,7 @@ func (s *server) adminHandler() http.Handler {
 	}
 	cfg := s.cfg.Proxy.Config
 	cfg.Trusted = nil
-	return forwarded.New(cfg).Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	next := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case adminapi.IsProfile(r.URL.Path):
 			profiles.ServeHTTP(w, r)
@@ -48,7 +56,35 @@ func (s *server) adminHandler() http.Handler {
 			problem.Write(w, r, http.StatusNotFound, "NOT_FOUND", "NO_ROUTE",
 				"this port serves probes, metrics, profiles and the admin API, but no streams")
 		}
-	}))
+	})
+	return s.checkHost(forwarded.New(cfg).Handler(s.withConsole(console.APIs{Cluster: true}, next)))
+}
+
+// checkHost rejects unknown host names if clients need no credentials. Probes and metrics accept all names. The
+// check ignores X-Forwarded-Host, because a web page can send this header.
+func (s *server) checkHost(next http.Handler) http.Handler {
+	if s.credentials.clients.Required() {
+		return next
+	}
+	machine, _ := os.Hostname() // "" after an error
+	own := []string{machine, s.cfg.Peers.Host()}
+	for _, address := range []string{s.cfg.HTTP.PublicURL, "//" + s.cfg.Server.Addr, "//" + s.cfg.Server.AdminAddr} {
+		if u, err := url.Parse(address); err == nil {
+			own = append(own, u.Hostname())
+		}
+	}
+	hosts := auth.Hosts(slices.Clone(s.cfg.Server.AllowedHosts))
+	for _, name := range own {
+		hosts = append(hosts, strings.ToLower(strings.TrimSuffix(name, ".")))
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rejection := hosts.Check(r)
+		if rejection != nil && !adminapi.IsProbe(r.URL.Path) && r.URL.Path != wire.MetricsPath {
+			problem.Write(w, r, rejection.Status, "FORBIDDEN", rejection.Reason, rejection.Detail)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // routes returns the handler of a node that has started.

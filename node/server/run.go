@@ -15,6 +15,7 @@ import (
 	"mainstem/internal/resources"
 	"mainstem/internal/tracing"
 	"mainstem/node"
+	"mainstem/overview"
 	"mainstem/settings"
 	"mainstem/storage"
 )
@@ -132,6 +133,8 @@ func (s *server) openNode(data *node.Storage) (err error) {
 
 // serveNode passes all further requests to the node.
 func (s *server) serveNode() (err error) {
+	s.overview = overview.Open(s.overviewConfig())
+	s.opened.Push("overview", s.overview.Close)
 	if s.admin, err = adminapi.New(s.adminConfig()); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"mainstem/adminapi"
 	"mainstem/internal/closers"
 	"mainstem/node"
+	"mainstem/overview"
 	"mainstem/settings"
 )
 
@@ -25,8 +26,9 @@ type server struct {
 	credentials *credentials
 	ports       *ports
 	startup     *startup
-	node        *node.Node    // nil until it is open
-	admin       *adminapi.API // nil until the node is open
+	node        *node.Node          // nil until it is open
+	admin       *adminapi.API       // nil until the node is open
+	overview    *overview.Collector // nil until the node is open
 
 	opened closers.Stack
 }

@@ -46,6 +46,8 @@ func (s *startup) Opened(part string) {
 // finish passes all further requests to next.
 func (s *startup) finish(next http.Handler) { s.next.Store(&next) }
 
+func (s *startup) isFinished() bool { return s.next.Load() != nil }
+
 // progress describes the state of the start.
 func (s *startup) progress() string {
 	s.mu.Lock()

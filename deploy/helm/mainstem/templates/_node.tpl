@@ -79,6 +79,19 @@
 - name: DS_WEBHOOKS__KEY_ENCRYPTION_KEY_FILE
   value: /etc/mainstem/webhooks/{{ .Values.webhooks.keyEncryptionKey.key }}
 {{- end }}
+{{- if not (hasKey (dig "http" dict .Values.config) "allowed_hosts") }}
+{{- $name := include "mainstem.fullname" . }}
+{{- $namespace := .Release.Namespace }}
+{{- $peers := include "mainstem.peers" . }}
+{{- $hosts := list (printf "%s.%s" $name $namespace) (printf "%s-admin.%s" $name $namespace) }}
+{{- $hosts = concat $hosts (list (printf "*.%s" $peers) (printf "*.%s.%s" $peers $namespace)) }}
+{{- $hosts = append $hosts (printf "*.svc.%s" .Values.clusterDomain) }}
+{{- range .Values.ingress.hosts }}
+{{- $hosts = append $hosts .host }}
+{{- end }}
+- name: DS_HTTP__ALLOWED_HOSTS
+  value: {{ join "," $hosts | quote }}
+{{- end }}
 {{- include "mainstem.settings" (dict "prefix" "DS_" "settings" .Values.config) }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}

@@ -1,0 +1,10 @@
+// Package console serves the web console. The console runs in the browser and uses the public HTTP API.
+//
+//	index.html         the frame of all pages
+//	static/app.js      the list of pages, and the navigation
+//	static/pages       one file per page
+//	static/lib         requests, elements, formats and the live tail
+//	static/style.css   all styles
+//
+// The browser loads the files as they are. The package must not read streams or change the cluster.
+package console

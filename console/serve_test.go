@@ -1,0 +1,62 @@
+package console
+
+import (
+	"io/fs"
+	"net/http/httptest"
+	"path"
+	"strings"
+	"testing"
+
+	"mainstem/auth"
+)
+
+func serve(method, target, site string) *httptest.ResponseRecorder {
+	c := &Console{Clients: &auth.Authenticator{}, Addresses: func() (string, []string) {
+		return "10.0.0.1:4437", []string{"10.0.0.2:4437", "", "x; script-src *:1"}
+	}}
+	w, r := httptest.NewRecorder(), httptest.NewRequest(method, target, nil)
+	r.Header.Set("Sec-Fetch-Site", site)
+	c.ServeHTTP(w, r)
+	return w
+}
+
+func TestAllFilesTogetherAreSmall(t *testing.T) {
+	size := len(index)
+	err := fs.WalkDir(static, ".", func(name string, d fs.DirEntry, err error) error {
+		content, _ := static.ReadFile(name)
+		if size += len(content); !d.IsDir() && contentTypes[path.Ext(name)] == "" {
+			t.Errorf("%s has no content type", name)
+		}
+		return err
+	})
+	if err != nil || size >= 100_000 {
+		t.Fatalf("got %d bytes and %v, want less than 100 KB", size, err)
+	}
+}
+
+func TestOnlyOwnFilesAreServedToTheOwnOrigin(t *testing.T) {
+	for request, want := range map[[3]string]int{
+		{"GET", "/ui", "none"}:                  302,
+		{"GET", "/ui/", "cross-site"}:           200,
+		{"GET", "/ui/session", "same-origin"}:   200,
+		{"GET", "/ui/session", "same-site"}:     403,
+		{"GET", "/ui/app.js", "cross-site"}:     403,
+		{"POST", "/ui/session", ""}:             405,
+		{"GET", "/ui/pages", ""}:                404,
+		{"GET", "/ui/../index.html", ""}:        404,
+		{"GET", "/ui/runbooks/NoLeader.md", ""}: 200,
+	} {
+		if got := serve(request[0], request[1], request[2]).Code; got != want {
+			t.Errorf("%v: got %d, want %d", request, got, want)
+		}
+	}
+}
+
+func TestOtherNodesAreOnlyOfferedInTheSameNetwork(t *testing.T) {
+	for host, want := range map[string]string{"10.0.0.1:4437": "http://10.0.0.2:4437", "balancer.example": ""} {
+		got := serve("GET", "http://"+host+Path, "").Header().Get("Content-Security-Policy")
+		if !strings.Contains(got, "connect-src 'self' "+want+";") {
+			t.Errorf("%s: got %s, want the other nodes %q", host, got, want)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+// Requests to the server, and the credentials of this tab.
+import { toast } from "./dom.js"
+
+// session is the response of /ui/session. callers has the owner of each valid credential.
+export const session = { callers: [], other_nodes: [] }
+let preferred = location.origin
+
+const has = (caller, action) => caller.permissions.some((p) => p.actions.includes(action))
+export const isAdmin = () => session.callers.some((c) => has(c, "admin"))
+export const maySeeStatus = () => !session.auth_required || isAdmin()
+export const may = (action) =>
+  session.serves.streams && (!session.auth_required || session.callers.some((c) => has(c, action)))
+
+export async function loadSession() {
+  const tokens = [sessionStorage.getItem("key") ?? "", sessionStorage.getItem("admin")].filter((t) => t !== null)
+  const all = await Promise.all(tokens.map((token) => getJSON("/ui/session", { token })))
+  Object.assign(session, ...all, { callers: all.flatMap((s) => s.caller ?? []) })
+}
+
+// signIn stores a valid credential. The admin token cannot read streams, so a tab can have a key as well.
+export async function signIn(token) {
+  const { caller, error } = await getJSON("/ui/session", { token })
+  if (!caller) throw new Error(error)
+  sessionStorage.setItem(has(caller, "admin") && !has(caller, "read") ? "admin" : "key", token)
+  await loadSession()
+}
+
+function origins() {
+  const all = [location.origin, ...session.other_nodes], first = Math.max(0, all.indexOf(preferred))
+  return [...all.slice(first), ...all.slice(0, first)]
+}
+
+// request returns {headers, status, bytes}, or throws an error with the status and the reason. It repeats a
+// failed read on the other nodes. It never repeats a write.
+export async function request(path, { admin, token, signal, timeout = 15_000, ...options } = {}) {
+  if (/\/(\.|%2e){1,2}(\/|$)/i.test(path.split("?")[0])) throw new Error("A name cannot have the segment . or ..")
+  token ??= (admin && sessionStorage.getItem("admin")) || sessionStorage.getItem("key")
+  const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) }
+  let failure = new Error(`The node does not respond.${options.method ? " The change may have been made." : ""}`)
+  const own = path.startsWith("/v1/cluster/") // Changes of the cluster accept no other origin.
+  const candidates = options.method ? [own ? location.origin : preferred] : origins()
+  for (const origin of candidates) {
+    let response, bytes
+    try {
+      const limit = AbortSignal.any([signal ?? [], AbortSignal.timeout(timeout)].flat())
+      response = await fetch(origin + path, { ...options, headers, cache: "no-store", signal: limit })
+      bytes = new Uint8Array(await response.arrayBuffer())
+    } catch {
+      signal?.throwIfAborted()
+      continue
+    }
+    const { status } = response
+    if (response.ok) {
+      if (origin !== candidates[0]) {
+        preferred = origin
+        toast(`The console now uses ${origin}.`)
+      }
+      return { status, headers: response.headers, bytes }
+    }
+    const problem = await new Response(bytes).json().catch(() => ({}))
+    failure = new Error(problem.detail ?? problem.error?.message ?? `The server responded with status ${status}.`)
+    Object.assign(failure, { status, reason: problem.reason })
+    if (status < 500) break
+  }
+  throw failure
+}
+
+export const getText = async (path, options) => new TextDecoder().decode((await request(path, options)).bytes)
+export const getJSON = async (path, options) => JSON.parse(await getText(path, options))
+export const getCluster = (name) => getJSON(`/v1/cluster/${name}`, { admin: true })
+export const getStreams = (query) => getJSON(`/v1/streams?${new URLSearchParams(query)}`)
+
+// escapeName escapes what a user has typed. It does not change a name from the server.
+export const escapeName = (name) => name.replace(/[^\w\-.~:@!$&'()*+,;=/%]|%(?![\da-f]{2})/giu, encodeURIComponent)
+export const streamPath = (name) => `${session.base_path}/${escapeName(name)}`
+export const write = (method, name, headers, body) => request(streamPath(name), { method, headers, body })
+
+// listStreams continues after empty pages, which occur if the server skips many streams.
+export async function listStreams(query, signal) {
+  for (;;) {
+    const page = await getStreams(query)
+    if (!page.next || page.streams.length || page.prefixes || signal.aborted) return page
+    query = { ...query, after: page.next }
+  }
+}

@@ -1,0 +1,33 @@
+// These functions return undefined for a missing value.
+import { session, streamPath } from "./api.js"
+import { h } from "./dom.js"
+
+export const number = (n) => n?.toLocaleString("en", { maximumFractionDigits: Math.abs(n) < 100 ? 1 : 0 })
+export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`
+
+export function bytes(n) {
+  if (n == null) return
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(n, 1)) / 10))
+  return `${number(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`
+}
+
+export function duration(seconds) {
+  if (seconds == null) return
+  const [size, unit] = [[86400, "d"], [3600, "h"], [60, "min"], [1, "s"]].find(([s]) => seconds >= s) ?? [0.001, "ms"]
+  return `${number(seconds / size)} ${unit}`
+}
+
+export function relative(time) {
+  if (!time) return
+  const date = new Date(time), seconds = Math.round((date - Date.now()) / 1000)
+  const text = duration(Math.abs(seconds)).replace(/\.\d/, "")
+  return h("time", { datetime: date.toISOString(), title: date.toLocaleString() },
+    seconds === 0 ? "now" : seconds > 0 ? `in ${text}` : `${text} ago`)
+}
+
+// quote returns one word for a shell. Names and content types can contain quotes.
+export const quote = (text) => /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
+
+// curl returns a command. It never contains the key.
+export const curl = (name, options, query = "") => ["curl", session.auth_required && '-H "Authorization: Bearer $KEY"',
+  ...options, quote(location.origin + streamPath(name) + query)].filter(Boolean)

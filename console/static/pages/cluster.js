@@ -1,0 +1,61 @@
+import { getCluster, isAdmin, request } from "../lib/api.js"
+import { badge, body, button, card, confirmByName, dialog, go, h, heading, refill, snippet, table } from "../lib/dom.js"
+import { bytes, duration, number, quote, relative } from "../lib/format.js"
+
+// summary shows the sentence of `mainstem cluster status`, with its time in a line of its own.
+export const summary = ({ summary: s }) => h(`div.banner.${s.level}`,
+  h("strong", s.text.replace(/ \(for .*/, ".")), h("p", `Since ${new Date(s.since).toLocaleString()}`),
+  s.problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`)))
+
+export default async function cluster({ poll }) {
+  const nodes = h("div.stack"), more = h("div.columns")
+  await poll(async () => {
+    const [status, overview] = await Promise.all([getCluster("status"), getCluster("overview")])
+    refill(nodes, summary(status), card("Nodes", members(status, overview)))
+    refill(more, card("Timeline", table("Timeline", overview.events,
+      { Event: (e) => h("p", describe(e)), When: (e) => h("span.muted", relative(e.at)) })), addNode(overview))
+  })
+  return [heading("Cluster", "Each node stores all streams and accepts all requests.",
+    !isAdmin() && button("Sign in to manage", () => go("#/access"))), nodes, more]
+}
+
+const describe = (e) => [h("strong", e.node), " ", { started: "started", unreachable: "became unreachable",
+  reachable: "is reachable again", elected: `became the leader of term ${e.term}` }[e.kind]]
+
+const clockOffset = (s) => Math.abs(s) < 0.001 ? "Within 1 ms" : `${duration(Math.abs(s))} ${s < 0 ? "slow" : "fast"}`
+
+const members = (status, { clock_offsets_seconds: clocks }) => table("Nodes", status.members, {
+  Node: (m) => [h("div", h("strong", m.node_id)), h("small", m.http_addr)],
+  Role: (m) => !m.reachable ? badge("Unreachable", "critical") : m.damage ? badge("Damaged", "critical")
+    : m.leader ? badge("Leader", "accent") : badge(m.voter ? "Follower" : "Non-voter"),
+  Lag: (m) => `${number(m.lag)} ${m.lag === 1 ? "entry" : "entries"}`,
+  Disk: ({ disk }) => disk.total_bytes
+    ? [`${bytes(disk.free_bytes)} free `, disk.level !== "ok" && badge(disk.level, "warning")] : undefined,
+  Version: (m) => m.version,
+  Clock: ({ node_id: id }) => id === status.node_id ? h("span.muted", "Reference")
+    : Object.hasOwn(clocks, id) ? clockOffset(clocks[id]) : undefined,
+  Actions: isAdmin() && status.members.length > 1 && ((m) => h("div.row",
+    !m.leader && m.voter && m.reachable && button("Make leader", () => transfer(m.node_id), "plain", m.node_id),
+    button("Remove", () => remove(m.node_id), "plain", m.node_id))),
+})
+
+const change = (method, path, body) =>
+  request(`/v1/cluster/${path}`, { method, body, admin: true, timeout: 60_000 }).then(() => go())
+
+const transfer = (to) => dialog(`Make ${to} the leader`, h("p.muted", "Writes wait for a moment."), "Transfer",
+  () => change("POST", "transfer-leader", JSON.stringify({ to })))
+
+const remove = (id) => confirmByName("Remove", id, "The node leaves the cluster and stops.",
+  () => change("DELETE", `members/${encodeURIComponent(id)}`))
+
+function addNode({ join_address: address }) {
+  const show = (text, flags) => card("Add a node", body(h("p.muted", text),
+    flags && snippet(["mainstem serve --node-id NAME", ...flags, `--join ${quote(address)}`].join(" \\\n  "))))
+  if (!address) return show("This node accepts no other nodes. Use mainstem serve to run a cluster.")
+  if (address.startsWith("127.")) {
+    return show("Only nodes on the same machine can join. Replace NAME, and use free ports.",
+      ["--data-dir NAME --addr 127.0.0.1:4467", "--peer-addr 127.0.0.1:4468", "--gossip-addr 127.0.0.1:4469"])
+  }
+  return show("Run this command on the new machine. Replace NAME and HOST. All nodes need the same join token.",
+    ["--data-dir /var/lib/mainstem", "--peer-addr HOST:4438 --gossip-addr HOST:4439", "--join-token-file join-token"])
+}

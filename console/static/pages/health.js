@@ -1,0 +1,40 @@
+import { getCluster, getText } from "../lib/api.js"
+import { badge, body, button, card, fill, go, h, heading, snippet, table } from "../lib/dom.js"
+import { count } from "../lib/format.js"
+
+export default async function health() {
+  const { findings } = await getCluster("doctor")
+  const passed = findings.filter((f) => f.level === "ok")
+  const problems = findings.filter((f) => f.level === "warning" || f.level === "critical")
+  const unknown = [...Map.groupBy(findings.filter((f) => f.level === "unknown"), (f) => f.message)]
+  return [
+    heading("Health", `The doctor found ${count(problems.length, "problem")}.`, button("Check again", () => go())),
+    passed.length === findings.length && h("p.banner.ok", h("strong", "All checks have passed.")),
+    problems.map(finding),
+    unknown.length > 0 && card("Incomplete checks", table("Incomplete checks", unknown, {
+      Reason: ([reason]) => h("p", reason), Checks: ([, list]) => h("p.muted", list.map((f) => f.check).join(", ")),
+    })),
+    passed.length > 0 && card("Passed checks", table("Passed checks", passed,
+      { Check: (f) => f.check, Result: (f) => h("p.muted", f.message), State: () => badge("OK", "ok") })),
+  ]
+}
+
+const finding = (f) => card([badge(f.level, f.level), " ", f.check], body(h("p", f.message),
+  h("dl.facts", h("dt", "Risk"), h("dd", inline(f.risk ?? "")), h("dt", "Fix"), h("dd", inline(f.fix ?? ""))),
+  f.runbook && runbook(f.runbook)))
+
+function runbook(name) {
+  const content = h("div.stack")
+  const ontoggle = async () =>
+    fill(content, await getText(`/ui/runbooks/${name}.md`).then(markdown, (error) => error.message))
+  return h("details", { ontoggle }, h("summary", `Runbook ${name}`), content)
+}
+
+// markdown supports what the runbooks use. A link becomes its text.
+const markdown = (text) => text.replace(/^# .*/, "").split(/^ *```.*\n/m).map((part, i) => i % 2
+  ? snippet(part.trimEnd())
+  : part.trim().split(/\n\n+/).map((block) => block.startsWith("#") ? h("h3", block.replace(/^#+ /, ""))
+    : h("p.prose", inline(block.replace(/\n(?!\d+\. |[-|]) */g, " ")))))
+
+const inline = (text) => text.replace(/\[([^\]]+)\]\([^)]+\)|\*\*/g, "$1").split("`")
+  .map((part, i) => i % 2 ? h("code", part) : part)

@@ -1,0 +1,133 @@
+import { escapeName, getStreams, listStreams, may, request, streamPath, write } from "../lib/api.js"
+import {
+  body, button, card, choice, confirmByName, dialog, empty, facts, field, fill, form, go, h, heading, refill, snippet,
+  streamLink, table,
+} from "../lib/dom.js"
+import { bytes, curl, duration, quote, relative } from "../lib/format.js"
+import { isJSON } from "../lib/messages.js"
+import { Tail } from "../lib/tail.js"
+import { breadcrumbs, deleteStream, stateBadge } from "./streams.js"
+import { subscriptionState } from "./subscriptions.js"
+
+const DOWNLOAD_BYTES_MAX = 256 << 20
+
+export default async function stream({ argument, signal, poll }) {
+  let s = await getStreams({ name: argument }), selected = "Settings", forks
+  const can = (action) => s.actions.includes(action)
+  const subtitle = h("span"), details = h("div")
+  const tabs = {
+    Settings: () => settings(s),
+    Forks: () => (forks ??= forkList(s, signal)),
+    Producers: s.producers && (() => producers(s)),
+    Subscriptions: s.subscriptions && (() => subscriptions(s)),
+  }
+  const show = (tab) => refill(details, tabs[(selected = tab)]())
+  await poll(async () => {
+    s = await getStreams({ name: s.name })
+    fill(subtitle, `${s.content_type} · ${bytes(s.size_bytes)}`,
+      s.last_write_at && [" · last write ", relative(s.last_write_at)])
+    show(selected)
+  })
+  const tail = new Tail(s, signal)
+  return [
+    heading(breadcrumbs(s.name), subtitle,
+      button("Download", () => download(s, signal)),
+      may("create") && button("Fork", () => fork(s)),
+      can("delete") && !s.compact && button("Trim", () => trim(s)),
+      can("close") && !s.closed && button("Close", () => close(s)),
+      can("delete") && button("Delete", () => deleteStream(s.name), "danger")),
+    can("append") && !s.closed ? h("div.split", tail.element, appendForm(s)) : tail.element,
+    h("div.card", h("div.bar", choice("Details", Object.keys(tabs).filter((tab) => tabs[tab]), show)), details),
+  ]
+}
+
+function appendForm({ name, content_type: type }) {
+  const command = h("div"), result = h("small", { role: "status" }, "or Ctrl+Enter")
+  const oninput = () => fill(command, snippet(
+    curl(name, [`-H ${quote(`Content-Type: ${type}`)}`, `--data-raw ${quote(input.value)}`]).join(" \\\n  ")))
+  const onkeydown = (e) => e.key === "Enter" && (e.ctrlKey || e.metaKey) && input.form.requestSubmit()
+  const input = h("textarea", { rows: 6, required: true, spellcheck: "false", oninput, onkeydown },
+    isJSON(type) ? '{"text": "Hello"}' : "Hello\n")
+  oninput()
+  return card("Append", body(form(h("label", "Message", input), [h("button.primary", "Append"), result], async () => {
+    const start = performance.now()
+    await write("POST", name, { "Content-Type": type }, input.value)
+    fill(result, `Stored in ${duration((performance.now() - start) / 1000)}`)
+  })), body(h("small", "The same request with curl"), command))
+}
+
+const settings = (s) => facts({
+  State: stateBadge(s),
+  Created: relative(s.created_at),
+  Tail: h("code", s.next_offset),
+  "Earliest offset": s.earliest_offset && h("code", s.earliest_offset),
+  "Forked from": s.forked_from && streamLink(s.forked_from),
+  TTL: duration(s.ttl_seconds) ?? relative(s.expires_at) ?? "None",
+  "Writer lease": duration(s.lease_seconds) ?? "None",
+  Retention: [bytes(s.retention_bytes), duration(s.retention_age_seconds)].filter(Boolean).join(", ") || "Unlimited",
+  Compaction: s.compact,
+})
+
+const truncated = (more) => more && h("p.bar.muted", "The list shows only the first entries.")
+
+const producers = (s) => s.producers.length
+  ? [table("Producers", s.producers,
+    { Producer: (p) => h("p", p.id), Epoch: (p) => p.epoch, "Last sequence number": (p) => p.last_seq }),
+  truncated(s.more_producers)]
+  : empty("No producers", "Writers that send Producer-Id appear here.")
+
+const subscriptions = (s) => s.subscriptions.length
+  ? [table("Subscriptions", s.subscriptions, { Subscription: (l) => h("p", l.id), State: subscriptionState,
+    Lag: (l) => bytes(l.lag_bytes), Acknowledged: (l) => h("code", l.acked_offset) }), truncated(s.more_subscriptions)]
+  : empty("No subscriptions", "A subscription wakes a worker when this stream has new data.")
+
+// forkList searches only on request, because the server must read the list of all streams.
+function forkList(s, signal) {
+  const list = h("div", empty("Searching for forks")), found = []
+  const load = async (after) => {
+    const page = s.has_forks ? await listStreams({ forked_from: s.name, after }, signal) : { streams: [] }
+    found.push(...page.streams)
+    fill(list, found.length ? table("Forks", found, { Fork: (f) => streamLink(f.name), State: stateBadge,
+      Size: (f) => bytes(f.size_bytes), Created: (f) => relative(f.created_at) })
+      : empty("No forks", "A fork is a new stream that begins with the data of this one."),
+    page.next && h("div.bar", button("Search for more", () => load(page.next))))
+  }
+  load("").catch((error) => fill(list, empty("The search failed", error.message)))
+  return list
+}
+
+const fork = (s) => dialog(`Fork ${s.name}`, [
+  field("Name of the fork", { name: "name", value: `${s.name}-fork`, required: true }),
+  field("Offset", { name: "offset" }, "Optional. The fork has the data before this offset, or else all data."),
+], "Fork", async ({ name, offset }) => {
+  await write("PUT", name, { "Content-Type": s.content_type, "Stream-Forked-From": streamPath(s.name),
+    ...(offset && { "Stream-Fork-Offset": offset }) })
+  go(`#/stream/${escapeName(name)}`)
+})
+
+const close = (s) => confirmByName("Close", s.name, "The stream never accepts appends again. Its data remains.",
+  () => write("POST", s.name, { "Stream-Closed": "true" }).then(() => go()))
+
+const trim = (s) => confirmByName("Trim", s.name, "All data before the offset is deleted.",
+  ({ offset }) => write("PATCH", s.name, { "Stream-Earliest-Offset": offset }).then(() => go()),
+  field("Offset", { name: "offset", required: true }, `The tail is ${s.next_offset}.`))
+
+// download saves the data as one file. The arrays of a JSON stream become one array.
+async function download(s, signal) {
+  const json = isJSON(s.content_type), parts = []
+  for (let offset = "-1", size = 0; ;) {
+    if (Math.max(size, s.size_bytes) > DOWNLOAD_BYTES_MAX) {
+      throw new Error(`The stream is larger than ${bytes(DOWNLOAD_BYTES_MAX)}. Use mainstem stream read.`)
+    }
+    const response = await request(`${streamPath(s.name)}?${new URLSearchParams({ offset })}`, { signal })
+    const data = json ? response.bytes.subarray(1, response.bytes.lastIndexOf("]".charCodeAt(0))) : response.bytes
+    if (data.length) parts.push(json && size ? "," : "", data)
+    size += data.length
+    offset = response.headers.get("Stream-Next-Offset")
+    if (response.headers.has("Stream-Up-To-Date")) break
+  }
+  // A blob has the origin of the console. With the type of the stream, it could run scripts.
+  const href = URL.createObjectURL(new Blob(json ? ["[", ...parts, "]"] : parts, { type: "application/octet-stream" }))
+  h("a", { href, download: s.name + (json ? ".json" : s.content_type.startsWith("text/") ? ".txt" : ".bin") }).click()
+  setTimeout(() => URL.revokeObjectURL(href), 60_000)
+}

@@ -1,0 +1,29 @@
+import { getJSON, request, session } from "../lib/api.js"
+import { badge, button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
+import { count, relative } from "../lib/format.js"
+
+export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical") : badge("Active", "ok")
+
+export default async function subscriptions({ argument: after, poll }) {
+  const list = h("div.card"), root = `${session.base_path}/__ds/subscriptions`
+  const send = (method, s, action = "") =>
+    request(`${root}/${encodeURIComponent(s.id)}${action}`, { method, admin: true })
+  const wake = (s) => send("POST", s, "/wake").then(() => toast(`A new wake of ${s.id} starts.`))
+  const remove = (s) => confirmByName("Delete", s.id, "The subscription and its positions are deleted.",
+    () => send("DELETE", s).then(() => go()))
+  await poll(async () => {
+    const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: true })
+    refill(list, page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
+      Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`))],
+      State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`))],
+      Lag: (s) => s.pending_streams
+        ? [h("div", count(s.pending_streams, "stream")), h("small", "began ", relative(s.pending_since))] : "None",
+      "Last error": (s) => s.last_error && [h("p", s.last_error), h("small", count(s.retries, "attempt"))],
+      "Next retry": (s) => relative(s.next_attempt_at),
+      Actions: (s) => h("div.row", s.can_wake && button("Wake", () => wake(s), "plain", s.id),
+        button("Delete", () => remove(s), "plain", s.id)),
+    }) : empty("No subscriptions", "Applications create subscriptions with the HTTP API. They appear here."),
+    page.next && h("p.bar", h("a", { href: `#/subscriptions/${page.next}` }, "Next page")))
+  })
+  return [heading("Subscriptions", "A subscription wakes a webhook or a worker when streams have new data."), list]
+}

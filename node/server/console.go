@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"mainstem/console"
+)
+
+// withConsole serves the console in front of next. Streams have priority if their path overlaps it.
+func (s *server) withConsole(apis console.APIs, next http.Handler) http.Handler {
+	overlaps := func(path string) bool { return strings.HasPrefix(path+"/", console.Path) }
+	if !s.cfg.Server.Console || overlaps(s.cfg.HTTP.BasePath) || slices.ContainsFunc(s.cfg.HTTP.Aliases, overlaps) {
+		return next
+	}
+	c := &console.Console{NodeID: s.cfg.Cluster.NodeID, Version: s.version, BasePath: s.cfg.HTTP.BasePath,
+		APIs: apis, Clients: s.credentials.clients, Addresses: s.clientAddresses}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !console.Serves(r):
+			next.ServeHTTP(w, r)
+		case s.startup.isFinished():
+			c.ServeHTTP(w, r)
+		default:
+			s.startup.ServeHTTP(w, r)
+		}
+	})
+}
+
+func (s *server) clientAddresses() (own string, others []string) {
+	for _, m := range s.node.Cluster.Status(context.Background()).Members {
+		if m.NodeID == s.cfg.Cluster.NodeID {
+			own = m.HTTPAddr
+		} else {
+			others = append(others, m.HTTPAddr)
+		}
+	}
+	return own, others
+}
+
+// describe responds to the overview of another member, which can ask before this node has started.
+func (s *server) describe(ctx context.Context, topic string) ([]byte, error) {
+	if !s.startup.isFinished() {
+		return nil, errors.New("the node is starting")
+	}
+	return s.overview.Describe(ctx, topic)
+}
