@@ -22,7 +22,7 @@ func newClusterCommand(in Invocation) *cobra.Command {
 	}
 	n.addFlags(cmd)
 	cmd.AddCommand(n.withWatch(in, n.statusCommand()), n.joinCommand(), n.removeCommand(), n.scaleDownCommand(),
-		n.transferCommand(), newTokenCommand(in))
+		n.transferCommand(), n.overviewCommand(), newTokenCommand(in))
 	return cmd
 }
 

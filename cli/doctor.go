@@ -21,10 +21,11 @@ const doctorDiskTest = 3 * time.Second // time in which the doctor measures a di
 // doctorCommand holds the flags of `mainstem doctor`.
 type doctorCommand struct {
 	memberCollector
-	dirs   []string
-	json   bool
-	failOn string
-	out    io.Writer
+	dirs     []string
+	json     bool
+	onServer bool
+	failOn   string
+	out      io.Writer
 }
 
 func newDoctorCommand(in Invocation) *cobra.Command {
@@ -50,6 +51,9 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 	cmd.Flags().StringSliceVar(&d.dirs, "data-dir", nil,
 		"data `DIRECTORY` on this machine; the command checks its free space and its state, "+
 			"and measures the disk for 3 s")
+	cmd.Flags().BoolVar(&d.onServer, "on-server", false,
+		"let the first node of --url run the checks; use it if this machine cannot reach all members")
+	cmd.MarkFlagsMutuallyExclusive("on-server", "data-dir")
 	cmd.Flags().BoolVar(&d.json, "json", false, "print the findings as JSON")
 	cmd.Flags().StringVar(&d.failOn, "fail-on", string(doctor.Warning),
 		"lowest `LEVEL` with the exit code 1: warning or critical")
@@ -60,12 +64,10 @@ func (d *doctorCommand) run(ctx context.Context) error {
 	if d.failOn != string(doctor.Warning) && d.failOn != string(doctor.Critical) {
 		return fmt.Errorf("--fail-on %q: use warning or critical", d.failOn)
 	}
-	d.dataDirs = append(d.dataDirs, d.dirs...)
-	x := doctor.Examination{At: time.Now(), Members: d.collect(ctx), TokenVariable: wire.TokenVariable}
-	for _, path := range d.dirs {
-		x.Directories = append(x.Directories, checkDir(ctx, path))
+	findings, err := d.examine(ctx)
+	if err != nil {
+		return err
 	}
-	findings := x.Findings()
 	if err := d.print(findings); err != nil {
 		return err
 	}
@@ -75,6 +77,20 @@ func (d *doctorCommand) run(ctx context.Context) error {
 			count(findings, doctor.Critical), count(findings, doctor.Warning), count(findings, doctor.Unknown))
 	}
 	return nil
+}
+
+func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
+	if d.onServer {
+		var report doctor.Report
+		err := d.getJSON(ctx, d.urls[0], wire.DoctorPath, &report)
+		return report.Findings, err
+	}
+	d.dataDirs = append(d.dataDirs, d.dirs...)
+	x := doctor.Examination{At: time.Now(), Members: d.collect(ctx), TokenVariable: wire.TokenVariable}
+	for _, path := range d.dirs {
+		x.Directories = append(x.Directories, checkDir(ctx, path))
+	}
+	return x.Findings(), nil
 }
 
 func count(findings []doctor.Finding, l doctor.Level) (n int) {
@@ -90,7 +106,7 @@ func (d *doctorCommand) print(findings []doctor.Finding) error {
 	if d.json {
 		e := json.NewEncoder(d.out)
 		e.SetIndent("", "  ")
-		return e.Encode(map[string]any{"level": doctor.MaxLevel(findings), "findings": findings})
+		return e.Encode(doctor.NewReport(findings))
 	}
 	for _, f := range joinUnknown(findings) {
 		fmt.Fprintf(d.out, "%-8s  %s: %s\n", f.Level, f.Check, f.Message)

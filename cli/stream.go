@@ -95,7 +95,8 @@ func newStreamCommand(in Invocation) *cobra.Command {
 	s.addFlags(cmd)
 	s.addJSONFlag(cmd)
 	cmd.AddCommand(s.createCommand(), s.appendCommand(), s.readCommand(), s.tailCommand(), s.listCommand(),
-		s.showCommand(), s.forkCommand(), s.closeCommand(), s.deleteCommand(), s.trimCommand(), s.eraseCommand())
+		s.showCommand(), s.forkCommand(), s.closeCommand(), s.deleteCommand(), s.trimCommand(), s.eraseCommand(),
+		s.producersCommand())
 	s.completeNames(cmd.Commands())
 	return cmd
 }

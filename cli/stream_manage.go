@@ -124,3 +124,27 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 		}),
 	}
 }
+
+func (s *streamCommands) producersCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "producers NAME", Short: "List the producers of a stream (Mainstem only)", Args: argCount(1, 1),
+		RunE: s.withReader(func(ctx context.Context, c *client.Client, args []string) error {
+			list, err := c.Producers(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			if s.json {
+				return json.NewEncoder(s.out).Encode(list)
+			}
+			w := newTable(s.out)
+			fmt.Fprintln(w, "ID\tEPOCH\tLAST SEQUENCE")
+			for _, p := range list.Producers {
+				fmt.Fprintf(w, "%q\t%d\t%d\n", p.ID, p.Epoch, p.LastSeq)
+			}
+			if list.More {
+				fmt.Fprintln(w, "The stream has more producers.")
+			}
+			return w.Flush()
+		}),
+	}
+}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -55,33 +56,60 @@ func (c *Client) listPage(ctx context.Context, prefix, after string, limit int) 
 	if limit > 0 {
 		query.Set("limit", strconv.Itoa(limit))
 	}
-	targets, err := c.listURLs()
-	if err != nil {
-		return page{}, err
-	}
 	var p page
-	for _, target := range targets {
-		if p, err = c.getPage(ctx, target+"?"+query.Encode(), after); !isStatus(err, http.StatusNotFound) {
-			return p, err
-		}
-	}
-	return page{}, fmt.Errorf("%s does not list streams; only Mainstem does: %w", targets[0], err)
-}
-
-func (c *Client) getPage(ctx context.Context, target, after string) (page, error) {
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: true})
-	if err != nil {
+	if err := c.getListing(ctx, query, &p); err != nil {
 		return page{}, err
-	}
-	defer res.Body.Close()
-	var p page
-	if err := json.NewDecoder(res.Body).Decode(&p); err != nil {
-		return page{}, fmt.Errorf("read the list of streams: %w", err)
 	}
 	if p.Next != "" && p.Next == after {
 		return page{}, fmt.Errorf("the list of streams does not continue after %q", after)
 	}
 	return p, nil
+}
+
+// ProducerList has the first producers of a stream, sorted by ID.
+type ProducerList struct {
+	Producers []struct {
+		ID      string `json:"id"`
+		Epoch   uint64 `json:"epoch"`
+		LastSeq uint64 `json:"last_seq"`
+	} `json:"producers"`
+	More bool `json:"more_producers"`
+}
+
+// Producers returns the producers of a stream. Only Mainstem supports it.
+func (c *Client) Producers(ctx context.Context, name string) (list ProducerList, err error) {
+	if err = c.getListing(ctx, url.Values{"name": {name}}, &list); err == nil && list.Producers == nil {
+		err = fmt.Errorf("the server does not show the producers of %s; use a key with the scope append", name)
+	}
+	return list, err
+}
+
+// getListing decodes a response of the list endpoint.
+func (c *Client) getListing(ctx context.Context, query url.Values, into any) error {
+	targets, err := c.listURLs()
+	if err != nil {
+		return err
+	}
+	for _, target := range targets {
+		err = c.getJSON(ctx, target+"?"+query.Encode(), into)
+		var e *Error
+		if !errors.As(err, &e) || e.Status != http.StatusNotFound || query.Has("name") && e.Reason != "NO_ROUTE" {
+			return err
+		}
+	}
+	return fmt.Errorf("%s does not list streams; only Mainstem does: %w", targets[0], err)
+}
+
+func (c *Client) getJSON(ctx context.Context, target string, into any) error {
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: true})
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	if err := json.NewDecoder(res.Body).Decode(into); err != nil {
+		return fmt.Errorf("read the list of streams: %w", err)
+	}
+	return nil
 }
 
 // listURLs returns the possible URLs of the list endpoint, /v1/streams. If the base URL ends with the
