@@ -60,6 +60,7 @@ test: build ## run the tests of all packages and the end-to-end tests; installs 
 battery: build ## run the end-to-end tests with the binary
 	test/setup.sh
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v ./test ./test/harness
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v -run '^TestConsole' ./test/apps
 
 # Uses a new mount namespace if possible, so that the disks of the tests disappear even if the run is killed.
 define chaos
@@ -70,7 +71,7 @@ endef
 
 test-faults: build ## run attacks, faults, and applications during faults, each for a short time
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -p 1 -v ./test/attack ./test/apps
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -p 1 -v -skip '^TestConsole' ./test/attack ./test/apps
 	$(call chaos,slice,10m)
 
 chaos: build ## run the fault tests (25 minutes); MAINSTEM_CHAOS_SEED=NUMBER repeats a run

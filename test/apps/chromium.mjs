@@ -1,6 +1,6 @@
 import { chromium } from "playwright-core"
 
-const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, handleSIGTERM: false })
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, handleSIGTERM: false })
 process.on("SIGTERM", () => browser.close().finally(() => process.exit()))
 
 // openPage opens a page that shares no connections with other pages. The Go test limits the time.

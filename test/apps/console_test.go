@@ -1,0 +1,133 @@
+package apps
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sync/errgroup"
+
+	"mainstem/test/harness"
+)
+
+// startConsole runs a script of the directory console against a cluster.
+func startConsole(t *testing.T, script string, c *harness.Cluster, env ...string) program {
+	t.Helper()
+	env = append(env, "NODES="+strings.Join(c.URLs(), ","), "MAINSTEM="+harness.Binary(t), "SCRATCH="+t.TempDir(),
+		"TOKEN_FILE="+filepath.Join(c.Nodes[0].Dir, harness.AdminTokenFile))
+	return startWithChromium(t, env, filepath.Join("console", script))
+}
+
+// waitPassed waits for the end of a script, and logs its measurements.
+func (p program) waitPassed(t *testing.T) {
+	t.Helper()
+	if code, err := p.Wait(4 * stepTimeout); code != 0 || err != nil {
+		t.Fatalf("exit code %d, %v", code, err)
+	}
+	p.waitOutput(t, "passed")
+	t.Log(harness.LogTail(p.logPath, 10))
+}
+
+func TestConsoleCreatesAndTailsStreams(t *testing.T) {
+	harness.Require(t)
+	startConsole(t, "streams.mjs", harness.StartCluster(t, 1)).waitPassed(t)
+}
+
+func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
+	harness.Require(t)
+	t.Setenv("DS_CLUSTER__ADMIN_TOKEN", "the-admin-token-of-this-test")
+	c := harness.StartCluster(t, 3, "--webhooks-allow", "127.0.0.0/8")
+	p := startConsole(t, "cluster.mjs", c)
+	for _, step := range []string{"the history is recorded", "the pages are checked", "kill the first node"} {
+		p.waitOutput(t, step)
+	}
+	c.Nodes[0].Kill()
+	p.waitPassed(t)
+}
+
+func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
+	harness.Require(t)
+	operator, path := harness.FreeAddr(t), filepath.Join(t.TempDir(), "keys.toml")
+	env := []string{"OPERATOR=http://" + operator}
+	var file []byte
+	for _, k := range [][3]string{{"reader", "read", "chat/**"}, {"writer", "create,append", "**"}} {
+		var key strings.Builder
+		cmd := exec.Command(harness.Binary(t), "auth", "new-key", "--name", k[0], "--scopes", k[1], "--streams", k[2])
+		cmd.Stderr = &key
+		entry, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err, key.String())
+		}
+		file, env = append(file, entry...), append(env, strings.ToUpper(k[0])+"="+strings.TrimSpace(key.String()))
+	}
+	if err := os.WriteFile(path, file, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := harness.StartCluster(t, 1, "--auth-keys", path, "--admin-addr", operator)
+	startConsole(t, "access.mjs", c, env...).waitPassed(t)
+}
+
+// With MAINSTEM_SOAK, the test has a million streams, follows 10,000 messages per second for one minute, and
+// checks times.
+func TestConsoleUnderLoad(t *testing.T) {
+	harness.Require(t)
+	const folders, writers = 10, 200
+	streams, seconds := 2000, 2
+	if os.Getenv("MAINSTEM_SOAK") != "" {
+		streams, seconds = 1_000_000, 60
+	}
+	c := harness.StartCluster(t, 1)
+	var g errgroup.Group
+	for writer := range writers {
+		g.Go(func() error {
+			client := c.Nodes[0].Client()
+			defer client.CloseIdle()
+			for i := writer; i < streams; i += writers {
+				a, err := client.Create(fmt.Sprintf("tenant-%d/%07d", i%folders, i), nil, "")
+				if err != nil || a.Status != http.StatusCreated {
+					return fmt.Errorf("create stream %d: got %s, %v", i, a, err)
+				}
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	startConsole(t, "load.mjs", c, fmt.Sprint("STREAMS=", streams), fmt.Sprint("DURATION=", seconds)).waitPassed(t)
+}
+
+func TestConsoleIsOptionalAndHostsAreChecked(t *testing.T) {
+	harness.Require(t)
+	operator := harness.FreeAddr(t)
+	clients := harness.StartCluster(t, 1, "--console=false", "--allowed-hosts", "a.example", "--admin-addr", operator,
+		"--public-url", "https://b.example").Nodes[0].Addr
+	for _, c := range []struct {
+		target, host string
+		want         int
+	}{
+		{clients + "/", "localhost", 404},
+		{clients + "/ui/", "localhost", 404},
+		{operator + "/ui/session", "localhost", 404},
+		{clients + "/v1/streams", "a.example:8080", 200},
+		{clients + "/v1/streams", "b.example", 200},
+		{clients + "/v1/streams", "evil.example", 403},
+		{operator + "/v1/cluster/overview", "evil.example", 403},
+		{clients + "/readyz", "evil.example", 200},
+		{operator + "/metrics", "evil.example", 200},
+	} {
+		r, _ := http.NewRequest(http.MethodGet, "http://"+c.target, nil)
+		r.Host, r.Header = c.host, harness.Headers("Accept", "text/html", "X-Forwarded-Host", "localhost")
+		res, err := http.DefaultTransport.RoundTrip(r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if res.Body.Close(); res.StatusCode != c.want {
+			t.Errorf("%s as %s: got %d, want %d", c.target, c.host, res.StatusCode, c.want)
+		}
+	}
+}
