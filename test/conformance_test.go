@@ -38,13 +38,13 @@ type conformanceReport struct {
 }
 
 func TestConformanceSingleNode(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Parallel(t, harness.Conformance)
 	c := harness.StartCluster(t, 1, suiteArgs...)
 	runConformanceTests(t, c.Nodes[0].URL())
 }
 
 func TestConformanceFollower(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Parallel(t, harness.Conformance)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]
 	runConformanceTests(t, follower.URL())
@@ -55,7 +55,7 @@ func TestConformanceFollower(t *testing.T) {
 }
 
 func TestConformanceRoundRobin(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Parallel(t, harness.Conformance)
 	c := harness.StartCluster(t, 3, suiteArgs...)
 	proxy := harness.StartProxy(t, c.URLs())
 	runConformanceTests(t, proxy.URL)

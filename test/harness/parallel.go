@@ -14,6 +14,8 @@ const (
 	Waiting Group = iota
 	// Busy tests use all processors, but do not depend on how fast the nodes are.
 	Busy
+	// Conformance tests mostly wait, but each case of the npm suite has a limit of five seconds.
+	Conformance
 )
 
 // runningMax is the number of tests of a group that run at the same time. It suits two processors.
