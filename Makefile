@@ -56,11 +56,14 @@ test: build ## run the tests of all packages and the end-to-end tests; installs 
 	@$(GO) test -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./cmd/mainstem ./test/sim $(PRODUCT)
 	$(MAKE) --no-print-directory battery
 
+# These end-to-end tests are slow and must run alone. make test-faults runs them.
+DISK_FAULTS := ^Test(InstallSnapshot|ScrubFindsDamage|FullDisks|OneFullDisk)$$
+
 # harness.Parallel limits how many tests run at the same time.
 battery: build ## run the end-to-end tests with the binary
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v ./test ./test/harness
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v -run '^TestConsole' ./test/apps
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -skip '$(DISK_FAULTS)' ./test ./test/harness
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/apps
 
 # Uses a new mount namespace if possible, so that the disks of the tests disappear even if the run is killed.
 define chaos
@@ -69,9 +72,10 @@ define chaos
 	  env MAINSTEM_CHAOS=$(1) $(GO) test -count=1 -timeout $(2) -v ./test/chaos
 endef
 
-test-faults: build ## run attacks, faults, and applications during faults, each for a short time
+test-faults: build ## run attacks, and faults of disks, networks and machines, each for a short time
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -p 1 -v -skip '^TestConsole' ./test/attack ./test/apps
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -v -run '$(DISK_FAULTS)' ./test
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/attack
 	$(call chaos,slice,10m)
 
 chaos: build ## run the fault tests (25 minutes); MAINSTEM_CHAOS_SEED=NUMBER repeats a run
