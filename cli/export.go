@@ -147,7 +147,7 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) error {
 			started = true
 			e.file.beginStream(exportedStream(info, time.Now()))
 		}
-		if err == nil && info.Compact != "" && bytes.HasPrefix(chunk.Data, []byte(`[{"headers":{"control":`)) {
+		if err == nil && info.Compact != "" && beginsWithReset(chunk) {
 			err = errors.New("the export took longer than compaction.delete_retention; raise it, and export again")
 		}
 		if err == nil {
@@ -163,4 +163,10 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) error {
 	e.file.endStream(closed)
 	e.messages += e.file.totals.Messages
 	return e.file.err
+}
+
+// beginsWithReset reports whether a chunk of a compacted stream begins with a reset. The server sends
+// one if it has discarded delete messages that this reader has not received.
+func beginsWithReset(chunk client.Chunk) bool {
+	return bytes.HasPrefix(chunk.Data, []byte(`[{"headers":{"control":`))
 }

@@ -175,6 +175,9 @@ func exportedStream(info client.Info, now time.Time) exportStream {
 	if info.ExpiresAt != "" {
 		s.Config.ExpiresAt = &info.ExpiresAt
 	}
+	if info.LastWriteAt != "" {
+		s.UpdatedAt = &info.LastWriteAt
+	}
 	s.Name, s.Path = unescapeName(info.Name)
 	return s
 }

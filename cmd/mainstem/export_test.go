@@ -216,3 +216,11 @@ func TestFailedImportLeavesNoIncompleteStream(t *testing.T) {
 		t.Errorf("two files in one: exit %d, %s", code, notes)
 	}
 }
+
+func TestExportContainsTheLastWrite(t *testing.T) {
+	_, base := dev(t)
+	must(t, base, "", "created", "create", "s", "a")
+	if out, notes, _ := tool(t, base, "", "export"); !strings.Contains(out, `"updated_at":"2`) {
+		t.Fatalf("got %s%s", out, notes)
+	}
+}
