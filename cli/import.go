@@ -51,7 +51,8 @@ func newImportCommand(in Invocation) *cobra.Command {
 			"written. The streams get new offsets. The import needs the permissions to create and append, and to " +
 			"delete for --on-conflict replace.\n\n" +
 			"If a stream of a file cannot be imported completely, the command deletes it and fails. You can then " +
-			"repeat the import with --on-conflict skip.\n\n" +
+			"repeat the import with --on-conflict skip. The command skips a stream if its expiry time has passed, " +
+			"or if its TTL has passed since the export.\n\n" +
 			serverImportHelp + exitCodeHelp,
 		Example: "  mainstem import --input streams.json\n" +
 			"  zcat rooms.json.gz | mainstem import --on-conflict replace\n" +
@@ -216,7 +217,7 @@ func (s *exportStream) createOptions(now time.Time) (o client.CreateOptions, exp
 		o.ExpiresAt = expires
 	case *s.Config.TTL == 0:
 		expires = now
-	default: // The expiry time moves with each read.
+	default: // The new stream gets only the TTL. expires still decides whether the import skips it.
 		o.TTL = migrate.Seconds(*s.Config.TTL)
 	}
 	return o, expires, nil

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,7 @@ import (
 const (
 	fromTokenVariable = "STREAM_FROM_TOKEN"
 	importParallelMax = 64
+	byteOrderMark     = "\uFEFF"
 )
 
 const serverImportHelp = "With --from, the command copies streams from another server of the protocol to Mainstem. " +
@@ -60,17 +62,27 @@ func (s *serverImport) checkArgs(cmd *cobra.Command, names []string) error {
 				return fmt.Errorf("--%s needs a source; add --from URL", flag)
 			}
 		}
+		if len(names) == 1 && fileExists(names[0]) {
+			return fmt.Errorf("%[1]s is a file; use --input %[1]s", names[0])
+		}
 		return noArgs(cmd, names)
 	}
 	switch {
 	case strings.ContainsAny(s.from, "@?"): // Messages and the file of --resume contain the URL.
 		return errors.New("--from must not contain credentials or a query; use --from-token")
+	case fileExists(s.from):
+		return fmt.Errorf("--from needs a URL, but %[1]s is a file; use --input %[1]s", s.from)
 	case s.parallel < 1 || s.parallel > importParallelMax:
 		return fmt.Errorf("--parallel %d: use 1 to %d", s.parallel, importParallelMax)
 	case s.prefix != "" && (len(names) > 0 || s.namesFile != ""):
 		return errors.New("use --prefix or names of streams, not both")
 	}
 	return nil
+}
+
+func fileExists(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
 }
 
 func (s *serverImport) run(ctx context.Context, names []string, onConflict conflictPolicy) (err error) {
@@ -90,18 +102,43 @@ func (s *serverImport) run(ctx context.Context, names []string, onConflict confl
 	if cfg.Target, err = s.connect(ctx); err != nil {
 		return err
 	}
+	if err := s.checkTarget(from); err != nil {
+		return err
+	}
 	if cfg.Positions, err = migrate.OpenPositions(s.resumeFile, from); err != nil {
 		return fmt.Errorf("--resume: %w", err)
 	}
 	status, err := migrate.Run(ctx, cfg)
 	s.show(status)
 	switch {
+	case status.Missing > 0 && len(names) == 1 && fileExists(names[0]):
+		s.note("%[1]s is a file; to copy the streams that it names, use --names %[1]s", names[0])
 	case err == nil && s.follow:
 		s.note("to complete the import, stop the writers and repeat the command without --follow")
 	case err == nil && status.Streams == 0:
 		return errors.New("the source lists no streams; check --prefix and the permissions of --from-token")
 	}
 	return err
+}
+
+// checkTarget rejects a target with the URL of the source. It prints both, because a server can have
+// several URLs, and a context or a variable can select the target.
+func (s *serverImport) checkTarget(from string) error {
+	to, err := s.target.resolve()
+	if err != nil {
+		return err
+	}
+	canonical := func(address string) string {
+		return strings.Replace(strings.TrimRight(address, "/"), "://localhost:", "://127.0.0.1:", 1)
+	}
+	urls := mapURLs(to.URLs, withStreamPath)
+	for _, address := range urls {
+		if canonical(address) == canonical(from) {
+			return fmt.Errorf("the source and the target are the same server, %s; select the target with --url", from)
+		}
+	}
+	s.note("copying from %s to %s", from, strings.Join(urls, ", "))
+	return nil
 }
 
 // connectSource returns a client that has none of the credentials for the target.
@@ -130,7 +167,7 @@ func (s *serverImport) readNames(ctx context.Context, texts []string) (names []s
 		defer f.Close()
 		lines := bufio.NewScanner(f)
 		for len(texts) <= migrate.StreamsMax && lines.Scan() {
-			if line := strings.TrimSpace(lines.Text()); line != "" {
+			if line := strings.TrimSpace(strings.TrimPrefix(lines.Text(), byteOrderMark)); line != "" {
 				texts = append(texts, line)
 			}
 		}

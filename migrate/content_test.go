@@ -46,7 +46,7 @@ func TestResponsesAreLimited(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer res.Body.Close()
-	if _, err := io.ReadAll(res.Body); !errors.Is(err, errResponseTooLarge) {
-		t.Fatalf("got %v, want %v", err, errResponseTooLarge)
+	if _, err := io.ReadAll(res.Body); !errors.As(err, new(*http.MaxBytesError)) {
+		t.Fatalf("got %v, want the error of the limit", err)
 	}
 }

@@ -20,6 +20,9 @@ const attemptsMax = 5
 var (
 	errDiffers = &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
 		Detail: "the target has a different stream with this name; use --on-conflict skip or replace"}
+	errInUse = &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
+		Detail: "the copy has changes that the source lacks, so clients may already use it; " +
+			"keep it with --on-conflict skip, or delete it on the target and repeat the command"}
 	errTrimmed = errors.New("the copy cannot be compared with the source, because old data was trimmed; " +
 		"delete the stream on the target and import it again with --resume")
 	errMissing = errors.New("the stream does not exist on the source, or has expired")
@@ -39,33 +42,39 @@ type streamCopy struct {
 	positions      *Positions
 	info           client.Info // of the source
 	appended       func(bytes int)
+	verified       bool // The stored position is known to belong to these two streams.
 
 	// The state of the target in the current attempt.
-	existing  client.Info // at the start of the attempt
-	next      string      // offset after the data that was read or appended
-	unmatched []byte      // content that was read, and not yet found in the source
-	atTail    bool        // all existing data was read
+	existing     client.Info // at the start of the attempt
+	targetOffset string      // offset after the data that was read or appended
+	unmatched    []byte      // content that was read, and not yet found in the source
+	atTail       bool        // all existing data was read
 }
 
 // run copies at least the data up to c.info.Next.
 func (c *streamCopy) run(ctx context.Context) (err error) {
 	name := c.info.Name
 	furthest := c.positions.get(name).Source
-	for failures := 0; failures < attemptsMax; failures++ {
+	for failures := 0; failures < attemptsMax; {
 		switch err = c.attempt(ctx); {
 		case err == nil || ctx.Err() != nil:
 			return err
 		case hasStatus(err, http.StatusBadRequest, http.StatusNotFound, http.StatusGone):
-			c.positions.set(name, position{}) // One of the streams may have been created again.
-		case !errors.Is(err, client.ErrOutcomeUnknown) && !hasStatus(err, http.StatusPreconditionFailed) &&
-			!errors.Is(err, errMoved) && !errors.Is(err, errShort):
+			c.positions.reset(name) // One of the streams may have been created again.
+		case !canRetry(err):
 			return err
 		}
+		failures++
 		if at := c.positions.get(name).Source; at > furthest {
 			furthest, failures = at, 0
 		}
 	}
 	return err
+}
+
+func canRetry(err error) bool {
+	return errors.Is(err, client.ErrOutcomeUnknown) || hasStatus(err, http.StatusPreconditionFailed) ||
+		errors.Is(err, errMoved) || errors.Is(err, errShort)
 }
 
 func (c *streamCopy) attempt(ctx context.Context) error {
@@ -77,12 +86,14 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case len(c.unmatched) > 0 && c.next > c.existing.Next:
+	case len(c.unmatched) > 0 && c.targetOffset > c.existing.Next:
 		return errMoved
-	case len(c.unmatched) > 0 || c.existing.Closed && !closed:
+	case len(c.unmatched) > 0:
+		return errInUse
+	case c.existing.Closed && !closed:
 		return errDiffers
 	case closed && !c.existing.Closed:
-		_, err = c.target.Append(ctx, c.info.Name, nil, client.AppendOptions{Close: true, IfMatch: c.next})
+		_, err = c.target.Append(ctx, c.info.Name, nil, client.AppendOptions{Close: true, IfMatch: c.targetOffset})
 	}
 	return wrap("close the copy", err)
 }
@@ -90,12 +101,11 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 // open finds or creates the copy, and returns the offset from which the source must be read.
 func (c *streamCopy) open(ctx context.Context) (from string, err error) {
 	name := c.info.Name
-	at := c.positions.get(name)
-	if at.Source > c.info.Next { // The source was created again.
-		at = position{}
+	if c.positions.get(name).Source > c.info.Next { // The source was created again.
+		c.positions.reset(name)
 	}
 	if c.existing, err = c.target.Head(ctx, name); hasStatus(err, http.StatusNotFound) {
-		at = position{}
+		c.positions.reset(name)
 		c.existing, err = c.create(ctx)
 	}
 	if err != nil {
@@ -104,18 +114,37 @@ func (c *streamCopy) open(ctx context.Context) (from string, err error) {
 	if mediaTypeOf(c.existing.ContentType) != mediaTypeOf(c.info.ContentType) {
 		return "", errDiffers
 	}
-	// This read also renews the TTL of the copy.
-	c.next, c.unmatched, c.atTail = cmp.Or(at.Target, client.Start), nil, false
-	if err := c.readTarget(ctx); err != nil || at.Source != "" {
-		return at.Source, err
+	at := c.startPosition()
+	c.targetOffset, c.unmatched, c.atTail = cmp.Or(at.Target, client.Start), nil, false
+	if err := c.readTarget(ctx); err != nil { // This read also renews the TTL of the copy.
+		return "", err
 	}
-	if c.existing.Earliest != "" || c.info.Earliest != "" && len(c.unmatched) > 0 {
+	if at.Source != "" { // Resume at the stored position.
+		return at.Source, nil
+	}
+	sourceTrimmed, targetTrimmed := c.info.Earliest != "", c.existing.Earliest != ""
+	if targetTrimmed || sourceTrimmed && len(c.unmatched) > 0 {
 		return "", errTrimmed
 	}
-	if c.info.Earliest != "" {
-		c.positions.set(name, position{c.info.Earliest, c.next})
+	if sourceTrimmed {
+		c.positions.advance(name, position{c.info.Earliest, c.targetOffset})
 	}
 	return cmp.Or(c.info.Earliest, client.Start), nil
+}
+
+// startPosition returns where the comparison begins. The stored offsets can also be valid in a stream
+// that was created again, or on another target. The comparison therefore includes the data that was
+// copied last, if both servers keep it.
+func (c *streamCopy) startPosition() position {
+	stored := c.positions.get(c.info.Name)
+	if c.verified || discardsData(c.info) || discardsData(c.existing) {
+		return stored.position
+	}
+	return stored.Previous
+}
+
+func discardsData(s client.Info) bool {
+	return s.Earliest != "" || s.Compact != "" || s.RetentionBytes > 0 || s.RetentionAgeSeconds > 0
 }
 
 func (c *streamCopy) create(ctx context.Context) (created client.Info, err error) {
@@ -151,6 +180,9 @@ func (c *streamCopy) transfer(ctx context.Context, from string) (closed bool, er
 		switch atEnd := len(content) == 0 && (chunk.UpToDate || chunk.Closed); {
 		case hasStatus(err, http.StatusNotFound):
 			return false, errMissing
+		case errors.As(err, new(*http.MaxBytesError)):
+			return false, fmt.Errorf("a response is larger than %d GiB; set a smaller chunk size on the source",
+				responseBytesMax>>30)
 		case err != nil:
 			return false, wrap("read the source", err)
 		case from != client.Start && chunk.Next < from, chunk.Next == from && !atEnd:
@@ -161,7 +193,8 @@ func (c *streamCopy) transfer(ctx context.Context, from string) (closed bool, er
 		}
 		from, closed = chunk.Next, chunk.Closed
 		if len(c.unmatched) == 0 {
-			c.positions.set(c.info.Name, position{from, c.next})
+			c.positions.advance(c.info.Name, position{from, c.targetOffset})
+			c.verified = from == c.positions.get(c.info.Name).Source
 			// A fast writer must not delay the other streams. Compacted rows are complete only at the tail.
 			if from >= c.info.Next && c.info.Compact == "" {
 				break
@@ -192,8 +225,8 @@ func (c *streamCopy) store(ctx context.Context, content []byte) (err error) {
 	for len(content) > 0 {
 		var body []byte
 		body, content = mediaTypeOf(c.info.ContentType).cutBatch(content)
-		options := client.AppendOptions{ContentType: c.info.ContentType, IfMatch: c.next}
-		if c.next, err = c.target.Append(ctx, c.info.Name, body, options); err != nil {
+		options := client.AppendOptions{ContentType: c.info.ContentType, IfMatch: c.targetOffset}
+		if c.targetOffset, err = c.target.Append(ctx, c.info.Name, body, options); err != nil {
 			return wrap("append to the copy", err)
 		}
 		c.appended(len(body))
@@ -206,11 +239,11 @@ func (c *streamCopy) readTarget(ctx context.Context) error {
 	if len(c.unmatched) > 0 || c.atTail {
 		return nil
 	}
-	for chunk, err := range c.target.Read(ctx, c.info.Name, c.next) {
+	for chunk, err := range c.target.Read(ctx, c.info.Name, c.targetOffset) {
 		if err == nil {
 			c.unmatched, err = mediaTypeOf(c.info.ContentType).content(chunk.Data)
 		}
-		c.next, c.atTail = chunk.Next, chunk.UpToDate || chunk.Closed
+		c.targetOffset, c.atTail = chunk.Next, chunk.UpToDate || chunk.Closed
 		if err != nil || len(c.unmatched) > 0 {
 			return wrap("read the copy", err)
 		}

@@ -35,11 +35,12 @@ type Config struct {
 	Parallel  int  // number of streams that are copied at the same time; at least 1
 	Follow    bool // repeat the pass over all streams until the context ends
 
-	// Skip keeps a stream of the target that differs from the source. Replace deletes it, but not after
-	// this migration has found the two equal: clients may have switched to the target since.
+	// Skip keeps a stream of the target that differs from the source. Replace deletes it, unless clients may
+	// have switched to it: it continues the data of the source, or Positions records a complete copy.
 	Skip, Replace bool
 
-	// Progress is called periodically, and Problem when a stream has a new error. The calls do not overlap.
+	// Progress is called periodically, and Problem when a stream has a new error or is replaced.
+	// The calls do not overlap.
 	Progress func(Status)
 	Problem  func(error)
 }
@@ -63,11 +64,10 @@ const (
 
 // entry is the state of one stream. One goroutine at a time changes it.
 type entry struct {
-	result    result // written under migration.mu
-	err       error
-	at        time.Time // of the result
-	closed    bool
-	wasCopied bool
+	result result // written under migration.mu
+	err    error
+	at     time.Time // of the result
+	closed bool
 }
 
 type migration struct {
@@ -91,7 +91,10 @@ func Run(ctx context.Context, cfg Config) (Status, error) {
 		if m.Follow {
 			return m.follow(running)
 		}
-		return cmp.Or(m.pass(running), m.incomplete())
+		if err := m.pass(running); err != nil {
+			return err
+		}
+		return m.incomplete(running)
 	})
 	err := g.Wait()
 	return m.status(), cmp.Or(err, wrap("save the positions", m.Positions.save()))
@@ -129,9 +132,7 @@ func (m *migration) follow(ctx context.Context) error {
 			if !worked || hasStatus(err, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound) {
 				return err
 			}
-			m.mu.Lock()
-			m.Problem(fmt.Errorf("%w; trying again", err))
-			m.mu.Unlock()
+			m.report(fmt.Errorf("%w; trying again", err))
 		}
 		select {
 		case <-ctx.Done():
@@ -141,16 +142,27 @@ func (m *migration) follow(ctx context.Context) error {
 	return nil
 }
 
-// incomplete returns an error if a stream has failed, or if a named stream is missing.
-func (m *migration) incomplete() error {
+// incomplete returns an error if a stream has failed, or if a named or listed stream is missing.
+func (m *migration) incomplete(ctx context.Context) error {
 	for name, e := range m.entries {
 		if e.result == failed {
 			return fmt.Errorf("%d streams failed, for example %s: %w", m.counts[failed], name, e.err)
 		}
 	}
-	if n := m.counts[missing]; n > 0 && m.Names != nil {
-		return &client.Error{Status: http.StatusNotFound, Reason: "STREAM_NOT_FOUND",
-			Detail: fmt.Sprintf("%d streams do not exist on the source; check their names and the path of --from", n)}
+	if m.counts[missing] == 0 {
+		return nil
+	}
+	selected, err := m.list(ctx) // A stream that was deleted during the pass is no longer listed.
+	if err != nil {
+		return err
+	}
+	for name := range selected {
+		if e := m.entries[name]; e != nil && e.result == missing {
+			return &client.Error{Status: http.StatusNotFound, Reason: "STREAM_NOT_FOUND", Detail: fmt.Sprintf(
+				"%d of %d streams do not exist on the source, for example %s; --from must be a base URL such as "+
+					"http://HOST/v1/stream, and a name is the part after it and a slash",
+				m.counts[missing], len(m.entries), name)}
+		}
 	}
 	return nil
 }
@@ -181,7 +193,7 @@ func (m *migration) pass(ctx context.Context) error {
 		if running.Err() != nil || e.result == skipped || e.result == failed && time.Since(e.at) < failurePause {
 			continue
 		}
-		g.Go(func() error { return m.check(running, name, e, info) })
+		g.Go(func() error { return m.syncStream(running, name, e, info) })
 	}
 	return cmp.Or(g.Wait(), context.Cause(ctx))
 }
@@ -208,8 +220,8 @@ func (m *migration) list(ctx context.Context) (map[string]*client.Info, error) {
 	return streams, nil
 }
 
-// check updates the copy of one stream and records the result.
-func (m *migration) check(ctx context.Context, name string, e *entry, listed *client.Info) error {
+// syncStream updates the copy of one stream and records the result.
+func (m *migration) syncStream(ctx context.Context, name string, e *entry, listed *client.Info) error {
 	if listed != nil && m.isCurrent(e, *listed) {
 		return nil
 	}
@@ -228,7 +240,8 @@ func (m *migration) check(ctx context.Context, name string, e *entry, listed *cl
 	}
 	switch {
 	case err == nil:
-		e.closed, e.wasCopied = info.Closed, true
+		e.closed = info.Closed
+		m.Positions.markCopied(name)
 		m.record(name, e, copied, nil)
 	case ctx.Err() != nil || errors.As(err, new(*url.Error)) ||
 		hasStatus(err, http.StatusUnauthorized, http.StatusBadGateway, http.StatusServiceUnavailable):
@@ -236,7 +249,7 @@ func (m *migration) check(ctx context.Context, name string, e *entry, listed *cl
 		return wrap(name, err)
 	case errors.Is(err, errMissing):
 		m.record(name, e, missing, errMissing)
-	case errors.Is(err, errDiffers) && m.Skip:
+	case m.Skip && (errors.Is(err, errDiffers) || errors.Is(err, errInUse)):
 		m.record(name, e, skipped, errors.New("skipped, because the target has a different stream with this name"))
 	default:
 		m.record(name, e, failed, err)
@@ -251,25 +264,41 @@ func (m *migration) isCurrent(e *entry, info client.Info) bool {
 }
 
 func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error {
+	stored := m.Positions.get(info.Name)
+	unchanged := e.result == copied && stored.Source == info.Next
 	m.record(info.Name, e, pending, e.err)
 	info.ContentType = cmp.Or(info.ContentType, "application/octet-stream")
-	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, appended: func(n int) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.bytes += int64(n)
-	}}
-	if err := c.run(ctx); !errors.Is(err, errDiffers) || !m.Replace || e.wasCopied {
+	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, verified: unchanged,
+		appended: m.addBytes}
+	switch err := c.run(ctx); {
+	case errors.Is(err, errDiffers) && stored.Copied:
+		return errInUse
+	case errors.Is(err, errDiffers) && m.Replace:
+		if err := m.Target.Delete(ctx, info.Name); err != nil {
+			return wrap("delete the stream on the target", err)
+		}
+		m.report(fmt.Errorf("%s: deleted a different stream on the target to replace it", info.Name))
+		return c.run(ctx)
+	default:
 		return err
 	}
-	if err := m.Target.Delete(ctx, info.Name); err != nil {
-		return wrap("delete the stream on the target", err)
-	}
-	return c.run(ctx)
+}
+
+func (m *migration) addBytes(n int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.bytes += int64(n)
+}
+
+func (m *migration) report(problem error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.Problem(problem)
 }
 
 func (m *migration) record(name string, e *entry, r result, err error) {
 	if r == missing { // A new stream with this name can have the same offsets.
-		m.Positions.set(name, position{})
+		m.Positions.reset(name)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -19,9 +19,16 @@ type position struct {
 	Target string `json:"target"`
 }
 
+// progress is the stored state of one stream.
+type progress struct {
+	position
+	Previous position `json:"previous,omitzero"` // The data from here to position was copied last.
+	Copied   bool     `json:"copied,omitzero"`   // The copy was complete once, so clients may use it.
+}
+
 type positionsFile struct {
 	From    string              `json:"from"`
-	Streams map[string]position `json:"streams"`
+	Streams map[string]progress `json:"streams"`
 }
 
 // Positions holds the position of each stream.
@@ -29,14 +36,14 @@ type Positions struct {
 	path, from string
 
 	mu      sync.Mutex // guards the fields below
-	streams map[string]position
+	streams map[string]progress
 	changed bool
 }
 
 // OpenPositions reads or creates the file at path for the source with the URL from. If path is "",
 // the positions are kept only in memory.
 func OpenPositions(path, from string) (*Positions, error) {
-	p := &Positions{path: path, from: from, streams: map[string]position{}, changed: true}
+	p := &Positions{path: path, from: from, streams: map[string]progress{}, changed: true}
 	if path == "" {
 		return p, nil
 	}
@@ -55,17 +62,40 @@ func OpenPositions(path, from string) (*Positions, error) {
 	return p, nil
 }
 
-func (p *Positions) get(name string) position {
+func (p *Positions) get(name string) progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.streams[name]
 }
 
-func (p *Positions) set(name string, at position) {
+// advance stores a position, unless the stored one is later.
+func (p *Positions) advance(name string, to position) {
+	p.update(name, func(s *progress) {
+		if to.Source > s.Source {
+			s.Previous = s.position
+		}
+		if to.Source >= s.Source {
+			s.position = to
+		}
+	})
+}
+
+// reset makes the next comparison begin at the start of both streams.
+func (p *Positions) reset(name string) {
+	p.update(name, func(s *progress) { *s = progress{Copied: s.Copied} })
+}
+
+func (p *Positions) markCopied(name string) {
+	p.update(name, func(s *progress) { s.Copied = true })
+}
+
+func (p *Positions) update(name string, change func(*progress)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.changed = p.changed || p.streams[name] != at
-	p.streams[name] = at
+	s := p.streams[name]
+	change(&s)
+	p.changed = p.changed || p.streams[name] != s
+	p.streams[name] = s
 }
 
 // save writes the file if a position has changed.

@@ -1,8 +1,6 @@
 package migrate
 
 import (
-	"errors"
-	"io"
 	"net/http"
 	"time"
 )
@@ -13,8 +11,6 @@ const (
 	responseTimeout  = 15 * time.Minute
 	headerTimeout    = 90 * time.Second
 )
-
-var errResponseTooLarge = errors.New("the response is larger than 1 GiB; set a smaller chunk size on that server")
 
 // NewSourceHTTPClient returns a client that limits its connections, and the size and the duration of
 // responses. It follows no redirects, so that only the source receives its credentials.
@@ -37,20 +33,7 @@ type limitedTransport struct {
 func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	res, err := t.Transport.RoundTrip(r)
 	if err == nil {
-		res.Body = &limitedBody{res.Body, t.bytesMax}
+		res.Body = http.MaxBytesReader(nil, res.Body, t.bytesMax)
 	}
 	return res, err
-}
-
-type limitedBody struct {
-	io.ReadCloser
-	remaining int64
-}
-
-func (b *limitedBody) Read(p []byte) (int, error) {
-	n, err := b.ReadCloser.Read(p)
-	if b.remaining -= int64(n); b.remaining < 0 {
-		return 0, errResponseTooLarge
-	}
-	return n, err
 }

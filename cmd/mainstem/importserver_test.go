@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -108,17 +109,18 @@ func TestImportFromStoresUncertainAppendsOnce(t *testing.T) {
 func TestImportFromKeepsDifferentStreams(t *testing.T) {
 	_, from := dev(t)
 	_, to := dev(t)
-	for name, existing := range map[string][]string{"other": {"abX"}, "longer": {"abcde"},
+	for name, existing := range map[string][]string{"other": {"abX"}, "longer": {"abcXe"},
 		"closed": {"abcd", "--closed"}, "closed-early": {"ab", "--closed"}, "type": {"ab", "--content-type=a/b"}} {
 		must(t, from, "", "created", "create", name, "abcd")
 		must(t, to, "", "created", append([]string{"create", name}, existing...)...)
 		importFails(t, to, 4, "a different stream", "--from", from, name)
 		works(t, to, "", "1 skipped", "import", "--from", from, name, "--on-conflict=skip")
 		wantStreamData(t, to, name, existing[0])
-		works(t, to, "", "1 of 1", "import", "--from", from, name, "--on-conflict=replace")
+		works(t, to, "", "deleted a different stream", "import", "--from", from, name, "--on-conflict=replace")
 		wantStreamData(t, to, name, "abcd")
 	}
-	works(t, from, "", "0 failed; copied 0 B", "import", "--from", from, "--on-conflict=replace")
+	alias := intercepted(t, from, func(w http.ResponseWriter, r *http.Request, s http.Handler) { s.ServeHTTP(w, r) })
+	works(t, from, "", "0 failed; copied 0 B", "import", "--from", alias, "--on-conflict=replace")
 	must(t, from, "", "", "delete", "other")
 	importFails(t, to, 3, "other: the stream does not exist", "--from", from, "other", "--on-conflict=replace")
 	wantStreamData(t, to, "other", "abcd")
@@ -141,7 +143,7 @@ func TestImportFromResumesATrimmedStream(t *testing.T) {
 	importFails(t, to, 1, "trimmed", "--from", from) // The data is equal, but at another position.
 	works(t, to, "", "1 of 1", "import", "--from", from, resume)
 	wantStreamData(t, to, "s", "aaaa")
-	importFails(t, to, 1, "does not belong", "--from", to, resume)
+	importFails(t, to, 1, "does not belong", "--from", from+"/other", resume)
 }
 
 func TestImportFromFollowsNewStreams(t *testing.T) {
@@ -197,4 +199,70 @@ func TestImportFromRejectsInvalidInput(t *testing.T) {
 	importFails(t, to, 1, "use 1 to 64", "--from", from, "--parallel=65")
 	importFails(t, to, 1, "use --from-token", "--from", "http://user:secret@old.example")
 	importFails(t, to, 1, "add --from", "--follow")
+}
+
+func TestImportFromKeepsWritesAfterTheSwitchOver(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	resume := "--resume=" + filepath.Join(t.TempDir(), "positions")
+	must(t, from, "", "created", "create", "s", "old")
+	works(t, to, "", "copying from "+from+" to "+to, "import", "--from", from, resume)
+	must(t, to, "NEW", "appended", "append", "s")
+	importFails(t, to, 4, "may already use", "--from", from, "--on-conflict=replace")
+	importFails(t, to, 4, "may already use", "--from", from, "--on-conflict=replace", resume)
+	must(t, from, "late", "appended", "append", "s")
+	importFails(t, to, 4, "may already use", "--from", from, "--on-conflict=replace", resume)
+	works(t, to, "", "1 skipped", "import", "--from", from, "--on-conflict=skip", resume)
+	wantStreamData(t, to, "s", "oldNEW")
+	must(t, to, "", "", "delete", "s")
+	works(t, to, "", "1 of 1", "import", "--from", from, resume)
+	wantStreamData(t, to, "s", "oldlate")
+}
+
+func TestImportFromVerifiesStoredPositions(t *testing.T) {
+	_, to := dev(t)
+	_, other := dev(t)
+	var data atomic.Value
+	var sent atomic.Int64
+	from := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, _ http.Handler) { // Offsets count bytes.
+		all := data.Load().(string)
+		w.Header().Set("Content-Type", "text/plain")
+		w.Header().Set("Stream-Next-Offset", strconv.Itoa(len(all)))
+		w.Header().Set("Stream-Up-To-Date", "true")
+		if offset, err := strconv.Atoi(r.URL.Query().Get("offset")); err == nil {
+			rest := all[max(offset, 0):]
+			sent.Store(int64(len(rest)))
+			io.WriteString(w, rest)
+		}
+	})
+	resume := "--resume=" + filepath.Join(t.TempDir(), "positions")
+	for _, content := range []string{"AA", "AAAA", "AAAA"} {
+		data.Store(content)
+		works(t, to, "", "1 of 1", "import", "--from", from, "s", resume)
+	}
+	if got := sent.Load(); got != 2 {
+		t.Fatalf("the last run has read %d bytes, want 2", got)
+	}
+	for _, createdAgain := range []string{"BBBB", "BBBBCC"} {
+		data.Store(createdAgain)
+		importFails(t, to, 4, "1 failed", "--from", from, "s", resume)
+	}
+	wantStreamData(t, to, "s", "AAAA")
+	data.Store("AAAA")
+	must(t, other, "", "created", "create", "s", "XXXX", "--content-type=text/plain")
+	importFails(t, other, 4, "1 failed", "--from", from, "s", resume)
+}
+
+func TestImportFromExplainsMistakes(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	must(t, from, "", "created", "create", "notes", "a")
+	importFails(t, to, 3, "must be a base URL", "--from", from+"/notes")
+	importFails(t, from, 1, "the same server", "--from", strings.Replace(from, "127.0.0.1", "localhost", 1)+"/")
+	file := filepath.Join(t.TempDir(), "names")
+	os.WriteFile(file, []byte("\uFEFFnotes\r\n"), 0o600)
+	importFails(t, to, 1, "use --input", file)
+	importFails(t, to, 1, "use --input", "--from", file)
+	importFails(t, to, 3, "use --names", "--from", from, file)
+	works(t, to, "", "1 of 1", "import", "--from", from, "--names", file)
 }
