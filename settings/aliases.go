@@ -38,7 +38,7 @@ func otherNames() []setting {
 			value: seconds(),
 			usage: "Name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
 		{key: sseReconnectKey + "_secs", aliasOf: sseReconnectKey,
-			value: secondsOrNever(),
+			value: secondsWithZeroAsYear(),
 			usage: "Name of transport.connection.sse_reconnect_interval in durable-streams-server, in seconds. " +
 				"0 keeps connections open for up to a year."},
 		{key: "limits.max_memory_bytes", aliasOf: totalBytesKey,
@@ -59,7 +59,7 @@ func otherNames() []setting {
 			value: seconds(),
 			usage: "Older name of transport.connection.long_poll_timeout in durable-streams-server, in seconds."},
 		{key: "server.sse_reconnect_interval_secs", aliasOf: sseReconnectKey, deprecated: true,
-			value: secondsOrNever(),
+			value: secondsWithZeroAsYear(),
 			usage: "Older name of transport.connection.sse_reconnect_interval in durable-streams-server, in " +
 				"seconds."},
 		{key: "tls.cert_path", aliasOf: tlsCertKey, deprecated: true,
@@ -202,8 +202,8 @@ func seconds() value {
 	}}
 }
 
-// secondsOrNever is like seconds, but converts 0 to a year.
-func secondsOrNever() value {
+// secondsWithZeroAsYear is like seconds, but converts 0 to a year.
+func secondsWithZeroAsYear() value {
 	v := seconds()
 	v.kind = "seconds or 0"
 	v.convert = func(s string) (string, error) {
@@ -215,8 +215,8 @@ func secondsOrNever() value {
 	return v
 }
 
-// logFilter converts a filter of the Rust crate tracing-subscriber to a level. It uses the part
-// without a target, which applies to the whole program, or else the part for the server.
+// logFilter converts a filter of the Rust crate tracing-subscriber to a level. It uses a bare level
+// such as info, or else the level after "durable_streams_server=".
 func logFilter() value {
 	return value{kind: "filter", convert: func(s string) (string, error) {
 		for _, target := range []string{"", "durable_streams_server="} {
@@ -231,6 +231,6 @@ func logFilter() value {
 				}
 			}
 		}
-		return "", fmt.Errorf("%q has no level without a target; use one of trace, debug, info, warn, error, off", s)
+		return "", fmt.Errorf("%q has no level for this server; use one of trace, debug, info, warn, error, off", s)
 	}}
 }

@@ -14,12 +14,13 @@ var daysForm = regexp.MustCompile(`^([0-9.]+)d([0-9].*)?$`)
 func ParseDuration(s string) (time.Duration, error) {
 	daysText, restText := "0", s
 	if m := daysForm.FindStringSubmatch(s); m != nil {
-		daysText, restText = m[1], "0s"+m[2]
+		daysText, restText = m[1], "0s"+m[2] // The prefix makes an empty rest valid.
 	}
-	hourPerDay, daysErr := time.ParseDuration(daysText + "h")
+	// Parse 7d as 7h, and multiply it by 24.
+	daysAsHours, daysErr := time.ParseDuration(daysText + "h")
 	rest, restErr := time.ParseDuration(restText)
-	if daysErr != nil || restErr != nil || hourPerDay > (math.MaxInt64-max(rest, 0))/24 {
+	if daysErr != nil || restErr != nil || daysAsHours > (math.MaxInt64-max(rest, 0))/24 {
 		return 0, fmt.Errorf("%q is not a duration such as 500ms, 30s, 2m or 1d", s)
 	}
-	return 24*hourPerDay + rest, nil
+	return 24*daysAsHours + rest, nil
 }

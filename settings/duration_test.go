@@ -19,3 +19,10 @@ func TestShortUnits(t *testing.T) {
 		}
 	}
 }
+
+func TestZeroDaysAreZero(t *testing.T) {
+	d := time.Hour
+	if err := durationOrZero(&d).set("0d"); err != nil || d != 0 {
+		t.Fatalf("got %s, %v, want 0s", d, err)
+	}
+}

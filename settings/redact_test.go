@@ -1,6 +1,9 @@
 package settings
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestRedactURLHidesUserAndQuery(t *testing.T) {
 	for text, want := range map[string]string{
@@ -12,6 +15,17 @@ func TestRedactURLHidesUserAndQuery(t *testing.T) {
 	} {
 		if got := redactURL(text); got != want {
 			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestErrorsContainNoSecrets(t *testing.T) {
+	for _, name := range []string{"DS_AUTH__SIGNED_URL__SECRET", "DS_WEBHOOKS__KEY_ENCRYPTION_KEY",
+		"DS_CLUSTER__ADMIN_TOKEN", "DS_OBSERVABILITY__OTLP_HEADERS"} {
+		_, err := loadServe(t, nil, []string{name + "=hunter2hunter2\nhunter2hunter2"})
+		wantError(t, err, name)
+		if strings.Contains(err.Error(), "hunter2") {
+			t.Fatalf("got %v", err)
 		}
 	}
 }

@@ -158,7 +158,7 @@ func authSettings(c *Config) []setting {
 			usage: "TOML file with API keys. `mainstem auth new-key` creates them. The node reads the file again when " +
 				"it changes."},
 		{key: "auth.signed_url.secret", secret: true,
-			value: text(&c.Auth.SignedURLSecret),
+			value: secretText(&c.Auth.SignedURLSecret),
 			usage: "Secret with which a Rails application signs the tokens in its URLs, with at least 16 bytes. " +
 				"Write a binary key as `hex:…` or `base64:…`. " +
 				"There is no flag, because other users can read the command line of a process."},

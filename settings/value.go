@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -36,6 +37,17 @@ func text(field *string) value {
 			return fmt.Errorf("%q contains a control character", s)
 		}
 		*field = s
+		return nil
+	}}
+}
+
+// secretText is like text, but its error does not contain the value.
+func secretText(field *string) value {
+	return value{kind: "text", set: func(s string) error {
+		if text(field).set(s) != nil {
+			return errors.New("the secret contains a line break or another control character; " +
+				"write it in one line, with the prefix hex: or base64: if it is binary")
+		}
 		return nil
 	}}
 }
@@ -246,7 +258,7 @@ func checkInto(problems *[]error) func(ok bool, format string, args ...any) {
 func durationOrZero(field *time.Duration) value {
 	positive := duration(field)
 	return value{kind: "duration or 0", set: func(s string) error {
-		if d, err := time.ParseDuration(s); err != nil || d != 0 {
+		if d, err := ParseDuration(s); err != nil || d != 0 {
 			return positive.set(s)
 		}
 		*field = 0
