@@ -25,18 +25,18 @@ func clusterChecks() []check {
 	return []check{
 		{name: "availability", ok: "all members respond", run: checkAvailability,
 			risk: "the cluster stops accepting writes when a majority of its voters fails",
-			fix:  "check that the process of the node runs, and read its log"},
-		{name: "peer connections", needs: everyMember, ok: "all members can connect to each other",
+			fix:  "check the address and the scheme (http or https) of --url, that the process runs, and its log"},
+		{name: "peer connections", needs: everyAdmitted, ok: "all members can connect to each other",
 			run:  checkPeerConnections,
 			risk: "the cluster stops accepting writes if the leader cannot reach a majority of the voters",
 			fix: "if there is a problem with the join tokens, solve it first; " +
 				"then check the network, the firewall and the certificates between their peer ports"},
-		{name: "join tokens", needs: everyMember, ok: "the nodes have a common join token, or need none",
+		{name: "join tokens", needs: everyAdmitted, ok: "the nodes have a common join token, or need none",
 			run:  checkJoinTokens,
 			risk: "the nodes do not find each other with gossip, and cannot connect again after an interruption",
 			fix: "write the same content to the file of cluster.join_token_file on every node; " +
 				"a restart is not necessary: docs/security.md"},
-		{name: "leader", needs: everyMember, ok: "all nodes are in the same cluster and have a leader", run: checkLeader,
+		{name: "leader", needs: everyAdmitted, ok: "all nodes are in the same cluster and have a leader", run: checkLeader,
 			risk: "without a leader, the cluster accepts no writes",
 			fix: "run this command again, because an election takes some seconds; " +
 				"then check the connections between the voters: docs/runbooks/NoLeader.md"},
@@ -91,6 +91,9 @@ func checkAvailability(x Examination) (results []result) {
 			}
 		}
 		results = append(results, r)
+	}
+	if len(results) == 0 && len(x.admitted()) == 0 {
+		return []result{noCluster()}
 	}
 	return results
 }
@@ -191,6 +194,9 @@ func checkBootstrapExpect(x Examination) []result {
 		if n := m.Settings["cluster.bootstrap_expect"]; n != "" {
 			nodes[n] = append(nodes[n], m.ID)
 		}
+	}
+	if len(nodes) < 2 && len(x.admitted()) == 0 { // The common value can be too high.
+		return []result{noCluster()}
 	}
 	if len(nodes) < 2 {
 		return nil

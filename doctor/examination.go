@@ -72,7 +72,8 @@ func (x Examination) view() (best cluster.Status) {
 }
 
 // latestMembers returns the members of the cluster. Disk, damage and version of a member that
-// responds are from its own status, which is newer than what other members have. It counts as reachable.
+// responds are from its own status, which is newer than what other members have.
+// A member that responds to the doctor counts as reachable, even if its peers cannot reach it.
 func (x Examination) latestMembers() []cluster.Member {
 	members := slices.Clone(x.view().Members)
 	for i, m := range members {

@@ -123,7 +123,13 @@ func (x Examination) results(c check) []result {
 	if len(results) == 1 && results[0].node == "" { // no input from any node
 		return results
 	}
-	results = append(results, c.run(x)...)
+	incomplete := len(results) > 0
+	for _, r := range c.run(x) {
+		if r.level == OK && r.node == "" && incomplete { // It would also cover the nodes without input.
+			continue
+		}
+		results = append(results, r)
+	}
 	if len(results) == 0 && c.ok != "" {
 		return []result{okay("%s", c.ok)}
 	}

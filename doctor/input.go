@@ -14,7 +14,7 @@ const (
 	noInput       input = iota // The check also examines members that do not respond.
 	anyStatus                  // the status of one member
 	everyStatus                // the status of every member
-	everyMember                // the same, and every node has joined a cluster
+	everyAdmitted              // the same, and every node has joined a cluster
 	everyReport                // a recent report of every member in the status of one member
 	everyMetrics               // the metrics of every member
 	everySettings              // the settings of every member
@@ -34,10 +34,12 @@ func (x Examination) missing(needs input) []result {
 	if len(x.Members) == 0 {
 		return []result{{level: Unknown, message: "no node was examined", fix: "name a node with --url"}}
 	}
-	if (needs == everyMember || needs == everyReport) && len(x.responding()) > 0 && len(x.admitted()) == 0 {
+	needsCluster := needs == everyAdmitted || needs == everyReport
+	if needsCluster && len(x.responding()) > 0 && len(x.admitted()) == 0 {
 		return []result{noCluster()}
 	}
-	if (needs == anyStatus || needs == everyReport) && len(x.clusters()) > 1 {
+	usesOneView := needs == anyStatus || needs == everyReport
+	if usesOneView && len(x.clusters()) > 1 {
 		return []result{{level: Unknown, message: "the nodes belong to different clusters",
 			fix: "name the nodes of one cluster with --url"}}
 	}
@@ -70,7 +72,7 @@ func (x Examination) missingReports() (results []result) {
 			fix: "check its connections to them"}
 		for _, asked := range x.Members {
 			if asked.ID == m.NodeID && !asked.isAdmitted() {
-				r = x.missingFrom(asked, everyMember)
+				r = x.missingFrom(asked, everyAdmitted)
 			}
 		}
 		results = append(results, r)
@@ -94,7 +96,7 @@ func (x Examination) missingFrom(m Member, needs input) result {
 	case !m.Responds():
 		r.message = m.Name() + " does not respond"
 		r.fix = "start the node, or correct --url; use https:// if the node uses TLS"
-	case needs == everyMember && !m.isAdmitted():
+	case needs == everyAdmitted && !m.isAdmitted():
 		r.message, r.fix = m.ID+" is not a member of a cluster", seeMembership
 	case needs == everyMetrics && m.Metrics == nil:
 		r.message = "the metrics of " + m.ID + " could not be read"

@@ -43,6 +43,11 @@ func TestMissingInputIsNotOK(t *testing.T) {
 					unknown[f.Check] = f
 				}
 			}
+			for _, f := range x.Findings() {
+				if _, both := unknown[f.Check]; both && f.Level == OK && f.Node == "" {
+					t.Errorf("got %+v, although the check is unknown", f)
+				}
+			}
 			for _, check := range c.checks {
 				f, ok := unknown[check]
 				if !ok || f.Message == "" || f.Fix == "" || f.WithoutInput() != c.withoutInput {
@@ -56,7 +61,7 @@ func TestMissingInputIsNotOK(t *testing.T) {
 
 func TestNoMembersIsUnknown(t *testing.T) {
 	for _, f := range (Examination{At: time.Now()}).Findings() {
-		if f.Level == OK && f.Check != "availability" {
+		if f.Level == OK {
 			t.Errorf("got %+v", f)
 		}
 	}

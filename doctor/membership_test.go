@@ -60,7 +60,8 @@ func TestChecksWithoutCurrentValuesAreUnknown(t *testing.T) {
 			[]string{"failure tolerance", "lag"}},
 		"few writes": {func(f *fixture) { f.addWrites("a", "0.5", 20) }, []string{"fsync"}},
 		"never formed": {(*fixture).neverFormed,
-			[]string{"versions", "lag", "disk space", "peer connections", "join tokens", "leader", "clocks"}},
+			[]string{"versions", "lag", "disk space", "peer connections", "join tokens", "leader", "clocks",
+				"availability", "bootstrap-expect"}},
 	} {
 		f := newFixture()
 		c.change(f)
