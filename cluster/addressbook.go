@@ -58,6 +58,17 @@ func (b *addressBook) configured(id string) string {
 	return m.Address
 }
 
+// warnIfMoved logs a warning if the stored configuration has another address for this node. A node
+// cannot distinguish its moved data directory from an old copy.
+func (b *addressBook) warnIfMoved() {
+	members, _ := b.group.Members()
+	if m, ok := findMember(members, b.nodeID); ok && len(members) > 1 && m.Address != b.own {
+		b.log.Warn("the data directory was last used at another address", "before", m.Address, "now", b.own,
+			"fix", "none if the node has moved; if the directory is a copy, stop this node and start it with an "+
+				"empty directory, because an old copy can lose acknowledged writes: docs/guides/lost-node.md")
+	}
+}
+
 // gossiped returns the address that gossip contains for a node of this cluster.
 func (b *addressBook) gossiped(id string) string {
 	for _, p := range b.discovery.Nodes() {

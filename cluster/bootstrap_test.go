@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -278,6 +279,8 @@ func TestTheAddressOfAMovedMemberIsUpdated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		moved := map[string]string{}
 		o := options()
+		var log warnings
+		o.Log = slog.New(slog.NewTextHandler(&log, nil))
 		o.Config = func(id string, cfg *cluster.Config) {
 			if host := moved[id]; host != "" {
 				cfg.AdvertisePeer = clustertest.Addr(host)
@@ -292,6 +295,9 @@ func TestTheAddressOfAMovedMemberIsUpdated(t *testing.T) {
 		}
 		id := c.Follower().ID
 		c.Stop(id)
+		c.Start(id, 3, "n1", "n2", "n3") // at the same address
+		c.WaitReady()
+		c.Stop(id)
 		moved[id] = id + "-new"
 		c.Start(id, 3, "n1", "n2", "n3")
 		c.WaitReady()
@@ -302,6 +308,9 @@ func TestTheAddressOfAMovedMemberIsUpdated(t *testing.T) {
 			}
 		}
 		submit(t, c.Node(id), "x")
+		if got := log.count("last used at another address"); got != 1 {
+			t.Fatalf("got %d warnings, want 1", got)
+		}
 	})
 }
 

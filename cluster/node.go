@@ -145,6 +145,7 @@ func (n *Node) start(hasState bool) error {
 		if err := a.become(n.ctx, n.identity.clusterID(), nil, "restarted"); err != nil {
 			return err
 		}
+		n.addresses.warnIfMoved()
 	}
 	n.loops.Go(n.runMember)
 	n.loops.Go(n.watchSummary)

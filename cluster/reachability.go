@@ -15,7 +15,7 @@ const reminderInterval = time.Minute
 // between.
 type reachabilityLog struct {
 	log    *slog.Logger
-	life   time.Duration // of a report
+	life   time.Duration // A member without a report for this long is unreachable.
 	seen   time.Time     // of the last report, or of the first attempt to get one
 	logged time.Time     // zero while the member is reachable
 }
@@ -29,18 +29,19 @@ func (l *reachabilityLog) update(last memberReport, err error) {
 	if last.at.After(l.seen) {
 		l.seen = last.at
 	}
+	wasReachable := l.logged.IsZero()
 	switch age := time.Since(l.seen); {
 	case age <= l.life:
-		if !l.logged.IsZero() {
+		if !wasReachable {
 			l.log.Info("member is reachable again", "after", l.seen.Sub(before).Round(time.Second))
 		}
 		l.logged = time.Time{}
 		return
-	case l.logged.IsZero() && last.leaving():
+	case wasReachable && last.leaving():
 		l.log.Info("member has stopped")
-	case l.logged.IsZero() && last.at.IsZero(): // normal while the nodes start one after the other
+	case wasReachable && last.at.IsZero(): // normal while the nodes start one after the other
 		l.log.Info("member has not responded yet", "err", err)
-	case l.logged.IsZero():
+	case wasReachable:
 		l.log.Warn("member is unreachable", "for", age.Round(time.Second), "err", err)
 	case time.Since(l.logged) >= reminderInterval:
 		l.log.Warn("member is still unreachable", "for", age.Round(time.Second), "err", err)
