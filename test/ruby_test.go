@@ -18,8 +18,9 @@ import (
 
 const (
 	rubyTimeout = 4 * time.Minute
-	// railsSecret is the secret with which the application signs URLs and the nodes verify them.
-	railsSecret = "a secret for signed URLs"
+	// railsSecret is the secret with which the application signs URLs and the nodes verify them. Like a
+	// key that Rails derives, it has 64 binary bytes.
+	railsSecret = "\x00\xff\n\r#\x80 a key for signed URLs with bytes that are not valid text\n"
 )
 
 // TestRubyClient runs test/ruby/rails.rb, which sends the requests of the Ruby client and the Rails
@@ -33,7 +34,7 @@ func TestRubyClient(t *testing.T) {
 	follower := c.Followers()[0]
 	var errors bytes.Buffer
 	cmd := exec.Command("ruby", filepath.Join(harness.Root(t), "test", "ruby", "rails.rb"), follower.URL(),
-		strings.Join(c.URLs(), ","), key, railsSecret)
+		strings.Join(c.URLs(), ","), key, hex.EncodeToString([]byte(railsSecret)))
 	cmd.Stderr = &errors
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.StdoutPipe()

@@ -1,7 +1,7 @@
 # frozen_string_literal: true
 
 # Sends the same requests as the Ruby client and the Rails gem, with the standard library only. Usage:
-#   ruby rails.rb FOLLOWER_URL ALL_URLS KEY SECRET
+#   ruby rails.rb FOLLOWER_URL ALL_URLS KEY HEX_SECRET
 # ALL_URLS is separated by commas. When the script prints the line "producing", the test must kill a node other
 # than the follower, and then write a line to the standard input. The last line of the output is JSON. A failed
 # check raises an error.
@@ -12,7 +12,8 @@ require "openssl"
 require "securerandom"
 require "uri"
 
-FOLLOWER, ALL, KEY, SECRET = ARGV
+FOLLOWER, ALL, KEY, HEX_SECRET = ARGV
+SECRET = [HEX_SECRET].pack("H*")
 URLS = ALL.split(",")
 RETRY_FOR = 120
 RETRIED = [429, 500, 502, 503, 504].freeze
