@@ -10,14 +10,17 @@ read -ra ports <<<"${CLUSTER_PORTS:-4437 4438 4439 4447 4448 4449 4457 4458 4459
 pids=()
 
 fail() { echo "$*" >&2; exit 1; }
-address() { echo "127.0.0.1:${ports[$1 * 3 - 3 + $2]}"; }
-url() { echo "http://$(address "$1" 0)"; }
+client_address() { echo "127.0.0.1:${ports[$1 * 3 - 3]}"; }
+peer_address() { echo "127.0.0.1:${ports[$1 * 3 - 2]}"; }
+gossip_address() { echo "127.0.0.1:${ports[$1 * 3 - 1]}"; }
+url() { echo "http://$(client_address "$1")"; }
+status() { curl -fs -m 2 "$(url "$1")/v1/cluster/status"; }
 
 [ ${#ports[@]} = 9 ] || fail "CLUSTER_PORTS has ${#ports[@]} ports. Give three for each of the three nodes."
 command -v curl >/dev/null || fail "curl is missing. Install it."
 for n in 1 2 3; do
   if curl -s -m 2 -o /dev/null "$(url $n)/livez"; then
-    fail "Node n$n cannot start, because another server uses $(url $n). Stop that server first."
+    fail "Node n$n cannot start, because another server uses $(url $n). Stop it or the earlier make cluster."
   fi
 done
 
@@ -26,9 +29,9 @@ trap 'trap "" INT TERM; echo "Stopping the nodes."; kill "${pids[@]}" 2>/dev/nul
 trap 'exit 0' INT TERM HUP
 set -m # Ctrl-C must not also reach the nodes, because a second signal ends a node at once.
 for n in 1 2 3; do
-  bin/mainstem serve --node-id n$n --data-dir "$dir/n$n" --addr "$(address $n 0)" \
-    --peer-addr "$(address $n 1)" --gossip-addr "$(address $n 2)" --bootstrap-expect 3 --shutdown-timeout 8s \
-    --join "$(address 1 2),$(address 2 2),$(address 3 2)" >"$dir/n$n.log" 2>&1 &
+  bin/mainstem serve --node-id n$n --data-dir "$dir/n$n" --addr "$(client_address $n)" \
+    --peer-addr "$(peer_address $n)" --gossip-addr "$(gossip_address $n)" --bootstrap-expect 3 --shutdown-timeout 8s \
+    --join "$(gossip_address 1),$(gossip_address 2),$(gossip_address 3)" >"$dir/n$n.log" 2>&1 &
   pids[n]=$!
 done
 set +m
@@ -42,30 +45,35 @@ while [ -z "$leader" ]; do
     if ! kill -0 "${pids[n]}" 2>/dev/null; then
       fail "Node n$n cannot start. The end of $dir/n$n.log:"$'\n'"$(tail -n 5 "$dir/n$n.log")"
     fi
-    if curl -fs -m 2 -o /dev/null "$(url $n)/readyz"; then ((++ready)); fi
+    if curl -fs -m 2 -o /dev/null "$(url $n)/readyz" && status $n | grep -q '"failure_tolerance": *1'; then
+      ((++ready))
+    fi
   done
   ((ready == 3)) || continue
-  leader=$(curl -fs -m 2 "$(url 1)/v1/cluster/status" | sed -n 's/.*"leader": *"n\([123]\)".*/\1/p')
+  leader=$(status 1 | sed -n 's/.*"leader": *"n\([123]\)".*/\1/p')
 done
 
-follower=$(url $((leader % 3 + 1)))
+urls=$(url $((leader % 3 + 1))),$(url $(((leader + 1) % 3 + 1))),$(url "$leader")
 echo "Three nodes are ready. The leader is n$leader."
 echo
 for n in 1 2 3; do echo "  n$n  $(url $n)  process ${pids[n]}  log $dir/n$n.log"; done
 cat <<END
 
-In a second terminal, show the status, create a stream and follow it:
+In a second terminal in this directory, show the status, create a stream and follow it:
 
-  bin/mainstem cluster status --url $follower
-  bin/mainstem stream create demo --content-type json --url $follower/v1/stream
-  bin/mainstem stream tail demo --url $follower/v1/stream
+  export DS_URL=$urls
+  bin/mainstem cluster status
+  bin/mainstem stream create demo --content-type json
+  bin/mainstem stream tail demo
 
-In a third terminal, kill the leader and append. The message still arrives:
+In a third terminal in this directory, kill the leader and append. The message still arrives:
 
+  export DS_URL=$urls
   kill -9 ${pids[leader]}
-  bin/mainstem stream append demo '{"text":"Still here"}' --url $follower/v1/stream
+  bin/mainstem stream append demo '{"text":"Still here"}'
 
-Ctrl-C stops the nodes. The data stays in $dir, and make cluster starts all three again.
+Ctrl-C stops the nodes. The data stays in $dir.
+To start n$leader again, press Ctrl-C here and repeat make cluster.
 END
 wait 2>/dev/null
 fail "All nodes have ended. Their logs are in $dir."

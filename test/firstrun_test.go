@@ -143,14 +143,16 @@ func TestMakeCluster(t *testing.T) {
 	other.Close()
 
 	cluster := startTerminal(t, "exec deploy/cluster.sh", env...)
-	blocks := regexp.MustCompile(`(?m)(^  (bin/|kill ).*\n)+`).FindAllString(cluster.await(t, "Ctrl-C"), -1)
+	blocks := regexp.MustCompile(`(?m)(^  (export |bin/|kill ).*\n)+`).FindAllString(cluster.await(t, "Ctrl-C"), -1)
 	if len(blocks) != 2 {
 		t.Fatalf("got the commands %q, want two blocks", blocks)
 	}
 	startTerminal(t, "exec deploy/cluster.sh", env...).await(t, "another server uses")
 	const tail = "bin/mainstem stream tail"
 	reader := startTerminal(t, strings.Replace(blocks[0], tail, "echo the tail starts; "+tail, 1))
-	reader.await(t, "the tail starts")
+	if got := reader.await(t, "the tail starts"); !strings.Contains(got, "1 of 3 nodes may fail") {
+		t.Fatalf("the first status is %s", got)
+	}
 	startTerminal(t, blocks[1])
 	reader.await(t, "Still here")
 	cluster.Signal(syscall.SIGTERM)
