@@ -3,6 +3,7 @@
 #   PLATFORMS  systems and processors; the default is Linux and macOS, each on amd64 and arm64
 #   REGISTRY   the image is REGISTRY/mainstem:VERSION, and the packaged chart uses it; the default is localhost
 #   PUSH       with the value 1, the script also pushes the image
+#   DOCS_URL   URL of the directory docs; the alerts of the packaged chart link to the runbooks there
 #   DIST       another directory for the files; it must be empty
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -10,13 +11,14 @@ umask 022
 
 : "${PLATFORMS:=linux/amd64 linux/arm64 darwin/amd64 darwin/arm64}" "${REGISTRY:=localhost}" "${PUSH:=0}"
 VERSION=$(cat VERSION)
-export VERSION CGO_ENABLED=0 COPYFILE_DISABLE=1 # tar of macOS then adds no files
+export VERSION CGO_ENABLED=0 COPYFILE_DISABLE=1 # The last one stops tar on macOS from adding ._* metadata files.
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.0
 cyclonedx=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 image=$REGISTRY/mainstem:$VERSION
 
 fail() { echo "make release: $*" >&2; exit 1; }
 step() { echo "[$SECONDS s] $*"; }
+can_build_image() { [ -z "$image_obstacle" ]; }
 pack() { tar --owner=0 --group=0 --numeric-owner -czf "$@"; }
 
 for program in go tar gzip; do command -v $program >/dev/null || fail "$program is missing; install it"; done
@@ -26,11 +28,13 @@ for platform in $PLATFORMS; do
   [[ $platform =~ ^(linux|darwin)/(amd64|arm64)$ ]] ||
     fail "PLATFORMS contains $platform; use linux/amd64, linux/arm64, darwin/amd64 or darwin/arm64"
 done
-no_image=
-command -v buildah >/dev/null || no_image="buildah is missing. Install it on Linux; it needs no Docker engine."
-[[ $PLATFORMS == *linux/* ]] || no_image="PLATFORMS does not contain Linux."
+[[ ${DOCS_URL:=} =~ ^(https?://[A-Za-z0-9._~:/%@+-]+)?$ ]] ||
+  fail "DOCS_URL is $DOCS_URL; use an http or https URL without a query"
+image_obstacle=
+command -v buildah >/dev/null || image_obstacle="buildah is missing. Install it on Linux; it needs no Docker engine."
+[[ $PLATFORMS == *linux/* ]] || image_obstacle="PLATFORMS does not contain Linux."
 if [ "$PUSH" = 1 ]; then
-  [ -z "$no_image" ] || fail "cannot push the image: $no_image"
+  can_build_image || fail "cannot push the image: $image_obstacle"
   [ "$REGISTRY" != localhost ] || fail "PUSH=1 needs a registry; add REGISTRY=registry.example.com/team"
 fi
 
@@ -69,8 +73,8 @@ for platform in $PLATFORMS; do
   GOOS=$os GOARCH=$arch go build -trimpath -ldflags "-s -w -X main.version=$VERSION" -o "$files/mainstem" ./cmd/mainstem
   GOOS=$os GOARCH=$arch licences >"$files/THIRD_PARTY_LICENSES"
   cp LICENSE NOTICE CHANGELOG.md deploy/package/* "$files"
-  cp -R "$work/man1" "$files"
-  pack "$DIST/$name.tar.gz" -C "$files" mainstem LICENSE NOTICE THIRD_PARTY_LICENSES CHANGELOG.md man1
+  cp -R "$work/man1" docs "$files"
+  pack "$DIST/$name.tar.gz" -C "$files" mainstem LICENSE NOTICE THIRD_PARTY_LICENSES CHANGELOG.md man1 docs
   GOOS=$os GOARCH=$arch "$work/cyclonedx-gomod" bin -json -std -version "v$VERSION" -output "$DIST/$name.cdx.json" \
     "$files/mainstem"
   [ "$os" = linux ] || continue
@@ -79,13 +83,13 @@ for platform in $PLATFORMS; do
   for format in deb rpm; do
     (cd "$files" && ARCH=$arch "$work/nfpm" package --packager $format --target "$DIST/$name.$format" >/dev/null)
   done
-  [ -z "$no_image" ] || continue
+  can_build_image || continue
 
   step "$platform: image"
   IMAGE=$image-$arch PARTS=host ENGINE="${buildah[*]}" FILES=$files \
     deploy/image.sh --quiet --platform "$platform" --manifest "$image" >/dev/null
 done
-if [ -z "$no_image" ]; then
+if can_build_image; then
   "${buildah[@]}" manifest push --quiet --all --format oci "$image" \
     "oci-archive:$DIST/mainstem_${VERSION}_image.tar:$image"
 fi
@@ -96,7 +100,8 @@ cp -R $chart "$work/mainstem"
 sed "s/^version:.*/version: $VERSION/; s/^appVersion:.*/appVersion: \"$VERSION\"/" $chart/Chart.yaml \
   >"$work/mainstem/Chart.yaml"
 for file in values.yaml README.md; do
-  sed "s|localhost/mainstem|$REGISTRY/mainstem|" $chart/$file >"$work/mainstem/$file"
+  sed "s|localhost/mainstem|$REGISTRY/mainstem|; s|docsURL: \"\"|docsURL: \"$DOCS_URL\"|" $chart/$file \
+    >"$work/mainstem/$file"
 done
 pack "$DIST/mainstem-$VERSION.tgz" -C "$work" mainstem
 
@@ -110,4 +115,4 @@ if [ "$PUSH" = 1 ]; then
 fi
 step "release $VERSION is in $DIST"
 ls "$DIST"
-[ -z "$no_image" ] || echo "The release contains no image: $no_image" >&2
+can_build_image || echo "The release contains no image: $image_obstacle" >&2

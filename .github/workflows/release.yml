@@ -48,12 +48,13 @@ jobs:
         run: |
           : "${REGISTRY:?set this variable of the repository; see docs/releases.md}"
           buildah login --username "$REGISTRY_USER" --password-stdin "${REGISTRY%%/*}" <<<"$REGISTRY_PASSWORD"
-      - name: Build the files and push the image
+      - name: Follow the README with the packaged program
+        run: make release && test/tour.sh dist
+      - name: Build the files for the registry and push the image
         env:
           REGISTRY: ${{ vars.REGISTRY }}
+          DOCS_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/docs
         run: make release PUSH=1
-      - name: Follow the README with the packaged program
-        run: test/tour.sh dist
       - name: Publish the files
         env:
           GH_TOKEN: ${{ github.token }}

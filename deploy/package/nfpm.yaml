@@ -10,12 +10,13 @@ recommends: [ca-certificates]
 contents:
   - {src: mainstem, dst: /usr/bin/mainstem}
   - {src: mainstem.service, dst: /usr/lib/systemd/system/mainstem.service}
-  - {src: mainstem.toml, dst: /etc/mainstem/mainstem.toml, type: config|noreplace}
+  - {src: mainstem.toml, dst: /etc/mainstem/mainstem.toml, type: config|noreplace, file_info: {mode: 0640}}
   - {src: man1/*.1.gz, dst: /usr/share/man/man1/}
   - {src: LICENSE, dst: /usr/share/doc/mainstem/copyright}
   - {src: NOTICE, dst: /usr/share/doc/mainstem/NOTICE}
   - {src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/mainstem/THIRD_PARTY_LICENSES}
   - {src: CHANGELOG.md, dst: /usr/share/doc/mainstem/CHANGELOG.md}
+  - {src: docs, dst: /usr/share/doc/mainstem/docs, type: tree}
 scripts:
   postinstall: postinstall.sh
   preremove: preremove.sh

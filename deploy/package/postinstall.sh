@@ -5,6 +5,8 @@ set -e
 getent group mainstem >/dev/null || groupadd --system mainstem
 getent passwd mainstem >/dev/null ||
   useradd --system --gid mainstem --home-dir /var/lib/mainstem --shell /usr/sbin/nologin mainstem
+# The settings can contain secrets, so only root and this group can read them.
+if [ -e /etc/mainstem/mainstem.toml ]; then chgrp mainstem /etc/mainstem/mainstem.toml; fi
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
   if systemctl --quiet is-active mainstem; then

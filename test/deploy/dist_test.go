@@ -23,12 +23,12 @@ func TestMakeRelease(t *testing.T) {
 	version := strings.TrimSpace(string(content))
 	name, image := "mainstem_"+version+"_linux_"+runtime.GOARCH, "mainstem_"+version+"_image.tar"
 	if _, err := run("", "make", "-C", root, "release", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+dist,
-		"REGISTRY=registry.example/team"); err != nil {
+		"REGISTRY=registry.example/team", "DOCS_URL=https://docs.example/v1"); err != nil {
 		t.Fatal(err)
 	}
 	t.Chdir(dist)
 	files := []string{"/usr/bin/mainstem", "/usr/lib/systemd/system/mainstem.service", "/etc/mainstem/mainstem.toml",
-		"/usr/share/man/man1/mainstem.1.gz"}
+		"/usr/share/man/man1/mainstem.1.gz", "/usr/share/doc/mainstem/docs/runbooks/NoLeader.md"}
 	for what, c := range map[string]struct {
 		needs, command string
 		want           []string
@@ -37,9 +37,13 @@ func TestMakeRelease(t *testing.T) {
 		"archive":   {"tar", "tar -xzf $0.tar.gz; ./mainstem --version", []string{"mainstem " + version + " "}},
 		"licences": {"tar", "tar -xzOf $0.tar.gz NOTICE THIRD_PARTY_LICENSES",
 			[]string{"The Mainstem Authors", "hashicorp/raft@", "The Go Authors"}},
-		"SBOM": {"cat", "cat $0.cdx.json", []string{"CycloneDX", "pkg:golang/github.com/hashicorp/raft@"}},
-		"deb":  {"dpkg-deb", "dpkg-deb --contents $0.deb", files},
-		"rpm":  {"rpm", "rpm --checksig $0.rpm; rpm -qlp $0.rpm", files},
+		"SBOM":                 {"cat", "cat $0.cdx.json", []string{"CycloneDX", "pkg:golang/github.com/hashicorp/raft@"}},
+		"deb":                  {"dpkg-deb", "dpkg-deb --contents $0.deb", files},
+		"rpm":                  {"rpm", "rpm --checksig $0.rpm; rpm -qlp $0.rpm", files},
+		"mode of the settings": {"dpkg-deb", "dpkg-deb --contents $0.deb | grep etc/.*toml", []string{"-rw-r-----"}},
+		"restarts":             {"dpkg-deb", "dpkg-deb -x $0.deb .; cat ." + files[1], []string{"StartLimitIntervalSec=0\n"}},
+		"runbooks": {"tar", "tar -tzf $0.tar.gz; tar -xzOf mainstem-*.tgz mainstem/values.yaml",
+			[]string{"docs/runbooks/NoLeader.md", `docsURL: "https://docs.example/v1"`}},
 		"settings": {"dpkg-deb", "dpkg-deb -x $0.deb .; usr/bin/mainstem config check --config ." + files[2],
 			[]string{"ok"}},
 		"image": {"buildah", `b="buildah --root $PWD/images --runroot $PWD/run --storage-driver vfs"
@@ -81,6 +85,7 @@ func TestReleaseScriptRejectsInvalidVariables(t *testing.T) {
 	for variable, want := range map[string]string{
 		"REGISTRY=a|b":            "use a host and a path",
 		"PLATFORMS=linux/../x":    "PLATFORMS contains",
+		"DOCS_URL=https://a|b":    "use an http or https URL",
 		"PUSH=1":                  "cannot push the image",
 		"DIST=" + harness.Root(t): "is not empty",
 	} {
