@@ -36,7 +36,8 @@ func clusterChecks() []check {
 			risk: "the nodes do not find each other with gossip, and cannot connect again after an interruption",
 			fix: "write the same content to the file of cluster.join_token_file on every node; " +
 				"a restart is not necessary: docs/security.md"},
-		{name: "leader", needs: everyAdmitted, ok: "all nodes are in the same cluster and have a leader", run: checkLeader,
+		{name: "leader", needs: everyAdmitted, ok: "all nodes are in the same cluster and have a leader",
+			run:  checkLeader,
 			risk: "without a leader, the cluster accepts no writes",
 			fix: "run this command again, because an election takes some seconds; " +
 				"then check the connections between the voters: docs/runbooks/NoLeader.md"},
