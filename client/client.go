@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/http"
-	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -18,6 +16,7 @@ const (
 	defaultRetryTimeout = 30 * time.Second
 	retryDelayMin       = 100 * time.Millisecond
 	retryDelayMax       = 5 * time.Second
+	retryNoticeAfter    = time.Second
 	dialTimeout         = 5 * time.Second // if there are other nodes
 
 	// headerTimeout limits the wait for the header of a response. It is longer than a server waits
@@ -30,18 +29,22 @@ type Config struct {
 	// URL is the base URL of the streams, such as http://127.0.0.1:4437/v1/stream.
 	URL string
 	// OtherURLs are the base URLs of further nodes of the same cluster, with the same path as URL. If a
-	// node fails, the client continues with the next one.
+	// node fails or hangs, the client continues with the next one.
 	OtherURLs []string
-	// AllowStale permits reads while the cluster has no leader. Read, Head and List then use the replica
-	// of a node for the rest of the life of the client. Client.Stale reports whether this has happened.
+	// AllowStale permits reads while the cluster has no leader. After the first such read, Read, Head and
+	// List may return old data, even when the cluster has a leader again. Client.Stale reports this state.
 	AllowStale bool
 	// Authorization is the value of the Authorization header, such as "Bearer KEY".
 	Authorization string
 	// RetryTimeout limits the time in which a request is repeated. The default is 30 s. If it is
 	// negative, the client sends each request once.
 	RetryTimeout time.Duration
+	// Retrying is called once for each request that failures of the server delay by more than a second.
+	// Concurrent requests call it concurrently. It may be nil.
+	Retrying func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
 	// default is a new client that waits up to 90 s for the header of a response.
+	// With OtherURLs, it must not limit the number of connections, because probes need their own.
 	HTTPClient *http.Client
 }
 
@@ -52,10 +55,11 @@ type Client struct {
 	authorization string
 	retryTimeout  time.Duration
 	allowStale    bool
+	retrying      func(error)
 
-	nodes    []*url.URL
-	failures atomic.Uint64 // modulo the number of nodes, it is the index of the current node
-	stale    atomic.Bool   // reads use the replica of the current node
+	nodes        []*node
+	turn         atomic.Uint64 // number of changes of the node; see nodeAt
+	readsLocally atomic.Bool   // reads use the replica of the current node
 }
 
 // New returns a client. It returns an error if a URL is invalid, and does not connect to the
@@ -68,6 +72,7 @@ func New(cfg Config) (*Client, error) {
 	c := &Client{
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
 		authorization: cfg.Authorization, retryTimeout: cfg.RetryTimeout, allowStale: cfg.AllowStale, nodes: nodes,
+		retrying: cfg.Retrying,
 	}
 	if c.retryTimeout == 0 {
 		c.retryTimeout = defaultRetryTimeout
@@ -85,31 +90,16 @@ func New(cfg Config) (*Client, error) {
 }
 
 // Stale reports whether the client has begun to read from a node without a leader. See Config.AllowStale.
-func (c *Client) Stale() bool { return c.stale.Load() }
-
-func parseNodes(urls []string) (nodes []*url.URL, err error) {
-	for _, text := range urls {
-		u, err := url.Parse(text)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery+u.Fragment != "" {
-			return nil, fmt.Errorf("%q is not a base URL of streams; use a URL such as http://127.0.0.1:4437/v1/stream",
-				text)
-		}
-		if nodes = append(nodes, u); strings.TrimSuffix(u.Path, "/") != strings.TrimSuffix(nodes[0].Path, "/") {
-			return nil, fmt.Errorf("%s and %s have different paths; use the same path for all nodes",
-				nodes[0].Redacted(), u.Redacted())
-		}
-	}
-	return nodes, nil
-}
+func (c *Client) Stale() bool { return c.readsLocally.Load() }
 
 // request is an HTTP request that can be sent several times.
 type request struct {
-	method     string
-	url        string
-	header     http.Header
-	body       []byte
-	staleOK    bool // A node without a leader can respond from its replica.
-	idempotent bool // A repetition has no effect if the server has already executed the request.
+	method         string
+	url            string
+	header         http.Header
+	body           []byte
+	canReadLocally bool // A node without a leader can respond from its replica.
+	idempotent     bool // A repetition has no effect if the server has already executed the request.
 }
 
 // do sends a request and repeats it while that is safe and the retry timeout has not passed. The
@@ -118,30 +108,38 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	if ctx.Err() != nil { // The request is not sent, so its outcome is certain.
 		return nil, context.Cause(ctx)
 	}
-	delay, deadline := retryDelayMin, time.Now().Add(c.retryTimeout)
+	start, notify := time.Now(), c.retrying
+	delay, deadline := retryDelayMin, start.Add(c.retryTimeout)
 	uncertain := false // an earlier attempt may have been executed
 	for attempt := 1; ; attempt++ {
-		failures := c.failures.Load()
-		res, err := c.send(ctx, r)
+		turn := c.turn.Load()
+		res, err := c.send(ctx, r, turn)
 		if err == nil {
 			return res, nil
 		}
 		if uncertain && r.method == http.MethodDelete && isStatus(err, http.StatusNotFound) {
 			return &http.Response{StatusCode: http.StatusNoContent, Header: http.Header{}, Body: http.NoBody}, nil
 		}
+		if attempt == 1 && len(c.nodes) > 1 { // A long wait for one node must leave time for the others.
+			deadline = time.Now().Add(c.retryTimeout)
+		}
 		if attempt >= len(c.nodes) && c.needsReplica(ctx, r, err) {
-			c.stale.Store(true)
+			c.readsLocally.Store(true)
 			continue
 		}
 		wait := max(delay+rand.N(delay), retryAfter(err))
 		if ctx.Err() == nil && isNodeFailure(err) {
-			c.failures.CompareAndSwap(failures, failures+1) // Concurrent requests count a failure once.
-			if attempt%len(c.nodes) != 0 {                  // The client waits only after it has tried all nodes.
+			c.leaveNode(turn)
+			if triedAll := attempt%len(c.nodes) == 0; !triedAll {
 				wait = 0
 			}
 		}
 		if !r.canRepeat(err) || time.Now().Add(wait).After(deadline) {
 			return nil, r.finalError(ctx, err)
+		}
+		if notify != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
+			notify(c.withReason(ctx, r, err))
+			notify = nil
 		}
 		if sleep(ctx, wait) != nil {
 			return nil, r.finalError(ctx, err)
@@ -154,27 +152,33 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 }
 
 // needsReplica reports whether a request has failed because there is no leader, and may use a replica instead.
+// For HEAD, it sends a GET to learn the reason.
 func (c *Client) needsReplica(ctx context.Context, r request, err error) bool {
-	if !c.allowStale || !r.staleOK || c.Stale() || !isStatus(err, http.StatusServiceUnavailable) {
+	if !c.allowStale || !r.canReadLocally || c.Stale() || !isStatus(err, http.StatusServiceUnavailable) {
 		return false
 	}
-	if r.method == http.MethodHead {
-		err = c.explainHead(ctx, r.url, err)
-	}
 	var e *Error
-	return errors.As(err, &e) && e.Reason == "NO_LEADER"
+	return errors.As(c.withReason(ctx, r, err), &e) && e.Reason == ReasonNoLeader
 }
 
-// send sends a request once, to the current node. It returns an *Error if the status is not a
+// withReason returns the error of a request, with a reason also for HEAD.
+func (c *Client) withReason(ctx context.Context, r request, err error) error {
+	if r.method == http.MethodHead {
+		return c.explainHead(ctx, r.url, err)
+	}
+	return err
+}
+
+// send sends a request once, to the node of a turn. It returns an *Error if the status is not a
 // success.
-func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, r request, turn uint64) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, r.url, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
 	}
-	node := c.nodes[c.failures.Load()%uint64(len(c.nodes))]
+	node := c.nodeAt(turn).url
 	req.URL.Scheme, req.URL.User, req.URL.Host, req.Host = node.Scheme, node.User, node.Host, node.Host
-	if r.staleOK && c.Stale() {
+	if r.canReadLocally && c.Stale() {
 		req.Header.Set("Stream-Read-Consistency", "local")
 	}
 	for name, values := range r.header {
@@ -183,7 +187,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if c.authorization != "" {
 		req.Header.Set("Authorization", c.authorization)
 	}
-	res, err := c.http.Do(req)
+	res, err := c.sendWatched(req, turn)
 	if err != nil {
 		return nil, err
 	}
@@ -196,6 +200,9 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 
 // canRepeat reports whether a repetition of the request is safe and can succeed.
 func (r request) canRepeat(err error) bool {
+	if r.method == http.MethodDelete && errors.Is(err, errHangs) {
+		return false // After a success, the caller could create the stream again, and the node could then delete it.
+	}
 	var e *Error
 	if !errors.As(err, &e) {
 		return !isHandshakeError(err) && (r.idempotent || notExecuted(err))
@@ -239,7 +246,7 @@ func (c *Client) explainHead(ctx context.Context, target string, err error) erro
 	if !errors.As(err, &e) || e.Detail != "" {
 		return err
 	}
-	res, getErr := c.send(ctx, request{method: http.MethodGet, url: target + "?offset=now"})
+	res, getErr := c.send(ctx, request{method: http.MethodGet, url: target + "?offset=now"}, c.turn.Load())
 	if errors.As(getErr, &e) {
 		return getErr
 	}

@@ -30,4 +30,8 @@
 // and deletions are always safe to repeat. An append is safe to repeat if it has a Producer, because
 // the server then stores the data only once, or if the server did not receive it or rejected it. The
 // delay between two attempts grows from 100 ms to 5 s, and is at least the Retry-After of the server.
+//
+// With several nodes, the client probes a node every 2 s while a request waits. If a probe has no response for
+// 3 s and another node responds, the request fails and the client changes the node. The first node may still
+// execute the request later, so the client repeats neither a deletion nor an append without a Producer.
 package client

@@ -15,7 +15,13 @@ import (
 	"time"
 )
 
-const errorBytesMax = 64 << 10 // of the body of an error response
+const (
+	errorBytesMax = 64 << 10 // of the body of an error response
+	needsTLS      = "the server uses TLS; use a URL that begins with https://"
+)
+
+// ReasonNoLeader is the Reason of an Error from a node without a leader.
+const ReasonNoLeader = "NO_LEADER"
 
 // ErrOutcomeUnknown matches the error of an append that ended without a definite response. The server
 // may or may not have stored the data.
@@ -57,7 +63,7 @@ func (e *Error) Error() string {
 }
 
 // readError returns the *Error for a response that is not a success.
-func readError(res *http.Response) error {
+func readError(res *http.Response) *Error {
 	e := &Error{Status: res.StatusCode}
 	if n, err := strconv.Atoi(res.Header.Get("Retry-After")); err == nil && n > 0 {
 		e.RetryAfter = time.Duration(n) * time.Second
@@ -74,8 +80,11 @@ func readError(res *http.Response) error {
 		if e.Detail == "" {
 			e.Detail = problem.Title
 		}
+		if e.Reason == ReasonNoLeader { // The server recommends a header, which a caller cannot set.
+			e.Detail = "no leader responds; the cluster may have lost its quorum"
+		}
 	case bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // the response of package net/http
-		e.Detail = "the server uses TLS; use a URL that begins with https://"
+		e.Detail = needsTLS
 	case strings.HasPrefix(contentType, "text/plain"):
 		e.Detail = strings.TrimSpace(string(body))
 	}

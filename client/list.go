@@ -101,7 +101,7 @@ func (c *Client) getListing(ctx context.Context, query url.Values, into any) err
 }
 
 func (c *Client) getJSON(ctx context.Context, target string, into any) error {
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: true})
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, canReadLocally: true})
 	if err != nil {
 		return err
 	}

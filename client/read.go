@@ -25,8 +25,8 @@ type Chunk struct {
 	UpToDate    bool   // the chunk ends at the tail
 	Closed      bool   // the stream is closed, and the chunk ends at its tail
 
-	stale  bool   // the node has no leader
-	cursor string // for the next long-poll
+	noLeader bool   // the node could not confirm that its replica is current
+	cursor   string // for the next long-poll
 }
 
 // Read returns the data of a stream from an offset to the tail, in chunks.
@@ -51,6 +51,7 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 		lastSuccess := time.Now()
 		leaderless := 0 // number of nodes that had neither a leader nor more data
 		for {
+			turn := c.turn.Load()
 			chunk, err := c.readChunk(ctx, name, offset, cursor, wait)
 			var interrupted *interruptedError
 			if errors.As(err, &interrupted) && time.Since(lastSuccess) < c.retryTimeout &&
@@ -60,14 +61,16 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 			if !yield(chunk, err) || err != nil || chunk.Closed || chunk.UpToDate && !follow {
 				return
 			}
-			if chunk.stale && !chunk.UpToDate && chunk.Next == offset { // Only a leader can confirm the tail.
+			if chunk.noLeader && !chunk.UpToDate && chunk.Next == offset { // Only a leader can confirm the tail.
 				switch leaderless++; {
 				case follow:
 					wait = true
+				case c.turn.Load() != turn: // It is not known which node has responded.
+					leaderless--
 				case leaderless < len(c.nodes):
-					c.failures.Add(1)
+					c.leaveNode(turn)
 				case c.allowStale && leaderless == len(c.nodes):
-					c.stale.Store(true)
+					c.readsLocally.Store(true)
 				default:
 					yield(Chunk{}, ErrStale)
 					return
@@ -93,7 +96,7 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 			target += "&cursor=" + url.QueryEscape(cursor)
 		}
 	}
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, staleOK: !wait})
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, canReadLocally: !wait})
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -110,7 +113,7 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 		Data: data, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		UpToDate: isTrue(h.Get("Stream-Up-To-Date")) || res.StatusCode == http.StatusNoContent,
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
-		stale: h.Get("Stream-Staleness") != "",
+		noLeader: h.Get("Stream-Staleness") != "",
 	}, nil
 }
 

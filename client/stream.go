@@ -200,7 +200,7 @@ func (c *Client) Head(ctx context.Context, name string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	res, err := c.do(ctx, request{method: http.MethodHead, url: target, idempotent: true, staleOK: true})
+	res, err := c.do(ctx, request{method: http.MethodHead, url: target, idempotent: true, canReadLocally: true})
 	if err != nil {
 		return Info{}, c.explainHead(ctx, target, err)
 	}

@@ -1,0 +1,141 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	probeInterval = 2 * time.Second // while a request waits
+	probeTimeout  = 3 * time.Second
+)
+
+var errHangs = errors.New("the node has stopped responding; it may still execute the request")
+
+// node is one server of a cluster.
+type node struct {
+	url *url.URL
+
+	mu       sync.Mutex // guards the result of the last probe, which concurrent requests share
+	probedAt time.Time
+	probeErr error
+}
+
+// ParseBaseURL parses an HTTP or HTTPS URL without a query or a fragment. The error contains no credentials.
+func ParseBaseURL(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err == nil && (u.Scheme == "http" || u.Scheme == "https") && u.Host != "" && !strings.ContainsAny(text, "?#") {
+		return u, nil
+	}
+	if i := strings.LastIndex(text, "@"); i >= 0 {
+		text = "..." + text[i:]
+	}
+	if i := strings.IndexAny(text, "?#"); i >= 0 {
+		text = text[:i+1] + "..."
+	}
+	return nil, fmt.Errorf("%q is not a base URL; use a URL such as http://127.0.0.1:4437/v1/stream", text)
+}
+
+// Probe sends "OPTIONS *" without credentials to the server of a URL. This request has no effect and needs no
+// leader. Every response is a success, except that the error is an *Error if the URL must use https.
+func Probe(ctx context.Context, via http.RoundTripper, server *url.URL) error {
+	if via == nil {
+		via = http.DefaultTransport
+	}
+	req := &http.Request{Method: http.MethodOptions, Header: http.Header{},
+		URL: &url.URL{Scheme: server.Scheme, Host: server.Host, Opaque: "*"}}
+	res, err := via.RoundTrip(req.WithContext(ctx))
+	if err != nil {
+		return err
+	}
+	defer res.Body.Close()
+	if e := readError(res); e.Detail == needsTLS {
+		return e
+	}
+	return nil
+}
+
+func parseNodes(urls []string) (nodes []*node, err error) {
+	for _, text := range urls {
+		u, err := ParseBaseURL(text)
+		if err != nil {
+			return nil, err
+		}
+		nodes = append(nodes, &node{url: u})
+		if first := nodes[0].url; strings.TrimSuffix(u.Path, "/") != strings.TrimSuffix(first.Path, "/") {
+			return nil, fmt.Errorf("%s and %s have different paths; use the same path for all nodes",
+				first.Redacted(), u.Redacted())
+		}
+	}
+	return nodes, nil
+}
+
+// nodeAt returns the node that the client uses in a turn.
+func (c *Client) nodeAt(turn uint64) *node { return c.nodes[turn%uint64(len(c.nodes))] }
+
+// leaveNode selects the next node, unless a concurrent request has already ended the turn.
+func (c *Client) leaveNode(turn uint64) { c.turn.CompareAndSwap(turn, turn+1) }
+
+// sendWatched sends a request, and cancels it if its node hangs before the caller has closed the response. A
+// timeout could not distinguish such a node from a long-poll or a large transfer.
+func (c *Client) sendWatched(req *http.Request, turn uint64) (*http.Response, error) {
+	if len(c.nodes) == 1 {
+		return c.http.Do(req)
+	}
+	ctx, cancel := context.WithCancelCause(req.Context())
+	go func() { // ends with the request, or after the probes that have begun
+		for sleep(ctx, probeInterval) == nil {
+			if c.hangs(ctx, c.nodeAt(turn)) {
+				c.leaveNode(turn)
+				cancel(errHangs)
+			}
+		}
+	}()
+	res, err := c.http.Do(req.WithContext(ctx))
+	if err != nil {
+		if cancel(nil); errors.Is(context.Cause(ctx), errHangs) {
+			err = fmt.Errorf("%s: %w", req.URL.Host, errHangs)
+		}
+		return nil, err
+	}
+	res.Body = watchedBody{res.Body, cancel}
+	return res, nil
+}
+
+// hangs reports whether a probe of n times out while another node responds. A refused probe does not count,
+// because a node that shuts down completes its requests.
+func (c *Client) hangs(ctx context.Context, n *node) bool {
+	return errors.Is(c.probe(ctx, n), context.DeadlineExceeded) &&
+		slices.ContainsFunc(c.nodes, func(other *node) bool { return other != n && c.probe(ctx, other) == nil })
+}
+
+func (c *Client) probe(ctx context.Context, n *node) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if time.Since(n.probedAt) >= probeInterval {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+		defer cancel()
+		n.probeErr = Probe(ctx, c.http.Transport, n.url)
+		n.probedAt = time.Now()
+	}
+	return n.probeErr
+}
+
+// watchedBody ends the probes for a request when it is closed.
+type watchedBody struct {
+	io.ReadCloser
+	cancel context.CancelCauseFunc
+}
+
+func (b watchedBody) Close() error {
+	defer b.cancel(nil)
+	return b.ReadCloser.Close()
+}
