@@ -56,8 +56,10 @@ func (c *requestContext) explainTypeMismatch(err error, name stream.Name, sent s
 	advice := err.Error()
 	info, ok, readErr := c.server.database.Info(name) // This replica may not have the stream yet.
 	if own := string(info.ContentType); readErr == nil && ok && info.ContentType != sent && c.canRead(name) {
-		advice = "the content type of this stream is " + own + "; send it as Content-Type, " +
-			"with curl: -H 'Content-Type: " + strings.ReplaceAll(own, "'", `'\''`) + "'"
+		advice = "the content type of this stream is " + own + "; send it as Content-Type"
+		if sent == "application/x-www-form-urlencoded" { // the default of curl
+			advice += ", with curl: -H 'Content-Type: " + strings.ReplaceAll(own, "'", `'\''`) + "'"
+		}
 	}
 	return &stream.Rejection{Code: stream.ContentTypeMismatch, Detail: "you sent " + string(sent) + "; " + advice}
 }

@@ -17,6 +17,7 @@ func TestRejectedAppendsNameTheSolution(t *testing.T) {
 	must(t, base, "", "", "create", "s", "--content-type=json", "--token", owner)
 	for _, c := range []struct{ token, contentType, data, want string }{
 		{owner, "text/plain", "1", "you sent text/plain; the content type of this stream is application/json"},
+		{owner, "text/plain", "1", "send it as Content-Type\n"},
 		{owner, "application/x-www-form-urlencoded", "1", "-H 'Content-Type: application/json'"},
 		{writer, "text/plain", "1", "you sent text/plain; the Content-Type differs"},
 		{owner, "json", `{"a":x}`, "not valid JSON at byte 6"},
