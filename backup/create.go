@@ -25,6 +25,10 @@ const (
 // newer than the database of the node.
 var ErrBaseMismatch = errors.New("the base backup does not match the node")
 
+// ErrExists is wrapped by the error of Create if the store has a backup of the same log index from the same
+// second. Create has then written nothing.
+var ErrExists = errors.New("the backup exists already")
+
 // Source opens the response of a node: what Send writes for a request.
 type Source interface {
 	Open(ctx context.Context, r Request) (io.ReadCloser, error)
@@ -180,12 +184,12 @@ func (c *creation) begin(ctx context.Context, h Header) error {
 	switch {
 	case h.BaseIndex != c.baseIndex:
 		return fmt.Errorf("the node sent the changes since log index %d, and the base is at %d", h.BaseIndex, c.baseIndex)
-	case base != nil && base.ID >= id:
+	case base != nil && base.ID > id:
 		return fmt.Errorf("the new backup %s is not later than its base %s; try again in a second, and check the clock of "+
 			"the node", id, base.ID)
 	}
 	if _, _, err := readManifest(ctx, c.store, id); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(fmt.Errorf("backup %s exists already; try again in a second", id), err)
+		return errors.Join(fmt.Errorf("%s: %w; try again in a second", id, ErrExists), err)
 	}
 	return c.manifest.validate(id)
 }
