@@ -37,11 +37,12 @@ data directory of any node.`
 // token, all requests contain it. Otherwise, adminClient reads the token of a node on this machine
 // when a node requires one, and sends it to nodes on this machine only.
 type adminClient struct {
-	target     *target
-	urls       []string     // of the nodes that target selects
-	configured bool         // the token comes from target
-	dataDirs   []string     // of nodes on this machine
-	local      *http.Client // connects to this machine only
+	target       *target
+	urls         []string     // of the nodes that target selects
+	hasUserToken bool         // the token comes from target
+	contextName  string       // source of urls, or ""
+	dataDirs     []string     // of nodes on this machine
+	local        *http.Client // connects to this machine only
 
 	mu    sync.Mutex // guards token; findToken holds it while it reads files
 	token string     // "" until it is known
@@ -61,13 +62,14 @@ func (c *adminClient) addTargetFlags(cmd *cobra.Command) {
 	c.target.addFlags(cmd.PersistentFlags())
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error {
 		s, err := c.target.resolve()
-		c.urls, c.token, c.configured = mapURLs(s.URLs, nodeURL), s.Token, s.Token != ""
+		c.urls, c.token, c.hasUserToken = mapURLs(s.URLs, nodeURL), s.Token, s.Token != ""
+		c.contextName = s.context
 		return err
 	}
 }
 
-// addFlag adds the flag for the data directory that contains the admin token.
-func (c *adminClient) addFlag(flags *pflag.FlagSet) {
+// addDataDirFlag adds the flag for the data directory that contains the admin token.
+func (c *adminClient) addDataDirFlag(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&c.dataDirs, "data-dir", c.dataDirs,
 		"data `DIRECTORY` of a node on this machine, which contains the admin token ("+dataDirVariable+"); "+
 			"by default, the node reports it")
@@ -120,7 +122,7 @@ type statusError struct {
 func (e *statusError) Error() string { return e.message }
 
 func newStatusError(node string, res *http.Response, body []byte) *statusError {
-	message := fmt.Sprintf("%s responded %s: %s", node, res.Status, problemDetail(body))
+	message := fmt.Sprintf("%s responded %s: %s", withoutPassword(node), res.Status, problemDetail(body))
 	return &statusError{status: res.StatusCode, message: message}
 }
 
@@ -141,7 +143,7 @@ func problemDetail(body []byte) string {
 func (c *adminClient) do(req *http.Request) (*http.Response, error) {
 	used := c.knownToken()
 	res, err := c.send(req, used)
-	if err != nil || res.StatusCode != http.StatusUnauthorized || c.configured {
+	if err != nil || res.StatusCode != http.StatusUnauthorized || c.hasUserToken {
 		return res, err
 	}
 	token, err := c.findToken(req, used)
@@ -161,7 +163,7 @@ func (c *adminClient) send(req *http.Request, token string) (*http.Response, err
 	if token == "" {
 		return sendCopy(http.DefaultClient, req, "")
 	}
-	if c.configured {
+	if c.hasUserToken {
 		return sendCopy(http.DefaultClient, req, token)
 	}
 	res, err := sendCopy(c.local, req, token)

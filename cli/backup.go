@@ -55,7 +55,7 @@ func newBackupCommand(in Invocation) *cobra.Command {
 // note prints a line to the standard error, unless --quiet is set.
 func (b *backupCommands) note(format string, args ...any) {
 	if !b.quiet {
-		fmt.Fprintf(b.progress, format+"\n", args...)
+		fmt.Fprintf(textWriter{b.progress}, format+"\n", args...)
 	}
 }
 
@@ -98,7 +98,7 @@ func (b *backupCommands) createCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	c.addTargetFlags(cmd)
-	c.addFlag(f)
+	c.addDataDirFlag(f)
 	f.BoolVar(&c.full, "full", false, "create a complete backup, even if there is an earlier one")
 	f.BoolVar(&c.local, "local", false,
 		"back up the replica of the node as it is; use this if the cluster has no leader")
@@ -112,16 +112,24 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 		return fmt.Errorf("--bytes-per-second %d: use %d or more, or 0 for no limit", c.bytesPerSecond,
 			bytesPerSecondMin)
 	}
+	if err := checkDestination(location); err != nil {
+		return err
+	}
 	store, err := objectstore.OpenForWriting(location, c.stores)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", location, err)
 	}
 	bar := newProgress(c.progress, c.quiet, -1, 0)
-	m, err := backup.Create(ctx, store, c, backup.CreateConfig{
+	cfg := backup.CreateConfig{
 		Full:         c.full,
 		Progress:     bar.set,
 		BaseRejected: func(reason string) { c.note("creating a complete backup: %s", reason) },
-	})
+	}
+	m, err := backup.Create(ctx, store, c, cfg)
+	if errors.Is(err, backup.ErrExists) {
+		time.Sleep(time.Second) // The ID contains the time in seconds.
+		m, err = backup.Create(ctx, store, c, cfg)
+	}
 	bar.end()
 	if err = errors.Join(err, store.Close(err == nil)); err != nil {
 		return err
@@ -134,7 +142,7 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 		c.note("%s", describeBackup(m))
 		return nil
 	}
-	return c.printResult(m, "%s", describeBackup(m))
+	return c.printResult(m, "%s at %s", describeBackup(m), describeLocation(location))
 }
 
 func describeBackup(m backup.Manifest) string {
@@ -142,8 +150,16 @@ func describeBackup(m backup.Manifest) string {
 	if m.Base != nil {
 		content = "changes since " + m.Base.ID
 	}
-	return fmt.Sprintf("created backup %s (%s) up to log index %d: %s in %d objects", m.ID, content, m.Index,
-		formatBytes(m.Bytes()), len(m.Objects))
+	return fmt.Sprintf("created backup %s (%s) up to log index %d: %s in %s", m.ID, content, m.Index,
+		formatBytes(m.Bytes()), withUnit(len(m.Objects), "object"))
+}
+
+// withUnit returns a number with a noun, such as "1 stream" or "2 streams".
+func withUnit(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return strconv.Itoa(n) + " " + noun
 }
 
 // Open implements backup.Source. It requests the data from the node.
@@ -265,8 +281,8 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return b.printResult(v, "backup %s is valid: %s in %d objects of %d backups, %d keys",
-					c.Manifest().ID, formatBytes(v.Bytes), v.Objects, v.Backups, v.Pairs)
+				return b.printResult(v, "backup %s is valid: %s in %s of %s, %d keys", c.Manifest().ID,
+					formatBytes(v.Bytes), withUnit(v.Objects, "object"), withUnit(v.Backups, "backup"), v.Pairs)
 			})
 		},
 	}
@@ -287,7 +303,7 @@ func (b *backupCommands) withChain(ctx context.Context, location string, use fun
 	defer func() { err = errors.Join(err, store.Close(err == nil)) }()
 	chain, err := backup.Load(ctx, store, b.id)
 	if err != nil {
-		return err
+		return explainLocation(err, location)
 	}
 	return use(chain)
 }

@@ -32,10 +32,11 @@ type backupRestore struct {
 	dataDir, nodeID, peerAddr string
 
 	// For single streams.
-	streams    []string
-	prefix     string
-	onConflict conflictPolicy
-	into       *target
+	streams     []string
+	prefix      string
+	onConflict  conflictPolicy
+	into        *target
+	destination server // set by check
 }
 
 func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
@@ -50,7 +51,8 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"and its address. If the command is interrupted, run it again.\n\n" +
 			"With --streams and --into, the command creates streams on a running server and appends the data of the " +
 			"backup. The new streams have new offsets, and forks are independent of their sources. Producers and " +
-			"subscriptions are not restored.\n\n" +
+			"subscriptions are not restored. Without --into or --context, the URL variables or the current " +
+			"context select the server.\n\n" +
 			objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem --node-id a --peer-addr 10.0.0.1:4438\n" +
 			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ --into " + defaultStreamURL,
@@ -85,7 +87,7 @@ func (r *backupRestore) run(ctx context.Context, location string) error {
 	})
 }
 
-func (r *backupRestore) check() error {
+func (r *backupRestore) check() (err error) {
 	switch {
 	case (r.dataDir == "") == (len(r.streams) == 0):
 		return errors.New("use --data-dir and --node-id for a new cluster, " +
@@ -95,8 +97,11 @@ func (r *backupRestore) check() error {
 	case r.dataDir != "":
 		return settings.CheckAddress(r.peerAddr)
 	}
-	if _, err := r.into.resolve(); errors.Is(err, errNoURL) {
+	if r.destination, err = r.into.resolve(); errors.Is(err, errNoURL) {
 		return errors.New("--streams needs --into, the base URL for the restored streams, such as " + defaultStreamURL)
+	}
+	if err != nil {
+		return err
 	}
 	return r.onConflict.check()
 }
@@ -119,8 +124,9 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 	if err != nil {
 		return err
 	}
-	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s. %s", m.ID, r.dataDir,
-		done.NodeID, done.ClusterID, done.What)
+	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
+		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s",
+		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr)
 }
 
 // exit ends the process after an error of the disk, because the state of the files is then unknown.
@@ -131,11 +137,7 @@ func (r *backupRestore) exit(err error) {
 
 // restoreStreams appends the data of the selected streams to new streams.
 func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) error {
-	into, err := r.into.resolve()
-	if err != nil {
-		return err
-	}
-	to, err := newClient(ctx, into, client.Config{})
+	to, err := newClient(ctx, r.destination, client.Config{Retrying: warnOfRetries(r.note)})
 	if err != nil {
 		return err
 	}
@@ -173,8 +175,8 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 	if len(result.Restored)+len(result.Skipped) == 0 {
 		return fmt.Errorf("no stream of backup %s matches %q", c.Manifest().ID, r.streams)
 	}
-	return r.printResult(result, "restored %d streams with %s, skipped %d", len(result.Restored), formatBytes(written),
-		len(result.Skipped))
+	return r.printResult(result, "restored %s with %s to %s, skipped %d", withUnit(len(result.Restored), "stream"),
+		formatBytes(written), withoutPassword(r.destination.URLs[0]), len(result.Skipped))
 }
 
 // restoreStream restores one stream. It returns false if the stream is skipped. It calls written

@@ -49,6 +49,7 @@ type benchScenario struct {
 	config         bench.Config
 	target         *target
 	headers        []string // of --header, without the token
+	contextName    string   // source of the URLs, or ""
 	against        []string
 	rounds         int
 	json           bool
@@ -57,7 +58,7 @@ type benchScenario struct {
 
 func scenarioCommand(in Invocation, name string) *cobra.Command {
 	b := &benchScenario{config: bench.Defaults(name), target: newStreamTarget(in.Environ),
-		stdout: in.Stdout, stderr: in.Stderr}
+		stdout: textWriter{in.Stdout}, stderr: in.Stderr}
 	cmd := &cobra.Command{
 		Use: name, Short: bench.Help(name), Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
@@ -106,7 +107,10 @@ func (b *benchScenario) selectServer() error {
 		if err != nil {
 			return err
 		}
-		b.config.Targets, token = mapURLs(s.URLs, withStreamPath), s.Token
+		b.config.Targets, token, b.contextName = mapURLs(s.URLs, withStreamPath), s.Token, s.context
+	}
+	if b.config.Label == "" && len(b.config.Targets) > 0 {
+		b.config.Label = withoutPassword(b.config.Targets[0])
 	}
 	b.config.Headers = b.headers
 	isAuthorization := func(header string) bool { return strings.HasPrefix(strings.ToLower(header), "authorization:") }
@@ -138,7 +142,7 @@ func (b *benchScenario) run(ctx context.Context) error {
 	r, err := bench.Run(ctx, b.config)
 	if err != nil {
 		removeBar()
-		return err
+		return explainBenchError(ctx, err, b.config.Targets, b.contextName)
 	}
 	if err := show(r); err != nil {
 		return err
@@ -149,10 +153,20 @@ func (b *benchScenario) run(ctx context.Context) error {
 	return nil
 }
 
+// explainBenchError returns the reason why a node is unreachable, or else the error of the measurement.
+func explainBenchError(ctx context.Context, err error, urls []string, contextName string) error {
+	for _, address := range urls {
+		if reason := checkServer(ctx, address); reason != nil && ctx.Err() == nil {
+			return explainContext(reason, contextName)
+		}
+	}
+	return err
+}
+
 // compare measures two servers alternately.
 func (b *benchScenario) compare(ctx context.Context, show func(*bench.Result) error) error {
 	other := b.config
-	other.Targets, other.Label, other.Pids = b.against, "", nil
+	other.Targets, other.Label, other.Pids = b.against, withoutPassword(b.against[0]), nil
 	other.Headers = b.headers // The other server must not receive the token.
 	if err := other.Validate(); err != nil {
 		return fmt.Errorf("--against: %w", err)
@@ -164,7 +178,7 @@ func (b *benchScenario) compare(ctx context.Context, show func(*bench.Result) er
 	c, err := bench.Compare(ctx, b.config, other, b.rounds,
 		func(r *bench.Result) { showErr = errors.Join(showErr, show(r)) })
 	if err := errors.Join(err, showErr); err != nil {
-		return err
+		return explainBenchError(ctx, err, slices.Concat(b.config.Targets, b.against), "")
 	}
 	if b.json {
 		err = json.NewEncoder(b.stdout).Encode(c)

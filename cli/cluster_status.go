@@ -77,7 +77,9 @@ func role(m cluster.Member) string {
 func formatBytes(n int64) string { return cluster.FormatBytes(n) }
 
 // newTable returns a writer that aligns columns, which are separated by tabs.
-func newTable(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }
+func newTable(out io.Writer) *tabwriter.Writer {
+	return tabwriter.NewWriter(textWriter{out}, 0, 0, 2, ' ', 0)
+}
 
 func yesNo(yes bool) string {
 	if yes {

@@ -36,7 +36,7 @@ func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 		cells(green, "leader"), cells(red, `damaged|\(none\)|rejected,.*`), cells(red, `no|no \(.*?\)`),
 		cells(red, "full[,:].*?"), cells(yellow, "non-voter|low[,:].*?"))
 	if !w.watch {
-		w.node.out = out
+		w.node.out = textWriter{out}
 		return w.once(cmd, args)
 	}
 	if w.interval < watchIntervalMin {
@@ -44,7 +44,7 @@ func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 	}
 	for ctx := cmd.Context(); ; {
 		var status bytes.Buffer // The old status remains visible during the request.
-		w.node.out = &status
+		w.node.out = textWriter{&status}
 		err := w.once(cmd, args)
 		if ctx.Err() != nil {
 			return nil
@@ -67,9 +67,9 @@ func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 func (w *statusWatch) print(out io.Writer, status string, failure error) error {
 	if failure != nil {
 		if w.node.json {
-			return json.NewEncoder(out).Encode(map[string]string{"error": failure.Error()})
+			return json.NewEncoder(textWriter{out}).Encode(map[string]string{"error": failure.Error()})
 		}
-		status = fmt.Sprintf("no status: %v\n", failure)
+		status = fmt.Sprintf("no status: %v\n", escapeControls(failure.Error(), "\n"))
 	}
 	if !w.node.json {
 		status = fmt.Sprintf("%s, every %s. Press Ctrl-C to stop.\n\n%s\n",

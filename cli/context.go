@@ -27,7 +27,7 @@ func newContextCommand(in Invocation) *cobra.Command {
 		Short: "Save the URLs and the token of a cluster under a name",
 		Long: "Save the URLs and the token of a cluster under a name. Commands use the current context, unless " +
 			"--url, --context or " + settings.URLName + " selects another server. The token of a context is not " +
-			"used for other URLs.\n\n" +
+			"used for other URLs, except that doctor and debug send it to the members that these nodes report.\n\n" +
 			"The file mainstem/contexts.json in XDG_CONFIG_HOME or ~/.config holds the contexts. Only its owner " +
 			"can read it.",
 		Example: "  mainstem context set prod --url https://a.example:4437,https://b.example:4437 --token - < key\n" +
@@ -44,9 +44,10 @@ func newContextCommand(in Invocation) *cobra.Command {
 func (c contextCommands) setCommand() *cobra.Command {
 	var s server
 	cmd := &cobra.Command{
-		Use:        "set NAME --url URLS",
-		Short:      "Save a context",
-		Long:       "Save a context. If the name exists, the command replaces both the URLs and the token.",
+		Use:   "set NAME --url URLS",
+		Short: "Save a context",
+		Long: "Save a context. If the name exists, --url replaces both the URLs and the token, " +
+			"and --token alone replaces the token.",
 		SuggestFor: []string{"add", "create", "save"},
 		Args:       argCount(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -74,13 +75,21 @@ func (c contextCommands) set(name string, s server) error {
 		return fmt.Errorf("%.80q is not a valid name; use up to 64 letters, digits, dots, dashes and underscores", name)
 	}
 	done := fmt.Sprintf("saved %s; select it with --context %[1]s, or with `mainstem context use %[1]s`", name)
-	return c.change(done, func(f *contextFile) (err error) {
+	var old server
+	err := c.change(done, func(f *contextFile) (err error) {
 		if f.Contexts == nil {
 			f.Contexts = map[string]server{}
 		}
-		f.Contexts[name], err = s.normalized()
+		if old = f.Contexts[name]; s.URLs == nil && s.Token != "" {
+			s.URLs = old.URLs
+		}
+		f.Contexts[name], err = s.normalized("--url")
 		return err
 	})
+	if err == nil && old.Token != "" && s.Token == "" {
+		fmt.Fprintf(c.in.Stderr, "removed the token of %s; add one with `mainstem context set %[1]s --token -`\n", name)
+	}
+	return err
 }
 
 func (c contextCommands) useCommand() *cobra.Command {
@@ -137,6 +146,11 @@ func (c contextCommands) deleteCommand() *cobra.Command {
 
 // change calls edit with the contexts. If edit succeeds, change saves them and prints done.
 func (c contextCommands) change(done string, edit func(*contextFile) error) error {
+	lock, err := lockContexts(c.in.Environ)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
 	f, err := loadContexts(c.in.Environ)
 	if err != nil {
 		return err

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"unicode"
 
+	"mainstem/client"
 	"mainstem/internal/atomicfile"
 	"mainstem/settings"
 )
@@ -29,23 +29,23 @@ var errNoURL = errors.New("--url is empty; name a node, such as " + defaultNodeU
 type server struct {
 	URLs  []string `json:"urls"`
 	Token string   `json:"token,omitempty"`
+
+	context string // name of the context from which the URLs come, or ""
 }
 
-// normalized checks s, and returns a copy in which each URL has a scheme.
-func (s server) normalized() (server, error) {
+// normalized checks s, and returns a copy in which each URL has a scheme. Errors name the source of the URLs.
+func (s server) normalized(source string) (server, error) {
 	if len(s.URLs) == 0 {
 		return server{}, errNoURL
 	}
 	if len(s.URLs) > urlsMax {
-		return server{}, fmt.Errorf("--url names %d nodes; use at most %d", len(s.URLs), urlsMax)
+		return server{}, fmt.Errorf("%s names %d nodes; use at most %d", source, len(s.URLs), urlsMax)
 	}
-	out := server{Token: s.Token}
+	out := server{Token: s.Token, context: s.context}
 	for _, address := range s.URLs {
 		address = withScheme(strings.TrimSpace(address))
-		u, err := url.Parse(address)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" ||
-			strings.ContainsAny(address, "?#") {
-			return server{}, fmt.Errorf("--url: %q is not a base URL; use a URL such as %s", address, defaultNodeURL)
+		if _, err := client.ParseBaseURL(address); err != nil {
+			return server{}, fmt.Errorf("%s: %w", source, err)
 		}
 		out.URLs = append(out.URLs, address)
 	}
@@ -76,15 +76,42 @@ type contextFile struct {
 	path string // "" if the user has no home directory
 }
 
-// loadContexts reads the contexts. There are none if the file does not exist, or if the user cannot enter its
-// directory, which is common for the user of a service.
-func loadContexts(environ []string) (*contextFile, error) {
+// contextPath returns the path of the file, or "" if the user has no home directory.
+func contextPath(environ []string) string {
 	dir := cmp.Or(settings.Variable(environ, "XDG_CONFIG_HOME"),
 		filepath.Join(settings.Variable(environ, "HOME"), ".config"))
 	if !filepath.IsAbs(dir) { // The working directory must not select a server.
-		return &contextFile{}, nil
+		return ""
 	}
-	f := &contextFile{path: filepath.Join(dir, "mainstem", "contexts.json")}
+	return filepath.Join(dir, "mainstem", "contexts.json")
+}
+
+// lockContexts waits until no other command changes the contexts. Closing the result releases the lock.
+func lockContexts(environ []string) (*os.File, error) {
+	path := contextPath(environ)
+	if path == "" {
+		return nil, errors.New("there is no directory for contexts; set HOME or XDG_CONFIG_HOME to an absolute path")
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", lock.Name(), err), lock.Close())
+	}
+	return lock, nil
+}
+
+// loadContexts reads the contexts. There are none if the file does not exist, or if the user cannot enter its
+// directory, which is common for the user of a service.
+func loadContexts(environ []string) (*contextFile, error) {
+	f := &contextFile{path: contextPath(environ)}
+	if f.path == "" {
+		return f, nil
+	}
 	info, err := os.Stat(f.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.ENOTDIR):
@@ -120,10 +147,11 @@ func selectedContext(environ []string, name string) (server, error) {
 	if err := f.require(name); err != nil {
 		return server{}, err
 	}
-	s, err := f.Contexts[name].normalized()
+	s, err := f.Contexts[name].normalized("urls")
 	if err != nil {
 		return server{}, fmt.Errorf("context %q in %s: %w", name, f.path, err)
 	}
+	s.context = name
 	return s, nil
 }
 
@@ -139,11 +167,8 @@ func (f *contextFile) require(name string) error {
 	return nil
 }
 
-// save replaces the file. Only its owner can read it.
+// save replaces the file. Only its owner can read it. The caller must hold the lock of lockContexts.
 func (f *contextFile) save() error {
-	if f.path == "" {
-		return errors.New("there is no directory for contexts; set HOME or XDG_CONFIG_HOME to an absolute path")
-	}
 	content, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
 		return err
@@ -151,9 +176,6 @@ func (f *contextFile) save() error {
 	if len(content) >= contextFileBytesMax {
 		return fmt.Errorf("the contexts need more than %s; remove some with `mainstem context delete`",
 			settings.FormatSize(contextFileBytesMax))
-	}
-	if err := os.MkdirAll(filepath.Dir(f.path), 0o700); err != nil {
-		return err
 	}
 	return atomicfile.Replace(f.path, append(content, '\n'))
 }

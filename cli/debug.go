@@ -77,7 +77,7 @@ func newDebugCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "debug", Short: "Collect data for the diagnosis of problems"}
 	b := &debugBundle{
 		memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)},
-		stdout:          in.Stdout, stderr: in.Stderr, now: time.Now, version: in.Version,
+		stdout:          in.Stdout, stderr: textWriter{in.Stderr}, now: time.Now, version: in.Version,
 	}
 	bundle := &cobra.Command{
 		Use:   "bundle",
@@ -93,7 +93,7 @@ func newDebugCommand(in Invocation) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
 	}
 	b.addTargetFlags(bundle)
-	b.addFlag(bundle.Flags())
+	b.addDataDirFlag(bundle.Flags())
 	bundle.Flags().StringVarP(&b.output, "output", "o", "",
 		"new `FILE` to write; - for the standard output (default mainstem-debug-TIME.tar.gz)")
 	bundle.Flags().DurationVar(&b.profile, "profile", cpuProfileStd,
@@ -199,7 +199,7 @@ func (b *debugBundle) pages() []bundlePage {
 // error is that of the archive.
 func (b *debugBundle) writeMember(ctx context.Context, a *bundleArchive, index int, m doctor.Member) (
 	bundleMember, error) {
-	result := bundleMember{NodeID: m.ID, URL: m.URL, Files: []bundleFile{}, Missing: []bundleMissing{}}
+	result := bundleMember{NodeID: m.ID, URL: m.RedactedURL(), Files: []bundleFile{}, Missing: []bundleMissing{}}
 	dir := fmt.Sprintf("nodes/%d", index+1)
 	if settings.NodeIDForm.MatchString(m.ID) { // Another server can return any text as its ID.
 		dir = "nodes/" + m.ID

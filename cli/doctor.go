@@ -30,8 +30,8 @@ type doctorCommand struct {
 
 func newDoctorCommand(in Invocation) *cobra.Command {
 	d := &doctorCommand{memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)}}
-	d.out = withColours(in.Stdout, in.Environ,
-		lineStarts(green, "ok"), lineStarts(yellow, "warning|unknown"), lineStarts(red, "critical"))
+	d.out = textWriter{withColours(in.Stdout, in.Environ,
+		lineStarts(green, "ok"), lineStarts(yellow, "warning|unknown"), lineStarts(red, "critical"))}
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Find problems of a cluster, and their solutions",

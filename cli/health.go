@@ -32,7 +32,7 @@ func newHealthCommand(in Invocation) *cobra.Command {
 			for _, node := range n.urls {
 				body, err := n.fetch(cmd.Context(), healthTimeout, http.MethodGet, node, path, nil)
 				if err == nil {
-					_, err = in.Stdout.Write(body)
+					_, err = n.out.Write(body)
 				}
 				errs = append(errs, explainTLSError(err))
 			}

@@ -91,7 +91,7 @@ func (s *serverImport) run(ctx context.Context, names []string, onConflict confl
 	}
 	cfg := migrate.Config{Prefix: s.prefix, Parallel: s.parallel, Follow: s.follow,
 		Skip: onConflict == conflictSkip, Replace: onConflict == conflictReplace,
-		Progress: s.show, Problem: func(err error) { fmt.Fprintln(s.progress, err) }}
+		Progress: s.show, Problem: func(err error) { fmt.Fprintln(textWriter{s.progress}, err) }}
 	if cfg.Names, err = s.readNames(ctx, names); err != nil {
 		return err
 	}

@@ -65,14 +65,17 @@ func isRejection(err error) bool {
 }
 
 // otherMembers returns the members that the responses in all mention, and that have not responded.
-// Their URLs get the scheme of a node that has responded.
+// Their URLs get the scheme of a node that has responded. If this node uses TLS, all URLs do, so that a
+// response cannot cause the token to be sent without encryption.
 func otherMembers(all []doctor.Member) (urls, ids []string) {
 	responded := map[string]bool{}
 	scheme := ""
 	for _, m := range all {
 		if m.Responds() {
 			responded[m.ID] = true
-			scheme = cmp.Or(scheme, strings.SplitN(m.URL, "://", 2)[0])
+			if scheme != "https" {
+				scheme = strings.ToLower(strings.SplitN(m.URL, "://", 2)[0])
+			}
 		}
 	}
 	addresses := map[string]string{}
@@ -85,7 +88,9 @@ func otherMembers(all []doctor.Member) (urls, ids []string) {
 	}
 	for id, address := range addresses {
 		ids = append(ids, id)
-		if address != "" && !strings.Contains(address, "://") {
+		if _, rest, ok := strings.Cut(address, "://"); ok && scheme == "https" {
+			addresses[id] = "https://" + rest
+		} else if address != "" && !strings.Contains(address, "://") {
 			addresses[id] = scheme + "://" + address
 		}
 	}
@@ -194,7 +199,7 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 	}
 	switch {
 	case m.Status.NodeID == "":
-		m.Err = fmt.Errorf("the server at %s is not a Mainstem node", address)
+		m.Err = fmt.Errorf("the server at %s is not a Mainstem node", withoutPassword(address))
 		return m
 	case id != "" && m.Status.NodeID != id:
 		m.Err = fmt.Errorf("the node at its address %s has the ID %s", address, m.Status.NodeID)

@@ -23,7 +23,7 @@ type nodeClient struct {
 }
 
 func newNodeClient(in Invocation) *nodeClient {
-	return &nodeClient{adminClient: newAdminClient(in.Environ), out: in.Stdout}
+	return &nodeClient{adminClient: newAdminClient(in.Environ), out: textWriter{in.Stdout}}
 }
 
 // addFlags adds the flags that all commands of a group need.
@@ -31,14 +31,14 @@ func (n *nodeClient) addFlags(cmd *cobra.Command) {
 	f := cmd.PersistentFlags()
 	n.addTargetFlags(cmd)
 	f.BoolVar(&n.json, "json", false, "print the response as JSON")
-	n.addFlag(f)
+	n.addDataDirFlag(f)
 }
 
 // selectNode returns the URL for the next request. Of several nodes, it keeps the same one while this node
-// accepts connections.
+// responds.
 func (n *nodeClient) selectNode(ctx context.Context) (string, error) {
-	if len(n.urls) > 1 {
-		urls, err := reachableFirst(ctx, n.urls)
+	if len(n.urls) > 1 || n.contextName != "" {
+		urls, err := reachableFirst(ctx, n.urls, n.contextName)
 		if err != nil {
 			return "", err
 		}

@@ -37,7 +37,8 @@ func Run(ctx context.Context, root *cobra.Command, in Invocation) int {
 	root.AddGroup(commandGroups()...)
 	prepare(root)
 	if err := root.ExecuteContext(ctx); err != nil {
-		phase.Report(withColours(in.Stderr, in.Environ, lineStarts(red, `mainstem:|\[\w+\]`)), explainTLSError(err))
+		out := withColours(in.Stderr, in.Environ, lineStarts(red, `mainstem:|\[\w+\]`))
+		phase.Report(textWriter{out}, explainNoLeader(explainTLSError(err)))
 		return exitCode(err)
 	}
 	return 0

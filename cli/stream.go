@@ -10,8 +10,10 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
 
 	"mainstem/client"
 	"mainstem/settings"
@@ -119,13 +121,19 @@ func (s *streamCommands) connect(ctx context.Context) (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newClient(ctx, to, client.Config{AllowStale: s.allowStale})
+	return newClient(ctx, to, client.Config{AllowStale: s.allowStale, Retrying: warnOfRetries(s.note)})
 }
 
-// newClient completes cfg, and returns a client for a server that accepts connections. Without this check, the
+// warnOfRetries returns a function for client.Config.Retrying that limits the number of warnings.
+func warnOfRetries(note func(string, ...any)) func(error) {
+	limit := &rate.Sometimes{Interval: 10 * time.Second}
+	return func(err error) { limit.Do(func() { note("warning: %v; trying again", err) }) }
+}
+
+// newClient completes cfg, and returns a client for a server that responds. Without this check, the
 // client would repeat the first request for 30 s if no server is running. to must be normalized.
 func newClient(ctx context.Context, to server, cfg client.Config) (*client.Client, error) {
-	urls, err := reachableFirst(ctx, mapURLs(to.URLs, withStreamPath))
+	urls, err := reachableFirst(ctx, mapURLs(to.URLs, withStreamPath), to.context)
 	if err != nil {
 		return nil, err
 	}
@@ -147,8 +155,8 @@ func (s *streamCommands) withClient(run clientFunc) func(*cobra.Command, []strin
 	}
 }
 
-// withReader is withClient for a command that only reads. Without a quorum, it uses the replica of a node.
-func (s *streamCommands) withReader(run clientFunc) func(*cobra.Command, []string) error {
+// withStaleReads is withClient for a command that only reads. Without a quorum, it uses the replica of a node.
+func (s *streamCommands) withStaleReads(run clientFunc) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		s.allowStale = true
 		c, err := s.connect(cmd.Context())
@@ -175,7 +183,7 @@ func reportStale(c *client.Client, result error) error {
 // standard error.
 func (s *streamCommands) printResult(info client.Info, format string, args ...any) error {
 	if s.json {
-		return json.NewEncoder(s.out).Encode(info)
+		return json.NewEncoder(textWriter{s.out}).Encode(info)
 	}
 	s.note(format, args...)
 	return nil
@@ -184,7 +192,7 @@ func (s *streamCommands) printResult(info client.Info, format string, args ...an
 // note prints a line to the standard error, unless --quiet is set.
 func (s *streamCommands) note(format string, args ...any) {
 	if !s.quiet {
-		fmt.Fprintf(s.progress, format+"\n", args...)
+		fmt.Fprintf(textWriter{s.progress}, format+"\n", args...)
 	}
 }
 

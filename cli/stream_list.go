@@ -24,7 +24,7 @@ func (s *streamCommands) listCommand() *cobra.Command {
 		Example: "  mainstem stream list chat/",
 		Aliases: []string{"ls"},
 		Args:    argCount(0, 1),
-		RunE: s.withReader(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
 			return s.list(ctx, c, strings.Join(args, ""), long)
 		}),
 	}
@@ -34,7 +34,7 @@ func (s *streamCommands) listCommand() *cobra.Command {
 }
 
 func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix string, long bool) error {
-	encoder := json.NewEncoder(s.out)
+	encoder := json.NewEncoder(textWriter{s.out})
 	table := newTable(withColours(s.out, s.environ, tableHeader(), cells(green, "open"), cells(yellow, "closed")))
 	rows := 0
 	for info, err := range c.List(ctx, prefix, listPageSize) {
@@ -50,7 +50,7 @@ func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix stri
 			}
 			_, err = fmt.Fprintln(table, streamRow(info))
 		default:
-			_, err = fmt.Fprintln(s.out, info.Name)
+			_, err = fmt.Fprintln(s.out, escapeControls(info.Name, ""))
 		}
 		if rows++; err == nil && rows%listPageSize == 0 { // limits the memory of the table
 			err = table.Flush()
@@ -70,7 +70,7 @@ func streamRow(info client.Info) string {
 	if info.SizeBytes != nil {
 		size = formatBytes(int64(*info.SizeBytes))
 	}
-	return strings.Join([]string{info.Name, info.ContentType, state, size,
+	return strings.Join([]string{escapeControls(info.Name, ""), escapeControls(info.ContentType, ""), state, size,
 		inWholeSeconds(info.LastWriteAt), inWholeSeconds(info.CreatedAt), info.Next}, "\t")
 }
 

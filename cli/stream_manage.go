@@ -22,7 +22,7 @@ func (s *streamCommands) showCommand() *cobra.Command {
 				return err
 			}
 			if s.json {
-				return json.NewEncoder(s.out).Encode(info)
+				return json.NewEncoder(textWriter{s.out}).Encode(info)
 			}
 			return s.printInfo(info)
 		}),
@@ -128,13 +128,13 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 func (s *streamCommands) producersCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "producers NAME", Short: "List the producers of a stream (Mainstem only)", Args: argCount(1, 1),
-		RunE: s.withReader(func(ctx context.Context, c *client.Client, args []string) error {
+		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
 			list, err := c.Producers(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if s.json {
-				return json.NewEncoder(s.out).Encode(list)
+				return json.NewEncoder(textWriter{s.out}).Encode(list)
 			}
 			w := newTable(s.out)
 			fmt.Fprintln(w, "ID\tEPOCH\tLAST SEQUENCE")

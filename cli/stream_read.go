@@ -39,7 +39,7 @@ func (s *streamCommands) readCommand() *cobra.Command {
 			if r.follow {
 				return r.withClient(r.run)(cmd, args)
 			}
-			return r.withReader(r.run)(cmd, args)
+			return r.withStaleReads(r.run)(cmd, args)
 		},
 	}
 	r.addFlags(cmd, client.Start)
@@ -122,7 +122,7 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 		return nil
 	}
 	if last.Next == client.Now {
-		return r.printResult(last, "%s has no new data", name)
+		return r.printResult(last, "received no data from %s", name)
 	}
 	return r.printResult(last, "read %s up to %s", name, last.Next)
 }

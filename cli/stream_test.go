@@ -75,7 +75,7 @@ func TestHTTPToAServerWithTLSNamesTheSolution(t *testing.T) {
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	s.StartTLS()
 	defer s.Close()
-	for _, args := range [][]string{{"cluster", "status"}, {"doctor"}, {"stream", "show", "x"}} {
+	for _, args := range [][]string{{"cluster", "status"}, {"doctor"}, {"stream", "show", "x"}, {"bench", "append"}} {
 		out, errOut, code := runCommand(t, nil, append(args, "--url", "http://"+s.Listener.Addr().String())...)
 		if code != 1 || !strings.Contains(out+errOut, "https://") {
 			t.Errorf("%q: got code %d, %s%s", args, code, out, errOut)

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net"
+	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"mainstem/adminapi/wire"
+	"mainstem/client"
 	"mainstem/settings"
 )
 
@@ -25,7 +26,8 @@ const (
 	streamPath       = "/v1/stream"
 	defaultStreamURL = defaultNodeURL + streamPath
 
-	dialTimeout = 5 * time.Second
+	// failoverTimeout limits the check of a node if there is a further one.
+	failoverTimeout = 3 * time.Second
 )
 
 // target holds the flags that select a server and a token. All commands that use a server have them (ADR 73).
@@ -35,21 +37,28 @@ type target struct {
 
 	environ          []string
 	envURL, envToken string
+	envTokenURL      string // the URLs to which envToken belongs; "" for all
 	defaultURL       string // "" if the user must select a server
 }
 
 // newStreamTarget returns the target of a command that uses streams.
 func newStreamTarget(environ []string) *target {
-	return &target{environ: environ, defaultURL: defaultNodeURL,
-		envURL:   firstVariable(environ, streamURLVariable, settings.URLName),
-		envToken: firstVariable(environ, streamAuthVariable, settings.TokenName)}
+	t := &target{environ: environ, defaultURL: defaultNodeURL,
+		envURL:      firstVariable(environ, streamURLVariable, settings.URLName),
+		envTokenURL: firstVariable(environ, settings.URLName),
+		envToken:    firstVariable(environ, settings.TokenName)}
+	if token := firstVariable(environ, streamAuthVariable); token != "" {
+		t.envToken, t.envTokenURL = token, t.envURL
+	}
+	return t
 }
 
 // newAdminTarget returns the target of a command that uses the endpoints for operators.
 func newAdminTarget(environ []string) *target {
 	return &target{environ: environ, defaultURL: defaultNodeURL,
-		envURL:   firstVariable(environ, settings.URLName),
-		envToken: firstVariable(environ, wire.TokenVariable, settings.TokenName)}
+		envURL:      firstVariable(environ, settings.URLName),
+		envTokenURL: firstVariable(environ, settings.URLName),
+		envToken:    firstVariable(environ, wire.TokenVariable, settings.TokenName)}
 }
 
 // firstVariable returns the first value of the variables that is not empty.
@@ -77,37 +86,57 @@ func addFlagAlias(f *pflag.FlagSet, name, alias string) {
 	f.AddFlag(&pflag.Flag{Name: alias, Value: flag.Value, Hidden: true})
 }
 
-// resolve returns at least one URL, and the token. The sources are, in this order: --url and --token, --context,
-// the variables, and the current context. The token of a context applies only to the URLs of this context.
-func (t *target) resolve() (server, error) {
-	saved, err := selectedContext(t.environ, t.context)
-	if err != nil {
-		return server{}, err
+// resolve returns at least one URL, and the token. It uses the first source that has a value:
+//
+//	URLs:  --url, --context, URL variables, DS_CONTEXT, current context, default
+//	token: --token, --context, token variables, DS_CONTEXT, current context
+//
+// The token of a context applies only to the URLs of this context. If a token variable has a URL variable, the
+// token applies only to these URLs and to --url.
+func (t *target) resolve() (s server, err error) {
+	var saved server
+	if t.urls == nil || t.token == "" || t.context != "" {
+		if saved, err = selectedContext(t.environ, t.context); err != nil {
+			return server{}, err
+		}
 	}
-	var s server
+	source := "--url"
 	switch {
 	case t.urls != nil:
 		s.URLs = t.urls
 	case t.envURL != "" && t.context == "":
-		s.URLs = strings.Split(t.envURL, ",")
+		s.URLs, source = strings.Split(t.envURL, ","), settings.URLName
+		if t.envURL != firstVariable(t.environ, source) {
+			source = streamURLVariable
+		}
 	case saved.URLs != nil:
-		s.URLs = saved.URLs
+		s = saved
 	case t.defaultURL != "":
 		s.URLs = []string{t.defaultURL}
 	}
-	if s, err = s.normalized(); err != nil {
+	if s, err = s.normalized(source); err != nil {
 		return server{}, err
 	}
-	for _, address := range s.URLs {
-		if !slices.ContainsFunc(saved.URLs, func(own string) bool { return nodeURL(own) == nodeURL(address) }) {
-			saved.Token = ""
-		}
+	envToken := t.envToken
+	if t.envTokenURL != "" && t.urls == nil {
+		envToken = server{URLs: strings.Split(t.envTokenURL, ","), Token: envToken}.tokenFor(s.URLs)
 	}
-	s.Token = cmp.Or(t.token, t.envToken, saved.Token)
+	s.Token = cmp.Or(t.token, envToken, saved.tokenFor(s.URLs))
 	if t.context != "" {
-		s.Token = cmp.Or(t.token, saved.Token, t.envToken)
+		s.Token = cmp.Or(t.token, saved.tokenFor(s.URLs), envToken)
 	}
 	return s, checkToken(s.Token)
+}
+
+// tokenFor returns the token of s if all URLs belong to s, and otherwise "".
+func (s server) tokenFor(urls []string) string {
+	own := mapURLs(s.URLs, func(address string) string { return nodeURL(withScheme(strings.TrimSpace(address))) })
+	for _, address := range urls {
+		if !slices.Contains(own, nodeURL(address)) {
+			return ""
+		}
+	}
+	return s.Token
 }
 
 // nodeURL returns a URL without the default path of the streams.
@@ -142,16 +171,22 @@ func authorization(token string) string {
 	return "Bearer " + token
 }
 
-// reachableFirst rotates the URLs so that the first one accepts connections. If none does, it returns the errors
-// of all.
-func reachableFirst(ctx context.Context, urls []string) ([]string, error) {
+// reachableFirst rotates the URLs so that the first one responds. If none does, it returns the errors of all.
+// contextName is the source of the URLs, or "".
+func reachableFirst(ctx context.Context, urls []string, contextName string) ([]string, error) {
 	var errs []error
 	for i, address := range urls {
-		err := checkServer(ctx, address)
+		timeout := failoverTimeout
+		if i == len(urls)-1 {
+			timeout = nodeTimeout
+		}
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		err := checkServer(limited, address)
+		cancel()
 		if err == nil {
 			return slices.Concat(urls[i:], urls[:i]), nil
 		}
-		errs = append(errs, err)
+		errs = append(errs, explainContext(err, contextName))
 	}
 	if len(errs) == 1 {
 		return nil, errs[0]
@@ -159,8 +194,8 @@ func reachableFirst(ctx context.Context, urls []string) ([]string, error) {
 	return nil, errors.Join(errs...)
 }
 
-// checkServer returns an error if no connection to a server is possible. It does not check a server
-// behind a proxy.
+// checkServer returns an error if a server is unreachable, hangs, or needs https. It leaves other failures to
+// the first real request, and does not check a server behind a proxy.
 func checkServer(ctx context.Context, address string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodHead, address, nil)
 	if err != nil {
@@ -169,18 +204,15 @@ func checkServer(ctx context.Context, address string) error {
 	if proxy, err := http.ProxyFromEnvironment(req); proxy != nil || err != nil {
 		return err
 	}
-	dialer := net.Dialer{Timeout: dialTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", hostPort(req.URL))
-	if err != nil {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.DisableKeepAlives, transport.TLSHandshakeTimeout = true, nodeTimeout+time.Second // ctx ends first
+	switch err := client.Probe(ctx, transport, req.URL); {
+	case errors.As(err, new(*client.Error)):
+		return fmt.Errorf("%s: %w", req.URL.Host, err)
+	case ctx.Err() != nil || isDialError(err):
 		return explainConnectionError(err, req.URL)
 	}
-	return conn.Close()
-}
-
-func hostPort(u *url.URL) string {
-	port := u.Port()
-	if port == "" {
-		port = u.Scheme // net.Dial accepts the names http and https
-	}
-	return net.JoinHostPort(u.Hostname(), port)
+	return nil
 }

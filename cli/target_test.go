@@ -87,7 +87,7 @@ func TestSpecificVariablesOverrideCommonOnes(t *testing.T) {
 	for want, target := range map[string]*target{
 		"{[http://b:1] key}": newStreamTarget(environ), "{[http://a:1] admin}": newAdminTarget(environ),
 	} {
-		if got, err := target.resolve(); fmt.Sprint(got) != want || err != nil {
+		if got, err := target.resolve(); fmt.Sprintf("{%v %s}", got.URLs, got.Token) != want || err != nil {
 			t.Errorf("got %v, %v, want %s", got, err, want)
 		}
 	}

@@ -59,6 +59,9 @@ func writeSettings(b *strings.Builder, cmd *cobra.Command, flags *pflag.FlagSet)
 func writeSetting(b *strings.Builder, f *pflag.Flag) {
 	const indent = "        "
 	kind, usage := pflag.UnquoteUsage(f)
+	if f.Name == "config" || strings.HasSuffix(f.Name, "-dir") || strings.HasSuffix(f.Name, "-file") {
+		kind = "path"
+	}
 	fmt.Fprintf(b, "  --%s %s", f.Name, kind)
 	if f.DefValue != "" {
 		fmt.Fprintf(b, " (default %s)", f.DefValue)

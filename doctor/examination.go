@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"time"
 
@@ -39,7 +40,15 @@ func (m Member) Responds() bool { return m.Err == nil }
 func (m Member) isAdmitted() bool { return len(m.Status.Members) > 0 }
 
 // Name returns the ID of the member, or its URL if the ID is unknown.
-func (m Member) Name() string { return cmp.Or(m.ID, m.URL) }
+func (m Member) Name() string { return cmp.Or(m.ID, m.RedactedURL()) }
+
+// RedactedURL returns the URL without its password.
+func (m Member) RedactedURL() string {
+	if u, err := url.Parse(m.URL); err == nil && u.User != nil {
+		return u.Redacted()
+	}
+	return m.URL
+}
 
 // responding returns the members whose status is known.
 func (x Examination) responding() []Member {

@@ -89,7 +89,7 @@ func TestExitCodes(t *testing.T) {
 		"no credentials":      {guarded, []string{"read", "a"}, 5, "401 NO_CREDENTIALS"},
 		"missing scope":       {guarded, []string{"create", "a", "--auth=Bearer " + reader}, 5, "403 NOT_ALLOWED"},
 		"outcome unknown":     {broken.URL, []string{"append", "a", "x", "--content-type=text/plain"}, 6, "outcome unknown"},
-		"no URL":              {"ftp://a/b", []string{"read", "a"}, 1, "--url"},
+		"no URL":              {"ftp://a/b", []string{"read", "a"}, 1, "STREAM_URL"},
 		"bad name":            {base, []string{"read", "a/../b"}, 1, "segment"},
 		"words and file":      {base, []string{"append", "a", "x", "--file=y"}, 1, "use one of them"},
 		"resume, no producer": {base, []string{"append", "a", "--file=y", "--resume=z"}, 1, "--resume needs"},
