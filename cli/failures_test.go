@@ -41,10 +41,10 @@ func TestCommandsSkipANodeThatHangs(t *testing.T) {
 
 func TestCommandsWarnWithoutALeader(t *testing.T) {
 	for _, line := range []string{"stream append s x", "stream tail s"} {
-		var repeated atomic.Bool
+		var requests atomic.Int64
 		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			if w.Header().Set("Retry-After", "1"); repeated.Swap(true) {
+			if w.Header().Set("Retry-After", "1"); requests.Add(1) > 2 {
 				w.Header().Set("Retry-After", "60") // ends the command
 			}
 			w.WriteHeader(http.StatusServiceUnavailable)

@@ -39,7 +39,7 @@ type Config struct {
 	// RetryTimeout limits the time in which a request is repeated. The default is 30 s. If it is
 	// negative, the client sends each request once.
 	RetryTimeout time.Duration
-	// Retrying is called once for each request that failures of the server delay by more than a second.
+	// Retrying is called before each repetition once failures of the server delay a request by over a second.
 	// Concurrent requests call it concurrently. It may be nil.
 	Retrying func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
@@ -108,14 +108,18 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 	if ctx.Err() != nil { // The request is not sent, so its outcome is certain.
 		return nil, context.Cause(ctx)
 	}
-	start, notify := time.Now(), c.retrying
+	start := time.Now()
 	delay, deadline := retryDelayMin, start.Add(c.retryTimeout)
 	uncertain := false // an earlier attempt may have been executed
+	var noLeader error // the last response of a node without a leader
 	for attempt := 1; ; attempt++ {
 		turn := c.turn.Load()
 		res, err := c.send(ctx, r, turn)
 		if err == nil {
 			return res, nil
+		}
+		if r.method == http.MethodHead && isStatus(err, http.StatusServiceUnavailable) {
+			err = c.explainHead(ctx, r.url, err)
 		}
 		if uncertain && r.method == http.MethodDelete && isStatus(err, http.StatusNotFound) {
 			return &http.Response{StatusCode: http.StatusNoContent, Header: http.Header{}, Body: http.NoBody}, nil
@@ -123,9 +127,14 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if attempt == 1 && len(c.nodes) > 1 { // A long wait for one node must leave time for the others.
 			deadline = time.Now().Add(c.retryTimeout)
 		}
-		if attempt >= len(c.nodes) && c.needsReplica(ctx, r, err) {
+		if attempt >= len(c.nodes) && isNoLeader(err) && c.allowStale && r.canReadLocally && !c.Stale() {
 			c.readsLocally.Store(true)
 			continue
+		}
+		if isNoLeader(err) {
+			noLeader = err
+		} else if noLeader != nil && isDialError(err) {
+			err = noLeader // It explains more than the nodes that are down. Neither request was executed.
 		}
 		wait := max(delay+rand.N(delay), retryAfter(err))
 		if ctx.Err() == nil && isNodeFailure(err) {
@@ -137,9 +146,8 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if !r.canRepeat(err) || time.Now().Add(wait).After(deadline) {
 			return nil, r.finalError(ctx, err)
 		}
-		if notify != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
-			notify(c.withReason(ctx, r, err))
-			notify = nil
+		if c.retrying != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
+			c.retrying(err)
 		}
 		if sleep(ctx, wait) != nil {
 			return nil, r.finalError(ctx, err)
@@ -149,24 +157,6 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			delay = min(2*delay, retryDelayMax)
 		}
 	}
-}
-
-// needsReplica reports whether a request has failed because there is no leader, and may use a replica instead.
-// For HEAD, it sends a GET to learn the reason.
-func (c *Client) needsReplica(ctx context.Context, r request, err error) bool {
-	if !c.allowStale || !r.canReadLocally || c.Stale() || !isStatus(err, http.StatusServiceUnavailable) {
-		return false
-	}
-	var e *Error
-	return errors.As(c.withReason(ctx, r, err), &e) && e.Reason == ReasonNoLeader
-}
-
-// withReason returns the error of a request, with a reason also for HEAD.
-func (c *Client) withReason(ctx context.Context, r request, err error) error {
-	if r.method == http.MethodHead {
-		return c.explainHead(ctx, r.url, err)
-	}
-	return err
 }
 
 // send sends a request once, to the node of a turn. It returns an *Error if the status is not a

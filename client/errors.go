@@ -112,8 +112,17 @@ func notExecuted(err error) bool {
 		return e.Status < http.StatusInternalServerError || e.Status == http.StatusInsufficientStorage ||
 			e.Status == http.StatusServiceUnavailable && e.Reason != "" && e.Reason != "OUTCOME_UNKNOWN"
 	}
+	return isDialError(err) || isHandshakeError(err)
+}
+
+func isNoLeader(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Status == http.StatusServiceUnavailable && e.Reason == ReasonNoLeader
+}
+
+func isDialError(err error) bool {
 	var op *net.OpError
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.As(err, &op) && op.Op == "dial" || isHandshakeError(err)
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.As(err, &op) && op.Op == "dial"
 }
 
 // isHandshakeError reports whether TLS has failed for a reason that a repetition does not change.

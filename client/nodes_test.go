@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,6 +93,13 @@ func (n *fakeNetwork) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch host, probe := r.URL.Host, r.Method == http.MethodOptions; {
 	case host == "good" && !probe:
 		n.requests.Add(1)
+	case host == "down":
+		return nil, syscall.ECONNREFUSED
+	case host == "leaderless":
+		res.StatusCode, res.Header = http.StatusServiceUnavailable, http.Header{"Content-Type": {"application/json"}}
+		if r.Method != http.MethodHead {
+			res.Body = io.NopCloser(strings.NewReader(`{"reason":"NO_LEADER"}`))
+		}
 	case host == "draining" && probe:
 		return nil, io.EOF
 	case (host == "slow" || host == "draining") && !probe:
@@ -145,4 +153,15 @@ func TestRequestsLeaveANodeThatHangs(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestNodesThatAreDownDoNotHideAMissingLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var reported error
+		c, _ := New(Config{URL: "http://leaderless", OtherURLs: []string{"http://down", "http://down"},
+			HTTPClient: &http.Client{Transport: &fakeNetwork{}}, Retrying: func(err error) { reported = err }})
+		if _, err := c.Head(t.Context(), "s"); !isNoLeader(err) || !isNoLeader(reported) {
+			t.Fatalf("got %v and the report %v, want NO_LEADER", err, reported)
+		}
+	})
 }
