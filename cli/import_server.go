@@ -137,7 +137,7 @@ func (s *serverImport) checkTarget(from string) error {
 			return fmt.Errorf("the source and the target are the same server, %s; select the target with --url", from)
 		}
 	}
-	s.note("copying from %s to %s", from, strings.Join(urls, ", "))
+	s.note("copying from %s to %s", from, strings.Join(mapURLs(urls, withoutPassword), ", "))
 	return nil
 }
 
