@@ -13,6 +13,7 @@ func TestHostsRejectNamesThatAWebsiteCanOwn(t *testing.T) {
 		"": true, "localhost:4437": true, "10.0.0.1:80": true, "[::1]:80": true, "[::ffff:10.0.0.1]": true,
 		"mainstem-1": true, "m.default.svc": true, "m.default.svc.cluster.local.:4437": true,
 		"host.docker.internal": true, "A.Example:80": true, "x.y.b.example": true,
+		"localhost.:4437": true, "m.test": true,
 		"evil.example": false, "evil.example.": false, "xa.example": false, "xb.example": false,
 		"127.0.0.1.evil.example": false, "localhost.evil.example": false, "a.example.evil.example": false,
 	} {
