@@ -6,6 +6,7 @@ import "mainstem/auth"
 type Console struct {
 	NodeID, Version string
 	BasePath        string // of the streams
+	PublicURL       string // origin of a proxy in front of the node, or ""
 	APIs            APIs
 	Clients         *auth.Authenticator
 	// Addresses returns the client addresses of this node and of the other members, as HOST:PORT.

@@ -58,9 +58,8 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, Path, http.StatusFound)
 	case name == "": // Other sites may link to the page.
 		c.servePage(w, r)
-	case isFromOtherSite(r):
-		problem.Write(w, r, http.StatusForbidden, "FORBIDDEN", "FOREIGN_ORIGIN",
-			"web pages of other origins cannot use the console; open "+Path+" on this server")
+	case isFromOtherSite(r), name == "session" && !c.isOwnOrigin(r):
+		rejectOrigin(w, r)
 	case name == "session":
 		c.serveSession(w, r)
 	case strings.HasPrefix(name, "runbooks/"):
@@ -89,10 +88,3 @@ func serveFile(w http.ResponseWriter, r *http.Request, files embed.FS, name stri
 }
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
-
-// isFromOtherSite does not compare Origin with Host, because a proxy can change Host. If the browser sends no
-// Sec-Fetch-Site, it still hides the response, which has no CORS headers.
-func isFromOtherSite(r *http.Request) bool {
-	site := r.Header.Get("Sec-Fetch-Site")
-	return site == "cross-site" || site == "same-site"
-}

@@ -2,6 +2,7 @@ package console
 
 import (
 	"io/fs"
+	"net/http"
 	"net/http/httptest"
 	"path"
 	"strings"
@@ -10,13 +11,20 @@ import (
 	"mainstem/auth"
 )
 
-func serve(method, target, site string) *httptest.ResponseRecorder {
+func serve(method, target, site string, headers ...string) *httptest.ResponseRecorder {
 	c := &Console{Clients: &auth.Authenticator{}, Addresses: func() (string, []string) {
 		return "10.0.0.1:4437", []string{"10.0.0.2:4437", "", "x; script-src *:1"}
-	}}
+	}, APIs: APIs{Streams: true}, PublicURL: "http://proxy.example"}
 	w, r := httptest.NewRecorder(), httptest.NewRequest(method, target, nil)
 	r.Header.Set("Sec-Fetch-Site", site)
-	c.ServeHTTP(w, r)
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	if Serves(r) {
+		MarkProxied(c).ServeHTTP(w, r)
+	} else {
+		c.OwnOriginsOnly(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+	}
 	return w
 }
 
@@ -57,6 +65,32 @@ func TestOtherNodesAreOnlyOfferedInTheSameNetwork(t *testing.T) {
 		got := serve("GET", "http://"+host+Path, "").Header().Get("Content-Security-Policy")
 		if !strings.Contains(got, "connect-src 'self' "+want+";") {
 			t.Errorf("%s: got %s, want the other nodes %q", host, got, want)
+		}
+	}
+}
+
+func TestClientsOfAProxyGetNoAddresses(t *testing.T) {
+	w := serve("GET", "http://10.0.0.1:4437"+Path, "", "X-Forwarded-For", "192.0.2.1")
+	if got := w.Header().Get("Content-Security-Policy"); strings.Contains(got, "10.0.0.2") {
+		t.Fatalf("got %s, want no other nodes", got)
+	}
+}
+
+func TestEndpointsAcceptOnlyTheOriginsOfTheCluster(t *testing.T) {
+	for request, want := range map[[2]string]int{
+		{"", ""}:                                 200,
+		{"", "http://node:1"}:                    200,
+		{"", "http://proxy.example"}:             200,
+		{"same-origin", "https://other.example"}: 200,
+		{"cross-site", "http://10.0.0.2:4437"}:   200,
+		{"cross-site", ""}:                       403,
+		{"same-site", "http://node:2"}:           403,
+		{"", "http://10.0.0.2:4438"}:             403,
+		{"", "http://"}:                          403,
+		{"", "null"}:                             403,
+	} {
+		if got := serve("GET", "http://node:1/endpoint", request[0], "Origin", request[1]).Code; got != want {
+			t.Errorf("%q: got %d, want %d", request, got, want)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"mainstem/adminapi/wire"
 	"mainstem/console"
 )
 
@@ -16,8 +17,7 @@ func (s *server) withConsole(apis console.APIs, next http.Handler) http.Handler 
 	if !s.cfg.Server.Console || overlaps(s.cfg.HTTP.BasePath) || slices.ContainsFunc(s.cfg.HTTP.Aliases, overlaps) {
 		return next
 	}
-	c := &console.Console{NodeID: s.cfg.Cluster.NodeID, Version: s.version, BasePath: s.cfg.HTTP.BasePath,
-		APIs: apis, Clients: s.credentials.clients, Addresses: s.clientAddresses}
+	c := s.newConsole(apis)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !console.Serves(r):
@@ -27,6 +27,27 @@ func (s *server) withConsole(apis console.APIs, next http.Handler) http.Handler 
 		default:
 			s.startup.ServeHTTP(w, r)
 		}
+	})
+}
+
+func (s *server) newConsole(apis console.APIs) *console.Console {
+	return &console.Console{NodeID: s.cfg.Cluster.NodeID, Version: s.version, BasePath: s.cfg.HTTP.BasePath,
+		PublicURL: s.cfg.HTTP.PublicURL, APIs: apis, Clients: s.credentials.clients, Addresses: s.clientAddresses}
+}
+
+// protectConsoleEndpoints rejects other origins for the overview, the doctor and the manual wake, also if the
+// console is off. The path of a wake can begin with any alias.
+func (s *server) protectConsoleEndpoints(next http.Handler) http.Handler {
+	protected := s.newConsole(console.APIs{}).OwnOriginsOnly(next)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		path := r.URL.Path
+		isWake := r.Method == http.MethodPost && strings.HasSuffix(path, "/wake") &&
+			strings.Contains(path, "/__ds/subscriptions/")
+		if isWake || path == wire.OverviewPath || path == wire.DoctorPath {
+			protected.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
 	})
 }
 

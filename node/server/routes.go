@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strings"
 
 	"mainstem/adminapi"
 	"mainstem/adminapi/wire"
@@ -30,7 +29,7 @@ func (s *server) clientHandler() http.Handler {
 		})
 	}
 	next = s.withConsole(console.APIs{Streams: true, Cluster: s.ports.admin == nil}, next)
-	return s.checkHost(forwarded.New(s.cfg.Proxy.Config).Handler(next))
+	return s.checkHost(console.MarkProxied(forwarded.New(s.cfg.Proxy.Config).Handler(next)))
 }
 
 // adminHandler returns the handler of the admin port. It serves no streams, because operators may leave
@@ -75,7 +74,7 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 	}
 	hosts := auth.Hosts(slices.Clone(s.cfg.Server.AllowedHosts))
 	for _, name := range own {
-		hosts = append(hosts, strings.ToLower(strings.TrimSuffix(name, ".")))
+		hosts = append(hosts, auth.NormalizeHost(name))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejection := hosts.Check(r)
@@ -89,7 +88,7 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 
 // routes returns the handler of a node that has started.
 func (s *server) routes() http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return s.protectConsoleEndpoints(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejection := s.credentials.clients.CheckOrigin(r)
 		switch {
 		case rejection != nil:
@@ -99,5 +98,5 @@ func (s *server) routes() http.Handler {
 		default:
 			s.node.Streams.ServeHTTP(w, r)
 		}
-	})
+	}))
 }
