@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"bytes"
-	"slices"
 
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
@@ -33,14 +32,22 @@ func value(s *dto.Metric) float64 {
 	return s.GetGauge().GetValue() + s.GetCounter().GetValue() + s.GetUntyped().GetValue()
 }
 
+// Label returns the value of a label of a sample, or "".
+func Label(s *dto.Metric, name string) string {
+	for _, l := range s.GetLabel() {
+		if l.GetName() == name {
+			return l.GetValue()
+		}
+	}
+	return ""
+}
+
 // ByLabel returns the samples of a gauge by the value of a label.
 func (m Metrics) ByLabel(name, label string) map[string]float64 {
 	values := map[string]float64{}
 	for _, s := range m[name].GetMetric() {
-		for _, l := range s.GetLabel() {
-			if l.GetName() == label {
-				values[l.GetValue()] = value(s)
-			}
+		if key := Label(s, label); key != "" {
+			values[key] = value(s)
 		}
 	}
 	return values
@@ -49,9 +56,8 @@ func (m Metrics) ByLabel(name, label string) map[string]float64 {
 // quantile returns an upper bound for a quantile of a histogram with a label, and the number of its
 // samples. The bound is infinite if the quantile is above the last finite bucket.
 func (m Metrics) quantile(q float64, name, label, labelValue string) (bound float64, samples uint64) {
-	hasLabel := func(l *dto.LabelPair) bool { return l.GetName() == label && l.GetValue() == labelValue }
 	for _, s := range m[name].GetMetric() {
-		if !slices.ContainsFunc(s.GetLabel(), hasLabel) {
+		if Label(s, label) != labelValue {
 			continue
 		}
 		samples = s.GetHistogram().GetSampleCount()

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	dto "github.com/prometheus/client_model/go"
-
 	"mainstem/adminapi/wire"
 	"mainstem/doctor"
 )
@@ -17,11 +15,13 @@ const (
 	samplesMax = int(15*time.Minute/step) + 1
 )
 
-// sample is the activity of one node. It has either counters since the start, or rates per second.
+// sample is the activity of one node. Appends and Latency are totals in history.counters, and rates per second
+// in history.samples. Readers is always the current number.
 type sample struct {
 	Appends float64 `json:"a,omitempty"`
 	Readers float64 `json:"r,omitempty"`
-	// Latency has the appends of each histogram bucket, by its upper bound. Quantiles could not be added.
+	// Latency has the appends of each histogram bucket, by its upper bound. Nodes send buckets, because the p99 of
+	// the cluster cannot be computed from the p99 of each node.
 	Latency map[time.Duration]float64 `json:"l,omitempty"`
 }
 
@@ -55,12 +55,12 @@ func countersOf(metrics doctor.Metrics) sample {
 	s := sample{Latency: map[time.Duration]float64{}}
 	s.Readers, _ = metrics.Sum("mainstem_live_readers")
 	for _, m := range metrics["mainstem_http_requests_total"].GetMetric() {
-		if label(m, "operation") == "append" && strings.HasPrefix(label(m, "code"), "2") {
+		if doctor.Label(m, "operation") == "append" && strings.HasPrefix(doctor.Label(m, "code"), "2") {
 			s.Appends += m.GetCounter().GetValue()
 		}
 	}
 	for _, m := range metrics["mainstem_http_request_seconds"].GetMetric() {
-		if label(m, "operation") != "append" {
+		if doctor.Label(m, "operation") != "append" {
 			continue
 		}
 		var below uint64
@@ -70,15 +70,6 @@ func countersOf(metrics doctor.Metrics) sample {
 		}
 	}
 	return s
-}
-
-func label(m *dto.Metric, name string) string {
-	for _, l := range m.GetLabel() {
-		if l.GetName() == name {
-			return l.GetValue()
-		}
-	}
-	return ""
 }
 
 // sumHistories aligns the histories at their ends, so that the clocks of the nodes do not matter.
