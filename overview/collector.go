@@ -21,6 +21,7 @@ import (
 // The topics of requests between members, and their responses.
 const (
 	topicActivity       = "activity"        // activity
+	topicEvents         = "events"          // []wire.Event
 	topicDiagnosis      = "diagnosis"       // diagnosis
 	topicDeliveryErrors = "delivery-errors" // texts by the number of the subscription
 )
@@ -80,6 +81,7 @@ func Open(cfg Config) *Collector {
 	c.streams.requests = make(chan chan struct{})
 	c.timeline.events = []wire.Event{{At: time.Now(), Node: cfg.NodeID, Kind: wire.EventStarted}}
 	c.loops.Go(func() { c.record(ctx) })
+	c.loops.Go(func() { c.copyEvents(ctx) })
 	c.loops.Go(func() { c.streams.run(ctx, cfg.CountStreams) })
 	return c
 }
@@ -103,6 +105,10 @@ func (c *Collector) Describe(ctx context.Context, topic string) ([]byte, error) 
 		a := activity{slices.Clone(c.history.samples), slices.Clone(c.timeline.events), backup}
 		c.mu.Unlock()
 		return json.Marshal(a)
+	case topicEvents:
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return json.Marshal(c.timeline.events)
 	case topicDiagnosis:
 		var text strings.Builder
 		for _, family := range c.metrics() {
@@ -135,6 +141,24 @@ func (c *Collector) record(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// copyEvents adds the events of the other members at each step, so that they outlast the restart of a node.
+func (c *Collector) copyEvents(ctx context.Context) {
+	for due := time.Tick(step); ; {
+		select {
+		case <-due:
+		case <-ctx.Done():
+			return
+		}
+		limited, cancel := context.WithTimeout(ctx, memberTimeout)
+		for _, r := range askAll[[]wire.Event](limited, c.cfg.Cluster, topicEvents) {
+			c.mu.Lock()
+			c.timeline.add(r.data) // empty after an error
+			c.mu.Unlock()
+		}
+		cancel()
 	}
 }
 

@@ -2,5 +2,6 @@
 // elections and restarts, and the input of the doctor.
 //
 // Each node records its own history in memory. The node that gets a request asks the other members over the
-// peer connections. Nothing is replicated or stored. The package must not depend on HTTP, Raft or files.
+// peer connections. The nodes copy the events from each other. Nothing is stored on disk.
+// The package must not depend on HTTP, Raft or files.
 package overview

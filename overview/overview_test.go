@@ -3,10 +3,13 @@ package overview
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/cluster"
 )
@@ -56,6 +59,38 @@ func TestClientsCannotCauseFrequentCounts(t *testing.T) {
 		}
 		if got := *s.get(t.Context()); got != 2 {
 			t.Fatalf("got %d counts in a minute, want 2", got)
+		}
+	})
+}
+
+// pair is a cluster of the members a and b.
+type pair struct{ collectors sync.Map }
+
+func (*pair) Status(context.Context) cluster.Status {
+	return cluster.Status{Members: []cluster.Member{{NodeID: "a"}, {NodeID: "b"}}}
+}
+
+func (p *pair) Describe(ctx context.Context, id, topic string) ([]byte, error) {
+	value, _ := p.collectors.Load(id)
+	if c, ok := value.(*Collector); ok {
+		return c.Describe(ctx, topic)
+	}
+	return nil, fmt.Errorf("%s has not started", id)
+}
+
+func TestEventsOutlastARollingRestart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var p pair
+		for _, id := range []string{"a", "b", "a", "a", "b"} {
+			c := Open(Config{NodeID: id, Cluster: &p, Metrics: prometheus.NewRegistry(),
+				LeaderChanged: func() <-chan struct{} { return nil }})
+			t.Cleanup(func() { c.Close() })
+			p.collectors.Store(id, c)
+			time.Sleep(3 * step)
+		}
+		got := fmt.Sprint(ask[[]struct{ Node string }](t.Context(), &p, "b", topicEvents).data)
+		if want := "[{a} {b} {a} {a} {b}]"; got != want {
+			t.Fatalf("got the starts %s, want %s", got, want)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 
 const eventsMax = 50
 
-// timeline has the events that one node has observed, oldest first.
+// timeline has the events that one node has observed or copied, oldest first.
 type timeline struct {
 	events      []wire.Event
 	term        uint64
@@ -37,13 +37,23 @@ func (t *timeline) observe(status cluster.Status, now time.Time) {
 	t.events, t.unreachable = t.events[max(0, len(t.events)-eventsMax):], unreachable
 }
 
+// add includes the events of another member.
+func (t *timeline) add(events []wire.Event) {
+	t.events = mergeEvents(append(t.events, events...))
+	slices.Reverse(t.events)
+}
+
 // mergeEvents keeps the first observation of each event. It returns the newest event first.
 func mergeEvents(all []wire.Event) []wire.Event {
 	slices.SortStableFunc(all, func(a, b wire.Event) int { return a.At.Compare(b.At) })
 	merged, terms, states := []wire.Event{}, map[uint64]bool{}, map[string]string{}
+	starts := map[string]time.Time{}
 	for _, e := range all {
 		var repeated bool
 		switch e.Kind {
+		case wire.EventStarted:
+			repeated = starts[e.Node].Equal(e.At)
+			starts[e.Node], states[e.Node] = e.At, e.Kind
 		case wire.EventElected:
 			repeated, terms[e.Term] = terms[e.Term], true
 		case wire.EventReachable, wire.EventUnreachable:
