@@ -183,7 +183,9 @@ func (q *listQuery) parseSelection(values url.Values) (err error) {
 	if q.actions = values.Has("actions"); q.actions && values.Get("actions") != "true" {
 		return malformed("the parameter actions", "is not true", "use actions=true or omit it")
 	}
-	if q.after != "" && q.after == q.folderOf(q.after) && !strings.HasPrefix(values.Get("after"), encryptedPrefix) {
+	isFolder := q.after != "" && q.after == q.folderOf(q.after)
+	// An encrypted position is always that of a stream; see scan.
+	if isFolder && !strings.HasPrefix(values.Get("after"), encryptedPrefix) {
 		q.after += afterAllNames
 	}
 	if values.Has("name") && values.Has("prefix") { // A proxy may have permitted the request because of the prefix.

@@ -62,7 +62,9 @@ func (s *Server) showDetails(c *requestContext, name stream.Name) error {
 		return err
 	}
 	isAdmin := p == nil || p.Can(auth.Admin, "")
-	// A writer that has the ID of a producer can fence it. A client that may close the stream gains nothing by that.
+	// A writer that has the ID of a producer can block this producer. The IDs are only for clients that could also
+	// stop it by closing the stream, which the scope append permits. With RequestOnly, an authorisation service has
+	// permitted only this request, so the permission to close is unknown.
 	if isAdmin || !p.RequestOnly() && p.Can(auth.Close, name) {
 		if err := d.addProducers(s.database, &state); err != nil {
 			return err

@@ -30,28 +30,31 @@ func (q listQuery) selects(c *requestContext, name stream.Name, s *stream.State)
 // after the folder.
 func (q listQuery) scan(c *requestContext) (page listPage, err error) {
 	page.Streams = []listedStream{}
-	scanned, last, lastIsPublic := 0, stream.Name(""), false
-	for from, more := q.after, true; more && err == nil; {
-		more = false
+	scanned, last, encryptLast := 0, stream.Name(""), true
+	for from, restart := q.after, true; restart && err == nil; {
+		restart = false
 		err = c.server.database.List(q.prefix, from, func(name stream.Name, state *stream.State) bool {
 			if len(page.Streams)+len(page.Prefixes) == q.limit || scanned == listScanMax {
-				if page.Next = string(last); !lastIsPublic {
+				if page.Next = string(last); encryptLast {
 					page.Next = encryptPosition(c.server.cfg.ListingSecret(), last)
 				}
 				return false
 			}
 			folder := q.folderOf(name)
-			// The plain name of a folder as a position means that the folder was listed.
-			scanned, last, lastIsPublic = scanned+1, name, c.canRead(name) && name != folder
+			scanned++
+			last = name
+			// after=a/ skips the folder a/. The position of a stream with the name a/ is therefore encrypted.
+			encryptLast = !c.canRead(name) || name == folder
 			switch {
 			case !q.selects(c, name, state):
 			case folder == "":
 				page.Streams = append(page.Streams, c.describeStream(name, state))
 			default:
 				page.Prefixes = append(page.Prefixes, folder)
-				last, lastIsPublic, from, more = folder, true, folder+afterAllNames, true
+				last, encryptLast = folder, false
+				from, restart = folder+afterAllNames, true
 			}
-			return !more
+			return !restart
 		})
 	}
 	return page, err
