@@ -59,6 +59,8 @@ echo
 for n in 1 2 3; do echo "  n$n  $(url $n)  process ${pids[n]}  log $dir/n$n.log"; done
 cat <<END
 
+The web console is at $(url 1)/ui/. The admin token is in $dir/n1/admin-token.
+
 In a second terminal in this directory, show the status, create a stream and follow it:
 
   export DS_URL=$urls
