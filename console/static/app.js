@@ -1,6 +1,6 @@
 // The navigation. All pages are loaded at the start, so that they still work after the node has failed.
-import { isAdmin, loadSession, may, maySeeStatus, session } from "./lib/api.js"
-import { empty, errorBox, fill, h, icon, sleep } from "./lib/dom.js"
+import { activeOrigin, isAdmin, loadSession, may, maySeeStatus, session } from "./lib/api.js"
+import { empty, errorBox, fill, h, icon, refill, sleep } from "./lib/dom.js"
 import access, { signInPage } from "./pages/access.js"
 import backups from "./pages/backups.js"
 import cluster from "./pages/cluster.js"
@@ -11,42 +11,55 @@ import stream from "./pages/stream.js"
 import streams from "./pages/streams.js"
 import subscriptions from "./pages/subscriptions.js"
 
-// A page is a function that gets {argument, signal, poll} and returns its elements. port is the API that it needs.
+// A page is a function that gets {argument, signal, poll} and returns its elements. argument is the rest of
+// #/PAGE/ARGUMENT. api is the API that the page needs.
 const pages = {
   home: { render: home, allowed: () => !session.auth_required || session.callers.length > 0 },
-  streams: { render: streams, port: "streams", allowed: () => may("read") },
-  stream: { render: stream, port: "streams", allowed: () => may("read"), parent: "streams" },
-  subscriptions: { render: subscriptions, port: "streams", allowed: maySeeStatus },
-  cluster: { render: cluster, port: "cluster", allowed: maySeeStatus },
-  health: { render: health, port: "cluster", allowed: isAdmin },
-  backups: { render: backups, port: "cluster", allowed: maySeeStatus },
-  settings: { render: settings, port: "cluster", allowed: isAdmin },
+  streams: { render: streams, api: "streams", allowed: () => may("read") },
+  stream: { render: stream, api: "streams", allowed: () => may("read"), parent: "streams" },
+  subscriptions: { render: subscriptions, api: "streams", allowed: maySeeStatus },
+  cluster: { render: cluster, api: "cluster", allowed: maySeeStatus },
+  health: { render: health, api: "cluster", allowed: isAdmin },
+  backups: { render: backups, api: "cluster", allowed: maySeeStatus },
+  settings: { render: settings, api: "cluster", allowed: isAdmin },
   access: { render: access, allowed: () => true },
 }
 const main = document.querySelector("main")
 const label = (name) => name[0].toUpperCase() + name.slice(1)
-const isServed = (page) => !page.port || session.serves[page.port]
-let current
+const isServed = (page) => !page.api || session.serves[page.api]
+let pageController
+
+const explain = (error) => [error.message, error.isUnreachable && session.other_nodes.length > 0 &&
+  [" Open the console of another node:",
+    session.other_nodes.map((origin) => [" ", h("a", { href: `${origin}/ui/${location.hash}` }, origin)])]]
 
 function showNavigation(selected) {
-  const visible = (page) => !page.parent && isServed(page) && (page.allowed() || !session.auth_required)
+  const visible = (page) => !page.parent && isServed(page) && page.allowed()
   fill(document.querySelector("nav"), Object.keys(pages).filter((name) => visible(pages[name])).map((name) =>
     h("a", { href: `#/${name}`, "aria-current": name === selected && "page" }, icon(name), label(name))))
-  const version = session.version?.split("+")[0]
-  fill(document.querySelector("#node"), session.node_id && `Node ${session.node_id}\nVersion ${version}`)
+  showNode()
+}
+
+function showNode() {
+  fill(document.querySelector("#node"), activeOrigin !== location.origin ? `Switched to\n${activeOrigin}`
+    : session.node_id && `Node ${session.node_id}\nVersion ${session.version?.split("+")[0]}`)
 }
 
 async function showPage(event) {
-  current?.abort()
-  const { signal } = (current = new AbortController())
+  pageController?.abort()
+  const { signal } = (pageController = new AbortController())
   const [, wanted, ...rest] = location.hash.split("/")
   const name = Object.hasOwn(pages, wanted) ? wanted : "home"
   const page = pages[name], argument = rest.join("/"), alert = errorBox()
-  // poll calls update now, and then repeatedly while the page is visible.
+  // poll waits for the first update, and repeats it while the page is visible. It shows errors and never throws.
   const poll = async (update, interval = 2000) => {
-    const run = () => update().then(() => fill(alert), (error) => fill(alert, error.message))
+    const run = () => update().then(() => fill(alert), (error) => refill(alert, explain(error)))
     const repeat = async () => {
-      for (await sleep(interval); !signal.aborted; await sleep(interval)) if (!document.hidden) await run()
+      for (;;) {
+        await sleep(interval)
+        if (signal.aborted) return
+        if (!document.hidden) await run()
+      }
     }
     await run()
     repeat()
@@ -58,7 +71,7 @@ async function showPage(event) {
     if (!isServed(page)) throw new Error(`It is only on the ${session.serves.cluster ? "client" : "operator"} port.`)
     content = page.allowed() ? await page.render({ argument, signal, poll }) : signInPage()
   } catch (error) {
-    content = [h("h1", label(name)), h("div.card", empty("This page is not available", error.message))]
+    content = [h("h1", label(name)), h("div.card", empty("This page is not available", explain(error)))]
   }
   if (signal.aborted) return
   document.title = `${argument || label(name)} · Mainstem`
@@ -69,4 +82,7 @@ async function showPage(event) {
 
 document.querySelector("#skip").onclick = () => main.focus()
 addEventListener("hashchange", showPage)
+addEventListener("nodechange", showNode)
+// The page must not switch to the address of a removed member. After an error, the last list remains.
+setInterval(() => session.other_nodes.length && loadSession().catch(() => {}), 30_000)
 showPage()

@@ -46,6 +46,8 @@ func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
 		p.waitOutput(t, step)
 	}
 	c.Nodes[0].Kill()
+	p.waitOutput(t, "kill the third node")
+	c.Nodes[2].Kill()
 	p.waitPassed(t)
 }
 
@@ -54,7 +56,9 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 	operator, path := harness.FreeAddr(t), filepath.Join(t.TempDir(), "keys.toml")
 	env := []string{"OPERATOR=http://" + operator}
 	var file []byte
-	for _, k := range [][3]string{{"reader", "read", "chat/**"}, {"writer", "create,append", "**"}} {
+	for _, k := range [][3]string{
+		{"reader", "read", "chat/**"}, {"writer", "create,append", "**"}, {"app", "read,create,append", "chat/**"},
+	} {
 		var key strings.Builder
 		cmd := exec.Command(harness.Binary(t), "auth", "new-key", "--name", k[0], "--scopes", k[1], "--streams", k[2])
 		cmd.Stderr = &key

@@ -1,20 +1,33 @@
 // Requests to the server, and the credentials of this tab.
 import { toast } from "./dom.js"
 
-// session is the response of /ui/session. callers has the owner of each valid credential.
+// A tab can have a key and an admin token. session merges their responses from /ui/session. callers has the
+// owner of each valid credential.
 export const session = { callers: [], other_nodes: [] }
-let preferred = location.origin
+export let activeOrigin = location.origin // changes when a node fails
+let keysWithoutAdmin = []
 
 const has = (caller, action) => caller.permissions.some((p) => p.actions.includes(action))
 export const isAdmin = () => session.callers.some((c) => has(c, "admin"))
 export const maySeeStatus = () => !session.auth_required || isAdmin()
+// may reports whether an action is permitted on at least one stream.
 export const may = (action) =>
   session.serves.streams && (!session.auth_required || session.callers.some((c) => has(c, action)))
 
 export async function loadSession() {
-  const tokens = [sessionStorage.getItem("key") ?? "", sessionStorage.getItem("admin")].filter((t) => t !== null)
+  const tokens = [sessionStorage.getItem("key") ?? ""] // "" asks without credentials
+  if (sessionStorage.getItem("admin")) tokens.push(sessionStorage.getItem("admin"))
   const all = await Promise.all(tokens.map((token) => getJSON("/ui/session", { token })))
-  Object.assign(session, ...all, { callers: all.flatMap((s) => s.caller ?? []) })
+  Object.assign(session, { other_nodes: [] }, ...all, { callers: all.flatMap((s) => s.caller ?? []) })
+  keysWithoutAdmin = tokens.filter((_, i) => all[i].caller && !has(all[i].caller, "admin"))
+  if (!session.other_nodes.includes(activeOrigin)) activeOrigin = location.origin
+}
+
+// creatablePrefix returns a folder in which the caller may create streams, or "".
+export function creatablePrefix() {
+  const patterns = session.callers.flatMap((c) => c.permissions)
+    .flatMap((p) => p.actions.includes("create") ? p.streams : [])
+  return patterns.find((pattern) => /^[^*]*\*\*$/.test(pattern))?.slice(0, -2) ?? ""
 }
 
 // signIn stores a valid credential. The admin token cannot read streams, so a tab can have a key as well.
@@ -25,9 +38,15 @@ export async function signIn(token) {
   await loadSession()
 }
 
-function origins() {
-  const all = [location.origin, ...session.other_nodes], first = Math.max(0, all.indexOf(preferred))
-  return [...all.slice(first), ...all.slice(0, first)]
+// originsFor returns the nodes that may get a request, in the order of the attempts.
+function originsFor(path, isWrite, token) {
+  // Without TLS, any program can take the address of a failed node. It must not get an admin credential.
+  const isTooSecret = token && location.protocol !== "https:" && !keysWithoutAdmin.includes(token)
+  const isSameOriginOnly = /^\/(ui\/|v1\/cluster\/(?!status$|overview$))/.test(path)
+  if (isTooSecret || isSameOriginOnly) return [location.origin]
+  if (isWrite) return [activeOrigin]
+  const all = [location.origin, ...session.other_nodes], first = all.indexOf(activeOrigin)
+  return first < 0 ? all : [...all.slice(first), ...all.slice(0, first)]
 }
 
 // request returns {headers, status, bytes}, or throws an error with the status and the reason. It repeats a
@@ -36,9 +55,9 @@ export async function request(path, { admin, token, signal, timeout = 15_000, ..
   if (/\/(\.|%2e){1,2}(\/|$)/i.test(path.split("?")[0])) throw new Error("A name cannot have the segment . or ..")
   token ??= (admin && sessionStorage.getItem("admin")) || sessionStorage.getItem("key")
   const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) }
-  let failure = new Error(`The node does not respond.${options.method ? " The change may have been made." : ""}`)
-  const own = path.startsWith("/v1/cluster/") // Changes of the cluster accept no other origin.
-  const candidates = options.method ? [own ? location.origin : preferred] : origins()
+  const isWrite = !["GET", "HEAD"].includes(options.method ?? "GET"), candidates = originsFor(path, isWrite, token)
+  let failure = new Error(`The node does not respond.${isWrite ? " The change may have been made." : ""}`)
+  failure.isUnreachable = true
   for (const origin of candidates) {
     let response, bytes
     try {
@@ -52,7 +71,8 @@ export async function request(path, { admin, token, signal, timeout = 15_000, ..
     const { status } = response
     if (response.ok) {
       if (origin !== candidates[0]) {
-        preferred = origin
+        activeOrigin = origin
+        dispatchEvent(new Event("nodechange"))
         toast(`The console now uses ${origin}.`)
       }
       return { status, headers: response.headers, bytes }
@@ -68,6 +88,8 @@ export async function request(path, { admin, token, signal, timeout = 15_000, ..
 export const getText = async (path, options) => new TextDecoder().decode((await request(path, options)).bytes)
 export const getJSON = async (path, options) => JSON.parse(await getText(path, options))
 export const getCluster = (name) => getJSON(`/v1/cluster/${name}`, { admin: true })
+export const getStatus = (name) => getJSON(`/v1/cluster/${name}`, { admin: session.auth_required })
+export const getStatusAndOverview = () => Promise.all([getStatus("status"), getStatus("overview")])
 export const getStreams = (query) => getJSON(`/v1/streams?${new URLSearchParams(query)}`)
 
 // escapeName escapes what a user has typed. It does not change a name from the server.

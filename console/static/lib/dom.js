@@ -18,9 +18,11 @@ export function h(selector, ...children) {
 }
 
 // refill is fill for periodic updates. It replaces only what has changed, which preserves the focus, scroll
-// positions and the position of a screen reader. An equal button keeps its old action.
+// positions and the position of a screen reader. It does not update event handlers. A button in a row must
+// therefore name its row in aria-label, or it can act on the row that was there before.
 export function refill(element, ...children) {
-  const next = nodes(children), old = [...element.childNodes]
+  const next = nodes(children).map((child) => child instanceof Node ? child : new Text(child))
+  const old = [...element.childNodes]
   for (const extra of old.slice(next.length)) extra.remove()
   next.forEach((node, i) => {
     if (!old[i]) element.append(node)
@@ -65,11 +67,13 @@ export const facts = (values) =>
   h("dl.facts.body", Object.entries(values).map(([name, value]) => value && [h("dt", name), h("dd", value)]))
 
 // table has a column for each entry of columns: its title, and a function that returns the cell of a row.
+// false instead of a function hides the column. A missing cell shows a dash. "Actions" is aligned to the right.
 export function table(label, rows, columns) {
   const shown = Object.entries(columns).filter(([, cell]) => cell)
   return h("div.scroll", { tabindex: 0, role: "group", "aria-label": label }, h("table",
     h("thead", h("tr", shown.map(([title]) => h(title === "Actions" ? "th.end" : "th", title)))),
-    h("tbody", rows.map((row) => h("tr", shown.map(([, cell]) => h("td", cell(row) ?? h("span.muted", "–"))))))))
+    h("tbody", rows.map((row) => h("tr", shown.map(([title, cell]) =>
+      h("td", { "data-title": title }, cell(row) ?? h("span.muted", "–"))))))))
 }
 
 let toastTimer

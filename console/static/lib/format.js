@@ -1,9 +1,9 @@
 // These functions return undefined for a missing value.
-import { session, streamPath } from "./api.js"
+import { activeOrigin, session, streamPath } from "./api.js"
 import { h } from "./dom.js"
 
 export const number = (n) => n?.toLocaleString("en", { maximumFractionDigits: Math.abs(n) < 100 ? 1 : 0 })
-export const count = (n, noun) => `${number(n)} ${noun}${n === 1 ? "" : "s"}`
+export const count = (n, noun, plural = `${noun}s`) => `${number(n)} ${n === 1 ? noun : plural}`
 
 export function bytes(n) {
   if (n == null) return
@@ -17,10 +17,13 @@ export function duration(seconds) {
   return `${number(seconds / size)} ${unit}`
 }
 
+export const wholeDuration = (seconds) => duration(seconds)?.replace(/\.\d/, "")
+export const expiry = (stream) => duration(stream.ttl_seconds) ?? relative(stream.expires_at)
+
 export function relative(time) {
   if (!time) return
   const date = new Date(time), seconds = Math.round((date - Date.now()) / 1000)
-  const text = duration(Math.abs(seconds)).replace(/\.\d/, "")
+  const text = wholeDuration(Math.abs(seconds))
   return h("time", { datetime: date.toISOString(), title: date.toLocaleString() },
     seconds === 0 ? "now" : seconds > 0 ? `in ${text}` : `${text} ago`)
 }
@@ -30,4 +33,4 @@ export const quote = (text) => /^[\w./:-]+$/.test(text) ? text : `'${text.replac
 
 // curl returns a command. It never contains the key.
 export const curl = (name, options, query = "") => ["curl", session.auth_required && '-H "Authorization: Bearer $KEY"',
-  ...options, quote(location.origin + streamPath(name) + query)].filter(Boolean)
+  ...options, quote(activeOrigin + streamPath(name) + query)].filter(Boolean)

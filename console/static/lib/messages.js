@@ -2,36 +2,48 @@
 import { h } from "./dom.js"
 
 const SLICE_BYTES = 128, PREVIEW_MAX = 200, VALUE_MAX = 20_000, MEMBERS_MAX = 500, HEX_BYTES_MAX = 512
-const cut = (text, max) => text.length > max ? `${text.slice(0, max)}…` : text
+// limitMarks shortens runs of combining marks, because browsers need seconds to lay out a long run.
+export const limitMarks = (text) => text.replace(/([\p{M}\p{Cf}]{16})[\p{M}\p{Cf}]+/gu, "$1…")
+const cut = (text, max) => limitMarks(text.length > max ? `${text.slice(0, max)}…` : text)
 export const isJSON = (type) => /^application\/json\s*(;|$)/i.test(type)
 
 // split returns the elements of an array, or the keys and values of an object in turn.
-function split(json) {
-  const parts = []
+function* split(json) {
   for (let i = 0, depth = 0, start = 1; i < json.length; i++) {
     const c = json[i]
     if (c === '"') {
       for (i++; i < json.length && json[i] !== '"'; i++) if (json[i] === "\\") i++
-    } else if (c === "[" || c === "{") depth++
-    else if (c === "]" || c === "}" ? --depth === 0 : depth === 1 && (c === "," || c === ":")) {
-      parts.push(json.slice(start, i).trim())
-      start = i + 1
+      continue
     }
+    const closes = c === "]" || c === "}", endsPart = depth === 1 && (closes || c === "," || c === ":")
+    if (c === "[" || c === "{") depth++
+    if (closes) depth--
+    if (!endsPart) continue
+    const part = json.slice(start, i).trim()
+    start = i + 1
+    if (part) yield part
   }
-  return parts.filter(Boolean)
 }
 
-// decoder returns a function that converts consecutive chunks to messages. Data other than JSON has no
-// boundaries, so its messages are short slices.
-export function decoder(json) {
+// A decoder converts consecutive chunks to messages. number and bytesBefore count from the start of the read.
+export function jsonDecoder() {
+  let number = 0
+  return function* (chunk) {
+    for (const text of split(new TextDecoder().decode(chunk))) yield { text, number: ++number }
+  }
+}
+
+// Data other than JSON has no boundaries, so its messages are short slices.
+export function byteDecoder() {
   const utf8 = new TextDecoder()
-  let position = 0
-  if (json) return (chunk) => split(utf8.decode(chunk)).map((text) => ({ text, position: ++position }))
-  return (chunk) => Array.from({ length: Math.ceil(chunk.length / SLICE_BYTES) }, (_, i) => {
-    const bytes = chunk.subarray(i * SLICE_BYTES, (i + 1) * SLICE_BYTES)
-    position += bytes.length
-    return { bytes, text: utf8.decode(bytes, { stream: true }), position: position - bytes.length }
-  })
+  let bytesBefore = 0
+  return function* (chunk) {
+    for (let i = 0; i < chunk.length; i += SLICE_BYTES) {
+      const bytes = chunk.subarray(i, i + SLICE_BYTES)
+      yield { bytes, text: utf8.decode(bytes, { stream: true }), bytesBefore }
+      bytesBefore += bytes.length
+    }
+  }
 }
 
 const highlight = (json) => json.split(/("(?:[^"\\]|\\.)*"?:?|[\w.+-]+)/).map((part, i) => {
@@ -47,17 +59,18 @@ export function tree(json, key) {
   const ontoggle = ({ target }) => {
     if (target.children.length > 1) return
     if (!nested) return target.append(h("div.string", cut(json, VALUE_MAX)))
-    const parts = split(json), step = json[0] === "{" ? 2 : 1
-    for (let i = 0; i < parts.length; i += step) {
-      if (i === MEMBERS_MAX * step) return target.append(h("div.muted", "Download the stream to see the rest."))
-      target.append(tree(parts[i + step - 1], step === 2 && parts[i]))
+    const parts = split(json)
+    let shown = 0
+    for (const part of parts) {
+      if (shown++ === MEMBERS_MAX) return target.append(h("div.muted", "Download the stream to see the rest."))
+      target.append(json[0] === "{" ? tree(parts.next().value, part) : tree(part))
     }
   }
   return h("details", { ontoggle }, h("summary", label, highlight(cut(json, PREVIEW_MAX))))
 }
 
-// token returns the text in an event of the AI SDK, TanStack AI, OpenAI or Anthropic, or "".
-export function token(json) {
+// generatedText returns the text in an event of the AI SDK, TanStack AI, OpenAI or Anthropic, or "".
+export function generatedText(json) {
   const m = JSON.parse(json)
   return [m, m?.delta, m?.textDelta, m?.token, m?.delta?.text, m?.choices?.[0]?.delta?.content, m?.text, m?.content]
     .find((value) => typeof value === "string") ?? ""
@@ -69,7 +82,7 @@ export function hex(message) {
   let lines = ""
   for (let i = 0; i < bytes.length; i += 16) {
     if (i === HEX_BYTES_MAX) return `${lines}…\n\n`
-    const row = [...bytes.subarray(i, i + 16)], address = digits(i + (message.bytes ? message.position : 0), 8)
+    const row = [...bytes.subarray(i, i + 16)], address = digits(i + (message.bytes ? message.bytesBefore : 0), 8)
     const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, ".")
     lines += `${address}  ${row.map((b) => digits(b, 2)).join(" ").padEnd(47)}  ${ascii}\n`
   }

@@ -2,36 +2,44 @@
 import { request, streamPath } from "./api.js"
 import { badge, button, choice, dialog, empty, field, fill, h, refill, search, sleep, toast } from "./dom.js"
 import { bytes, count } from "./format.js"
-import { decoder, hex, isJSON, token, tree } from "./messages.js"
+import { byteDecoder, generatedText, hex, isJSON, jsonDecoder, limitMarks, tree } from "./messages.js"
 
 const KEPT_MAX = 5000, KEPT_CHARACTERS_MAX = 4 << 20, ROWS_MAX = 100, BURST_ROWS_MAX = 25, TEXT_MAX = 20_000
+const START_OFFSET = "-1"
+const READ_TIMEOUT = 35_000 // longer than a long-poll of the server
+const READ_PAUSE = 50 // lets a busy stream collect many appends for one response
+const ANNOUNCE_INTERVAL = 5000 // a screen reader cannot speak each message
+
+const isTemporary = ({ status }) => status === undefined || status === 429 || status >= 500
+// searchable ignores spaces after colons and commas, because the JSON view adds them.
+const searchable = (text) => text.toLowerCase().replace(/([:,]) +/g, "$1")
 
 // follow returns the chunks of a stream until it is closed. The offset changes only after a complete response,
 // so a failed node causes neither gaps nor duplicates.
 async function* follow(name, offset, signal, report) {
-  for (let live = {}; ;) {
+  for (let longPollQuery = {}; ;) {
     let response
     try {
-      const query = new URLSearchParams({ offset, ...live })
-      response = await request(`${streamPath(name)}?${query}`, { signal, timeout: 35_000 })
+      const query = new URLSearchParams({ offset, ...longPollQuery })
+      response = await request(`${streamPath(name)}?${query}`, { signal, timeout: READ_TIMEOUT })
     } catch (error) {
-      if (error.reason === "TRIMMED" && offset !== "-1") {
+      if (error.reason === "TRIMMED" && offset !== START_OFFSET) {
         toast("Data was removed. The tail continues at the earliest offset.")
-        offset = "-1"
-      } else if (signal.aborted || (error.status < 500 && error.status !== 429)) throw error
+        offset = START_OFFSET
+      } else if (signal.aborted || !isTemporary(error)) throw error
       report("Reconnecting")
-      live = {}
+      longPollQuery = {}
       await sleep(1000)
       continue
     }
-    const { headers } = response
+    const { headers } = response, start = offset
     offset = headers.get("Stream-Next-Offset") ?? offset
     report(headers.has("Stream-Up-To-Date") ? "Live" : "Catching up")
-    yield { data: response.bytes, offset }
+    yield { data: response.bytes, start, end: offset }
     if (headers.has("Stream-Closed")) return report("Closed")
     const cursor = headers.get("Stream-Cursor")
-    live = { live: "long-poll", ...(cursor && { cursor }) }
-    await sleep(50)
+    longPollQuery = { live: "long-poll", ...(cursor && { cursor }) }
+    await sleep(READ_PAUSE)
   }
 }
 
@@ -40,10 +48,18 @@ export class Tail {
   status = h("span", { role: "status" })
   footer = h("div.bar.row")
   rows = new Map() // the elements of the visible messages
+  announcement = h("span.spoken", { role: "status" })
+  remaining = Infinity // messages to accept: Infinity while live, 0 after Pause, ROWS_MAX for one page
+  hasHeldMessages = false // a response has messages that wait for continueReading
+  kept = []
+  keptCharacters = 0
+  received = 0 // messages of a JSON stream, or else bytes
   undrawn = 0
+  from // the offset at which the read began
+  nextOffset // the offset after the kept messages; unknown in the middle of a response
   filter = search("Filter", () => this.draw())
-  pauseButton = button("Pause", () => this.allow(this.paused ? Infinity : 0))
-  nextButton = button("Next page", () => this.nextPage())
+  pauseButton = button("Pause", () => this.accept(this.paused ? Infinity : 0))
+  nextButton = Object.assign(button("Next page", () => this.nextPage()), { hidden: true })
 
   constructor(stream, signal) {
     Object.assign(this, { stream, signal, json: isJSON(stream.content_type) })
@@ -54,55 +70,61 @@ export class Tail {
     }, this.view)
     this.element = h("section.card", { "aria-label": "Live tail" },
       h("div.bar.row", this.status, views, this.filter, this.nextButton, this.pauseButton,
-        button("Jump", () => this.askOffset())), this.output, this.footer)
+        button("Jump", () => this.askOffset())), this.output, this.announcement, this.footer)
     this.read(stream.recent_offset, Infinity)
   }
 
-  get paused() { return this.allowed !== Infinity }
+  get paused() { return this.remaining !== Infinity }
+  get amount() { return this.json ? count(this.received, "message") : bytes(this.received) }
 
-  // allow sets the number of messages that the tail accepts before it stops reading.
-  allow(messages) {
-    this.allowed = messages
-    this.wake?.()
+  // accept sets the number of messages that the tail accepts before it stops reading.
+  accept(messages) {
+    this.remaining = messages
+    this.continueReading?.()
     fill(this.pauseButton, this.paused ? "Resume" : "Pause")
-    this.nextButton.hidden = !this.paused
     this.drawSoon()
   }
 
   nextPage() {
-    if (this.waiting) this.kept = []
+    if (this.hasHeldMessages) Object.assign(this, { kept: [], keptCharacters: 0 })
     this.output.scrollTop = 0
-    this.allow(ROWS_MAX)
+    this.accept(ROWS_MAX)
   }
 
   askOffset() {
-    const hint = "-1 is the start, and now is the end. The tail pauses after one page."
-    dialog("Jump to an offset", field("Offset", { name: "offset", value: "-1", required: true }, hint), "Jump",
-      async ({ offset }) => void this.read(offset.trim(), offset === "now" ? Infinity : ROWS_MAX))
+    const hint = "-1 is the start, and now is the end. Row numbers are not offsets. The tail pauses after one page."
+    dialog("Jump to an offset", field("Offset", { name: "offset", value: START_OFFSET, required: true }, hint), "Jump",
+      async (values) => {
+        const offset = values.offset.trim()
+        await request(`${streamPath(this.stream.name)}?${new URLSearchParams({ offset })}`) // throws if it is invalid
+        this.read(offset, offset === "now" ? Infinity : ROWS_MAX)
+      })
   }
 
-  async read(from, allowed) {
+  async read(from, messagesMax) {
     this.reading?.abort()
     this.reading = new AbortController()
-    const signal = AbortSignal.any([this.signal, this.reading.signal]), decode = decoder(this.json)
-    Object.assign(this, { kept: [], received: 0, offset: from, error: "", state: "Connecting", waiting: false })
-    this.from = from
+    const signal = AbortSignal.any([this.signal, this.reading.signal])
+    const decode = this.json ? jsonDecoder() : byteDecoder()
+    Object.assign(this, { from, kept: [], keptCharacters: 0, received: 0, nextOffset: undefined, error: "",
+      state: "Connecting", hasHeldMessages: false })
     this.output.scrollTop = 0
-    this.allow(allowed)
+    this.accept(messagesMax)
     const report = (state) => {
       this.state = state
       this.drawSoon()
     }
     try {
-      for await (const { data, offset } of follow(this.stream.name, from, signal, report)) {
-        for (const messages = decode(data); messages.length;) {
-          this.waiting = this.allowed === 0
-          if (this.waiting) await new Promise((resolve) => (this.wake = resolve))
+      for await (const { data, start, end } of follow(this.stream.name, from, signal, report)) {
+        let index = 0
+        for (const message of decode(data)) {
+          if (index === 0 && start !== START_OFFSET) message.offset = start
+          if (++index % KEPT_MAX === 0) await sleep(0) // One append can have millions of messages.
+          while (this.remaining === 0 && !signal.aborted) await this.hold()
           if (signal.aborted) return
-          this.keep(messages.splice(0, this.allowed))
+          this.keep(message)
         }
-        this.waiting = false
-        this.offset = offset
+        this.nextOffset = end
       }
     } catch (error) {
       if (signal.aborted) return
@@ -111,15 +133,29 @@ export class Tail {
     }
   }
 
-  keep(messages) {
-    this.allowed -= messages.length
-    this.undrawn += messages.length
-    for (const message of messages) this.received += message.bytes?.length ?? 1
-    const all = this.kept.concat(messages).slice(-KEPT_MAX)
-    let first = all.length
-    for (let size = 0; first > 0 && size < KEPT_CHARACTERS_MAX;) size += all[--first].text.length
-    this.kept = all.slice(first)
+  hold() {
+    this.hasHeldMessages = true
     this.drawSoon()
+    return new Promise((resolve) => (this.continueReading = resolve))
+  }
+
+  keep(message) {
+    const { kept } = this
+    this.hasHeldMessages = false
+    this.nextOffset = undefined
+    this.remaining--
+    this.undrawn++
+    this.received += message.bytes?.length ?? 1
+    this.keptCharacters += message.text.length
+    kept.push(message)
+    while (kept.length > KEPT_MAX || this.keptCharacters - kept[0].text.length >= KEPT_CHARACTERS_MAX) {
+      this.keptCharacters -= kept.shift().text.length
+    }
+    this.drawSoon()
+    this.announceTimer ??= setTimeout(() => {
+      this.announceTimer = null
+      fill(this.announcement, `The tail has read ${this.amount}.`)
+    }, ANNOUNCE_INTERVAL)
   }
 
   // drawSoon draws fewer rows during a burst, and waits longer after slow drawings,
@@ -137,35 +173,44 @@ export class Tail {
   }
 
   draw(rowsMax = ROWS_MAX) {
-    const { output } = this, wanted = this.filter.value.toLowerCase()
+    const { output } = this, wanted = searchable(this.filter.value)
     const atEnd = output.scrollHeight - output.scrollTop - output.clientHeight < 40
-    const matches = (text) => !wanted || text.toLowerCase().includes(wanted)
+    const matches = (text) => !wanted || searchable(text).includes(wanted)
     const shown = this.view === "Text" ? this.lines().filter(matches)
       : this.kept.filter((m) => matches(m.text)).slice(-rowsMax)
     if (!shown.length) refill(output, this.emptyState())
-    else if (this.view === "Text") refill(output, h("pre", shown.join("\n").slice(-TEXT_MAX)))
+    else if (this.view === "Text") refill(output, h("pre", limitMarks(shown.join("\n").slice(-TEXT_MAX))))
     else if (this.view === "Hex") refill(output, h("pre.hex", shown.map(hex).join("")))
     else this.drawRows(shown)
     if (atEnd && !this.paused) output.scrollTop = output.scrollHeight
-    const state = this.paused && !this.error && this.state !== "Closed" ? "Paused" : this.state
+    this.drawState(rowsMax)
+  }
+
+  drawState(rowsMax) {
+    const hasEnded = this.state === "Closed" || this.state === "Stopped"
+    const state = this.paused && !hasEnded ? "Paused" : this.state
+    this.pauseButton.hidden = hasEnded
+    this.nextButton.hidden = state !== "Paused"
     refill(this.status, badge(state, { Live: "ok", Reconnecting: "warning", Stopped: "critical" }[state]))
-    const amount = this.json ? count(this.received, "message") : bytes(this.received)
-    const hasOlder = this.from !== "-1" ||
-      (this.view === "Text" ? output.textContent.length === TEXT_MAX : this.kept.length > rowsMax)
-    const hint = hasOlder ? " · Jump shows older data" : ""
-    refill(this.footer, h("small.grow", this.error || `${amount} received${hint}`),
-      h("small", "Offset ", h("code", this.offset)))
+    const hasOlder = this.from !== START_OFFSET ||
+      (this.view === "Text" ? this.output.textContent.length === TEXT_MAX : this.kept.length > rowsMax)
+    const hidden = this.json && this.view === "Text" ? this.kept.filter((m) => !m.generatedText).length : 0
+    const notes = [`${this.amount} received`, this.hasHeldMessages && "more are waiting",
+      hidden < this.kept.length && hidden && `${hidden} without text not shown`, hasOlder && "Jump shows older data"]
+    refill(this.footer, h("small.grow", (this.kept.length && this.error) || notes.filter(Boolean).join(" · ")),
+      this.nextOffset && h("small", "Next offset ", h("code", this.nextOffset)))
   }
 
   // lines joins the tokens. Without any tokens, each JSON message is a line.
   lines() {
-    const joined = this.kept.map((m) => this.json ? (m.token ??= token(m.text)) : m.text).join("")
+    const joined = this.kept.map((m) => this.json ? (m.generatedText ??= generatedText(m.text)) : m.text).join("")
     return joined ? joined.split("\n") : this.kept.map((m) => m.text)
   }
 
   // drawRows does not touch rows that stay, so they keep their focus and remain open.
   drawRows(messages) {
-    const row = (m) => this.rows.get(m) ?? h("div.message", h("small", m.position), tree(m.text))
+    const row = (m) => this.rows.get(m) ?? h("div.message", h("small", m.number), tree(m.text),
+      m.offset && h("small.offset", `Starts at offset ${m.offset}`))
     this.rows = new Map(messages.map((m) => [m, row(m)]))
     const wanted = new Set(this.rows.values())
     for (const child of [...this.output.children]) if (!wanted.has(child)) child.remove()

@@ -1,11 +1,11 @@
-import { getCluster } from "../lib/api.js"
+import { activeOrigin, getStatus } from "../lib/api.js"
 import { body, card, empty, h, heading, refill, snippet, table } from "../lib/dom.js"
 import { number, relative } from "../lib/format.js"
 
 export default async function backups({ poll }) {
   const list = h("div")
   await poll(async () => {
-    const { backups, missing } = await getCluster("overview")
+    const { backups, missing } = await getStatus("overview")
     refill(list, backups.length ? table("Backups", backups, { Backup: (b) => h("code", b.id),
       Taken: (b) => relative(b.taken_at), Node: (b) => b.node, "Log index": (b) => number(b.index) })
       : empty("No backup yet", "Only a backup can restore a stream that was deleted by mistake."),
@@ -16,7 +16,7 @@ export default async function backups({ poll }) {
     heading("Backups", "A backup from any node contains all streams."),
     card("Last backup of each node", list),
     step("Create a backup", "LOCATION is a directory, or a URL such as s3://BUCKET/mainstem.",
-      `create LOCATION --url ${location.origin}`),
+      `create LOCATION --url ${activeOrigin} --token "$ADMIN_TOKEN"`),
     h("div.columns", step("Verify", "The command reads every byte and names damaged files.", "verify LOCATION"),
       step("Restore", "The command creates the data directory of a new cluster.",
         "restore LOCATION \\\n  --data-dir DIRECTORY --node-id NAME")),

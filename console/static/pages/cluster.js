@@ -1,22 +1,33 @@
-import { getCluster, isAdmin, request } from "../lib/api.js"
+import { activeOrigin, getStatusAndOverview, isAdmin, request } from "../lib/api.js"
 import { badge, body, button, card, confirmByName, dialog, go, h, heading, refill, snippet, table } from "../lib/dom.js"
-import { bytes, duration, number, quote, relative } from "../lib/format.js"
+import { bytes, count, duration, quote, relative } from "../lib/format.js"
+import { signInDialog } from "./access.js"
 
-// summary shows the sentence of `mainstem cluster status`, with its time in a line of its own.
-export const summary = ({ summary: s }) => h(`div.banner.${s.level}`,
-  h("strong", s.text.replace(/ \(for .*/, ".")), h("p", `Since ${new Date(s.since).toLocaleString()}`),
-  s.problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`)))
+export const summary = (status) => h("div", { role: "status" }, h(`div.banner.${status.summary.level}`,
+  h("strong", headline(status)),
+  !status.summary.accepts_writes && h("p", status.summary.text.replace(/ \(for .*/, ".")),
+  h("p", `Since ${new Date(status.summary.since).toLocaleString()}`),
+  status.summary.problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`))))
+
+function headline({ summary, members, failure_tolerance: tolerance }) {
+  const voters = members.filter((m) => m.voter), healthy = members.filter((m) => m.reachable && !m.damage)
+  const hasQuorum = voters.filter((m) => m.reachable).length > voters.length / 2
+  if (!summary.accepts_writes) return hasQuorum ? "Writes are refused." : "No quorum: writes are refused."
+  if (members.length === 1) return "The node accepts writes. It has no replicas."
+  return `${healthy.length} of ${members.length} nodes are healthy; ${tolerance || "none"} may fail.`
+}
 
 export default async function cluster({ poll }) {
   const nodes = h("div.stack"), more = h("div.columns")
   await poll(async () => {
-    const [status, overview] = await Promise.all([getCluster("status"), getCluster("overview")])
+    const [status, overview] = await getStatusAndOverview()
     refill(nodes, summary(status), card("Nodes", members(status, overview)))
     refill(more, card("Timeline", table("Timeline", overview.events,
       { Event: (e) => h("p", describe(e)), When: (e) => h("span.muted", relative(e.at)) })), addNode(overview))
   })
   return [heading("Cluster", "Each node stores all streams and accepts all requests.",
-    !isAdmin() && button("Sign in to manage", () => go("#/access"))), nodes, more]
+    activeOrigin !== location.origin ? h("a", { href: `${activeOrigin}/ui/#/cluster` }, "Manage on another node")
+      : !isAdmin() && button("Sign in to manage", signInDialog)), nodes, more]
 }
 
 const describe = (e) => [h("strong", e.node), " ", { started: "started", unreachable: "became unreachable",
@@ -28,15 +39,15 @@ const members = (status, { clock_offsets_seconds: clocks }) => table("Nodes", st
   Node: (m) => [h("div", h("strong", m.node_id)), h("small", m.http_addr)],
   Role: (m) => !m.reachable ? badge("Unreachable", "critical") : m.damage ? badge("Damaged", "critical")
     : m.leader ? badge("Leader", "accent") : badge(m.voter ? "Follower" : "Non-voter"),
-  Lag: (m) => `${number(m.lag)} ${m.lag === 1 ? "entry" : "entries"}`,
+  Lag: (m) => count(m.lag, "entry", "entries"),
   Disk: ({ disk }) => disk.total_bytes
     ? [`${bytes(disk.free_bytes)} free `, disk.level !== "ok" && badge(disk.level, "warning")] : undefined,
   Version: (m) => m.version,
   Clock: ({ node_id: id }) => id === status.node_id ? h("span.muted", "Reference")
     : Object.hasOwn(clocks, id) ? clockOffset(clocks[id]) : undefined,
-  Actions: isAdmin() && status.members.length > 1 && ((m) => h("div.row",
+  Actions: isAdmin() && activeOrigin === location.origin && status.members.length > 1 && ((m) => h("div.row",
     !m.leader && m.voter && m.reachable && button("Make leader", () => transfer(m.node_id), "plain", m.node_id),
-    button("Remove", () => remove(m.node_id), "plain", m.node_id))),
+    button("Remove", () => remove(m.node_id, status.members.length - 1), "plain", m.node_id))),
 })
 
 const change = (method, path, body) =>
@@ -45,7 +56,8 @@ const change = (method, path, body) =>
 const transfer = (to) => dialog(`Make ${to} the leader`, h("p.muted", "Writes wait for a moment."), "Transfer",
   () => change("POST", "transfer-leader", JSON.stringify({ to })))
 
-const remove = (id) => confirmByName("Remove", id, "The node leaves the cluster and stops.",
+const remove = (id, remaining) => confirmByName("Remove", id,
+  ["The node leaves the cluster and stops.", remaining < 3 && " The cluster then tolerates no failure."],
   () => change("DELETE", `members/${encodeURIComponent(id)}`))
 
 function addNode({ join_address: address }) {

@@ -30,11 +30,15 @@ function runbook(name) {
   return h("details", { ontoggle }, h("summary", `Runbook ${name}`), content)
 }
 
-// markdown supports what the runbooks use. A link becomes its text.
+// markdown supports what the runbooks use.
 const markdown = (text) => text.replace(/^# .*/, "").split(/^ *```.*\n/m).map((part, i) => i % 2
   ? snippet(part.trimEnd())
   : part.trim().split(/\n\n+/).map((block) => block.startsWith("#") ? h("h3", block.replace(/^#+ /, ""))
     : h("p.prose", inline(block.replace(/\n(?!\d+\. |[-|]) */g, " ")))))
 
-const inline = (text) => text.replace(/\[([^\]]+)\]\([^)]+\)|\*\*/g, "$1").split("`")
+// The binary does not contain the guides, so a link becomes its text and its path in the repository.
+const linkText = (_, text, target) =>
+  `${text} (\`${target.includes(":") ? target : new URL(target, "file:///docs/runbooks/").pathname.slice(1)}\`)`
+
+const inline = (text) => text.replace(/\[([^\]]+)\]\(([^)]+)\)/g, linkText).replaceAll("**", "").split("`")
   .map((part, i) => i % 2 ? h("code", part) : part)

@@ -1,47 +1,49 @@
-import { escapeName, getStreams, listStreams, may, request, streamPath, write } from "../lib/api.js"
+import { getStreams, listStreams, may, request, streamPath, write } from "../lib/api.js"
 import {
   body, button, card, choice, confirmByName, dialog, empty, facts, field, fill, form, go, h, heading, refill, snippet,
   streamLink, table,
 } from "../lib/dom.js"
-import { bytes, curl, duration, quote, relative } from "../lib/format.js"
+import { bytes, curl, duration, expiry, quote, relative } from "../lib/format.js"
 import { isJSON } from "../lib/messages.js"
 import { Tail } from "../lib/tail.js"
-import { breadcrumbs, deleteStream, stateBadge } from "./streams.js"
+import { breadcrumbs, createAndOpen, deleteStream, stateBadge } from "./streams.js"
 import { subscriptionState } from "./subscriptions.js"
 
 const DOWNLOAD_BYTES_MAX = 256 << 20
 
 export default async function stream({ argument, signal, poll }) {
-  let s = await getStreams({ name: argument }), selected = "Settings", forks
-  const can = (action) => s.actions.includes(action)
+  let s = await getStreams({ name: argument }), selected = "Settings"
+  const mayHere = (action) => s.actions.includes(action)
   const subtitle = h("span"), details = h("div")
   const tabs = {
     Settings: () => settings(s),
-    Forks: () => (forks ??= forkList(s, signal)),
+    Forks: () => forkList(s.name, signal),
     Producers: s.producers && (() => producers(s)),
     Subscriptions: s.subscriptions && (() => subscriptions(s)),
   }
-  const show = (tab) => refill(details, tabs[(selected = tab)]())
+  const show = (tab) => fill(details, tabs[(selected = tab)]())
+  const closeButton = button("Close", () => close(s)), appendCard = appendForm(s, signal)
   await poll(async () => {
     s = await getStreams({ name: s.name })
     fill(subtitle, `${s.content_type} · ${bytes(s.size_bytes)}`,
       s.last_write_at && [" · last write ", relative(s.last_write_at)])
-    show(selected)
+    if (s.closed) for (const element of [closeButton, appendCard]) element.remove()
+    if (selected !== "Forks") refill(details, tabs[selected]())
   })
   const tail = new Tail(s, signal)
   return [
     heading(breadcrumbs(s.name), subtitle,
       button("Download", () => download(s, signal)),
       may("create") && button("Fork", () => fork(s)),
-      can("delete") && !s.compact && button("Trim", () => trim(s)),
-      can("close") && !s.closed && button("Close", () => close(s)),
-      can("delete") && button("Delete", () => deleteStream(s.name), "danger")),
-    can("append") && !s.closed ? h("div.split", tail.element, appendForm(s)) : tail.element,
+      mayHere("delete") && !s.compact && button("Trim", () => trim(s)),
+      mayHere("close") && !s.closed && closeButton,
+      mayHere("delete") && button("Delete", () => deleteStream(s.name), "danger")),
+    mayHere("append") && !s.closed ? h("div.split", tail.element, appendCard) : tail.element,
     h("div.card", h("div.bar", choice("Details", Object.keys(tabs).filter((tab) => tabs[tab]), show)), details),
   ]
 }
 
-function appendForm({ name, content_type: type }) {
+function appendForm({ name, content_type: type }, signal) {
   const command = h("div"), result = h("small", { role: "status" }, "or Ctrl+Enter")
   const oninput = () => fill(command, snippet(
     curl(name, [`-H ${quote(`Content-Type: ${type}`)}`, `--data-raw ${quote(input.value)}`]).join(" \\\n  ")))
@@ -49,8 +51,10 @@ function appendForm({ name, content_type: type }) {
   const input = h("textarea", { rows: 6, required: true, spellcheck: "false", oninput, onkeydown },
     isJSON(type) ? '{"text": "Hello"}' : "Hello\n")
   oninput()
+  addEventListener("nodechange", oninput, { signal })
   return card("Append", body(form(h("label", "Message", input), [h("button.primary", "Append"), result], async () => {
     const start = performance.now()
+    fill(result)
     await write("POST", name, { "Content-Type": type }, input.value)
     fill(result, `Stored in ${duration((performance.now() - start) / 1000)}`)
   })), body(h("small", "The same request with curl"), command))
@@ -62,7 +66,7 @@ const settings = (s) => facts({
   Tail: h("code", s.next_offset),
   "Earliest offset": s.earliest_offset && h("code", s.earliest_offset),
   "Forked from": s.forked_from && streamLink(s.forked_from),
-  TTL: duration(s.ttl_seconds) ?? relative(s.expires_at) ?? "None",
+  TTL: expiry(s) ?? "None",
   "Writer lease": duration(s.lease_seconds) ?? "None",
   Retention: [bytes(s.retention_bytes), duration(s.retention_age_seconds)].filter(Boolean).join(", ") || "Unlimited",
   Compaction: s.compact,
@@ -82,9 +86,10 @@ const subscriptions = (s) => s.subscriptions.length
   : empty("No subscriptions", "A subscription wakes a worker when this stream has new data.")
 
 // forkList searches only on request, because the server must read the list of all streams.
-function forkList(s, signal) {
+function forkList(name, signal) {
   const list = h("div", empty("Searching for forks")), found = []
   const load = async (after) => {
+    const s = await getStreams({ name })
     const page = s.has_forks ? await listStreams({ forked_from: s.name, after }, signal) : { streams: [] }
     found.push(...page.streams)
     fill(list, found.length ? table("Forks", found, { Fork: (f) => streamLink(f.name), State: stateBadge,
@@ -99,18 +104,16 @@ function forkList(s, signal) {
 const fork = (s) => dialog(`Fork ${s.name}`, [
   field("Name of the fork", { name: "name", value: `${s.name}-fork`, required: true }),
   field("Offset", { name: "offset" }, "Optional. The fork has the data before this offset, or else all data."),
-], "Fork", async ({ name, offset }) => {
-  await write("PUT", name, { "Content-Type": s.content_type, "Stream-Forked-From": streamPath(s.name),
-    ...(offset && { "Stream-Fork-Offset": offset }) })
-  go(`#/stream/${escapeName(name)}`)
-})
+], "Fork", ({ name, offset }) => createAndOpen(name, { "Content-Type": s.content_type,
+  "Stream-Forked-From": streamPath(s.name), ...(offset && { "Stream-Fork-Offset": offset }) }))
 
-const close = (s) => confirmByName("Close", s.name, "The stream never accepts appends again. Its data remains.",
+const close = (s) => confirmByName("Close stream", s.name, "The stream never accepts appends again. Its data remains.",
   () => write("POST", s.name, { "Stream-Closed": "true" }).then(() => go()))
 
 const trim = (s) => confirmByName("Trim", s.name, "All data before the offset is deleted.",
   ({ offset }) => write("PATCH", s.name, { "Stream-Earliest-Offset": offset }).then(() => go()),
-  field("Offset", { name: "offset", required: true }, `The tail is ${s.next_offset}.`))
+  field("Offset", { name: "offset", required: true },
+    `Copy one from the live tail. The last offset, ${s.next_offset}, deletes all data.`))
 
 // download saves the data as one file. The arrays of a JSON stream become one array.
 async function download(s, signal) {

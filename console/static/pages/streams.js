@@ -2,7 +2,7 @@ import { escapeName, listStreams, may, write } from "../lib/api.js"
 import {
   badge, button, confirmByName, dialog, empty, field, go, h, heading, icon, refill, search, streamLink, table, toast,
 } from "../lib/dom.js"
-import { bytes, duration, relative } from "../lib/format.js"
+import { bytes, duration, expiry, relative } from "../lib/format.js"
 
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
 export const stateBadge = (stream) => stream.closed ? badge("Closed") : badge("Open", "ok")
@@ -53,16 +53,16 @@ function entries(page, prefix) {
   const rows = [...(page.prefixes ?? []).map((name) => ({ name, folder: true })), ...page.streams]
   if (!rows.length) return empty("No streams", prefix ? `No name begins with ${prefix}.` : "New streams appear here.")
   const short = (s) => s.name.slice(folderOf(prefix).length) || s.name
-  const ofStream = (cell) => (s) => s.folder ? "" : cell(s)
+  const blankForFolders = (cell) => (s) => s.folder ? "" : cell(s)
   return table("Streams", rows, {
     Name: (s) => s.folder ? h("a", { href: `#/streams/${s.name}` }, icon("folder"), short(s))
       : streamLink(s.name, [icon("streams"), short(s)]),
     Type: (s) => h("p.muted", s.content_type ?? "Folder"),
-    Size: ofStream((s) => bytes(s.size_bytes)),
-    "Last write": ofStream((s) => relative(s.last_write_at)),
-    State: ofStream(stateBadge),
-    TTL: ofStream((s) => duration(s.ttl_seconds) ?? relative(s.expires_at)),
-    Lease: ofStream((s) => duration(s.lease_seconds)),
+    Size: blankForFolders((s) => bytes(s.size_bytes)),
+    "Last write": blankForFolders((s) => relative(s.last_write_at)),
+    State: blankForFolders(stateBadge),
+    TTL: blankForFolders(expiry),
+    Lease: blankForFolders((s) => duration(s.lease_seconds)),
     Actions: may("delete") && ((s) => h("div.row",
       s.actions?.includes("delete") && button("Delete", () => deleteStream(s.name), "plain", s.name))),
   })
@@ -74,11 +74,12 @@ export function createStream(value) {
     field("Name", { name: "name", value, required: true, placeholder: "chat/room-1" }),
     h("label", "Content type", h("select", { name: "type" }, types.map((type) => h("option", type)))),
     field("TTL in seconds", { name: "ttl", type: "number", min: 1 }, "Optional. An unused stream then expires."),
-  ], "Create", async ({ name, type, ttl }) => {
-    await write("PUT", name, { "Content-Type": type, ...(ttl && { "Stream-TTL": ttl }) })
-    go(`#/stream/${escapeName(name)}`)
-  })
+  ], "Create", ({ name, type, ttl }) =>
+    createAndOpen(name, { "Content-Type": type, ...(ttl && { "Stream-TTL": ttl }) }))
 }
+
+export const createAndOpen = (name, headers) =>
+  write("PUT", name, headers).then(() => go(`#/stream/${escapeName(name)}`))
 
 export function deleteStream(name) {
   confirmByName("Delete", name, "The stream and its data are deleted. Forks keep their data.", async () => {

@@ -7,12 +7,12 @@ export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", 
 export default async function subscriptions({ argument: after, poll }) {
   const list = h("div.card"), root = `${session.base_path}/__ds/subscriptions`
   const send = (method, s, action = "") =>
-    request(`${root}/${encodeURIComponent(s.id)}${action}`, { method, admin: true })
+    request(`${root}/${encodeURIComponent(s.id)}${action}`, { method, admin: session.auth_required })
   const wake = (s) => send("POST", s, "/wake").then(() => toast(`A new wake of ${s.id} starts.`))
   const remove = (s) => confirmByName("Delete", s.id, "The subscription and its positions are deleted.",
     () => send("DELETE", s).then(() => go()))
   await poll(async () => {
-    const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: true })
+    const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: session.auth_required })
     refill(list, page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
       Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`))],
       State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`))],

@@ -1,7 +1,8 @@
 // The page and the helpers of the console tests. console_test.go sets the variables.
 import assert from "node:assert/strict"
-import { execFile } from "node:child_process"
+import { execFile, execSync } from "node:child_process"
 import { readFileSync, writeFileSync } from "node:fs"
+import { dirname } from "node:path"
 import { promisify } from "node:util"
 import axe from "axe-core"
 import { browser } from "../chromium.mjs"
@@ -14,7 +15,16 @@ export const page = await browser.newPage({ viewport: desktop, locale: "en-GB", 
 export const devtools = await page.context().newCDPSession(page)
 page.setDefaultTimeout(60_000)
 page.on("pageerror", (error) => errors.push(error.stack))
-page.on("request", (request) => /ms_|token=/.test(request.url()) && errors.push(`key in ${request.url()}`))
+page.on("request", (request) => {
+  const url = decodeURIComponent(request.url()), { origin } = new URL(url)
+  if ([adminToken, env.READER, env.APP].some((key) => key && url.includes(key))) errors.push(`key in ${url}`)
+  if (![...nodes, env.OPERATOR].includes(origin)) errors.push(`request to ${url}`)
+  if (request.headers().authorization?.includes(adminToken) && origin !== new URL(page.url()).origin) {
+    errors.push(`admin token sent to ${url}`)
+  }
+})
+export const policyViolations = []
+page.on("console", (m) => /Content.Security.Policy|Trusted/.test(m.text()) && policyViolations.push(m.text()))
 process.on("uncaughtException", async (error) => {
   console.log(error, errors, JSON.stringify(await page.innerText("body").catch(String)).slice(0, 2000))
   await browser.close().finally(() => process.exit(1))
@@ -25,6 +35,10 @@ export const click = (name) => page.getByRole("button", { name, exact: true }).l
 export const texts = (selector) => page.locator(selector).allTextContents()
 export const mainstem = async (...args) =>
   (await promisify(execFile)(env.MAINSTEM, [...args, "--url", nodes[0], "--token", adminToken])).stdout
+export const shell = (command) => execSync(command,
+  { stdio: "pipe", env: { ...env, ADMIN_TOKEN: adminToken, PATH: `${dirname(env.MAINSTEM)}:${env.PATH}` } })
+// seeRow waits for a row of a table. Spaces separate its cells.
+export const seeRow = (name) => page.getByRole("row", { name }).first().waitFor()
 
 export async function open(hash, text) {
   await page.evaluate((hash) => {
@@ -55,31 +69,39 @@ export async function send(method, name, body, headers, node = nodes[0]) {
 
 async function screenshot(name) {
   if (!env.MAINSTEM_UPDATE) return
+  const size = page.viewportSize(), height = await page.evaluate(() => document.documentElement.scrollHeight)
+  if (/^(cluster|health|settings)-|-phone/.test(name)) await page.setViewportSize({ ...size, height })
   const { data } = await devtools.send("Page.captureScreenshot", { format: "webp", quality: 90 })
+  await page.setViewportSize(size)
   writeFileSync(new URL(`../../../docs/console/${name}.webp`, import.meta.url), data, "base64")
+}
+
+export async function checkAccessibility(name, runOnly) {
+  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source)
+  const options = { preload: false, resultTypes: ["violations"], ...(runOnly && { runOnly }) }
+  const violations = await page.evaluate(async (options) => (await axe.run(options)).violations, options)
+  errors.push(...violations.filter((v) => ["serious", "critical"].includes(v.impact))
+    .map((v) => `${name}: ${v.nodes[0].failureSummary} ${v.nodes[0].html}`))
 }
 
 // inspect runs axe-core in both modes, and checks that the page fits on a phone.
 export async function inspect(name) {
-  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(axe.source)
   await page.evaluate(() => document.querySelector("#toast").replaceChildren())
   for (const colorScheme of ["dark", "light"]) {
     await page.emulateMedia({ colorScheme })
     await screenshot(`${name}-${colorScheme}`)
-    const options = { preload: false, resultTypes: ["violations"],
-      ...(colorScheme === "dark" && { runOnly: ["color-contrast"] }) }
-    const violations = await page.evaluate(async (options) => (await axe.run(options)).violations, options)
-    errors.push(...violations.filter((v) => ["serious", "critical"].includes(v.impact))
-      .map((v) => `${name}, ${colorScheme}: ${v.nodes[0].failureSummary} ${v.nodes[0].html}`))
+    await checkAccessibility(`${name}, ${colorScheme}`, colorScheme === "dark" && ["color-contrast"])
   }
   await page.setViewportSize({ width: 375, height: 800 })
-  if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) errors.push(`${name} is too wide`)
+  if (await page.$$eval("html, nav, .scroll", (all) => all.some((e) => e.scrollWidth > e.clientWidth))) {
+    errors.push(`${name} is too wide`)
+  }
   if (name === "stream" || name === "home") await screenshot(`${name}-phone`)
   await page.setViewportSize(desktop)
 }
 
 export async function finish() {
-  assert.deepEqual(errors, [])
+  assert.deepEqual([...errors, ...policyViolations], [])
   await browser.close()
   console.log("passed")
   process.exit()

@@ -3,7 +3,7 @@ import { once } from "node:events"
 import { createServer } from "node:http"
 import { sleep } from "../expect.mjs"
 import {
-  adminToken, click, enter, env, finish, inspect, mainstem, nodes, open, page, see, send, texts,
+  adminToken, click, enter, env, finish, inspect, mainstem, nodes, open, page, see, seeRow, send, shell, texts,
 } from "./browser.mjs"
 
 let generation = 0
@@ -21,10 +21,16 @@ await send("PUT", "build.log", "ok\n".repeat(9000), { "Content-Type": "text/plai
 await send("PUT", "__ds/subscriptions/billing",
   { type: "webhook", pattern: "shop/*", webhook: { url: `http://127.0.0.1:${webhook.address().port}/` } })
 await send("PUT", "__ds/subscriptions/search-index", { type: "pull-wake", pattern: "chat/*", wake_stream: "wakes" })
-await send("POST", "shop/orders", Array.from({ length: 10 }, (_, i) => ({ order: 1001 + i,
-  status: ["placed", "paid", "shipped"][i % 3], city: ["Lisbon", "Osaka", "Nairobi", "Toronto"][i % 4],
-  total: 19.5 + (i * 37) % 120 })), producer(0))
-await mainstem("backup", "create", `${env.SCRATCH}/backups`, "--quiet")
+const order = (i) => ({ order: 1001 + i, status: ["placed", "paid", "shipped"][i % 3],
+  city: ["Lisbon", "Osaka", "Nairobi", "Toronto"][i % 4], total: 19.5 + (i * 37) % 120 })
+await send("POST", "shop/orders", [0, 1, 2, 3, 4, 5, 6].map(order), producer(0))
+// A page can switch only to the members that its node knew when it served the page.
+while ((await get(`${nodes[0]}/ui/session`)).other_nodes?.length !== 2) await sleep(100)
+const proxied = await fetch(`${nodes[0]}/ui/`, { headers: { "X-Forwarded-For": "192.0.2.1" } })
+assert(!proxied.headers.get("Content-Security-Policy").includes(nodes[1]))
+await page.goto(`${nodes[0]}/ui/#/backups`)
+await see("No backup yet")
+shell((await texts(".snippet pre"))[0].replace("LOCATION", `${env.SCRATCH}/backups`))
 assert.match(await mainstem("stream", "producers", "shop/orders"), /"checkout" +0 +0/)
 const report = await mainstem("doctor", "--on-server", "--json").catch((error) => error.stdout)
 assert.equal(JSON.parse(report).findings.find((f) => f.check === "backup").level, "ok")
@@ -43,23 +49,35 @@ const load = nodes.slice(1).map(async (node) => {
 })
 if (env.MAINSTEM_UPDATE) await sleep(60_000) // for the charts
 console.log("the history is recorded")
-await page.goto(`${nodes[0]}/ui/#/settings`)
+await open("cluster", "Timeline")
+await click("Sign in to manage")
 await enter("Admin token", adminToken)
-await see("(hidden)")
+await seeRow(/Remove n2/)
+await open("settings", "(hidden)")
+await seeRow(/^cluster.admin_token .*DS_CLUSTER__ADMIN_TOKEN/)
 assert(!(await page.content()).includes(adminToken))
 await enter("Search settings", "cluster.")
 await inspect("settings")
 await open("streams", "build.log")
+await seeRow(/^answer-42 application\/json \d+ B (now|.* ago) Open 1 d 1 h/)
+await seeRow(/^build.log text\/plain 26.4 KiB .* Closed/)
 await inspect("streams")
 await open("backups", "Log index")
 await inspect("backups")
-await open("home", "1 of 3 nodes may fail")
-await see(/^Streams7Stored.*second(?!0L)\d.*readers2Append/, "main")
+await open("home", "3 of 3 nodes are healthy; 1 may fail")
+await see(/^Streams7Stored[\d.]+ KiB.*second(?!0L)\d.*readers2Append.*p99[\d.,]+ m?sLast backup\d.* ago$/)
+for (const title of ["Appends per second", "Append latency", "Live readers"]) { // 12 is the height of a peak above 0.
+  const line = await page.getByRole("img", { name: title }).locator(".line").getAttribute("d")
+  assert.equal(Math.round(Math.min(...line.split(" ").map((point) => point.split(",")[1]))), 12, title)
+}
 await inspect("home")
 loaded = false
 await Promise.all(load)
-await open("stream/shop/orders", "10 messages received")
+await open("stream/shop/orders", "7 messages received")
+await send("POST", "shop/orders", [7, 8, 9].map(order), producer(1))
+await see("10 messages received")
 await page.locator(".message summary").nth(7).click()
+await see("Starts at offset")
 await click("Subscriptions")
 await see(/billing.*621 B/)
 await click("Producers")
@@ -67,6 +85,7 @@ await see("checkout")
 await page.locator("textarea").fill('{"order": 1011}')
 await inspect("stream")
 await open("subscriptions", "status 502")
+await seeRow(/^billing .* 1 stream .* attempts? (in \d|now|\d.* ago)/)
 await inspect("subscriptions")
 console.log("the pages are checked")
 
@@ -86,8 +105,7 @@ for (const id of (await get(`${nodes[0]}/v1/cluster/status`)).leader === "n1" ? 
 }
 await see(`leader of term ${(await get(`${nodes[0]}/v1/cluster/status`)).term}`)
 await inspect("cluster")
-await page.reload() // All members have reported their addresses by now.
-await see("Timeline")
+await seeRow(/^n2 \S+ Follower \d+ entr\w+ [\d.,]+ \wiB free .*\w.* (Within 1 ms|slow|fast)/)
 await open("stream/numbers", "Waiting for messages")
 for (let i = 0; i < 60; i++) {
   await send("POST", "numbers", i, producer(i), nodes[1])
@@ -99,16 +117,23 @@ await page.locator("textarea").fill("60")
 await click("Append")
 await see("61 messages received")
 assert.deepEqual((await texts(".message .literal")).map(Number), [...Array(61).keys()])
+assert(!(await texts(".snippet pre"))[0].includes(nodes[0]))
+await see("Switched to", "#sidebar")
 await open("home", "do not include n1")
 await open("cluster", "n1 became unreachable")
+assert.deepEqual(await texts("td button"), [])
 
-await page.goto(`${nodes[1]}/ui/#/health`)
+await open("health", "Open the console of another node")
+await page.getByRole("link", { name: nodes[1] }).click()
 await enter("Admin token", adminToken)
 await page.getByText("Runbook MemberDown").first().click()
-await page.locator(".prose").first().waitFor()
+await see("docs/guides/lost-node.md", ".prose")
 await inspect("health")
 await open("cluster", "Unreachable")
 await click("Remove n1")
+await see("then tolerates no failure", "dialog")
 await enter("to confirm", "n1")
 await see("two nodes tolerate no failure")
+console.log("kill the third node")
+await see("No quorum: writes are refused", "[role=status] .critical")
 await finish()

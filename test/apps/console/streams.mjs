@@ -1,20 +1,28 @@
 import assert from "node:assert/strict"
-import { execSync } from "node:child_process"
+import { once } from "node:events"
 import { readFileSync } from "node:fs"
-import { dirname } from "node:path"
-import { click, enter, env, finish, inspect, mainstem, nodes, open, page, see, send, texts } from "./browser.mjs"
-
-const shell = (command) =>
-  execSync(command, { stdio: "pipe", env: { ...env, PATH: `${dirname(env.MAINSTEM)}:${env.PATH}` } })
+import { createServer } from "node:http"
+import { browser } from "../chromium.mjs"
+import {
+  adminToken, checkAccessibility, click, enter, env, finish, inspect, mainstem, nodes, open, page, policyViolations,
+  see, send, shell, texts,
+} from "./browser.mjs"
 
 // The first stream.
 assert.equal((await fetch(nodes[0])).status, 404)
 await page.goto(nodes[0])
 await see("Create your first stream")
 await inspect("start")
+assert.doesNotMatch((await texts("nav a")).join(), /Health|Settings/)
+for (const key of ["Tab", "Enter", "Tab"]) await page.keyboard.press(key) // The first control skips the navigation.
+assert.deepEqual(await texts(":focus"), ["Browse streams"])
+const [curlCommands] = await texts(".snippet pre")
+await click("JavaScript")
+const [script] = await texts(".snippet pre")
 await click("CLI")
 const [cliCommands] = await texts(".snippet pre")
 await click("Create stream")
+await checkAccessibility("create")
 await page.keyboard.press("Enter")
 await see("Waiting for messages")
 const first = `{"text":"it's $(false)","id":12345678901234567890,"tags":["a,]\\"",{}]}`
@@ -28,25 +36,33 @@ shell(cliCommands.split("\n").slice(0, 2).join(" && "))
 await see("3 messages received")
 const [download] = await Promise.all([page.waitForEvent("download"), click("Download")])
 assert.equal(readFileSync(await download.path(), "utf8"), `[${first},${first},{"text":"Hello"}]`)
+await page.locator("textarea").fill("not JSON")
+await click("Append")
+await see(/JSON/, "form [role=alert]")
+assert.deepEqual(await texts("form [role=status]"), [""])
 
 // Pause, views, filter and jump.
 await click("Pause")
 const offset = await send("POST", "hello", [{ delta: ", wor" }, { choices: [{ delta: { content: "ld" } }] }])
-await see("Paused")
+await see("more are waiting")
 assert.equal((await texts(".message")).length, 3)
 await click("Resume")
 await click("Text")
 await see("Hello, world", ".tail")
 await click("Hex")
 await see("7b 22 74 65 78 74", ".tail")
+await checkAccessibility("hex")
 await click("JSON")
-await enter("Filter", "CHOICES")
+await enter("Filter", '"CHOICES": [{')
 assert.equal((await texts(".message")).length, 1)
 await enter("Filter", "")
 await send("POST", "hello", Array.from({ length: 250 }, (_, i) => `item ${i}`))
 await click("Jump")
+await enter("Offset", "2")
+await see("malformed", "dialog")
 await enter("Offset", offset)
 await see('"item 0"', ".tail")
+assert.deepEqual(await texts(".offset"), [`Starts at offset ${offset}`])
 await click("Next page")
 await see('"item 100"', ".tail")
 
@@ -75,6 +91,23 @@ assert.match(await mainstem("cluster", "overview"), /^streams +\d/)
 await open("home", "Write and read")
 await see(/^Streams1$/, ".numbers") // The deleted source of the fork does not count.
 
+// The other examples of Home, and changes by another client.
+const rename = (code) => code.replaceAll("/hello", "/again")
+shell(rename(curlCommands).split("\n").slice(0, 2).join(" && "))
+await import(`data:text/javascript,${encodeURIComponent(rename(script))}`)
+await send("POST", "again", { order: 1 })
+await open("stream/again", "3 messages received")
+await click("Text")
+await see("1 without text not shown")
+await click("Forks")
+await see("No forks")
+await send("PUT", "late-fork", undefined, { "Stream-Forked-From": "/v1/stream/again" })
+await click("Forks")
+await see("late-fork")
+await send("POST", "again", undefined, { "Stream-Closed": "true" })
+await page.locator("textarea").waitFor({ state: "detached" })
+await see("The tail has read 3 messages", "[role=status]")
+
 await send("PUT", "state", { type: "user", key: "1", value: "Ada", headers: { operation: "insert" } },
   { "Stream-Compact": "state" })
 await open("stream/state", '"Ada"')
@@ -89,7 +122,25 @@ await page.unrouteAll()
 await see("Edsger")
 assert.equal((await texts(".message")).length, 3)
 
+// With the default origins, another site can use the streams, but not the endpoints of the console.
+const site = createServer((_, response) => response.end("another site")).listen(0, "127.0.0.1")
+await once(site, "listening")
+const foreign = await browser.newPage(), Origin = `http://localhost:${site.address().port}`
+await foreign.goto(Origin)
+for (const [method, path, want] of [["GET", "/v1/streams", 200], ["GET", "/ui/session", 403],
+  ["GET", "/v1/cluster/overview", 403], ["GET", "/v1/cluster/%6fverview", 403], ["GET", "/v1/cluster/doctor", 403],
+  ["POST", "/v1/stream/__ds/subscriptions/s/wake", 403]]) {
+  const url = nodes[0] + path, headers = { Origin, Authorization: `Bearer ${adminToken}` }
+  assert.equal((await fetch(url, { method, headers })).status, want, path)
+  const canRead = ([url, method]) => fetch(url, { method }).then(() => true, () => false)
+  assert.equal(await foreign.evaluate(canRead, [url, method]), want === 200, path)
+}
+await foreign.close()
+
 // Hostile names and content.
+await send("PUT", "marks", `a${"\u0301\u0316".repeat(9990)} end`, { "Content-Type": "text/plain" })
+await open("stream/marks", "… end")
+assert((await texts(".tail"))[0].length < 100)
 const attack = "<img src=x onerror='window.attacked=1'><script>window.attacked=1</script>"
 const name = encodeURIComponent(attack)
 await send("PUT", name, attack, { "Content-Type": "text/html" })
@@ -99,9 +150,11 @@ await send("POST", "hello-fork", { [attack]: attack }, { "Producer-Id": attack, 
 await open("streams", "onerror")
 await open(`stream/${name}`, attack)
 await open("stream/hello-fork", attack)
+policyViolations.length = 0 // The attacks have caused them.
 await click("Producers")
 await see(attack, "table")
 await open("stream/../cluster/status", "not available")
+assert.deepEqual(policyViolations, [])
 await assert.rejects(page.evaluate((html) => (document.body.innerHTML = html), attack), /TrustedHTML/)
 await assert.rejects(page.addScriptTag({ url: "/v1/stream/script.js" }))
 assert.equal(await page.evaluate(() => window.attacked), undefined)
@@ -109,6 +162,11 @@ await page.goto(`${nodes[0]}/v1/stream/${name}`)
 assert.deepEqual(await page.evaluate(() => [window.attacked, origin]), [undefined, "null"])
 
 await page.goto(nodes[0])
+policyViolations.length = 0 // The attacks have caused them.
 await click("Produce sample data")
 await see("1002", ".tail")
+await open("stream/samples/answer", "text-delta")
+await click("Text")
+await see(env.MAINSTEM_UPDATE ? "is still writing." : "A model", ".tail")
+await inspect("text")
 await finish()
