@@ -12,9 +12,6 @@ import (
 	"mainstem/internal/problem"
 )
 
-// Path is the path of the console.
-const Path = "/ui/"
-
 // policy is the Content-Security-Policy of the page. Scripts and styles need a nonce, because 'self' would
 // also permit the content of streams. Trusted Types disable innerHTML and similar functions.
 const policy = "default-src 'none'; script-src 'nonce-%[1]s' 'strict-dynamic'; style-src 'nonce-%[1]s'; " +
@@ -31,14 +28,6 @@ var (
 // contentTypes does not depend on the files of the operating system, unlike package mime.
 var contentTypes = map[string]string{
 	".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml", ".md": "text/plain",
-}
-
-// Serves reports whether a request is for the console. Only browsers get the redirect from the root.
-func Serves(r *http.Request) bool {
-	if r.URL.Path == "/" {
-		return isRead(r) && strings.Contains(r.Header.Get("Accept"), "text/html")
-	}
-	return r.URL.Path == "/ui" || strings.HasPrefix(r.URL.Path, Path)
 }
 
 // ServeHTTP implements http.Handler for the requests that Serves accepts.
@@ -86,5 +75,3 @@ func serveFile(w http.ResponseWriter, r *http.Request, files embed.FS, name stri
 	w.Header().Set("Content-Type", contentTypes[path.Ext(name)]+"; charset=utf-8")
 	_, _ = w.Write(content) // an error means that the client has disconnected
 }
-
-func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
