@@ -66,7 +66,7 @@ export class Tail {
     this.view = this.json ? "JSON" : /^text\/|json|xml/.test(stream.content_type) ? "Text" : "Hex"
     const views = choice("Format", ["JSON", "Text", "Hex"].slice(this.json ? 0 : 1), (view) => {
       this.view = view
-      this.draw()
+      this.drawSoon()
     }, this.view)
     this.element = h("section.card", { "aria-label": "Live tail" },
       h("div.bar.row", this.status, views, this.filter, this.nextButton, this.pauseButton,
