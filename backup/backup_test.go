@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"mainstem/backup/objectstore"
+	"mainstem/objectstore"
 	"mainstem/storage"
 	"mainstem/stream"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"mainstem/backup/objectstore"
+	"mainstem/objectstore"
 	"mainstem/storage"
 	"mainstem/stream"
 )

@@ -16,7 +16,7 @@ import (
 
 	"mainstem/adminapi/wire"
 	"mainstem/backup"
-	"mainstem/backup/objectstore"
+	"mainstem/objectstore"
 	"mainstem/settings"
 	"mainstem/storage"
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/backup"
-	"mainstem/backup/objectstore"
 	"mainstem/client"
+	"mainstem/objectstore"
 	"mainstem/recovery"
 	"mainstem/settings"
 	"mainstem/storage"
