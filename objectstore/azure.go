@@ -26,7 +26,7 @@ type azureStore struct {
 }
 
 // openAzure opens azblob://CONTAINER/PREFIX.
-func openAzure(u *url.URL, connection string) (Store, error) {
+func openAzure(u *url.URL, connection string) (Bucket, error) {
 	if connection == "" {
 		return nil, fmt.Errorf("set %s to the connection string of the storage account", AzureVariable)
 	}
@@ -78,3 +78,51 @@ func (s *azureStore) List(ctx context.Context) (ids []string, err error) {
 }
 
 func (s *azureStore) Close(bool) error { return nil }
+
+func (s *azureStore) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	res, err := s.client.DownloadStream(ctx, s.container, path.Join(s.prefix, name),
+		&azblob.DownloadStreamOptions{Range: azblob.HTTPRange{Offset: offset, Count: int64(len(into))}})
+	if bloberror.HasCode(err, bloberror.BlobNotFound) {
+		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	}
+	switch {
+	case bloberror.HasCode(err, bloberror.InvalidRange):
+		return errTooShort
+	case err != nil:
+		return err
+	case res.ContentLength == nil:
+		return fill(into, res.Body, -1)
+	}
+	return fill(into, res.Body, *res.ContentLength)
+}
+
+func (s *azureStore) Delete(ctx context.Context, name string) error {
+	_, err := s.client.DeleteBlob(ctx, s.container, path.Join(s.prefix, name), nil)
+	if bloberror.HasCode(err, bloberror.BlobNotFound) {
+		return nil
+	}
+	return err
+}
+
+func (s *azureStore) Walk(ctx context.Context, dir string, visit func(name string) error) error {
+	prefix := path.Join(s.prefix, dir) + "/"
+	pages := s.client.NewListBlobsFlatPager(s.container, &azblob.ListBlobsFlatOptions{Prefix: &prefix})
+	for pages.More() {
+		page, err := pages.NextPage(ctx)
+		if err != nil {
+			return err
+		}
+		if page.Segment == nil {
+			return errors.New("the response has no list of blobs")
+		}
+		for _, blob := range page.Segment.BlobItems {
+			if blob.Name == nil {
+				continue
+			}
+			if err := visit(dir + "/" + strings.TrimPrefix(*blob.Name, prefix)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

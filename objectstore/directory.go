@@ -48,6 +48,39 @@ func (d Directory) List(context.Context) (ids []string, err error) {
 	return ids, err
 }
 
+func (d Directory) ReadAt(_ context.Context, name string, into []byte, offset int64) error {
+	f, err := os.Open(d.path(name))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err = f.ReadAt(into, offset); err == io.EOF {
+		return errTooShort
+	}
+	return err
+}
+
+func (d Directory) Delete(_ context.Context, name string) error {
+	if err := os.Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// Walk also visits the temporary files of an interrupted Put. Their names begin with the name of the
+// object and a dot.
+func (d Directory) Walk(_ context.Context, dir string, visit func(name string) error) error {
+	return fs.WalkDir(os.DirFS(string(d)), dir, func(name string, entry fs.DirEntry, err error) error {
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil || entry.IsDir():
+			return err
+		}
+		return visit(name)
+	})
+}
+
 func (d Directory) Close(bool) error { return nil }
 
 func (d Directory) path(name string) string {

@@ -32,7 +32,7 @@ func OpenForWriting(location string, cfg Config) (Store, error) {
 	case strings.HasSuffix(location, ".tar"):
 		return createArchive(location)
 	}
-	return openShared(location, cfg)
+	return OpenBucket(location, cfg)
 }
 
 // OpenForReading opens the store at a location to read backups.
@@ -43,11 +43,11 @@ func OpenForReading(location string, cfg Config) (Store, error) {
 	case strings.HasSuffix(location, ".tar"):
 		return openArchive(location)
 	}
-	return openShared(location, cfg)
+	return OpenBucket(location, cfg)
 }
 
-// openShared opens a location that can hold many backups.
-func openShared(location string, cfg Config) (Store, error) {
+// OpenBucket opens a location that is not an archive. It sends no request.
+func OpenBucket(location string, cfg Config) (Bucket, error) {
 	scheme, _, isURL := strings.Cut(location, "://")
 	if !isURL {
 		return Directory(location), nil
@@ -55,6 +55,12 @@ func openShared(location string, cfg Config) (Store, error) {
 	u, err := url.Parse(location)
 	if err != nil {
 		return nil, err
+	}
+	if scheme == "file" {
+		if u.Host != "" || u.Path == "" {
+			return nil, errors.New("the URL has no absolute path; use file:///PATH")
+		}
+		return Directory(u.Path), nil
 	}
 	if u.Host == "" {
 		return nil, errors.New("the URL has no bucket name")

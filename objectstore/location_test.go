@@ -8,6 +8,7 @@ import (
 func TestInvalidLocationsAreRejected(t *testing.T) {
 	for location, want := range map[string]string{
 		"ftp://x/y":               "not supported",
+		"file://x/y":              "no absolute path",
 		"s3:///y":                 "no bucket name",
 		"s3://x/y?regoin=z":       "regoin is not a parameter",
 		"s3://x/y?insecure=maybe": "true or false",

@@ -31,7 +31,7 @@ type s3Store struct {
 // openS3 opens s3://BUCKET/PREFIX or gs://BUCKET/PREFIX. The parameters endpoint, region and
 // insecure are optional. It reads credentials from the environment variables and files of the AWS
 // tools, or from the metadata service of the machine.
-func openS3(u *url.URL) (Store, error) {
+func openS3(u *url.URL) (Bucket, error) {
 	q := u.Query()
 	endpoint := q.Get("endpoint")
 	if endpoint == "" && u.Scheme == "gs" {
@@ -99,3 +99,42 @@ func (s *s3Store) List(ctx context.Context) (ids []string, err error) {
 }
 
 func (s *s3Store) Close(bool) error { return nil }
+
+func (s *s3Store) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	var options minio.GetObjectOptions
+	if err := options.SetRange(offset, offset+int64(len(into))-1); err != nil {
+		return err
+	}
+	body, info, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, path.Join(s.prefix, name), options)
+	if err == nil {
+		return fill(into, body, info.Size)
+	}
+	if minio.ToErrorResponse(err).Code == "InvalidRange" {
+		return errTooShort
+	}
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	}
+	return err
+}
+
+func (s *s3Store) Delete(ctx context.Context, name string) error {
+	err := s.client.RemoveObject(ctx, s.bucket, path.Join(s.prefix, name), minio.RemoveObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return nil
+	}
+	return err
+}
+
+func (s *s3Store) Walk(ctx context.Context, dir string, visit func(name string) error) error {
+	prefix := path.Join(s.prefix, dir) + "/"
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: prefix, Recursive: true}) {
+		if o.Err != nil {
+			return o.Err
+		}
+		if err := visit(dir + "/" + strings.TrimPrefix(o.Key, prefix)); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}

@@ -38,6 +38,17 @@ func (s *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		s.objects[name] = decodeChunks(r.Header.Get("X-Amz-Content-Sha256"), body)
 		w.Header().Set("ETag", `"x"`)
+	case r.Method == http.MethodDelete:
+		delete(s.objects, name)
+		w.WriteHeader(http.StatusNoContent)
+	case q.Has("list-type") && q.Get("delimiter") == "":
+		io.WriteString(w, "<ListBucketResult>")
+		for name := range s.objects {
+			if strings.HasPrefix(name, q.Get("prefix")) {
+				fmt.Fprintf(w, "<Contents><Key>%s</Key></Contents>", name)
+			}
+		}
+		io.WriteString(w, "</ListBucketResult>")
 	case q.Has("list-type"):
 		s.list(w, q.Get("prefix"))
 	default:
@@ -121,6 +132,34 @@ func TestS3StoreStoresObjects(t *testing.T) {
 		content, err := io.ReadAll(r)
 		if err != nil || string(content) != "content of two/x" || r.Close() != nil {
 			t.Fatalf("got %q, %v", content, err)
+		}
+	}
+}
+
+func TestBucketsReadRangesListAndDelete(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "key-id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	server := httptest.NewServer(&fakeS3{objects: map[string][]byte{}})
+	defer server.Close()
+	s3 := "s3://bucket/p?insecure=true&endpoint=" + server.Listener.Addr().String()
+	for _, url := range []string{"file://" + t.TempDir(), s3} {
+		b, err := OpenBucket(url, Config{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, part, names := t.Context(), make([]byte, 3), ""
+		for _, name := range []string{"a/b/1", "a/2", "ab/3"} {
+			err = errors.Join(err, b.Put(ctx, name, []byte("012345")))
+		}
+		err = errors.Join(err, b.ReadAt(ctx, "a/2", part, 2), b.Delete(ctx, "a/2"), b.Delete(ctx, "a/2"),
+			b.Walk(ctx, "a", func(name string) error { names += name; return nil }))
+		if err != nil || string(part) != "234" || names != "a/b/1" {
+			t.Fatalf("%s: got %q, %q, %v", url, part, names, err)
+		}
+		for _, err := range []error{b.ReadAt(ctx, "a/2", part, 0), b.ReadAt(ctx, "ab/3", part, 4)} {
+			if !errors.Is(err, fs.ErrNotExist) {
+				t.Fatalf("%s: got %v, want fs.ErrNotExist", url, err)
+			}
 		}
 	}
 }
