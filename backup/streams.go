@@ -128,6 +128,9 @@ func (c *Chain) readAppends(ctx context.Context, incarnation, from, to uint64,
 		if err != nil {
 			return reached, damaged(next.backup.ID, "record of incarnation %d at position %d: %v", incarnation, start, err)
 		}
+		if r.IsArchived() && r.End() > reached {
+			return reached, fmt.Errorf("the data at position %d is in the tier; restore the complete backup", start)
+		}
 		if start <= reached {
 			r.EachAppend(func(begin, end uint64, _ stream.Time) bool {
 				if begin == reached && end <= to {

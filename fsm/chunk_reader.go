@@ -24,6 +24,8 @@ type chunkReader struct {
 	visit  func(end uint64) // if set, called with the end of each append instead of filling body
 	err    error
 
+	archived []stream.Span // one for each nil element of body
+
 	buffer     []byte  // data that was copied from the database
 	extendLast bool    // the last element of body is the end of buffer, so it can be extended
 	pooled     *[]byte // the origin of buffer; nil if it is not reused
@@ -92,6 +94,8 @@ func (c *chunkReader) readRecord(start, end uint64, value []byte) (more bool) {
 	}
 	if c.visit != nil {
 		c.visitEnds(&r, cut)
+	} else if r.IsArchived() {
+		c.addArchived(cut)
 	} else {
 		c.copyData(r.Slice(c.pos, cut))
 	}
@@ -127,6 +131,17 @@ func (c *chunkReader) advance(r *stream.Record, cut, end uint64) (more bool) {
 	c.limit -= int(cut - c.pos)
 	c.pos = cut
 	return c.limit > 0 && cut == min(r.End(), end)
+}
+
+// addArchived leaves a gap in the chunk for the data up to cut.
+func (c *chunkReader) addArchived(cut uint64) {
+	incarnation, _ := c.state.IncarnationAt(c.pos)
+	if n := len(c.archived); n > 0 && c.archived[n-1].Incarnation == incarnation && c.archived[n-1].To == c.pos {
+		c.archived[n-1].To = cut
+		return
+	}
+	c.archived = append(c.archived, stream.Span{Incarnation: incarnation, From: c.pos, To: cut})
+	c.body, c.extendLast = append(c.body, nil), false
 }
 
 // copyData adds b to the chunk. b is only valid during the call.

@@ -112,6 +112,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			continue
 		}
 		m.txn.globals.Term = l.Term
+		m.txn.tier.index = l.Index
 		if l.Type == raft.LogCommand && !m.isSkipped(l) {
 			result, err := m.applyEntry(l)
 			if err != nil {

@@ -26,7 +26,7 @@ func (m *Machine) List(prefix string, after stream.Name, visit func(stream.Name,
 // Read returns a chunk of up to limit bytes. A chunk ends with an append. If the next append alone
 // is longer than limit, the chunk contains this append. A *stream.Rejection describes the state of
 // this replica, which can be outdated. The caller may keep the data of the chunk, but must not
-// change it.
+// change it. The error is a *stream.ArchivedChunk if a part of the data is in the tier.
 func (m *Machine) Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error) {
 	v, err := m.cache.lookup(name)
 	if err != nil {
@@ -149,6 +149,9 @@ func (m *Machine) readChunk(v *publishedStream, chunk stream.Chunk, pos uint64, 
 	chunk.Body, chunk.Next = reader.body, s.OffsetAt(reader.pos)
 	if reader.pooled != nil {
 		chunk.Release = reader.release
+	}
+	if reader.archived != nil {
+		return stream.Chunk{}, &stream.ArchivedChunk{Chunk: chunk, Missing: reader.archived}
 	}
 	return chunk, nil
 }

@@ -33,13 +33,21 @@ func (m *Machine) readCompacted(name stream.Name, v *publishedStream, from strea
 	if len(r.body) > 0 {
 		chunk = stream.Chunk{Info: s.Info(), Next: s.OffsetAt(r.pos), Body: r.body, RowEnds: r.ends}
 	} else if chunk, err = m.readRecords(v, r.pos, limit); err != nil {
+		if archived, ok := err.(*stream.ArchivedChunk); ok {
+			r.setOffsets(&archived.Chunk)
+		}
 		return chunk, err
 	}
+	r.setOffsets(&chunk)
+	return chunk, nil
+}
+
+// setOffsets adds the start and the base of the read to its chunk.
+func (r *rowReader) setOffsets(chunk *stream.Chunk) {
 	chunk.From, chunk.Base = r.start, r.base
 	if !chunk.UpToDate() {
 		chunk.Next.Base = r.base
 	}
-	return chunk, nil
 }
 
 // rowReader reads the rows of one chunk.

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"mainstem/storage"
@@ -22,6 +23,7 @@ type transaction struct {
 	globals storage.Globals
 	limits  stream.Limits // of the current envelope
 
+	tier           tierTables
 	sessions       *sessions
 	streams        *writerCache
 	subscriptions  *subscriptionState
@@ -83,6 +85,10 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 		producers:   map[producerKey]stream.ProducerState{},
 		recordIndex: map[uint64]int{},
 	}
+	t.tier.batch = t.batch
+	if t.tier.state, err = engine.Tier().State(); err != nil {
+		return nil, err
+	}
 	if t.subscriptions, err = loadSubscriptions(t); err != nil {
 		return nil, fmt.Errorf("load subscriptions: %w", err)
 	}
@@ -98,6 +104,9 @@ func (t *transaction) beginEnvelope(h stream.EnvelopeHeader) {
 func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 	if c, ok := c.(stream.SubscriptionCommand); ok {
 		return t.subscriptions.execute(c.Encoded)
+	}
+	if c, ok := c.(stream.TierCommand); ok {
+		return t.tier.execute(t, t.globals.Now, c.Operation), nil
 	}
 	if c, ok := c.(stream.ExpireLease); ok && c.Term != t.globals.Term {
 		return stream.Result{}, nil // The election has restarted the lease.
@@ -134,6 +143,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		t.changeRow(r)
 	}
 	for _, f := range t.change.Freed {
+		t.tier.queueFreed(stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}, false)
 		if err := t.batch.FreeRecords(f.Incarnation, f.From, f.To); err != nil {
 			panic(fmt.Sprintf("fsm: %v", err))
 		}
@@ -270,6 +280,8 @@ func (t *transaction) dropIncarnation(incarnation uint64) {
 		}
 	}
 	t.dropRows(incarnation)
+	all := stream.Span{Incarnation: incarnation, To: math.MaxUint64}
+	t.tier.queueFreed(all, incarnation == t.change.ErasedIncarnation)
 	if err := t.batch.DropIncarnation(incarnation); err != nil {
 		panic(fmt.Sprintf("fsm: %v", err))
 	}

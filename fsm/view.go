@@ -68,6 +68,11 @@ func (t *transaction) AppendAt(incarnation, pos uint64) (a stream.StoredAppend, 
 	return a, ok
 }
 
+func (t *transaction) IsArchived(incarnation, pos uint64) bool {
+	_, ok := t.tier.firstExtent(stream.Span{Incarnation: incarnation, From: pos, To: pos + 1})
+	return ok
+}
+
 func (t *transaction) AppendContaining(incarnation, pos uint64) (bounds stream.AppendBounds, ok bool) {
 	for r := range t.uncommitted(incarnation) {
 		start := r.start

@@ -76,6 +76,8 @@ type Config struct {
 	// DeliveryErrors returns the last errors of webhooks by the number of the subscription. nil: they are unknown.
 	DeliveryErrors func(context.Context) map[uint64]string
 
+	Tier Tier // required if the database can have archived data
+
 	// Damaged is closed when the local database is damaged and must not be read any more.
 	Damaged <-chan struct{}
 

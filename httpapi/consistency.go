@@ -150,7 +150,10 @@ func (r *readSession) read(ctx context.Context, q *readQuery) (stream.Chunk, err
 	chunk, hasChunk := stream.Chunk{}, false
 	if _, named := q.from.Offset(); named && q.mode == catchUp && r.mustWait() {
 		var err error
-		chunk, err = r.readLocal(q)
+		chunk, err = r.readLocal(ctx, q)
+		if isTierError(err) { // A second read would wait for the store again.
+			return chunk, err
+		}
 		hasChunk = err == nil
 		if hasChunk && !chunk.UpToDate() && !q.isNotModified(&chunk) {
 			r.stale = r.server.isIsolated()
@@ -163,7 +166,7 @@ func (r *readSession) read(ctx context.Context, q *readQuery) (stream.Chunk, err
 	if hasChunk && r.isUnchanged(q.name, &chunk) {
 		return chunk, nil
 	}
-	return r.readLocal(q)
+	return r.readLocal(ctx, q)
 }
 
 // notModified returns a chunk without data if the client already has everything from its offset to
@@ -189,8 +192,8 @@ func (r *readSession) notModified(ctx context.Context, q *readQuery) (chunk stre
 	return chunk, !r.mustWait() || r.waitUntilCurrent(ctx) == nil && check() // The stream may have changed during the wait.
 }
 
-func (r *readSession) readLocal(q *readQuery) (stream.Chunk, error) {
-	return r.server.database.Read(q.name, q.from, r.server.readLimit(q.mode))
+func (r *readSession) readLocal(ctx context.Context, q *readQuery) (stream.Chunk, error) {
+	return r.server.readChunk(ctx, q.name, q.from, r.server.readLimit(q.mode))
 }
 
 // isUnchanged reports whether the stream has not changed since a chunk was read, so that it need
@@ -210,7 +213,7 @@ func (r *readSession) readWithoutLeader(ctx context.Context, q *readQuery, cause
 	if q.from.Now() || q.mode == sse {
 		return stream.Chunk{}, noLeaderError(cause)
 	}
-	chunk, err := r.readLocal(q)
+	chunk, err := r.readLocal(ctx, q)
 	switch {
 	case errors.As(err, new(*stream.Rejection)):
 		return stream.Chunk{}, noLeaderError(cause)

@@ -14,7 +14,7 @@ func (s *Server) create(c *requestContext) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.submit(c.Request().Context(), cmd)
+	out, err := c.submitCreate(cmd)
 	if err != nil {
 		return err
 	}

@@ -107,3 +107,8 @@ type AsyncConn interface {
 
 	Close() error
 }
+
+// Tier reads archived data. *tier.Tier implements it and documents the method.
+type Tier interface {
+	Load(ctx context.Context, span stream.Span) ([]byte, error)
+}

@@ -73,9 +73,12 @@ func (r *liveReader) uncount() {
 }
 
 // read returns the data after an offset.
-func (r *liveReader) read(at stream.Offset, limit int) (chunk stream.Chunk, err error) {
+func (r *liveReader) read(ctx context.Context, at stream.Offset, limit int) (chunk stream.Chunk, err error) {
 	chunk, r.changed, err = r.readStream(stream.FromOffset(at), limit)
-	return chunk, err
+	if err != nil {
+		return r.server.loadArchived(ctx, err)
+	}
+	return chunk, nil
 }
 
 // wait returns nil when the stream has changed since the last read, or at once if there was none.

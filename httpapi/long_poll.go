@@ -56,7 +56,7 @@ func (s *Server) waitForChunk(
 		default:
 			return chunk, err
 		}
-		if chunk, err = reader.read(chunk.Next, s.cfg.ChunkBytes); err != nil {
+		if chunk, err = reader.read(ctx, chunk.Next, s.cfg.ChunkBytes); err != nil {
 			return chunk, err
 		}
 	}
@@ -73,5 +73,5 @@ func (s *Server) readAtTimeout(
 	if err := session.waitUntilCurrent(ctx); err != nil {
 		return chunk, noLeaderError(err)
 	}
-	return s.database.Read(q.name, stream.FromOffset(chunk.Next), s.cfg.ChunkBytes)
+	return s.readChunk(ctx, q.name, stream.FromOffset(chunk.Next), s.cfg.ChunkBytes)
 }

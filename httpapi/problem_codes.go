@@ -69,6 +69,8 @@ var rejectionTypes = [...]problemType{
 	stream.StoreFull:            {http.StatusRequestEntityTooLarge, codeTooLarge, "STORE_FULL"},
 	stream.ForkTooDeep:          {http.StatusConflict, codeConflict, "FORK_TOO_DEEP"},
 	stream.LeaseNotAllowed:      {http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
+	stream.NeedsBytes:           {http.StatusServiceUnavailable, codeUnavailable, "NEEDS_BYTES"},
+	stream.TierRefused:          {http.StatusConflict, codeConflict, "TIER_REFUSED"},
 	stream.OutcomeUnknown:       {http.StatusServiceUnavailable, codeUnavailable, reasonUnknown},
 }
 

@@ -47,7 +47,7 @@ var (
 // offset of the last event.
 func (c *sseConn) run(ctx context.Context, takeOver func() bool) (takenOver bool, err error) {
 	for {
-		until, err := c.step()
+		until, err := c.step(ctx)
 		switch {
 		case err != nil:
 			return false, c.unexpected(err)
@@ -74,7 +74,7 @@ func (c *sseConn) unexpected(err error) error {
 			return nil
 		}
 	}
-	if errors.As(err, new(*stream.Rejection)) || isDamageError(err) {
+	if errors.As(err, new(*stream.Rejection)) || isDamageError(err) || isTierError(err) {
 		return nil
 	}
 	return err
@@ -82,15 +82,15 @@ func (c *sseConn) unexpected(err error) error {
 
 // step reads and sends at most one chunk. It returns the time of the next step if the stream does
 // not change before. The zero time means that the next step must follow at once.
-func (c *sseConn) step() (until time.Time, err error) {
+func (c *sseConn) step(ctx context.Context) (until time.Time, err error) {
 	now := c.server.cfg.Now()
 	if !c.unsent {
-		if err := c.readNext(now); err != nil {
+		if err := c.readNext(ctx, now); err != nil {
 			return until, err
 		}
 	}
 	if c.unsent {
-		caughtUp, err := c.send(now)
+		caughtUp, err := c.send(ctx, now)
 		if err != nil || !caughtUp {
 			return until, err
 		}
@@ -109,7 +109,7 @@ func (c *sseConn) step() (until time.Time, err error) {
 }
 
 // readNext reads the next chunk. It returns an error if the connection must end.
-func (c *sseConn) readNext(now time.Time) (err error) {
+func (c *sseConn) readNext(ctx context.Context, now time.Time) (err error) {
 	if c.access.isRevoked() {
 		return errRevoked
 	}
@@ -121,9 +121,9 @@ func (c *sseConn) readNext(now time.Time) (err error) {
 	}
 	c.renewal.renewIfDue(now)
 	if c.readStream == nil { // The fan-out waits for changes.
-		c.chunk, err = c.readAt(c.chunk.Next, c.server.readLimit(sse))
+		c.chunk, err = c.readAt(ctx, c.chunk.Next, c.server.readLimit(sse))
 	} else {
-		c.chunk, err = c.read(c.chunk.Next, c.server.readLimit(sse))
+		c.chunk, err = c.read(ctx, c.chunk.Next, c.server.readLimit(sse))
 	}
 	c.unsent = c.chunk.Next != c.chunk.From || c.chunk.Len() > 0 || c.chunk.EndOfStream()
 	if !c.unsent {
@@ -133,12 +133,12 @@ func (c *sseConn) readNext(now time.Time) (err error) {
 }
 
 // send sends the unsent chunk. It reports whether the client has caught up with the stream.
-func (c *sseConn) send(now time.Time) (caughtUp bool, err error) {
-	if err := c.limitLines(); err != nil {
+func (c *sseConn) send(ctx context.Context, now time.Time) (caughtUp bool, err error) {
+	if err := c.limitLines(ctx); err != nil {
 		return false, err
 	}
 	if c.utf8 && splitsCharacter(&c.chunk) {
-		hold, err := c.completeCharacter(now)
+		hold, err := c.completeCharacter(ctx, now)
 		if err != nil {
 			return false, err
 		}
@@ -168,8 +168,12 @@ func (c *sseConn) discardBody() {
 	c.chunk.Body, c.chunk.Memo, c.chunk.Release = nil, nil, nil
 }
 
-// readAt reads without the use of liveReader.
-func (c *sseConn) readAt(from stream.Offset, limit int) (stream.Chunk, error) {
+// readAt reads without the use of liveReader. A worker of the fan-out must not wait for the tier.
+// Archived data ends its connection, and the next request of the client loads the data.
+func (c *sseConn) readAt(ctx context.Context, from stream.Offset, limit int) (stream.Chunk, error) {
+	if c.readStream != nil {
+		return c.server.readChunk(ctx, c.renewal.name, stream.FromOffset(from), limit)
+	}
 	return c.server.database.Read(c.renewal.name, stream.FromOffset(from), limit)
 }
 

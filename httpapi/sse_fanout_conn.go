@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"net/http"
 	"runtime/debug"
 	"time"
@@ -61,7 +62,7 @@ func (c *fanOutConn) serve(closeNow bool) (next connState) {
 		if c.closing {
 			return c.disconnect()
 		}
-		until, err := c.step()
+		until, err := c.step(context.Background())
 		switch {
 		case err != nil:
 			if unexpected := c.unexpected(err); unexpected != nil {

@@ -1,6 +1,9 @@
 package httpapi
 
-import "bytes"
+import (
+	"bytes"
+	"context"
+)
 
 // The kernel usually accepts a small write completely, so the death of the process rarely cuts it.
 // An event is larger than eventBytesMax only if a single append, the completion of a character or
@@ -24,7 +27,7 @@ func (s *Server) readLimit(mode readMode) int {
 }
 
 // limitLines reads a shorter chunk if the encoding of its lines makes the event too large.
-func (c *sseConn) limitLines() (err error) {
+func (c *sseConn) limitLines(ctx context.Context) (err error) {
 	size := c.chunk.Len()
 	if c.encoding == base64Line || size <= eventLinesMax || size > eventDataMax { // The last is a single append.
 		return nil
@@ -33,7 +36,7 @@ func (c *sseConn) limitLines() (err error) {
 		size += lineGrowthMax * (bytes.Count(piece, []byte("\n")) + bytes.Count(piece, []byte("\r")))
 	}
 	if size > eventBytesMax {
-		c.chunk, err = c.readAt(c.chunk.From, eventLinesMax)
+		c.chunk, err = c.readAt(ctx, c.chunk.From, eventLinesMax)
 	}
 	return err
 }

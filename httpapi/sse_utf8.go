@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"mime"
 	"strings"
 	"time"
@@ -32,10 +33,10 @@ func isUTF8(t stream.ContentType) bool {
 // appends from the end of the chunk, and then adds the following ones. If both are impossible, it
 // returns hold for up to incompleteCharacterTimeout. After that, and if the text is not valid
 // UTF-8, the chunk is sent as it is.
-func (c *sseConn) completeCharacter(now time.Time) (hold bool, err error) {
+func (c *sseConn) completeCharacter(ctx context.Context, now time.Time) (hold bool, err error) {
 	for shorter := c.chunk; ; {
 		length := shorter.Len()
-		if shorter, err = c.readAt(shorter.From, length-1); err != nil {
+		if shorter, err = c.readAt(ctx, shorter.From, length-1); err != nil {
 			return false, err
 		}
 		if shorter.Len() >= length {
@@ -46,11 +47,11 @@ func (c *sseConn) completeCharacter(now time.Time) (hold bool, err error) {
 			return false, nil
 		}
 	}
-	return c.extendChunk(now)
+	return c.extendChunk(ctx, now)
 }
 
 // extendChunk adds the following appends until the last character is complete.
-func (c *sseConn) extendChunk(now time.Time) (hold bool, err error) {
+func (c *sseConn) extendChunk(ctx context.Context, now time.Time) (hold bool, err error) {
 	chunk := &c.chunk
 	lengthMax := chunk.Len() + completionBytesMax
 	for splitsCharacter(chunk) && chunk.Len() <= lengthMax && !chunk.EndOfStream() {
@@ -60,7 +61,7 @@ func (c *sseConn) extendChunk(now time.Time) (hold bool, err error) {
 			}
 			return now.Before(c.heldUntil), nil
 		}
-		more, err := c.readAt(chunk.Next, 1)
+		more, err := c.readAt(ctx, chunk.Next, 1)
 		if err != nil {
 			return false, err
 		}

@@ -21,6 +21,8 @@ type Batch struct {
 	key    []byte // buffer
 	end    []byte // buffer
 
+	replaced uint64 // bytes since the last tombstone of ReplaceRecords
+
 	// The following fields list the additions since Reset. DropIncarnation and FreeRecords need
 	// them, because their iterators do not see this batch.
 	records   []recordKey
@@ -69,11 +71,26 @@ func (b *Batch) Bytes() int {
 
 // Reset empties the batch.
 func (b *Batch) Reset() {
+	if b.isIndexed() { // The index would slow down later commits.
+		must(b.inner.Close())
+		b.inner = nil
+	}
 	if b.inner != nil {
 		b.inner.Reset()
 	}
 	b.records, b.producers = b.records[:0], b.producers[:0]
 }
+
+// Index makes the changes of the batch visible to its Tier, until Reset.
+func (b *Batch) Index() {
+	if plain := b.open(); !plain.Indexed() {
+		b.inner = b.target.db.NewIndexedBatch()
+		must(b.inner.Apply(plain, nil))
+		must(plain.Close())
+	}
+}
+
+func (b *Batch) isIndexed() bool { return b.inner != nil && b.inner.Indexed() }
 
 // put copies the values directly into the buffer of the pebble batch.
 func (b *Batch) put(values ...[]byte) {

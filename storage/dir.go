@@ -18,6 +18,9 @@ func (d Dir) Log() string { return filepath.Join(string(d), "log") }
 // Stable returns the directory for raftlog.StableConfig.
 func (d Dir) Stable() string { return filepath.Join(string(d), "stable") }
 
+// TierCache returns the directory for copies of archived data.
+func (d Dir) TierCache() string { return filepath.Join(string(d), "tier-cache") }
+
 func (d Dir) ballast() string    { return filepath.Join(string(d), "ballast") }
 func (d Dir) damage() string     { return filepath.Join(string(d), "DAMAGED") }
 func (d Dir) identity() string   { return filepath.Join(string(d), "node.json") }

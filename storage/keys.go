@@ -26,6 +26,7 @@ import (
 //	u number            subscription
 //	w                   signing keys of webhooks
 //	x deadline name     expiry index
+//	y table ...         tables of the tier; see tier.go
 //
 // Numbers are big-endian, so that keys have the same order as the numbers.
 const (
@@ -46,6 +47,7 @@ const (
 	prefixSubscription = 'u'
 	prefixSigning      = 'w'
 	prefixExpiry       = 'x'
+	prefixTier         = 'y'
 )
 
 const dataKeyLen = 1 + 8 + 8

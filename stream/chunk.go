@@ -54,3 +54,34 @@ func (c *Chunk) Len() (n int) {
 // FirstRecord returns the position at which Body begins, unless it holds rows. The position is after
 // From if compaction has removed all messages between them.
 func (c *Chunk) FirstRecord() uint64 { return max(c.From.Pos, c.RecordsStart) }
+
+// ArchivedChunk is the error of a read that needs data from the tier. Chunk.Body has a nil element for
+// each element of Missing, in the same order.
+type ArchivedChunk struct {
+	Chunk   Chunk
+	Missing []Span
+}
+
+func (*ArchivedChunk) Error() string { return "the data is archived and must be loaded from the tier" }
+
+// Complete returns the chunk with all data. load can return fewer appends than the span has, but at
+// least one. The chunk then ends after them.
+func (a *ArchivedChunk) Complete(load func(Span) ([]byte, error)) (Chunk, error) {
+	c, missing := a.Chunk, a.Missing
+	for i := range c.Body {
+		if c.Body[i] != nil {
+			continue
+		}
+		span := missing[0]
+		data, err := load(span)
+		if err != nil {
+			return Chunk{}, err
+		}
+		c.Body[i], missing = data, missing[1:]
+		if end := span.From + uint64(len(data)); end < span.To {
+			c.Body, c.Next = c.Body[:i+1], Offset{Incarnation: span.Incarnation, Pos: end, Base: c.Base}
+			break
+		}
+	}
+	return c, nil
+}

@@ -46,8 +46,24 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"append-bare", "append-full", "append-json", "append-if-match", "close", "delete", "touch", "expire",
 		"open-session", "checksum-range", "subscription-command",
 		"create-retention", "trim", "trim-to", "erase",
-		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe"}
+		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe",
+		"fork-loaded", "claim", "confirm", "begin-uploads", "record-object", "reclaim", "forget",
+		"hold", "seal", "release"}
 	return names, map[string]Command{
+		"fork-loaded": Create{Name: "f",
+			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
+				Loaded: &LoadedBytes{sampleOffset, []byte("x")}}},
+		"claim":         TierCommand{ClaimStore{"c", "t"}},
+		"confirm":       TierCommand{ConfirmStore{"n", "t"}},
+		"begin-uploads": TierCommand{BeginUploads{300}},
+		"record-object": TierCommand{RecordObject{ObjectID{3, 4}, ObjectID{1, 2}, 99,
+			[]UploadedExtent{{"a", Span{7, 8, 9}, 5}}}},
+		"reclaim": TierCommand{ReclaimExtents{}},
+		"forget":  TierCommand{ForgetObjects{[]ObjectID{{1, 2}}}},
+		"hold":    TierCommand{HoldObjects{"b"}},
+		"seal":    TierCommand{SealHold{"b"}},
+		"release": TierCommand{ReleaseHold{"b"}},
+
 		"create-lease":   Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
 		"heartbeat":      Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
 		"renew-lease":    RenewLease{"a"},

@@ -24,8 +24,15 @@ type Create struct {
 // Fork names the source of a fork and the fork point (§4.2).
 type Fork struct {
 	Source    Name
-	Offset    *Offset // nil means the tail of the source
-	SubOffset uint64  // number of messages (JSON) or bytes after Offset
+	Offset    *Offset      // nil means the tail of the source
+	SubOffset uint64       // number of messages (JSON) or bytes after Offset
+	Loaded    *LoadedBytes // the answer to the rejection NeedsBytes; otherwise nil
+}
+
+// LoadedBytes is archived data that a command carries, because the rules cannot read it.
+type LoadedBytes struct {
+	At   Offset // incarnation under which the data is stored, and its position
+	Data []byte
 }
 
 // Append adds data to the end of a stream, closes the stream, or both (§5.2, §5.3).
@@ -101,6 +108,17 @@ type Compact struct {
 	DeleteRetention Time // how long a delete message stays after it was compacted
 }
 
+// TierCommand changes where data is stored. It changes no stream. Package fsm executes it.
+type TierCommand struct{ Operation TierOperation }
+
+// Check returns an error if a value of the command is out of range.
+func (c TierCommand) Check() error {
+	if !c.Operation.isValid() {
+		return errOutOfRange
+	}
+	return nil
+}
+
 // commandKind is the first byte of an encoded command. Only add kinds at the end.
 type commandKind uint8
 
@@ -120,6 +138,7 @@ const (
 	kindExpireLease
 	kindProbe
 	kindCompact
+	kindTier
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -127,7 +146,8 @@ const (
 // here.
 func (k commandKind) addsData() bool {
 	switch k {
-	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease:
+	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
+		kindTier:
 		return false
 	}
 	return true
@@ -151,6 +171,7 @@ func (RenewLease) kind() commandKind          { return kindRenewLease }
 func (ExpireLease) kind() commandKind         { return kindExpireLease }
 func (Probe) kind() commandKind               { return kindProbe }
 func (Compact) kind() commandKind             { return kindCompact }
+func (TierCommand) kind() commandKind         { return kindTier }
 
 func (c Create) streamName() Name { return c.Name }
 func (c Append) streamName() Name { return c.Name }
@@ -163,6 +184,7 @@ func (c Erase) streamName() Name  { return c.Name }
 func (OpenSession) streamName() Name         { return "" }
 func (ChecksumRange) streamName() Name       { return "" }
 func (SubscriptionCommand) streamName() Name { return "" }
+func (TierCommand) streamName() Name         { return "" }
 func (Probe) streamName() Name               { return "" }
 
 func (c RenewLease) streamName() Name  { return c.Name }

@@ -16,8 +16,9 @@ const (
 	flagRetention
 	flagLease
 	flagCompact = flagProducer // Create has no producer, and Append has no Stream-Compact.
+	flagLoaded  = flagIfMatch  // Create has no If-Match.
 
-	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact
+	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact | flagLoaded
 	appendFlags = flagClose | flagProducer | flagIfMatch | flagLease
 )
 
@@ -40,6 +41,8 @@ func AppendCommand(b []byte, c Command) []byte {
 		return b
 	case Compact:
 		return binary.AppendVarint(binary.AppendVarint(b, int64(c.MinAge)), int64(c.DeleteRetention))
+	case TierCommand:
+		return c.Operation.appendTo(b)
 	case ChecksumRange:
 		b = appendBytes(b, c.From)
 		return binary.AppendUvarint(b, c.Bytes)
@@ -86,6 +89,8 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = ExpireLease{name, LeaseVersion{d.uvarint(), d.uvarint(), d.uvarint()}, d.uvarint()}
 	case kindCompact:
 		c = Compact{name, Time(d.varint()), Time(d.varint())}
+	case kindTier:
+		c = TierCommand{d.tierOperation()}
 	case kindProbe:
 		c = Probe{}
 	default:
@@ -107,6 +112,9 @@ func (c Create) flags() (flags byte) {
 	}
 	if c.Fork != nil {
 		flags |= flagFork
+		if c.Fork.Loaded != nil {
+			flags |= flagLoaded
+		}
 		if c.Fork.Offset != nil {
 			flags |= flagForkOffset
 		}
@@ -133,6 +141,9 @@ func appendCreate(b []byte, c Create) []byte {
 			b = appendOffset(b, *f.Offset)
 		}
 		b = binary.AppendUvarint(b, f.SubOffset)
+		if f.Loaded != nil {
+			b = appendBytes(appendOffset(b, f.Loaded.At), f.Loaded.Data)
+		}
 	}
 	if c.Lease != nil {
 		b = appendLeaseRequest(b, c.Lease)
@@ -155,6 +166,11 @@ func (d *decoder) create(name Name) Create {
 			c.Fork.Offset = &at
 		}
 		c.Fork.SubOffset = d.uvarint()
+		if flags&flagLoaded != 0 {
+			c.Fork.Loaded = &LoadedBytes{d.offset(), d.bytes()}
+		}
+	} else if flags&flagLoaded != 0 {
+		d.fail()
 	}
 	if flags&flagLease != 0 {
 		c.Lease = d.leaseRequest()

@@ -18,6 +18,9 @@ type View interface {
 	IsAppendEnd(incarnation, pos uint64) bool
 	// AppendAt returns the append that is stored under incarnation and begins at pos.
 	AppendAt(incarnation, pos uint64) (StoredAppend, bool)
+	// IsArchived reports whether the byte after pos is in the tier. The rules must then not use the
+	// Data that AppendAt returns.
+	IsArchived(incarnation, pos uint64) bool
 	// AppendContaining returns the bounds of the append that is stored under incarnation and
 	// contains the byte after pos. The rules call it only for retained data.
 	AppendContaining(incarnation, pos uint64) (AppendBounds, bool)

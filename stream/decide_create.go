@@ -172,7 +172,7 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 	if rej != nil {
 		return partial, rej
 	}
-	if partial, rej = d.partialAppend(c.Fork.SubOffset, source, pos); rej != nil {
+	if partial, rej = d.partialAppend(c.Fork, source, pos); rej != nil {
 		return partial, rej
 	}
 	if c.ContentType == "" {
@@ -222,9 +222,9 @@ func (d *decision) forkPoint(f *Fork, source *State) (uint64, *Rejection) {
 }
 
 // partialAppend returns the first messages (JSON) or bytes (other content types) of the append that
-// follows pos. subOffset is their number.
-func (d *decision) partialAppend(subOffset uint64, source *State, pos uint64) (StoredAppend, *Rejection) {
-	if subOffset == 0 {
+// follows pos. f.SubOffset is their number.
+func (d *decision) partialAppend(f *Fork, source *State, pos uint64) (StoredAppend, *Rejection) {
+	if f.SubOffset == 0 {
 		return StoredAppend{}, nil
 	}
 	incarnation, _ := source.IncarnationAt(pos)
@@ -232,15 +232,25 @@ func (d *decision) partialAppend(subOffset uint64, source *State, pos uint64) (S
 	if !ok || pos == source.End {
 		return StoredAppend{}, &Rejection{Code: InvalidSubOffset}
 	}
-	n := subOffset
+	n := f.SubOffset
 	if source.ContentType.JSON() {
-		if subOffset > uint64(len(a.Messages)) {
+		if f.SubOffset > uint64(len(a.Messages)) {
 			return StoredAppend{}, &Rejection{Code: InvalidSubOffset}
 		}
-		n, a.Messages = 0, a.Messages[:subOffset]
+		n, a.Messages = 0, a.Messages[:f.SubOffset]
 		for _, length := range a.Messages {
 			n += uint64(length)
 		}
+	}
+	if d.view.IsArchived(incarnation, pos) {
+		at := Offset{Incarnation: incarnation, Pos: pos}
+		switch {
+		case n > d.appendContaining(source, pos).End-pos:
+			return StoredAppend{}, &Rejection{Code: InvalidSubOffset}
+		case f.Loaded == nil || f.Loaded.At != at || uint64(len(f.Loaded.Data)) != n:
+			return StoredAppend{}, &Rejection{Code: NeedsBytes, Next: at, Expected: n}
+		}
+		a.Data = f.Loaded.Data
 	}
 	if n > uint64(len(a.Data)) {
 		return StoredAppend{}, &Rejection{Code: InvalidSubOffset}

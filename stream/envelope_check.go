@@ -50,6 +50,8 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return checkSubscription(c.Encoded)
 	case Create:
 		return c.check()
+	case TierCommand:
+		return c.Check()
 	case Compact:
 		if min(c.MinAge, c.DeleteRetention) < 0 || max(c.MinAge, c.DeleteRetention) > IntegerMax {
 			return errOutOfRange

@@ -11,12 +11,14 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 3
+	FeatureLevel = 4
 
 	// leaseFeatureLevel added writer leases.
 	leaseFeatureLevel = 2
 	// compactionFeatureLevel added compacted streams.
 	compactionFeatureLevel = 3
+	// tierFeatureLevel added tiered storage.
+	tierFeatureLevel = 4
 )
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
@@ -24,7 +26,12 @@ func RequiredFeatureLevel(c Command) byte {
 	switch c := c.(type) {
 	case Compact:
 		return compactionFeatureLevel
+	case TierCommand:
+		return tierFeatureLevel
 	case Create:
+		if c.Fork != nil && c.Fork.Loaded != nil {
+			return tierFeatureLevel
+		}
 		if c.Compact {
 			return compactionFeatureLevel
 		}

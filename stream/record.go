@@ -2,8 +2,11 @@ package stream
 
 import "encoding/binary"
 
-// recordVersion is the first byte of a stored record.
-const recordVersion = 1
+// The first byte of a stored record.
+const (
+	recordVersion         = 1
+	archivedRecordVersion = 2 // the record ends before its data, which is in the tier
+)
 
 // StoredAppend is the data of one append in a record.
 type StoredAppend struct {
@@ -20,10 +23,11 @@ type StoredAppend struct {
 //	        | tables of message lengths | data
 type Record struct {
 	Start     uint64 // position of the first byte
-	Data      []byte
+	Data      []byte // empty if the record is archived
+	length    uint64 // of the data
 	count     int
 	firstTime Time   // time of the first append
-	index     []byte // encoded lengths and times of the appends
+	index     []byte // encoded lengths and times of the appends, followed by the rest of the record
 	tables    []byte // encoded message lengths
 }
 
@@ -63,15 +67,23 @@ func lengthsSize(messages []uint32) (n int) {
 // the memory of value.
 func ParseRecord(start uint64, value []byte) (Record, error) {
 	d := decoder{b: value}
-	if v := d.byte(); v != recordVersion {
-		return Record{}, unknownVersion("a record of stream data", v, recordVersion)
+	v := d.byte()
+	if v != recordVersion && v != archivedRecordVersion {
+		return Record{}, unknownVersion("a record of stream data", v, archivedRecordVersion)
 	}
 	r := Record{Start: start, count: d.count(), firstTime: Time(d.varint()), index: d.b}
 	var data, tables uint64
-	for range r.count { // each length is checked against the remaining input, so the sums cannot overflow
-		data += uint64(d.count())
+	for range r.count { // each length is limited, so the sums cannot overflow
+		n := d.uvarint()
+		if n >= 1<<32 {
+			d.fail()
+		}
+		data += n
 		d.varint()
 		tables += uint64(d.count())
+	}
+	if r.length = data; v == archivedRecordVersion {
+		data = 0
 	}
 	if d.failed || r.count == 0 || tables > uint64(len(d.b)) || data != uint64(len(d.b))-tables {
 		return Record{}, errTruncated
@@ -81,7 +93,21 @@ func ParseRecord(start uint64, value []byte) (Record, error) {
 }
 
 // End returns the position after the last byte.
-func (r *Record) End() uint64 { return r.Start + uint64(len(r.Data)) }
+func (r *Record) End() uint64 { return r.Start + r.length }
+
+// IsArchived reports whether the data of the record is in the tier.
+func (r *Record) IsArchived() bool { return uint64(len(r.Data)) < r.length }
+
+// Archived returns the encoding of the record without its data.
+func (r *Record) Archived() []byte {
+	header := r.index[:len(r.index)-len(r.Data)]
+	b := append(make([]byte, 0, 16+len(header)), archivedRecordVersion)
+	b = binary.AppendVarint(binary.AppendUvarint(b, uint64(r.count)), int64(r.firstTime))
+	return append(b, header...)
+}
+
+// Time returns the time of the first append.
+func (r *Record) Time() Time { return r.firstTime }
 
 // EachAppend calls fn with the position and the time of each append in order, until fn returns
 // false.
@@ -126,7 +152,7 @@ func (r *Record) ChunkEnd(pos uint64, limit int) (end uint64) {
 	return end
 }
 
-// Slice returns the bytes between two positions.
+// Slice returns the bytes between two positions. The record must not be archived.
 func (r *Record) Slice(from, to uint64) []byte { return r.Data[from-r.Start : to-r.Start] }
 
 // AppendAt returns the append that begins at pos.
@@ -138,7 +164,9 @@ func (r *Record) AppendAt(pos uint64) (a StoredAppend, ok bool) {
 		at += Time(d.varint())
 		size := d.uvarint()
 		if start == pos {
-			a = StoredAppend{Data: r.Slice(start, start+n), At: at}
+			if a.At = at; !r.IsArchived() {
+				a.Data = r.Slice(start, start+n)
+			}
 			a.Messages = messageLengths(r.tables[table : table+size])
 			return a, true
 		}

@@ -42,6 +42,8 @@ const (
 	LeaseNotAllowed // see LeaseRequest.RenewOnly
 	NotStateChange  // a compacted stream accepts only changes of the State Protocol
 	Compacted       // a delete message after the offset was removed
+	NeedsBytes      // the command must carry the Expected archived bytes after Next; see LoadedBytes
+	TierRefused     // a TierCommand does not match the state of the tier
 	codeEnd
 )
 
@@ -97,7 +99,9 @@ var defaultMessages = [codeEnd]string{
 		"use a credential with the scope append, or repeat the Stream-Lease that HEAD returns",
 	NotStateChange: "a stream with Stream-Compact accepts only changes of the State Protocol, such as " +
 		`{"type":"user","key":"1","value":{},"headers":{"operation":"insert"}}`,
-	Compacted: "compaction has removed a delete message after this offset; discard your rows and read from -1",
+	Compacted:   "compaction has removed a delete message after this offset; discard your rows and read from -1",
+	NeedsBytes:  "the request needs archived data that changed while it was loaded; nothing was written; try again",
+	TierRefused: "the upload belongs to an earlier epoch; the leader uploads the data again",
 	StreamTooLong: "the stream has reached the largest position that an offset can represent; " +
 		"continue in a new stream",
 }

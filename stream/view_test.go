@@ -56,6 +56,8 @@ func (r *replica) IsAppendEnd(incarnation, pos uint64) bool {
 	return slices.ContainsFunc(r.data[incarnation], func(w Write) bool { return w.Pos+uint64(len(w.Append.Data)) == pos })
 }
 
+func (r *replica) IsArchived(_, _ uint64) bool { return false }
+
 func (r *replica) AppendAt(incarnation, pos uint64) (StoredAppend, bool) {
 	for _, w := range r.data[incarnation] {
 		if w.Pos == pos {

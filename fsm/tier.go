@@ -1,0 +1,262 @@
+package fsm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+// tierTables executes the commands of the tier (ADR 77). It reads through the batch, so its results do
+// not depend on which earlier entries are committed.
+type tierTables struct {
+	batch *storage.Batch
+	state stream.TierState
+	index uint64      // of the current entry
+	now   stream.Time // of the current command
+}
+
+func (t *tierTables) execute(v stream.View, now stream.Time, operation stream.TierOperation) (r stream.Result) {
+	t.batch.Index()
+	t.now = now
+	switch c := operation.(type) {
+	case stream.ClaimStore:
+		t.claim(c)
+	case stream.ConfirmStore:
+		t.batch.PutConfirmedToken(c.Node, c.Token)
+	case stream.BeginUploads:
+		t.beginEpoch()
+		t.state.LocalBytes, r.Outcome.Session = c.LocalBytes, t.state.Last.Epoch
+	case stream.RecordObject:
+		r.Rejection = t.recordObject(v, c)
+	case stream.ReclaimExtents:
+		t.reclaim()
+	case stream.ForgetObjects:
+		t.forget(c.IDs)
+	case stream.HoldObjects:
+		r.Rejection = t.hold(c.ID)
+	case stream.SealHold:
+		r.Rejection = t.seal(c.ID)
+	case stream.ReleaseHold:
+		t.batch.DeleteHold(c.ID)
+	default:
+		panic(fmt.Sprintf("fsm: no rule for %T", c))
+	}
+	t.batch.PutTierState(t.state)
+	return r
+}
+
+func (t *tierTables) claim(c stream.ClaimStore) {
+	if c.Owner == t.state.Owner {
+		return
+	}
+	if t.state.Owner != "" { // A restored database contains the open hold of its own backup.
+		for _, h := range t.holds() {
+			t.batch.DeleteHold(h.ID)
+		}
+	}
+	t.state.Owner, t.state.Token = c.Owner, c.Token
+	t.beginEpoch()
+}
+
+func (t *tierTables) beginEpoch() { t.state.Last = stream.ObjectID{Epoch: t.state.Last.Epoch + 1} }
+
+func (t *tierTables) recordObject(v stream.View, c stream.RecordObject) *stream.Rejection {
+	if t.state.Owner == "" || c.ID.Epoch != t.state.Last.Epoch || c.ID.Sequence <= t.state.Last.Sequence {
+		return &stream.Rejection{Code: stream.TierRefused}
+	}
+	t.state.Last = c.ID
+	t.state.Objects++
+	t.state.ObjectBytes += c.Bytes
+	o := stream.Object{ID: c.ID, Owner: t.state.Owner, Bytes: c.Bytes, RecordedIndex: t.index}
+	recordsLeft := stream.ObjectRecordsMax
+	for _, u := range c.Extents {
+		e := stream.Extent{Span: u.Span, Object: c.ID, Offset: o.DataBytes, Checksum: u.Checksum}
+		o.DataBytes += e.Len()
+		used := false
+		if c.Replaces != (stream.ObjectID{}) {
+			used = t.move(e, c.Replaces)
+		} else if s := v.Stream(u.Name); s != nil && s.Incarnation == e.Incarnation && !s.IsCompacted() {
+			used = t.archive(e, &recordsLeft)
+		}
+		if used {
+			o.UsedBytes += e.Len()
+		}
+	}
+	o.HasErased = o.UsedBytes < o.DataBytes // An erase during the upload may have left no other trace.
+	t.putObject(o)
+	return nil
+}
+
+// archive replaces the data of records with an extent. It changes nothing and returns false if the
+// extent does not match the records. Some of them can have been trimmed during the upload.
+func (t *tierTables) archive(e stream.Extent, recordsLeft *int) bool {
+	if _, overlaps := t.firstExtent(e.Span); overlaps {
+		return false
+	}
+	var starts []uint64
+	var headers [][]byte
+	valid, sum := false, uint32(0)
+	mustRead(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
+		*recordsLeft--
+		if valid = *recordsLeft >= 0 && !r.IsArchived() && r.End() <= e.To; valid {
+			starts, headers = append(starts, r.Start), append(headers, r.Archived())
+			sum = stream.ExtentChecksum(sum, r.Data)
+			e.UsedBytes += uint64(len(r.Data))
+		}
+		return valid
+	}))
+	if !valid || e.UsedBytes == e.Len() && sum != e.Checksum {
+		return false
+	}
+	t.batch.ReplaceRecords(e.Span, starts, headers)
+	t.batch.PutExtent(e)
+	t.state.ArchivedBytes += e.UsedBytes
+	return true
+}
+
+// move changes the location of an extent. It returns false if the object from has no such extent.
+func (t *tierTables) move(e stream.Extent, from stream.ObjectID) bool {
+	old, ok := t.firstExtent(e.Span)
+	if !ok || old.Span != e.Span || old.Checksum != e.Checksum || old.Object != from {
+		return false
+	}
+	e.UsedBytes = old.UsedBytes
+	t.batch.PutExtent(e)
+	t.shrinkObject(old, false)
+	return true
+}
+
+// A ReclaimExtents command ends after the extent that reaches one of these limits. A change of these
+// values requires a new feature level.
+const (
+	reclaimExtentsMax = 512
+	reclaimRecordsMax = 32 << 10
+)
+
+// queueFreed records that a span has lost its records. A span can have any number of extents, so later
+// commands remove them.
+func (t *tierTables) queueFreed(s stream.Span, erased bool) {
+	if _, ok := t.firstExtent(s); ok {
+		t.batch.PutFreed(storage.Freed{Span: s, Erased: erased})
+	}
+}
+
+func (t *tierTables) reclaim() {
+	queue, err := t.batch.Tier().Freed(reclaimExtentsMax)
+	mustRead(err)
+	extents, records := 0, 0
+	for _, f := range queue {
+		t.batch.DeleteFreed(f)
+		for e, ok := t.firstExtent(f.Span); ok; e, ok = t.firstExtent(f.Span) {
+			if extents >= reclaimExtentsMax || records >= reclaimRecordsMax {
+				t.batch.PutFreed(f)
+				return
+			}
+			extents, records, f.From = extents+1, records+t.recount(e, f.Erased), e.To
+		}
+	}
+}
+
+// recount updates the used bytes of an extent, and removes it if it has no records. It returns their
+// number.
+func (t *tierTables) recount(e stream.Extent, erased bool) (records int) {
+	t.state.ArchivedBytes -= e.UsedBytes
+	e.UsedBytes = 0
+	mustRead(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
+		records++
+		e.UsedBytes += r.End() - r.Start
+		return true
+	}))
+	t.state.ArchivedBytes += e.UsedBytes
+	if records > 0 {
+		t.batch.PutExtent(e)
+	} else {
+		t.batch.DeleteExtent(e)
+		t.shrinkObject(e, erased)
+	}
+	return records
+}
+
+// shrinkObject subtracts an extent from its object.
+func (t *tierTables) shrinkObject(e stream.Extent, erased bool) {
+	o, ok, err := t.batch.Tier().Object(e.Object)
+	if mustRead(err); !ok || o.UsedBytes < e.Len() {
+		panic(fmt.Sprintf("fsm: extent %+v does not belong to object %+v", e, o))
+	}
+	o.UsedBytes -= e.Len()
+	o.HasErased = o.HasErased || erased
+	t.putObject(o)
+}
+
+func (t *tierTables) putObject(o stream.Object) {
+	if o.UsedBytes < o.DataBytes && o.ShrunkAt == 0 {
+		o.ShrunkAt = t.now
+	}
+	if o.UsedBytes == 0 {
+		o.ReleasedIndex, o.ReleasedAt = t.index, t.now
+	}
+	t.batch.PutObject(o)
+}
+
+func (t *tierTables) forget(ids []stream.ObjectID) {
+	holds := t.holds()
+	for _, id := range ids {
+		o, ok, err := t.batch.Tier().Object(id)
+		if mustRead(err); ok && o.IsReleased() && !slices.ContainsFunc(holds, o.IsHeldBy) {
+			t.batch.DeleteObject(id)
+			t.state.Objects--
+			t.state.ObjectBytes -= o.Bytes
+		}
+	}
+}
+
+func (t *tierTables) hold(id string) *stream.Rejection {
+	switch holds := t.holds(); {
+	case slices.ContainsFunc(holds, func(h stream.Hold) bool { return h.ID == id }):
+	case len(holds) >= stream.HoldsMax:
+		return &stream.Rejection{Code: stream.TierRefused,
+			Detail: "too many backups refer to archived data; delete old backups"}
+	default:
+		t.batch.PutHold(stream.Hold{ID: id, From: t.index, At: t.now})
+	}
+	return nil
+}
+
+func (t *tierTables) seal(id string) *stream.Rejection {
+	for _, h := range t.holds() {
+		if h.ID == id {
+			h.To = cmp.Or(h.To, t.index)
+			t.batch.PutHold(h)
+			return nil
+		}
+	}
+	return &stream.Rejection{Code: stream.TierRefused,
+		Detail: "the archived data of the backup was released; create the backup again"}
+}
+
+func (t *tierTables) holds() []stream.Hold {
+	holds, err := t.batch.Tier().Holds()
+	mustRead(err)
+	return holds
+}
+
+// firstExtent returns the first extent that overlaps a span. Only execute changes extents, so the
+// committed ones are current if the batch has no index.
+func (t *tierTables) firstExtent(s stream.Span) (stream.Extent, bool) {
+	if t.state.Objects == 0 {
+		return stream.Extent{}, false
+	}
+	e, ok, err := t.batch.Tier().FirstExtent(s)
+	mustRead(err)
+	return e, ok
+}
+
+// mustRead panics after an error, because a replica that cannot read its state must not continue.
+func mustRead(err error) {
+	if err != nil {
+		panic(fmt.Sprintf("fsm: %v", err))
+	}
+}
