@@ -7,6 +7,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/scrub"
 	"mainstem/stream"
+	"mainstem/tier"
 )
 
 // clusterRef is a reference to the cluster.Node of this node that is set late. The storage and the state
@@ -44,7 +45,10 @@ func (r *clusterRef) Committed(index, term uint64) {
 }
 
 // Erased requests a snapshot after data was erased.
-func (r *clusterRef) Erased() {
+func (r *clusterRef) Erased() { r.RequestSnapshot() }
+
+// RequestSnapshot does nothing before the reference is set.
+func (r *clusterRef) RequestSnapshot() {
 	if n := r.node.Load(); n != nil {
 		n.RequestSnapshot()
 	}
@@ -106,4 +110,18 @@ func (r *clusterRef) IsLastReplica() bool {
 		}
 	}
 	return true
+}
+
+// Membership implements tier.Cluster. It returns the zero value before the reference is set.
+func (r *clusterRef) Membership() tier.Membership {
+	n := r.node.Load()
+	if n == nil {
+		return tier.Membership{}
+	}
+	st := n.Status(context.Background())
+	view := tier.Membership{ClusterID: st.ClusterID, NodeID: st.NodeID, Applied: map[string]uint64{}}
+	for _, m := range st.Members {
+		view.Applied[m.NodeID] = m.Applied
+	}
+	return view
 }

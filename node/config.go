@@ -19,6 +19,7 @@ import (
 	"mainstem/raftlog"
 	"mainstem/scrub"
 	"mainstem/storage"
+	"mainstem/tier"
 )
 
 // Config configures a node. It contains the Config structs of the packages. The caller leaves the fields
@@ -34,6 +35,7 @@ type Config struct {
 	Space      *storage.SpaceConfig // nil: free disk space is not monitored
 	Machine    fsm.Config
 	Compaction fsm.CompactionConfig
+	Tier       tier.Config
 	Scrub      *scrub.Config // nil: data is not verified in the background
 	Cluster    cluster.Config
 	Webhooks   *deliver.Config // nil: there are no subscriptions

@@ -37,8 +37,8 @@ func (n local) Note() json.RawMessage {
 }
 
 // Lead runs the tasks of the leader until ctx ends: it deletes expired streams, closes streams with
-// expired writer leases, compacts state streams, has the replicas compared, and sends the wakes of
-// subscriptions.
+// expired writer leases, compacts state streams, archives old data, has the replicas compared, and
+// sends the wakes of subscriptions.
 func (n local) Lead(ctx context.Context) {
 	if _, err := n.clusterRef.wait(ctx); err != nil {
 		return
@@ -46,6 +46,7 @@ func (n local) Lead(ctx context.Context) {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.Machine.Sweep(ctx, sweepInterval, n.cfg.Now, n.clusterRef.propose) })
 	tasks.Go(func() { n.Machine.CompactStreams(ctx, n.cfg.Compaction, n.cfg.Now, n.clusterRef.propose) })
+	tasks.Go(func() { n.Tier.Lead(ctx) })
 	// Leases need a monotonic clock, and cfg.Now can jump.
 	tasks.Go(func() { n.Machine.ExpireLeases(ctx, time.Now, n.clusterRef.propose) })
 	if n.scrubber != nil {

@@ -14,12 +14,15 @@ import (
 	"mainstem/httpapi"
 	"mainstem/internal/closers"
 	"mainstem/scrub"
+	"mainstem/storage"
+	"mainstem/tier"
 )
 
 // Node is a running node.
 type Node struct {
 	*Storage
 	Machine  *fsm.Machine
+	Tier     *tier.Tier
 	Cluster  *cluster.Node
 	Webhooks *deliver.Deliverer // nil without subscriptions
 	Streams  *httpapi.Server    // the HTTP handler for streams and subscriptions
@@ -45,6 +48,9 @@ func Open(s *Storage) (n *Node, err error) {
 		return n, err
 	}
 	if err := n.openMachine(); err != nil {
+		return n, err
+	}
+	if err := n.openTier(); err != nil {
 		return n, err
 	}
 	if err := n.openCluster(); err != nil {
@@ -99,6 +105,26 @@ func (n *Node) openMachine() (err error) {
 	return nil
 }
 
+// tierCluster implements tier.Cluster.
+type tierCluster struct {
+	*clusterRef
+	space *storage.Space // may be nil
+}
+
+func (c tierCluster) DiskIsLow() bool {
+	return c.space != nil && c.space.Status().Level != storage.DiskOK
+}
+
+func (n *Node) openTier() (err error) {
+	c := n.cfg.Tier
+	c.FS, c.CacheDir = n.cfg.FS, n.cfg.dataDir().TierCache()
+	c.Now, c.Log, c.Metrics = n.cfg.Now, n.cfg.Log, n.cfg.Metrics
+	if n.Tier, err = tier.Open(c, n.Engine, tierCluster{n.clusterRef, n.Space}); err == nil && c.Store != nil {
+		n.opened.Push("tier", n.Tier.Close)
+	}
+	return err
+}
+
 func (n *Node) openCluster() (err error) {
 	c := n.cfg.Cluster
 	c.NodeID, c.Health, c.Local = n.cfg.ID, n.Health, local{n}
@@ -124,6 +150,7 @@ func (n *Node) openCluster() (err error) {
 func (n *Node) openStreams() (err error) {
 	c := n.cfg.HTTP
 	c.Damaged = n.Health.Damaged()
+	c.Tier = n.Tier
 	c.Log, c.Metrics, c.Tracer = cmp.Or(c.Log, n.cfg.Log), cmp.Or(c.Metrics, n.cfg.Metrics), cmp.Or(c.Tracer, n.cfg.Tracer)
 	if c.Now == nil {
 		c.Now = n.cfg.Now
@@ -140,6 +167,7 @@ func (n *Node) openStreams() (err error) {
 func (n *Node) runInBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
+	tasks.Go(func() { n.Tier.Run(ctx) })
 	tasks.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
 		tasks.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends

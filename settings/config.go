@@ -14,6 +14,7 @@ import (
 	"mainstem/raftlog"
 	"mainstem/scrub"
 	"mainstem/storage"
+	"mainstem/tier"
 )
 
 // Config contains the settings of a node. Most settings are fields of the Config struct of the
@@ -34,6 +35,7 @@ type Config struct {
 	Space      storage.SpaceConfig
 	RaftLog    raftlog.Config
 	Compaction fsm.CompactionConfig
+	Tier       Tier
 	Scrub      scrub.Config
 	Webhooks   Webhooks
 	Proxy      Proxy
@@ -104,6 +106,12 @@ func (a Auth) required() bool {
 type Webhooks struct {
 	deliver.Config
 	KeyPath string // file with KeyEncryptionKey
+}
+
+// Tier configures tiered storage.
+type Tier struct {
+	tier.Config
+	URL string // of the object store; "" if the tier is off
 }
 
 // Proxy configures trusted proxies.

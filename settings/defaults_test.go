@@ -8,6 +8,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/httpapi"
 	"mainstem/scrub"
+	"mainstem/tier"
 )
 
 // Package embed and the simulation use the defaults of the packages. The program uses those of the
@@ -22,6 +23,7 @@ func TestTableAndPackagesHaveTheSameDefaults(t *testing.T) {
 		{loaded.HTTP, httpapi.Config{}.WithDefaults()},
 		{loaded.Cluster.Config, cluster.Config{}.Config.WithDefaults()},
 		{loaded.Compaction, fsm.DefaultCompaction},
+		{loaded.Tier.Config, tier.Config{}.WithDefaults()},
 		{loaded.Scrub, scrub.Config{}.WithDefaults()},
 	} {
 		table, pkg := reflect.ValueOf(pair[0]), reflect.ValueOf(pair[1])

@@ -40,7 +40,7 @@ func table(c *Config) []setting { return append(ownSettings(c), otherNames()...)
 // ownSettings returns the settings with the names that Mainstem uses.
 func ownSettings(c *Config) []setting {
 	return slices.Concat(serverSettings(c), storageSettings(c), compactionSettings(c), clusterSettings(c),
-		raftSettings(c), httpSettings(c),
+		tierSettings(c), raftSettings(c), httpSettings(c),
 		connectionSettings(c), tlsSettings(c), proxySettings(c), authSettings(c), limitSettings(c), webhookSettings(c),
 		observabilitySettings(c))
 }

@@ -87,6 +87,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 		"auth.jwt.algorithms":        {"HS256,ES256", "EdDSA"},
 		"cluster.admin_token":        {"an-admin-token-of-a-test", "another-admin-token"},
 		"console.enabled":            {"false", "true"},
+		"tier.url":                   {"s3://bucket/prefix?region=x", "file:///tier"},
 		"storage.mode":               {ModeFileFast, ModeACID},
 		"observability.log_format":   {"json", "json"},
 		"observability.log_level":    {"error", "debug"},

@@ -37,6 +37,9 @@ func (c *Config) validate(command, profile string) (problems []error) {
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)
 	problems = append(problems, c.validateRaft()...)
 	problems = append(problems, c.validateStorage(command)...)
+	check(c.Tier.URL == "" || !c.Storage.InMemory() && !c.Storage.Temporary,
+		"tier.url (--tier-url): this node loses its data when it stops, and its objects would remain; "+
+			"use a data directory, or remove the setting")
 	check(len(c.Webhooks.Allow) <= deliver.TargetsMax,
 		"webhooks.allow (--webhooks-allow): the list has more than %d entries; list networks instead of hosts",
 		deliver.TargetsMax)

@@ -44,6 +44,7 @@ func (s *server) nodeConfig(dir storage.Dir) node.Config {
 		ID: c.Cluster.NodeID, Dir: dir,
 		Database: c.Database, RaftLog: c.RaftLog, Space: &c.Space, Machine: c.Machine, Scrub: &c.Scrub,
 		Compaction: c.Compaction, Cluster: c.Cluster, Webhooks: &c.Webhooks.Config, HTTP: c.HTTP,
+		Tier: c.Tier.Config,
 		Environment: node.Environment{
 			Network: s.peerNetwork(), Discovery: s.ports.discovery, Fatal: s.exit, Progress: s.startup,
 			Log: s.log, Metrics: s.metrics, Tracer: s.tracer,

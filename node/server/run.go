@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,6 +16,7 @@ import (
 	"mainstem/internal/resources"
 	"mainstem/internal/tracing"
 	"mainstem/node"
+	"mainstem/objectstore"
 	"mainstem/overview"
 	"mainstem/settings"
 	"mainstem/storage"
@@ -114,7 +116,14 @@ func (s *server) openStorage() (*node.Storage, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := node.OpenStorage(s.nodeConfig(dir))
+	cfg := s.nodeConfig(dir)
+	if url := s.cfg.Tier.URL; url != "" {
+		access := objectstore.Config{AzureConnection: os.Getenv(objectstore.AzureVariable)}
+		if cfg.Tier.Store, err = objectstore.OpenBucket(url, access); err != nil {
+			return nil, fmt.Errorf("tier.url (--tier-url): %w", err)
+		}
+	}
+	data, err := node.OpenStorage(cfg)
 	if err != nil {
 		return nil, err
 	}

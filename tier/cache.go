@@ -1,0 +1,147 @@
+package tier
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/hashicorp/golang-lru/v2/simplelru"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+const (
+	cacheFilesMax   = 64 << 10
+	cacheBlockBytes = 4 << 10 // a file occupies whole blocks
+	cacheNameFormat = "%016x-%016x-%016x"
+)
+
+// cache keeps extents in files and removes the least recently used ones. It syncs nothing and ignores
+// most errors, because each read verifies the checksum and can use the store instead.
+type cache struct {
+	cfg     Config
+	metrics *metrics
+	paused  func() bool // reports whether the disk is low on space
+
+	mu    sync.Mutex // guards files and bytes
+	files *simplelru.LRU[stream.Span, struct{}]
+	bytes int64
+}
+
+func openCache(cfg Config, m *metrics, paused func() bool) (c *cache, err error) {
+	c = &cache{cfg: cfg, metrics: m, paused: paused}
+	if c.files, err = simplelru.NewLRU(cacheFilesMax, c.evicted); err != nil {
+		return nil, err
+	}
+	if err := cfg.FS.MkdirAll(cfg.CacheDir, 0o700); err != nil {
+		return nil, err
+	}
+	names, err := cfg.FS.List(cfg.CacheDir)
+	for _, name := range names {
+		var s stream.Span
+		if _, err := fmt.Sscanf(name, cacheNameFormat, &s.Incarnation, &s.From, &s.To); err == nil {
+			c.add(s)
+		}
+	}
+	return c, err
+}
+
+func (c *cache) has(s stream.Span) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, ok := c.files.Get(s)
+	return ok
+}
+
+// read returns the verified data of an extent, or nil.
+func (c *cache) read(e stream.Extent) []byte {
+	if f, err := c.cfg.FS.Open(c.path(e.Span)); err == nil {
+		defer f.Close()
+		data := make([]byte, e.Len())
+		if _, err := io.ReadFull(f, data); err == nil && matches(e, data) {
+			c.metrics.cacheHits.Inc()
+			return data
+		}
+	}
+	c.remove(e.Span)
+	return nil
+}
+
+func (c *cache) accepts(s stream.Span) bool {
+	return !c.paused() && fileBytes(s) <= c.cfg.CacheBytes
+}
+
+// write adds an extent. Only one goroutine at a time writes or reads the same extent.
+func (c *cache) write(s stream.Span, data []byte) {
+	if !c.accepts(s) {
+		return
+	}
+	f, err := c.cfg.FS.Create(c.path(s), vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return
+	}
+	_, err = f.WriteAt(data, 0) // Write may change its argument.
+	if errors.Join(err, f.Close()) != nil {
+		_ = c.cfg.FS.Remove(c.path(s))
+		return
+	}
+	c.add(s)
+}
+
+// sweep removes the extents that no stream uses, or all extents while the cache is paused.
+func (c *cache) sweep(tables storage.Tier) error {
+	c.mu.Lock()
+	spans := c.files.Keys()
+	c.mu.Unlock()
+	for _, s := range spans {
+		e, _, err := tables.FirstExtent(s)
+		if err != nil {
+			return err
+		}
+		if e.Span != s || c.paused() {
+			c.remove(s)
+		}
+	}
+	return nil
+}
+
+func (c *cache) add(s stream.Span) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.files.Contains(s) {
+		return
+	}
+	c.bytes += fileBytes(s)
+	c.files.Add(s, struct{}{})
+	for c.bytes > c.cfg.CacheBytes {
+		c.files.RemoveOldest()
+	}
+	c.metrics.cacheBytes.Set(float64(c.bytes))
+}
+
+func (c *cache) remove(s stream.Span) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.files.Remove(s)
+}
+
+// evicted is called with the lock held.
+func (c *cache) evicted(s stream.Span, _ struct{}) {
+	c.bytes -= fileBytes(s)
+	c.metrics.cacheBytes.Set(float64(c.bytes))
+	if err := c.cfg.FS.Remove(c.path(s)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.cfg.Log.Warn("file of the tier cache not removed", "err", err)
+	}
+}
+
+func (c *cache) path(s stream.Span) string {
+	return c.cfg.FS.PathJoin(c.cfg.CacheDir, fmt.Sprintf(cacheNameFormat, s.Incarnation, s.From, s.To))
+}
+
+func fileBytes(s stream.Span) int64 {
+	return int64(s.Len()+cacheBlockBytes-1) / cacheBlockBytes * cacheBlockBytes
+}

@@ -1,0 +1,80 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/stream"
+)
+
+// Config configures a Tier. Zero values select the documented defaults.
+type Config struct {
+	Store       Store         // nil: this node uploads nothing and cannot read archived data
+	LocalBytes  uint64        // the leader uploads while more data is local; 10 GiB
+	ObjectBytes int           // size at which an object is complete; 16 MiB
+	CacheBytes  int64         // of the disk cache; 1 GiB
+	DeleteAfter time.Duration // time from the release of an object to its deletion; 1 h
+	Timeout     time.Duration // of a read, and of a request for up to 1 MiB; 20 s
+
+	FS       vfs.FS                // required with Store
+	CacheDir string                // required with Store
+	Now      func() time.Time      // time.Now
+	Log      *slog.Logger          // nothing is logged
+	Metrics  prometheus.Registerer // a new registry
+}
+
+// Store stores objects by name. objectstore.Bucket implements it.
+type Store interface {
+	// Put stores an object durably.
+	Put(ctx context.Context, name string, content []byte) error
+	// ReadAt fills into, which is not empty. The error wraps fs.ErrNotExist if there is no such object,
+	// or if the object ends before the range does.
+	ReadAt(ctx context.Context, name string, into []byte, offset int64) error
+	// Delete removes an object if it exists.
+	Delete(ctx context.Context, name string) error
+	// Walk calls visit with the complete name of each object below dir, until visit returns an error.
+	Walk(ctx context.Context, dir string, visit func(name string) error) error
+}
+
+// Cluster connects the tier with the other nodes.
+type Cluster interface {
+	Submit(context.Context, stream.Command) (stream.Result, error)
+	Membership() Membership
+	// DiskIsLow reports whether this node is low on disk space.
+	DiskIsLow() bool
+	// RequestSnapshot requests a snapshot of this node.
+	RequestSnapshot()
+}
+
+// Membership describes the cluster as this node sees it.
+type Membership struct {
+	ClusterID, NodeID string
+	Applied           map[string]uint64 // index of each member, by node ID; 0 if it is unknown
+}
+
+const (
+	// pollInterval is the time between two checks of the local state.
+	pollInterval = time.Second
+	// retryPause follows an error of a background task.
+	retryPause = 3 * time.Second
+	// objectTimeoutFactor multiplies Config.Timeout for requests that transfer more than 1 MiB.
+	objectTimeoutFactor = 10
+)
+
+// WithDefaults returns c with the defaults of the settings.
+func (c Config) WithDefaults() Config {
+	c.LocalBytes, c.ObjectBytes = cmp.Or(c.LocalBytes, 10<<30), cmp.Or(c.ObjectBytes, 16<<20)
+	c.CacheBytes, c.DeleteAfter = cmp.Or(c.CacheBytes, 1<<30), cmp.Or(c.DeleteAfter, time.Hour)
+	c.Timeout = cmp.Or(c.Timeout, 20*time.Second)
+	return c
+}
+
+// upkeepInterval is the time between two checks of the marker, the cache and the table of objects.
+func (c Config) upkeepInterval() time.Duration {
+	return min(time.Minute, max(c.DeleteAfter, pollInterval))
+}

@@ -1,0 +1,34 @@
+package tier
+
+import (
+	"errors"
+)
+
+// ErrDamaged is wrapped by errors about an object that is missing or has a wrong checksum.
+var ErrDamaged = errors.New("an object of the tier is damaged or missing")
+
+// ErrNotConfigured is the error of a node without a store.
+var ErrNotConfigured = errors.New("this node has no tier.url")
+
+var (
+	errBusy  = errors.New("too many reads wait for the object store")
+	errMoved = errors.New("the archived data was removed during the read")
+)
+
+// readError is the error of Tier.Load.
+type readError struct{ error }
+
+func (e readError) Unwrap() error { return e.error }
+
+// Explain returns the reason and the message for clients. They contain no details of the store.
+func (e readError) Explain() (reason, detail string) {
+	switch {
+	case errors.Is(e, ErrNotConfigured):
+		return "TIER_NOT_CONFIGURED", "the data is in an object store, and this node has no tier.url; " +
+			"use another node, or ask the operator to set it"
+	case errors.Is(e, ErrDamaged):
+		return "TIER_DAMAGED", "the object with this data is damaged or missing in the object store; " +
+			"try again, or ask the operator to restore the object that the log of this node names"
+	}
+	return "TIER_UNAVAILABLE", "the data is in an object store, which this node cannot read now; try again"
+}

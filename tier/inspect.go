@@ -1,0 +1,105 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"mainstem/stream"
+)
+
+// Status describes the tier as this node sees it.
+type Status struct {
+	State          stream.TierState
+	Configured     bool   // this node has a store
+	LocalBytes     uint64 // of the data that is not archived
+	Released, Held int    // objects that no stream uses, and those of them that a backup holds
+	Foreign        int    // used objects of another cluster ID
+	Holds          []stream.Hold
+	Unconfirmed    []string // members that have never found the marker; they prevent uploads
+	Problem        error    // of the last check of the marker, and on the leader of the last upload
+}
+
+// Garbage lists the names of the objects that the leader removes next.
+type Garbage struct {
+	Expired  []string // released objects of this cluster
+	Orphans  []string
+	Rewrites []string // objects whose used extents move to a new object first
+}
+
+// Status reads the table of objects. It sends no request to the store.
+func (t *Tier) Status(ctx context.Context) (s Status, err error) {
+	if s.State, err = t.tables.State(); err != nil {
+		return s, err
+	}
+	if s.Holds, err = t.tables.Holds(); err != nil {
+		return s, err
+	}
+	if s.Unconfirmed, err = t.unconfirmed(s.State); err != nil {
+		return s, err
+	}
+	s.Configured, s.LocalBytes = t.store != nil, t.localBytes(s.State)
+	for _, problem := range []*error{t.markerProblem.Load(), t.uploadProblem.Load()} {
+		if problem != nil {
+			s.Problem = errors.Join(s.Problem, *problem)
+		}
+	}
+	clusterID := t.cluster.Membership().ClusterID
+	err = t.eachObject(ctx, func(o stream.Object) error {
+		if o.IsReleased() {
+			s.Released++
+			if slices.ContainsFunc(s.Holds, o.IsHeldBy) {
+				s.Held++
+			}
+		} else if o.Owner != clusterID {
+			s.Foreign++
+		}
+		return nil
+	})
+	return s, err
+}
+
+// Verify downloads each object that streams use, and compares it with the database. It calls report
+// for each one. problem is nil, wraps ErrDamaged, or is an error of the store.
+func (t *Tier) Verify(ctx context.Context, report func(o stream.Object, problem error)) error {
+	if t.store == nil {
+		return ErrNotConfigured
+	}
+	return t.eachObject(ctx, func(o stream.Object) error {
+		o, ok, err := t.tables.Object(o.ID) // The earlier downloads can have taken a long time.
+		if err != nil || !ok || o.IsReleased() {
+			return err
+		}
+		if _, problem := t.usedParts(ctx, o); ctx.Err() == nil {
+			report(o, problem)
+		}
+		return ctx.Err()
+	})
+}
+
+// Garbage lists the store and changes nothing.
+func (t *Tier) Garbage(ctx context.Context) (g Garbage, err error) {
+	if t.store == nil {
+		return g, ErrNotConfigured
+	}
+	s, err := t.tables.State()
+	if err != nil || s.Owner == "" || s.Owner != t.cluster.Membership().ClusterID {
+		return g, err
+	}
+	expired, err := t.expired(ctx)
+	for _, o := range expired {
+		if o.Owner == s.Owner {
+			g.Expired = append(g.Expired, ObjectName(o.Owner, o.ID))
+		}
+	}
+	err = errors.Join(err, t.eachObject(ctx, func(o stream.Object) error {
+		if t.needsRewrite(o, s.Owner) {
+			g.Rewrites = append(g.Rewrites, ObjectName(o.Owner, o.ID))
+		}
+		return nil
+	}), t.eachOrphan(ctx, s, func(name string) error {
+		g.Orphans = append(g.Orphans, name)
+		return nil
+	}))
+	return g, err
+}

@@ -1,0 +1,122 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+// pageLen is the number of objects or streams that are read with one iterator of the database.
+const pageLen = 1024
+
+// replica contains what all tasks of the tier use.
+type replica struct {
+	cfg     Config
+	engine  *storage.Engine
+	tables  storage.Tier
+	store   Store
+	cluster Cluster
+	metrics *metrics
+}
+
+// submit proposes a command. A rejection is an error.
+func (r *replica) submit(ctx context.Context, operation stream.TierOperation) (stream.Outcome, error) {
+	cmd := stream.TierCommand{Operation: operation}
+	if err := cmd.Check(); err != nil {
+		return stream.Outcome{}, fmt.Errorf("check %T: %w", operation, err)
+	}
+	result, err := r.cluster.Submit(ctx, cmd)
+	if err == nil && result.Rejection != nil {
+		err = result.Rejection
+	}
+	return result.Outcome, err
+}
+
+// repeat runs a task until ctx ends. The task returns the time until its next run.
+func (r *replica) repeat(ctx context.Context, warning string, task func(context.Context) (time.Duration, error)) {
+	var warnedAt time.Time
+	for ctx.Err() == nil {
+		pause, err := task(ctx)
+		if err != nil {
+			pause = max(pause, retryPause)
+			if ctx.Err() == nil && time.Since(warnedAt) >= time.Minute {
+				warnedAt = time.Now()
+				r.cfg.Log.Warn(warning, "err", err)
+			}
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// now returns the log time that a command would have.
+func (r *replica) now() stream.Time { return max(stream.TimeOf(r.cfg.Now()), r.engine.Globals().Now) }
+
+// localBytes estimates the size of the data on this node. It is too low until freed extents are
+// reclaimed, and too high if a source was trimmed between the ranges that its forks inherit.
+func (r *replica) localBytes(s stream.TierState) uint64 {
+	stored := r.engine.Globals().Stored
+	return stored - min(stored, s.ArchivedBytes)
+}
+
+// eachObject visits all objects. visit may block, because no iterator is open during the call.
+func (r *replica) eachObject(ctx context.Context, visit func(stream.Object) error) error {
+	for after := (stream.ObjectID{}); ctx.Err() == nil; {
+		var page []stream.Object
+		err := r.tables.Objects(after, func(o stream.Object) bool {
+			page, after = append(page, o), o.ID
+			return len(page) < pageLen
+		})
+		if err != nil || len(page) == 0 {
+			return err
+		}
+		for _, o := range page {
+			if err := visit(o); err != nil {
+				return err
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// usedParts downloads an object and returns the verified parts that streams still use.
+func (r *replica) usedParts(ctx context.Context, o stream.Object) (used []Part, err error) {
+	defer func() { err = r.countDamage(err) }()
+	name := ObjectName(o.Owner, o.ID)
+	content, err := readRange(ctx, r.store, name, 0, o.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := ParseObject(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	size := uint64(0)
+	for _, p := range parts {
+		e, _, err := r.tables.FirstExtent(p.Span)
+		if err != nil {
+			return nil, err
+		}
+		if e.Span == p.Span && e.Object == o.ID && matches(e, p.Data) {
+			used, size = append(used, p), size+e.Len()
+		}
+	}
+	// The object can have lost extents in the meantime, but it never gains any.
+	if o, _, err = r.tables.Object(o.ID); err == nil && size < o.UsedBytes {
+		return nil, fmt.Errorf("%w: %d bytes of %s have wrong checksums", ErrDamaged, o.UsedBytes-size, name)
+	}
+	return used, err
+}
+
+func (r *replica) countDamage(err error) error {
+	if errors.Is(err, ErrDamaged) {
+		r.metrics.damaged.Inc()
+	}
+	return err
+}

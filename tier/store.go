@@ -1,0 +1,63 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+)
+
+// meteredStore adds timeouts and metrics to a Store.
+type meteredStore struct {
+	inner   Store
+	timeout time.Duration
+	metrics *metrics
+}
+
+func (s meteredStore) Put(ctx context.Context, name string, content []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeoutFor(content))
+	defer cancel()
+	return s.count(opPut, name, len(content), s.inner.Put(ctx, name, content))
+}
+
+func (s meteredStore) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeoutFor(into))
+	defer cancel()
+	return s.count(opGet, name, len(into), s.inner.ReadAt(ctx, name, into, offset))
+}
+
+func (s meteredStore) Delete(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	return s.count(opDelete, name, 0, s.inner.Delete(ctx, name))
+}
+
+// Walk limits the time between two objects, because a listing can have any length.
+func (s meteredStore) Walk(ctx context.Context, dir string, visit func(string) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := time.AfterFunc(s.timeout, cancel)
+	defer timer.Stop()
+	return s.count(opList, dir, 0, s.inner.Walk(ctx, dir, func(name string) error {
+		timer.Stop()
+		defer timer.Reset(s.timeout)
+		return cmp.Or(visit(name), ctx.Err())
+	}))
+}
+
+func (s meteredStore) timeoutFor(content []byte) time.Duration {
+	if len(content) > extentBytes {
+		return objectTimeoutFactor * s.timeout
+	}
+	return s.timeout
+}
+
+func (s meteredStore) count(operation, name string, bytes int, err error) error {
+	s.metrics.requests.WithLabelValues(operation).Inc()
+	if err != nil {
+		s.metrics.failures.WithLabelValues(operation).Inc()
+		return fmt.Errorf("%s %s: %w", operation, name, err)
+	}
+	s.metrics.bytes.WithLabelValues(operation).Add(float64(bytes))
+	return nil
+}

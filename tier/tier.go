@@ -1,0 +1,125 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+// Tier is the tiered storage of one node. Its methods are safe for concurrent use.
+type Tier struct {
+	*replica
+	reader                       *reader               // nil without a store
+	markerProblem, uploadProblem atomic.Pointer[error] // results of the last attempts
+}
+
+// Open returns the tier of a node. It sends no request, so a node starts while the store fails.
+func Open(cfg Config, engine *storage.Engine, cluster Cluster) (*Tier, error) {
+	cfg = cfg.WithDefaults()
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	if cfg.Metrics == nil {
+		cfg.Metrics = prometheus.NewRegistry()
+	}
+	m := newMetrics(cfg.Metrics, engine)
+	t := &Tier{replica: &replica{cfg: cfg, engine: engine, tables: engine.Tier(), cluster: cluster, metrics: m}}
+	if cfg.Store == nil {
+		return t, nil
+	}
+	c, err := openCache(cfg, m, cluster.DiskIsLow)
+	if err != nil {
+		return nil, fmt.Errorf("open the cache of the tier: %w", err)
+	}
+	t.store, t.reader = meteredStore{cfg.Store, cfg.Timeout, m}, newReader(t.replica, c)
+	return t, nil
+}
+
+// Load returns the verified data of an archived span. If the span has many extents, the data ends
+// earlier, at the end of an append. An error has the method Explain() (reason, detail string).
+func (t *Tier) Load(ctx context.Context, s stream.Span) ([]byte, error) {
+	if t.store == nil {
+		return nil, readError{ErrNotConfigured}
+	}
+	data, err := t.reader.load(ctx, s)
+	if err != nil {
+		return nil, readError{err}
+	}
+	return data, nil
+}
+
+// Run checks the marker, frees disk space and cleans the cache until ctx ends. Every node runs it.
+func (t *Tier) Run(ctx context.Context) {
+	if t.store == nil {
+		return
+	}
+	var tasks sync.WaitGroup
+	tasks.Go(func() { t.repeat(ctx, "the object store of the tier is not usable", t.checkStore) })
+	tasks.Go(func() { t.repeat(ctx, "disk space was not freed", (&spaceReleaser{replica: t.replica}).step) })
+	select { // After a start, the database lacks extents until Raft has applied the log again.
+	case <-time.After(t.cfg.upkeepInterval()):
+	case <-ctx.Done():
+	}
+	t.repeat(ctx, "the cache of the tier was not cleaned", func(context.Context) (time.Duration, error) {
+		return t.cfg.upkeepInterval(), t.reader.cache.sweep(t.tables)
+	})
+	tasks.Wait()
+}
+
+// Lead uploads and deletes objects until ctx ends. The leader runs it.
+func (t *Tier) Lead(ctx context.Context) {
+	if t.store == nil {
+		return
+	}
+	var tasks sync.WaitGroup
+	tasks.Go(func() { t.repeat(ctx, "freed extents of the tier were not removed", t.reclaim) })
+	tasks.Go(func() { t.repeat(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).step) })
+	u := &uploader{replica: t.replica}
+	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
+		pause, err := u.step(ctx)
+		t.uploadProblem.Store(&err)
+		return pause, err
+	})
+	t.uploadProblem.Store(nil)
+	tasks.Wait()
+}
+
+// Submit checks and proposes an operation, such as stream.HoldObjects. A rejection is an error.
+func (t *Tier) Submit(ctx context.Context, operation stream.TierOperation) error {
+	_, err := t.submit(ctx, operation)
+	return err
+}
+
+// Close ends all reads from the store and waits for them.
+func (t *Tier) Close() error {
+	if t.reader != nil {
+		t.reader.close()
+	}
+	return nil
+}
+
+func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
+	s, err := t.tables.State()
+	m := t.cluster.Membership()
+	if err != nil || s.Owner == "" || s.Owner != m.ClusterID {
+		return pollInterval, err
+	}
+	err = t.confirm(ctx, s, m.NodeID)
+	t.markerProblem.Store(&err)
+	if err != nil {
+		t.metrics.ready.Set(0)
+		return 0, err
+	}
+	t.metrics.ready.Set(1)
+	return t.cfg.upkeepInterval(), nil
+}
