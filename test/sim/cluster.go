@@ -17,6 +17,7 @@ import (
 	"mainstem/httpapi"
 	"mainstem/scrub"
 	"mainstem/storage"
+	"mainstem/tier"
 )
 
 // Options configures a cluster. The zero value of each field, except Dir, is a default.
@@ -34,6 +35,7 @@ type Options struct {
 	Cluster func(*cluster.Config)
 	HTTP    func(*httpapi.Config)
 	Scrub   func(*scrub.Config)
+	Tier    func(*Node, *tier.Config)
 	// Consensus and Database replace the interfaces that the HTTP API of a node uses. Tests use
 	// them to add faults.
 	Consensus func(*Node, httpapi.Consensus) httpapi.Consensus

@@ -116,6 +116,9 @@ func (p parts) config(n *Node) node.Config {
 		p.opts.HTTP(&cfg.HTTP)
 	}
 	cfg.Compaction.DeleteRetention = p.opts.DeleteRetention
+	if p.opts.Tier != nil {
+		p.opts.Tier(n, &cfg.Tier)
+	}
 	if p.opts.Scrub != nil {
 		p.opts.Scrub(cfg.Scrub)
 	}

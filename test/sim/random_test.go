@@ -34,19 +34,33 @@ func scenario(t *testing.T, seed uint64, duration time.Duration, change func(*Op
 				cfg.LongPollTimeout, cfg.SSEReconnectInterval, cfg.SSEKeepAlive = 3*time.Second, 10*time.Second, 2*time.Second
 			},
 		}
-		if change != nil {
+		store := newBucket(seed)
+		if change != nil { // Mutants run without the tier, which is faster.
 			change(&opts)
+		} else {
+			opts.Tier = store.configure
 		}
 		c := New(t, opts)
 		h = NewHistory()
 		l := &Load{Cluster: c, History: h, Seed: seed}
 		l.Run(func() {
+			store.faulty.Store(true)
 			faults = NewFaults(c, seed).Run(duration)
+			store.faulty.Store(false)
+			if opts.Tier != nil {
+				store.killUploaders(c, h)
+			}
 			c.WaitReady()
 			time.Sleep(3 * time.Second)
 		})
 		RunTrials(c, h, seed)
 		faults["snapshots restored"] = int(c.restored.Load())
+		if opts.Tier != nil {
+			maps.Copy(faults, store.faultCounts())
+			if err := store.settle(c); err != nil {
+				h.Errorf("%v", err)
+			}
+		}
 		for _, compare := range []func() error{c.CompareDatabases, c.CompareLogs} {
 			if err := compare(); err != nil {
 				h.Errorf("%v", err)
