@@ -21,8 +21,6 @@ type Batch struct {
 	key    []byte // buffer
 	end    []byte // buffer
 
-	replaced uint64 // bytes since the last tombstone of ReplaceRecords
-
 	// The following fields list the additions since Reset. DropIncarnation and FreeRecords need
 	// them, because their iterators do not see this batch.
 	records   []recordKey

@@ -26,6 +26,8 @@ type Engine struct {
 	retries retryDelay               // of flushes and compactions without disk space
 	retired errgroup.Group           // closes replaced instances when they have no more readers
 
+	replaced atomic.Uint64 // see ReplacedBytes
+
 	closeOnce sync.Once
 	closeErr  error
 }

@@ -24,3 +24,21 @@ func (e *Engine) Purge(ctx context.Context, incarnation uint64) error {
 	}
 	return nil
 }
+
+// ReplacedBytes returns the size of the spans that Batch.ReplaceRecords has received since Open.
+func (e *Engine) ReplacedBytes() uint64 { return e.replaced.Load() }
+
+// CompactRecords rewrites the tables with records if isDue returns true for their size. This removes
+// replaced values.
+func (e *Engine) CompactRecords(ctx context.Context, isDue func(diskBytes uint64) bool) (done bool, err error) {
+	in, err := e.acquire()
+	if err != nil {
+		return false, err
+	}
+	defer in.release()
+	size, err := in.db.EstimateDiskUsage([]byte{prefixData}, RecordsEnd())
+	if done = err == nil && isDue(size); done {
+		err = in.db.Compact(ctx, []byte{prefixData}, RecordsEnd(), true)
+	}
+	return done && err == nil, wrapError("compact the records", in.dir, err)
+}

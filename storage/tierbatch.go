@@ -64,15 +64,15 @@ func (b *Batch) DeleteFreed(f Freed) {
 	b.delete()
 }
 
-// replacedRangeBytesMin is the amount of data for which ReplaceRecords adds one range tombstone. Pebble
-// counts at least one block for each. For their cost, see singleDeletesMax.
-const replacedRangeBytesMin = blockBytes
+// replacedRangeBytesMin is the size from which ReplaceRecords adds a range tombstone. For its cost, see
+// singleDeletesMax.
+const replacedRangeBytesMin = 256 << 10
 
 // ReplaceRecords replaces the values of the records in a span. starts must list all of these records.
 func (b *Batch) ReplaceRecords(s stream.Span, starts []uint64, values [][]byte) {
+	b.engine.replaced.Add(s.Len())
 	// Pebble schedules compactions for deleted data, but not for overwritten data.
-	if b.replaced += s.Len(); b.replaced >= replacedRangeBytesMin {
-		b.replaced = 0
+	if s.Len() >= replacedRangeBytesMin {
 		b.key, b.end = appendDataKey(b.key[:0], s.Incarnation, s.From), appendDataKey(b.end[:0], s.Incarnation, s.To)
 		must(b.open().DeleteRange(b.key, b.end, nil))
 	}
