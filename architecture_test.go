@@ -78,7 +78,7 @@ var allowedImports = map[string][]string{
 		"internal/asyncconn", "internal/closers", "internal/connlimit", "internal/exposure", "internal/filewatch", "internal/forwarded",
 		"internal/jointoken", "internal/phase", "internal/problem", "internal/raftmetrics", "internal/resources", "internal/tracing"},
 	"adminapi": {"storage", "cluster", "auth", "backup", "adminapi/wire", "internal/atomicfile",
-		"internal/jointoken", "internal/problem", "doctor"},
+		"internal/jointoken", "internal/problem", "doctor", "stream", "tier"},
 	"console":              {"auth", "docs", "internal/problem"},
 	"docs":                 {},
 	"overview":             {"storage", "cluster", "doctor", "adminapi/wire"},

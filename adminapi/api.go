@@ -23,6 +23,7 @@ type Config struct {
 	Replica     Replica // for checksums and, with Cluster, for backups
 	WebhookKeys WebhookKeys
 	Overview    Overview
+	Tier        Tier
 	Diagnosis   *Diagnosis
 	Metrics     *prometheus.Registry // MetricsPath returns its metrics; the metrics of backups are registered in it
 	Profiles    bool
@@ -37,6 +38,7 @@ type API struct {
 	mux     *http.ServeMux
 	routes  []route
 	backups *backups // nil without backups
+	tier    *tierAPI // nil without Config.Tier
 }
 
 // New returns an API.
@@ -59,13 +61,17 @@ func New(cfg Config) (*API, error) {
 		a.add(healthRoutes(cfg.Health))
 	}
 	if cfg.Cluster != nil {
-		a.add(clusterRoutes(cfg.Cluster))
+		a.add(clusterRoutes(cfg.Cluster, cfg.Tier))
 	}
 	if cfg.WebhookKeys != nil {
 		a.add(webhookRoutes(cfg.WebhookKeys))
 	}
 	if cfg.Overview != nil {
 		a.add(overviewRoutes(cfg.Overview))
+	}
+	if cfg.Tier != nil {
+		a.tier = newTierAPI(cfg.Tier)
+		a.add(a.tier.routes())
 	}
 	if cfg.Diagnosis != nil {
 		a.add(cfg.Diagnosis.routes())
@@ -116,8 +122,11 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		"this path does not accept this method; the Allow header lists the accepted ones")
 }
 
-// Stop cancels running backups, so that they do not delay the end of the node.
+// Stop cancels running backups and checks of the tier, so that they do not delay the end of the node.
 func (a *API) Stop() {
+	if a.tier != nil {
+		a.tier.stop()
+	}
 	if a.backups != nil {
 		a.backups.stop()
 	}

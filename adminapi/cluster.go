@@ -27,7 +27,7 @@ type Cluster interface {
 	WaitCurrent(ctx context.Context) error
 }
 
-func clusterRoutes(c Cluster) []route {
+func clusterRoutes(c Cluster, t Tier) []route {
 	change := func(do func(r *http.Request, q wire.Change) error) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			q, err := readChange(w, r)
@@ -43,7 +43,10 @@ func clusterRoutes(c Cluster) []route {
 			setHeaders(w, "application/json")
 			e := json.NewEncoder(w)
 			e.SetIndent("", "  ") // for people who use curl
-			_ = e.Encode(c.Status(r.Context()))
+			_ = e.Encode(struct {
+				cluster.Status
+				Tier *wire.TierSummary `json:"tier,omitempty"`
+			}{c.Status(r.Context()), summaryOf(t)})
 		}},
 		{"GET " + wire.MembersPath, adminsIfAccessControl, func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, c.Status(r.Context()).Members)

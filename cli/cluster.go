@@ -34,9 +34,13 @@ func (n *nodeClient) statusCommand() *cobra.Command {
 			"accepting writes. LAG is the number of log entries that a member has not applied yet.",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var status cluster.Status
-			return n.show(cmd.Context(), wire.StatusPath, &status,
-				func() error { return printStatus(n.out, status) })
+			var status struct {
+				cluster.Status
+				Tier *wire.TierSummary
+			}
+			return n.show(cmd.Context(), wire.StatusPath, &status, func() error {
+				return errors.Join(printStatus(n.out, status.Status), printTierSummary(n.out, status.Tier))
+			})
 		},
 	}
 }

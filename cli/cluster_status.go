@@ -8,6 +8,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"mainstem/adminapi/wire"
 	"mainstem/cluster"
 )
 
@@ -52,6 +53,20 @@ func printSummary(out io.Writer, s cluster.Summary) {
 		fmt.Fprintf(out, "  problem: %s\n      fix: %s\n", p.Message, p.Fix)
 	}
 	fmt.Fprintln(out)
+}
+
+// printTierSummary prints nothing for a node without a tier.
+func printTierSummary(out io.Writer, s *wire.TierSummary) error {
+	if s == nil {
+		return nil
+	}
+	problem := ""
+	if s.Failing {
+		problem = "  problem: the tier fails on this node\n      fix: run `mainstem tier status` for the reason\n"
+	}
+	_, err := fmt.Fprintf(out, "\ntier: %s archived, %s local (limit %s)\n%s", formatBytes(int64(s.ArchivedBytes)),
+		formatBytes(int64(s.LocalBytes)), formatBytes(int64(s.LocalLimitBytes)), problem)
+	return err
 }
 
 func unreachableText(m cluster.Member) string {

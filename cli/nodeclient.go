@@ -18,8 +18,9 @@ const nodeTimeout = 15 * time.Second
 // nodeClient sends the requests of a command to one node, and prints the responses.
 type nodeClient struct {
 	*adminClient
-	json bool // print responses as JSON
-	out  io.Writer
+	json      bool // print responses as JSON
+	out       io.Writer
+	extraTime time.Duration // that a request can take after nodeTimeout
 }
 
 func newNodeClient(in Invocation) *nodeClient {
@@ -61,7 +62,7 @@ func (n *nodeClient) request(ctx context.Context, method, path string, body any)
 	if err != nil {
 		return nil, err
 	}
-	return n.fetch(ctx, nodeTimeout, method, node, path, content)
+	return n.fetch(ctx, nodeTimeout+n.extraTime, method, node, path, content)
 }
 
 // show requests path and prints the response. With --json, it prints the body. Otherwise, it

@@ -72,7 +72,7 @@ func Commands(in Invocation) []*cobra.Command {
 	add(groupStream, newStreamCommand(in), newListCommand(in), newExportCommand(in), newImportCommand(in),
 		newSubscriptionCommand(in))
 	add(groupCluster, newClusterCommand(in), newAuthCommand(), newBackupCommand(in), newRecoverCommand(in),
-		newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
+		newTierCommand(in), newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
 	add("", newContextCommand(in))
 	return all
 }

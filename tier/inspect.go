@@ -27,6 +27,16 @@ type Garbage struct {
 	Rewrites []string // objects whose used extents move to a new object first
 }
 
+// Summary returns the fields of Status that take constant time: State, Configured, LocalBytes and Problem.
+// ok is false without a store, or if the database cannot be read.
+func (t *Tier) Summary() (s Status, ok bool) {
+	if t.store == nil {
+		return s, false
+	}
+	state, err := t.tables.State()
+	return Status{State: state, Configured: true, LocalBytes: t.localBytes(state), Problem: t.problem()}, err == nil
+}
+
 // Status reads the table of objects. It sends no request to the store.
 func (t *Tier) Status(ctx context.Context) (s Status, err error) {
 	if s.State, err = t.tables.State(); err != nil {
@@ -39,11 +49,7 @@ func (t *Tier) Status(ctx context.Context) (s Status, err error) {
 		return s, err
 	}
 	s.Configured, s.LocalBytes = t.store != nil, t.localBytes(s.State)
-	for _, problem := range []*error{t.markerProblem.Load(), t.uploadProblem.Load()} {
-		if problem != nil {
-			s.Problem = errors.Join(s.Problem, *problem)
-		}
-	}
+	s.Problem = t.problem()
 	clusterID := t.cluster.Membership().ClusterID
 	err = t.eachObject(ctx, func(o stream.Object) error {
 		if o.IsReleased() {
@@ -102,4 +108,13 @@ func (t *Tier) Garbage(ctx context.Context) (g Garbage, err error) {
 		return nil
 	}))
 	return g, err
+}
+
+func (t *Tier) problem() (err error) {
+	for _, problem := range []*error{t.markerProblem.Load(), t.uploadProblem.Load()} {
+		if problem != nil {
+			err = errors.Join(err, *problem)
+		}
+	}
+	return err
 }

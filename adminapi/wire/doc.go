@@ -4,7 +4,7 @@
 //	GET     LivePath, StartPath, ReadyPath, HealthPath   probes, as text
 //	GET     MetricsPath                                  Prometheus metrics
 //	GET     ProfilesPath and below                       profiles of net/http/pprof
-//	GET     StatusPath                                   returns cluster.Status
+//	GET     StatusPath                                   returns cluster.Status, with a TierSummary
 //	GET     MembersPath                                  returns a list of cluster.Member
 //	GET     OverviewPath                                 returns an Overview
 //	GET     DoctorPath                                   returns a doctor.Report
@@ -13,6 +13,9 @@
 //	POST    RotateKeyPath
 //	POST    BackupPath?ParamBaseCluster&ParamBaseIndex   with the record list of that backup; returns a backup
 //	POST    BackupDonePath                               with a storage.LastBackup
+//	GET     TierPath                                     returns a TierStatus
+//	POST    TierVerifyPath                               returns lines of TierVerified
+//	GET     TierGarbagePath                              returns a TierGarbage
 //	GET     ConfigPath                                   returns a Config
 //	GET     LogPath?ParamLines                           returns lines of JSON, and LinesBeforeHeader
 //	GET     ChecksumPath                                 returns the checksum of the database, for tests
