@@ -41,6 +41,12 @@ func (t *tierTables) execute(v stream.View, now stream.Time, operation stream.Ti
 		r.Rejection = t.seal(c.ID)
 	case stream.ReleaseHold:
 		t.batch.DeleteHold(c.ID)
+	case stream.SetTierMode:
+		t.setMode(c.Mode)
+	case stream.RecallExtent:
+		r.Rejection = t.recall(c)
+	case stream.DropClaim:
+		r.Rejection = t.dropClaim(c.Token)
 	default:
 		panic(fmt.Sprintf("fsm: no rule for %T", c))
 	}
@@ -49,13 +55,14 @@ func (t *tierTables) execute(v stream.View, now stream.Time, operation stream.Ti
 }
 
 func (t *tierTables) claim(c stream.ClaimStore) {
-	if c.Owner == t.state.Owner {
+	if !t.state.NeedsClaim(c.Owner) {
 		return
 	}
-	if t.state.Owner != "" { // A restored database contains the open hold of its own backup.
-		for _, h := range t.holds() {
-			t.batch.DeleteHold(h.ID)
-		}
+	if t.state.Owner != "" && t.state.Owner != c.Owner { // A restored database contains the open hold of its own backup.
+		t.deleteHolds()
+	}
+	if t.state.Mode != stream.TierOff {
+		t.state.Mode = stream.TierOn
 	}
 	t.state.Owner, t.state.Token = c.Owner, c.Token
 	t.beginEpoch()
@@ -64,7 +71,8 @@ func (t *tierTables) claim(c stream.ClaimStore) {
 func (t *tierTables) beginEpoch() { t.state.Last = stream.ObjectID{Epoch: t.state.Last.Epoch + 1} }
 
 func (t *tierTables) recordObject(v stream.View, c stream.RecordObject) *stream.Rejection {
-	if t.state.Owner == "" || c.ID.Epoch != t.state.Last.Epoch || c.ID.Sequence <= t.state.Last.Sequence {
+	if t.state.Owner == "" || t.state.Mode != stream.TierOn ||
+		c.ID.Epoch != t.state.Last.Epoch || c.ID.Sequence <= t.state.Last.Sequence {
 		return &stream.Rejection{Code: stream.TierRefused}
 	}
 	t.state.Last = c.ID
@@ -126,7 +134,23 @@ func (t *tierTables) move(e stream.Extent, from stream.ObjectID) bool {
 	e.UsedBytes = old.UsedBytes
 	t.batch.PutExtent(e)
 	t.shrinkObject(old, false)
+	t.removeLocalCopy(e.Span)
 	return true
+}
+
+// removeLocalCopy removes the data from the records of an extent. They have data after the restore of
+// a backup whose base is older than the extent.
+func (t *tierTables) removeLocalCopy(s stream.Span) {
+	var starts []uint64
+	var headers [][]byte
+	hasData := false
+	mustRead(t.batch.Tier().Records(s, func(r stream.Record) bool {
+		starts, headers, hasData = append(starts, r.Start), append(headers, r.Archived()), hasData || !r.IsArchived()
+		return true
+	}))
+	if hasData {
+		t.batch.ReplaceRecords(s, starts, headers)
+	}
 }
 
 // A ReclaimExtents command ends after the extent that reaches one of these limits. A change of these
@@ -235,6 +259,12 @@ func (t *tierTables) seal(id string) *stream.Rejection {
 	}
 	return &stream.Rejection{Code: stream.TierRefused,
 		Detail: "the archived data of the backup was released; create the backup again"}
+}
+
+func (t *tierTables) deleteHolds() {
+	for _, h := range t.holds() {
+		t.batch.DeleteHold(h.ID)
+	}
 }
 
 func (t *tierTables) holds() []stream.Hold {

@@ -117,6 +117,20 @@ func (m *tierModel) forgetAll() stream.Command {
 	return tierOf(c)
 }
 
+// recallAll returns commands that turn the tier off, recall the current extents, and turn it on again.
+func (m *tierModel) recallAll() []stream.Command {
+	commands := []stream.Command{tierOf(stream.SetTierMode{Mode: stream.TierOff})}
+	for before := (stream.Offset{Incarnation: math.MaxUint64}); ; {
+		e, ok, _ := m.engine.Tier().LastExtent(before)
+		if !ok {
+			return append(commands, tierOf(stream.SetTierMode{}), tierOf(stream.ClaimStore{Owner: "c", Token: "u"}))
+		}
+		data, _ := m.load(e.Span)
+		commands = append(commands, tierOf(stream.RecallExtent{Span: e.Span, Data: data}))
+		before = stream.Offset{Incarnation: e.Incarnation, Pos: e.To}
+	}
+}
+
 func (m *tierModel) compare(name stream.Name) {
 	if info, ok, _ := m.Info(name); !ok || info.SoftDeleted {
 		return
@@ -151,16 +165,22 @@ func TestReadersAndReplicasAgreeUnderRandomArchiving(t *testing.T) {
 		batches, times := script(t, seed, 200)
 		for i, batch := range batches {
 			m.now = times[i]
-			recent := stream.ObjectID{Epoch: 1, Sequence: m.last.Sequence - m.random.Uint64N(min(m.last.Sequence, 8)+1)}
+			recent := stream.ObjectID{Epoch: m.last.Epoch,
+				Sequence: m.last.Sequence - m.random.Uint64N(min(m.last.Sequence, 8)+1)}
 			for _, c := range []stream.Command{tierOf(m.upload(recent)), tierOf(m.upload(stream.ObjectID{})),
 				tierOf(stream.ReclaimExtents{}), m.forgetAll()} {
 				if m.random.IntN(3) == 0 {
 					batch = slices.Insert(batch, m.random.IntN(len(batch)+1), c)
 				}
 			}
+			if seed%2 == 1 && m.random.IntN(8) == 0 {
+				batch = slices.Insert(batch, m.random.IntN(len(batch)+1), m.recallAll()...)
+			}
 			for commands := range slices.Chunk(batch, 1+m.random.IntN(8)) {
 				m.execute(commands...)
 			}
+			state, _ := m.engine.Tier().State()
+			m.last.Epoch = state.Last.Epoch
 			m.compare(scriptNames[i%len(scriptNames)])
 		}
 		single, batched := newNode(t), newNode(t)
@@ -231,5 +251,31 @@ func TestANewClusterInheritsNoHolds(t *testing.T) {
 	m.execute(tierOf(stream.HoldObjects{ID: "b"}), tierOf(stream.ClaimStore{Owner: "restored", Token: "t"}))
 	if holds, err := m.engine.Tier().Holds(); err != nil || len(holds) > 0 {
 		t.Fatalf("got %v, %v", holds, err)
+	}
+}
+
+func TestAForkReadsDataThatItsEntryHasRecalled(t *testing.T) {
+	m := newTierModel(t, 0)
+	m.execute(create("a", "abc"))
+	uploaded := m.upload(stream.ObjectID{})
+	span := uploaded.Extents[0].Span
+	m.execute(tierOf(uploaded), tierOf(stream.HoldObjects{ID: "b"}), tierOf(stream.SetTierMode{Mode: stream.TierOff}),
+		tierOf(stream.RecallExtent{Span: span, Data: []byte("abd")}), tierOf(stream.DropClaim{Token: "t"}))
+	m.wantState(1, 3)
+	m.execute(append(m.recallAll(), forkOf("f", "a", &stream.Offset{Incarnation: span.Incarnation}, 2))...)
+	if _, got := m.readAll("f", 10); got != "ab" {
+		t.Fatalf("got %q", got)
+	}
+	m.execute(m.forgetAll())
+	m.wantState(1, 0) // The new marker has not removed the hold.
+}
+
+func TestAPausedTierRecordsNoObject(t *testing.T) {
+	m := newTierModel(t, 0)
+	m.execute(create("a", "abc"))
+	for _, mode := range []stream.TierMode{stream.TierPaused, stream.TierOff, stream.TierOn} {
+		m.last.Epoch++
+		m.execute(tierOf(stream.SetTierMode{Mode: mode}), tierOf(m.upload(stream.ObjectID{})))
+		m.wantState(0, 0) // TierOn needs a new marker first.
 	}
 }

@@ -129,7 +129,7 @@ func (t *transaction) readStored(incarnation, pos uint64, fn func(*stream.Record
 			panic(fmt.Sprintf("fsm: record %d of incarnation %d: %v", start, incarnation, err))
 		}
 		if start <= pos && pos < r.End() {
-			fn(&r)
+			t.tier.withRecalledData(incarnation, &r, fn)
 		}
 		return false
 	})

@@ -53,6 +53,19 @@ func (v *View) Globals() (Globals, error) {
 	return g, wrapError("read globals", v.instance.dir, err)
 }
 
+// TierState returns the state of the tier in the view.
+func (v *View) TierState() (s stream.TierState, err error) {
+	value, closer, err := v.snap.Get(tierKey(tableState))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return s, nil
+	}
+	if err == nil {
+		s, err = stream.DecodeTierState(value)
+		err = errors.Join(err, closer.Close())
+	}
+	return s, wrapError("read the state of the tier", v.instance.dir, err)
+}
+
 type exporter struct {
 	view     *View
 	exported func(uint64) (uint64, bool) // see View.Export
@@ -231,3 +244,11 @@ func ParseStreamKey(key []byte) (name string, ok bool) {
 	}
 	return string(key[1:]), true
 }
+
+// ExtentKeys returns a key before the extents that end after a position, and a key after all extents.
+func ExtentKeys(incarnation, pos uint64) (before, after []byte) {
+	return tierKey(tableExtents, incarnation, pos), tierKey(tableExtents + 1)
+}
+
+// ObjectKeys returns a key before and a key after the keys of all objects of the tier.
+func ObjectKeys() (before, after []byte) { return tierKey(tableObjects), tierKey(tableObjects + 1) }

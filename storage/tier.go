@@ -107,6 +107,18 @@ func (t Tier) ArchivedEnd(incarnation uint64) (end uint64, err error) {
 	return end, err
 }
 
+// LastExtent returns the last extent that ends before an offset, or else that of an earlier incarnation.
+func (t Tier) LastExtent(before stream.Offset) (e stream.Extent, ok bool, err error) {
+	upper := tierKey(tableExtents, before.Incarnation, before.Pos)
+	err = t.scan(tierKey(tableExtents), upper, func(it *pebble.Iterator) (err error) {
+		if ok = it.Last(); ok {
+			e, err = stream.DecodeExtent(it.Value())
+		}
+		return err
+	})
+	return e, ok, err
+}
+
 // Holds returns all holds.
 func (t Tier) Holds() (holds []stream.Hold, err error) {
 	err = eachValue(t, tierKey(tableHolds), tierKey(tableHolds+1), stream.DecodeHold, func(h stream.Hold) bool {

@@ -48,7 +48,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"create-retention", "trim", "trim-to", "erase",
 		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe",
 		"fork-loaded", "claim", "confirm", "begin-uploads", "record-object", "reclaim", "forget",
-		"hold", "seal", "release"}
+		"hold", "seal", "release", "mode", "recall", "unclaim"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
@@ -63,6 +63,9 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"hold":    TierCommand{HoldObjects{"b"}},
 		"seal":    TierCommand{SealHold{"b"}},
 		"release": TierCommand{ReleaseHold{"b"}},
+		"mode":    TierCommand{SetTierMode{TierOff}},
+		"recall":  TierCommand{RecallExtent{Span{1, 2, 3}, []byte("x")}},
+		"unclaim": TierCommand{DropClaim{"t"}},
 
 		"create-lease":   Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
 		"heartbeat":      Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
@@ -481,7 +484,7 @@ func FuzzEnvelope(f *testing.F) {
 
 func TestCommandsThatAddData(t *testing.T) {
 	want := map[commandKind]bool{kindCreate: true, kindAppend: true, kindSubscriptionCommand: true,
-		kindExpireLease: true, kindProbe: true, kindCompact: true}
+		kindExpireLease: true, kindProbe: true, kindCompact: true, kindRecall: true}
 	_, commands := sampleCommands(t)
 	tested := map[commandKind]bool{}
 	for name, c := range commands {

@@ -139,6 +139,7 @@ const (
 	kindProbe
 	kindCompact
 	kindTier
+	kindRecall // a TierCommand that adds data
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -171,7 +172,13 @@ func (RenewLease) kind() commandKind          { return kindRenewLease }
 func (ExpireLease) kind() commandKind         { return kindExpireLease }
 func (Probe) kind() commandKind               { return kindProbe }
 func (Compact) kind() commandKind             { return kindCompact }
-func (TierCommand) kind() commandKind         { return kindTier }
+
+func (c TierCommand) kind() commandKind {
+	if _, ok := c.Operation.(RecallExtent); ok {
+		return kindRecall
+	}
+	return kindTier
+}
 
 func (c Create) streamName() Name { return c.Name }
 func (c Append) streamName() Name { return c.Name }

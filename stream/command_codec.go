@@ -89,8 +89,10 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = ExpireLease{name, LeaseVersion{d.uvarint(), d.uvarint(), d.uvarint()}, d.uvarint()}
 	case kindCompact:
 		c = Compact{name, Time(d.varint()), Time(d.varint())}
-	case kindTier:
-		c = TierCommand{d.tierOperation()}
+	case kindTier, kindRecall:
+		if c = (TierCommand{d.tierOperation()}); c.kind() != commandKind(b[0]) {
+			d.fail()
+		}
 	case kindProbe:
 		c = Probe{}
 	default:

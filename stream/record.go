@@ -106,6 +106,13 @@ func (r *Record) Archived() []byte {
 	return append(b, header...)
 }
 
+// WithData returns the encoding of the record with data, which must have the length of the record.
+func (r *Record) WithData(data []byte) []byte {
+	b := append(r.Archived(), data...)
+	b[0] = recordVersion
+	return b
+}
+
 // Time returns the time of the first append.
 func (r *Record) Time() Time { return r.firstTime }
 

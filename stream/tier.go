@@ -55,6 +55,29 @@ type TierState struct {
 	ArchivedBytes uint64   // sum of Extent.UsedBytes
 	Objects       uint64   // including released ones
 	ObjectBytes   uint64
+	Mode          TierMode
+	RecalledIndex uint64 // of the last entry that gave records their data back
+}
+
+// TierMode selects what the leader does with the store. Reads work in every mode.
+type TierMode uint8
+
+// The modes are stored. Only add values at the end.
+const (
+	TierOn       TierMode = iota
+	TierPaused            // the leader neither writes nor deletes objects
+	TierOff               // the leader recalls all extents and then removes the claim
+	TierResuming          // the leader replaces the marker, which leads to TierOn
+)
+
+func (m TierMode) String() string { return [...]string{"on", "paused", "off", "resuming"}[m] }
+
+// NeedsClaim reports whether a cluster must record a new marker.
+func (s TierState) NeedsClaim(clusterID string) bool {
+	if s.Owner == "" {
+		return s.Mode == TierOn
+	}
+	return s.Owner != clusterID || s.Mode == TierResuming
 }
 
 // ExtentChecksum adds data to a checksum, which begins with 0.

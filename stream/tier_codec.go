@@ -51,13 +51,15 @@ func DecodeHold(b []byte) (Hold, error) {
 // AppendTierState appends the encoding of s to b.
 func AppendTierState(b []byte, s TierState) []byte {
 	b = appendBytes(appendBytes(b, s.Owner), s.Token)
-	return appendNumbers(b, s.Last.Epoch, s.Last.Sequence, s.LocalBytes, s.ArchivedBytes, s.Objects, s.ObjectBytes)
+	return appendNumbers(b, s.Last.Epoch, s.Last.Sequence, s.LocalBytes, s.ArchivedBytes, s.Objects, s.ObjectBytes,
+		uint64(s.Mode), s.RecalledIndex)
 }
 
 // DecodeTierState decodes the result of AppendTierState.
 func DecodeTierState(b []byte) (TierState, error) {
 	d := decoder{b: b}
-	s := TierState{d.string(), d.string(), d.objectID(), d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint()}
+	s := TierState{d.string(), d.string(), d.objectID(), d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint(),
+		d.tierMode(), d.uvarint()}
 	return s, d.done()
 }
 
@@ -70,3 +72,11 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 
 func (d *decoder) span() Span         { return Span{d.uvarint(), d.uvarint(), d.uvarint()} }
 func (d *decoder) objectID() ObjectID { return ObjectID{d.uvarint(), d.uvarint()} }
+
+func (d *decoder) tierMode() TierMode {
+	if m := TierMode(d.byte()); m <= TierResuming {
+		return m
+	}
+	d.fail()
+	return TierOn
+}

@@ -10,7 +10,7 @@ type TierOperation interface {
 	isValid() bool
 }
 
-// ClaimStore records the marker of a cluster. It does nothing if this cluster already has one.
+// ClaimStore records the marker of a cluster. It does nothing unless TierState.NeedsClaim is true.
 type ClaimStore struct{ Owner, Token string }
 
 // ConfirmStore records that a node has read the marker with a token.
@@ -51,6 +51,19 @@ type SealHold struct{ ID string }
 // ReleaseHold removes a hold if it exists.
 type ReleaseHold struct{ ID string }
 
+// SetTierMode changes the mode and starts an epoch. With a claim, TierOn leads to TierResuming first.
+type SetTierMode struct{ Mode TierMode }
+
+// RecallExtent gives the records of an extent their data back, and removes the extent. It requires
+// TierOff, and does nothing if the extent does not exist.
+type RecallExtent struct {
+	Span
+	Data []byte
+}
+
+// DropClaim removes the claim with a token. It requires TierOff and an empty table of objects.
+type DropClaim struct{ Token string }
+
 // The first byte of an encoded TierOperation. Only add values at the end.
 const (
 	opClaimStore = 1 + iota
@@ -62,6 +75,9 @@ const (
 	opHoldObjects
 	opSealHold
 	opReleaseHold
+	opSetTierMode
+	opRecallExtent
+	opDropClaim
 )
 
 // tierIDBytesMax limits the IDs of clusters, nodes and holds, and tokens.
@@ -96,6 +112,12 @@ func (c ForgetObjects) appendTo(b []byte) []byte {
 	return b
 }
 
+func (c RecallExtent) appendTo(b []byte) []byte {
+	return appendBytes(appendNumbers(append(b, opRecallExtent), c.Incarnation, c.From, c.To), c.Data)
+}
+
+func (c SetTierMode) appendTo(b []byte) []byte  { return append(b, opSetTierMode, byte(c.Mode)) }
+func (c DropClaim) appendTo(b []byte) []byte    { return appendBytes(append(b, opDropClaim), c.Token) }
 func (ReclaimExtents) appendTo(b []byte) []byte { return append(b, opReclaimExtents) }
 func (c HoldObjects) appendTo(b []byte) []byte  { return appendBytes(append(b, opHoldObjects), c.ID) }
 func (c SealHold) appendTo(b []byte) []byte     { return appendBytes(append(b, opSealHold), c.ID) }
@@ -129,6 +151,12 @@ func (d *decoder) tierOperation() TierOperation {
 		return SealHold{d.string()}
 	case opReleaseHold:
 		return ReleaseHold{d.string()}
+	case opSetTierMode:
+		return SetTierMode{d.tierMode()}
+	case opRecallExtent:
+		return RecallExtent{d.span(), d.bytes()}
+	case opDropClaim:
+		return DropClaim{d.string()}
 	}
 	d.fail()
 	return nil
@@ -150,6 +178,12 @@ func (c ForgetObjects) isValid() bool { return len(c.IDs) <= ForgetObjectsMax }
 func (c HoldObjects) isValid() bool   { return isTierID(c.ID) }
 func (c SealHold) isValid() bool      { return isTierID(c.ID) }
 func (c ReleaseHold) isValid() bool   { return isTierID(c.ID) }
+func (c SetTierMode) isValid() bool   { return c.Mode <= TierOff }
+func (c DropClaim) isValid() bool     { return isTierID(c.Token) }
+
+func (c RecallExtent) isValid() bool {
+	return c.From < c.To && c.To <= offsetMax && c.Len() == uint64(len(c.Data))
+}
 
 func (c RecordObject) isValid() bool {
 	left := c.Bytes

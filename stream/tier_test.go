@@ -11,6 +11,8 @@ func TestInvalidTierCommandsDoNotEnterTheLog(t *testing.T) {
 	for name, operation := range map[string]TierOperation{
 		"owner with a path": ClaimStore{"a/../b", "t"},
 		"parent as owner":   ClaimStore{"..", "t"},
+		"internal mode":     SetTierMode{TierResuming},
+		"short recall":      RecallExtent{Span{1, 0, 2}, []byte("x")},
 		"long hold":         HoldObjects{strings.Repeat("x", tierIDBytesMax+1)},
 		"many objects":      ForgetObjects{make([]ObjectID, ForgetObjectsMax+1)},
 		"many extents":      RecordObject{ID: id, Bytes: 1 << 20, Extents: slices.Repeat(one, ObjectExtentsMax+1)},
@@ -34,6 +36,6 @@ func TestTierValuesAreGolden(t *testing.T) {
 		"extent": AppendExtent(nil, Extent{Span{1, 2, 3}, ObjectID{4, 5}, 6, 7, 8}),
 		"object": AppendObject(nil, Object{ObjectID{1, 2}, "c", 3, 4, 5, 6, 7, 8, 9, true}),
 		"hold":   AppendHold(nil, Hold{"h", 1, 2, 3}),
-		"state":  AppendTierState(nil, TierState{"c", "t", ObjectID{1, 2}, 3, 4, 5, 6}),
+		"state":  AppendTierState(nil, TierState{"c", "t", ObjectID{1, 2}, 3, 4, 5, 6, TierOff, 7}),
 	})
 }

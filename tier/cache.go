@@ -50,6 +50,19 @@ func openCache(cfg Config, m *metrics, paused func() bool) (c *cache, err error)
 	return c, err
 }
 
+// removeCache removes the files from a time when the node had a store. They can contain erased data.
+func removeCache(cfg Config) {
+	if cfg.FS == nil {
+		return
+	}
+	if _, err := cfg.FS.Stat(cfg.CacheDir); err != nil {
+		return
+	}
+	if err := cfg.FS.RemoveAll(cfg.CacheDir); err != nil {
+		cfg.Log.Warn("tier cache not removed", "err", err)
+	}
+}
+
 func (c *cache) has(s stream.Span) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

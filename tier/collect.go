@@ -38,6 +38,12 @@ func (c *collector) step(ctx context.Context) (time.Duration, error) {
 	if err != nil || s.Owner == "" || s.Owner != c.cluster.Membership().ClusterID {
 		return pause, err
 	}
+	if s.Mode == stream.TierPaused || s.Mode == stream.TierResuming {
+		return pause, nil
+	}
+	if s.Mode == stream.TierOff && s.Objects == 0 {
+		return pause, c.dropClaim(ctx, s)
+	}
 	expired, err := c.expired(ctx)
 	if err != nil {
 		return pause, err
@@ -108,8 +114,9 @@ func (r *replica) eachOrphan(ctx context.Context, s stream.TierState, visit func
 // isOrphan reports whether this cluster has written an object and will never use it. A result of true
 // is also correct if the replica is outdated.
 func (r *replica) isOrphan(s stream.TierState, name string) (bool, error) {
-	if strings.HasPrefix(name, MarkerName(s.Owner, "")) {
-		return name != MarkerName(s.Owner, s.Token), nil
+	if token, ok := strings.CutPrefix(name, MarkerName(s.Owner, "")); ok {
+		// A token begins with its epoch. The marker of a later claim has a later epoch.
+		return token != s.Token && token < fmt.Sprintf("%016x", s.Last.Epoch), nil
 	}
 	var id stream.ObjectID
 	_, _ = fmt.Sscanf(strings.TrimPrefix(name, s.Owner), "/objects/%16x-%16x", &id.Epoch, &id.Sequence) // checked next

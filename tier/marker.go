@@ -13,12 +13,18 @@ import (
 
 // claim writes a new marker for a cluster and records it. If two leaders do this, the first command
 // applies.
-func (r *replica) claim(ctx context.Context, clusterID string) error {
+func (r *replica) claim(ctx context.Context, s stream.TierState, clusterID string) error {
+	if s.Owner == clusterID { // A store without the previous marker is not a copy of the previous store.
+		if err := r.checkMarker(ctx, s); err != nil {
+			return err
+		}
+	}
 	// This command fails during an upgrade. Each attempt would otherwise leave a marker.
-	if _, err := r.submit(ctx, stream.BeginUploads{LocalBytes: r.cfg.LocalBytes}); err != nil {
+	epoch, err := r.submit(ctx, stream.BeginUploads{LocalBytes: r.cfg.LocalBytes})
+	if err != nil {
 		return err
 	}
-	token := fmt.Sprintf("%016x", rand.Uint64())
+	token := fmt.Sprintf("%016x-%016x", epoch.Session, rand.Uint64())
 	name := MarkerName(clusterID, token)
 	if err := r.store.Put(ctx, name, []byte(name)); err != nil {
 		return err
@@ -26,7 +32,7 @@ func (r *replica) claim(ctx context.Context, clusterID string) error {
 	if err := r.checkMarker(ctx, stream.TierState{Owner: clusterID, Token: token}); err != nil {
 		return err
 	}
-	_, err := r.submit(ctx, stream.ClaimStore{Owner: clusterID, Token: token})
+	_, err = r.submit(ctx, stream.ClaimStore{Owner: clusterID, Token: token})
 	return err
 }
 

@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -35,6 +36,7 @@ func Open(cfg Config, engine *storage.Engine, cluster Cluster) (*Tier, error) {
 	m := newMetrics(cfg.Metrics, engine)
 	t := &Tier{replica: &replica{cfg: cfg, engine: engine, tables: engine.Tier(), cluster: cluster, metrics: m}}
 	if cfg.Store == nil {
+		removeCache(cfg)
 		return t, nil
 	}
 	c, err := openCache(cfg, m, cluster.DiskIsLow)
@@ -52,6 +54,9 @@ func (t *Tier) Load(ctx context.Context, s stream.Span) ([]byte, error) {
 		return nil, readError{ErrNotConfigured}
 	}
 	data, err := t.reader.load(ctx, s)
+	if errors.Is(err, errMoved) {
+		data, err = t.loadRecalled(s)
+	}
 	if err != nil {
 		return nil, readError{err}
 	}
@@ -112,6 +117,7 @@ func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
 	s, err := t.tables.State()
 	m := t.cluster.Membership()
 	if err != nil || s.Owner == "" || s.Owner != m.ClusterID {
+		t.markerProblem.Store(nil)
 		return pollInterval, err
 	}
 	err = t.confirm(ctx, s, m.NodeID)

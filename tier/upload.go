@@ -32,8 +32,13 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 	switch id := u.cluster.Membership().ClusterID; {
 	case id == "":
 		return pollInterval, nil
-	case s.Owner != id:
-		return pollInterval, u.claim(ctx, id)
+	case s.NeedsClaim(id):
+		u.last = stream.ObjectID{}
+		return pollInterval, u.claim(ctx, s, id)
+	case s.Mode == stream.TierOff:
+		return pollInterval, u.recall(ctx)
+	case s.Mode == stream.TierPaused:
+		return pollInterval, nil
 	case u.last.Epoch == 0:
 		out, err := u.submit(ctx, stream.BeginUploads{LocalBytes: u.cfg.LocalBytes})
 		u.last.Epoch = out.Session

@@ -1,0 +1,101 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"regexp"
+	"slices"
+
+	"mainstem/stream"
+)
+
+// Bucket is a Store that can be read without a database. objectstore.Bucket implements it.
+type Bucket interface {
+	Store
+	Get(ctx context.Context, name string) (io.ReadCloser, error)
+	// List returns the first elements of all names.
+	List(ctx context.Context) ([]string, error)
+}
+
+var (
+	validObjectName = regexp.MustCompile(`^[^./\\][^/\\]*/objects/[0-9a-f]{16}-[0-9a-f]{16}$`)
+	validMarkerName = regexp.MustCompile(`^[^./\\][^/\\]*/marker-[0-9a-f-]+$`)
+)
+
+// Copy copies the objects of all clusters, and then their markers. It skips objects that are intact in
+// the target, and reads each copy back. It returns the number of copies.
+func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
+	owners, err := from.List(ctx)
+	if err != nil {
+		return 0, fmt.Errorf("list the source: %w", err)
+	}
+	var objects, markers []string
+	for _, owner := range owners {
+		err := from.Walk(ctx, owner, func(name string) error {
+			if validObjectName.MatchString(name) {
+				objects = append(objects, name)
+			} else if validMarkerName.MatchString(name) {
+				markers = append(markers, name)
+			}
+			return ctx.Err()
+		})
+		if err != nil {
+			return 0, fmt.Errorf("list the source: %w", err)
+		}
+	}
+	if len(objects)+len(markers) == 0 {
+		return 0, errors.New("the source has no objects of a tier; use the tier.url of the cluster")
+	}
+	for _, name := range slices.Concat(objects, markers) {
+		done, err := copyObject(ctx, from, to, name)
+		if err = errors.Join(err, ctx.Err()); err != nil {
+			return copied, fmt.Errorf("copy %s: %w", name, err)
+		}
+		if done {
+			copied++
+		}
+	}
+	return copied, nil
+}
+
+func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool, err error) {
+	switch existing, err := download(ctx, to, name); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil || string(existing) == name || isIntact(existing):
+		return false, err
+	}
+	content, err := download(ctx, from, name)
+	if errors.Is(err, fs.ErrNotExist) { // The leader has deleted it since the listing.
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	if err := to.Put(ctx, name, content); err != nil {
+		return false, err
+	}
+	stored, err := download(ctx, to, name)
+	if err == nil && !bytes.Equal(stored, content) {
+		err = errors.New("the target has changed the content")
+	}
+	return err == nil, err
+}
+
+func download(ctx context.Context, from Bucket, name string) ([]byte, error) {
+	body, err := from.Get(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	return io.ReadAll(io.LimitReader(body, stream.ObjectBytesMax))
+}
+
+func isIntact(content []byte) bool {
+	parts, err := ParseObject(content)
+	return err == nil &&
+		!slices.ContainsFunc(parts, func(p Part) bool { return stream.ExtentChecksum(0, p.Data) != p.Checksum })
+}
