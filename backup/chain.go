@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+
+	"mainstem/stream"
 )
 
 // Chain is a backup with all backups on which it is based: a full one and the incremental ones
@@ -15,6 +17,9 @@ type Chain struct {
 	store   Store
 	backups []Manifest // oldest first
 	sum     string     // checksum of the newest manifest
+
+	readExtent ExtentReader               // may be nil
+	owners     map[stream.ObjectID]string // of the objects of the tier
 }
 
 // List returns the backups in a store, oldest first. invalid has the IDs of incomplete, damaged and

@@ -21,8 +21,8 @@ const (
 	chainMax = 30
 )
 
-// ErrBaseMismatch is wrapped by errors of a Source if the base backup is from another cluster, or
-// newer than the database of the node.
+// ErrBaseMismatch is wrapped by errors of a Source if the base backup is from another cluster, is
+// newer than the database of the node, or lacks data that has left the tier.
 var ErrBaseMismatch = errors.New("the base backup does not match the node")
 
 // ErrExists is wrapped by the error of Create if the store has a backup of the same log index from the same
@@ -43,6 +43,8 @@ type CreateConfig struct {
 	// BaseRejected is called with the reason if the store has backups, but none can be the base.
 	// The new backup is then a full one.
 	BaseRejected func(reason string)
+	// Abandoned is called if a backup with a hold has failed and certainly has no manifest.
+	Abandoned func(Header)
 }
 
 // Create creates a backup of the database of a node. It is based on the newest backup in the store,
@@ -73,7 +75,13 @@ func Create(ctx context.Context, store Store, source Source, cfg CreateConfig) (
 	}
 	defer body.Close()
 	if err := c.write(ctx, body); err != nil {
+		if c.manifest.Hold != "" && cfg.Abandoned != nil {
+			cfg.Abandoned(c.manifest.Header)
+		}
 		return Manifest{}, err
+	}
+	if err := c.writeManifest(ctx); err != nil {
+		return Manifest{}, c.manifest.ExplainHold(err)
 	}
 	return c.manifest, nil
 }
@@ -147,7 +155,7 @@ func (c *Chain) baseRecords(ctx context.Context) (records baseRecords, err error
 	return records, nil
 }
 
-// write stores what a node sends, and then the manifest.
+// write stores what a node sends.
 func (c *creation) write(ctx context.Context, from io.Reader) (err error) {
 	c.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest),
 		zstd.WithWindowSize(windowBytes), zstd.WithEncoderConcurrency(1))
@@ -167,6 +175,10 @@ func (c *creation) write(ctx context.Context, from io.Reader) (err error) {
 		}
 	}
 	c.manifest.Totals = r.totals
+	return nil
+}
+
+func (c *creation) writeManifest(ctx context.Context) error {
 	content, err := c.manifest.encode()
 	if err != nil {
 		return err

@@ -11,8 +11,9 @@
 //	ID/ranges-000001    for each incarnation, where its first and its last record begin
 //	ID/manifest.json    the list of objects; it is written last, so a backup without it is incomplete
 //
-// The database never changes a record. An incremental backup therefore has only the records that
-// its base backup does not have. The state and the ranges are complete in each backup.
+// The data of a record never changes. An incremental backup therefore has only the records that
+// its base backup does not have. The state and the ranges are complete in each backup. Archived data
+// stays in the object store of the tier (ADR 77).
 //
 // Package backup must not import HTTP, raft, pebble or os.
 package backup

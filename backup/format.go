@@ -19,6 +19,11 @@ type Header struct {
 	Term      uint64    `json:"term"`                 // of the log entry at Index
 	TakenAt   time.Time `json:"taken_at"`             // by the clock of the node
 	BaseIndex uint64    `json:"base_index,omitempty"` // log index of the base backup; 0 for a full backup
+
+	// ArchivedBytes is the size of the data that the backup needs from the object store of the tier.
+	ArchivedBytes uint64 `json:"archived_bytes,omitempty"`
+	// Hold keeps the cluster from deleting this data (ADR 77).
+	Hold string `json:"hold,omitempty"`
 }
 
 // Totals counts what a node has sent.

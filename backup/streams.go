@@ -118,6 +118,8 @@ func (c *Chain) readAppends(ctx context.Context, incarnation, from, to uint64,
 		return from, err
 	}
 	defer func() { err = errors.Join(err, records.close()) }()
+	archived := archivedData{chain: c}
+	defer func() { err = errors.Join(err, archived.close()) }()
 	for reached = from; reached < to; {
 		next := records.first()
 		if next == nil {
@@ -128,8 +130,11 @@ func (c *Chain) readAppends(ctx context.Context, incarnation, from, to uint64,
 		if err != nil {
 			return reached, damaged(next.backup.ID, "record of incarnation %d at position %d: %v", incarnation, start, err)
 		}
-		if r.IsArchived() && r.End() > reached {
-			return reached, fmt.Errorf("the data at position %d is in the tier; restore the complete backup", start)
+		if r.IsArchived() && start <= reached && r.End() > reached {
+			span := stream.Span{Incarnation: incarnation, From: start, To: r.End()}
+			if r.Data, err = archived.load(ctx, span); err != nil {
+				return reached, err
+			}
 		}
 		if start <= reached {
 			r.EachAppend(func(begin, end uint64, _ stream.Time) bool {

@@ -12,10 +12,14 @@ type Verified struct {
 	Objects int
 	Bytes   int64  // after compression
 	Pairs   uint64 // in the restored database
+
+	ArchivedBytes  uint64 `json:",omitempty"` // that were read from the tier
+	UncheckedBytes uint64 `json:",omitempty"` // that are in the tier and were not read
 }
 
 // Verify reads all objects of the chain, and then checks that no record is missing. The error names
-// all damaged objects and wraps ErrDamaged. progress may be nil.
+// all damaged objects and wraps ErrDamaged. progress may be nil. It checks archived data only in the
+// result of WithTier.
 func (c *Chain) Verify(ctx context.Context, progress func(bytes int64)) (v Verified, err error) {
 	v.Backups = len(c.backups)
 	var damage error
@@ -37,6 +41,11 @@ func (c *Chain) Verify(ctx context.Context, progress func(bytes int64)) (v Verif
 		return v, damage
 	}
 	err = c.Walk(ctx, nil, func(_, _ []byte) error { v.Pairs++; return nil })
+	if err != nil || c.readExtent == nil {
+		v.UncheckedBytes = c.Manifest().ArchivedBytes
+		return v, err
+	}
+	v.ArchivedBytes, err = c.verifyExtents(ctx)
 	return v, err
 }
 
