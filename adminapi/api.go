@@ -24,6 +24,7 @@ type Config struct {
 	WebhookKeys WebhookKeys
 	Overview    Overview
 	Tier        Tier
+	TierLog     TierLog // with Cluster, for changes of the tier and the holds of backups
 	Diagnosis   *Diagnosis
 	Metrics     *prometheus.Registry // MetricsPath returns its metrics; the metrics of backups are registered in it
 	Profiles    bool
@@ -72,6 +73,9 @@ func New(cfg Config) (*API, error) {
 	if cfg.Tier != nil {
 		a.tier = newTierAPI(cfg.Tier)
 		a.add(a.tier.routes())
+	}
+	if cfg.TierLog != nil && cfg.Cluster != nil {
+		a.add(tierChangeRoutes(cfg.TierLog, cfg.Cluster))
 	}
 	if cfg.Diagnosis != nil {
 		a.add(cfg.Diagnosis.routes())

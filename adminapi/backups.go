@@ -46,6 +46,7 @@ type Replica interface {
 type backups struct {
 	replica Replica
 	cluster Cluster
+	tier    TierLog // may be nil
 	version string
 	log     *slog.Logger
 
@@ -56,7 +57,7 @@ type backups struct {
 }
 
 func newBackups(cfg Config) (*backups, error) {
-	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, log: cfg.Log,
+	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log,
 		running: make(chan struct{}, 1), stopped: make(chan struct{})}
 	if cfg.Diagnosis != nil {
 		b.version = cfg.Diagnosis.Config.Version
@@ -109,7 +110,8 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 	}
 	ctx, cancel := b.untilStopped(r.Context())
 	defer cancel()
-	if local, _ := strconv.ParseBool(r.URL.Query().Get(wire.ParamLocal)); !local {
+	local, _ := strconv.ParseBool(r.URL.Query().Get(wire.ParamLocal))
+	if !local {
 		limited, cancel := context.WithTimeout(ctx, readIndexTimeout)
 		err := b.cluster.WaitCurrent(limited)
 		cancel()
@@ -119,7 +121,7 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if err := b.send(ctx, w, r, base); err != nil {
+	if err := b.send(ctx, w, r, base, local); err != nil {
 		b.log.Warn("backup failed", "client", r.RemoteAddr, "err", err)
 	}
 }
@@ -153,15 +155,27 @@ func readBase(w http.ResponseWriter, r *http.Request) (base backup.Request, err 
 }
 
 // send writes the backup, or an error response.
-func (b *backups) send(ctx context.Context, w http.ResponseWriter, r *http.Request, base backup.Request) (err error) {
-	view, err := b.replica.View()
+func (b *backups) send(ctx context.Context, w http.ResponseWriter, r *http.Request, base backup.Request,
+	local bool) (err error) {
+	view, hold, err := b.openView(ctx, local)
+	sent := false
+	defer func() {
+		if !sent && hold != "" {
+			err = errors.Join(err, b.release(ctx, hold))
+		}
+	}()
+	if errors.Is(err, errNotHeld) {
+		problem.Unavailable(w, r, "TIER_UNAVAILABLE", err.Error()+"; try again, or use --local to do without this")
+		return err
+	}
 	if err != nil {
 		problem.Unavailable(w, r, "STOPPING", "this node is stopping; use another node")
 		return err
 	}
 	defer func() { err = errors.Join(err, view.Close()) }()
 	g, err := view.Globals()
-	if err != nil {
+	archive, tierErr := view.TierState()
+	if err = errors.Join(err, tierErr); err != nil {
 		problem.Unavailable(w, r, "UNREADABLE", err.Error())
 		return err
 	}
@@ -175,10 +189,14 @@ func (b *backups) send(ctx context.Context, w http.ResponseWriter, r *http.Reque
 			"the base is from cluster %s at index %d, and the replica of this node from cluster %s at index %d",
 			base.ClusterID, base.Index, st.ClusterID, g.Applied))
 		return nil
+	case base.ClusterID != "" && base.Index < archive.RecalledIndex:
+		problem.Write(w, r, http.StatusConflict, "CONFLICT", wire.ReasonBaseMismatch,
+			"archived data has returned to the nodes since the base was created")
+		return nil
 	}
 	started := time.Now()
 	h := backup.Header{ClusterID: st.ClusterID, NodeID: st.NodeID, Version: b.version,
-		Index: g.Applied, Term: g.Term, TakenAt: started.UTC()}
+		Index: g.Applied, Term: g.Term, TakenAt: started.UTC(), ArchivedBytes: archive.ArchivedBytes, Hold: hold}
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	setDeadline := http.NewResponseController(w).SetWriteDeadline
@@ -187,6 +205,7 @@ func (b *backups) send(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if err := errors.Join(backup.Send(ctx, out, h, view, base), out.Flush()); err != nil {
 		return err
 	}
+	sent = true
 	b.log.Info("backup sent", "index", g.Applied, "base", base.Index, "duration", time.Since(started))
 	return nil
 }

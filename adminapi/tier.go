@@ -79,7 +79,7 @@ func (t *tierAPI) serveStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	status := wire.TierStatus{
-		TierSummary: tierSummary(s), Configured: s.Configured, Owner: s.State.Owner,
+		TierSummary: tierSummary(s), Configured: s.Configured, Owner: s.State.Owner, Mode: s.State.Mode.String(),
 		Released: s.Released, Held: s.Held, Foreign: s.Foreign,
 		Holds: []wire.TierHold{}, Unconfirmed: append([]string{}, s.Unconfirmed...), Problem: errorText(s.Problem),
 	}

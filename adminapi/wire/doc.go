@@ -16,6 +16,7 @@
 //	GET     TierPath                                     returns a TierStatus
 //	POST    TierVerifyPath                               returns lines of TierVerified
 //	GET     TierGarbagePath                              returns a TierGarbage
+//	POST    TierChangePath                               with a TierChange
 //	GET     ConfigPath                                   returns a Config
 //	GET     LogPath?ParamLines                           returns lines of JSON, and LinesBeforeHeader
 //	GET     ChecksumPath                                 returns the checksum of the database, for tests

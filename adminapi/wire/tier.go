@@ -30,6 +30,7 @@ type TierStatus struct {
 	TierSummary
 	Configured  bool       `json:"configured"` // the node has a tier.url
 	Owner       string     `json:"owner"`      // ID of the cluster that has claimed the store
+	Mode        string     `json:"mode"`       // on, paused, off or resuming
 	Released    int        `json:"released_objects"`
 	Held        int        `json:"held_objects"`
 	Foreign     int        `json:"foreign_objects"`

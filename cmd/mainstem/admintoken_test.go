@@ -53,6 +53,7 @@ var guardedRequests = map[string]string{
 	wire.TransferPath:       http.MethodPost,
 	wire.RotateKeyPath:      http.MethodPost,
 	wire.BackupPath:         http.MethodPost,
+	wire.TierChangePath:     http.MethodPost,
 	wire.BackupDonePath:     http.MethodPost,
 	wire.ConfigPath:         http.MethodGet,
 	wire.LogPath:            http.MethodGet,

@@ -57,7 +57,8 @@ func (s *server) adminConfig() adminapi.Config {
 	return adminapi.Config{
 		Guard: s.guard(), Origins: s.cfg.HTTP.CORSOrigins,
 		Health: s.node, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,
-		Diagnosis: diagnosis(s.cfg, s.version, s.recent), Metrics: s.metrics, Log: s.log, Tier: s.node.Tier,
+		Diagnosis: diagnosis(s.cfg, s.version, s.recent), Metrics: s.metrics, Log: s.log,
+		Tier: s.node.Tier, TierLog: s.node.Tier,
 	}
 }
 
