@@ -42,7 +42,7 @@ var allowedImports = map[string][]string{
 	"internal/atomicfile": {"internal/durable"},
 	"cli": {"migrate", "stream", "storage", "cluster", "peer", "auth", "client", "recovery", "backup",
 		"objectstore", "doctor", "bench", "settings", "internal/phase", "adminapi/wire", "internal/atomicfile",
-		"internal/jointoken", "raftlog"},
+		"internal/jointoken", "raftlog", "tier"},
 	// to fill their Config structs
 	"settings": {"tier", "stream", "storage", "raftlog", "fsm", "scrub", "cluster", "deliver", "httpapi", "auth",
 		"peer/peertls", "internal/forwarded", "internal/tracing", "internal/phase", "adminapi/wire"},

@@ -19,6 +19,8 @@ import (
 	"mainstem/objectstore"
 	"mainstem/settings"
 	"mainstem/storage"
+	"mainstem/stream"
+	"mainstem/tier"
 )
 
 // bytesPerSecondMin is the lowest rate of a backup. A node ends a backup whose reader is much slower.
@@ -31,6 +33,7 @@ type backupCommands struct {
 	progress io.Writer // for progress and notes
 	quiet    bool
 	id       string // of the backup to read; "" for the last one
+	tierURL  string
 }
 
 func newBackupCommand(in Invocation) *cobra.Command {
@@ -48,7 +51,8 @@ func newBackupCommand(in Invocation) *cobra.Command {
 	}
 	cmd.PersistentFlags().BoolVar(&b.json, "json", false, "print the result as JSON")
 	cmd.PersistentFlags().BoolVarP(&b.quiet, "quiet", "q", false, "print neither progress nor the result")
-	cmd.AddCommand(b.createCommand(), b.listCommand(), b.verifyCommand(), b.restoreCommand(in.Environ))
+	cmd.AddCommand(b.createCommand(), b.listCommand(), b.verifyCommand(), b.restoreCommand(in.Environ),
+		b.deleteCommand())
 	return cmd
 }
 
@@ -124,6 +128,11 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 		Full:         c.full,
 		Progress:     bar.set,
 		BaseRejected: func(reason string) { c.note("creating a complete backup: %s", reason) },
+		Abandoned: func(h backup.Header) {
+			if err := c.release(context.WithoutCancel(ctx), h); err != nil {
+				c.note("%v", h.ExplainHold(err))
+			}
+		},
 	}
 	m, err := backup.Create(ctx, store, c, cfg)
 	if errors.Is(err, backup.ErrExists) {
@@ -132,7 +141,11 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 	}
 	bar.end()
 	if err = errors.Join(err, store.Close(err == nil)); err != nil {
-		return err
+		return m.ExplainHold(err)
+	}
+	if m.ArchivedBytes > 0 && m.Hold == "" {
+		fmt.Fprintln(c.progress, "warning: a backup with --local does not keep the cluster from deleting archived "+
+			"data; save this data with `mainstem tier copy`")
 	}
 	done := storage.LastBackup{ID: m.ID, Index: m.Index, TakenAt: m.TakenAt}
 	if _, err := c.request(ctx, http.MethodPost, wire.BackupDonePath, done); err != nil {
@@ -149,6 +162,9 @@ func describeBackup(m backup.Manifest) string {
 	content := "complete"
 	if m.Base != nil {
 		content = "changes since " + m.Base.ID
+	}
+	if m.ArchivedBytes > 0 {
+		content += ", except for " + formatBytes(int64(m.ArchivedBytes)) + " in the object store of the tier"
 	}
 	return fmt.Sprintf("created backup %s (%s) up to log index %d: %s in %s", m.ID, content, m.Index,
 		formatBytes(m.Bytes()), withUnit(len(m.Objects), "object"))
@@ -270,7 +286,7 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 		Use:   "verify LOCATION",
 		Short: "Verify a backup",
 		Long: "Verify a backup: read all its data, and that of the backups on which it is based, as a restore does. " +
-			"The command names damaged files.\n\n" +
+			"The command names damaged files. It checks archived data only with --tier-url.\n\n" +
 			objectstore.LocationHelp,
 		Args: argCount(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -281,16 +297,29 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return b.printResult(v, "backup %s is valid: %s in %s of %s, %d keys", c.Manifest().ID,
-					formatBytes(v.Bytes), withUnit(v.Objects, "object"), withUnit(v.Backups, "backup"), v.Pairs)
+				return b.printVerified(c.Manifest().ID, v)
 			})
 		},
 	}
-	b.addIDFlag(cmd)
+	b.addChainFlags(cmd)
 	return cmd
 }
 
-func (b *backupCommands) addIDFlag(cmd *cobra.Command) {
+func (b *backupCommands) printVerified(id string, v backup.Verified) error {
+	counts := fmt.Sprintf("%s in %d objects of %d backups, %d keys", formatBytes(v.Bytes), v.Objects, v.Backups,
+		v.Pairs)
+	if v.UncheckedBytes > 0 {
+		return b.printResult(v, "the files of backup %s are intact: %s; %s of archived data were NOT checked; "+
+			"add --tier-url", id, counts, formatBytes(int64(v.UncheckedBytes)))
+	}
+	if v.ArchivedBytes > 0 {
+		counts += ", " + formatBytes(int64(v.ArchivedBytes)) + " of archived data"
+	}
+	return b.printResult(v, "backup %s is valid: %s", id, counts)
+}
+
+func (b *backupCommands) addChainFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&b.tierURL, "tier-url", "", "`URL` of the object store with the archived data of the backup")
 	cmd.Flags().StringVar(&b.id, "backup", "", "`ID` of the backup (default: the last one)")
 }
 
@@ -304,6 +333,20 @@ func (b *backupCommands) withChain(ctx context.Context, location string, use fun
 	chain, err := backup.Load(ctx, store, b.id)
 	if err != nil {
 		return explainLocation(err, location)
+	}
+	if b.tierURL == "" {
+		return use(chain)
+	}
+	bucket, err := objectstore.OpenBucket(b.tierURL, b.stores)
+	if err != nil {
+		return fmt.Errorf("--tier-url: %w", err)
+	}
+	defer func() { err = errors.Join(err, bucket.Close(true)) }()
+	chain, err = chain.WithTier(ctx, func(ctx context.Context, owner string, e stream.Extent) ([]byte, error) {
+		return tier.ReadExtent(ctx, bucket, owner, e)
+	})
+	if err != nil {
+		return err
 	}
 	return use(chain)
 }

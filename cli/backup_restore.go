@@ -59,7 +59,7 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 		Args: argCount(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error { return r.run(cmd.Context(), args[0]) },
 	}
-	b.addIDFlag(cmd)
+	b.addChainFlags(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.dataDir, "data-dir", "", "empty `DIRECTORY` for the data of the new node")
 	f.StringVar(&r.nodeID, "node-id", "", "`ID` of the new node")
@@ -94,6 +94,8 @@ func (r *backupRestore) check() (err error) {
 			"or --streams and --into for streams on a running server")
 	case r.dataDir != "" && r.nodeID == "":
 		return errors.New("--data-dir needs --node-id, the ID of the first node of the new cluster")
+	case r.dataDir != "" && r.tierURL != "":
+		return errors.New("--data-dir reads no archived data; pass --tier-url to `mainstem serve` instead")
 	case r.dataDir != "":
 		return settings.CheckAddress(r.peerAddr)
 	}
@@ -123,6 +125,10 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 	bar.end()
 	if err != nil {
 		return err
+	}
+	if m.ArchivedBytes > 0 {
+		r.note("%s of the data are archived: set tier.url on the new nodes, and keep the backup until "+
+			"`mainstem tier status` shows no foreign objects", formatBytes(int64(m.ArchivedBytes)))
 	}
 	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
 		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s",
@@ -191,6 +197,12 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 	options, err := createOptionsOf(s)
 	if err != nil {
 		return false, err
+	}
+	// A wrong --tier-url must not remove a stream, and a missing one must not leave an empty stream.
+	if c.Manifest().ArchivedBytes > 0 && (r.tierURL == "" || r.onConflict == conflictReplace) {
+		if err := c.ReadStream(ctx, s, restoreBatchBytes, func([]byte) error { return nil }); err != nil {
+			return false, err
+		}
 	}
 	if available, err := r.onConflict.prepare(ctx, to, name); err != nil || !available {
 		return false, err

@@ -24,6 +24,7 @@ func newTierCommand(in Invocation) *cobra.Command {
 	}
 	n.addFlags(cmd)
 	cmd.AddCommand(n.tierStatusCommand(), n.tierVerifyCommand(), n.tierGCCommand())
+	cmd.AddCommand(n.tierChangeCommands(in.Environ)...)
 	return cmd
 }
 
@@ -119,6 +120,8 @@ func printVerification(out io.Writer, response io.Reader) error {
 func printTierStatus(out io.Writer, s wire.TierStatus) error {
 	state := "on"
 	switch {
+	case s.Mode == "off" && s.ArchivedBytes == 0 && (s.Owner == "" || !s.Configured):
+		state = "off; to archive data again, set tier.url and run `mainstem tier resume`"
 	case !s.Configured && s.Owner == "":
 		_, err := fmt.Fprintln(out, "The tier is off. To use it, set tier.url: docs/guides/tiered-storage.md")
 		return err
@@ -126,7 +129,13 @@ func printTierStatus(out io.Writer, s wire.TierStatus) error {
 		state = "this node cannot read archived data; set its tier.url"
 	case s.Failing:
 		state = "failing: " + strings.ReplaceAll(s.Problem, "\n", "; ")
-	case s.Owner == "":
+	case s.Mode == "off" && s.ArchivedBytes > 0:
+		state = "turning off: archived data returns to the nodes"
+	case s.Mode == "off":
+		state = "turning off: the objects wait for tier.delete_after, all members, and the deletion of backups"
+	case s.Mode == "paused":
+		state = "paused until `mainstem tier resume`"
+	case s.Owner == "" || s.Mode == "resuming":
 		state = "the leader has not written the marker yet"
 	case len(s.Unconfirmed) > 0:
 		state = "uploads wait until these members find the marker: " + strings.Join(s.Unconfirmed, ", ")
