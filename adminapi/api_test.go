@@ -26,6 +26,7 @@ type fakeNode struct {
 	err          error // of changes
 	checks       []cluster.Check
 	clusterCheck error
+	tier         fakeTier
 }
 
 func (f *fakeNode) Status(context.Context) cluster.Status {
@@ -71,7 +72,7 @@ func newAPI(t *testing.T, f *fakeNode, keys string) *API {
 	a, err := New(Config{
 		Guard: Guard{Clients: clients, Token: token, NodeID: "n1"}, Origins: []string{"https://a.example"},
 		Health: f, Cluster: f, Replica: f, WebhookKeys: f, Metrics: prometheus.NewRegistry(), Profiles: true,
-		Overview:  f,
+		Overview: f, Tier: &f.tier,
 		Diagnosis: &Diagnosis{Log: &RecentLog{}, Secrets: strings.NewReplacer()},
 	})
 	if err != nil {
