@@ -39,7 +39,25 @@ func bucketURL(field *string) value {
 			return errors.New("use s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, azblob://CONTAINER/PREFIX or " +
 				"file:///PATH, without a user name")
 		}
+		if canContainSecret(u) {
+			return errors.New("the URL can only have the parameters endpoint=HOST:PORT, region and insecure, and " +
+				"no credentials; set those in the environment: docs/guides/tiered-storage.md")
+		}
 		*field = s
 		return nil
 	}}
+}
+
+// canContainSecret reports whether a URL has a part that no store uses. `mainstem config` and the errors of
+// a store show accepted URLs.
+func canContainSecret(u *url.URL) bool {
+	query, err := url.ParseQuery(u.RawQuery)
+	for name, values := range query {
+		if !slices.Contains([]string{"endpoint", "region", "insecure"}, name) ||
+			strings.ContainsAny(strings.Join(values, ""), "@/?#=") {
+			return true
+		}
+	}
+	// A slash in a password moves the rest of the password to the path.
+	return err != nil || u.Fragment != "" || strings.Contains(u.Host, ":")
 }
