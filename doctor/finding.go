@@ -31,6 +31,7 @@ var runbooks = map[string]string{
 	"availability": "MemberDown", "peer connections": "MemberDown", "leader": "NoLeader", "clocks": "ClockSkew",
 	"failure tolerance": "QuorumAtRisk", "lag": "ApplyLag", "backup": "BackupStale", "disk space": "DiskWatermark",
 	"damage": "CorruptionDetected", "fsync": "FsyncSlow", "certificates": "CertificateExpiry",
+	"tier store": "TierUnavailable", "tier uploads": "TierBacklog", "tier objects": "TierDamaged",
 }
 
 // Level is the severity of a finding.
@@ -101,7 +102,8 @@ func critical(node, format string, args ...any) result {
 // Findings runs all checks. It returns the most severe findings first.
 func (x Examination) Findings() []Finding {
 	var findings []Finding
-	for _, c := range slices.Concat(clusterChecks(), memberChecks(), exposureChecks(), directoryChecks()) {
+	checks := slices.Concat(clusterChecks(), memberChecks(), tierChecks(x), exposureChecks(), directoryChecks())
+	for _, c := range checks {
 		for _, r := range x.results(c) {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message}
 			if r.level != OK {

@@ -25,7 +25,8 @@ type problem struct {
 }
 
 func TestChecksFindProblems(t *testing.T) {
-	for name, p := range joinProblems(availabilityProblems(), agreementProblems(), nodeProblems(), directoryProblems()) {
+	for name, p := range joinProblems(availabilityProblems(), agreementProblems(), nodeProblems(), directoryProblems(),
+		tierProblems()) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture()
 			p.change(f)
