@@ -2,6 +2,7 @@ import { activeOrigin, getStatusAndOverview, isAdmin, request } from "../lib/api
 import { badge, body, button, card, confirmByName, dialog, go, h, heading, refill, snippet, table } from "../lib/dom.js"
 import { bytes, count, duration, quote, relative } from "../lib/format.js"
 import { signInDialog } from "./access.js"
+import { tierCard } from "../lib/tier.js"
 
 export const summary = (status) => h("div", { role: "status" }, h(`div.banner.${status.summary.level}`,
   h("strong", headline(status)),
@@ -21,7 +22,7 @@ export default async function cluster({ poll }) {
   const nodes = h("div.stack"), more = h("div.columns")
   await poll(async () => {
     const [status, overview] = await getStatusAndOverview()
-    refill(nodes, summary(status), card("Nodes", members(status, overview)))
+    refill(nodes, summary(status), card("Nodes", members(status, overview)), tierCard(status))
     refill(more, card("Timeline", table("Timeline", overview.events,
       { Event: (e) => h("p", describe(e)), When: (e) => h("span.muted", relative(e.at)) })), addNode(overview))
   })
