@@ -4,6 +4,9 @@
 #
 # Also runs Prometheus with the alerts (port 9090) and Grafana with the dashboard (port 3000, no password):
 #   docker compose --profile metrics up
+#
+# Also runs an S3 server (profile tier), to which the nodes move old data:
+#   docker compose --env-file tier.env up
 name: mainstem
 
 x-node: &node
@@ -34,6 +37,10 @@ x-environment: &environment
   DS_CLUSTER__JOIN: node1:4439,node2:4439,node3:4439
   DS_CLUSTER__BOOTSTRAP_EXPECT: "3"
   DS_CLUSTER__JOIN_TOKEN_FILE: /join/join-token
+  DS_TIER__URL: ${MAINSTEM_TIER_URL:-}
+  DS_TIER__LOCAL_BYTES: ${MAINSTEM_TIER_LOCAL_BYTES:-}
+  AWS_ACCESS_KEY_ID: ${MAINSTEM_TIER_KEY:-}
+  AWS_SECRET_ACCESS_KEY: ${MAINSTEM_TIER_SECRET:-}
 
 services:
   # Creates the join token, with which the nodes authenticate each other. Keeps an existing token.
@@ -60,6 +67,15 @@ services:
     environment: {<<: *environment, DS_CLUSTER__NODE_ID: node3, DS_CLUSTER__ADVERTISE_HOST: node3}
     volumes: [node3:/data, join:/join:ro]
     ports: ["127.0.0.1:4457:4437"]
+  s3:
+    profiles: [tier]
+    image: versity/versitygw:v1.8.0
+    command: [--port, ":7070", --quiet, posix, /buckets]
+    restart: unless-stopped
+    environment:
+      ROOT_ACCESS_KEY: ${MAINSTEM_TIER_KEY:-}
+      ROOT_SECRET_KEY: ${MAINSTEM_TIER_SECRET:-}
+    volumes: [s3:/buckets/mainstem] # Each folder is a bucket.
   prometheus:
     profiles: [metrics]
     image: prom/prometheus:v3.5.0
@@ -95,3 +111,4 @@ volumes:
   node2:
   node3:
   prometheus:
+  s3:

@@ -444,3 +444,94 @@ tests:
       - expr: 'ALERTS{alertname="MainstemTargetsAbsent",alertstate="firing"}'
         eval_time: 8m
         exp_samples: []
+  - name: "TierUnavailable: the marker is missing"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_ready{job="m",instance="n1"}', values: '0x10'}
+      - {series: 'mainstem_tier_local_limit_bytes{job="m",instance="n1"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing",instance="n1",job="m",severity="critical"}'
+            value: 1
+  - name: "TierUnavailable: there is no tier"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_ready{job="m",instance="n1"}', values: '0x10'}
+      - {series: 'mainstem_tier_local_limit_bytes{job="m",instance="n1"}', values: '0x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples: []
+  - name: "TierUnavailable: only uploads fail"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_ready{job="m",instance="n1"}', values: '1x10'}
+      - {series: 'mainstem_tier_requests_total{job="m",instance="n1",operation="put"}', values: '0+9x10'}
+      - {series: 'mainstem_tier_request_failures_total{job="m",instance="n1",operation="put"}', values: '0+9x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing",instance="n1",job="m",severity="critical"}'
+            value: 1
+  - name: "TierUnavailable: one request fails"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_requests_total{job="m",instance="n1",operation="put"}', values: '0 1x10'}
+      - {series: 'mainstem_tier_request_failures_total{job="m",instance="n1",operation="put"}', values: '0 1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierUnavailable",alertstate="firing"}'
+        eval_time: 6m
+        exp_samples: []
+  - name: "TierBacklog: uploads are behind"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_stored_bytes{job="m",instance="n1"}', values: '9e9x40'}
+      - {series: 'mainstem_tier_archived_bytes{job="m",instance="n1"}', values: '7e9+0x40'}
+      - {series: 'mainstem_tier_local_limit_bytes{job="m",instance="n1"}', values: '1e9+0x40'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierBacklog",alertstate="firing"}'
+        eval_time: 35m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTierBacklog",alertstate="firing",job="m",severity="warning"}'
+            value: 1
+  - name: "TierBacklog: uploads keep up"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_stored_bytes{job="m",instance="n1"}', values: '9e9x40'}
+      - {series: 'mainstem_tier_archived_bytes{job="m",instance="n1"}', values: '8e9+0x40'}
+      - {series: 'mainstem_tier_local_limit_bytes{job="m",instance="n1"}', values: '1e9+0x40'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierBacklog",alertstate="firing"}'
+        eval_time: 35m
+        exp_samples: []
+  - name: "TierBacklog: there is no tier"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_stored_bytes{job="m",instance="n1"}', values: '9e9x40'}
+      - {series: 'mainstem_tier_archived_bytes{job="m",instance="n1"}', values: '0+0x40'}
+      - {series: 'mainstem_tier_local_limit_bytes{job="m",instance="n1"}', values: '0+0x40'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierBacklog",alertstate="firing"}'
+        eval_time: 35m
+        exp_samples: []
+  - name: "TierDamaged: a read finds damage"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_damaged_total{job="m",instance="n1"}', values: '0 0 1x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierDamaged",alertstate="firing"}'
+        eval_time: 5m
+        exp_samples:
+          - labels: 'ALERTS{alertname="MainstemTierDamaged",alertstate="firing",instance="n1",job="m",severity="critical"}'
+            value: 1
+  - name: "TierDamaged: the object was repaired"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_tier_damaged_total{job="m",instance="n1"}', values: '0 1x70'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemTierDamaged",alertstate="firing"}'
+        eval_time: 65m
+        exp_samples: []

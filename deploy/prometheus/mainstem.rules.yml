@@ -219,3 +219,32 @@ groups:
           summary: "The clock of {{ $labels.member }} is wrong"
           description: "It differs from the clock of another member by {{ $value | humanizeDuration }}."
           runbook_url: "{{ $externalURL }}/user/runbooks/ClockSkew.md"
+      - alert: MainstemTierUnavailable
+        expr: >-
+          max by (namespace, job, instance) (
+          (mainstem_tier_ready == 0 and mainstem_tier_local_limit_bytes > 0) or
+          rate(mainstem_tier_request_failures_total[3m]) / rate(mainstem_tier_requests_total[3m]) > 0.1)
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the object store"
+          description: "Reads of archived data can fail, and old data can stay on the disks."
+          runbook_url: "{{ $externalURL }}/user/runbooks/TierUnavailable.md"
+      - alert: MainstemTierBacklog
+        expr: >-
+          max by (namespace, job) (mainstem_stored_bytes - mainstem_tier_archived_bytes
+          > 1.5 * (mainstem_tier_local_limit_bytes > 0) > mainstem_tier_local_limit_bytes + 64 * 1024 * 1024)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Old data of {{ $labels.job }} stays on the disks"
+          description: "{{ $value | humanize1024 }}B of data is local, which is far above tier.local_bytes."
+          runbook_url: "{{ $externalURL }}/user/runbooks/TierBacklog.md"
+      - alert: MainstemTierDamaged
+        expr: >-
+          max by (namespace, job, instance) (increase(mainstem_tier_damaged_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found a damaged or missing object"
+          description: "Clients cannot read a part of the archived data."
+          runbook_url: "{{ $externalURL }}/user/runbooks/TierDamaged.md"

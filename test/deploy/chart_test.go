@@ -270,3 +270,13 @@ func TestBackupsGoToAnObjectStore(t *testing.T) {
 		t.Error("the chart accepts a directory, which is lost with the pod")
 	}
 }
+
+func TestNodesGetTheCredentialsOfTheTier(t *testing.T) {
+	set := findKind(t, parse(t, render(t, validValues["tier"])), "StatefulSet")
+	container := fmt.Sprint(set.at("spec", "template", "spec", "containers"))
+	for _, want := range []string{"DS_TIER__URL value:s3://bucket/", "secretRef:map[name:bucket-credentials]"} {
+		if !strings.Contains(container, want) {
+			t.Errorf("got %s, want %q in it", container, want)
+		}
+	}
+}

@@ -224,6 +224,10 @@ probes:
     # @schema {"minimum": 1}
     failureThreshold: 6
 
+tier:
+  # -- Secret with the credentials for `config.tier.url`. Its keys become environment variables of the nodes.
+  existingSecret: ""
+
 backup:
   # -- Destination of scheduled backups: an s3://, gs:// or azblob:// URL. Empty: no CronJob.
   # @schema {"pattern": "^((s3|gs|azblob)://.+)?$"}

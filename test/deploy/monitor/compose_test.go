@@ -92,6 +92,26 @@ func TestComposeFile(t *testing.T) {
 	}
 }
 
+func TestComposeConnectsTheNodesToItsS3Server(t *testing.T) {
+	out := run(t, "", tool(t, "docker-compose"), "-f", inRepository(t, "deploy", "compose", "compose.yaml"),
+		"--env-file", inRepository(t, "deploy", "compose", "tier.env"), "config", "--format", "json")
+	var c struct {
+		Services map[string]struct{ Environment map[string]string }
+	}
+	if err := json.Unmarshal([]byte(out), &c); err != nil {
+		t.Fatal(err)
+	}
+	server := c.Services["s3"].Environment
+	for _, name := range []string{"node1", "node2", "node3"} {
+		node := c.Services[name].Environment
+		if !strings.Contains(node["DS_TIER__URL"], "endpoint=s3:7070&") || server["ROOT_SECRET_KEY"] == "" ||
+			node["AWS_ACCESS_KEY_ID"] != server["ROOT_ACCESS_KEY"] ||
+			node["AWS_SECRET_ACCESS_KEY"] != server["ROOT_SECRET_KEY"] {
+			t.Errorf("%s has %v, and the server has %v", name, node, server)
+		}
+	}
+}
+
 // TestImageContainsAllPackages checks that .dockerignore excludes no package of the program.
 func TestImageContainsAllPackages(t *testing.T) {
 	cmd := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}", "./cmd/mainstem")

@@ -40,7 +40,7 @@ func rules(t *testing.T) (all []rule) {
 var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
 	"ClockSkew", "CorruptionDetected", "DeliveryLag",
 	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "MemberDown", "NoLeader", "QuorumAtRisk",
-	"ReplicaDivergence", "ScrapeFailed", "TargetsAbsent"}
+	"ReplicaDivergence", "ScrapeFailed", "TargetsAbsent", "TierBacklog", "TierDamaged", "TierUnavailable"}
 
 func TestAlertsHaveRunbooks(t *testing.T) {
 	var seen []string

@@ -183,6 +183,14 @@ load balancer:
   shutdown:
     timeoutSeconds: 60
 
+tier:
+  tier:
+    existingSecret: bucket-credentials
+  config:
+    tier:
+      url: s3://bucket/mainstem?region=eu-west-1
+      local_bytes: 4GiB
+
 extras:
   extraEnv:
   - name: A

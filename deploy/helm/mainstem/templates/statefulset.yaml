@@ -100,7 +100,11 @@ spec:
             - {name: admin, containerPort: 4440}
           env:
             {{- include "mainstem.nodeEnv" . | nindent 12 }}
-          {{- with .Values.extraEnvFrom }}
+          {{- $envFrom := .Values.extraEnvFrom | default list }}
+          {{- with .Values.tier.existingSecret }}
+          {{- $envFrom = append $envFrom (dict "secretRef" (dict "name" .)) }}
+          {{- end }}
+          {{- with $envFrom }}
           envFrom:
             {{- toYaml . | nindent 12 }}
           {{- end }}
