@@ -76,17 +76,20 @@ test-faults: build ## run attacks, and faults of disks, networks and machines, e
 	test/setup.sh
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -v -run '$(DISK_FAULTS)' ./test
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/attack
+	test/s3/setup.sh
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -parallel 8 -v ./test/s3
 	$(call chaos,slice,10m)
 
 chaos: build ## run the fault tests (25 minutes); MAINSTEM_CHAOS_SEED=NUMBER repeats a run
 	$(call chaos,all,60m)
 
 SEEDS ?= 1000
-soak: build ## run the attack tests (10 minutes) and the simulation with SEEDS (1000) seeds (6 s of CPU time each)
+soak: build ## run attacks, SEEDS (1000) simulations of 6 s of CPU time, and a tier of MAINSTEM_TIER_MB (10240)
 	test/setup.sh
 	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps
 	MAINSTEM_SIM_SEEDS=$(SEEDS) $(GO) test -count=1 -timeout 0 -v -run \
 	  '^Test(GuaranteesHold|CompactionKeepsTheRows)UnderRandomFaults$$' ./test/sim
+	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -count=1 -timeout 3h -v -run '^TestLongHistory$$' ./test/s3
 
 mutants: build ## check that the tests detect deliberate bugs, and write the table in docs/reliability.md
 	test/setup.sh && test/chaos/setup.sh

@@ -63,6 +63,7 @@ var allowedImports = map[string][]string{
 	"test/attack":         {}, // use the program as a process
 	"test/mutants":        {}, // edit the source files
 	"test/chaos":          {}, // use the program as a process
+	"test/s3":             {},
 	"test/bench":          {},
 	"test/deploy":         {},
 	"test/deploy/monitor": {},

@@ -1,0 +1,214 @@
+package s3
+
+import (
+	"crypto/rand"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// newFaultyCluster returns three nodes that archive everything through the proxy.
+func newFaultyCluster(t *testing.T, args ...string) *cluster {
+	t.Helper()
+	s := startStore(t)
+	return newCluster(t, s, 3, append(append(args, "--tier-local-bytes", "1"), tierArgs(s.proxyAddr)...)...)
+}
+
+func disconnect(http.ResponseWriter, *http.Request, http.Handler) { panic(http.ErrAbortHandler) }
+
+func hang(_ http.ResponseWriter, r *http.Request, _ http.Handler) {
+	_, _ = io.Copy(io.Discard, r.Body) // The server detects a closed connection only after the body.
+	<-r.Context().Done()
+}
+
+func respond(status int) fault {
+	return func(w http.ResponseWriter, _ *http.Request, _ http.Handler) { w.WriteHeader(status) }
+}
+
+// execute forwards a request and discards the response.
+func execute(_ http.ResponseWriter, r *http.Request, store http.Handler) {
+	store.ServeHTTP(httptest.NewRecorder(), r)
+}
+
+func executeHalf(w http.ResponseWriter, r *http.Request, store http.Handler) {
+	r.Body = io.NopCloser(io.LimitReader(r.Body, r.ContentLength/2))
+	execute(w, r, store)
+}
+
+func await(t *testing.T, what string, done <-chan struct{}) {
+	t.Helper()
+	select {
+	case <-done:
+	case <-time.After(within):
+		t.Fatalf("%s: the request did not arrive", what)
+	}
+}
+
+func flipByte(path string) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	content[len(content)/2] ^= 1
+	return os.WriteFile(path, content, 0o600)
+}
+
+// expectUnreadable checks that every node rejects a read with a reason.
+func (c *cluster) expectUnreadable(s *written, reason string) {
+	c.t.Helper()
+	harness.Eventually(c.t, within, reason, func() error {
+		return each(c.Nodes, func(n *harness.Node) error {
+			a, err := n.Client().Read(s.name, "-1", nil)
+			if err != nil {
+				return err
+			}
+			if a.Status != http.StatusServiceUnavailable || a.Header.Get("Retry-After") == "" {
+				c.t.Errorf("%s: got %s, want 503 with Retry-After", n.ID, a)
+			} else if !strings.Contains(string(a.Body), reason) { // for example, during an election
+				return &harness.Refused{Answer: a}
+			}
+			return nil
+		})
+	})
+}
+
+// killAt calls trigger, and kills the leader while it waits for the response to a request.
+func (c *cluster) killAt(step, method string, f fault, trigger func()) {
+	c.t.Helper()
+	reached := make(chan struct{})
+	c.store.interceptOnce(method, func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		f(w, r, store)
+		close(reached)
+		<-c.t.Context().Done()
+	})
+	trigger()
+	await(c.t, step, reached)
+	c.Leader().Kill()
+	c.start()
+	c.checkIntact(0)
+}
+
+func TestUploaderIsKilled(t *testing.T) {
+	t.Parallel()
+	c := newFaultyCluster(t).start()
+	write := func() { c.write(1, appendBytes) }
+	c.killAt("half of an upload", http.MethodPut, executeHalf, write)
+	c.killAt("after an upload", http.MethodPut, execute, write)
+	c.killAt("during the comparison", http.MethodGet, execute, write)
+	c.killAt("before a deletion", http.MethodDelete, func(http.ResponseWriter, *http.Request, http.Handler) {}, func() {
+		must(t, succeeded(c.Leader().Client().Delete(c.streams[0].name)))
+		c.streams = c.streams[1:]
+	})
+}
+
+func TestStoreFails(t *testing.T) {
+	t.Parallel()
+	for name, f := range map[string]fault{
+		"unreachable": disconnect, "timeouts": hang, "errors": respond(http.StatusInternalServerError),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newFaultyCluster(t).start()
+			old := c.write(1, appendBytes)[0]
+			c.waitArchived(0)
+			c.store.inject(f)
+			recent := c.write(2, 2*appendBytes)
+			c.expectUnreadable(old, "TIER_UNAVAILABLE")
+			c.read(c.Leader(), recent)
+			c.expect("tier status", "failing: ")
+			c.expect("cluster status", "the tier fails")
+			c.expect("doctor", "cannot read the marker")
+			c.store.repair()
+			c.checkIntact(0)
+		})
+	}
+}
+
+func TestUploadHasAWrongResponse(t *testing.T) {
+	t.Parallel()
+	c := newFaultyCluster(t).start()
+	for name, f := range map[string]fault{
+		"success for half of the object": executeHalf,
+		"error for a stored object": func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+			execute(w, r, store)
+			w.WriteHeader(http.StatusForbidden)
+		},
+		"success for a changed object": func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+			execute(w, r, store)
+			if err := flipByte(filepath.Dir(c.store.dir) + r.URL.Path); err != nil {
+				t.Error(err)
+			}
+		},
+	} {
+		done := c.store.interceptOnce(http.MethodPut, f)
+		c.write(1, appendBytes)
+		await(t, name, done)
+		c.checkIntact(0)
+	}
+}
+
+func TestFlippedByteIsNeverServed(t *testing.T) {
+	t.Parallel()
+	c := newFaultyCluster(t).start()
+	s := c.write(1, appendBytes)[0]
+	c.waitArchived(0)
+	objects, _ := c.store.files("objects/*")
+	must(t, flipByte(objects[0]))
+	c.expectUnreadable(s, "TIER_DAMAGED")
+	if out, err := c.run("tier verify"); err == nil || !strings.Contains(out, filepath.Base(objects[0])) {
+		t.Fatalf("got %s, %v, want a failure that names the object", out, err)
+	}
+	c.expect("doctor", "damaged or missing objects")
+	must(t, flipByte(objects[0]))
+	c.checkIntact(0)
+}
+
+// TestDiskFillsWhileTheStoreFails checks that the cluster recovers without an operator when the store works again.
+func TestDiskFillsWhileTheStoreFails(t *testing.T) {
+	harness.Require(t)
+	if err := harness.DiskRefusal(); err != nil {
+		t.Skipf("this machine does not support small disks: %v", err)
+	}
+	t.Parallel()
+	disk := harness.NewDisk(t, harness.Dir(t), "disk", 256)
+	c := newFaultyCluster(t, "--mem-table-bytes", "4MiB", "--raft-snapshot-bytes", "16MiB",
+		"--raft-trailing-bytes", "4MiB")
+	c.Nodes[0].Dir = disk.Mount + "/data"
+	c.start().write(1, appendBytes)
+	c.waitArchived(0)
+	c.store.inject(respond(http.StatusForbidden))
+	c.fillDisk()
+	c.store.repair()
+	c.checkIntact(0)
+	c.write(1, appendBytes) // The node has freed the space of the archived data.
+	c.checkIntact(0)
+}
+
+// fillDisk appends until it gets 507. It repeats an append whose outcome is unknown.
+func (c *cluster) fillDisk() {
+	c.t.Helper()
+	s, client, data := c.write(1, 0)[0], c.Leader().Client(), make([]byte, 4*appendBytes)
+	_, _ = rand.Read(data) // never fails
+	harness.Eventually(c.t, within, "the disk is full", func() error {
+		seq := fmt.Sprint(s.bytes / int64(len(data)))
+		copy(data, seq)
+		a, err := client.Append(s.name, harness.Headers("Content-Type", binaryType,
+			"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", seq), string(data))
+		if a.Status == http.StatusInsufficientStorage {
+			return nil
+		}
+		if err := succeeded(a, err); err != nil {
+			return err
+		}
+		s.add(data)
+		return fmt.Errorf("the cluster has accepted %d MiB", s.bytes>>20)
+	})
+}

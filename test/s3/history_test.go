@@ -1,0 +1,133 @@
+package s3
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"mainstem/test/harness"
+)
+
+const smallStreamBytes = 16 << 10
+
+// TestLongHistory stores twenty times as much as stays local. Only a soak run checks the measured speeds.
+func TestLongHistory(t *testing.T) {
+	s := startStore(t)
+	soak, megabytes := os.Getenv("MAINSTEM_SOAK") != "", "200"
+	if soak {
+		megabytes = "10240"
+	} else {
+		t.Parallel()
+	}
+	size, err := strconv.ParseInt(cmp.Or(os.Getenv("MAINSTEM_TIER_MB"), megabytes), 10, 32)
+	must(t, err)
+	size <<= 20
+	local := size / 20
+	// With 10 GiB, the sizes of the log and of the cache are the defaults.
+	args := []string{"--raft-snapshot-bytes", fmt.Sprint(local), "--raft-trailing-bytes", fmt.Sprint(local / 2),
+		"--tier-cache-bytes", fmt.Sprint(2 * local), "--tier-local-bytes", fmt.Sprint(local)}
+
+	var fullCopy time.Duration
+	t.Run("full copy", func(t *testing.T) { // from one node, to save disk space
+		c := newCluster(t, nil, 1, args...).start()
+		c.writeHistory(size)
+		_, fullCopy = c.join(size)
+	})
+
+	c := newCluster(t, s, 3, append(args, tierArgs(s.addr)...)...).start()
+	large := c.writeHistory(size)
+	c.waitArchived(local)
+	databaseMax := 2*local + 64<<20 + size/100 // the documented limit, and metadata
+	for _, n := range c.Nodes {
+		harness.Eventually(t, timeFor(size), n.ID+" frees its disk", func() error { return checkDisk(n, databaseMax) })
+	}
+	fourth, joined := c.join(size)
+	must(t, checkDisk(fourth, databaseMax))
+	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
+
+	own, began := s.throughput(t), time.Now()
+	c.read(fourth, large) // Its cache is empty.
+	catchUp := float64(large[0].bytes*clients) / time.Since(began).Seconds()
+	c.checkIntact(local)
+
+	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
+	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
+	if soak && joined >= fullCopy/10 {
+		t.Error("the join took a tenth of the time of a full copy, or more")
+	}
+	if soak && catchUp < 0.7*own {
+		t.Error("catch-up reads reached less than 70 % of the throughput of the store")
+	}
+}
+
+// writeHistory writes small streams, large ones, and then the 5 % that can stay local. It returns the large ones.
+func (c *cluster) writeHistory(size int64) []*written {
+	c.write(int(size/50/smallStreamBytes), smallStreamBytes)
+	large := c.write(clients, size*93/100/clients)
+	c.write(1, size/20)
+	return large
+}
+
+// join adds a node. It returns the time until the node is ready and has the newest stream.
+func (c *cluster) join(size int64) (*harness.Node, time.Duration) {
+	first, newest := c.Nodes[0], c.write(1, 1)[0]
+	n := harness.NewNode(c.t, filepath.Dir(first.LogPath), "new")
+	n.Join, n.Expect, n.Args, n.Wrap = first.Join, 3, first.Args, first.Wrap
+	c.Nodes = append(c.Nodes, n)
+	client, began := n.Client(), time.Now()
+	n.Start()
+	n.WaitReadyWithin(timeFor(size))
+	harness.Eventually(c.t, timeFor(size), "the new node has all streams", func() error {
+		return succeeded(client.Read(newest.name, "-1", harness.LocalReads()))
+	})
+	return n, time.Since(began)
+}
+
+// checkDisk returns an error if the database or a snapshot of a node is too large.
+func checkDisk(n *harness.Node, limit int64) error {
+	snapshots, err := filepath.Glob(n.Dir + "/snapshots/*")
+	for _, dir := range append(snapshots, n.Dir+"/database") {
+		if size := diskBytes(dir); size > limit {
+			return fmt.Errorf("%s has %d MiB, want at most %d", dir, size>>20, limit>>20)
+		}
+	}
+	return err
+}
+
+// diskBytes ignores files that the node deletes meanwhile.
+func diskBytes(dir string) (size int64) {
+	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
+		if err == nil {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
+}
+
+// throughput downloads all objects, each with one request, and returns the bytes per second.
+func (s *store) throughput(t *testing.T) float64 {
+	t.Helper()
+	paths, size := s.files("objects/*")
+	began := time.Now()
+	must(t, each(paths, func(path string) error {
+		name := strings.TrimPrefix(path, s.dir+"/")
+		body, _, _, err := minio.Core{Client: s.client}.GetObject(t.Context(), bucket, name, minio.GetObjectOptions{})
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		_, err = io.Copy(io.Discard, body)
+		return err
+	}))
+	return float64(size) / time.Since(began).Seconds()
+}

@@ -1,0 +1,121 @@
+package s3
+
+import (
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"mainstem/test/harness"
+)
+
+const (
+	accessKey, secretKey = "test", "secret-of-the-store"
+	bucket, region       = "bucket", "us-east-1"
+	within               = 3 * time.Minute
+)
+
+var serverProgram = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("./setup.sh")
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
+})
+
+// fault handles a request in place of the store.
+type fault func(w http.ResponseWriter, r *http.Request, store http.Handler)
+
+// store is an S3 server, and a proxy for it that injects faults.
+type store struct {
+	addr, proxyAddr string
+	dir             string // has a file for each object
+	client          *minio.Client
+	fault           atomic.Value
+}
+
+func startStore(t *testing.T) *store {
+	t.Helper()
+	harness.Require(t)
+	program, err := serverProgram()
+	must(t, err)
+	root := t.TempDir()
+	s := &store{addr: harness.FreeAddr(t), dir: filepath.Join(root, bucket)}
+	must(t, os.Mkdir(s.dir, 0o755))
+	p, err := harness.StartProcess(filepath.Join(t.TempDir(), "log"),
+		[]string{"ROOT_ACCESS_KEY=" + accessKey, "ROOT_SECRET_KEY=" + secretKey},
+		strings.TrimSpace(string(program)), "--port", s.addr, "--quiet", "posix", root)
+	must(t, err)
+	t.Cleanup(p.Kill)
+	s.client, err = minio.New(s.addr,
+		&minio.Options{Region: region, Creds: credentials.NewStaticV4(accessKey, secretKey, "")})
+	must(t, err)
+	harness.Eventually(t, within, "the S3 server responds", func() error {
+		_, err := s.client.BucketExists(t.Context(), bucket)
+		return err
+	})
+	s.repair()
+	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.addr})
+	forward.ErrorLog = log.New(io.Discard, "", 0)
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.fault.Load().(fault)(w, r, forward)
+	}))
+	t.Cleanup(proxy.Close)
+	s.proxyAddr = proxy.Listener.Addr().String()
+	return s
+}
+
+func (s *store) inject(f fault) { s.fault.Store(f) }
+
+func (s *store) repair() { s.inject(pass) }
+
+func pass(w http.ResponseWriter, r *http.Request, store http.Handler) { store.ServeHTTP(w, r) }
+
+// interceptOnce applies a fault to the next request for an object with a method. It then closes the channel.
+func (s *store) interceptOnce(method string, f fault) <-chan struct{} {
+	var used atomic.Bool
+	done := make(chan struct{})
+	s.inject(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if r.Method != method || !strings.Contains(r.URL.Path, "/objects/") || used.Swap(true) {
+			store.ServeHTTP(w, r)
+			return
+		}
+		defer close(done)
+		f(w, r, store)
+	})
+	return done
+}
+
+// files returns the paths and the size of the objects that match a pattern below the ID of the cluster.
+func (s *store) files(pattern string) (paths []string, size int64) {
+	paths, _ = filepath.Glob(filepath.Join(s.dir, "tier", "*", pattern)) // The patterns are valid.
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			size += info.Size()
+		}
+	}
+	return paths, size
+}
+
+func tierArgs(addr string) []string {
+	return []string{"--tier-delete-after", "1s",
+		"--tier-url", "s3://" + bucket + "/tier?insecure=true&region=" + region + "&endpoint=" + addr}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
