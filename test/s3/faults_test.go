@@ -171,7 +171,7 @@ func TestFlippedByteIsNeverServed(t *testing.T) {
 	c.checkIntact(0)
 }
 
-// TestDiskFillsWhileTheStoreFails checks that the cluster recovers without an operator when the store works again.
+// TestDiskFillsWhileTheStoreFails checks that the cluster recovers automatically when the store works again.
 func TestDiskFillsWhileTheStoreFails(t *testing.T) {
 	harness.Require(t)
 	if err := harness.DiskRefusal(); err != nil {

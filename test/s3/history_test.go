@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -34,7 +35,7 @@ func TestLongHistory(t *testing.T) {
 	local := size / 20
 	// With 10 GiB, the sizes of the log and of the cache are the defaults.
 	args := []string{"--raft-snapshot-bytes", fmt.Sprint(local), "--raft-trailing-bytes", fmt.Sprint(local / 2),
-		"--tier-cache-bytes", fmt.Sprint(2 * local), "--tier-local-bytes", fmt.Sprint(local)}
+		"--tier-cache-bytes", fmt.Sprint(max(2*local, 64<<20)), "--tier-local-bytes", fmt.Sprint(local)}
 
 	var fullCopy time.Duration
 	t.Run("full copy", func(t *testing.T) { // from one node, to save disk space
@@ -54,9 +55,7 @@ func TestLongHistory(t *testing.T) {
 	must(t, checkDisk(fourth, databaseMax))
 	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
 
-	own, began := s.throughput(t), time.Now()
-	c.read(fourth, large) // Its cache is empty.
-	catchUp := float64(large[0].bytes*clients) / time.Since(began).Seconds()
+	own, catchUp := s.throughput(t), readThroughput(t, fourth, large) // The cache of the node is empty.
 	c.checkIntact(local)
 
 	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
@@ -130,4 +129,30 @@ func (s *store) throughput(t *testing.T) float64 {
 		return err
 	}))
 	return float64(size) / time.Since(began).Seconds()
+}
+
+// readThroughput reads streams and returns the bytes per second. Like store.throughput, it discards the data.
+func readThroughput(t *testing.T, n *harness.Node, streams []*written) float64 {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients, DisableCompression: true}}
+	defer client.CloseIdleConnections()
+	began := time.Now()
+	must(t, each(streams, func(s *written) error {
+		for offset, left := "-1", s.bytes; left > 0; {
+			res, err := client.Get(n.URL() + harness.StreamPath(s.name) + "?offset=" + offset)
+			if err != nil {
+				return err
+			}
+			size, err := io.Copy(io.Discard, res.Body)
+			res.Body.Close()
+			switch {
+			case err == nil && res.StatusCode == http.StatusOK && size > 0:
+				offset, left = res.Header.Get("Stream-Next-Offset"), left-size
+			case res.StatusCode != http.StatusServiceUnavailable || time.Since(began) > within: // not an election
+				return fmt.Errorf("read %s: got %s with %d bytes, %v", s.name, res.Status, size, err)
+			}
+		}
+		return nil
+	}))
+	return float64(streams[0].bytes) * float64(len(streams)) / time.Since(began).Seconds()
 }
