@@ -72,7 +72,7 @@ func newAPI(t *testing.T, f *fakeNode, keys string) *API {
 	a, err := New(Config{
 		Guard: Guard{Clients: clients, Token: token, NodeID: "n1"}, Origins: []string{"https://a.example"},
 		Health: f, Cluster: f, Replica: f, WebhookKeys: f, Metrics: prometheus.NewRegistry(), Profiles: true,
-		Overview: f, Tier: &f.tier,
+		Overview: f, Tier: &f.tier, TierLog: &tierLog{},
 		Diagnosis: &Diagnosis{Log: &RecentLog{}, Secrets: strings.NewReplacer()},
 	})
 	if err != nil {

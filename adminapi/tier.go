@@ -79,7 +79,7 @@ func (t *tierAPI) serveStatus(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	status := wire.TierStatus{
-		TierSummary: tierSummary(s), Configured: s.Configured, Owner: s.State.Owner, Mode: s.State.Mode.String(),
+		TierSummary: tierSummary(s), Configured: s.Configured, Owner: s.State.Owner,
 		Released: s.Released, Held: s.Held, Foreign: s.Foreign,
 		Holds: []wire.TierHold{}, Unconfirmed: append([]string{}, s.Unconfirmed...), Problem: errorText(s.Problem),
 	}
@@ -147,6 +147,7 @@ func tierSummary(s tier.Status) wire.TierSummary {
 	return wire.TierSummary{
 		LocalBytes: s.LocalBytes, LocalLimitBytes: s.State.LocalBytes, ArchivedBytes: s.State.ArchivedBytes,
 		Objects: s.State.Objects, ObjectBytes: s.State.ObjectBytes, Failing: s.Problem != nil,
+		Mode: s.State.Mode.String(),
 	}
 }
 

@@ -64,8 +64,9 @@ func printTierSummary(out io.Writer, s *wire.TierSummary) error {
 	if s.Failing {
 		problem = "  problem: the tier fails on this node\n      fix: run `mainstem tier status` for the reason\n"
 	}
-	_, err := fmt.Fprintf(out, "\ntier: %s archived, %s local (limit %s)\n%s", formatBytes(int64(s.ArchivedBytes)),
-		formatBytes(int64(s.LocalBytes)), formatBytes(int64(s.LocalLimitBytes)), problem)
+	_, err := fmt.Fprintf(out, "\ntier: %s, %s archived, %s local (limit %s)\n%s", s.Mode,
+		formatBytes(int64(s.ArchivedBytes)), formatBytes(int64(s.LocalBytes)),
+		formatBytes(int64(s.LocalLimitBytes)), problem)
 	return err
 }
 

@@ -17,6 +17,7 @@ const (
 
 // TierSummary is the field tier in the response to StatusPath. It contains no details of the store.
 type TierSummary struct {
+	Mode            string `json:"mode"`        // on, paused, off or resuming
 	LocalBytes      uint64 `json:"local_bytes"` // an estimate
 	LocalLimitBytes uint64 `json:"local_limit_bytes"`
 	ArchivedBytes   uint64 `json:"archived_bytes"`
@@ -30,7 +31,6 @@ type TierStatus struct {
 	TierSummary
 	Configured  bool       `json:"configured"` // the node has a tier.url
 	Owner       string     `json:"owner"`      // ID of the cluster that has claimed the store
-	Mode        string     `json:"mode"`       // on, paused, off or resuming
 	Released    int        `json:"released_objects"`
 	Held        int        `json:"held_objects"`
 	Foreign     int        `json:"foreign_objects"`
