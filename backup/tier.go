@@ -40,7 +40,7 @@ func (h Header) ExplainHold(err error) error {
 	if h.Hold == "" {
 		return err
 	}
-	return fmt.Errorf("%w; if the backup does not exist, run `mainstem tier release %s`", err, h.Hold)
+	return errors.Join(err, fmt.Errorf("if the backup does not exist, run `mainstem tier release %s`", h.Hold))
 }
 
 // verifyExtents reads all extents, and returns the number of bytes that streams use.
