@@ -279,3 +279,26 @@ func TestAPausedTierRecordsNoObject(t *testing.T) {
 		m.wantState(0, 0) // TierOn needs a new marker first.
 	}
 }
+
+func TestARewriteRemovesTheDataThatABaseBackupHasRestored(t *testing.T) {
+	m := newTierModel(t, 0)
+	m.execute(create("a", "abc"))
+	first, batch := m.upload(stream.ObjectID{}), m.engine.NewBatch()
+	span := first.Extents[0].Span
+	m.execute(tierOf(first))
+	m.engine.Tier().Records(span, func(r stream.Record) bool {
+		batch.PutRecord(span.Incarnation, r.Start, r.WithData([]byte("abc")))
+		return true
+	})
+	if err := m.engine.Commit(batch, m.engine.Globals()); err != nil {
+		t.Fatal(err)
+	}
+	m.execute(tierOf(m.upload(first.ID)))
+	m.engine.Tier().Records(span, func(r stream.Record) bool {
+		if !r.IsArchived() {
+			t.Error("the data is still local")
+		}
+		return true
+	})
+	m.compare("a")
+}

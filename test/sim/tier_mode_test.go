@@ -1,0 +1,65 @@
+package sim
+
+import (
+	"bytes"
+	"math"
+	"testing"
+	"time"
+
+	"mainstem/stream"
+)
+
+func setTierMode(t *testing.T, c *Cluster, mode stream.TierMode) {
+	t.Helper()
+	if err := c.WaitLeader().Tier.Submit(t.Context(), stream.SetTierMode{Mode: mode}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestTheModeOfTheTierChangesUnderLoadAndCrashes(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		b := newBucket(1)
+		c, h := New(t, Options{Dir: dir, Tier: b.configure}), NewHistory()
+		(&Load{Cluster: c, History: h, Seed: 1}).Run(func() {
+			for _, mode := range []stream.TierMode{stream.TierOff, stream.TierOn, stream.TierPaused, stream.TierOff} {
+				time.Sleep(6 * time.Second)
+				setTierMode(t, c, mode)
+				time.Sleep(time.Second)
+				id := c.WaitLeader().ID
+				c.Crash(id)
+				c.Start(id)
+				c.WaitReady()
+			}
+		})
+		time.Sleep(30 * time.Second)
+		if s, _ := c.WaitLeader().Engine.Tier().State(); s.RecalledIndex == 0 || s.Owner != "" || len(b.content()) > 0 {
+			t.Fatalf("got %+v and %d objects", s, len(b.content()))
+		}
+		if err := c.CompareDatabases(); err != nil {
+			t.Fatal(err)
+		}
+		report(t, 1, h, Check(h))
+	})
+}
+
+func TestARecallWaitsForTheRepairOfAnObject(t *testing.T) {
+	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+		n, name := c.WaitLeader(), b.find(archivedText)
+		last, _, _ := n.Engine.Tier().LastExtent(stream.Offset{Incarnation: math.MaxUint64})
+		intact := b.content()[name]
+		b.set(name, bytes.Replace(intact, []byte("history"), []byte("History"), 1))
+		setTierMode(t, c, stream.TierOff)
+		time.Sleep(10 * time.Second)
+		if s, _ := n.Tier.Status(t.Context()); s.Problem == nil || localBytes(n) != len("password") {
+			t.Fatalf("got %+v", s)
+		}
+		b.set(name, intact)
+		time.Sleep(10 * time.Second)
+		b.down.Store(true)
+		wantRead(t, n, "")
+		// A read can have found the extent before the recall.
+		if got, err := n.Tier.Load(t.Context(), last.Span); err != nil || string(got) != archivedText {
+			t.Fatalf("got %q, %v", got, err)
+		}
+	})
+}
