@@ -61,10 +61,17 @@ func (d Directory) ReadAt(_ context.Context, name string, into []byte, offset in
 }
 
 func (d Directory) Delete(_ context.Context, name string) error {
-	if err := os.Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return nil
+	// A receipt of the tier must not return after a power failure.
+	dir, err := vfs.Default.OpenDir(filepath.Dir(d.path(name)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
 }
 
 // Walk also visits the temporary files of an interrupted Put. Their names begin with the name of the

@@ -60,7 +60,7 @@ func OpenBucket(location string, cfg Config) (Bucket, error) {
 		if u.Host != "" || u.Path == "" {
 			return nil, errors.New("the URL has no absolute path; use file:///PATH")
 		}
-		return Directory(u.Path), nil
+		return newMount(u.Path), nil
 	}
 	if u.Host == "" {
 		return nil, errors.New("the URL has no bucket name")
