@@ -1,7 +1,9 @@
 package tier
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +18,7 @@ type collector struct {
 	*replica
 	listedEpoch uint64 // of the last complete search for orphans; 0 requests a search
 	listedAt    time.Time
+	orphans     map[string]time.Time // when each one may be deleted
 }
 
 // listingIntervals is the number of upkeep intervals between two searches for orphans in one epoch. A
@@ -41,33 +44,66 @@ func (c *collector) step(ctx context.Context) (time.Duration, error) {
 	if s.Mode == stream.TierPaused || s.Mode == stream.TierResuming {
 		return pause, nil
 	}
-	if s.Mode == stream.TierOff && s.Objects == 0 {
-		return pause, c.dropClaim(ctx, s)
-	}
 	expired, err := c.expired(ctx)
+	ends := s.Mode == stream.TierOff && s.Objects == 0
+	lists := c.listedEpoch != s.Last.Epoch || time.Since(c.listedAt) >= listingIntervals*pause ||
+		slices.ContainsFunc(slices.Collect(maps.Values(c.orphans)), time.Now().After)
+	if err != nil || len(expired) == 0 && !ends && !lists && !c.hasConflict() {
+		return pause, err
+	}
+	receipts, err := c.checkReceipts(ctx, s)
 	if err != nil {
 		return pause, err
 	}
-	for objects := range slices.Chunk(expired, stream.ForgetObjectsMax) {
-		if err := c.forget(ctx, s, objects); err != nil {
-			c.listedEpoch = 0
-			return pause, err
+	if ends {
+		return pause, c.dropClaim(ctx, s)
+	}
+	if lists {
+		if err = errors.Join(c.deleteOrphans(ctx, s), c.completeReceipts(ctx, s.Owner, receipts)); err == nil {
+			c.listedEpoch, c.listedAt = s.Last.Epoch, time.Now()
 		}
 	}
-	if c.listedEpoch == s.Last.Epoch && time.Since(c.listedAt) < listingIntervals*pause {
-		return pause, nil
-	}
-	if err = c.eachOrphan(ctx, s, func(name string) error { return c.store.Delete(ctx, name) }); err == nil {
-		c.listedEpoch, c.listedAt = s.Last.Epoch, time.Now()
+	for objects := range slices.Chunk(expired, stream.ForgetObjectsMax) {
+		if failure := c.forget(ctx, s, objects); failure != nil {
+			c.listedEpoch, err = 0, cmp.Or(err, failure)
+		}
 	}
 	return pause, err
 }
 
-// forget removes objects from the table, and then from the store.
-func (c *collector) forget(ctx context.Context, s stream.TierState, objects []stream.Object) error {
+// deleteOrphans deletes the orphans that it has found at least Config.DeleteAfter ago. A copy of this
+// cluster has this time to write a receipt. A failed deletion does not prevent the others.
+func (c *collector) deleteOrphans(ctx context.Context, s stream.TierState) (failure error) {
+	remaining, now := map[string]time.Time{}, time.Now()
+	err := c.eachOrphan(ctx, s, func(name string) error {
+		due := cmp.Or(c.orphans[name], time.Now().Add(c.cfg.DeleteAfter))
+		if now.Before(due) && !strings.HasPrefix(name, MarkerName(s.Owner, "")) {
+			remaining[name] = due
+		} else if err := c.store.Delete(ctx, name); err != nil {
+			remaining[name], failure = due, cmp.Or(failure, err)
+		}
+		return nil
+	})
+	if err != nil {
+		maps.Copy(remaining, c.orphans)
+	}
+	c.orphans = remaining
+	return errors.Join(err, failure)
+}
+
+// forget deletes the receipts of objects, removes the objects from the table, and deletes them. A failed
+// deletion does not prevent the others.
+func (c *collector) forget(ctx context.Context, s stream.TierState, objects []stream.Object) (failure error) {
 	var cmd stream.ForgetObjects
 	for _, o := range objects {
-		cmd.IDs = append(cmd.IDs, o.ID)
+		err := c.store.Delete(ctx, ReceiptName(s.Owner, o.ID))
+		if failure = cmp.Or(failure, err); err == nil {
+			cmd.IDs = append(cmd.IDs, o.ID)
+		}
+	}
+	// A deletion also succeeds in a folder that is not mounted.
+	if err := c.checkMarker(ctx, s); err != nil || len(cmd.IDs) == 0 {
+		return cmp.Or(err, failure)
 	}
 	if _, err := c.submit(ctx, cmd); err != nil {
 		return err
@@ -78,11 +114,9 @@ func (c *collector) forget(ctx context.Context, s stream.TierState, objects []st
 		if err == nil && orphan {
 			err = c.store.Delete(ctx, name)
 		}
-		if err != nil {
-			return err
-		}
+		failure = cmp.Or(failure, err)
 	}
-	return nil
+	return failure
 }
 
 // expired returns the released objects that no member and no backup can need.
@@ -118,8 +152,10 @@ func (r *replica) isOrphan(s stream.TierState, name string) (bool, error) {
 		// A token begins with its epoch. The marker of a later claim has a later epoch.
 		return token != s.Token && token < fmt.Sprintf("%016x", s.Last.Epoch), nil
 	}
-	var id stream.ObjectID
-	_, _ = fmt.Sscanf(strings.TrimPrefix(name, s.Owner), "/objects/%16x-%16x", &id.Epoch, &id.Sequence) // checked next
+	id := parseID(name)
+	if strings.HasPrefix(name, ReceiptName(s.Owner, id)+".part") {
+		return true, nil
+	}
 	suffix, ok := strings.CutPrefix(name, ObjectName(s.Owner, id))
 	isTemporary := strings.HasPrefix(suffix, ".part") // of an interrupted upload to a folder
 	if !ok || suffix != "" && !isTemporary {

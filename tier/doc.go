@@ -2,7 +2,8 @@
 // objects (ADR 77).
 //
 //	every node   marker.go checks the store; reader.go and cache.go load archived data
-//	the leader   scan.go selects data; upload.go writes objects; collect.go deletes them
+//	the leader   scan.go selects data; upload.go writes objects; rewrite.go replaces them;
+//	             collect.go deletes them; receipt.go detects copies of the cluster
 //	operators    inspect.go; recall.go turns the tier off; copy.go fills another store
 //
 // The package changes the database only with commands. It does not depend on Raft, HTTP or a specific

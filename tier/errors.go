@@ -11,8 +11,9 @@ var ErrDamaged = errors.New("an object of the tier is damaged or missing")
 var ErrNotConfigured = errors.New("this node has no tier.url")
 
 var (
-	errBusy  = errors.New("too many reads wait for the object store")
-	errMoved = errors.New("the archived data was removed during the read")
+	errDamagedData = errors.New("wrong checksums")
+	errBusy        = errors.New("too many reads wait for the object store")
+	errMoved       = errors.New("the archived data was removed during the read")
 )
 
 // readError is the error of Tier.Load.

@@ -111,6 +111,9 @@ func (t *Tier) Garbage(ctx context.Context) (g Garbage, err error) {
 }
 
 func (t *Tier) problem() (err error) {
+	if conflict := t.conflict.Load(); conflict != nil && *conflict != nil {
+		return *conflict
+	}
 	for _, problem := range []*error{t.markerProblem.Load(), t.uploadProblem.Load()} {
 		if problem != nil {
 			err = errors.Join(err, *problem)

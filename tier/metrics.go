@@ -38,9 +38,9 @@ func newMetrics(r prometheus.Registerer, engine *storage.Engine) *metrics {
 		damaged: prometheus.NewCounter(prometheus.CounterOpts{Name: "mainstem_tier_damaged_total",
 			Help: "Number of reads that found a damaged or missing object."}),
 		cacheHits: prometheus.NewCounter(prometheus.CounterOpts{Name: "mainstem_tier_cache_hits_total",
-			Help: "Number of extents that were read from the disk cache."}),
+			Help: "Number of extents that were read from the cache in memory or on disk."}),
 		ready: prometheus.NewGauge(prometheus.GaugeOpts{Name: "mainstem_tier_ready",
-			Help: "1 if the last check of this node has found the marker of the cluster in the object store."}),
+			Help: "1 if the last check of this node has found the marker, and no copy of the cluster, in the store."}),
 		cacheBytes: prometheus.NewGauge(prometheus.GaugeOpts{Name: "mainstem_tier_cache_bytes",
 			Help: "Size of the disk cache for archived data."}),
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,7 +16,8 @@ import (
 
 // Limits of reads.
 const (
-	loadBytesMax     = 256 << 20 // of the extents of all running loads; further loads wait
+	loadBytesMax     = 256 << 20 // of the extents of running loads; further loads wait
+	cachedBytesMax   = 64 << 20  // the same for loads that need no request, and for reads of cache files
 	loadsMax         = 1024      // that run or wait; further loads fail
 	loadExtentsMax   = 32        // of one load; a span with more extents is returned in part
 	readAheadExtents = 4
@@ -27,11 +29,15 @@ const (
 // reader loads archived data. All loads of an extent share one fetch, which continues if they end.
 type reader struct {
 	*replica
-	cache      *cache
-	loads      atomic.Int64
-	loadBytes  *semaphore.Weighted
-	fetchBytes *semaphore.Weighted
-	running    sync.WaitGroup
+	cache       *cache
+	loads       atomic.Int64
+	cachedLoads atomic.Int64
+	loadBytes   *semaphore.Weighted
+	fetchBytes  *semaphore.Weighted
+	cachedBytes *semaphore.Weighted
+	fileBytes   *semaphore.Weighted
+	memory      *memoryCache
+	running     sync.WaitGroup
 
 	mu       sync.Mutex // guards the following fields
 	fetches  map[stream.Span]*fetch
@@ -49,14 +55,12 @@ type fetch struct {
 
 func newReader(r *replica, c *cache) *reader {
 	return &reader{replica: r, cache: c, fetches: map[stream.Span]*fetch{},
+		memory:      newMemoryCache(min(memoryBytesMax, r.cfg.CacheBytes)),
+		cachedBytes: semaphore.NewWeighted(cachedBytesMax), fileBytes: semaphore.NewWeighted(cachedBytesMax),
 		loadBytes: semaphore.NewWeighted(loadBytesMax), fetchBytes: semaphore.NewWeighted(fetchBytesMax)}
 }
 
 func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
-	defer r.loads.Add(-1)
-	if r.loads.Add(1) > loadsMax {
-		return nil, errBusy
-	}
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
 	needed, ahead, err := r.locate(s)
@@ -64,10 +68,18 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 		return nil, err
 	}
 	weight := int64(min(needed[len(needed)-1].To-needed[0].From, loadBytesMax))
-	if err := r.loadBytes.Acquire(ctx, weight); err != nil {
+	loads, budget := &r.loads, r.loadBytes
+	if !slices.ContainsFunc(needed, r.needsRequest) { // Loads that wait for the store must not delay this one.
+		loads, budget, weight = &r.cachedLoads, r.cachedBytes, min(weight, cachedBytesMax)
+	}
+	defer loads.Add(-1)
+	if loads.Add(1) > loadsMax {
+		return nil, errBusy
+	}
+	if err := budget.Acquire(ctx, weight); err != nil {
 		return nil, err
 	}
-	defer r.loadBytes.Release(weight)
+	defer budget.Release(weight)
 	fetches := make([]*fetch, len(needed))
 	for i, e := range needed {
 		if fetches[i] = r.start(e); fetches[i] == nil {
@@ -93,6 +105,10 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 		pieces[i] = f.data[max(s.From, e.From)-e.From : min(s.To, e.To)-e.From]
 	}
 	return bytes.Join(pieces, nil), nil
+}
+
+func (r *reader) needsRequest(e stream.Extent) bool {
+	return !r.cache.has(e.Span) && r.memory.get(e.Span) == nil
 }
 
 // locate returns adjacent extents that contain the start of a span, and some that follow them.
@@ -128,7 +144,9 @@ func (r *reader) start(e stream.Extent) *fetch {
 	r.fetches[e.Span] = f
 	r.running.Go(func() {
 		defer cancel()
-		f.data, f.err = r.read(ctx, e)
+		if f.data, f.err = r.read(ctx, e); f.err == nil {
+			r.memory.add(e.Span, f.data)
+		}
 		r.finish(e, f)
 	})
 	return f
@@ -146,13 +164,22 @@ func (r *reader) finish(e stream.Extent, f *fetch) {
 }
 
 func (r *reader) read(ctx context.Context, e stream.Extent) ([]byte, error) {
-	if r.cache.has(e.Span) {
-		if data := r.cache.read(e); data != nil {
-			return data, nil
-		}
+	if data := r.memory.get(e.Span); data != nil {
+		r.metrics.cacheHits.Inc()
+		return data, nil
 	}
 	queued, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
 	defer cancel()
+	if r.cache.has(e.Span) {
+		weight := int64(min(max(e.Len(), extentBytes), cachedBytesMax))
+		if r.fileBytes.Acquire(queued, weight) != nil {
+			return nil, errBusy
+		}
+		data := r.cache.read(e)
+		if r.fileBytes.Release(weight); data != nil {
+			return data, nil
+		}
+	}
 	weight := int64(min(max(e.Len(), extentBytes), fetchBytesMax))
 	if r.fetchBytes.Acquire(queued, weight) != nil {
 		return nil, errBusy

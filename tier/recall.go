@@ -52,7 +52,12 @@ func (r *replica) recallExtent(ctx context.Context, e stream.Extent) error {
 
 // dropClaim removes the orphans, the claim and the marker.
 func (r *replica) dropClaim(ctx context.Context, s stream.TierState) error {
-	if err := r.eachOrphan(ctx, s, func(name string) error { return r.store.Delete(ctx, name) }); err != nil {
+	var failure error
+	err := r.eachOrphan(ctx, s, func(name string) error {
+		failure = cmp.Or(failure, r.store.Delete(ctx, name))
+		return nil
+	})
+	if err = errors.Join(err, failure); err != nil {
 		return err
 	}
 	if _, err := r.submit(ctx, stream.DropClaim{Token: s.Token}); err != nil {

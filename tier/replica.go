@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"mainstem/storage"
@@ -21,6 +22,8 @@ type replica struct {
 	store   Store
 	cluster Cluster
 	metrics *metrics
+
+	conflict atomic.Pointer[error] // result of the last check of the receipts by this leader
 }
 
 // submit proposes a command. A rejection is an error.
@@ -85,7 +88,8 @@ func (r *replica) eachObject(ctx context.Context, visit func(stream.Object) erro
 	return context.Cause(ctx)
 }
 
-// usedParts downloads an object and returns the verified parts that streams still use.
+// usedParts downloads an object and returns the verified parts that streams still use. With
+// errDamagedData, it returns the intact ones.
 func (r *replica) usedParts(ctx context.Context, o stream.Object) (used []Part, err error) {
 	defer func() { err = r.countDamage(err) }()
 	name := ObjectName(o.Owner, o.ID)
@@ -109,7 +113,7 @@ func (r *replica) usedParts(ctx context.Context, o stream.Object) (used []Part, 
 	}
 	// The object can have lost extents in the meantime, but it never gains any.
 	if o, _, err = r.tables.Object(o.ID); err == nil && size < o.UsedBytes {
-		return nil, fmt.Errorf("%w: %d bytes of %s have wrong checksums", ErrDamaged, o.UsedBytes-size, name)
+		return used, fmt.Errorf("%w: %d bytes of %s have %w", ErrDamaged, o.UsedBytes-size, name, errDamagedData)
 	}
 	return used, err
 }

@@ -20,6 +20,8 @@ type scanner struct {
 	cutoff  stream.Time // the pass takes the records up to this time
 	oldest  stream.Time // of the records that the pass has left; 0 before its start
 	visited int         // streams since the last complete object
+
+	compacted, counted uint64 // bytes of compacted streams in the previous pass, and in this one
 }
 
 // selection is the content of one object.
@@ -49,7 +51,7 @@ func (s *scanner) next(ctx context.Context, r *replica) (parts []Part, pause tim
 	}
 	if !selected.isFull() {
 		pause = pollInterval + time.Duration(s.visited)*pausePerStream
-		*s = scanner{cutoff: (s.oldest + r.now() + 1) / 2}
+		*s = scanner{cutoff: (s.oldest + r.now() + 1) / 2, compacted: s.counted}
 	}
 	s.visited = 0
 	return selected.parts, pause, nil
@@ -58,6 +60,7 @@ func (s *scanner) next(ctx context.Context, r *replica) (parts []Part, pause tim
 // take selects the oldest local records of a stream.
 func (s *scanner) take(tables storage.Tier, to *selection, name stream.Name, state *stream.State) error {
 	if state.IsCompacted() || state.StoredBytes() == 0 {
+		s.counted += state.StoredBytes()
 		return nil
 	}
 	from, err := tables.ArchivedEnd(state.Incarnation)

@@ -76,6 +76,7 @@ func (t *Tier) Run(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	t.repeat(ctx, "the cache of the tier was not cleaned", func(context.Context) (time.Duration, error) {
+		t.reader.memory.clear()
 		return t.cfg.upkeepInterval(), t.reader.cache.sweep(t.tables)
 	})
 	tasks.Wait()
@@ -83,20 +84,27 @@ func (t *Tier) Run(ctx context.Context) {
 
 // Lead uploads and deletes objects until ctx ends. The leader runs it.
 func (t *Tier) Lead(ctx context.Context) {
-	if t.store == nil {
+	if s, err := t.tables.State(); t.store == nil && err == nil && s.Owner == "" {
 		return
 	}
+	defer t.conflict.Store(nil)
 	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	tasks.Go(func() { t.repeat(ctx, "freed extents of the tier were not removed", t.reclaim) })
+	if t.store == nil {
+		t.repeat(ctx, "the leader neither archives data nor deletes objects; set tier.url and restart this node",
+			func(context.Context) (time.Duration, error) { return time.Minute, ErrNotConfigured })
+		return
+	}
 	tasks.Go(func() { t.repeat(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).step) })
 	u := &uploader{replica: t.replica}
 	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
 		pause, err := u.step(ctx)
-		t.uploadProblem.Store(&err)
+		problem := errors.Join(err, u.rewrites.problem)
+		t.uploadProblem.Store(&problem)
 		return pause, err
 	})
 	t.uploadProblem.Store(nil)
-	tasks.Wait()
 }
 
 // Submit checks and proposes an operation, such as stream.HoldObjects. A rejection is an error.
@@ -126,6 +134,10 @@ func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
 		t.metrics.ready.Set(0)
 		return 0, err
 	}
-	t.metrics.ready.Set(1)
+	if t.hasConflict() {
+		t.metrics.ready.Set(0)
+	} else {
+		t.metrics.ready.Set(1)
+	}
 	return t.cfg.upkeepInterval(), nil
 }

@@ -4,23 +4,22 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"mainstem/stream"
 )
-
-// unusedAgeMax is the time after which an object is rewritten although most of it is in use.
-const unusedAgeMax = 7 * 24 * time.Hour
 
 // uploader writes objects, one at a time, while its node is the leader.
 type uploader struct {
 	*replica
 	last     stream.ObjectID // of the last upload; zero if the next one needs a new epoch
 	scanner  scanner
-	scanAt   time.Time         // the scanner pauses until this time
-	rewrites []stream.ObjectID // that are due
-	searchAt time.Time         // of the next search for rewrites
+	scanAt   time.Time // the scanner pauses until this time
+	rewrites rewrites
+	checked  bool // the receipts were checked in this term
 }
 
 // step writes at most one new object and rewrites at most one.
@@ -41,23 +40,54 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 		return pollInterval, nil
 	case u.last.Epoch == 0:
 		out, err := u.submit(ctx, stream.BeginUploads{LocalBytes: u.cfg.LocalBytes})
-		u.last.Epoch = out.Session
+		// A copy of this cluster gets the same epoch, and must not use the same names.
+		u.last = stream.ObjectID{Epoch: out.Session, Sequence: rand.Uint64N(1 << 52)}
 		return pollInterval, err
 	}
-	if nodes, err := u.unconfirmed(s); err != nil || len(nodes) > 0 {
-		return 0, cmp.Or(err, fmt.Errorf("the members %v have not found the marker in the object store; "+
-			"set tier.url to the same bucket or shared folder on all nodes", nodes))
-	}
-	archives := u.localBytes(s) > u.cfg.LocalBytes && !time.Now().Before(u.scanAt)
-	if archives {
-		if err := u.archive(ctx, s); err != nil {
+	if !u.checked || u.hasConflict() {
+		if _, err := u.checkReceipts(ctx, s); errors.Is(err, errCopied) {
+			return u.cfg.upkeepInterval(), err
+		} else if err != nil {
 			return 0, err
 		}
+		u.checked = true
 	}
-	if err := u.rewrite(ctx, s); err != nil || archives || len(u.rewrites) > 0 {
-		return 0, err
+	return u.write(ctx, s)
+}
+
+// write rewrites first, so that a failure to archive does not prevent an erase.
+func (u *uploader) write(ctx context.Context, s stream.TierState) (pause time.Duration, err error) {
+	nodes, err := u.unconfirmed(s)
+	if err == nil && 2*len(nodes) < len(u.cluster.Membership().Applied) {
+		err = u.rewriteNext(ctx, s, len(nodes) > 0)
+	}
+	switch {
+	case err != nil || len(nodes) > 0:
+		return 0, cmp.Or(err, fmt.Errorf("the members %v have not found the marker in the object store; "+
+			"set tier.url to the same bucket or shared folder on all nodes", nodes))
+	case u.last.Epoch == 0: // The upload of the rewrite has failed.
+		return 0, nil
+	case u.prepareScan(u.localBytes(s)):
+		return 0, u.archive(ctx, s)
+	case u.rewrites.isReady():
+		return 0, nil
 	}
 	return pollInterval, nil
+}
+
+// prepareScan reports whether the scanner must continue. Compacted streams stay local. The other streams
+// keep at least half of the limit, because each append would otherwise become a tiny object.
+func (u *uploader) prepareScan(localBytes uint64) bool {
+	switch {
+	case localBytes <= u.cfg.LocalBytes || time.Now().Before(u.scanAt):
+		return false
+	case localBytes > u.scanner.compacted+u.cfg.LocalBytes/2:
+		return true
+	case time.Since(u.scanAt) < u.cfg.upkeepInterval():
+		return false
+	}
+	u.scanner = scanner{} // A first pass measures the compacted streams again and selects nothing.
+	return true
 }
 
 func (u *uploader) archive(ctx context.Context, s stream.TierState) error {
@@ -70,45 +100,6 @@ func (u *uploader) archive(ctx context.Context, s stream.TierState) error {
 		u.scanner, u.scanAt = advanced, time.Now().Add(pause)
 	}
 	return err
-}
-
-// rewrite copies the used extents of the next object that is due to a new object.
-func (u *uploader) rewrite(ctx context.Context, s stream.TierState) error {
-	if len(u.rewrites) == 0 {
-		return u.searchRewrites(ctx, s)
-	}
-	o, ok, err := u.tables.Object(u.rewrites[0])
-	u.rewrites = u.rewrites[1:]
-	if err != nil || !ok || o.IsReleased() {
-		return err
-	}
-	parts, err := u.usedParts(ctx, o)
-	if err != nil {
-		return err
-	}
-	return u.upload(ctx, s, parts, o.ID)
-}
-
-func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState) error {
-	if time.Now().Before(u.searchAt) {
-		return nil
-	}
-	u.searchAt = time.Now().Add(u.cfg.upkeepInterval())
-	return u.eachObject(ctx, func(o stream.Object) error {
-		if u.needsRewrite(o, s.Owner) {
-			u.rewrites = append(u.rewrites, o.ID)
-		}
-		return nil
-	})
-}
-
-func (r *replica) needsRewrite(o stream.Object, clusterID string) bool {
-	delay := unusedAgeMax
-	if o.UsedBytes <= o.DataBytes/2 {
-		delay = min(delay, r.cfg.DeleteAfter)
-	}
-	isDue := o.UsedBytes < o.DataBytes && o.ShrunkAt.Add(delay) <= r.now()
-	return !o.IsReleased() && (isDue || o.HasErased || o.Owner != clusterID)
 }
 
 // upload writes, verifies and records an object. After an error, the next step begins an epoch. The
@@ -139,6 +130,9 @@ func (u *uploader) upload(ctx context.Context, s stream.TierState, parts []Part,
 	}
 	if _, err := u.submit(ctx, cmd); err != nil {
 		return err
+	}
+	if err := u.putReceipt(ctx, s.Owner, id); err != nil {
+		return err // The collector writes the receipt in the next epoch.
 	}
 	u.last = id
 	return nil

@@ -122,12 +122,17 @@ func (b *bucketClient) dies(step string) bool {
 	return trapped
 }
 
+func isReceipt(name string) bool { return strings.Contains(name, "/receipts/") }
+
 func (b *bucketClient) Put(ctx context.Context, name string, content []byte) error {
 	received, err := b.transfer(ctx, content)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded): // Only the response is lost.
 		b.set(name, content)
 		return err
+	case err == nil && isReceipt(name): // The traps are for objects.
+		b.set(name, received)
+		return nil
 	case err != nil || b.dies("before put"):
 		return errBucket
 	case b.dies("during put"):
@@ -158,7 +163,7 @@ func (b *bucketClient) ReadAt(ctx context.Context, name string, into []byte, off
 }
 
 func (b *bucketClient) Delete(ctx context.Context, name string) error {
-	if _, err := b.transfer(ctx, nil); err != nil || b.dies("before delete") {
+	if _, err := b.transfer(ctx, nil); err != nil || !isReceipt(name) && b.dies("before delete") {
 		return errBucket
 	}
 	b.set(name, nil)
@@ -232,6 +237,7 @@ func (b *bucket) check(n *Node) error {
 	delete(unused, tier.MarkerName(s.State.Owner, s.State.Token))
 	err := n.Tier.Verify(context.Background(), func(o stream.Object, problem error) {
 		delete(unused, tier.ObjectName(o.Owner, o.ID))
+		delete(unused, tier.ReceiptName(o.Owner, o.ID))
 		problems = errors.Join(problems, problem)
 	})
 	if len(unused) > 0 || s.Released > 0 || localBytes(n) > tierLocalBytes {

@@ -142,7 +142,8 @@ func TestOnlyFencedObjectsOfThisClusterAreOrphans(t *testing.T) {
 	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
 		n := c.WaitLeader()
 		s, _ := n.Engine.Tier().State()
-		old, running := stream.ObjectID{Epoch: 1, Sequence: 9}, stream.ObjectID{Epoch: s.Last.Epoch, Sequence: 9}
+		old, running := stream.ObjectID{Epoch: 1, Sequence: 9}, s.Last
+		running.Sequence++
 		orphan := tier.ObjectName(s.Owner, old)
 		for _, name := range []string{
 			orphan, orphan + ".copy", tier.ObjectName(s.Owner, running),

@@ -1,0 +1,142 @@
+package tier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"mainstem/stream"
+)
+
+// An object that is mostly in use is rewritten after unusedAgeFactor times Config.DeleteAfter, and at
+// the latest after unusedAgeMax.
+const (
+	unusedAgeFactor = 7 * 24
+	unusedAgeMax    = unusedAgeFactor * time.Hour
+)
+
+// rewrites is the queue of the objects that are due.
+type rewrites struct {
+	due                         []stream.ObjectID
+	searchAt, retryAt, warnedAt time.Time
+	failed                      stream.ObjectID
+	problem                     error // of the object failed, while it is due
+}
+
+func (q *rewrites) isReady() bool { return len(q.due) > 0 && !time.Now().Before(q.retryAt) }
+
+// rewriteNext rewrites at most one object. A failure delays only other rewrites.
+func (u *uploader) rewriteNext(ctx context.Context, s stream.TierState, onlyErased bool) error {
+	q := &u.rewrites
+	if !q.isReady() {
+		return u.searchRewrites(ctx, s, onlyErased)
+	}
+	id := q.due[0]
+	q.due = q.due[1:]
+	if err := u.rewrite(ctx, s, id); err != nil {
+		q.failed, q.problem = id, fmt.Errorf("rewrite an object: %w", err)
+		q.retryAt = time.Now().Add(retryPause)
+		if ctx.Err() == nil && time.Since(q.warnedAt) >= time.Minute {
+			q.warnedAt = time.Now()
+			u.cfg.Log.Warn("an object was not rewritten and can still contain deleted or erased data", "err", err)
+		}
+	} else if id == q.failed {
+		q.problem = nil
+	}
+	return nil
+}
+
+func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState, onlyErased bool) error {
+	q := &u.rewrites
+	if len(q.due) > 0 || time.Now().Before(q.searchAt) {
+		return nil
+	}
+	q.searchAt = time.Now().Add(u.cfg.upkeepInterval())
+	err := u.eachObject(ctx, func(o stream.Object) error {
+		if u.needsRewrite(o, s.Owner) && (o.HasErased || !onlyErased) {
+			q.due = append(q.due, o.ID)
+		}
+		return nil
+	})
+	if !slices.Contains(q.due, q.failed) {
+		q.problem = nil
+	}
+	return err
+}
+
+func (r *replica) needsRewrite(o stream.Object, clusterID string) bool {
+	delay := min(unusedAgeMax, r.cfg.DeleteAfter)
+	if o.UsedBytes > o.DataBytes/2 {
+		delay = min(unusedAgeMax, delay*unusedAgeFactor)
+	}
+	isDue := o.UsedBytes < o.DataBytes && o.ShrunkAt.Add(delay) <= r.now()
+	return !o.IsReleased() && (isDue || o.HasErased || o.Owner != clusterID)
+}
+
+// rewrite moves the intact extents of an object to a new object. A damaged extent stays, because the
+// operator can still repair it.
+func (u *uploader) rewrite(ctx context.Context, s stream.TierState, id stream.ObjectID) error {
+	o, ok, err := u.tables.Object(id)
+	if err != nil || !ok || o.IsReleased() {
+		return err
+	}
+	parts, err := u.usedParts(ctx, o)
+	if errors.Is(err, ErrDamaged) && !errors.Is(err, errDamagedData) {
+		parts, err = u.rebuildParts(ctx, o)
+	}
+	return errors.Join(err, u.upload(ctx, s, parts, o.ID))
+}
+
+// rebuildParts returns the intact parts of an object without its index, also together with an error.
+func (r *replica) rebuildParts(ctx context.Context, o stream.Object) (intact []Part, damage error) {
+	// A missing object is not worth the search.
+	if _, err := readRange(ctx, r.store, ObjectName(o.Owner, o.ID), 0, 1); err != nil {
+		return nil, err
+	}
+	parts, extents, err := r.findExtents(ctx, o.ID)
+	if err != nil {
+		return nil, err
+	}
+	for i, p := range parts {
+		if p.Data, err = ReadExtent(ctx, r.store, o.Owner, extents[i]); errors.Is(err, ErrDamaged) {
+			damage = err
+			continue
+		}
+		err = cmp.Or(err, r.tables.Records(p.Span, func(record stream.Record) bool {
+			p.Records = append(p.Records, record.Archived())
+			return true
+		}))
+		if err != nil {
+			return nil, err
+		}
+		intact = append(intact, p)
+	}
+	return intact, damage
+}
+
+// findExtents searches all streams for the extents of an object. The parts have no records and no data.
+func (r *replica) findExtents(
+	ctx context.Context, id stream.ObjectID,
+) (parts []Part, extents []stream.Extent, err error) {
+	after := ""
+	for visited := pageLen; visited == pageLen && err == nil; {
+		visited = 0
+		listErr := r.engine.EachStream("", after, func(name stream.Name, s *stream.State) bool {
+			err = r.tables.Extents(s.Incarnation, 0, func(e stream.Extent) bool {
+				if e.Object == id {
+					extents = append(extents, e)
+					parts = append(parts, Part{Name: name, ContentType: s.ContentType, Inherited: s.Inherited,
+						Span: e.Span, Checksum: e.Checksum})
+				}
+				return ctx.Err() == nil
+			})
+			after, visited = string(name), visited+1
+			return err == nil && visited < pageLen
+		})
+		err = cmp.Or(err, listErr, ctx.Err())
+	}
+	return parts, extents, err
+}
