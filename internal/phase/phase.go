@@ -41,11 +41,10 @@ func (p Phase) In(err error) error {
 }
 
 // Report prints an error for users. Each of several joined errors gets its own line, which begins with its
-// phase.
+// phase. An error that adds text to joined errors stays on one line.
 func Report(w io.Writer, err error) {
-	var joined interface{ Unwrap() []error }
-	if _, hasPhase := err.(*phaseError); !hasPhase && errors.As(err, &joined) {
-		for _, e := range joined.Unwrap() {
+	if parts := split(err); len(parts) > 0 {
+		for _, e := range parts {
 			Report(w, e)
 		}
 		return
@@ -55,4 +54,13 @@ func Report(w io.Writer, err error) {
 		line = "mainstem: " + line
 	}
 	fmt.Fprintln(w, line)
+}
+
+// split returns the joined errors in err, or nil if err has additional text.
+func split(err error) []error {
+	var joined interface{ Unwrap() []error }
+	if errors.As(err, &joined) && fmt.Sprint(errors.Join(joined.Unwrap()...)) == err.Error() {
+		return joined.Unwrap()
+	}
+	return nil
 }
