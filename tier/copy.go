@@ -27,7 +27,8 @@ var (
 )
 
 // Copy copies the objects of all clusters, and then their markers. It skips objects that are intact in
-// the target, and reads each copy back. It returns the number of copies.
+// the target, and reads each copy back. It returns the number of copies. A damaged source object is not
+// copied. It causes an error after all other objects.
 func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 	owners, err := from.List(ctx)
 	if err != nil {
@@ -50,8 +51,12 @@ func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 	if len(objects)+len(markers) == 0 {
 		return 0, errors.New("the source has no objects of a tier; use the tier.url of the cluster")
 	}
+	var damage []error
 	for _, name := range slices.Concat(objects, markers) {
 		done, err := copyObject(ctx, from, to, name)
+		if errors.Is(err, ErrDamaged) {
+			damage, err = append(damage, err), nil
+		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return copied, fmt.Errorf("copy %s: %w", name, err)
 		}
@@ -59,7 +64,11 @@ func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 			copied++
 		}
 	}
-	return copied, nil
+	if len(damage) > 0 {
+		damage = append(damage, errors.New("the target has all other objects; repair the source as in "+
+			"docs/runbooks/TierDamaged.md, and copy again"))
+	}
+	return copied, errors.Join(damage...)
 }
 
 func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool, err error) {
@@ -74,6 +83,9 @@ func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool,
 	}
 	if err != nil {
 		return false, err
+	}
+	if string(content) != name && !isIntact(content) {
+		return false, fmt.Errorf("%w in the source: %s was not copied", ErrDamaged, name)
 	}
 	if err := to.Put(ctx, name, content); err != nil {
 		return false, err
