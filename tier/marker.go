@@ -18,6 +18,8 @@ func (r *replica) claim(ctx context.Context, s stream.TierState, clusterID strin
 		if err := r.checkMarker(ctx, s); err != nil {
 			return err
 		}
+	} else if err := r.checkInherited(ctx); err != nil {
+		return err
 	}
 	// This command fails during an upgrade. Each attempt would otherwise leave a marker.
 	epoch, err := r.submit(ctx, stream.BeginUploads{LocalBytes: r.cfg.LocalBytes})
@@ -33,6 +35,30 @@ func (r *replica) claim(ctx context.Context, s stream.TierState, clusterID strin
 		return err
 	}
 	_, err = r.submit(ctx, stream.ClaimStore{Owner: clusterID, Token: token})
+	return err
+}
+
+// checkInherited returns an error unless the store has a used object of the previous cluster, if any
+// exists. That cluster can have replaced its marker. The choice is random, so that a lost object does
+// not fail every attempt.
+func (r *replica) checkInherited(ctx context.Context) error {
+	name, used := "", 0
+	err := r.eachObject(ctx, func(o stream.Object) error {
+		if o.IsReleased() {
+			return nil
+		}
+		if used++; rand.IntN(used) == 0 {
+			name = ObjectName(o.Owner, o.ID)
+		}
+		return nil
+	})
+	if err != nil || used == 0 {
+		return err
+	}
+	if _, err = readRange(ctx, r.store, name, 0, 1); errors.Is(err, ErrDamaged) {
+		return fmt.Errorf("the object store lacks the object %s of the previous cluster; "+
+			"correct tier.url, or fill this store with `mainstem tier copy`", name)
+	}
 	return err
 }
 
