@@ -43,8 +43,8 @@ func (n *nodeClient) tierStatusCommand() *cobra.Command {
 func (n *nodeClient) tierVerifyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "verify", Short: "Check the checksums of all archived data", Args: noArgs,
-		Long: "Check the checksums of all archived data. The node downloads every object that streams use. " +
-			"The command fails if an object is damaged or missing, or if the check is incomplete.",
+		Long: "Check the checksums of all archived data. The node downloads every object that streams use or " +
+			"backups hold. The command fails if an object is damaged or missing, or if the check is incomplete.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return n.verifyTier(cmd.Context()) },
 	}
 }

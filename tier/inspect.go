@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"mainstem/stream"
@@ -65,18 +66,22 @@ func (t *Tier) Status(ctx context.Context) (s Status, err error) {
 	return s, err
 }
 
-// Verify downloads each object that streams use, and compares it with the database. It calls report
+// Verify downloads each object that streams use or backups hold, and checks it. It calls report
 // for each one. problem is nil, wraps ErrDamaged, or is an error of the store.
 func (t *Tier) Verify(ctx context.Context, report func(o stream.Object, problem error)) error {
 	if t.store == nil {
 		return ErrNotConfigured
 	}
+	holds, err := t.tables.Holds()
+	if err != nil {
+		return err
+	}
 	return t.eachObject(ctx, func(o stream.Object) error {
 		o, ok, err := t.tables.Object(o.ID) // The earlier downloads can have taken a long time.
-		if err != nil || !ok || o.IsReleased() {
+		if err != nil || !ok || o.IsReleased() && !slices.ContainsFunc(holds, o.IsHeldBy) {
 			return err
 		}
-		if _, problem := t.usedParts(ctx, o); ctx.Err() == nil {
+		if problem := t.verifyObject(ctx, o); ctx.Err() == nil {
 			report(o, problem)
 		}
 		return ctx.Err()
@@ -108,6 +113,25 @@ func (t *Tier) Garbage(ctx context.Context) (g Garbage, err error) {
 		return nil
 	}))
 	return g, err
+}
+
+// verifyObject compares a used object with the database. A released object has no extents there, so its
+// own index provides the checksums.
+func (t *Tier) verifyObject(ctx context.Context, o stream.Object) error {
+	if !o.IsReleased() {
+		_, err := t.usedParts(ctx, o)
+		return err
+	}
+	name := ObjectName(o.Owner, o.ID)
+	content, problem := readRange(ctx, t.store, name, 0, o.Bytes)
+	if problem == nil && !isIntact(content) {
+		problem = fmt.Errorf("%w: %s has %w", ErrDamaged, name, errDamagedData)
+	}
+	// The leader can have deleted the object during the download.
+	if _, ok, err := t.tables.Object(o.ID); err != nil || !ok || problem == nil {
+		return err
+	}
+	return t.countDamage(fmt.Errorf("%w; only backups need this object", problem))
 }
 
 func (t *Tier) problem() (err error) {
