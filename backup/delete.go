@@ -2,7 +2,9 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 )
 
 // Deleter removes objects from a Store. objectstore.Bucket implements it.
@@ -11,8 +13,8 @@ type Deleter interface {
 	Walk(ctx context.Context, dir string, visit func(name string) error) error
 }
 
-// CheckDelete returns an error if a backup does not exist or is the base of another one. The header is
-// the zero value for an incomplete or damaged backup.
+// CheckDelete returns an error if a backup does not exist or can be the base of another one. The header
+// is the zero value for a backup without a readable manifest.
 func CheckDelete(ctx context.Context, store Store, id string) (h Header, err error) {
 	backups, invalid, err := List(ctx, store)
 	if err != nil {
@@ -30,14 +32,43 @@ func CheckDelete(ctx context.Context, store Store, id string) (h Header, err err
 	if !found {
 		return h, fmt.Errorf("there is no backup %q at this location; `mainstem backup list` shows the IDs", id)
 	}
+	for other, reason := range invalid {
+		// A base never has a higher log index. Of two unreadable backups, one can always be deleted.
+		isLater := indexOf(other) > indexOf(id) || indexOf(other) == indexOf(id) && (invalid[id] == nil || other > id)
+		if isLater && (errors.Is(reason, errFormat) || errors.Is(reason, ErrDamaged)) {
+			return h, fmt.Errorf("backup %s can be based on %s, so delete it first; its manifest is not readable: %w",
+				other, id, reason)
+		}
+	}
 	return h, nil
 }
 
-// Delete removes a backup that CheckDelete has accepted. It begins with the manifest, so an interruption
-// leaves an incomplete backup.
-func Delete(ctx context.Context, store Deleter, id string) error {
-	if err := store.Delete(ctx, objectPath(id, manifestName)); err != nil {
-		return err
-	}
-	return store.Walk(ctx, id, func(name string) error { return store.Delete(ctx, name) })
+// DeleteManifest makes a backup that CheckDelete has accepted incomplete. Its hold may then be released.
+func DeleteManifest(ctx context.Context, store Deleter, id string) error {
+	return store.Delete(ctx, objectPath(id, manifestName))
+}
+
+// DeleteObjects follows DeleteManifest. It returns the number of other files below the ID, which it keeps.
+func DeleteObjects(ctx context.Context, store Deleter, id string) (kept int, err error) {
+	err = store.Walk(ctx, id, func(name string) error {
+		if IsObjectOf(id, name) {
+			return store.Delete(ctx, name)
+		}
+		kept++
+		return nil
+	})
+	return kept, err
+}
+
+// IsObjectOf reports whether Create writes a name for a backup. This includes temporary files.
+func IsObjectOf(id, name string) bool {
+	name, ok := strings.CutPrefix(name, objectPath(id, ""))
+	name, random, _ := strings.Cut(name, ".part")
+	return ok && strings.Trim(random, "0123456789") == "" && (name == manifestName || validObject.MatchString(name))
+}
+
+// indexOf returns the log index in a valid ID. It has a fixed width.
+func indexOf(id string) string {
+	_, index, _ := strings.Cut(id, "-")
+	return index
 }

@@ -2,6 +2,7 @@ package objectstore
 
 import (
 	"archive/tar"
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"time"
 
 	"mainstem/internal/atomicfile"
@@ -129,6 +131,40 @@ func (a *archive) Get(_ context.Context, name string) (io.ReadCloser, error) {
 }
 
 func (a *archive) List(context.Context) ([]string, error) { return a.ids, nil }
+
+// RemoveArchive removes a tar file if mayRemove accepts the names of all entries, and no data follows them.
+func RemoveArchive(ctx context.Context, name string, mayRemove func(entry string) bool) error {
+	if target, err := os.Readlink(name); err == nil {
+		return fmt.Errorf("%s is a link; name its target %s", name, target)
+	}
+	a, err := openArchive(name)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(a.checkContent(mayRemove), a.Close(true)); err != nil {
+		return fmt.Errorf("%s: %w; check the file and remove it yourself", name, err)
+	}
+	return Directory(filepath.Dir(name)).Delete(ctx, filepath.Base(name))
+}
+
+// checkContent continues to read where index has stopped. Programs pad an archive with zeros.
+func (a *archive) checkContent(accept func(entry string) bool) error {
+	for name := range a.objects {
+		if !accept(name) {
+			return fmt.Errorf("the file also contains %q", name)
+		}
+	}
+	for rest := bufio.NewReader(a.file); ; {
+		switch b, err := rest.ReadByte(); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case b != 0:
+			return errors.New("the file also contains data after the end of the archive")
+		}
+	}
+}
 
 func (a *archive) Close(bool) error {
 	err := a.file.Close()

@@ -3,6 +3,7 @@ package objectstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -41,7 +42,12 @@ func (d Directory) List(context.Context) (ids []string, err error) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		if e.IsDir() && !strings.HasPrefix(e.Name(), ".") {
+		isDir := e.IsDir()
+		if e.Type() == fs.ModeSymlink {
+			target, err := os.Stat(d.path(e.Name()))
+			isDir = err == nil && target.IsDir()
+		}
+		if isDir && !strings.HasPrefix(e.Name(), ".") {
 			ids = append(ids, e.Name())
 		}
 	}
@@ -86,6 +92,28 @@ func (d Directory) Walk(_ context.Context, dir string, visit func(name string) e
 		}
 		return visit(name)
 	})
+}
+
+// CheckLinks returns an error if List omits a symbolic link because its target is not available.
+func (d Directory) CheckLinks() error {
+	entries, err := os.ReadDir(string(d))
+	for _, e := range entries {
+		if e.Type() != fs.ModeSymlink {
+			continue
+		}
+		if _, err := os.Stat(d.path(e.Name())); err != nil {
+			return fmt.Errorf("follow a link: %w", err)
+		}
+	}
+	return err
+}
+
+// RemoveEmpty removes a subdirectory, or the link to it, if it is empty.
+func (d Directory) RemoveEmpty(dir string) error {
+	if entries, err := os.ReadDir(d.path(dir)); err != nil || len(entries) > 0 {
+		return err
+	}
+	return os.Remove(d.path(dir))
 }
 
 func (d Directory) Close(bool) error { return nil }
