@@ -36,9 +36,10 @@ func TestSummaryFollowsFailures(t *testing.T) {
 		leader, lost, at := c.WaitLeader(), c.Follower().ID, time.Now()
 		wantSummary(t, leader, cluster.SeverityOK, "accepts writes, and 1 of 3 nodes may fail")
 		c.Crash(lost)
+		crash := time.Since(at) // The network can deliver a last report until Crash returns.
 		time.Sleep(30 * time.Second)
 		s := wantSummary(t, leader, cluster.SeverityWarning, "no node may fail", lost+" is unreachable")
-		if delay := s.Since.Sub(at); delay < 0 || delay > 5*time.Second {
+		if delay := s.Since.Sub(at); delay < 0 || delay > crash+5*time.Second {
 			t.Fatalf("got a change %v after the failure, want the time of its detection", delay)
 		}
 		c.Crash(c.Follower().ID)
