@@ -306,8 +306,8 @@ func (b *backupCommands) verifyCommand() *cobra.Command {
 }
 
 func (b *backupCommands) printVerified(id string, v backup.Verified) error {
-	counts := fmt.Sprintf("%s in %d objects of %d backups, %d keys", formatBytes(v.Bytes), v.Objects, v.Backups,
-		v.Pairs)
+	counts := fmt.Sprintf("%s in %s of %s, %d keys", formatBytes(v.Bytes), withUnit(v.Objects, "object"),
+		withUnit(v.Backups, "backup"), v.Pairs)
 	if v.UncheckedBytes > 0 {
 		return b.printResult(v, "the files of backup %s are intact: %s; %s of archived data were NOT checked; "+
 			"add --tier-url", id, counts, formatBytes(int64(v.UncheckedBytes)))
