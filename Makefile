@@ -56,13 +56,15 @@ test: build ## run the tests of all packages and the end-to-end tests; installs 
 	@$(GO) test -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./cmd/mainstem ./test/sim $(PRODUCT)
 	$(MAKE) --no-print-directory battery
 
-# These end-to-end tests are slow and must run alone. make test-faults runs them.
-DISK_FAULTS := ^Test(InstallSnapshot|ScrubFindsDamage|FullDisks|OneFullDisk)$$
+# make test-faults runs these slow end-to-end tests of failures, restarts and the tier.
+FAULTS := InstallSnapshot|ScrubFindsDamage|FullDisks|OneFullDisk|Kill(SingleNode|AllNodes|Leader)|FailoverTime|Overload
+FAULTS := $(FAULTS)|FrozenLeader|Rolling|UpgradeFrom|Stop(AllNodes|WaitsForQuorum)|ShutdownLeader|RecoverLost|Resync
+FAULTS := ^Test($(FAULTS)|TheTier|ARecoveredCluster|ARestoredCluster|ABackupKeeps)
 
 # harness.Parallel limits how many tests run at the same time.
 battery: build ## run the end-to-end tests with the binary
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -skip '$(DISK_FAULTS)' ./test ./test/harness
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -skip '$(FAULTS)' ./test ./test/harness
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/apps
 
 # Uses a new mount namespace if possible, so that the disks of the tests disappear even if the run is killed.
@@ -74,7 +76,7 @@ endef
 
 test-faults: build ## run attacks, and faults of disks, networks and machines, each for a short time
 	test/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -v -run '$(DISK_FAULTS)' ./test
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -run '$(FAULTS)' ./test
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/attack
 	test/s3/setup.sh
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -parallel 8 -v ./test/s3
