@@ -127,6 +127,7 @@ func TestFollowersUseTheReportOfTheLeader(t *testing.T) {
 		wantRefused(t, other, full.ID)
 		other.ForgetSpace()
 		wantRefused(t, other, full.ID) // the leader refuses it
+		synctest.Wait()                // A report that is on its way would undo ForgetSpace.
 		leader.ForgetSpace()
 		other.ForgetSpace()
 		submit(t, other, "no node knows about the full disk")
