@@ -33,7 +33,7 @@ var attacks = map[string]attack{
 	"false gossip":                     {run: sendFalseGossip},
 	"incomplete requests":              {run: sendIncompleteRequests},
 	"large headers":                    {run: sendLargeHeaders},
-	"unknown key IDs":                  {run: sendUnknownKeyIDs},
+	"unknown key IDs":                  {prepare: waitForFetchPause, run: sendUnknownKeyIDs},
 	"incomplete large appends":         {prepare: createShared("shared/writer"), run: sendIncompleteAppends},
 	"readers that stop reading":        {prepare: fillShared("shared/reader"), run: stopReading},
 	"a long chain of forks":            {prepare: createForker, run: forkForks},
@@ -46,6 +46,7 @@ var attacks = map[string]attack{
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 	harness.Require(t)
 	s := newTarget(t)
+	s.started = time.Now()
 	others := newOtherClients(t, s)
 	soak := os.Getenv("MAINSTEM_SOAK") != ""
 	others.run(time.Second) // fills caches

@@ -124,6 +124,10 @@ func stopReading(ctx context.Context, t *testing.T, s *target) {
 	}
 }
 
+// waitForFetchPause waits until the nodes may fetch keys again. They pause for ten seconds after the
+// fetch at their start, and the attacks run in random order.
+func waitForFetchPause(_ *testing.T, s *target) { time.Sleep(11*time.Second - time.Since(s.started)) }
+
 // sendUnknownKeyIDs sends 20 requests per second with a JWT of an unknown key, and closes each
 // connection immediately. The identity provider publishes a new key at the same time, which the
 // nodes must accept.

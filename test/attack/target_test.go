@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"mainstem/test/harness"
 )
@@ -15,6 +16,7 @@ type target struct {
 	*harness.Cluster
 	keys     map[string]string // API keys by name
 	provider *provider         // issues JWTs
+	started  time.Time
 }
 
 // keys lists the API keys. Each attacker has only the rights that its attack needs.
