@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that the end-to-end tests need, in addition to Go, Node.js and make: the npm packages of
 # test/conformance and examples, strace, python3, haproxy, nginx, ruby, chromium, zsh and rpm. Does not change installed
-# programs. Without the last four, some tests are skipped.
+# programs. Without ruby, zsh or rpm, some tests are skipped.
 set -euo pipefail
 cd "$(dirname "$0")"
 
@@ -32,5 +32,5 @@ for program in haproxy nginx; do
 done
 for program in ruby chromium zsh rpm; do
   command -v "$program" >/dev/null || install "$program" ||
-    echo "could not install $program: the test that needs it is skipped" >&2
+    echo "could not install $program: the tests that need it cannot run" >&2
 done
