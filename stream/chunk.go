@@ -20,7 +20,7 @@ type Info struct {
 type Chunk struct {
 	Info
 	From, Next Offset
-	Base       uint64   // Next.Base for a reader that is not told that it is up to date
+	Base       uint64   // replaces Next.Base if the response has no Stream-Up-To-Date
 	Body       [][]byte // in order; each element holds complete appends; shared, read-only
 	RowEnds    []Offset // if Body holds rows: the end of the append of each element
 	Memo       Memo     // shared by all readers of the same Body; nil if there are no others

@@ -24,7 +24,7 @@ func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
 	c := s.editCompaction()
 	canAdd := c.End < s.End && d.appendContaining(&s, c.End).At+cmd.MinAge <= d.now
 	canClean := c.RetentionStart != 0 && c.RetentionStart+cmd.DeleteRetention <= d.now
-	if canAdd && canClean { // They alternate, so that neither waits for ever.
+	if canAdd && canClean { // Adding and cleaning alternate, so that both make progress.
 		c.Turns++
 		canClean = c.Turns%2 == 0
 	}
