@@ -35,10 +35,7 @@ func AppendCommand(b []byte, c Command) []byte {
 	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe:
 		return b
 	case ExpireLease:
-		for _, n := range [...]uint64{c.Version.Incarnation, c.Version.End, c.Version.Number, c.Term} {
-			b = binary.AppendUvarint(b, n)
-		}
-		return b
+		return appendNumbers(b, c.Version.Incarnation, c.Version.End, c.Version.Number, c.Term)
 	case Compact:
 		return binary.AppendVarint(binary.AppendVarint(b, int64(c.MinAge)), int64(c.DeleteRetention))
 	case TierCommand:

@@ -66,11 +66,7 @@ func (c *Compaction) Resume(o Offset) (pos, base uint64, isReset bool, rej *Reje
 }
 
 func appendCompaction(b []byte, c *Compaction) []byte {
-	for _, n := range [...]uint64{
-		c.Owner, c.End, c.DeletesRemovedTo, c.Bytes, c.ForkRecordBytes, c.Turns, c.ForksEnd, c.CleanFrom,
-	} {
-		b = binary.AppendUvarint(b, n)
-	}
+	b = appendNumbers(b, c.Owner, c.End, c.DeletesRemovedTo, c.Bytes, c.ForkRecordBytes, c.Turns, c.ForksEnd, c.CleanFrom)
 	return binary.AppendVarint(binary.AppendVarint(b, int64(c.DueAt)), int64(c.RetentionStart))
 }
 

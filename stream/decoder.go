@@ -174,3 +174,10 @@ func (d *decoder) payload() Payload {
 	}
 	return p
 }
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.AppendUvarint(b, n)
+	}
+	return b
+}

@@ -48,9 +48,7 @@ func AppendState(b []byte, s *State) []byte {
 	}
 	if s.hasRetentionFields() {
 		b = appendRetention(b, s.Retention)
-		for _, n := range [...]uint64{s.Earliest, s.FreedTo, s.RetainedForForks.From, s.RetainedForForks.To} {
-			b = binary.AppendUvarint(b, n)
-		}
+		b = appendNumbers(b, s.Earliest, s.FreedTo, s.RetainedForForks.From, s.RetainedForForks.To)
 		b = binary.AppendVarint(b, int64(s.TrimAt))
 	}
 	if s.Lease != (Lease{}) {

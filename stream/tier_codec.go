@@ -1,9 +1,5 @@
 package stream
 
-import (
-	"encoding/binary"
-)
-
 // AppendExtent appends the encoding of e to b.
 func AppendExtent(b []byte, e Extent) []byte {
 	return appendNumbers(b, e.Incarnation, e.From, e.To, e.Object.Epoch, e.Object.Sequence, e.Offset,
@@ -61,13 +57,6 @@ func DecodeTierState(b []byte) (TierState, error) {
 	s := TierState{d.string(), d.string(), d.objectID(), d.uvarint(), d.uvarint(), d.uvarint(), d.uvarint(),
 		d.tierMode(), d.uvarint()}
 	return s, d.done()
-}
-
-func appendNumbers(b []byte, numbers ...uint64) []byte {
-	for _, n := range numbers {
-		b = binary.AppendUvarint(b, n)
-	}
-	return b
 }
 
 func (d *decoder) span() Span         { return Span{d.uvarint(), d.uvarint(), d.uvarint()} }
