@@ -66,7 +66,7 @@ In a second terminal in this directory, show the status, create a stream and fol
   export DS_URL=$urls
   bin/mainstem cluster status
   bin/mainstem stream create demo --content-type json
-  bin/mainstem stream tail demo
+  bin/mainstem stream tail demo --offset -1
 
 In a third terminal in this directory, kill the leader and append. The message still arrives:
 
