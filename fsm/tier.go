@@ -19,7 +19,7 @@ type tierTables struct {
 }
 
 func (t *tierTables) execute(v stream.View, now stream.Time, operation stream.TierOperation) (r stream.Result) {
-	t.batch.Index()
+	t.batch.Index() // Reads now include the uncommitted changes of the batch.
 	t.now = now
 	switch c := operation.(type) {
 	case stream.ClaimStore:
@@ -93,13 +93,15 @@ func (t *tierTables) recordObject(v stream.View, c stream.RecordObject) *stream.
 			o.UsedBytes += e.Len()
 		}
 	}
-	o.HasErased = o.UsedBytes < o.DataBytes // An erase during the upload may have left no other trace.
+	// An unused extent can belong to a stream that was erased during the upload, so it forces a rewrite.
+	o.HasErased = o.UsedBytes < o.DataBytes
 	t.putObject(o)
 	return nil
 }
 
 // archive replaces the data of records with an extent. It changes nothing and returns false if the
-// extent does not match the records. Some of them can have been trimmed during the upload.
+// extent does not match the records. If some of them were trimmed during the upload, archive cannot
+// compute the checksum and accepts the extent without this check.
 func (t *tierTables) archive(e stream.Extent, recordsLeft *int) bool {
 	if _, overlaps := t.firstExtent(e.Span); overlaps {
 		return false
@@ -249,6 +251,7 @@ func (t *tierTables) hold(id string) *stream.Rejection {
 	return nil
 }
 
+// seal excludes later objects from a hold. The hold protects its objects until ReleaseHold.
 func (t *tierTables) seal(id string) *stream.Rejection {
 	for _, h := range t.holds() {
 		if h.ID == id {
@@ -274,7 +277,7 @@ func (t *tierTables) holds() []stream.Hold {
 }
 
 // firstExtent returns the first extent that overlaps a span. Only execute changes extents, so the
-// committed ones are current if the batch has no index.
+// committed ones are current until execute calls Batch.Index.
 func (t *tierTables) firstExtent(s stream.Span) (stream.Extent, bool) {
 	if t.state.Objects == 0 {
 		return stream.Extent{}, false

@@ -110,6 +110,7 @@ func (c *collector) forget(ctx context.Context, s stream.TierState, objects []st
 	}
 	for _, o := range objects {
 		name := ObjectName(o.Owner, o.ID)
+		// This check skips objects that are still in the table, and objects of another cluster.
 		orphan, err := c.isOrphan(s, name)
 		if err == nil && orphan {
 			err = c.store.Delete(ctx, name)

@@ -6,6 +6,23 @@
 //	             collect.go deletes them; receipt.go detects copies of the cluster
 //	operators    inspect.go; recall.go turns the tier off; copy.go fills another store
 //
+// Terms:
+//
+//   - An extent is the data of adjacent records in an object. The record headers stay in the database.
+//   - A marker is a file that identifies the store. A claim records the marker in the database. It is
+//     not a lock, and several clusters can share a store.
+//   - An epoch fences uploads: only objects of the current epoch can enter the table of objects. One
+//     Raft term can have many epochs, because each failed upload leads to a new one.
+//   - An orphan is an object that is not in the table and can no longer enter it.
+//   - A hold prevents the deletion of the objects that a backup needs.
+//
+// Deletion has four steps:
+//
+//  1. A trim, a delete or an erase frees a span.
+//  2. ReclaimExtents removes extents without records, and releases objects without extents.
+//  3. ForgetObjects removes released objects from the table after Config.DeleteAfter.
+//  4. The leader deletes these objects from the store if this cluster owns them.
+//
 // The package changes the database only with commands. It does not depend on Raft, HTTP or a specific
 // object store.
 package tier

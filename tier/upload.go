@@ -55,7 +55,8 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 	return u.write(ctx, s)
 }
 
-// write rewrites first, so that a failure to archive does not prevent an erase.
+// write rewrites first, so that a failure to archive does not prevent an erase. All members must have
+// confirmed the marker. A majority is sufficient to rewrite an object that can contain erased data.
 func (u *uploader) write(ctx context.Context, s stream.TierState) (pause time.Duration, err error) {
 	nodes, err := u.unconfirmed(s)
 	if err == nil && 2*len(nodes) < len(u.cluster.Membership().Applied) {
@@ -102,8 +103,8 @@ func (u *uploader) archive(ctx context.Context, s stream.TierState) error {
 	return err
 }
 
-// upload writes, verifies and records an object. After an error, the next step begins an epoch. The
-// object is then either recorded or an orphan.
+// upload writes, verifies and records an object. After an error in or after the write, u.last is zero,
+// so the next step begins an epoch. The object is then either recorded or an orphan.
 func (u *uploader) upload(ctx context.Context, s stream.TierState, parts []Part, replaces stream.ObjectID) error {
 	if len(parts) == 0 {
 		return nil
