@@ -8,6 +8,8 @@ import (
 	"hash/crc32"
 	"net/http"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,6 +46,8 @@ type tierStatus struct {
 	Objects     int   `json:"objects"`
 	ObjectBytes int64 `json:"object_bytes"`
 	Released    int   `json:"released_objects"`
+
+	Problem string `json:"problem"` // explains a failure of a test
 }
 
 func newCluster(t *testing.T, s *store, nodes int, args ...string) *cluster {
@@ -155,6 +159,15 @@ func (c *cluster) expect(command, want string) {
 	})
 }
 
+// status returns the view of the leader.
+func (c *cluster) status() (s tierStatus, err error) {
+	a, err := c.Leader().Operate(http.MethodGet, "/v1/cluster/tier")
+	if err = succeeded(a, err); err == nil {
+		err = json.Unmarshal(a.Body, &s)
+	}
+	return s, err
+}
+
 // waitArchived waits until little data is local, and the bucket has only the marker and the used objects.
 func (c *cluster) waitArchived(localMax int64) {
 	c.t.Helper()
@@ -163,18 +176,30 @@ func (c *cluster) waitArchived(localMax int64) {
 		total += s.bytes
 	}
 	harness.Eventually(c.t, timeFor(total), "the data is archived without orphans", func() error {
-		var s tierStatus
-		a, err := c.Leader().Operate(http.MethodGet, "/v1/cluster/tier")
-		if err := succeeded(a, err); err != nil {
+		s, err := c.status()
+		if err != nil {
 			return err
 		}
-		must(c.t, json.Unmarshal(a.Body, &s))
 		objects, size := c.store.files("objects/*")
 		markers, _ := c.store.files("marker-*")
 		if s.Local > localMax || s.Local+s.Archived != total || s.Released > 0 ||
 			s.Objects != len(objects) || s.ObjectBytes != size || len(markers) != 1 {
-			return fmt.Errorf("got %s for %d bytes; the bucket has %d markers and %d objects with %d bytes",
-				a.Body, total, len(markers), len(objects), size)
+			return fmt.Errorf("got %+v for %d bytes; the bucket has %d markers and %d objects with %d bytes",
+				s, total, len(markers), len(objects), size)
+		}
+		return nil
+	})
+}
+
+// waitReceipts waits until each object has a receipt, and no other receipt exists.
+func (c *cluster) waitReceipts() {
+	c.t.Helper()
+	harness.Eventually(c.t, within, "the receipts match the objects", func() error {
+		objects, _ := c.store.files("objects/*")
+		receipts, _ := c.store.files("receipts/*")
+		sameID := func(a, b string) bool { return filepath.Base(a) == filepath.Base(b) }
+		if !slices.EqualFunc(objects, receipts, sameID) {
+			return fmt.Errorf("got %v for %v", receipts, objects)
 		}
 		return nil
 	})
@@ -184,6 +209,7 @@ func (c *cluster) waitArchived(localMax int64) {
 func (c *cluster) checkIntact(localMax int64) {
 	c.t.Helper()
 	c.waitArchived(localMax)
+	c.waitReceipts()
 	for _, n := range c.Nodes {
 		c.read(n, c.streams)
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,8 +20,10 @@ import (
 func newFaultyCluster(t *testing.T, args ...string) *cluster {
 	t.Helper()
 	s := startStore(t)
-	return newCluster(t, s, 3, append(append(args, "--tier-local-bytes", "1"), tierArgs(s.proxyAddr)...)...)
+	return newCluster(t, s, 3, append(args, faultyArgs(s)...)...)
 }
+
+func faultyArgs(s *store) []string { return append(tierArgs(s.proxyAddr), "--tier-local-bytes", "1") }
 
 func disconnect(http.ResponseWriter, *http.Request, http.Handler) { panic(http.ErrAbortHandler) }
 
@@ -61,11 +64,21 @@ func flipByte(path string) error {
 	return os.WriteFile(path, content, 0o600)
 }
 
-// expectUnreadable checks that every node rejects a read with a reason.
-func (c *cluster) expectUnreadable(s *written, reason string) {
+// executeAndFlip returns a fault that changes an uploaded object and reports success.
+func (s *store) executeAndFlip(t *testing.T) fault {
+	return func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		execute(w, r, store)
+		if err := flipByte(filepath.Dir(s.dir) + r.URL.Path); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// expectUnreadable checks that each of the nodes rejects a read with a reason.
+func (c *cluster) expectUnreadable(s *written, reason string, nodes ...*harness.Node) {
 	c.t.Helper()
 	harness.Eventually(c.t, within, reason, func() error {
-		return each(c.Nodes, func(n *harness.Node) error {
+		return each(nodes, func(n *harness.Node) error {
 			a, err := n.Client().Read(s.name, "-1", nil)
 			if err != nil {
 				return err
@@ -90,10 +103,17 @@ func (c *cluster) killAt(step, method string, f fault, trigger func()) {
 		<-c.t.Context().Done()
 	})
 	trigger()
+	c.killWhen(step, reached)
+	c.checkIntact(0)
+}
+
+// killWhen kills the leader when it has reached a step. It then repairs the store and starts the node again.
+func (c *cluster) killWhen(step string, reached <-chan struct{}) {
+	c.t.Helper()
 	await(c.t, step, reached)
 	c.Leader().Kill()
+	c.store.repair()
 	c.start()
-	c.checkIntact(0)
 }
 
 func TestUploaderIsKilled(t *testing.T) {
@@ -109,6 +129,64 @@ func TestUploaderIsKilled(t *testing.T) {
 	})
 }
 
+func TestUploaderIsKilledAroundRecordObject(t *testing.T) {
+	t.Parallel()
+	c := newFaultyCluster(t).start()
+	// The uploader reads the marker between the comparison and the proposal. Each node also reads it regularly.
+	var compared atomic.Bool
+	reached := c.store.block(1+len(c.Nodes), func(r *http.Request) bool {
+		if matches(r, http.MethodGet, "/objects/") {
+			compared.Store(true)
+		}
+		return compared.Load() && matches(r, http.MethodGet, "/marker-")
+	})
+	c.write(1, appendBytes)
+	c.killWhen("before RecordObject", reached)
+	c.checkIntact(0)
+
+	reached = c.store.block(1, func(r *http.Request) bool { return matches(r, http.MethodPut, "/receipts/") })
+	c.write(1, appendBytes)
+	c.waitArchived(0) // The only copy of the data is now an object without a receipt.
+	c.killWhen("after RecordObject", reached)
+	c.checkIntact(0)
+}
+
+// TestOneNodeCannotReachTheStore disconnects the leader, which then becomes a follower.
+func TestOneNodeCannotReachTheStore(t *testing.T) {
+	t.Parallel()
+	c, proxies := newFaultyCluster(t), map[*harness.Node]*store{}
+	for _, n := range c.Nodes {
+		proxies[n] = c.store.withProxy(t)
+		n.Args = faultyArgs(proxies[n])
+	}
+	old := c.start().write(1, appendBytes)[0]
+	c.waitArchived(0)
+	isolated := c.Leader()
+	proxies[isolated].inject(disconnect)
+	recent := c.write(1, appendBytes)[0]
+	c.expectUnreadable(old, "TIER_UNAVAILABLE", isolated)
+	for _, n := range c.Nodes {
+		if n != isolated {
+			c.read(n, c.streams)
+		}
+	}
+	harness.Eventually(t, within, "another leader archives the data", func() error {
+		if c.Leader() == isolated {
+			isolated.Kill()
+			c.Leader() // waits for the election
+			c.start()
+		}
+		if s, err := c.status(); err != nil || s.Archived != old.bytes+recent.bytes {
+			return fmt.Errorf("got %+v, %v", s, err)
+		}
+		return nil
+	})
+	c.WaitEqual()
+	c.expectUnreadable(recent, "TIER_UNAVAILABLE", isolated)
+	proxies[isolated].repair()
+	c.checkIntact(0)
+}
+
 func TestStoreFails(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]fault{
@@ -121,7 +199,7 @@ func TestStoreFails(t *testing.T) {
 			c.waitArchived(0)
 			c.store.inject(f)
 			recent := c.write(2, 2*appendBytes)
-			c.expectUnreadable(old, "TIER_UNAVAILABLE")
+			c.expectUnreadable(old, "TIER_UNAVAILABLE", c.Nodes...)
 			c.read(c.Leader(), recent)
 			c.expect("tier status", "failing: ")
 			c.expect("cluster status", "the tier fails")
@@ -141,12 +219,7 @@ func TestUploadHasAWrongResponse(t *testing.T) {
 			execute(w, r, store)
 			w.WriteHeader(http.StatusForbidden)
 		},
-		"success for a changed object": func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-			execute(w, r, store)
-			if err := flipByte(filepath.Dir(c.store.dir) + r.URL.Path); err != nil {
-				t.Error(err)
-			}
-		},
+		"success for a changed object": c.store.executeAndFlip(t),
 	} {
 		done := c.store.interceptOnce(http.MethodPut, f)
 		c.write(1, appendBytes)
@@ -162,7 +235,7 @@ func TestFlippedByteIsNeverServed(t *testing.T) {
 	c.waitArchived(0)
 	objects, _ := c.store.files("objects/*")
 	must(t, flipByte(objects[0]))
-	c.expectUnreadable(s, "TIER_DAMAGED")
+	c.expectUnreadable(s, "TIER_DAMAGED", c.Nodes...)
 	if out, err := c.run("tier verify"); err == nil || !strings.Contains(out, filepath.Base(objects[0])) {
 		t.Fatalf("got %s, %v, want a failure that names the object", out, err)
 	}

@@ -65,15 +65,21 @@ func startStore(t *testing.T) *store {
 		_, err := s.client.BucketExists(t.Context(), bucket)
 		return err
 	})
-	s.repair()
+	return s.withProxy(t)
+}
+
+// withProxy returns the same server with a new proxy, which has its own faults.
+func (s *store) withProxy(t *testing.T) *store {
+	proxied := &store{addr: s.addr, dir: s.dir, client: s.client}
+	proxied.repair()
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: s.addr})
 	forward.ErrorLog = log.New(io.Discard, "", 0)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.fault.Load().(fault)(w, r, forward)
+		proxied.fault.Load().(fault)(w, r, forward)
 	}))
 	t.Cleanup(proxy.Close)
-	s.proxyAddr = proxy.Listener.Addr().String()
-	return s
+	proxied.proxyAddr = proxy.Listener.Addr().String()
+	return proxied
 }
 
 func (s *store) inject(f fault) { s.fault.Store(f) }
@@ -87,7 +93,7 @@ func (s *store) interceptOnce(method string, f fault) <-chan struct{} {
 	var used atomic.Bool
 	done := make(chan struct{})
 	s.inject(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
-		if r.Method != method || !strings.Contains(r.URL.Path, "/objects/") || used.Swap(true) {
+		if !matches(r, method, "/objects/") || used.Swap(true) {
 			store.ServeHTTP(w, r)
 			return
 		}
@@ -95,6 +101,27 @@ func (s *store) interceptOnce(method string, f fault) <-chan struct{} {
 		f(w, r, store)
 	})
 	return done
+}
+
+func matches(r *http.Request, method, pathPart string) bool {
+	return r.Method == method && strings.Contains(r.URL.Path, pathPart)
+}
+
+// block lets all selected requests hang. It closes the channel when count of them have arrived.
+func (s *store) block(count int, selects func(*http.Request) bool) <-chan struct{} {
+	var arrived atomic.Int64
+	reached := make(chan struct{})
+	s.inject(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if !selects(r) {
+			store.ServeHTTP(w, r)
+			return
+		}
+		if arrived.Add(1) == int64(count) {
+			close(reached)
+		}
+		hang(w, r, store)
+	})
+	return reached
 }
 
 // files returns the paths and the size of the objects that match a pattern below the ID of the cluster.
@@ -109,8 +136,11 @@ func (s *store) files(pattern string) (paths []string, size int64) {
 }
 
 func tierArgs(addr string) []string {
-	return []string{"--tier-delete-after", "1s",
-		"--tier-url", "s3://" + bucket + "/tier?insecure=true&region=" + region + "&endpoint=" + addr}
+	return []string{"--tier-delete-after", "1s", "--tier-url", tierURL(addr)}
+}
+
+func tierURL(addr string) string {
+	return "s3://" + bucket + "/tier?insecure=true&region=" + region + "&endpoint=" + addr
 }
 
 func must(t *testing.T, err error) {
