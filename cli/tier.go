@@ -136,7 +136,7 @@ func printTierStatus(out io.Writer, s wire.TierStatus) error {
 	case s.Mode == "paused":
 		state = "paused until `mainstem tier resume`"
 	case s.Owner == "" || s.Mode == "resuming":
-		state = "the leader has not written the marker yet"
+		state = "the leader has not written the marker yet; the status of the leader shows any error"
 	case len(s.Unconfirmed) > 0:
 		state = "uploads wait until these members find the marker: " + strings.Join(s.Unconfirmed, ", ")
 	}

@@ -11,11 +11,16 @@ import (
 	"mainstem/stream"
 )
 
+var errIncomplete = errors.New("the object store is incomplete")
+
 // claim writes a new marker for a cluster and records it. If two leaders do this, the first command
 // applies.
 func (r *replica) claim(ctx context.Context, s stream.TierState, clusterID string) error {
 	if s.Owner == clusterID { // A store without the previous marker is not a copy of the previous store.
 		if err := r.checkMarker(ctx, s); err != nil {
+			return err
+		}
+		if err := r.checkComplete(ctx); err != nil {
 			return err
 		}
 	} else if err := r.checkInherited(ctx); err != nil {
@@ -36,6 +41,41 @@ func (r *replica) claim(ctx context.Context, s stream.TierState, clusterID strin
 	}
 	_, err = r.submit(ctx, stream.ClaimStore{Owner: clusterID, Token: token})
 	return err
+}
+
+// checkComplete returns an error that wraps errIncomplete if the store lacks an object that streams use
+// or backups hold. It compares only names, so that the operator can accept a loss with a placeholder.
+func (r *replica) checkComplete(ctx context.Context) error {
+	holds, err := r.tables.Holds()
+	if err != nil {
+		return err
+	}
+	owners, missing := map[string]bool{}, map[string]bool{}
+	err = r.eachObject(ctx, func(o stream.Object) error {
+		if !o.IsReleased() || slices.ContainsFunc(holds, o.IsHeldBy) {
+			owners[o.Owner], missing[ObjectName(o.Owner, o.ID)] = true, true
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	needed := len(missing)
+	for owner := range owners {
+		err := r.store.Walk(ctx, owner+"/objects", func(name string) error {
+			delete(missing, name)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: it lacks %d of %d objects, such as %s; keep the previous store and run "+
+		"`mainstem tier copy` again, or see \"Lost objects\" in the guide to tiered storage",
+		errIncomplete, len(missing), needed, slices.Min(slices.Collect(maps.Keys(missing))))
 }
 
 // checkInherited returns an error unless the store has a used object of the previous cluster, if any

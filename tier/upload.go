@@ -33,7 +33,10 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 		return pollInterval, nil
 	case s.NeedsClaim(id):
 		u.last = stream.ObjectID{}
-		return pollInterval, u.claim(ctx, s, id)
+		if err = u.claim(ctx, s, id); errors.Is(err, errIncomplete) {
+			return u.cfg.upkeepInterval(), err // Each attempt lists all objects.
+		}
+		return pollInterval, err
 	case s.Mode == stream.TierOff:
 		return pollInterval, u.recall(ctx)
 	case s.Mode == stream.TierPaused:

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"bytes"
+	"fmt"
 	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,4 +64,39 @@ func TestARecallWaitsForTheRepairOfAnObject(t *testing.T) {
 			t.Fatalf("got %q, %v", got, err)
 		}
 	})
+}
+
+func TestTheTierDoesNotResumeInAnIncompleteStore(t *testing.T) {
+	for _, remedy := range []string{"copy", "placeholder", "release"} {
+		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+			n, name := c.WaitLeader(), b.find(archivedText)
+			intact := b.content()[name]
+			setTierMode(t, c, stream.TierPaused)
+			if remedy == "release" { // Only a backup needs the object.
+				n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"})
+				request(t, n, "DELETE", "kept", nil, "", 204)
+				request(t, n, "DELETE", "secret", nil, "", 204)
+			}
+			b.set(name, nil)
+			setTierMode(t, c, stream.TierOn)
+			time.Sleep(2 * tierDeleteAfter)
+			s, _ := n.Tier.Summary()
+			if s.State.Mode != stream.TierResuming || !strings.Contains(fmt.Sprint(s.Problem), name) {
+				t.Fatalf("got %+v before the %s", s, remedy)
+			}
+			switch remedy {
+			case "copy":
+				b.set(name, intact)
+			case "placeholder":
+				b.set(name, []byte("lost"))
+				wantRead(t, n, "TIER_DAMAGED")
+			case "release":
+				n.Tier.Submit(t.Context(), stream.ReleaseHold{ID: "b"})
+			}
+			time.Sleep(4 * tierDeleteAfter)
+			if s, _ = n.Tier.Summary(); s.State.Mode != stream.TierOn || s.Problem != nil {
+				t.Fatalf("got %+v after the %s", s, remedy)
+			}
+		})
+	}
 }
