@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"mainstem/stream"
@@ -81,7 +82,7 @@ func (t *Tier) Verify(ctx context.Context, report func(o stream.Object, problem 
 		if err != nil || !ok || o.IsReleased() && !slices.ContainsFunc(holds, o.IsHeldBy) {
 			return err
 		}
-		if problem := t.verifyObject(ctx, o); ctx.Err() == nil {
+		if problem := t.verifyObject(ctx, o, holds); ctx.Err() == nil {
 			report(o, problem)
 		}
 		return ctx.Err()
@@ -115,15 +116,22 @@ func (t *Tier) Garbage(ctx context.Context) (g Garbage, err error) {
 	return g, err
 }
 
-// verifyObject compares a used object with the database. A released object has no extents there, so its
-// own index provides the checksums.
-func (t *Tier) verifyObject(ctx context.Context, o stream.Object) error {
-	if !o.IsReleased() {
-		_, err := t.usedParts(ctx, o)
-		return err
-	}
+// verifyObject compares the used extents of an object with the database. A backup can also need the
+// removed extents. The index of the object provides their checksums.
+func (t *Tier) verifyObject(ctx context.Context, o stream.Object, holds []stream.Hold) error {
 	name := ObjectName(o.Owner, o.ID)
 	content, problem := readRange(ctx, t.store, name, 0, o.Bytes)
+	if !o.IsReleased() {
+		if problem == nil {
+			_, problem = t.parseUsed(o, content)
+		}
+		o.ReleasedIndex = math.MaxUint64 // The release follows the start of each existing hold.
+		if problem == nil && slices.ContainsFunc(holds, o.IsHeldBy) && !isIntact(content) {
+			problem = fmt.Errorf("%w: %s has %w in deleted data, which only backups can need",
+				ErrDamaged, name, errDamagedData)
+		}
+		return t.countDamage(problem)
+	}
 	if problem == nil && !isIntact(content) {
 		problem = fmt.Errorf("%w: %s has %w", ErrDamaged, name, errDamagedData)
 	}

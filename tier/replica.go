@@ -91,12 +91,16 @@ func (r *replica) eachObject(ctx context.Context, visit func(stream.Object) erro
 // usedParts downloads an object and returns the verified parts that streams still use. With
 // errDamagedData, it returns the intact ones.
 func (r *replica) usedParts(ctx context.Context, o stream.Object) (used []Part, err error) {
-	defer func() { err = r.countDamage(err) }()
-	name := ObjectName(o.Owner, o.ID)
-	content, err := readRange(ctx, r.store, name, 0, o.Bytes)
-	if err != nil {
-		return nil, err
+	content, err := readRange(ctx, r.store, ObjectName(o.Owner, o.ID), 0, o.Bytes)
+	if err == nil {
+		used, err = r.parseUsed(o, content)
 	}
+	return used, r.countDamage(err)
+}
+
+// parseUsed returns the result of usedParts for the content of an object.
+func (r *replica) parseUsed(o stream.Object, content []byte) (used []Part, err error) {
+	name := ObjectName(o.Owner, o.ID)
 	parts, err := ParseObject(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)

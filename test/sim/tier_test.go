@@ -168,3 +168,21 @@ func TestNothingIsArchivedInAStoreThatIsNotShared(t *testing.T) {
 		}
 	})
 }
+
+func TestVerifyChecksDeletedExtentsThatABackupHolds(t *testing.T) {
+	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+		n, name := c.WaitLeader(), b.find("password")
+		n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"})
+		n.Tier.Submit(t.Context(), stream.SealHold{ID: "b"})
+		request(t, n, "DELETE", "secret", nil, "", 204)
+		mustSettle(t, c, b)
+		b.set(name, bytes.Replace(b.content()[name], []byte("password"), []byte("Password"), 1))
+		if err := b.check(n); !errors.Is(err, tier.ErrDamaged) {
+			t.Fatalf("got %v, want damage", err)
+		}
+		n.Tier.Submit(t.Context(), stream.ReleaseHold{ID: "b"})
+		if err := b.check(n); err != nil {
+			t.Fatalf("got %v without a backup", err)
+		}
+	})
+}
