@@ -24,6 +24,7 @@ type rewrites struct {
 	searchAt, retryAt, warnedAt time.Time
 	failed                      stream.ObjectID
 	problem                     error // of the object failed, while it is due
+	onlyErased                  bool  // due has only objects that can contain erased data
 }
 
 func (q *rewrites) isReady() bool { return len(q.due) > 0 && !time.Now().Before(q.retryAt) }
@@ -31,8 +32,11 @@ func (q *rewrites) isReady() bool { return len(q.due) > 0 && !time.Now().Before(
 // rewriteNext rewrites at most one object. A failure delays only other rewrites.
 func (u *uploader) rewriteNext(ctx context.Context, s stream.TierState, onlyErased bool) error {
 	q := &u.rewrites
+	if q.onlyErased != onlyErased {
+		q.due, q.searchAt, q.onlyErased = nil, time.Time{}, onlyErased
+	}
 	if !q.isReady() {
-		return u.searchRewrites(ctx, s, onlyErased)
+		return u.searchRewrites(ctx, s)
 	}
 	id := q.due[0]
 	q.due = q.due[1:]
@@ -49,14 +53,14 @@ func (u *uploader) rewriteNext(ctx context.Context, s stream.TierState, onlyEras
 	return nil
 }
 
-func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState, onlyErased bool) error {
+func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState) error {
 	q := &u.rewrites
 	if len(q.due) > 0 || time.Now().Before(q.searchAt) {
 		return nil
 	}
 	q.searchAt = time.Now().Add(u.cfg.upkeepInterval())
 	err := u.eachObject(ctx, func(o stream.Object) error {
-		if u.needsRewrite(o, s.Owner) && (o.HasErased || !onlyErased) {
+		if u.needsRewrite(o, s.Owner) && (o.HasErased || !q.onlyErased) {
 			q.due = append(q.due, o.ID)
 		}
 		return nil

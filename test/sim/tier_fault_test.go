@@ -217,3 +217,30 @@ func TestDeleteAfterLimitsTheAgeOfDeletedData(t *testing.T) {
 		}
 	})
 }
+
+func TestQueuedRewritesWaitForANewMember(t *testing.T) {
+	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+		const objects = 8
+		n := c.WaitLeader()
+		for i := range objects {
+			request(t, n, "PUT", fmt.Sprint("s", i), text, "small", 201)
+			request(t, n, "PUT", fmt.Sprint("s", i, "-large"), text, archivedText+archivedText, 201)
+		}
+		mustSettle(t, c, b)
+		b.down.Store(true) // Each failed rewrite delays the rest of the queue.
+		for i := range objects {
+			request(t, n, "DELETE", fmt.Sprint("s", i, "-large"), nil, "", 204)
+		}
+		time.Sleep(3 * tierDeleteAfter)
+		c.opts.Tier = nil
+		c.Add("n4")
+		c.WaitReady()
+		b.down.Store(false)
+		before, _ := n.Tier.Garbage(t.Context())
+		time.Sleep(3 * tierDeleteAfter)
+		after, err := n.Tier.Garbage(t.Context())
+		if err != nil || len(after.Rewrites) == 0 || len(after.Rewrites) != len(before.Rewrites) {
+			t.Fatalf("got %v, %v, want %v", after.Rewrites, err, before.Rewrites)
+		}
+	})
+}
