@@ -45,6 +45,12 @@ func (r *replica) checkReceipts(ctx context.Context, s stream.TierState) (map[st
 		if _, known[id], err = r.tables.Object(id); err != nil || known[id] {
 			return err
 		}
+		// The collector can have deleted the receipt and forgotten the object since the listing.
+		if _, err = readRange(ctx, r.store, name, 0, 1); errors.Is(err, ErrDamaged) {
+			return nil
+		} else if err != nil {
+			return err
+		}
 		if _, err = readRange(ctx, r.store, ObjectName(s.Owner, id), 0, 1); errors.Is(err, ErrDamaged) {
 			_ = r.store.Delete(ctx, name) // It has arrived after the deletion of its object, and has no effect.
 			return nil

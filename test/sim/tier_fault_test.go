@@ -244,3 +244,34 @@ func TestQueuedRewritesWaitForANewMember(t *testing.T) {
 		}
 	})
 }
+
+// staleStore lists a receipt that no longer exists.
+type staleStore struct {
+	tier.Store
+	receipt string
+}
+
+func (s staleStore) Walk(ctx context.Context, dir string, visit func(string) error) error {
+	if strings.HasPrefix(s.receipt, dir+"/") {
+		if err := visit(s.receipt); err != nil {
+			return err
+		}
+	}
+	return s.Store.Walk(ctx, dir, visit)
+}
+
+func TestAReceiptThatIsDeletedDuringAListingIsNoConflict(t *testing.T) {
+	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+		s, _ := c.WaitLeader().Engine.Tier().State()
+		id := stream.ObjectID{Epoch: 1, Sequence: 1}
+		b.set(tier.ObjectName(s.Owner, id), []byte("forgotten"))
+		n := restartWithTier(c, func(n *Node, cfg *tier.Config) {
+			b.configure(n, cfg)
+			cfg.Store = staleStore{cfg.Store, tier.ReceiptName(s.Owner, id)}
+		})
+		time.Sleep(4 * tierDeleteAfter)
+		if status, _ := n.Tier.Summary(); status.Problem != nil || b.find("forgotten") != "" {
+			t.Fatalf("got %+v", status)
+		}
+	})
+}
