@@ -38,6 +38,9 @@ func (r *replica) reclaim(ctx context.Context) (time.Duration, error) {
 func (c *collector) step(ctx context.Context) (time.Duration, error) {
 	pause := c.cfg.upkeepInterval()
 	s, err := c.tables.State()
+	if err == nil && s.Owner == "" && s.Mode == stream.TierOff {
+		return pause, c.deleteMarkers(ctx, s)
+	}
 	if err != nil || s.Owner == "" || s.Owner != c.cluster.Membership().ClusterID {
 		return pause, err
 	}
@@ -56,6 +59,7 @@ func (c *collector) step(ctx context.Context) (time.Duration, error) {
 		return pause, err
 	}
 	if ends {
+		c.listedEpoch = 0
 		return pause, c.dropClaim(ctx, s)
 	}
 	if lists {
@@ -69,6 +73,23 @@ func (c *collector) step(ctx context.Context) (time.Duration, error) {
 		}
 	}
 	return pause, err
+}
+
+// deleteMarkers deletes the markers that remain if a leader fails after DropClaim.
+func (c *collector) deleteMarkers(ctx context.Context, s stream.TierState) error {
+	if s.Owner = c.cluster.Membership().ClusterID; s.Owner == "" || c.listedEpoch == s.Last.Epoch {
+		return nil
+	}
+	err := c.eachOrphan(ctx, s, func(name string) error {
+		if !strings.HasPrefix(name, MarkerName(s.Owner, "")) {
+			return nil // The receipts were not checked, so a copy of this cluster can use the object.
+		}
+		return c.store.Delete(ctx, name)
+	})
+	if err == nil {
+		c.listedEpoch = s.Last.Epoch
+	}
+	return err
 }
 
 // deleteOrphans deletes the orphans that it has found at least Config.DeleteAfter ago. A copy of this

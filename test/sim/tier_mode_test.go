@@ -100,3 +100,18 @@ func TestTheTierDoesNotResumeInAnIncompleteStore(t *testing.T) {
 		})
 	}
 }
+
+func TestANewLeaderDeletesTheMarkerOfADroppedClaim(t *testing.T) {
+	withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+		marker := b.find("/marker-")
+		setTierMode(t, c, stream.TierOff)
+		if time.Sleep(6 * tierDeleteAfter); len(b.content()) > 0 {
+			t.Fatalf("got %q before the crash", b.content())
+		}
+		b.set(marker, []byte(marker))
+		c.Crash(c.WaitLeader().ID)
+		if time.Sleep(4 * tierDeleteAfter); len(b.content()) > 0 {
+			t.Fatalf("got %q", b.content())
+		}
+	})
+}
