@@ -172,16 +172,17 @@ func TestOneNodeCannotReachTheStore(t *testing.T) {
 	}
 	harness.Eventually(t, within, "another leader archives the data", func() error {
 		if c.Leader() == isolated {
-			isolated.Kill()
-			c.Leader() // waits for the election
-			c.start()
+			if out, err := c.run("cluster transfer-leader"); err != nil {
+				return fmt.Errorf("%w: %s", err, out)
+			}
 		}
 		if s, err := c.status(); err != nil || s.Archived != old.bytes+recent.bytes {
 			return fmt.Errorf("got %+v, %v", s, err)
 		}
 		return nil
 	})
-	c.WaitEqual()
+	isolated.Kill()
+	c.start().WaitEqual() // A node starts without the store.
 	c.expectUnreadable(recent, "TIER_UNAVAILABLE", isolated)
 	proxies[isolated].repair()
 	c.checkIntact(0)
