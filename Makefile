@@ -66,6 +66,8 @@ battery: build ## run the end-to-end tests with the binary
 	test/setup.sh
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -skip '$(FAULTS)' ./test ./test/harness
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/apps
+	test/s3/setup.sh
+	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -parallel 8 -v ./test/s3
 
 # Uses a new mount namespace if possible, so that the disks of the tests disappear even if the run is killed.
 define chaos
@@ -78,8 +80,6 @@ test-faults: build ## run attacks, and faults of disks, networks and machines, e
 	test/setup.sh
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 40m -parallel 100 -v -run '$(FAULTS)' ./test
 	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -v ./test/attack
-	test/s3/setup.sh
-	MAINSTEM_BATTERY=1 $(GO) test -count=1 -timeout 20m -parallel 8 -v ./test/s3
 	$(call chaos,slice,10m)
 
 chaos: build ## run the fault tests (25 minutes); MAINSTEM_CHAOS_SEED=NUMBER repeats a run
@@ -91,7 +91,7 @@ soak: build ## run attacks, SEEDS (1000) simulations of 6 s of CPU time, and a t
 	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps
 	MAINSTEM_SIM_SEEDS=$(SEEDS) $(GO) test -count=1 -timeout 0 -v -run \
 	  '^Test(GuaranteesHold|CompactionKeepsTheRows)UnderRandomFaults$$' ./test/sim
-	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -count=1 -timeout 3h -v -run '^TestLongHistory$$' ./test/s3
+	MAINSTEM_BATTERY=1 MAINSTEM_SOAK=1 $(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3
 
 mutants: build ## check that the tests detect deliberate bugs, and write the table in docs/reliability.md
 	test/setup.sh && test/chaos/setup.sh
