@@ -173,8 +173,8 @@ func (s *jsonScanner) escape(i int) int {
 		return 2
 	case 'u':
 		for k := i + 2; k < i+6; k++ {
-			c := s.at(k) | 0x20
-			if !('0' <= c && c <= '9' || 'a' <= c && c <= 'f') {
+			c := s.at(k)
+			if !('0' <= c && c <= '9' || 'a' <= c && c <= 'f' || 'A' <= c && c <= 'F') {
 				return 0
 			}
 		}

@@ -51,7 +51,7 @@ func TestInvalidJSONIsRejected(t *testing.T) {
 		"blank": "  ", "word": "hello", "cut": `{"a":`, "two values": `{} {}`, "trailing comma": `[1,]`, "single quotes": `{'a':1}`,
 		"NaN": "NaN", "leading zero": "01", "comment": "1 // x", "byte order mark": "\xef\xbb\xbf{}", "control in string": "\"a\nb\"",
 		"invalid UTF-8": "\"a\xffb\"", "cut UTF-8": "[\"\xe2\x82\"]", "encoded surrogate": "\"\xed\xa0\x80\"",
-		"form feed": "\f{}", "array left open": `[1,2`,
+		"form feed": "\f{}", "array left open": `[1,2`, "control in escape": "\"\\u00\x10\x19\"",
 		"too deep": strings.Repeat("[", 20000) + strings.Repeat("]", 20000),
 	} {
 		t.Run(name, func(t *testing.T) {
