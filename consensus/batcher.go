@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -39,6 +40,7 @@ type batcher struct {
 	inFlightBytes    int
 	inFlightCommands int
 	starting         bool // the first batch is about to be sent, but still accepts envelopes
+	wasContended     bool // several callers used the batcher when the last batch ended
 	delay            commitDelay
 	closed           bool
 	idle             chan struct{} // closed when the batcher is closed and all batches are finished
@@ -102,6 +104,8 @@ func newBatcher(limits batchLimits, sender batchSender, loops *tasks.Group) *bat
 // add adds an envelope to a batch. If the queue is full, it waits until ctx ends. It returns the
 // batch and the position of the envelope. After an error, the envelope was not added. The batcher
 // keeps the envelope.
+//
+// If ctx cannot end and the batch is due, add sends the batch itself. This saves two goroutine switches.
 func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batch, int, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -116,9 +120,15 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			if q.traced {
 				b.addTrace(ctx)
 			}
-			q.delay.notify()
-			q.start()
-			return b, len(b.envelopes) - 1, nil
+			q.delay.notify(q.fill)
+			position := len(b.envelopes) - 1
+			if ctx.Done() == nil && b == q.queue[0] && q.due() && q.loops.Enter() {
+				q.runHere()
+				q.loops.Leave()
+			} else {
+				q.start()
+			}
+			return b, position, nil
 		}
 		if err := q.waitForRoom(ctx); err != nil {
 			return nil, 0, err
@@ -180,6 +190,23 @@ func (q *batcher) start() {
 	}
 }
 
+// runHere sends the first batch on the goroutine of the caller. The caller holds mu, and runHere releases it in the
+// meantime.
+func (q *batcher) runHere() {
+	q.inFlight++
+	q.starting = true
+	q.mu.Unlock()
+	defer func() {
+		// A panic on a new goroutine ends the process. An HTTP handler would recover from the original one, and the
+		// unfinished batch would then block all later ones.
+		if p := recover(); p != nil {
+			go panic(fmt.Sprintf("%v\n%s", p, debug.Stack()))
+		}
+		q.mu.Lock()
+	}()
+	q.run()
+}
+
 // due reports whether the first batch should be sent now. The caller holds mu.
 func (q *batcher) due() bool {
 	switch {
@@ -193,9 +220,13 @@ func (q *batcher) due() bool {
 
 // run sends the first batch.
 func (q *batcher) run() {
-	runtime.Gosched() // callers that are about to add an envelope run first
 	q.mu.Lock()
 	if q.sender.expectsMore() {
+		if q.wasContended {
+			q.mu.Unlock()
+			runtime.Gosched() // callers that are about to add an envelope run first
+			q.mu.Lock()
+		}
 		q.delay.wait(&q.mu, q.fill, q.inFlightCommands)
 	}
 	b := q.take()
@@ -210,6 +241,7 @@ func (q *batcher) run() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.inFlight--
+	q.wasContended = len(b.envelopes) > 1 || q.inFlight > 0 || len(q.queue) > 0
 	q.inFlightBytes -= b.bytes
 	q.inFlightCommands -= b.commands
 	q.start()
@@ -247,7 +279,7 @@ func (q *batcher) close() <-chan struct{} {
 	defer q.mu.Unlock()
 	if !q.closed {
 		q.closed = true
-		q.delay.notify()
+		q.delay.notify(q.fill)
 		close(q.room) // callers that wait for room return
 		q.room = make(chan struct{})
 		q.checkIdle()

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -257,4 +258,20 @@ func TestABatchIsDelayedOnlyForEnvelopesThatFit(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestOnlyACallerThatCannotBeCancelledSendsItsBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newBatching(100, &slowSender{took: time.Second, max: 1})
+		defer b.loops.Wait()
+		for ctx, want := range map[context.Context]time.Duration{context.Background(): time.Second, t.Context(): 0} {
+			start := time.Now()
+			in, i, err := b.add(ctx, []byte("a"), 1)
+			if err != nil || time.Since(start) != want {
+				t.Fatalf("add returned %v after %v, want %v", err, time.Since(start), want)
+			}
+			in.wait(i)
+			synctest.Wait()
+		}
+	})
 }

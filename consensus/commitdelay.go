@@ -28,8 +28,8 @@ type commitDelay struct {
 	expected int           // number of commands that were recently processed together
 	skip     int           // batches that are not delayed
 	lastSkip int           // value of skip after the last delay
-	waiting  bool          // a batch is delayed
-	arrived  chan struct{} // receives a value after an arrival; nil before the first delay
+	awaited  int           // commands for which the delayed batch waits; 0 if no batch is delayed
+	arrived  chan struct{} // receives a value when the delay can end; nil before the first delay
 }
 
 // fillFunc returns the number of commands in a batch, and whether it should not be delayed any longer.
@@ -40,9 +40,9 @@ func (f fillFunc) reached(want int) bool {
 	return complete || commands >= want
 }
 
-// notify is called after an arrival.
-func (d *commitDelay) notify() {
-	if !d.waiting {
+// notify is called after an arrival. It wakes the goroutine of a delayed batch only if the delay can end.
+func (d *commitDelay) notify(fill fillFunc) {
+	if d.awaited == 0 || !fill.reached(d.awaited) {
 		return
 	}
 	select {
@@ -69,11 +69,11 @@ func (d *commitDelay) wait(mu *sync.Mutex, fill fillFunc, inFlight int) {
 func (d *commitDelay) waitFor(mu *sync.Mutex, fill fillFunc, want int) {
 	timer := time.NewTimer(delayMax)
 	defer timer.Stop()
-	d.waiting = true
+	d.awaited = want
 	if d.arrived == nil {
 		d.arrived = make(chan struct{}, 1)
 	}
-	defer func() { d.waiting = false }()
+	defer func() { d.awaited = 0 }()
 	for !fill.reached(want) {
 		mu.Unlock()
 		expired := false

@@ -20,6 +20,19 @@ func (g *Group) Go(f func()) bool {
 	return true
 }
 
+// Enter makes Wait also wait for the caller, until it calls Leave. It returns false after Wait was called.
+func (g *Group) Enter() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.closed {
+		g.group.Add(1)
+	}
+	return !g.closed
+}
+
+// Leave ends a successful Enter.
+func (g *Group) Leave() { g.group.Done() }
+
 // Wait prevents new goroutines and returns when all have ended.
 func (g *Group) Wait() {
 	g.mu.Lock()
