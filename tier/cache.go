@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"golang.org/x/time/rate"
 
 	"mainstem/storage"
 	"mainstem/stream"
@@ -17,15 +18,20 @@ import (
 const (
 	cacheFilesMax   = 64 << 10
 	cacheBlockBytes = 4 << 10 // a file occupies whole blocks
+	// cacheWriteRate limits the bytes per second of new files. Further downloads stay only in memory, so that they
+	// neither wait for the disk nor delay the fsyncs of the Raft log. reader.read has an exception.
+	cacheWriteRate  = 32 << 20
+	cacheWriteBurst = 64 << 20
 	cacheNameFormat = "%016x-%016x-%016x"
 )
 
 // cache keeps extents in files and removes the least recently used ones. It syncs nothing and ignores
 // most errors, because each read verifies the checksum and can use the store instead.
 type cache struct {
-	cfg     Config
-	metrics *metrics
-	paused  func() bool // reports whether the disk is low on space
+	cfg       Config
+	metrics   *metrics
+	paused    func() bool // reports whether the disk is low on space
+	writeRate *rate.Limiter
 
 	mu    sync.Mutex // guards files and bytes
 	files *simplelru.LRU[stream.Span, struct{}]
@@ -33,7 +39,7 @@ type cache struct {
 }
 
 func openCache(cfg Config, m *metrics, paused func() bool) (c *cache, err error) {
-	c = &cache{cfg: cfg, metrics: m, paused: paused}
+	c = &cache{cfg: cfg, metrics: m, paused: paused, writeRate: rate.NewLimiter(cacheWriteRate, cacheWriteBurst)}
 	if c.files, err = simplelru.NewLRU(cacheFilesMax, c.evicted); err != nil {
 		return nil, err
 	}

@@ -13,18 +13,29 @@ const (
 	memoryExtentsMax = 1024
 )
 
-// memoryCache keeps the last used extents, because SSE reads an extent in many small steps. The data is
-// verified and never changes.
+// memoryCache keeps the extents that were read ahead, and the last used ones, because SSE reads an extent in many
+// small steps. The data is verified and never changes.
 type memoryCache struct {
-	mu        sync.Mutex // guards the following fields
-	extents   *simplelru.LRU[stream.Span, []byte]
-	bytesLeft int64
+	bytesMax int64
+
+	mu          sync.Mutex // guards the following fields
+	extents     *simplelru.LRU[stream.Span, *cachedExtent]
+	bytes       int64
+	unreadBytes int64 // of the extents that no load has returned
 }
 
-func newMemoryCache(bytes int64) *memoryCache {
-	c := &memoryCache{bytesLeft: bytes}
-	c.extents, _ = simplelru.NewLRU(memoryExtentsMax, func(_ stream.Span, data []byte) { // The size is valid.
-		c.bytesLeft += int64(len(data))
+type cachedExtent struct {
+	data    []byte
+	wasRead bool
+}
+
+func newMemoryCache(bytesMax int64) *memoryCache {
+	c := &memoryCache{bytesMax: bytesMax}
+	c.extents, _ = simplelru.NewLRU(memoryExtentsMax, func(_ stream.Span, e *cachedExtent) { // The size is valid.
+		c.bytes -= int64(len(e.data))
+		if !e.wasRead {
+			c.unreadBytes -= int64(len(e.data))
+		}
 	})
 	return c
 }
@@ -32,19 +43,40 @@ func newMemoryCache(bytes int64) *memoryCache {
 func (c *memoryCache) get(s stream.Span) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	data, _ := c.extents.Get(s)
-	return data
+	if e, ok := c.extents.Get(s); ok {
+		return e.data
+	}
+	return nil
 }
 
 func (c *memoryCache) add(s stream.Span, data []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.extents.Remove(s)
-	c.extents.Add(s, data)
-	c.bytesLeft -= int64(len(data))
-	for c.bytesLeft < 0 && c.extents.Len() > 0 {
+	if c.extents.Contains(s) {
+		return
+	}
+	c.extents.Add(s, &cachedExtent{data: data})
+	c.bytes += int64(len(data))
+	c.unreadBytes += int64(len(data))
+	for c.bytes > c.bytesMax && c.extents.Len() > 0 {
 		c.extents.RemoveOldest()
 	}
+}
+
+func (c *memoryCache) markRead(s stream.Span) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e, ok := c.extents.Peek(s); ok && !e.wasRead {
+		e.wasRead = true
+		c.unreadBytes -= int64(len(e.data))
+	}
+}
+
+// isHalfUnread reports whether unread extents occupy more than half of the memory.
+func (c *memoryCache) isHalfUnread() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unreadBytes > c.bytesMax/2
 }
 
 func (c *memoryCache) clear() {

@@ -20,6 +20,7 @@ const (
 	cachedBytesMax   = 64 << 20  // the same for loads that need no request, and for reads of cache files
 	loadsMax         = 1024      // that run or wait; further loads fail
 	loadExtentsMax   = 32        // of one load; a span with more extents is returned in part
+	earlyEndBytesMin = 128 << 10 // of a load that ends early; see locate
 	readAheadExtents = 4
 	fetchesMax       = 8192     // that run or wait
 	fetchBytesMax    = 64 << 20 // of the running requests; each counts as at least extentBytes
@@ -87,7 +88,7 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 		}
 	}
 	for _, e := range ahead {
-		if r.cache.accepts(e.Span) && !r.cache.has(e.Span) {
+		if r.cache.accepts(e.Span) && r.needsRequest(e) {
 			r.start(e)
 		}
 	}
@@ -102,7 +103,12 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 			return nil, f.err
 		}
 		e := needed[i]
+		r.memory.markRead(e.Span)
 		pieces[i] = f.data[max(s.From, e.From)-e.From : min(s.To, e.To)-e.From]
+	}
+	// A whole extent needs no copy. A part is copied, so that it does not keep the extent in memory.
+	if len(pieces) == 1 && uint64(len(pieces[0])) == needed[0].Len() {
+		return slices.Clip(pieces[0]), nil
 	}
 	return bytes.Join(pieces, nil), nil
 }
@@ -115,10 +121,12 @@ func (r *reader) needsRequest(e stream.Extent) bool {
 func (r *reader) locate(s stream.Span) (needed, ahead []stream.Extent, err error) {
 	pos := s.From
 	err = r.tables.Extents(s.Incarnation, pos, func(e stream.Extent) bool {
+		// A long load ends before a partly needed extent. The next load then needs the whole extent and no copy.
+		startsNextLoad := e.To > s.To && e.From >= s.From+earlyEndBytesMin
 		switch {
 		case e.From > pos:
 			return false
-		case e.From < s.To && len(needed) < loadExtentsMax:
+		case e.From < s.To && len(needed) < loadExtentsMax && !startsNextLoad:
 			needed = append(needed, e)
 		default:
 			ahead = append(ahead, e)
@@ -190,7 +198,8 @@ func (r *reader) read(ctx context.Context, e stream.Extent) ([]byte, error) {
 		return nil, cmp.Or(err, errMoved)
 	}
 	data, err := ReadExtent(ctx, r.store, o.Owner, e)
-	if err == nil {
+	// With many readers, an extent can leave the memory before it is read. A file then saves a second download.
+	if err == nil && (r.cache.writeRate.AllowN(time.Now(), len(data)) || r.memory.isHalfUnread()) {
 		r.cache.write(e.Span, data)
 	}
 	return data, r.countDamage(err)

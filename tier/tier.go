@@ -47,8 +47,9 @@ func Open(cfg Config, engine *storage.Engine, cluster Cluster) (*Tier, error) {
 	return t, nil
 }
 
-// Load returns the verified data of an archived span. If the span has many extents, the data ends
-// earlier, at the end of an append. An error has the method Explain() (reason, detail string).
+// Load returns the verified data of an archived span. If the span has several extents, the data can end
+// earlier, at the end of an append. The caller must not change the data.
+// An error has the method Explain() (reason, detail string).
 func (t *Tier) Load(ctx context.Context, s stream.Span) ([]byte, error) {
 	if t.store == nil {
 		return nil, readError{ErrNotConfigured}
