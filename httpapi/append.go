@@ -40,7 +40,8 @@ func (s *Server) append(c *requestContext) error {
 		h[headerProducerEpoch] = []string{strconv.FormatUint(p.Epoch, 10)}
 		h[headerProducerSeq] = []string{strconv.FormatUint(p.LastSeq, 10)}
 		if !out.Duplicate && !cmd.Body.Empty() {
-			status = http.StatusOK // §5.2.1: 204 means a duplicate.
+			status = http.StatusOK           // §5.2.1: 204 means a duplicate.
+			h[headerContentLength] = valZero // The fast path takes a connection over only after an empty response.
 		}
 	}
 	c.Response().WriteHeader(status)

@@ -55,6 +55,7 @@ const (
 // Constant header values. All responses share them, so they must not be modified. Appending to a
 // value is safe, because its capacity equals its length.
 var (
+	valZero        = []string{"0"}
 	valTrue        = []string{"true"}
 	valSandbox     = []string{"sandbox; default-src 'none'"}
 	valNoStore     = []string{"no-store"}

@@ -2,7 +2,6 @@ package connlimit
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -174,8 +173,8 @@ type conn struct {
 
 // connOf returns the conn below a connection of net/http, or nil.
 func connOf(nc net.Conn) *conn {
-	if secure, ok := nc.(*tls.Conn); ok {
-		nc = secure.NetConn()
+	if wrapper, ok := nc.(interface{ NetConn() net.Conn }); ok { // of TLS or of the fast path
+		nc = wrapper.NetConn()
 	}
 	tracked, _ := nc.(*conn)
 	return tracked

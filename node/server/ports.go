@@ -13,13 +13,15 @@ import (
 	"mainstem/cluster"
 	"mainstem/gossip"
 	"mainstem/internal/connlimit"
+	"mainstem/internal/fastpath"
 	"mainstem/internal/phase"
 )
 
 // ports are the open ports of a node.
 type ports struct {
 	clients   *httpPort
-	admin     *httpPort // nil if the client port serves operators too
+	fastPath  *fastpath.Server // of the client port
+	admin     *httpPort        // nil if the client port serves operators too
 	peers     net.Listener
 	discovery cluster.Discovery // has the gossip port
 }
@@ -67,12 +69,13 @@ func (s *server) listen() error {
 		limited := connlimit.New(l, s.adminConnConfig())
 		s.ports.admin = &httpPort{limited, httpServer(c.Server, s.adminHandler(), limited, s.log)}
 	}
-	limited := connlimit.New(clients, s.clientConnConfig())
-	s.ports.clients = &httpPort{limited, httpServer(c.Server, s.clientHandler(), limited, s.log)}
+	limited, handler := connlimit.New(clients, s.clientConnConfig()), s.clientHandler()
+	s.ports.clients = &httpPort{limited, httpServer(c.Server, handler, limited, s.log)}
 	s.ports.clients.server.Protocols = c.TLS.Protocols()
 	if t := s.credentials.clientTLS; t != nil {
 		s.ports.clients.server.TLSConfig = t.serverConfig()
 	}
+	s.ports.fastPath = s.installFastPath(s.ports.clients.server, handler)
 	s.opened.Progress = s.startup
 	return nil
 }

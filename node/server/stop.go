@@ -55,6 +55,8 @@ func (s *server) closeClientPort(ctx context.Context) error {
 	for end := time.Now().Add(lingerTime); port.listener.Active() > 0 && time.Now().Before(end) && ctx.Err() == nil; {
 		time.Sleep(lingerPollInterval)
 	}
+	fastErr := make(chan error, 1)
+	go func() { fastErr <- s.ports.fastPath.Shutdown(ctx) }()
 	err := port.server.Shutdown(ctx)
 	if errors.Is(err, net.ErrClosed) { // the listener was closed above
 		err = nil
@@ -65,7 +67,7 @@ func (s *server) closeClientPort(ctx context.Context) error {
 	if s.node != nil {
 		err = errors.Join(err, s.node.Streams.Close(ctx))
 	}
-	return err
+	return errors.Join(<-fastErr, err)
 }
 
 // close closes everything that was opened, in reverse order, and returns an error if this takes longer than

@@ -35,6 +35,8 @@ var attacks = map[string]attack{
 	"large headers":                    {run: sendLargeHeaders},
 	"unknown key IDs":                  {prepare: waitForFetchPause, run: sendUnknownKeyIDs},
 	"incomplete large appends":         {prepare: createShared("shared/writer"), run: sendIncompleteAppends},
+	"connections in the fast path":     {prepare: createShared("shared/writer"), run: holdFastPathConnections},
+	"rights in the fast path":          {prepare: createShared("shared/writer"), run: reuseFastPathRights},
 	"readers that stop reading":        {prepare: fillShared("shared/reader"), run: stopReading},
 	"a long chain of forks":            {prepare: createForker, run: forkForks},
 	"many subscriptions to one stream": {run: subscribeOften},

@@ -1,0 +1,134 @@
+package fastpath
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net/http"
+	"runtime/debug"
+	"time"
+)
+
+const (
+	// A connection is idle until startBytes have arrived. Like net/http, the fast path ignores line ends in them.
+	startBytes = 4
+	// restTimeout is how long the fast path waits for the rest of a request. Then the deadlines of net/http begin.
+	restTimeout = 10 * time.Millisecond
+)
+
+// conn is a connection that the fast path serves with one goroutine.
+type conn struct {
+	server   *Server
+	socket   socket
+	input    []byte        // received and not used yet
+	template *http.Request // has the fields that are equal for all requests
+	request  request
+	response response
+}
+
+// newConn continues a connection after the request last.
+func newConn(s *Server, socket socket, input []byte, last *http.Request) *conn {
+	template := http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
+		RemoteAddr: socket.RemoteAddr().String()}
+	return &conn{
+		server: s, socket: socket, input: append(make([]byte, 0, requestBytesMax), input...),
+		template: template.WithContext(context.WithoutCancel(last.Context())),
+		request:  request{header: http.Header{}}, response: response{header: http.Header{}},
+	}
+}
+
+// serve serves requests until it closes the connection or hands it back.
+func (c *conn) serve() {
+	for c.waitForRequest() {
+		// After an error, requests can wait long, for example for a leader. Only net/http detects a disconnect then.
+		if c.response.status >= http.StatusBadRequest || !c.readRequest() {
+			c.handBack()
+			return
+		}
+		if !c.respond() {
+			break
+		}
+		c.discard(c.request.size)
+	}
+	c.close()
+}
+
+// waitForRequest returns false if the connection has ended or was idle for too long, or if the server stops.
+func (c *conn) waitForRequest() bool {
+	c.setState(http.StateIdle)
+	var deadline time.Time
+	if timeout := c.server.standard.IdleTimeout; timeout > 0 {
+		deadline = time.Now().Add(timeout)
+	}
+	// The check of stopping comes second, because the new deadline can overwrite the one that Shutdown has set.
+	if c.socket.SetReadDeadline(deadline) != nil || c.server.stopping.Load() {
+		return false
+	}
+	for len(c.input) < startBytes {
+		if !c.receive() {
+			return false
+		}
+	}
+	c.discard(startBytes - len(bytes.TrimLeft(c.input[:startBytes], "\r\n")))
+	return true
+}
+
+// readRequest reports whether the next request is one for the fast path.
+func (c *conn) readRequest() bool {
+	limit := cmp.Or(c.server.standard.MaxHeaderBytes, http.DefaultMaxHeaderBytes)
+	c.request.Request = *c.template // The handler can have changed any field.
+	result := c.request.parse(c.input, limit)
+	if result == incomplete && c.socket.SetReadDeadline(time.Now().Add(restTimeout)) == nil {
+		for result == incomplete && c.receive() {
+			result = c.request.parse(c.input, limit)
+		}
+	}
+	return result == simple && c.server.cfg.AllowsPath(c.request.URL.Path)
+}
+
+// respond calls the handler and sends its response. It returns false if the connection must be closed.
+func (c *conn) respond() (keepAlive bool) {
+	defer func() {
+		if p := recover(); p != nil && p != http.ErrAbortHandler {
+			c.server.cfg.Log.Error("handler panicked", "panic", p, "stack", string(debug.Stack()))
+		}
+	}()
+	c.setState(http.StateActive)
+	c.server.requests.Add(1)
+	c.response.reset()
+	c.server.cfg.Handler.ServeHTTP(&c.response, &c.request.Request)
+	_, err := c.socket.Write(c.response.finish(time.Now()))
+	return err == nil && !c.response.closesConn
+}
+
+// receive reads more input. The buffer has space, because parse does not return incomplete for a full buffer.
+func (c *conn) receive() bool {
+	n, err := c.socket.Read(c.input[len(c.input):cap(c.input)])
+	c.input = c.input[:len(c.input)+n]
+	return err == nil
+}
+
+func (c *conn) discard(n int) { c.input = c.input[:copy(c.input, c.input[n:])] }
+
+func (c *conn) setState(state http.ConnState) {
+	if hook := c.server.standard.ConnState; hook != nil {
+		hook(c.socket, state)
+	}
+}
+
+// handBack passes the connection to net/http, which treats it as a new connection.
+func (c *conn) handBack() {
+	c.server.remove(c)
+	_ = c.socket.SetReadDeadline(time.Time{}) // After an error, the first read fails too.
+	l := &singleListener{conn: &returnedConn{socket: c.socket, unread: c.input}}
+	_ = c.server.standard.Serve(l) // It returns after it has started a goroutine for the connection.
+	if !l.accepted {               // net/http has stopped.
+		c.close()
+	}
+}
+
+func (c *conn) close() {
+	c.server.remove(c)
+	_ = c.socket.Close() // An error means that it was closed before.
+	c.setState(http.StateClosed)
+}

@@ -1,0 +1,12 @@
+// Package fastpath serves small POST requests with less CPU time than net/http. It calls the same handler.
+//
+// Each connection begins in net/http. After several successful requests in a row, the fast path takes the
+// connection over. It serves only simple requests that it has received completely. At any other input, and after
+// an error response, it returns the connection and the unused bytes to net/http. So it never rejects a request itself.
+//
+//	net/http ── Server.takeOver ──▶ conn.serve ── conn.handBack ──▶ net/http
+//
+// A handler sees three differences. The context of the request does not end when the client disconnects. The
+// response is sent after the handler has returned. The next request reuses the memory of the request and of its
+// header map. See docs/adr/0078.
+package fastpath

@@ -1,0 +1,185 @@
+package fastpath
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// TakeOverAfter is the number of successful requests in a row after which the fast path takes a connection over.
+// A connection with mixed requests therefore stays in net/http, and so does a client without permission.
+const TakeOverAfter = 8
+
+// Config configures a Server. All fields are required.
+type Config struct {
+	// Handler serves the requests of the fast path. Their bodies are in memory, so it needs no read deadlines.
+	Handler http.Handler
+	// AllowsPath reports whether the fast path may serve POST requests for a path. Their responses must be short.
+	AllowsPath func(path string) bool
+	Log        *slog.Logger
+}
+
+// Server is the fast path of an http.Server.
+type Server struct {
+	cfg      Config
+	standard *http.Server
+	requests atomic.Uint64
+	running  sync.WaitGroup // goroutines of connections
+
+	mu       sync.Mutex // guards conns and changes of stopping
+	conns    map[*conn]struct{}
+	stopping atomic.Bool
+}
+
+// successesKey is the context key of the number of successful requests in a row, an *int.
+type successesKey struct{}
+
+// Install adds the fast path to a server that has not started. It wraps Handler and ConnContext, and it applies
+// IdleTimeout, MaxHeaderBytes and ConnState. ConnContext and ConnState can receive a wrapper of a
+// connection. Its method NetConn returns the original.
+func Install(standard *http.Server, cfg Config) *Server {
+	s := &Server{cfg: cfg, standard: standard, conns: map[*conn]struct{}{}}
+	if p := standard.Protocols; p != nil && p.UnencryptedHTTP2() {
+		return s // A returned connection could change to HTTP/2 behind a proxy that expects HTTP/1.1.
+	}
+	connContext := standard.ConnContext
+	standard.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if connContext != nil {
+			ctx = connContext(ctx, c)
+		}
+		if _, ok := c.(socket); !ok {
+			return ctx
+		}
+		return context.WithValue(ctx, successesKey{}, new(int))
+	}
+	standard.Handler = s.countSuccesses(standard.Handler)
+	return s
+}
+
+// Requests returns the number of requests that the fast path has served.
+func (s *Server) Requests() uint64 { return s.requests.Load() }
+
+// countSuccesses returns the handler for net/http. It takes a connection over between two requests.
+func (s *Server) countSuccesses(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		successes, isSocket := r.Context().Value(successesKey{}).(*int)
+		if !isSocket || !s.isCandidate(r) {
+			if isSocket {
+				*successes = 0
+			}
+			next.ServeHTTP(w, r)
+			return
+		}
+		observed := &observedResponse{ResponseWriter: w}
+		next.ServeHTTP(observed, r)
+		if !observed.isEmptySuccess || !isAtEnd(r.Body) {
+			*successes = 0
+		} else if *successes++; *successes >= TakeOverAfter {
+			s.takeOver(w, r)
+		}
+	})
+}
+
+// isCandidate reports whether a request resembles a simple one and leaves its connection open.
+func (s *Server) isCandidate(r *http.Request) bool {
+	return r.Method == http.MethodPost && r.Proto == "HTTP/1.1" && !r.Close && r.Header["Expect"] == nil &&
+		r.ContentLength > 0 && r.ContentLength < requestBytesMax && isPlainPath(r.RequestURI) && s.cfg.AllowsPath(r.URL.Path)
+}
+
+// isAtEnd reports whether the handler has read the whole body. It does not wait.
+func isAtEnd(body io.Reader) bool {
+	_, err := body.Read(nil)
+	return err == io.EOF
+}
+
+// observedResponse detects a successful response that ends with its header and leaves the connection open.
+type observedResponse struct {
+	http.ResponseWriter
+	hasStarted, isEmptySuccess bool
+}
+
+func (w *observedResponse) WriteHeader(status int) {
+	h := w.Header()
+	isEmpty := status == http.StatusNoContent || status == http.StatusOK && h.Get("Content-Length") == "0"
+	w.hasStarted, w.isEmptySuccess = true, !w.hasStarted && isEmpty && h["Connection"] == nil
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *observedResponse) Write(b []byte) (int, error) {
+	w.hasStarted = true
+	return w.ResponseWriter.Write(b)
+}
+
+// Unwrap is for http.ResponseController.
+func (w *observedResponse) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// takeOver sends the response to r and moves the connection to the fast path.
+func (s *Server) takeOver(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	if control.Flush() != nil {
+		return
+	}
+	hijacked, buffered, err := control.Hijack()
+	if err != nil {
+		return
+	}
+	input, _ := buffered.Peek(buffered.Reader.Buffered()) // It cannot fail for buffered bytes.
+	if returned, ok := hijacked.(*returnedConn); ok {
+		hijacked, input = returned.socket, slices.Concat(input, returned.unread)
+	}
+	if c := newConn(s, hijacked.(socket), input, r); !s.start(c) {
+		c.close()
+	}
+}
+
+// start returns false after Shutdown was called.
+func (s *Server) start(c *conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stopping.Load() {
+		return false
+	}
+	s.conns[c] = struct{}{}
+	s.running.Go(c.serve)
+	return true
+}
+
+func (s *Server) remove(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.conns, c)
+}
+
+// Shutdown closes each connection of the fast path after its current response, or when ctx ends. In the second case
+// it returns the cause. Call it together with http.Server.Shutdown, which ignores these connections.
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.stop(func(c socket) error { return c.SetReadDeadline(time.Now()) })
+	ended := make(chan struct{})
+	go func() {
+		s.running.Wait()
+		close(ended)
+	}()
+	select {
+	case <-ended:
+		return nil
+	case <-ctx.Done():
+		s.stop(socket.Close)
+		return context.Cause(ctx)
+	}
+}
+
+// stop prevents further requests and interrupts all connections.
+func (s *Server) stop(interrupt func(socket) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stopping.Store(true)
+	for c := range s.conns {
+		_ = interrupt(c.socket) // An error means that the connection has ended.
+	}
+}
