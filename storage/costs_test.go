@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -148,5 +149,41 @@ func TestMemTablesAreSmall(t *testing.T) {
 				t.Fatalf("got %d tables of %d bytes, want %d of %d", count, size, test.count, test.size)
 			}
 		})
+	}
+}
+
+// Large appends are written by one flush and by about one compaction, in addition to the Raft log.
+func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
+	fs := &weighingFS{FS: vfs.NewMem()}
+	cfg := testConfig(fs)
+	cfg.MemTableBytes = defaultMemTableBytes
+	e, err := Open(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	const streams, commits, commitsPerFlush = 8, 700, 14
+	value, b, db := noise(64<<10), e.NewBatch(), e.current.Load().db
+	for n := uint64(1); n <= commits; n++ {
+		for s := range uint64(streams) {
+			b.PutRecord(s, n<<16, value)
+		}
+		if err := e.Commit(b, Globals{Applied: n}); err != nil {
+			t.Fatal(err)
+		}
+		if b.Reset(); n%commitsPerFlush != 0 {
+			continue
+		}
+		if err := e.Flush(); err != nil {
+			t.Fatal(err)
+		}
+		for db.Metrics().Compact.NumInProgress > 0 { // The result must not depend on the speed of compactions.
+			time.Sleep(time.Millisecond)
+		}
+	}
+	got := float64(fs.bytes.Load()) / float64(streams*commits*len(value))
+	t.Logf("%.2f bytes written for each appended byte", got)
+	if db.Metrics().Compact.Count == 0 || got > 2.5 {
+		t.Fatal("want at least one compaction, and at most 2.5 bytes")
 	}
 }
