@@ -15,7 +15,7 @@ export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=o
 PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
 
 .PHONY: help build dev cluster docs check test test-short test-faults test-deploy battery chaos soak
-.PHONY: monitor-test backup-test image release bench bench-compare mutants fuzz rename-module clean
+.PHONY: monitor-test backup-test image release bench bench-compare bench-tier mutants fuzz rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -124,7 +124,7 @@ image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=hos
 release: ## build programs, packages, image and chart in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
-bench: build ## run the benchmarks (30 minutes on a machine without other load) and write docs/benchmarks.md
+bench: build ## run the benchmarks (40 minutes on a machine without other load) and write docs/benchmarks.md
 	test/bench/setup.sh
 	MAINSTEM_BENCH=full $(GO) test -count=1 -timeout 80m -v ./test/bench
 
@@ -132,6 +132,9 @@ bench-compare: build ## compare the speed with another version (25 minutes): mak
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
 	MAINSTEM_BENCH_BASELINE="$(abspath $(BASELINE))" $(GO) test -count=1 -timeout 80m -v \
 	  -run '^TestCompareWithBaseline$$/$(ROWS)' ./test/bench
+
+bench-tier: build ## compare the speed of appends with and without tiered storage (10 minutes)
+	MAINSTEM_BENCH=tier $(GO) test -count=1 -timeout 40m -v -run '^TestCompareWithTier$$/$(ROWS)' ./test/bench
 
 test-short: ## run the tests that take less than a minute
 	$(GO) test -short $(PRODUCT)

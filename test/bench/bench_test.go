@@ -16,7 +16,8 @@ import (
 
 // The environment variables of a run.
 const (
-	// "full": write docs/benchmarks.md; "soak": only its part about the soak; "check": run all rows for a short time
+	// "full": write docs/benchmarks.md; "rows", "goals" or "soak": only this part of it; "check": run all
+	// rows for a short time; "tier": see TestCompareWithTier
 	envBench  = "MAINSTEM_BENCH"
 	envRounds = "MAINSTEM_BENCH_ROUNDS" // number of rounds; 3 by default, 7 in a comparison
 	envSoak   = "MAINSTEM_BENCH_SOAK"   // duration of the soak; 10m by default, 0 for none
@@ -30,15 +31,19 @@ type cell struct{ row, server string }
 // TestBenchmarks runs all rows on their servers in several rounds. Each round starts new servers.
 func TestBenchmarks(t *testing.T) {
 	mode := os.Getenv(envBench)
-	if mode != "full" && mode != "soak" && mode != "check" {
+	if !slices.Contains([]string{"full", "rows", "goals", "soak", "check"}, mode) {
 		t.Skipf("run make bench (%s is not set)", envBench)
 	}
 	out := os.Getenv(envOut)
 	if out == "" {
 		out = filepath.Join(harness.Root(t), "docs", "benchmarks.md")
 	}
-	rows, soak, manual := splitPage(out)
-	if mode != "soak" {
+	rows, goals, soak, manual := splitPage(out)
+	includes := func(part string) bool { return mode == part || mode == "full" || mode == "check" }
+	if includes("goals") {
+		goals = measureGoals(t, mode == "check")
+	}
+	if includes("rows") {
 		rows = measureRows(t, mode == "check")
 	}
 	soakTime := 10 * time.Minute
@@ -48,13 +53,13 @@ func TestBenchmarks(t *testing.T) {
 	if mode == "check" {
 		soakTime = min(soakTime, 2*time.Second)
 	}
-	if soakTime > 0 {
+	if includes("soak") && soakTime > 0 {
 		t.Run("soak", func(t *testing.T) { soak = measureSoak(t, soakTime).markdown() })
 	}
 	if t.Failed() || mode == "check" {
 		return
 	}
-	if err := os.WriteFile(out, []byte(rows+soak+manual), 0o644); err != nil {
+	if err := os.WriteFile(out, []byte(rows+goals+soak+manual), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	t.Logf("written %s", out)

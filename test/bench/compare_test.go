@@ -46,7 +46,7 @@ func TestCompareWithBaseline(t *testing.T) {
 }
 
 // compareRow returns one result of each version for each round.
-func compareRow(t *testing.T, row row) (baseline, current []*bench.Result) {
+func compareRow(t *testing.T, row row) (baseline, current samples) {
 	programs := [2]string{os.Getenv(envBaseline), harness.Binary(t)}
 	if row.ours == slowDisks {
 		if os.Getenv(envSlowBaseline) == "" {
@@ -54,19 +54,52 @@ func compareRow(t *testing.T, row row) (baseline, current []*bench.Result) {
 		}
 		programs = [2]string{os.Getenv(envSlowBaseline), harness.BuildEdited(t, slowFsync...)}
 	}
-	start := startThree
-	if row.ours == oneNode {
-		start = startOne
+	return alternate(t, row, roundsOr(7), row.starter(programs[0]), row.starter(programs[1]))
+}
+
+// sample is the result of one run on new servers.
+type sample struct {
+	*bench.Result
+	diskBytes float64 // written during the run
+}
+
+// samples has one sample for each round.
+type samples []sample
+
+func (all samples) median() *bench.Result {
+	var results []*bench.Result
+	for _, s := range all {
+		results = append(results, s.Result)
 	}
-	var results [2][]*bench.Result
-	for round := range roundsOr(7) {
-		for _, version := range []int{round % 2, 1 - round%2} {
+	return bench.Median(results)
+}
+
+func (all samples) medianOf(value func(sample) float64) float64 {
+	var values []float64
+	for _, s := range all {
+		values = append(values, value(s))
+	}
+	return middle(values)
+}
+
+func middle(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+
+// alternate measures a row on two servers in turn. Both must return correct data.
+func alternate(t *testing.T, row row, rounds int, startFirst, startSecond startFunc) (first, second samples) {
+	var results [2]samples
+	for round := range rounds {
+		for _, i := range []int{round % 2, 1 - round%2} {
 			// The end of the subtest stops its servers.
 			valid := t.Run("run", func(t *testing.T) {
-				results[version] = append(results[version], measureRow(t, row, row.ours, start(t, programs[version])))
+				server := []startFunc{startFirst, startSecond}[i](t)
+				before := bytesOnDisk()
+				result := measureRow(t, row, row.ours, server)
+				results[i] = append(results[i], sample{result, bytesOnDisk() - before})
 			})
 			if !valid {
 				t.FailNow()
+			} else if len(results[i]) == 0 {
+				t.Skip("a server is not installed")
 			}
 		}
 	}
@@ -74,12 +107,12 @@ func compareRow(t *testing.T, row row) (baseline, current []*bench.Result) {
 }
 
 // comparison returns the columns with both medians, their ratio, and the range of the ratios.
-func comparison(v value, baseline, current []*bench.Result) string {
+func comparison(v value, baseline, current samples) string {
 	var ratios []float64
 	for round := range baseline {
-		ratios = append(ratios, v.of(current[round])/v.of(baseline[round]))
+		ratios = append(ratios, v.of(current[round].Result)/v.of(baseline[round].Result))
 	}
-	before, after := bench.Median(baseline), bench.Median(current)
+	before, after := baseline.median(), current.median()
 	return fmt.Sprintf("%s | %s | %.2f | %.2f to %.2f", v.describe(before), v.describe(after),
 		v.of(after)/v.of(before), slices.Min(ratios), slices.Max(ratios))
 }

@@ -5,19 +5,16 @@ func missReasons() map[cell]string {
 	return map[cell]string{
 		{"append, 16 writers", oneNode}: "The rate is 16 divided by the latency, which contains an fsync. Tried: fsyncs " +
 			"that write only data (ADR 28), one log entry for several batches (ADR 22), appends that do not write the state " +
-			"of the stream (ADR 44), a commit delay (ADR 47: × 1.2).",
-		{"append, 256 writers", oneNode}: "The CPU is the limit. net/http and the system calls of requests need 73 % of " +
-			"the CPU time, and most of this is part of the HTTP limit, too. Tried: fewer allocations, appends that do not " +
-			"write the state of the stream (ADR 44: CPU time × 0.9), profile-guided optimisation (no difference). Not " +
-			"tried: an HTTP server of our own.",
+			"of the stream (ADR 44), a commit delay (ADR 47: × 1.2), an HTTP fast path (ADR 78: × 1.35).",
+		{"append, 256 writers", oneNode}: "The CPU is the limit. Tried: fewer allocations, appends that do not " +
+			"write the state of the stream (ADR 44), an HTTP fast path (ADR 78: × 1.35).",
 		{"append, 1 writer", oneNode}: "Each append waits for one fsync and one HTTP exchange. A write with its fsync " +
 			"alone takes 0.13 to 0.17 ms on this disk. fdatasync in preallocated files reduced this from 0.29 ms.",
 		{"append, 16 writers", threeNodes}: "Three nodes and the client share two CPU cores, and a log entry needs as " +
 			"much CPU time as 20 appends. Tried: sending entries while the leader writes them (ADR 27: × 1.09), fsyncs " +
 			"that write only data (× 1.27), a commit delay (ADR 47: × 1.64). Not tried: another codec for AppendEntries, " +
 			"which needs 4 to 5 % of the CPU time.",
-		{"append, 64 writers", threeNodes}: "The CPU is the limit. On the leader, HTTP needs a third of the CPU time, the " +
-			"Raft log and its messages another third, and Pebble a tenth. The target comes from an experiment with one " +
+		{"append, 64 writers", threeNodes}: "The CPU is the limit. The target comes from an experiment with one " +
 			"process, without forwarding.",
 		{"append, 256 writers", threeNodes}: "The CPU is the limit. The target leaves 57 µs of CPU time for an append on " +
 			"three nodes and for the client. Tried: appends that do not write the state of the stream (ADR 44).",
@@ -32,7 +29,7 @@ func missReasons() map[cell]string {
 		{"appends of 64 KB, 8 writers", oneNode}: "The node writes each byte to the Raft log, to a table, and again during " +
 			"compactions. Compression needs nearly half of the CPU time. Tried: fewer streams in each table (ADR 49: CPU " +
 			"time × 0.7), no compression of new tables (CPU time × 0.75, but 50 % more disk space), separate files for " +
-			"large values (× 1.2, but the scrub does not support them yet).",
+			"large values (× 1.2, but they keep erased data; ADR 78).",
 		{"catch-up reads, 4 GB, from disk", oneNode}: "Decompression needs two fifths of the CPU time, and system calls a " +
 			"quarter. Data that compresses to almost nothing is read with 853 MB/s. Tried: reading ahead (no gain), MinLZ " +
 			"(decompresses 1.35 times faster, but compresses less).",

@@ -129,8 +129,7 @@ same machine: %s
 Mainstem writes each append to disk before it acknowledges it, with three nodes on a quorum. The
 table compares it with these servers:
 
-- **HTTP limit**: an HTTP handler that discards all requests. No server can be faster on this
-  machine.
+- **HTTP limit**: a handler with net/http and echo that discards all requests.
 - **durable**: the best server that also writes each append to disk. Candidates are the reference
   server of the protocol with files, and etcd and NATS with three nodes and an fsync for each
   message.
@@ -163,15 +162,16 @@ reordered. Messages are JSON with 256 bytes, unless the row says something else.
 
 // The headings at which the parts of the page start.
 const (
+	goalsHeading  = "\n## Comparison with the Rust server\n"
 	soakHeading   = "\n## Long run at 70 % load\n"
 	manualHeading = "\n## Where the time goes\n" // This part is written manually.
 )
 
 // splitPage returns the parts of the current page, so that a run can replace only one of them.
-func splitPage(path string) (rows, soak, manual string) {
+func splitPage(path string) (rows, goals, soak, manual string) {
 	page, err := os.ReadFile(path)
 	if err != nil {
-		return "", "", ""
+		return "", "", "", ""
 	}
 	rows = string(page)
 	if at := strings.Index(rows, manualHeading); at >= 0 {
@@ -180,7 +180,10 @@ func splitPage(path string) (rows, soak, manual string) {
 	if at := strings.Index(rows, soakHeading); at >= 0 {
 		rows, soak = rows[:at], rows[at:]
 	}
-	return rows, soak, manual
+	if at := strings.Index(rows, goalsHeading); at >= 0 {
+		rows, goals = rows[:at], rows[at:]
+	}
+	return rows, goals, soak, manual
 }
 
 // machine describes the machine.

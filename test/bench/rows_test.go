@@ -17,6 +17,10 @@ type row struct {
 	goal   goal
 }
 
+func (r row) measuresAppends() bool {
+	return r.config.Scenario == "append" || r.config.Scenario == "batch"
+}
+
 // goal is the target of a row.
 type goal struct {
 	text   string

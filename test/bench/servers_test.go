@@ -14,10 +14,21 @@ import (
 	"mainstem/test/harness"
 )
 
-// server is a server that the benchmarks measure. start starts a new one without data.
+// server is a server that the benchmarks measure.
 type server struct {
 	name  string
-	start func(t *testing.T) running
+	start startFunc
+}
+
+// startFunc starts a new server without data.
+type startFunc func(t *testing.T) running
+
+// starter returns a function that starts Mainstem with the number of nodes that the row needs.
+func (r row) starter(program string, args ...string) startFunc {
+	if r.ours == oneNode {
+		return func(t *testing.T) running { return startOne(t, program, args...) }
+	}
+	return func(t *testing.T) running { return startThree(t, program, args...) }
 }
 
 // running is a server that accepts requests.
@@ -60,9 +71,9 @@ const base = "/v1/stream"
 
 func quiet() []string { return []string{"--log-level", "error"} }
 
-func startOne(t *testing.T, program string) running {
+func startOne(t *testing.T, program string, args ...string) running {
 	n := harness.NewNode(t, harness.Dir(t), "a")
-	n.Program, n.Args = program, quiet()
+	n.Program, n.Args = program, append(quiet(), args...)
 	n.Start()
 	n.WaitReady()
 	restartCold := func() error {
@@ -79,8 +90,8 @@ func startOne(t *testing.T, program string) running {
 }
 
 // startThree starts a cluster of three nodes.
-func startThree(t *testing.T, program string) running {
-	c := harness.NewCluster(t, 3, quiet()...)
+func startThree(t *testing.T, program string, args ...string) running {
+	c := harness.NewCluster(t, 3, append(quiet(), args...)...)
 	for _, n := range c.Nodes {
 		n.Program = program
 	}

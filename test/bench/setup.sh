@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the servers with which the benchmarks compare Mainstem: the reference server of the protocol
-# from npm, etcd from Debian, and NATS from its Go module. It skips what is installed already.
+# from npm, etcd from Debian, NATS from its Go module, and the Rust server with cargo.
+# It skips what is installed already.
 set -euo pipefail
 cd "$(dirname "$0")/rival"
 
@@ -11,6 +12,12 @@ cd "$(dirname "$0")/rival"
   go build -o bin/ .
   go build -o bin/nats-server github.com/nats-io/nats-server/v2
 )
+
+rust=../../../bin/rust
+if [ ! -x $rust/bin/durable-streams-server ]; then
+  cargo install durable-streams --version 0.1.5 --locked --root $rust ||
+    echo "could not install the Rust server with cargo; the benchmarks skip its rows" >&2
+fi
 
 missing=()
 command -v etcd >/dev/null || missing+=(etcd-server)

@@ -1,0 +1,100 @@
+package bench
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"mainstem/raftlog"
+)
+
+// lowerBound calculates the shortest time of an operation of a row. goal has the unit of the row's first value.
+// All times in this file are in microseconds.
+func lowerBound(t *testing.T, row row, ours samples, goal float64) string {
+	v, median, cores := row.goal.values[0], ours.median(), float64(runtime.NumCPU())
+	cpuPerSecond := 1e6 * ours.medianOf(func(s sample) float64 { return s.Server.CPUCores + s.ClientCPUCores })
+	switch c := row.config; {
+	case c.Scenario == "fanout":
+		exchange, fsync := exchangeTime(t, 0), fsyncTime(t, 512, time.Duration(float64(time.Second)/c.Rate))
+		cpu := cpuPerSecond / c.Rate
+		return fmt.Sprintf("The median delivery takes %.0f µs, and the goal is %.0f µs. It follows an HTTP exchange "+
+			"(%.0f µs), an fsync on an idle disk (%.0f µs), and half of the CPU time that server and client need for "+
+			"a message (%.0f µs / 2 / %.0f cores). The bound is the sum: **%.0f µs**.",
+			1000*v.of(median), 1000*goal, exchange, fsync, cpu, cores, exchange+fsync+cpu/2/cores)
+	case !row.measuresAppends():
+		cpu := cpuPerSecond / v.of(median)
+		return fmt.Sprintf("One unit of the rate (%s) takes %.0f µs, and the goal is %.0f µs. Server and client need "+
+			"%.0f µs of CPU time on %.0f cores, so the bound is **%.0f µs**.",
+			v.unit, 1e6/v.of(median), 1e6/goal, cpu, cores, cpu/cores)
+	}
+	appends, writers := median.Rates["appends/s"], float64(row.config.Connections)
+	bytes := 1e6 * median.Rates["MB/s"] / appends
+	exchange, fsync := exchangeTime(t, int(bytes)), fsyncTime(t, int(bytes), 0)
+	const largeWrite = 4 << 20
+	cpu, written, speed := cpuPerSecond/appends, bytes*ours.medianOf(writtenPerByte), largeWrite/fsyncTime(t, largeWrite, 0)
+	return fmt.Sprintf("An append completes every %.1f µs, and the goal is %.1f µs. The bound is **%.1f µs**:\n"+
+		"  - latency: (%.0f µs for an HTTP exchange + %.0f µs for a write with fsync) / %.0f = %.1f µs\n"+
+		"  - CPU: %.0f µs for server and client / %.0f cores = %.1f µs\n"+
+		"  - disk: %.0f written bytes / %.0f MB/s = %.1f µs",
+		1e6/appends, 1e6/appends*v.of(median)/goal, max((exchange+fsync)/writers, cpu/cores, written/speed),
+		exchange, fsync, writers, (exchange+fsync)/writers, cpu, cores, cpu/cores, written, speed, written/speed)
+}
+
+// exchangeTime returns the median time of a request to a server that discards it.
+func exchangeTime(t *testing.T, bytes int) float64 {
+	r := row{config: writers(1)}
+	r.config.Size, r.config.Duration, r.config.Warmup = bytes, time.Second, -1
+	return 1000 * measureRow(t, r, httpLimit, startDiscardServer(t)).Latencies["append"].P50
+}
+
+// fsyncTime returns the median time to append to a file and to sync it, after a pause.
+func fsyncTime(t *testing.T, bytes int, pause time.Duration) float64 {
+	const writes = 51
+	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	data := make([]byte, bytes)
+	rand.Read(data)
+	if bytes < 64<<10 { // The Raft log also prepares the blocks for small writes.
+		_, err = f.WriteAt(make([]byte, writes*bytes), 0)
+	}
+	var times []float64
+	for range writes {
+		time.Sleep(pause)
+		start := time.Now()
+		_, writeErr := f.Write(data)
+		if err := errors.Join(err, writeErr, raftlog.SyncData(f)); err != nil {
+			t.Fatal(err)
+		}
+		times = append(times, 1e6*time.Since(start).Seconds())
+	}
+	return middle(times)
+}
+
+// bytesOnDisk syncs all files and returns how many bytes the disk of the servers has written since its start. It
+// returns NaN if the file system has no block device. The counter of a process would be too high, because it includes
+// the unchanged blocks of a large page.
+func bytesOnDisk() float64 {
+	const sectorsField, sectorBytes = 6, 512
+	unix.Sync()
+	var dir unix.Stat_t
+	_ = unix.Stat(os.TempDir(), &dir) // After an error, the device is not found.
+	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(dir.Dev), unix.Minor(dir.Dev)))
+	if err != nil {
+		return math.NaN()
+	}
+	sectors, _ := strconv.ParseFloat(strings.Fields(string(text))[sectorsField], 64)
+	return sectors * sectorBytes
+}

@@ -1,0 +1,47 @@
+package bench
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// TestCompareWithTier measures appends with and without the tier, and prints the ratios. The tier uploads during the
+// measurement. Its folder is in memory, because a real store does not use the disk of a node.
+func TestCompareWithTier(t *testing.T) {
+	if os.Getenv(envBench) != "tier" {
+		t.Skipf("run make bench-tier (%s is not set)", envBench)
+	}
+	table := "| load | server | without the tier | with the tier | ratio | ratios of the rounds |\n|---|---|---|---|---|---|\n"
+	for _, at := range []cell{{"append, 16 writers", oneNode}, {"append, 256 writers", oneNode},
+		{"append, 64 writers", threeNodes}, {"batches of 100 messages", oneNode}, {"appends of 64 KB, 8 writers", oneNode}} {
+		t.Run(at.server+", "+at.row, func(t *testing.T) {
+			row := rowAt(at)
+			row.config.Warmup, row.config.Duration = 3*time.Second, 3*time.Second
+			without, with := alternate(t, row, roundsOr(7), row.starter(harness.Binary(t)), func(t *testing.T) running {
+				return row.starter(harness.Binary(t), "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "8MiB")(t)
+			})
+			table += fmt.Sprintf("| %s | %s | %s |\n", at.row, at.server, comparison(row.goal.values[0], without, with))
+		})
+	}
+	fmt.Print(table)
+}
+
+// tierFolder returns an empty folder. The test fails if the folder has no object at its end.
+func tierFolder(t *testing.T) string {
+	dir, err := os.MkdirTemp("/dev/shm", "mainstem-tier-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if objects, _ := filepath.Glob(dir + "/*/objects/*"); len(objects) == 0 {
+			t.Error("the tier has uploaded nothing")
+		}
+		os.RemoveAll(dir)
+	})
+	return dir
+}
