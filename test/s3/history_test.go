@@ -56,6 +56,9 @@ func TestLongHistory(t *testing.T) {
 	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
 
 	own, catchUp := s.throughput(t), readThroughput(t, fourth, large) // The cache of the node is empty.
+	if soak {
+		c.checkCatchUpOverALink(large)
+	}
 	c.checkIntact(local)
 
 	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
