@@ -40,7 +40,8 @@ type memoryLimit struct {
 type memoryClaim struct {
 	limit         *memoryLimit
 	client        client
-	sinceProgress int // bytes that were transferred since the last progress
+	sinceProgress int  // bytes that were transferred since the last progress
+	hasClaimed    bool // since the last release
 
 	// guarded by limit.mu
 	used       int64
@@ -87,6 +88,7 @@ func (c *memoryClaim) claim(n int64) bool {
 			}
 		default:
 			l.add(c, n)
+			c.hasClaimed = true
 			return true
 		}
 	}
@@ -250,9 +252,10 @@ func (c *memoryClaim) endTransfer() bool {
 // release frees all memory of the claim. The claim can be used again unless the request was
 // aborted.
 func (c *memoryClaim) release() {
-	if c.limit == nil {
+	if !c.hasClaimed { // Most responses and events claim nothing. They must not wait for the lock.
 		return
 	}
+	c.hasClaimed = false
 	c.limit.mu.Lock()
 	defer c.limit.mu.Unlock()
 	c.limit.remove(c)
