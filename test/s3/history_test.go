@@ -56,13 +56,13 @@ func TestLongHistory(t *testing.T) {
 	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
 
 	own, catchUp := s.throughput(t), readThroughput(t, fourth, large) // The cache of the node is empty.
+	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
+	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 	if soak {
 		c.checkCatchUpOverALink(large)
 	}
 	c.checkIntact(local)
 
-	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
-	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 	if soak && joined >= fullCopy/10 {
 		t.Error("the join took a tenth of the time of a full copy, or more")
 	}
