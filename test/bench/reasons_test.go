@@ -9,7 +9,7 @@ func missReasons() map[cell]string {
 		{"append, 256 writers", oneNode}: "The CPU is the limit. Tried: fewer allocations, appends that do not " +
 			"write the state of the stream (ADR 44), an HTTP fast path (ADR 78: × 1.35).",
 		{"append, 1 writer", oneNode}: "Each append waits for one fsync and one HTTP exchange. A write with its fsync " +
-			"alone takes 0.13 to 0.17 ms on this disk. fdatasync in preallocated files reduced this from 0.29 ms.",
+			"alone takes 0.07 to 0.17 ms on this disk. fdatasync in preallocated files reduced this from 0.29 ms.",
 		{"append, 16 writers", threeNodes}: "Three nodes and the client share two CPU cores, and a log entry needs as " +
 			"much CPU time as 20 appends. Tried: sending entries while the leader writes them (ADR 27: × 1.09), fsyncs " +
 			"that write only data (× 1.27), a commit delay (ADR 47: × 1.64). Not tried: another codec for AppendEntries, " +
@@ -22,14 +22,14 @@ func missReasons() map[cell]string {
 			"fsyncs on two disks, which run at the same time (ADR 27).",
 		{"append, 256 writers", slowDisks}: "The CPU is the limit, as without the slower fsyncs. Tried: sending entries " +
 			"while the leader writes them (ADR 27: × 1.18).",
-		{"batches of 100 messages", oneNode}: "The disk writes new blocks with about 200 MB/s, and compression needs two " +
+		{"batches of 100 messages", oneNode}: "The disk writes new blocks with 200 to 540 MB/s, and compression needs two " +
 			"fifths of the CPU time. Tried: two batches in flight (no gain), fewer streams in each table (ADR 49: less than " +
 			"half of the written bytes), other compression of tables. Not tried: reusing segments of the Raft log, whose " +
 			"blocks the disk writes several times faster.",
 		{"appends of 64 KB, 8 writers", oneNode}: "The node writes each byte to the Raft log, to a table, and again during " +
 			"compactions. Compression needs nearly half of the CPU time. Tried: fewer streams in each table (ADR 49: CPU " +
 			"time × 0.7), no compression of new tables (CPU time × 0.75, but 50 % more disk space), separate files for " +
-			"large values (× 1.2, but they keep erased data; ADR 78).",
+			"large values (× 1.3, but they keep erased data; ADR 78).",
 		{"catch-up reads, 4 GB, from disk", oneNode}: "Decompression needs two fifths of the CPU time, and system calls a " +
 			"quarter. Data that compresses to almost nothing is read with 853 MB/s. Tried: reading ahead (no gain), MinLZ " +
 			"(decompresses 1.35 times faster, but compresses less).",
