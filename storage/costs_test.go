@@ -47,16 +47,23 @@ func (f weighingFile) Sync() error {
 	return f.File.Sync()
 }
 
-// A commit writes nothing to the disk, and a flush writes each byte once.
-func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
-	fs := &weighingFS{FS: vfs.NewMem()}
+// openWithMemTables opens an engine with a value for Config.MemTableBytes. The end of the test closes it.
+func openWithMemTables(t *testing.T, fs vfs.FS, bytes int64) *Engine {
+	t.Helper()
 	cfg := testConfig(fs)
-	cfg.MemTableBytes = memTableOptimum
+	cfg.MemTableBytes = bytes
 	e, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer e.Close()
+	t.Cleanup(func() { e.Close() })
+	return e
+}
+
+// A commit writes nothing to the disk, and a flush writes each byte once.
+func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
+	fs := &weighingFS{FS: vfs.NewMem()}
+	e := openWithMemTables(t, fs, memTableOptimum)
 	random := rand.NewChaCha8([32]byte{}) // does not compress
 	value := make([]byte, 256)
 	fs.bytes.Store(0)
@@ -90,13 +97,7 @@ func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
 // A flush must create tables with few streams each, so that a compaction does not rewrite the data
 // of all streams.
 func TestFlushCreatesTablesWithFewStreams(t *testing.T) {
-	cfg := testConfig(vfs.NewMem())
-	cfg.MemTableBytes = 4 * memTableOptimum
-	e, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
+	e := openWithMemTables(t, vfs.NewMem(), 4*memTableOptimum)
 	const streams, flushes = 8, 6
 	value, seen := noise(64<<10), map[string]bool{}
 	b, applied, wide := e.NewBatch(), uint64(0), 0
@@ -155,13 +156,7 @@ func TestMemTablesAreSmall(t *testing.T) {
 // Large appends are written by one flush and by about one compaction, in addition to the Raft log.
 func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
 	fs := &weighingFS{FS: vfs.NewMem()}
-	cfg := testConfig(fs)
-	cfg.MemTableBytes = defaultMemTableBytes
-	e, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer e.Close()
+	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	const streams, commits, commitsPerFlush = 8, 700, 14
 	value, b, db := noise(64<<10), e.NewBatch(), e.current.Load().db
 	for n := uint64(1); n <= commits; n++ {
