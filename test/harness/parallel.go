@@ -14,16 +14,17 @@ const (
 	Waiting Group = iota
 	// Busy tests use all processors, but do not depend on how fast the nodes are.
 	Busy
-	// Conformance tests mostly wait, but each case of the npm suite has a limit of five seconds.
+	// Conformance tests mostly wait, but each case of the npm suite has a limit of five seconds. One case
+	// needs half of this time for its own computation, so each test needs a processor.
 	Conformance
 )
 
 // runningMax is the number of tests of a group that run at the same time. It suits two processors.
 func (g Group) runningMax() int {
-	if g == Busy {
-		return 2
+	if g == Waiting {
+		return 4
 	}
-	return 4
+	return 2
 }
 
 // running counts the parallel tests that have started and not ended.
