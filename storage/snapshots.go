@@ -181,6 +181,16 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
+// newestID returns the ID of the newest complete snapshot, or "".
+func (s *Snapshots) newestID() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.complete) == 0 {
+		return ""
+	}
+	return s.complete[0].meta.ID
+}
+
 // Open returns a snapshot as an archive of exactly meta.Size bytes. The reader is a
 // *SnapshotReader. The checkpoint is not removed before the reader is closed.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {

@@ -79,7 +79,8 @@ func (e *Engine) tables() (dir string, names []string, err error) {
 }
 
 // Verify reads every table of the newest snapshot and verifies the checksum of each block. It also
-// reads tables that are hard links to tables of the database.
+// reads tables that are hard links to tables of the database. It ends early if a newer snapshot appears,
+// because the old one would otherwise keep deleted data on the disk until all its tables were read.
 func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
 	err := s.verifyNewest(ctx, pace)
 	if errors.Is(err, ErrCorrupt) {
@@ -89,14 +90,10 @@ func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
 }
 
 func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
-	list, err := s.List()
-	if err != nil || len(list) == 0 {
-		return err
-	}
-	id := list[0].ID
+	id := s.newestID()
 	_, reader, err := s.Open(id) // prevents the removal of the snapshot
 	if err != nil {
-		return nil // replaced by a newer snapshot
+		return nil // There is no snapshot, or a newer one has replaced it.
 	}
 	defer reader.Close()
 	fs := s.cfg.FS
@@ -110,6 +107,9 @@ func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
 		return fmt.Errorf("list snapshot %s: %w", id, err)
 	}
 	for _, name := range names {
+		if s.newestID() != id {
+			break
+		}
 		if !strings.HasSuffix(name, tableSuffix) {
 			continue
 		}

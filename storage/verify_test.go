@@ -217,3 +217,27 @@ func TestDamageIsStored(t *testing.T) {
 		t.Fatalf("an empty file: got %v", err)
 	}
 }
+
+func TestVerifyEndsWhenTheSnapshotIsReplaced(t *testing.T) {
+	fs := vfs.NewMem()
+	e, s := openTest(t, fs), openTestSnapshots(t, fs, "data/snapshots")
+	history(t, e, 1, 60)
+	take(t, s, e)
+	history(t, e, 61, 120)
+	old := take(t, s, e) // has two tables, because each snapshot flushes
+	countReads := func(replace bool) (reads int) {
+		err := s.Verify(t.Context(), func(context.Context, int) error {
+			if reads++; replace && reads == 1 {
+				take(t, s, e)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return reads
+	}
+	if all, got := countReads(false), countReads(true); got >= all || slices.Contains(listed(t, s), old) {
+		t.Fatalf("got %d of %d reads and the snapshots %v, want fewer reads and not %s", got, all, listed(t, s), old)
+	}
+}
