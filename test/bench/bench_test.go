@@ -41,7 +41,10 @@ func TestBenchmarks(t *testing.T) {
 	rows, goals, soak, manual := splitPage(out)
 	includes := func(part string) bool { return mode == part || mode == "full" || mode == "check" }
 	if includes("goals") {
-		goals = measureGoals(t, mode == "check")
+		t.Run("goals", func(t *testing.T) {
+			rustProgram(t) // Without it, the page keeps the old results.
+			goals = measureGoals(t, mode == "check")
+		})
 	}
 	if includes("rows") {
 		rows = measureRows(t, mode == "check")

@@ -91,7 +91,8 @@ func bytesOnDisk() float64 {
 	unix.Sync()
 	var dir unix.Stat_t
 	_ = unix.Stat(os.TempDir(), &dir) // After an error, the device is not found.
-	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(dir.Dev), unix.Minor(dir.Dev)))
+	device := uint64(dir.Dev)         // Its type depends on the system.
+	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
 	if err != nil {
 		return math.NaN()
 	}

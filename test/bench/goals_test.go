@@ -37,11 +37,17 @@ func rowAt(at cell) row {
 	return all[slices.IndexFunc(all, func(r row) bool { return cell{r.name, r.ours} == at })]
 }
 
-func startRust(t *testing.T) running {
+// rustProgram returns the path of the Rust server. It skips the test if the server is not installed.
+func rustProgram(t *testing.T) string {
 	program := filepath.Join(harness.Root(t), "bin", "rust", "bin", "durable-streams-server")
 	if _, err := os.Stat(program); err != nil {
 		t.Skip("the Rust server is missing; install cargo and run test/bench/setup.sh")
 	}
+	return program
+}
+
+func startRust(t *testing.T) running {
+	program := rustProgram(t)
 	addr := harness.FreeAddr(t)
 	_, port, _ := strings.Cut(addr, ":")
 	p := startProgram(t, rustServer, program, "--port", port, "--data-dir", harness.Dir(t), "--durability", "wal")

@@ -121,7 +121,7 @@ func (r report) markdown() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# Benchmarks
 
-`+"`make bench`"+` created this page on %s, in %v. The values are medians of %d
+`+"`make bench`"+` measured the first table on %s, in %v. The values are medians of %d
 rounds. Each round starts new servers and measures them one after the other. The client runs on the
 same machine: %s
 
@@ -129,15 +129,17 @@ same machine: %s
 Mainstem writes each append to disk before it acknowledges it, with three nodes on a quorum. The
 table compares it with these servers:
 
-- **HTTP limit**: a handler with net/http and echo that discards all requests.
-- **durable**: the best server that also writes each append to disk. Candidates are the reference
-  server of the protocol with files, and etcd and NATS with three nodes and an fsync for each
-  message.
+- **HTTP limit**: a handler with net/http and the framework echo that discards all requests. Small
+  appends to Mainstem bypass net/http, so this is not a strict limit for them.
+- **durable**: the best of three servers that also write each append to disk: the reference server
+  of the protocol with files, and etcd and NATS with three nodes. **The Rust server is faster than
+  these and has [its own table](#comparison-with-the-rust-server).**
 - **in memory**: the reference server of the protocol without files.
 
 The client reads all messages back. A result is only valid if no message is lost, duplicated or
 reordered. Messages are JSON with 256 bytes, unless the row says something else.
-`+"`mainstem bench --help`"+` explains how to measure a server yourself.
+Each writer has its own stream, and most runs take 2 s. A [guide](guides/performance.md) explains how to
+measure a server yourself.
 
 | load | server | target | measured | ratio to the HTTP limit | ratio to durable | ratio to in memory | result |
 |---|---|---|---|---|---|---|---|

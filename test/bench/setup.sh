@@ -16,7 +16,7 @@ cd "$(dirname "$0")/rival"
 rust=../../../bin/rust
 if [ ! -x $rust/bin/durable-streams-server ]; then
   cargo install durable-streams --version 0.1.5 --locked --root $rust ||
-    echo "could not install the Rust server with cargo; the benchmarks skip its rows" >&2
+    echo "could not install the Rust server with cargo; docs/benchmarks.md keeps the old comparison" >&2
 fi
 
 missing=()
