@@ -30,6 +30,9 @@ type Config struct {
 	// MayCompact reports whether a compaction may continue to use disk space, which it releases at
 	// its end. nil: always. See Space.MayCompact.
 	MayCompact func() bool
+	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends. It must not call the
+	// Engine. It may be nil.
+	CountJob func(delta int)
 	// Fatal is called after an error that makes the database unusable: a failed fsync, or a flush
 	// or compaction that failed for another reason than a full disk. It must end the process, must
 	// not return and must not call the Engine. nil: panic.
@@ -65,6 +68,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.MayCompact == nil {
 		c.MayCompact = func() bool { return true }
+	}
+	if c.CountJob == nil {
+		c.CountJob = func(int) {}
 	}
 	c.Log = orDiscard(c.Log)
 	if c.Fatal == nil {

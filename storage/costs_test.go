@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -180,5 +181,20 @@ func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
 	t.Logf("%.2f bytes written for each appended byte", got)
 	if db.Metrics().Compact.Count == 0 || got > 2.5 {
 		t.Fatal("want at least one compaction, and at most 2.5 bytes")
+	}
+}
+
+func TestEachBackgroundJobIsCountedAtItsStartAndItsEnd(t *testing.T) {
+	calls := map[int]*atomic.Int64{1: {}, -1: {}}
+	cfg := testConfig(vfs.NewMem())
+	cfg.CountJob = func(delta int) { calls[delta].Add(1) }
+	e := must1[*Engine](t)(Open(cfg))
+	history(t, e, 1, 60)
+	_, err := e.CompactRecords(t.Context(), func(uint64) bool { return true })
+	if err = errors.Join(err, e.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if began, ended := calls[1].Load(), calls[-1].Load(); began < 2 || ended != began {
+		t.Fatalf("%d jobs began and %d ended, want at least a flush and a compaction", began, ended)
 	}
 }

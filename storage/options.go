@@ -53,16 +53,10 @@ func (e *Engine) options() *pebble.Options {
 		Logger:                      pebbleLogger{e},
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,
-			FlushEnd: func(info pebble.FlushInfo) {
-				if info.Err == nil {
-					e.retries.reset()
-				}
-			},
-			CompactionEnd: func(info pebble.CompactionInfo) {
-				if info.Err == nil {
-					e.retries.reset()
-				}
-			},
+			FlushBegin:      func(pebble.FlushInfo) { e.cfg.CountJob(1) },
+			FlushEnd:        func(info pebble.FlushInfo) { e.jobEnded(info.Err) },
+			CompactionBegin: func(pebble.CompactionInfo) { e.cfg.CountJob(1) },
+			CompactionEnd:   func(info pebble.CompactionInfo) { e.jobEnded(info.Err) },
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				e.cfg.Metrics.corruption(storeDatabase)
 				e.cfg.Damaged(durable.Corruptf(info.Path, "%v", info.Details))
@@ -88,6 +82,14 @@ func (e *Engine) options() *pebble.Options {
 func memTables(bytes int64) (size int64, count int) {
 	size = max(min(bytes, memTableOptimum), memTablesMin*bytes/memTablesMax)
 	return size, int(memTablesMin * bytes / size)
+}
+
+// jobEnded is called after each flush and each compaction.
+func (e *Engine) jobEnded(err error) {
+	e.cfg.CountJob(-1)
+	if err == nil {
+		e.retries.reset()
+	}
 }
 
 // backgroundError handles an error of a flush or a compaction. Pebble would retry it, but after a

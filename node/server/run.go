@@ -46,6 +46,9 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	resources.LimitMemory(s.log)
 	defer resources.DelayGC()()
+	if threads := resources.NewSpareThreads(); threads != nil {
+		s.cfg.Database.CountJob = threads.CountJob
+	}
 	if err := s.openTracing(); err != nil {
 		return phase.Start.In(err)
 	}
