@@ -96,6 +96,8 @@ func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
 			t.Fatal("the target was overwritten")
 		}
 	}
+	a.must(os.Remove(source))
+	mustFail(t, filepath.Base(source)+" is missing", "tier", "copy", a.folder, other)
 }
 
 func TestARestoredClusterDoesNotClaimAWrongStore(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strings"
 
 	"mainstem/stream"
 )
@@ -27,8 +28,8 @@ var (
 )
 
 // Copy copies the objects of all clusters, and then their markers. It skips objects that are intact in
-// the target, and reads each copy back. It returns the number of copies. A damaged source object is not
-// copied. It causes an error after all other objects.
+// the target, and reads each copy back. It returns the number of copies. A damaged or missing source object
+// causes an error after all other objects.
 func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 	owners, err := from.List(ctx)
 	if err != nil {
@@ -37,6 +38,9 @@ func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 	var objects, markers []string
 	for _, owner := range owners {
 		err := from.Walk(ctx, owner, func(name string) error {
+			if id := parseID(name); name == ReceiptName(owner, id) { // Its object must exist, even if it is not listed.
+				name = ObjectName(owner, id)
+			}
 			if validObjectName.MatchString(name) {
 				objects = append(objects, name)
 			} else if validMarkerName.MatchString(name) {
@@ -51,8 +55,9 @@ func Copy(ctx context.Context, from, to Bucket) (copied int, err error) {
 	if len(objects)+len(markers) == 0 {
 		return 0, errors.New("the source has no objects of a tier; use the tier.url of the cluster")
 	}
+	slices.Sort(objects)
 	var damage []error
-	for _, name := range slices.Concat(objects, markers) {
+	for _, name := range slices.Concat(slices.Compact(objects), markers) {
 		done, err := copyObject(ctx, from, to, name)
 		if errors.Is(err, ErrDamaged) {
 			damage, err = append(damage, err), nil
@@ -78,8 +83,8 @@ func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool,
 		return false, err
 	}
 	content, err := download(ctx, from, name)
-	if errors.Is(err, fs.ErrNotExist) { // The leader has deleted it since the listing.
-		return false, nil
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, checkDeleted(ctx, from, name)
 	}
 	if err != nil {
 		return false, err
@@ -95,6 +100,20 @@ func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool,
 		err = errors.New("the target has changed the content")
 	}
 	return err == nil, err
+}
+
+// checkDeleted returns an error if a missing object still has a receipt. The leader deletes the receipt
+// first, so such an object was lost.
+func checkDeleted(ctx context.Context, from Bucket, name string) error {
+	owner, _, _ := strings.Cut(name, "/")
+	receipt := ReceiptName(owner, parseID(name))
+	switch _, err := download(ctx, from, receipt); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	}
+	return fmt.Errorf("%w in the source: %s is missing, although %s exists", ErrDamaged, name, receipt)
 }
 
 func download(ctx context.Context, from Bucket, name string) ([]byte, error) {
