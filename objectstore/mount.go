@@ -1,7 +1,6 @@
 package objectstore
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +18,8 @@ const (
 )
 
 // mount is a Directory whose file system can hang. Put, ReadAt, Delete and Walk return when their
-// context ends. The file call can still take effect later, like a request to a remote store.
+// context ends. The file call can still take effect later, like a request to a remote store. It then
+// uses the slice of the caller.
 type mount struct {
 	Directory
 	running *semaphore.Weighted
@@ -28,17 +28,11 @@ type mount struct {
 func newMount(dir string) mount { return mount{Directory(dir), semaphore.NewWeighted(mountBytesMax)} }
 
 func (m mount) Put(ctx context.Context, name string, content []byte) error {
-	own := bytes.Clone(content)
-	return m.call(ctx, len(own), func() error { return m.Directory.Put(ctx, name, own) })
+	return m.call(ctx, len(content), func() error { return m.Directory.Put(ctx, name, content) })
 }
 
 func (m mount) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
-	own := make([]byte, len(into))
-	err := m.call(ctx, len(own), func() error { return m.Directory.ReadAt(ctx, name, own, offset) })
-	if err == nil {
-		copy(into, own)
-	}
-	return err
+	return m.call(ctx, len(into), func() error { return m.Directory.ReadAt(ctx, name, into, offset) })
 }
 
 func (m mount) Delete(ctx context.Context, name string) error {

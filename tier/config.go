@@ -28,7 +28,8 @@ type Config struct {
 	Metrics  prometheus.Registerer // a new registry
 }
 
-// Store stores objects by name. objectstore.Bucket implements it.
+// Store stores objects by name. objectstore.Bucket implements it. After an error, the store can still
+// access the slice that it has received, so the caller must not use it again.
 type Store interface {
 	// Put stores an object durably.
 	Put(ctx context.Context, name string, content []byte) error

@@ -27,18 +27,18 @@ type scanner struct {
 // selection is the content of one object.
 type selection struct {
 	parts     []Part
+	data      []byte // of all parts
 	bytesLeft int
 	records   int
 }
 
-// next returns the parts of the next object, and the time to wait after its upload.
-func (s *scanner) next(ctx context.Context, r *replica) (parts []Part, pause time.Duration, err error) {
-	selected := selection{bytesLeft: r.cfg.ObjectBytes}
+// next selects the parts of the next object. It returns the time to wait after its upload.
+func (s *scanner) next(ctx context.Context, r *replica, selected *selection) (pause time.Duration, err error) {
 	s.oldest = cmp.Or(s.oldest, r.engine.Globals().Now)
 	for more := true; more && !selected.isFull(); {
 		more = false
 		listErr := r.engine.EachStream("", string(s.after), func(name stream.Name, state *stream.State) bool {
-			if err = s.take(r.tables, &selected, name, state); err != nil || selected.isFull() {
+			if err = s.take(r.tables, selected, name, state); err != nil || selected.isFull() {
 				return false
 			}
 			s.after, s.visited = name, s.visited+1
@@ -46,7 +46,7 @@ func (s *scanner) next(ctx context.Context, r *replica) (parts []Part, pause tim
 			return !more
 		})
 		if err = cmp.Or(err, listErr, ctx.Err()); err != nil {
-			return nil, 0, err
+			return 0, err
 		}
 	}
 	if !selected.isFull() {
@@ -54,7 +54,7 @@ func (s *scanner) next(ctx context.Context, r *replica) (parts []Part, pause tim
 		*s = scanner{cutoff: (s.oldest + r.now() + 1) / 2, compacted: s.counted}
 	}
 	s.visited = 0
-	return selected.parts, pause, nil
+	return pause, nil
 }
 
 // take selects the oldest local records of a stream.
@@ -91,7 +91,9 @@ func (s *selection) add(name stream.Name, state *stream.State, r *stream.Record)
 	}
 	p, header := &s.parts[len(s.parts)-1], r.Archived()
 	p.Span.To, p.Checksum = r.End(), stream.ExtentChecksum(p.Checksum, r.Data)
-	p.Records, p.Data = append(p.Records, header), append(p.Data, r.Data...)
+	start := len(s.data) - len(p.Data)
+	s.data = append(s.data, r.Data...)
+	p.Records, p.Data = append(p.Records, header), s.data[start:]
 	s.bytesLeft -= len(header) + len(r.Data)
 	s.records++
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"mainstem/stream"
@@ -20,6 +21,8 @@ type uploader struct {
 	scanAt   time.Time // the scanner pauses until this time
 	rewrites rewrites
 	checked  bool // the receipts were checked in this term
+	// buffer holds the selected data until the object is encoded, and then the object that is read back.
+	buffer []byte
 }
 
 // step writes at most one new object and rewrites at most one.
@@ -95,10 +98,10 @@ func (u *uploader) prepareScan(localBytes uint64) bool {
 }
 
 func (u *uploader) archive(ctx context.Context, s stream.TierState) error {
-	advanced := u.scanner
-	parts, pause, err := advanced.next(ctx, u.replica)
+	advanced, selected := u.scanner, selection{data: u.buffer[:0], bytesLeft: u.cfg.ObjectBytes}
+	pause, err := advanced.next(ctx, u.replica, &selected)
 	if err == nil {
-		err = u.upload(ctx, s, parts, stream.ObjectID{})
+		err = u.upload(ctx, s, selected.parts, stream.ObjectID{})
 	}
 	if err == nil {
 		u.scanner, u.scanAt = advanced, time.Now().Add(pause)
@@ -146,10 +149,15 @@ func (u *uploader) putVerified(ctx context.Context, name string, content []byte)
 	if err := u.store.Put(ctx, name, content); err != nil {
 		return err
 	}
-	stored, err := readRange(ctx, u.store, name, 0, uint64(len(content)))
-	if err == nil && !bytes.Equal(stored, content) {
+	u.buffer = slices.Grow(u.buffer[:0], len(content))[:len(content)]
+	clear(u.buffer)
+	if err := u.store.ReadAt(ctx, name, u.buffer, 0); err != nil {
+		u.buffer = nil // The store can still write to it.
+		return err
+	}
+	if !bytes.Equal(u.buffer, content) {
 		u.metrics.failures.WithLabelValues(opPut).Inc()
 		return fmt.Errorf("the object store has changed the content of %s; the data stays local", name)
 	}
-	return err
+	return nil
 }
