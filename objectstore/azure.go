@@ -10,6 +10,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/Azure/azure-sdk-for-go/sdk/azcore"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/bloberror"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
@@ -39,7 +40,7 @@ func openAzure(u *url.URL, connection string) (Bucket, error) {
 
 func (s *azureStore) Put(ctx context.Context, name string, content []byte) error {
 	_, err := s.client.UploadBuffer(ctx, s.container, path.Join(s.prefix, name), content, nil)
-	return err
+	return shortenAzureError(err)
 }
 
 func (s *azureStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
@@ -48,7 +49,7 @@ func (s *azureStore) Get(ctx context.Context, name string) (io.ReadCloser, error
 		return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	}
 	if err != nil {
-		return nil, err
+		return nil, shortenAzureError(err)
 	}
 	return res.NewRetryReader(ctx, nil), nil
 }
@@ -63,7 +64,7 @@ func (s *azureStore) List(ctx context.Context) (ids []string, err error) {
 	for pages.More() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return nil, err
+			return nil, shortenAzureError(err)
 		}
 		if page.Segment == nil {
 			return nil, errors.New("the response has no list of blobs")
@@ -89,7 +90,7 @@ func (s *azureStore) ReadAt(ctx context.Context, name string, into []byte, offse
 	case bloberror.HasCode(err, bloberror.InvalidRange):
 		return errTooShort
 	case err != nil:
-		return err
+		return shortenAzureError(err)
 	case res.ContentLength == nil:
 		return fill(into, res.Body, -1)
 	}
@@ -101,7 +102,7 @@ func (s *azureStore) Delete(ctx context.Context, name string) error {
 	if bloberror.HasCode(err, bloberror.BlobNotFound) {
 		return nil
 	}
-	return err
+	return shortenAzureError(err)
 }
 
 func (s *azureStore) Walk(ctx context.Context, dir string, visit func(name string) error) error {
@@ -110,7 +111,7 @@ func (s *azureStore) Walk(ctx context.Context, dir string, visit func(name strin
 	for pages.More() {
 		page, err := pages.NextPage(ctx)
 		if err != nil {
-			return err
+			return shortenAzureError(err)
 		}
 		if page.Segment == nil {
 			return errors.New("the response has no list of blobs")
@@ -125,4 +126,12 @@ func (s *azureStore) Walk(ctx context.Context, dir string, visit func(name strin
 		}
 	}
 	return nil
+}
+
+// shortenAzureError replaces an error of the SDK that contains the whole request and response.
+func shortenAzureError(err error) error {
+	if res, ok := errors.AsType[*azcore.ResponseError](err); ok {
+		return fmt.Errorf("the storage account returned %d %s", res.StatusCode, res.ErrorCode)
+	}
+	return err
 }
