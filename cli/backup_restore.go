@@ -126,13 +126,15 @@ func (r *backupRestore) restoreNode(ctx context.Context, c *backup.Chain) error 
 	if err != nil {
 		return err
 	}
+	tierFlag := ""
 	if m.ArchivedBytes > 0 {
+		tierFlag = " --tier-url URL"
 		r.note("%s of the data are archived: set tier.url on the new nodes, and keep the backup until "+
 			"`mainstem tier status` shows no foreign objects", formatBytes(int64(m.ArchivedBytes)))
 	}
 	return r.printResult(done, "restored backup %s to %s: node %s of the new cluster %s; %s\n"+
-		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s",
-		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr)
+		"to start it: mainstem serve --data-dir %[2]q --peer-addr %[6]s%s",
+		m.ID, r.dataDir, done.NodeID, done.ClusterID, done.What, r.peerAddr, tierFlag)
 }
 
 // exit ends the process after an error of the disk, because the state of the files is then unknown.
