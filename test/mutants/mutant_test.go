@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -55,11 +56,7 @@ func (c catcher) seeded(s string) catcher { c.seed = s; return c }
 
 // allMutants returns all mutants in the order of the table.
 func allMutants() []mutant {
-	var list []mutant
-	for _, some := range [][]mutant{storageMutants, machineMutants, ruleMutants, clusterMutants, httpMutants} {
-		list = append(list, some...)
-	}
-	return list
+	return slices.Concat(storageMutants, machineMutants, ruleMutants, clusterMutants, httpMutants, tierMutants)
 }
 
 // root returns the root directory of the repository.

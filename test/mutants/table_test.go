@@ -87,7 +87,7 @@ type typeChecker struct {
 func newTypeChecker(t *testing.T, top string) *typeChecker {
 	t.Helper()
 	list := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}",
-		"./stream", "./storage", "./raftlog", "./internal/durable", "./fsm", "./cluster", "./httpapi")
+		"./stream", "./storage", "./raftlog", "./internal/durable", "./fsm", "./cluster", "./httpapi", "./tier")
 	list.Dir, list.Stderr = top, os.Stderr
 	out, err := list.Output()
 	if err != nil {
