@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -58,4 +59,8 @@ func reuseFastPathRights(_ context.Context, t *testing.T, s *target) {
 	try("shared/writer", "wrong", "x", http.StatusUnauthorized)
 	try("shared/writer", s.keys["reader"], "x", http.StatusForbidden)
 	try("clients/0", s.keys["writer"], "x", http.StatusForbidden)
+	a, err := s.Nodes[0].Client().Get("/metrics", s.bearer("operator"))
+	if !regexp.MustCompile(`(?m)^mainstem_http_fast_path_requests_total [1-9]`).Match(a.Body) {
+		t.Errorf("the attack has not reached the fast path; GET /metrics: %d, %v", a.Status, err)
+	}
 }
