@@ -9,11 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/minio/minio-go/v7"
 
 	"mainstem/test/harness"
 )
@@ -55,7 +52,10 @@ func TestLongHistory(t *testing.T) {
 	must(t, checkDisk(fourth, databaseMax))
 	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
 
-	own, catchUp := s.throughput(t), readThroughput(t, fourth, large) // The cache of the node is empty.
+	s.throughput(t, s.download) // loads the objects into the page cache for all three measurements
+	own, relayed := s.throughput(t, s.download), s.throughput(t, s.startRelay(t))
+	catchUp := readThroughput(t, fourth, large) // The cache of the node is empty.
+	t.Logf("minimal relay: %.0f MB/s, ratio to the store %.2f", relayed/1e6, relayed/own)
 	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
 	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 	if soak {
@@ -114,24 +114,6 @@ func diskBytes(dir string) (size int64) {
 		return nil
 	})
 	return size
-}
-
-// throughput downloads all objects, each with one request, and returns the bytes per second.
-func (s *store) throughput(t *testing.T) float64 {
-	t.Helper()
-	paths, size := s.files("objects/*")
-	began := time.Now()
-	must(t, each(paths, func(path string) error {
-		name := strings.TrimPrefix(path, s.dir+"/")
-		body, _, _, err := minio.Core{Client: s.client}.GetObject(t.Context(), bucket, name, minio.GetObjectOptions{})
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		_, err = io.Copy(io.Discard, body)
-		return err
-	}))
-	return float64(size) / time.Since(began).Seconds()
 }
 
 // readThroughput reads streams and returns the bytes per second. Like store.throughput, it discards the data.

@@ -1,0 +1,69 @@
+package s3
+
+import (
+	"context"
+	"hash/crc32"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+)
+
+// downloader returns the content of an object.
+type downloader func(ctx context.Context, name string) (io.ReadCloser, error)
+
+// throughput downloads all objects, each with one request, and returns the bytes per second.
+func (s *store) throughput(t *testing.T, download downloader) float64 {
+	t.Helper()
+	paths, size := s.files("objects/*")
+	var received atomic.Int64
+	began := time.Now()
+	must(t, each(paths, func(path string) error {
+		body, err := download(t.Context(), strings.TrimPrefix(path, s.dir+"/"))
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		n, err := io.Copy(io.Discard, body)
+		received.Add(n)
+		return err
+	}))
+	if received.Load() != size {
+		t.Fatalf("got %d bytes, want %d", received.Load(), size)
+	}
+	return float64(size) / time.Since(began).Seconds()
+}
+
+func (s *store) download(ctx context.Context, name string) (io.ReadCloser, error) {
+	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, bucket, name, minio.GetObjectOptions{})
+	return body, err
+}
+
+// startRelay starts a server that only receives whole objects, computes their checksums, and sends them on.
+// A node has to do more, so the relay shows which throughput the machine permits.
+func (s *store) startRelay(t *testing.T) downloader {
+	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := s.download(r.Context(), strings.TrimPrefix(r.URL.Path, "/"))
+		if err == nil {
+			defer body.Close()
+			checksum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+			_, err = io.CopyBuffer(io.MultiWriter(checksum, w), body, make([]byte, appendBytes))
+		}
+		if err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(relay.Close)
+	return func(_ context.Context, name string) (io.ReadCloser, error) {
+		res, err := relay.Client().Get(relay.URL + "/" + name)
+		if err != nil {
+			return nil, err
+		}
+		return res.Body, nil
+	}
+}
