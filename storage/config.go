@@ -30,8 +30,8 @@ type Config struct {
 	// MayCompact reports whether a compaction may continue to use disk space, which it releases at
 	// its end. nil: always. See Space.MayCompact.
 	MayCompact func() bool
-	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends. It must not call the
-	// Engine. It may be nil.
+	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends. It must not block,
+	// because locks are held. It may be nil.
 	CountJob func(delta int)
 	// Fatal is called after an error that makes the database unusable: a failed fsync, or a flush
 	// or compaction that failed for another reason than a full disk. It must end the process, must

@@ -1,15 +1,16 @@
 package resources
 
 import (
+	"context"
 	"os"
 	"runtime"
-	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	spareThreadCount = 2
-	// spareThreadTime is how long the threads stay after they were needed, because each change pauses the process.
+	// spareThreadTime is how long the threads stay at least, because each change pauses the process.
 	spareThreadTime = 2 * time.Second
 )
 
@@ -17,43 +18,46 @@ const (
 // thread, the runtime polls the network only every 10 ms. A process needs at most one SpareThreads.
 type SpareThreads struct {
 	normal int // value of GOMAXPROCS without the spare threads
-
-	mu      sync.Mutex // guards the following fields
-	jobs    int
-	removal *time.Timer
+	jobs   atomic.Int64
+	needed chan struct{}
 }
 
-// NewSpareThreads returns nil if the operator has limited the threads, with GOMAXPROCS or with a CPU quota.
-// More threads would exceed a quota, and the kernel would then pause the whole process.
+// NewSpareThreads returns nil if the operator has set GOMAXPROCS. It also returns nil if Go uses fewer threads than
+// cores, because spare threads would then use more cores and could exceed a CPU quota.
 func NewSpareThreads() *SpareThreads {
 	if os.Getenv("GOMAXPROCS") != "" || runtime.GOMAXPROCS(0) != runtime.NumCPU() {
 		return nil
 	}
-	return &SpareThreads{normal: runtime.NumCPU()}
+	return &SpareThreads{normal: runtime.NumCPU(), needed: make(chan struct{}, 1)}
 }
 
-// CountJob receives 1 when a job begins, and -1 when it ends.
+// CountJob receives 1 when a job begins, and -1 when it ends. It does not block.
 func (s *SpareThreads) CountJob(delta int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	wereNeeded := s.areNeeded()
-	s.jobs += delta
-	switch {
-	case s.areNeeded():
-		runtime.GOMAXPROCS(s.normal + spareThreadCount)
-	case wereNeeded && s.removal == nil:
-		s.removal = time.AfterFunc(spareThreadTime, s.remove)
-	case wereNeeded:
-		s.removal.Reset(spareThreadTime)
+	if int(s.jobs.Add(int64(delta))) >= s.normal {
+		select {
+		case s.needed <- struct{}{}:
+		default:
+		}
 	}
 }
 
-func (s *SpareThreads) areNeeded() bool { return s.jobs >= s.normal }
-
-func (s *SpareThreads) remove() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.areNeeded() {
-		runtime.GOMAXPROCS(s.normal)
+// Run adds and removes the threads until ctx ends. CountJob does not do this, because a change waits for the
+// garbage collector.
+func (s *SpareThreads) Run(ctx context.Context) {
+	var check <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.needed:
+			runtime.GOMAXPROCS(s.normal + spareThreadCount)
+			check = time.After(spareThreadTime)
+		case <-check:
+			if int(s.jobs.Load()) >= s.normal {
+				check = time.After(spareThreadTime)
+			} else {
+				runtime.GOMAXPROCS(s.normal)
+			}
+		}
 	}
 }

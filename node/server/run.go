@@ -46,9 +46,6 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	resources.LimitMemory(s.log)
 	defer resources.DelayGC()()
-	if threads := resources.NewSpareThreads(); threads != nil {
-		s.cfg.Database.CountJob = threads.CountJob
-	}
 	if err := s.openTracing(); err != nil {
 		return phase.Start.In(err)
 	}
@@ -57,6 +54,10 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
+	if threads := resources.NewSpareThreads(); threads != nil {
+		s.cfg.Database.CountJob = threads.CountJob
+		go threads.Run(ctx)
+	}
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(s.ports.clients.serve)
 	if s.ports.admin != nil {
