@@ -181,14 +181,26 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// newestID returns the ID of the newest complete snapshot, or "".
-func (s *Snapshots) newestID() string {
+// withNewest calls fn with the newest snapshot if there is one. The snapshot is not removed meanwhile.
+func (s *Snapshots) withNewest(fn func(*snapshot) error) error {
+	s.mu.Lock()
+	if len(s.complete) == 0 {
+		s.mu.Unlock()
+		return nil
+	}
+	snap := s.complete[0]
+	snap.readers++
+	s.mu.Unlock()
+	defer s.release(snap)
+	return fn(snap)
+}
+
+// release ends a read of a snapshot.
+func (s *Snapshots) release(snap *snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.complete) == 0 {
-		return ""
-	}
-	return s.complete[0].meta.ID
+	snap.readers--
+	s.removeOld()
 }
 
 // Open returns a snapshot as an archive of exactly meta.Size bytes. The reader is a
@@ -269,10 +281,7 @@ func (r *SnapshotReader) Read(p []byte) (int, error) { return r.archive.Read(p) 
 func (r *SnapshotReader) Close() error {
 	r.closeOnce.Do(func() {
 		r.closeErr = r.archive.Close()
-		r.store.mu.Lock()
-		defer r.store.mu.Unlock()
-		r.snap.readers--
-		r.store.removeOld()
+		r.store.release(r.snap)
 	})
 	return r.closeErr
 }

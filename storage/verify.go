@@ -79,8 +79,8 @@ func (e *Engine) tables() (dir string, names []string, err error) {
 }
 
 // Verify reads every table of the newest snapshot and verifies the checksum of each block. It also
-// reads tables that are hard links to tables of the database. It ends early if a newer snapshot appears,
-// because the old one would otherwise keep deleted data on the disk until all its tables were read.
+// reads tables that are hard links to tables of the database. If a newer snapshot appears, Verify continues
+// there, so that the old one does not keep deleted data on the disk.
 func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
 	err := s.verifyNewest(ctx, pace)
 	if errors.Is(err, ErrCorrupt) {
@@ -90,32 +90,25 @@ func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
 }
 
 func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
-	id := s.newestID()
-	_, reader, err := s.Open(id) // prevents the removal of the snapshot
+	var files []archiveFile
+	err := s.withNewest(func(snap *snapshot) error {
+		files = snap.files
+		path := s.cfg.FS.PathJoin(s.cfg.Dir, snap.meta.ID, snapshotMetaFile)
+		return missingIsCorrupt(path, durable.ReadJSON(s.cfg.FS, path, new(raft.SnapshotMeta)))
+	})
 	if err != nil {
-		return nil // There is no snapshot, or a newer one has replaced it.
+		return err
 	}
-	defer reader.Close()
-	fs := s.cfg.FS
-	path := fs.PathJoin(s.cfg.Dir, id, snapshotMetaFile)
-	if err := durable.ReadJSON(fs, path, new(raft.SnapshotMeta)); err != nil {
-		return missingIsCorrupt(path, err)
-	}
-	dir := s.databaseDir(id)
-	names, err := fs.List(dir)
-	if err != nil {
-		return fmt.Errorf("list snapshot %s: %w", id, err)
-	}
-	for _, name := range names {
-		if s.newestID() != id {
-			break
-		}
-		if !strings.HasSuffix(name, tableSuffix) {
-			continue
-		}
-		path := fs.PathJoin(dir, name)
-		if err := verifyTable(ctx, fs, path, pace); err != nil {
-			return missingIsCorrupt(path, err)
+	for _, file := range files {
+		err := s.withNewest(func(snap *snapshot) error {
+			if !strings.HasSuffix(file.name, tableSuffix) || !slices.Contains(snap.files, file) {
+				return nil
+			}
+			path := s.cfg.FS.PathJoin(s.databaseDir(snap.meta.ID), file.name)
+			return missingIsCorrupt(path, verifyTable(ctx, s.cfg.FS, path, pace))
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil

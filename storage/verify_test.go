@@ -218,26 +218,36 @@ func TestDamageIsStored(t *testing.T) {
 	}
 }
 
-func TestVerifyEndsWhenTheSnapshotIsReplaced(t *testing.T) {
+func TestVerifyContinuesInANewerSnapshot(t *testing.T) {
 	fs := vfs.NewMem()
 	e, s := openTest(t, fs), openTestSnapshots(t, fs, "data/snapshots")
-	history(t, e, 1, 60)
-	take(t, s, e)
-	history(t, e, 61, 120)
-	old := take(t, s, e) // has two tables, because each snapshot flushes
-	countReads := func(replace bool) (reads int) {
+	for i := range uint64(2) { // Each snapshot flushes one table.
+		commit(t, e, i+1, func(b *Batch) { b.PutRecord(1, i, []byte("x")) })
+		take(t, s, e)
+	}
+	// verify returns the number of snapshots on the disk during each read.
+	verify := func(atFirstRead func()) (snapshots []int) {
 		err := s.Verify(t.Context(), func(context.Context, int) error {
-			if reads++; replace && reads == 1 {
-				take(t, s, e)
+			if len(snapshots) == 0 {
+				atFirstRead()
 			}
+			snapshots = append(snapshots, len(listed(t, s)))
 			return nil
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		return reads
+		return snapshots
 	}
-	if all, got := countReads(false), countReads(true); got >= all || slices.Contains(listed(t, s), old) {
-		t.Fatalf("got %d of %d reads and the snapshots %v, want fewer reads and not %s", got, all, listed(t, s), old)
+	reads := len(verify(func() {}))
+	if got := verify(func() { take(t, s, e) }); len(got) != reads || got[0] != 2 || got[reads-1] != 1 {
+		t.Fatalf("got %v, want %d reads, the last one without the old snapshot", got, reads)
+	}
+	got := verify(func() {
+		must1[bool](t)(e.CompactRecords(t.Context(), func(uint64) bool { return true }))
+		take(t, s, e)
+	})
+	if len(got) >= reads {
+		t.Fatalf("got %d reads, want none for the table that the compaction has removed", len(got))
 	}
 }
