@@ -98,6 +98,9 @@ func TestVerifyAndCopyFindDamageInAHeldObject(t *testing.T) {
 	}
 	a.must(os.Remove(source))
 	mustFail(t, filepath.Base(source)+" is missing", "tier", "copy", a.folder, other)
+	a.Nodes[0].Stop()
+	a.must(os.Remove(strings.Replace(source, "/objects/", "/receipts/", 1)))
+	runCommand(t, "tier", "copy", a.folder, other)
 }
 
 func TestARestoredClusterDoesNotClaimAWrongStore(t *testing.T) {

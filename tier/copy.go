@@ -113,7 +113,8 @@ func checkDeleted(ctx context.Context, from Bucket, name string) error {
 	case err != nil:
 		return err
 	}
-	return fmt.Errorf("%w in the source: %s is missing, although %s exists", ErrDamaged, name, receipt)
+	return fmt.Errorf("%w in the source: %s is missing, although %s exists; "+
+		"delete this receipt if `mainstem tier verify` does not report the object", ErrDamaged, name, receipt)
 }
 
 func download(ctx context.Context, from Bucket, name string) ([]byte, error) {
