@@ -18,8 +18,8 @@ const (
 )
 
 // mount is a Directory whose file system can hang. Put, ReadAt, Delete and Walk return when their
-// context ends. The file call can still take effect later, like a request to a remote store. It then
-// uses the slice of the caller.
+// context ends. The file call can still take effect later, like a request to a remote store. The
+// caller must therefore not use its slice after an error.
 type mount struct {
 	Directory
 	running *semaphore.Weighted

@@ -91,7 +91,7 @@ func (s *selection) add(name stream.Name, state *stream.State, r *stream.Record)
 	}
 	p, header := &s.parts[len(s.parts)-1], r.Archived()
 	p.Span.To, p.Checksum = r.End(), stream.ExtentChecksum(p.Checksum, r.Data)
-	start := len(s.data) - len(p.Data)
+	start := len(s.data) - len(p.Data) // p is the last part.
 	s.data = append(s.data, r.Data...)
 	p.Records, p.Data = append(p.Records, header), s.data[start:]
 	s.bytesLeft -= len(header) + len(r.Data)

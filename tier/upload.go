@@ -75,7 +75,7 @@ func (u *uploader) write(ctx context.Context, s stream.TierState) (pause time.Du
 	case u.last.Epoch == 0: // The upload of the rewrite has failed.
 		return 0, nil
 	case u.prepareScan(u.localBytes(s)):
-		return 0, u.archive(ctx, s)
+		return u.archive(ctx, s)
 	case u.rewrites.isReady():
 		return 0, nil
 	}
@@ -97,20 +97,36 @@ func (u *uploader) prepareScan(localBytes uint64) bool {
 	return true
 }
 
-func (u *uploader) archive(ctx context.Context, s stream.TierState) error {
-	advanced, selected := u.scanner, selection{data: u.buffer[:0], bytesLeft: u.cfg.ObjectBytes}
-	pause, err := advanced.next(ctx, u.replica, &selected)
-	if err == nil {
-		err = u.upload(ctx, s, selected.parts, stream.ObjectID{})
+// archive uploads the next object. It returns a pause if clients append and the disk has enough space.
+func (u *uploader) archive(ctx context.Context, s stream.TierState) (pause time.Duration, err error) {
+	began, stored := time.Now(), u.engine.Globals().Stored
+	// The last record can exceed the size of an object.
+	u.buffer = slices.Grow(u.buffer[:0], int(min(uint64(u.cfg.ObjectBytes+extentBytes), u.localBytes(s))))
+	advanced, selected := u.scanner, selection{data: u.buffer, bytesLeft: u.cfg.ObjectBytes}
+	scanPause, err := advanced.next(ctx, u.replica, &selected)
+	if err != nil {
+		return 0, err
 	}
-	if err == nil {
-		u.scanner, u.scanAt = advanced, time.Now().Add(pause)
+	reading := time.Since(began)
+	if err := u.upload(ctx, s, selected.parts, stream.ObjectID{}); err != nil {
+		return 0, err
 	}
-	return err
+	u.scanner, u.scanAt = advanced, time.Now().Add(scanPause)
+	if u.engine.Globals().Stored <= stored || u.cluster.DiskIsLow() {
+		return 0, nil
+	}
+	return pauseForAppends(reading, time.Since(began)), nil
+}
+
+// pauseForAppends returns the pause that limits the reading of local data to an eighth of the time. Each
+// replica reads the same data again when it records the object, and appends wait meanwhile.
+func pauseForAppends(reading, total time.Duration) time.Duration {
+	return min(max(8*reading-total, 0), pollInterval)
 }
 
 // upload writes, verifies and records an object. After an error in or after the write, u.last is zero,
-// so the next step begins an epoch. The object is then either recorded or an orphan.
+// so the next step begins an epoch. The object is then either recorded or an orphan. upload
+// overwrites u.buffer, which can contain the data of the parts.
 func (u *uploader) upload(ctx context.Context, s stream.TierState, parts []Part, replaces stream.ObjectID) error {
 	if len(parts) == 0 {
 		return nil
@@ -150,7 +166,7 @@ func (u *uploader) putVerified(ctx context.Context, name string, content []byte)
 		return err
 	}
 	u.buffer = slices.Grow(u.buffer[:0], len(content))[:len(content)]
-	clear(u.buffer)
+	clear(u.buffer) // It can already have the expected data.
 	if err := u.store.ReadAt(ctx, name, u.buffer, 0); err != nil {
 		u.buffer = nil // The store can still write to it.
 		return err

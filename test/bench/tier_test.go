@@ -38,7 +38,8 @@ func tierFolder(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if objects, _ := filepath.Glob(dir + "/*/objects/*"); len(objects) == 0 {
+		objects, _ := filepath.Glob(dir + "/*/objects/*")
+		if t.Logf("objects in the tier: %d", len(objects)); len(objects) == 0 {
 			t.Error("the tier has uploaded nothing")
 		}
 		os.RemoveAll(dir)
