@@ -55,12 +55,18 @@ func reuseFastPathRights(_ context.Context, t *testing.T, s *target) {
 		}
 		expect(path, key, body, want)
 	}
+	before := s.fastPathCounter()
 	try("shared/writer", "", string(s.enterFastPath()), http.StatusUnauthorized) // The body contains requests.
 	try("shared/writer", "wrong", "x", http.StatusUnauthorized)
 	try("shared/writer", s.keys["reader"], "x", http.StatusForbidden)
 	try("clients/0", s.keys["writer"], "x", http.StatusForbidden)
-	a, err := s.Nodes[0].Client().Get("/metrics", s.bearer("operator"))
-	if !regexp.MustCompile(`(?m)^mainstem_http_fast_path_requests_total [1-9]`).Match(a.Body) {
-		t.Errorf("the attack has not reached the fast path; GET /metrics: %d, %v", a.Status, err)
+	if got := s.fastPathCounter(); got == before || got == "" {
+		t.Errorf("the attack has not reached the fast path: got %q, and %q before", got, before)
 	}
+}
+
+// fastPathCounter returns the line of the first node with the metric of the fast path, or "" after an error.
+func (s *target) fastPathCounter() string {
+	a, _ := s.Nodes[0].Client().Get("/metrics", s.bearer("operator"))
+	return string(regexp.MustCompile(`(?m)^mainstem_http_fast_path_requests_total .*`).Find(a.Body))
 }
