@@ -124,9 +124,10 @@ image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=hos
 release: ## build programs, packages, image and chart in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
+PART := full
 bench: build ## install other servers (npm, cargo, sudo apt-get), measure for 40 minutes, and write docs/benchmarks.md
 	test/bench/setup.sh
-	MAINSTEM_BENCH=$(or $(PART),full) $(GO) test -count=1 -timeout 80m -v ./test/bench
+	MAINSTEM_BENCH=$(PART) $(GO) test -count=1 -timeout 80m -v ./test/bench
 
 bench-compare: build ## compare the speed with another version (25 minutes): make bench-compare BASELINE=path/to/mainstem
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }

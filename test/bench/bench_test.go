@@ -31,8 +31,11 @@ type cell struct{ row, server string }
 // TestBenchmarks runs all rows on their servers in several rounds. Each round starts new servers.
 func TestBenchmarks(t *testing.T) {
 	mode := os.Getenv(envBench)
-	if !slices.Contains([]string{"full", "rows", "goals", "soak", "check"}, mode) {
+	if mode == "" || mode == "tier" {
 		t.Skipf("run make bench (%s is not set)", envBench)
+	}
+	if modes := []string{"full", "rows", "goals", "soak", "check"}; !slices.Contains(modes, mode) {
+		t.Fatalf("the part %q does not exist; use one of %v", mode, modes)
 	}
 	out := os.Getenv(envOut)
 	if out == "" {
