@@ -52,7 +52,8 @@ func (b *Batch) PutProducer(incarnation uint64, id string, encoded []byte) {
 // PutRecord stores a record at pos. Its value is the concatenation of encoded.
 func (b *Batch) PutRecord(incarnation, pos uint64, encoded ...[]byte) {
 	b.key = appendDataKey(b.key[:0], incarnation, pos)
-	b.put(encoded...)
+	size := b.put(encoded...)
+	b.target.busy.addRecord(incarnation, size)
 	b.records = append(b.records, recordKey{incarnation, pos})
 }
 
@@ -90,9 +91,8 @@ func (b *Batch) Index() {
 
 func (b *Batch) isIndexed() bool { return b.inner != nil && b.inner.Indexed() }
 
-// put copies the values directly into the buffer of the pebble batch.
-func (b *Batch) put(values ...[]byte) {
-	n := 0
+// put copies the values directly into the buffer of the pebble batch. It returns their size.
+func (b *Batch) put(values ...[]byte) (n int) {
 	for _, v := range values {
 		n += len(v)
 	}
@@ -103,6 +103,7 @@ func (b *Batch) put(values ...[]byte) {
 		at += copy(op.Value[at:], v)
 	}
 	must(op.Finish())
+	return n
 }
 
 func (b *Batch) delete() { must(b.open().Delete(b.key, nil)) }

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -98,7 +97,7 @@ func TestCommitNeedsNoFsyncAndFlushFewBytes(t *testing.T) {
 // A flush must create tables with few streams each, so that a compaction does not rewrite the data
 // of all streams.
 func TestFlushCreatesTablesWithFewStreams(t *testing.T) {
-	e := openWithMemTables(t, vfs.NewMem(), 4*memTableOptimum)
+	e := openWithMemTables(t, vfs.NewMem(), defaultMemTableBytes)
 	const streams, flushes = 8, 6
 	value, seen := noise(64<<10), map[string]bool{}
 	b, applied, wide := e.NewBatch(), uint64(0), 0
@@ -142,7 +141,7 @@ func TestMemTablesAreSmall(t *testing.T) {
 		bytes, size int64
 		count       int
 	}{
-		"the default": {32 << 20, 8 << 20, 16},
+		"the default": {32 << 20, 16 << 20, 8},
 		"little":      {1 << 20, 1 << 20, 4},
 		"much":        {1 << 30, 64 << 20, 64}, // limits the number of tables that a read searches
 	} {
@@ -154,28 +153,15 @@ func TestMemTablesAreSmall(t *testing.T) {
 	}
 }
 
-// Large appends are written by one flush and by about one compaction, in addition to the Raft log.
+// Large appends to streams that are not busy are written by one flush and by about one compaction, in addition to
+// the Raft log.
 func TestCompactionsRewriteLargeAppendsAboutOnce(t *testing.T) {
 	fs := &weighingFS{FS: vfs.NewMem()}
 	e := openWithMemTables(t, fs, defaultMemTableBytes)
 	const streams, commits, commitsPerFlush = 8, 700, 14
-	value, b, db := noise(64<<10), e.NewBatch(), e.current.Load().db
-	for n := uint64(1); n <= commits; n++ {
-		for s := range uint64(streams) {
-			b.PutRecord(s, n<<16, value)
-		}
-		if err := e.Commit(b, Globals{Applied: n}); err != nil {
-			t.Fatal(err)
-		}
-		if b.Reset(); n%commitsPerFlush != 0 {
-			continue
-		}
-		if err := e.Flush(); err != nil {
-			t.Fatal(err)
-		}
-		for db.Metrics().Compact.NumInProgress > 0 { // The result must not depend on the speed of compactions.
-			time.Sleep(time.Millisecond)
-		}
+	value, db := noise(64<<10), e.current.Load().db
+	for range commits / commitsPerFlush {
+		appendAndFlush(t, e, commitsPerFlush, value, 0, 1, 2, 3, 4, 5, 6, 7)
 	}
 	got := float64(fs.bytes.Load()) / float64(streams*commits*len(value))
 	t.Logf("%.2f bytes written for each appended byte", got)

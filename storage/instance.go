@@ -23,6 +23,7 @@ type instance struct {
 	globals   atomic.Pointer[Globals] // of the last commit
 	persisted atomic.Pointer[Globals] // of the last flush
 	erased    erasures
+	busy      busyStreams
 }
 
 // existence says whether openInstance may create a database.
@@ -35,8 +36,11 @@ const (
 
 func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
+	in := &instance{name: name, dir: dir}
+	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
 	opts := e.options()
 	opts.ErrorIfNotExists = x == mustExist
+	in.busy.install(opts)
 	db, err := pebble.Open(dir, opts)
 	switch {
 	case errors.Is(err, pebble.ErrDBDoesNotExist):
@@ -44,7 +48,7 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	case err != nil:
 		return nil, openError(dir, err)
 	}
-	in := &instance{name: name, dir: dir, db: db}
+	in.db = db
 	g, err := loadGlobals(db)
 	if err != nil {
 		return nil, errors.Join(wrapError("read globals of "+dir, dir, err), db.Close())

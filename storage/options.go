@@ -25,9 +25,9 @@ const (
 	compactionsMin  = 1
 	compactionsMax  = 2
 
-	memTablesMin    = 4       // with Config.MemTableBytes each
-	memTablesMax    = 64      // a read may have to search all of them
-	memTableOptimum = 8 << 20 // see memTables
+	memTablesMin    = 4        // with Config.MemTableBytes each
+	memTablesMax    = 64       // a read may have to search all of them
+	memTableOptimum = 16 << 20 // see memTables
 )
 
 // databaseFormat is the format of pebble. It is set explicitly, because an upgrade of pebble must

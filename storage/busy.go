@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	// countedRecordMin is the size of the smallest record that counts. Small appends therefore need no lock.
+	countedRecordMin = 4 << 10
+	// busyBytes is the count from which a stream is busy. Each flush halves the counts, so a stream reaches
+	// this value with half as many bytes in each flush.
+	busyBytes = 2 << 20
+	// busyTablesMax is the number of tables from which busy streams get no tables of their own. Such tables
+	// can stay small, and each snapshot needs a hard link for each table.
+	busyTablesMax = 8192
+)
+
+// busyStreams finds the streams that fill a large part of each flush, and gives them tables of their own. These
+// tables do not overlap older tables, so a compaction can move or combine them without the older data (ADR 80).
+type busyStreams struct {
+	countTables func() int64 // of the database; called without mu
+
+	mu     sync.Mutex     // guards the following fields
+	counts map[uint64]int // recently written bytes, by incarnation
+	bounds [][]byte       // the first key of each busy stream and the key after it, in order; replaced, not changed
+}
+
+// install connects s to the flushes and compactions of a database.
+func (s *busyStreams) install(o *pebble.Options) {
+	o.Experimental.SpanPolicyFunc = s.tableEnd
+	countJob := o.EventListener.FlushBegin
+	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
+		s.beginFlush()
+		countJob(info)
+	}
+}
+
+// addRecord counts a new record.
+func (s *busyStreams) addRecord(incarnation uint64, size int) {
+	if size < countedRecordMin {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts == nil {
+		s.counts = map[uint64]int{}
+	}
+	s.counts[incarnation] += size
+}
+
+// beginFlush selects the busy streams for this flush, and for compactions until the next flush.
+func (s *busyStreams) beginFlush() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.bounds = nil
+	for incarnation, count := range s.counts {
+		if count >= busyBytes {
+			first, after := RecordKeys(incarnation)
+			s.bounds = append(s.bounds, first, after)
+		}
+		if s.counts[incarnation] = count / 2; count < 2*countedRecordMin {
+			delete(s.counts, incarnation)
+		}
+	}
+	slices.SortFunc(s.bounds, bytes.Compare)
+}
+
+// tableEnd is a pebble.SpanPolicyFunc. It returns the key before which a table that begins with first must end,
+// or nil if the table has no such limit.
+func (s *busyStreams) tableEnd(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+	s.mu.Lock()
+	bounds := s.bounds
+	s.mu.Unlock()
+	next := slices.IndexFunc(bounds, func(bound []byte) bool { return bytes.Compare(bound, first) > 0 })
+	if next >= 0 && s.countTables() < busyTablesMax {
+		end = bounds[next]
+	}
+	return pebble.SpanPolicy{}, end, nil
+}
