@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,22 +16,17 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-// downloader returns the content of an object.
-type downloader func(ctx context.Context, name string) (io.ReadCloser, error)
+// downloader downloads an object, discards it, and returns its size.
+type downloader func(ctx context.Context, name string) (int64, error)
 
-// throughput downloads all objects, each with one request, and returns the bytes per second.
+// throughput downloads all objects and returns the bytes per second.
 func (s *store) throughput(t *testing.T, download downloader) float64 {
 	t.Helper()
 	paths, size := s.files("objects/*")
 	var received atomic.Int64
 	began := time.Now()
 	must(t, each(paths, func(path string) error {
-		body, err := download(t.Context(), strings.TrimPrefix(path, s.dir+"/"))
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		n, err := io.Copy(io.Discard, body)
+		n, err := download(t.Context(), strings.TrimPrefix(path, s.dir+"/"))
 		received.Add(n)
 		return err
 	}))
@@ -39,16 +36,51 @@ func (s *store) throughput(t *testing.T, download downloader) float64 {
 	return float64(size) / time.Since(began).Seconds()
 }
 
-func (s *store) download(ctx context.Context, name string) (io.ReadCloser, error) {
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, bucket, name, minio.GetObjectOptions{})
+// download is a downloader that sends one request.
+func (s *store) download(ctx context.Context, name string) (int64, error) {
+	return discard(s.open(ctx, name, minio.GetObjectOptions{}))
+}
+
+// downloadInRanges is a downloader that sends one request for each MiB, as a node does.
+func (s *store) downloadInRanges(ctx context.Context, name string) (received int64, err error) {
+	const rangeBytes = 1 << 20
+	info, err := os.Stat(filepath.Join(s.dir, name))
+	if err != nil {
+		return 0, err
+	}
+	for offset := int64(0); offset < info.Size(); offset += rangeBytes {
+		var options minio.GetObjectOptions
+		if err := options.SetRange(offset, min(offset+rangeBytes, info.Size())-1); err != nil {
+			return 0, err
+		}
+		n, err := discard(s.open(ctx, name, options))
+		if err != nil {
+			return 0, err
+		}
+		received += n
+	}
+	return received, nil
+}
+
+func (s *store) open(ctx context.Context, name string, options minio.GetObjectOptions) (io.ReadCloser, error) {
+	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, bucket, name, options)
 	return body, err
+}
+
+// discard reads and closes the body of a request that has returned err.
+func discard(body io.ReadCloser, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	defer body.Close()
+	return io.Copy(io.Discard, body)
 }
 
 // startRelay starts a server that only receives whole objects, computes their checksums, and sends them on.
 // A node has to do more, so the relay shows which throughput the machine permits.
 func (s *store) startRelay(t *testing.T) downloader {
 	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := s.download(r.Context(), strings.TrimPrefix(r.URL.Path, "/"))
+		body, err := s.open(r.Context(), strings.TrimPrefix(r.URL.Path, "/"), minio.GetObjectOptions{})
 		if err == nil {
 			defer body.Close()
 			checksum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
@@ -59,11 +91,11 @@ func (s *store) startRelay(t *testing.T) downloader {
 		}
 	}))
 	t.Cleanup(relay.Close)
-	return func(_ context.Context, name string) (io.ReadCloser, error) {
+	return func(_ context.Context, name string) (int64, error) {
 		res, err := relay.Client().Get(relay.URL + "/" + name)
 		if err != nil {
-			return nil, err
+			return 0, err
 		}
-		return res.Body, nil
+		return discard(res.Body, nil)
 	}
 }
