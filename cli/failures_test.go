@@ -132,6 +132,7 @@ func TestMessagesNameTheMistake(t *testing.T) {
 		{"list", ":1; the URL is from the context old"},
 		{"cluster status", ":1; the URL is from the context old"},
 		{"bench append", "nothing listens on 127.0.0.1:1; the URL"},
+		{"bench append --against http://127.0.0.1:2", "nothing listens on 127.0.0.1:2; start the other server"},
 		{"backup create s3:/bucket/x", "write ://"},
 		{"backup create ~/x", "absolute path"},
 		{"backup create x.tar.gz", "use a .tar file"},
