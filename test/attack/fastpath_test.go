@@ -15,9 +15,9 @@ import (
 	"mainstem/internal/fastpath"
 )
 
-// enterFastPath returns the appends that move a connection to the fast path.
+// enterFastPath returns the appends that move a connection to the fast path. The fast path serves the last one.
 func (s *target) enterFastPath() []byte {
-	return bytes.Repeat(append(postHead("shared/writer", s.keys["writer"], 1, ""), 'x'), fastpath.TakeOverAfter)
+	return bytes.Repeat(append(postHead("shared/writer", s.keys["writer"], 1, ""), 'x'), fastpath.TakeOverAfter+1)
 }
 
 // holdFastPathConnections leaves connections in the fast path idle, or sends incomplete or large requests on them.
@@ -25,9 +25,11 @@ func holdFastPathConnections(ctx context.Context, t *testing.T, s *target) {
 	large := strings.Repeat("X-Large: "+strings.Repeat("a", 1000)+"\r\n", headerKilobytes)
 	ends := [][]byte{nil, []byte("POST /v1"), postHead("x", "", 10, ""), postHead("x", "", 10, large),
 		postHead("shared/writer", s.keys["writer"], largestBody, "")}
+	before := s.fastPathCounter()
 	hold(ctx, t, openConnections, func(i int) (string, []byte) {
 		return s.Nodes[i%len(s.Nodes)].Addr, append(s.enterFastPath(), ends[i%len(ends)]...)
 	})
+	s.checkFastPathReached(t, before)
 }
 
 // reuseFastPathRights tries to use the rights of earlier requests on the same connection.
@@ -60,6 +62,11 @@ func reuseFastPathRights(_ context.Context, t *testing.T, s *target) {
 	try("shared/writer", "wrong", "x", http.StatusUnauthorized)
 	try("shared/writer", s.keys["reader"], "x", http.StatusForbidden)
 	try("clients/0", s.keys["writer"], "x", http.StatusForbidden)
+	s.checkFastPathReached(t, before)
+}
+
+// checkFastPathReached fails the test if fastPathCounter has not changed.
+func (s *target) checkFastPathReached(t *testing.T, before string) {
 	if got := s.fastPathCounter(); got == before || got == "" {
 		t.Errorf("the attack has not reached the fast path: got %q, and %q before", got, before)
 	}
