@@ -78,7 +78,7 @@ func measureGoals(t *testing.T, short bool) string {
 			goal := g.ratio * v.of(other.median())
 			if got := v.of(ours.median()); got != goal && got > goal == v.atMost {
 				result = "missed"
-				fmt.Fprintf(&bounds, "- **%s, %s.** %s\n", g.row, g.server, lowerBound(t, row, ours, goal))
+				fmt.Fprintf(&bounds, "- **%s, %s.** %s\n", g.row, g.server, lowerBound(t, row, ours, other, goal))
 			}
 			line := fmt.Sprintf("| %s | %s / %s | %s | %.2f, %s | %s |", g.row, g.server, g.other,
 				comparison(v, other, ours), g.ratio, result, costColumns(row, ours, other))
@@ -111,7 +111,9 @@ func writtenPerByte(s sample) float64 {
 const goalsText = `
 The Rust server is the crate durable-streams 0.1.5 with ` + "`--durability wal`" + `. Both servers fsync
 each append before they acknowledge it. The values are medians of %d alternating rounds, and each run
-starts new servers. A rate must reach the goal, and a latency must not exceed it. The machine:
+starts new servers. A rate must reach the goal, and a latency must not exceed it. The rows with three
+nodes are compared with the HTTP limit. Do not compare these values with the first table, which
+comes from another run. The machine:
 %s
 
 CPU time and written bytes are given as Mainstem / other server, for all nodes together. The written
@@ -126,7 +128,9 @@ block that each fsync writes.
 
 Each resource gives a lower bound for the time of an operation, and the highest bound applies. The
 bounds for CPU time and written bytes use the measured costs of Mainstem. If such a bound is above the
-goal, only less work can reach the goal. The disk and the HTTP exchange are measured after the row,
-so the noise of the machine affects the bounds too.
+goal, only less work can reach the goal. **A bound below the goal does not explain the miss**: the goal
+is possible, but Mainstem leaves the cores idle while it waits for the disk or switches goroutines.
+The speed of the disk is the highest that a test or a server has reached. The disk and the HTTP
+exchange are measured after the row, so the noise of the machine affects the bounds too.
 
 %s`

@@ -22,14 +22,13 @@ func missReasons() map[cell]string {
 			"fsyncs on two disks, which run at the same time (ADR 27).",
 		{"append, 256 writers", slowDisks}: "The CPU is the limit, as without the slower fsyncs. Tried: sending entries " +
 			"while the leader writes them (ADR 27: × 1.18).",
-		{"batches of 100 messages", oneNode}: "The disk writes new blocks with 200 to 540 MB/s, and compression needs two " +
-			"fifths of the CPU time. Tried: two batches in flight (no gain), fewer streams in each table (ADR 49: less than " +
-			"half of the written bytes), other compression of tables. Not tried: reusing segments of the Raft log, whose " +
-			"blocks the disk writes several times faster.",
-		{"appends of 64 KB, 8 writers", oneNode}: "The node writes each byte to the Raft log, to a table, and again during " +
-			"compactions. Compression needs nearly half of the CPU time. Tried: fewer streams in each table (ADR 49: CPU " +
-			"time × 0.7), no compression of new tables (CPU time × 0.75, but 50 % more disk space), separate files for " +
-			"large values (× 1.3, but they keep erased data; ADR 78).",
+		{"batches of 100 messages", oneNode}: "The disk writes new blocks with 200 to 540 MB/s, and each byte goes to the " +
+			"Raft log and, compressed, to a table. Tried: two batches in flight (no gain), separate tables for busy " +
+			"streams (ADR 80: × 1.17), other compression of tables. ADR 78 explains why segments of the Raft log are " +
+			"not reused.",
+		{"appends of 64 KB, 8 writers", oneNode}: "The node writes each byte to the Raft log, and compresses it for a " +
+			"table. Tried: separate tables for busy streams (ADR 80: × 1.07 in 6 s, × 1.77 in 25 s), no compression " +
+			"(× 1.2, but twice the disk space), separate files for large values (× 1.3, but they keep erased data; ADR 78).",
 		{"catch-up reads, 4 GB, from disk", oneNode}: "Decompression needs two fifths of the CPU time, and system calls a " +
 			"quarter. Data that compresses to almost nothing is read with 853 MB/s. Tried: reading ahead (no gain), MinLZ " +
 			"(decompresses 1.35 times faster, but compresses less).",

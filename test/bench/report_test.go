@@ -138,8 +138,9 @@ table compares it with these servers:
 
 The client reads all messages back. A result is only valid if no message is lost, duplicated or
 reordered. Messages are JSON with 256 bytes, unless the row says something else.
-Each writer has its own stream, and most runs take 2 s. A [guide](guides/performance.md) explains how to
-measure a server yourself.
+Each writer has its own stream, and most runs take 2 s. The targets are our own goals. A ratio of
+latencies compares the medians, and lower is better. A [guide](guides/performance.md) summarises the
+results and explains how to measure a server yourself.
 
 | load | server | target | measured | ratio to the HTTP limit | ratio to durable | ratio to in memory | result |
 |---|---|---|---|---|---|---|---|
