@@ -9,33 +9,33 @@ import (
 )
 
 const (
-	// countedRecordMin is the size of the smallest record that counts. Small appends therefore need no lock.
+	// countedRecordMin is the size of the smallest record that addRecord counts. Smaller ones need no lock.
 	countedRecordMin = 4 << 10
-	// busyBytes is the count from which a stream is busy. Each flush halves the counts, so a stream reaches
-	// this value with half as many bytes in each flush.
+	// A stream is busy if its count is at least busyBytes. Each flush halves the counts, so a steady stream
+	// needs about busyBytes/2 in each flush.
 	busyBytes = 2 << 20
-	// busyTablesMax is the number of tables from which busy streams get no tables of their own. Such tables
-	// can stay small, and each snapshot needs a hard link for each table.
-	busyTablesMax = 8192
+	// If the database has databaseTablesMax tables in total, busy streams get no tables of their own. Such
+	// tables can stay small, and each snapshot needs a hard link for each table.
+	databaseTablesMax = 8192
 )
 
 // busyStreams finds the streams that fill a large part of each flush, and gives them tables of their own. These
 // tables do not overlap older tables, so a compaction can move or combine them without the older data (ADR 80).
 type busyStreams struct {
-	countTables func() int64 // of the database; called without mu
+	countTables func() int64 // returns the number of tables in the database; call it without mu
 
 	mu     sync.Mutex     // guards the following fields
 	counts map[uint64]int // recently written bytes, by incarnation
-	bounds [][]byte       // the first key of each busy stream and the key after it, in order; replaced, not changed
+	bounds [][]byte       // sorted start and exclusive end keys of the busy streams; a slice is never modified
 }
 
 // install connects s to the flushes and compactions of a database.
 func (s *busyStreams) install(o *pebble.Options) {
 	o.Experimental.SpanPolicyFunc = s.tableEnd
-	countJob := o.EventListener.FlushBegin
+	previous := o.EventListener.FlushBegin
 	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
 		s.beginFlush()
-		countJob(info)
+		previous(info)
 	}
 }
 
@@ -62,21 +62,22 @@ func (s *busyStreams) beginFlush() {
 			first, after := RecordKeys(incarnation)
 			s.bounds = append(s.bounds, first, after)
 		}
-		if s.counts[incarnation] = count / 2; count < 2*countedRecordMin {
+		s.counts[incarnation] = count / 2
+		if count/2 < countedRecordMin { // The stream has few recent writes.
 			delete(s.counts, incarnation)
 		}
 	}
 	slices.SortFunc(s.bounds, bytes.Compare)
 }
 
-// tableEnd is a pebble.SpanPolicyFunc. It returns the key before which a table that begins with first must end,
+// tableEnd is a pebble.SpanPolicyFunc. It returns the exclusive end key of a table that starts at first,
 // or nil if the table has no such limit.
 func (s *busyStreams) tableEnd(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
 	s.mu.Lock()
 	bounds := s.bounds
 	s.mu.Unlock()
 	next := slices.IndexFunc(bounds, func(bound []byte) bool { return bytes.Compare(bound, first) > 0 })
-	if next >= 0 && s.countTables() < busyTablesMax {
+	if next >= 0 && s.countTables() < databaseTablesMax {
 		end = bounds[next]
 	}
 	return pebble.SpanPolicy{}, end, nil

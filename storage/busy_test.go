@@ -66,8 +66,8 @@ func TestOnlyBusyStreamsEndATable(t *testing.T) {
 		"small records":     {busyBytes, countedRecordMin - 1, 1, 0, first, nil},
 		"no longer busy":    {1, busyBytes, 2, 0, first, nil},
 		"one smaller flush": {2, busyBytes, 2, 0, first, after},
-		"many tables":       {1, busyBytes, 1, busyTablesMax - 1, first, after},
-		"too many tables":   {1, busyBytes, 1, busyTablesMax, first, nil},
+		"many tables":       {1, busyBytes, 1, databaseTablesMax - 1, first, after},
+		"too many tables":   {1, busyBytes, 1, databaseTablesMax, first, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := busyStreams{countTables: func() int64 { return test.tables }}

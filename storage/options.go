@@ -19,13 +19,13 @@ const (
 	splitFlushAt    = 384 << 10
 	baseLevelBytes  = 128 << 20 // about the size of one compaction from L0
 	bloomBitsPerKey = 10
-	l0Compaction    = 32 // half the number of flushes that changed the same key range
+	l0Compaction    = 32 // Pebble compacts L0 when half as many flushes overlap.
 	l0StopWrites    = 96
 	openTablesMax   = 4096
 	compactionsMin  = 1
 	compactionsMax  = 2
 
-	memTablesMin    = 4        // with Config.MemTableBytes each
+	memTablesMin    = 4        // All memtables together have memTablesMin * Config.MemTableBytes.
 	memTablesMax    = 64       // a read may have to search all of them
 	memTableOptimum = 16 << 20 // see memTables
 )
@@ -34,8 +34,8 @@ const (
 // not change it: older versions of Mainstem could then not read the database.
 const databaseFormat = pebble.FormatValueSeparation
 
-// options returns the options of pebble. Value separation is off, because many small streams are
-// common.
+// options returns the options of pebble. Value separation is off, because its files would keep
+// erased data (ADR 78).
 func (e *Engine) options() *pebble.Options {
 	size, count := memTables(e.cfg.MemTableBytes)
 	o := &pebble.Options{

@@ -12,8 +12,8 @@ import (
 const (
 	// A connection is idle until startBytes have arrived. Like net/http, the fast path ignores line ends in them.
 	startBytes = 4
-	// restTimeout is how long the fast path waits for the rest of a request. Then the deadlines of net/http begin.
-	restTimeout = 10 * time.Millisecond
+	// After partialRequestTimeout, the fast path returns a connection with an incomplete request to net/http.
+	partialRequestTimeout = 10 * time.Millisecond
 )
 
 // conn is a connection that the fast path serves with one goroutine.
@@ -26,7 +26,7 @@ type conn struct {
 	response response
 }
 
-// newConn continues a connection after the request last.
+// newConn returns a conn. last is the last request that net/http has served on the socket.
 func newConn(s *Server, socket socket, input []byte, last *http.Request) *conn {
 	template := http.Request{Method: http.MethodPost, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 		RemoteAddr: socket.RemoteAddr().String()}
@@ -40,7 +40,8 @@ func newConn(s *Server, socket socket, input []byte, last *http.Request) *conn {
 // serve serves requests until it closes the connection or hands it back.
 func (c *conn) serve() {
 	for c.waitForRequest() {
-		// After an error, requests can wait long, for example for a leader. Only net/http detects a disconnect then.
+		// After an error response, the next request may block, for example until a leader is elected. net/http
+		// serves it, because the fast path cannot detect a disconnect while a handler runs.
 		if c.response.status >= http.StatusBadRequest || !c.readRequest() {
 			c.handBack()
 			return
@@ -73,12 +74,12 @@ func (c *conn) waitForRequest() bool {
 	return true
 }
 
-// readRequest reports whether the next request is one for the fast path.
+// readRequest reads the next request and reports whether the fast path can serve it.
 func (c *conn) readRequest() bool {
 	limit := cmp.Or(c.server.standard.MaxHeaderBytes, http.DefaultMaxHeaderBytes)
 	c.request.Request = *c.template // The handler can have changed any field.
 	result := c.request.parse(c.input, limit)
-	if result == incomplete && c.socket.SetReadDeadline(time.Now().Add(restTimeout)) == nil {
+	if result == incomplete && c.socket.SetReadDeadline(time.Now().Add(partialRequestTimeout)) == nil {
 		for result == incomplete && c.receive() {
 			result = c.request.parse(c.input, limit)
 		}
@@ -119,7 +120,7 @@ func (c *conn) setState(state http.ConnState) {
 // handBack passes the connection to net/http, which treats it as a new connection.
 func (c *conn) handBack() {
 	c.server.remove(c)
-	_ = c.socket.SetReadDeadline(time.Time{}) // After an error, the first read fails too.
+	_ = c.socket.SetReadDeadline(time.Time{}) // If this call fails, the first read of net/http also fails.
 	l := &singleListener{conn: &returnedConn{socket: c.socket, unread: c.input}}
 	_ = c.server.standard.Serve(l) // It returns after it has started a goroutine for the connection.
 	if !l.accepted {               // net/http has stopped.

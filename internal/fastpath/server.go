@@ -13,7 +13,7 @@ import (
 )
 
 // TakeOverAfter is the number of successful requests in a row after which the fast path takes a connection over.
-// A connection with mixed requests therefore stays in net/http, and so does a client without permission.
+// Connections with other requests or with unauthorised requests therefore stay in net/http.
 const TakeOverAfter = 8
 
 // Config configures a Server. All fields are required.
@@ -40,9 +40,9 @@ type Server struct {
 // successesKey is the context key of the number of successful requests in a row, an *int.
 type successesKey struct{}
 
-// Install adds the fast path to a server that has not started. It wraps Handler and ConnContext, and it applies
-// IdleTimeout, MaxHeaderBytes and ConnState. ConnContext and ConnState can receive a wrapper of a
-// connection. Its method NetConn returns the original.
+// Install adds the fast path to a server that has not started. It wraps Handler and ConnContext. The fast path uses
+// the server's IdleTimeout, MaxHeaderBytes and ConnState. ConnContext and ConnState can receive a wrapper of a
+// connection. Its method NetConn returns the original. The fast path stays off with unencrypted HTTP/2.
 func Install(standard *http.Server, cfg Config) *Server {
 	s := &Server{cfg: cfg, standard: standard, conns: map[*conn]struct{}{}}
 	if p := standard.Protocols; p != nil && p.UnencryptedHTTP2() {
@@ -86,7 +86,7 @@ func (s *Server) countSuccesses(next http.Handler) http.Handler {
 	})
 }
 
-// isCandidate reports whether a request resembles a simple one and leaves its connection open.
+// isCandidate reports whether a request passes the first checks of the fast path and keeps its connection open.
 func (s *Server) isCandidate(r *http.Request) bool {
 	return r.Method == http.MethodPost && r.Proto == "HTTP/1.1" && !r.Close && r.Header["Expect"] == nil &&
 		r.ContentLength > 0 && r.ContentLength < requestBytesMax && isPlainPath(r.RequestURI) && s.cfg.AllowsPath(r.URL.Path)
@@ -98,7 +98,7 @@ func isAtEnd(body io.Reader) bool {
 	return err == io.EOF
 }
 
-// observedResponse detects a successful response that ends with its header and leaves the connection open.
+// observedResponse detects a successful response that has no body and leaves the connection open.
 type observedResponse struct {
 	http.ResponseWriter
 	hasStarted, isEmptySuccess bool
