@@ -223,8 +223,10 @@ func (m *Machine) commit() {
 		m.txn.erasedIncarnations = nil
 		m.cache.reset()
 		m.chunks.clear()
-		m.purges.add(erased)
-		m.observer.Erased()
+		m.engine.AfterOpenViews(func() { // An older view, for example of a backup, keeps the data in the files.
+			m.purges.add(erased)
+			m.observer.Erased()
+		})
 	}
 	m.subscriptions.publish(m.txn.subscriptions)
 	m.leases.update(changed)

@@ -25,14 +25,12 @@ const checksumStride = 1024
 
 // Checksum reads the whole database in a consistent state.
 func (e *Engine) Checksum(ctx context.Context) (Sum, error) {
-	in, err := e.acquire()
+	v, err := e.View()
 	if err != nil {
 		return Sum{}, err
 	}
-	defer in.release()
-	s := in.db.NewSnapshot()
-	sum, err := checksum(ctx, s)
-	return sum, wrapError("checksum", in.dir, errors.Join(err, s.Close()))
+	sum, err := checksum(ctx, v.snap)
+	return sum, wrapError("checksum", v.instance.dir, errors.Join(err, v.Close()))
 }
 
 func checksum(ctx context.Context, r pebble.Reader) (sum Sum, err error) {

@@ -27,6 +27,7 @@ type Engine struct {
 	retired errgroup.Group           // closes replaced instances when they have no more readers
 
 	replaced atomic.Uint64 // see ReplacedBytes
+	views    openViews
 
 	closeOnce sync.Once
 	closeErr  error

@@ -3,10 +3,13 @@ package storage
 import (
 	"context"
 	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
 )
 
 // Purge rewrites the tables that have deleted records of an incarnation, so that the files of the
-// database do not contain them any more. Existing snapshots still contain them.
+// database do not contain them any more. Existing snapshots still contain them. Purge cannot remove
+// records that an open View can read; see AfterOpenViews.
 func (e *Engine) Purge(ctx context.Context, incarnation uint64) error {
 	in, err := e.acquire()
 	if err != nil {
@@ -18,6 +21,13 @@ func (e *Engine) Purge(ctx context.Context, incarnation uint64) error {
 	}
 	for _, prefix := range [...]byte{prefixData, prefixRowIndex, prefixRow} {
 		from, to := appendIncarnation(nil, prefix, incarnation), appendIncarnationEnd(nil, prefix, incarnation)
+		// A compaction that ran while a view was open can have put the records and their deletion into one table
+		// of the last level. Only a new deletion makes Compact rewrite that table. It deletes no visible key.
+		if in.erased.has(incarnation) {
+			if err := in.db.DeleteRange(from, to, pebble.NoSync); err != nil {
+				return wrapError(fmt.Sprintf("purge incarnation %d", incarnation), in.dir, err)
+			}
+		}
 		if err := in.db.Compact(ctx, from, to, false); err != nil {
 			return wrapError(fmt.Sprintf("purge incarnation %d", incarnation), in.dir, err)
 		}

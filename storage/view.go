@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -34,9 +35,16 @@ const paceBytes = 256 << 10
 type View struct {
 	instance *instance
 	snap     *pebble.Snapshot
+	views    *openViews
 
 	closeOnce sync.Once
 	closeErr  error
+}
+
+// openViews lists the views of an Engine.
+type openViews struct {
+	mu         sync.Mutex         // guards afterClose
+	afterClose map[*View][]func() // the functions that each open view calls when it closes
 }
 
 // View returns the state after the last commit. The caller must close it before the Engine.
@@ -45,7 +53,32 @@ func (e *Engine) View() (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &View{instance: in, snap: in.db.NewSnapshot()}, nil
+	e.views.mu.Lock() // AfterOpenViews must find each view that is older than its call.
+	defer e.views.mu.Unlock()
+	v := &View{instance: in, snap: in.db.NewSnapshot(), views: &e.views}
+	if e.views.afterClose == nil {
+		e.views.afterClose = map[*View][]func(){}
+	}
+	e.views.afterClose[v] = nil
+	return v, nil
+}
+
+// AfterOpenViews calls f when all views that are open now have been closed. Without such a view, it calls f at once.
+// Otherwise the last View.Close calls f, so f must not block.
+func (e *Engine) AfterOpenViews(f func()) {
+	var remaining atomic.Int64
+	countDown := func() {
+		if remaining.Add(-1) == 0 {
+			f()
+		}
+	}
+	e.views.mu.Lock()
+	remaining.Store(int64(len(e.views.afterClose)) + 1)
+	for v, list := range e.views.afterClose {
+		e.views.afterClose[v] = append(list, countDown)
+	}
+	e.views.mu.Unlock()
+	countDown()
 }
 
 // Close releases the view. It is safe to call it twice.
@@ -53,8 +86,19 @@ func (v *View) Close() error {
 	v.closeOnce.Do(func() {
 		v.closeErr = v.snap.Close()
 		v.instance.release()
+		for _, f := range v.views.remove(v) {
+			f()
+		}
 	})
 	return v.closeErr
+}
+
+func (o *openViews) remove(v *View) (afterClose []func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	afterClose = o.afterClose[v]
+	delete(o.afterClose, v)
+	return afterClose
 }
 
 // Sum returns the checksum of the keys from a key on. The range ends when it has at least limit
