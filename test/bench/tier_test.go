@@ -22,6 +22,9 @@ func TestCompareWithTier(t *testing.T) {
 		t.Run(at.server+", "+at.row, func(t *testing.T) {
 			row := rowAt(at)
 			row.config.Warmup, row.config.Duration = 3*time.Second, 3*time.Second
+			if at.server == threeNodes { // The first upload waits until all members have confirmed the marker.
+				row.config.Warmup = 8 * time.Second
+			}
 			without, with := alternate(t, row, roundsOr(7), row.starter(harness.Binary(t)), func(t *testing.T) running {
 				return row.starter(harness.Binary(t), "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "8MiB")(t)
 			})
