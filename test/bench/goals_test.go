@@ -128,8 +128,8 @@ block that each fsync writes.
 
 Each resource gives a lower bound for the time of an operation, and the highest bound applies. The
 bounds for CPU time and written bytes use the measured costs of Mainstem. If such a bound is above the
-goal, only less work can reach the goal. **A bound below the goal does not explain the miss**: the goal
-is possible, but Mainstem leaves the cores idle while it waits for the disk or switches goroutines.
+goal, only less work can reach the goal. **A bound below the goal does not explain the miss**, and does
+not prove that the goal is reachable. It ignores idle cores during fsyncs and goroutine switches.
 The speed of the disk is the highest that a test or a server has reached. The disk and the HTTP
 exchange are measured after the row, so the noise of the machine affects the bounds too.
 
