@@ -27,7 +27,13 @@ const (
 func (l *Loaded) derive(command string) {
 	c := &l.Config
 	budget := c.Storage.memoryBytes
-	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, budget/5)
+	blocks := budget / 5
+	if c.Tier.URL != "" {
+		// The leader reads archived data twice, and appends wait for the second read. Pebble subtracts its
+		// memtables from the cache, so one fifth would not keep the blocks. The sum stays within the budget.
+		blocks *= 2
+	}
+	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blocks)
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
 	if c.Space.BallastBytes == 0 {

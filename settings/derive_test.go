@@ -37,6 +37,7 @@ func TestMemoryIsDividedAmongCaches(t *testing.T) {
 		"default":       {nil, 64 << 20, 32 << 20, 64 << 20},
 		"1 GB":          {[]string{"DS_STORAGE__MEMORY_BYTES=1000MB"}, 200e6, 100e6, 200e6},
 		"60 GB":         {[]string{"DS_STORAGE__MEMORY_BYTES=60000MB"}, 12e9, memTableBytesMax, 12e9},
+		"with a tier":   {[]string{"DS_TIER__URL=file:///tier"}, 128 << 20, 32 << 20, 64 << 20},
 		"explicit size": {[]string{"DS_STORAGE__MEMORY_BYTES=1000MB", "DS_STORAGE__CACHE_BYTES=8MiB"}, 8 << 20, 100e6, 200e6},
 	} {
 		l, err := load(t, Dev, nil, c.environ)
