@@ -81,20 +81,23 @@ func (s *azureStore) List(ctx context.Context) (ids []string, err error) {
 func (s *azureStore) Close(bool) error { return nil }
 
 func (s *azureStore) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	return readAt(ctx, s, name, into, offset)
+}
+
+func (s *azureStore) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	res, err := s.client.DownloadStream(ctx, s.container, path.Join(s.prefix, name),
-		&azblob.DownloadStreamOptions{Range: azblob.HTTPRange{Offset: offset, Count: int64(len(into))}})
-	if bloberror.HasCode(err, bloberror.BlobNotFound) {
-		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
-	}
+		&azblob.DownloadStreamOptions{Range: azblob.HTTPRange{Offset: offset, Count: length}})
 	switch {
+	case bloberror.HasCode(err, bloberror.BlobNotFound):
+		return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 	case bloberror.HasCode(err, bloberror.InvalidRange):
-		return errTooShort
+		return nil, errTooShort
 	case err != nil:
-		return shortenAzureError(err)
-	case res.ContentLength == nil:
-		return fill(into, res.Body, -1)
+		return nil, shortenAzureError(err)
+	case res.ContentLength != nil && *res.ContentLength < length:
+		return shortBody{res.Body}, nil
 	}
-	return fill(into, res.Body, *res.ContentLength)
+	return res.Body, nil
 }
 
 func (s *azureStore) Delete(ctx context.Context, name string) error {

@@ -66,6 +66,10 @@ func (d Directory) ReadAt(_ context.Context, name string, into []byte, offset in
 	return err
 }
 
+func (d Directory) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	return openFileRange(ctx, d, name, offset, length), nil
+}
+
 func (d Directory) Delete(_ context.Context, name string) error {
 	if err := os.Remove(d.path(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -33,6 +34,10 @@ func (m mount) Put(ctx context.Context, name string, content []byte) error {
 
 func (m mount) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
 	return m.call(ctx, len(into), func() error { return m.Directory.ReadAt(ctx, name, into, offset) })
+}
+
+func (m mount) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	return openFileRange(ctx, m, name, offset, length), nil
 }
 
 func (m mount) Delete(ctx context.Context, name string) error {
@@ -71,6 +76,6 @@ func (m mount) call(ctx context.Context, size int, fn func() error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("wait for the file system: %w", ctx.Err())
+		return fmt.Errorf("wait for the file system: %w", context.Cause(ctx))
 	}
 }

@@ -101,21 +101,24 @@ func (s *s3Store) List(ctx context.Context) (ids []string, err error) {
 func (s *s3Store) Close(bool) error { return nil }
 
 func (s *s3Store) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	return readAt(ctx, s, name, into, offset)
+}
+
+func (s *s3Store) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	var options minio.GetObjectOptions
-	if err := options.SetRange(offset, offset+int64(len(into))-1); err != nil {
-		return err
+	if err := options.SetRange(offset, offset+length-1); err != nil {
+		return nil, err
 	}
 	body, info, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, path.Join(s.prefix, name), options)
-	if err == nil {
-		return fill(into, body, info.Size)
+	switch code := minio.ToErrorResponse(err).Code; {
+	case code == minio.NoSuchKey:
+		return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
+	case code == "InvalidRange":
+		return nil, errTooShort
+	case err == nil && info.Size >= 0 && info.Size < length:
+		return shortBody{body}, nil
 	}
-	if minio.ToErrorResponse(err).Code == "InvalidRange" {
-		return errTooShort
-	}
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-		return fmt.Errorf("%s: %w", name, fs.ErrNotExist)
-	}
-	return err
+	return body, err
 }
 
 func (s *s3Store) Delete(ctx context.Context, name string) error {

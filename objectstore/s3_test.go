@@ -156,10 +156,28 @@ func TestBucketsReadRangesListAndDelete(t *testing.T) {
 		if err != nil || string(part) != "234" || names != "a/b/1" {
 			t.Fatalf("%s: got %q, %q, %v", url, part, names, err)
 		}
+		checkRangeBeyondTheEnd(t, b, "ab/3")
 		for _, err := range []error{b.ReadAt(ctx, "a/2", part, 0), b.ReadAt(ctx, "ab/3", part, 4)} {
 			if !errors.Is(err, fs.ErrNotExist) {
 				t.Fatalf("%s: got %v, want fs.ErrNotExist", url, err)
 			}
 		}
+	}
+}
+
+// checkRangeBeyondTheEnd reads an object with the content "012345".
+func checkRangeBeyondTheEnd(t *testing.T, b Bucket, name string) {
+	t.Helper()
+	body, err := b.OpenRange(t.Context(), name, 1, 9)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer body.Close()
+	part := make([]byte, 3)
+	if _, err := io.ReadFull(body, part); err != nil || string(part) != "123" {
+		t.Fatalf("got %q, %v, want the part that exists", part, err)
+	}
+	if _, err := io.ReadFull(body, part); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("got %v, want fs.ErrNotExist", err)
 	}
 }

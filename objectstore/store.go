@@ -23,18 +23,47 @@ type Store interface {
 type Bucket interface {
 	Store
 	ReadAt(ctx context.Context, name string, into []byte, offset int64) error
+	OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error)
 	Delete(ctx context.Context, name string) error
 	Walk(ctx context.Context, dir string, visit func(name string) error) error
 }
 
 var errTooShort = fmt.Errorf("the object is too short: %w", fs.ErrNotExist)
 
-// fill reads len(into) bytes and closes the body. length is its Content-Length, or negative.
-func fill(into []byte, body io.ReadCloser, length int64) error {
-	defer body.Close()
-	if length >= 0 && length < int64(len(into)) {
-		return errTooShort
+// readAt implements ReadAt with OpenRange.
+func readAt(ctx context.Context, b Bucket, name string, into []byte, offset int64) error {
+	body, err := b.OpenRange(ctx, name, offset, int64(len(into)))
+	if err != nil {
+		return err
 	}
-	_, err := io.ReadFull(body, into)
+	defer body.Close()
+	_, err = io.ReadFull(body, into)
 	return err
+}
+
+// shortBody is a response that is shorter than the requested range. Its end is errTooShort.
+type shortBody struct{ io.ReadCloser }
+
+func (b shortBody) Read(into []byte) (int, error) {
+	n, err := b.ReadCloser.Read(into)
+	if err == io.EOF {
+		err = errTooShort
+	}
+	return n, err
+}
+
+// openFileRange implements OpenRange with one call of ReadAt for each read. It keeps no file open.
+func openFileRange(ctx context.Context, b Bucket, name string, offset, length int64) io.ReadCloser {
+	file := readerAtFunc(func(into []byte, at int64) error { return b.ReadAt(ctx, name, into, at) })
+	return io.NopCloser(io.NewSectionReader(file, offset, length))
+}
+
+// readerAtFunc fills a slice completely or fails.
+type readerAtFunc func(into []byte, offset int64) error
+
+func (f readerAtFunc) ReadAt(into []byte, offset int64) (int, error) {
+	if err := f(into, offset); err != nil {
+		return 0, err
+	}
+	return len(into), nil
 }

@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"io"
 	"log/slog"
 	"time"
 
@@ -36,6 +37,9 @@ type Store interface {
 	// ReadAt fills into, which is not empty. The error wraps fs.ErrNotExist if there is no such object,
 	// or if the object ends before the range does.
 	ReadAt(ctx context.Context, name string, into []byte, offset int64) error
+	// OpenRange sends one request for a range that is not empty. The caller reads the range in parts and
+	// closes it. OpenRange or a read fails like ReadAt. A read also fails when ctx ends.
+	OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error)
 	// Delete removes an object if it exists.
 	Delete(ctx context.Context, name string) error
 	// Walk calls visit with the complete name of each object below dir, until visit returns an error.

@@ -1,7 +1,8 @@
 // Package tier moves old data of streams to an object store, reads it from there, and deletes unused
 // objects (ADR 77).
 //
-//	every node   marker.go checks the store; reader.go and cache.go load archived data
+//	every node   marker.go checks the store; reader.go loads archived data; fetch.go gets
+//	             each extent from memory.go, cache.go or download.go
 //	the leader   scan.go selects data; upload.go writes objects; rewrite.go replaces them;
 //	             collect.go deletes them; receipt.go detects copies of the cluster
 //	operators    inspect.go; recall.go turns the tier off; copy.go fills another store
@@ -9,6 +10,8 @@
 // Terms:
 //
 //   - An extent is the data of adjacent records in an object. The record headers stay in the database.
+//   - A load returns a span to one reader. A fetch gets one extent for all loads. A download serves the
+//     fetches of adjacent extents with one request.
 //   - A marker is a file that identifies the store. A claim records the marker in the database. It is
 //     not a lock, and several clusters can share a store.
 //   - An epoch fences uploads: only objects of the current epoch can enter the table of objects. One

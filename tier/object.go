@@ -70,21 +70,37 @@ func ParseObject(content []byte) (parts []Part, err error) {
 func ReadExtent(ctx context.Context, store Store, owner string, e stream.Extent) ([]byte, error) {
 	name := ObjectName(owner, e.Object)
 	data, err := readRange(ctx, store, name, e.Offset, e.Len())
-	if err == nil && !matches(e, data) {
-		return nil, fmt.Errorf("%w: %s has a wrong checksum at byte %d", ErrDamaged, name, e.Offset)
+	if err == nil {
+		err = checkExtent(name, e, data)
 	}
-	return data, err
+	if err != nil {
+		return nil, err
+	}
+	return data, nil
 }
 
 func readRange(ctx context.Context, store Store, name string, offset, length uint64) ([]byte, error) {
 	data := make([]byte, length)
-	switch err := store.ReadAt(ctx, name, data, int64(offset)); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
-	case err != nil:
-		return nil, err
+	if err := store.ReadAt(ctx, name, data, int64(offset)); err != nil {
+		return nil, missingAsDamage(err)
 	}
 	return data, nil
+}
+
+// missingAsDamage adds ErrDamaged to an error of the store if the object is missing or too short.
+func missingAsDamage(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrDamaged, err)
+	}
+	return err
+}
+
+// checkExtent verifies data that was read from an object.
+func checkExtent(name string, e stream.Extent, data []byte) error {
+	if !matches(e, data) {
+		return fmt.Errorf("%w: %s has a wrong checksum at byte %d", ErrDamaged, name, e.Offset)
+	}
+	return nil
 }
 
 func matches(e stream.Extent, data []byte) bool {

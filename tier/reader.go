@@ -2,12 +2,9 @@ package tier
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -22,43 +19,23 @@ const (
 	loadExtentsMax   = 32        // of one load; a span with more extents is returned in part
 	earlyEndBytesMin = 128 << 10 // of a load that ends early; see locate
 	readAheadExtents = 4
-	fetchesMax       = 8192     // that run or wait
-	fetchBytesMax    = 64 << 20 // of the running requests; each counts as at least extentBytes
-	warningInterval  = 10 * time.Second
+	// farAheadExtents replaces readAheadExtents for a reader that is faster than the store. It reaches into
+	// the next object, so that two downloads run at the same time.
+	farAheadExtents = 16
 )
 
-// reader loads archived data. All loads of an extent share one fetch, which continues if they end.
+// reader loads archived data. A load can need several extents.
 type reader struct {
-	*replica
-	cache       *cache
+	*fetcher
 	loads       atomic.Int64
 	cachedLoads atomic.Int64
 	loadBytes   *semaphore.Weighted
-	fetchBytes  *semaphore.Weighted
 	cachedBytes *semaphore.Weighted
-	fileBytes   *semaphore.Weighted
-	memory      *memoryCache
-	running     sync.WaitGroup
-
-	mu       sync.Mutex // guards the following fields
-	fetches  map[stream.Span]*fetch
-	closed   bool
-	warnedAt time.Time
-}
-
-// fetch reads one extent. Its results are valid when done is closed.
-type fetch struct {
-	cancel context.CancelFunc
-	done   chan struct{}
-	data   []byte
-	err    error
 }
 
 func newReader(r *replica, c *cache) *reader {
-	return &reader{replica: r, cache: c, fetches: map[stream.Span]*fetch{},
-		memory:      newMemoryCache(min(memoryBytesMax, r.cfg.CacheBytes)),
-		cachedBytes: semaphore.NewWeighted(cachedBytesMax), fileBytes: semaphore.NewWeighted(cachedBytesMax),
-		loadBytes: semaphore.NewWeighted(loadBytesMax), fetchBytes: semaphore.NewWeighted(fetchBytesMax)}
+	return &reader{fetcher: newFetcher(r, c),
+		cachedBytes: semaphore.NewWeighted(cachedBytesMax), loadBytes: semaphore.NewWeighted(loadBytesMax)}
 }
 
 func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
@@ -81,6 +58,9 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 		return nil, err
 	}
 	defer budget.Release(weight)
+	if !r.isFetching(needed[0]) || r.memory.isHalfUnread() {
+		ahead = ahead[:min(len(ahead), readAheadExtents)]
+	}
 	fetches := make([]*fetch, len(needed))
 	for i, e := range needed {
 		if fetches[i] = r.start(e); fetches[i] == nil {
@@ -113,10 +93,6 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 	return bytes.Join(pieces, nil), nil
 }
 
-func (r *reader) needsRequest(e stream.Extent) bool {
-	return !r.cache.has(e.Span) && r.memory.get(e.Span) == nil
-}
-
 // locate returns adjacent extents that contain the start of a span, and some that follow them.
 func (r *reader) locate(s stream.Span) (needed, ahead []stream.Extent, err error) {
 	pos := s.From
@@ -132,86 +108,10 @@ func (r *reader) locate(s stream.Span) (needed, ahead []stream.Extent, err error
 			ahead = append(ahead, e)
 		}
 		pos = e.To
-		return len(ahead) < readAheadExtents
+		return len(ahead) < farAheadExtents
 	})
 	if err == nil && len(needed) == 0 {
 		err = errMoved
 	}
 	return needed, ahead, err
-}
-
-// start returns the fetch of an extent, or nil if it cannot start one.
-func (r *reader) start(e stream.Extent) *fetch {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if f := r.fetches[e.Span]; f != nil || r.closed || len(r.fetches) >= fetchesMax {
-		return f
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	f := &fetch{cancel: cancel, done: make(chan struct{})}
-	r.fetches[e.Span] = f
-	r.running.Go(func() {
-		defer cancel()
-		if f.data, f.err = r.read(ctx, e); f.err == nil {
-			r.memory.add(e.Span, f.data)
-		}
-		r.finish(e, f)
-	})
-	return f
-}
-
-func (r *reader) finish(e stream.Extent, f *fetch) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.fetches, e.Span)
-	close(f.done)
-	if f.err != nil && !r.closed && time.Since(r.warnedAt) >= warningInterval {
-		r.warnedAt = time.Now()
-		r.cfg.Log.Warn("archived data cannot be read", "err", f.err)
-	}
-}
-
-func (r *reader) read(ctx context.Context, e stream.Extent) ([]byte, error) {
-	if data := r.memory.get(e.Span); data != nil {
-		r.metrics.cacheHits.Inc()
-		return data, nil
-	}
-	queued, cancel := context.WithTimeout(ctx, r.cfg.Timeout)
-	defer cancel()
-	if r.cache.has(e.Span) {
-		weight := int64(min(max(e.Len(), extentBytes), cachedBytesMax))
-		if r.fileBytes.Acquire(queued, weight) != nil {
-			return nil, errBusy
-		}
-		data := r.cache.read(e)
-		if r.fileBytes.Release(weight); data != nil {
-			return data, nil
-		}
-	}
-	weight := int64(min(max(e.Len(), extentBytes), fetchBytesMax))
-	if r.fetchBytes.Acquire(queued, weight) != nil {
-		return nil, errBusy
-	}
-	defer r.fetchBytes.Release(weight)
-	o, ok, err := r.tables.Object(e.Object)
-	if err != nil || !ok {
-		return nil, cmp.Or(err, errMoved)
-	}
-	data, err := ReadExtent(ctx, r.store, o.Owner, e)
-	// With many readers, an extent can leave the memory before it is read. A file then saves a second download.
-	if err == nil && (r.cache.writeRate.AllowN(time.Now(), len(data)) || r.memory.isHalfUnread()) {
-		r.cache.write(e.Span, data)
-	}
-	return data, r.countDamage(err)
-}
-
-// close ends all fetches and waits for them.
-func (r *reader) close() {
-	r.mu.Lock()
-	r.closed = true
-	for _, f := range r.fetches {
-		f.cancel()
-	}
-	r.mu.Unlock()
-	r.running.Wait()
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"time"
 )
 
@@ -24,6 +25,19 @@ func (s meteredStore) ReadAt(ctx context.Context, name string, into []byte, offs
 	ctx, cancel := context.WithTimeout(ctx, s.timeoutFor(into))
 	defer cancel()
 	return s.count(opGet, name, len(into), s.inner.ReadAt(ctx, name, into, offset))
+}
+
+// OpenRange limits the time for the response header, and for each read. The time between reads has no limit.
+func (s meteredStore) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(s.timeout, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
+	body, err := s.inner.OpenRange(ctx, name, offset, length)
+	if err := s.count(opGet, name, 0, err); err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	return &meteredRange{store: s, name: name, body: body, timer: timer, cancel: cancel}, nil
 }
 
 func (s meteredStore) Delete(ctx context.Context, name string) error {
@@ -54,10 +68,36 @@ func (s meteredStore) timeoutFor(content []byte) time.Duration {
 
 func (s meteredStore) count(operation, name string, bytes int, err error) error {
 	s.metrics.requests.WithLabelValues(operation).Inc()
+	return s.countResult(operation, name, bytes, err)
+}
+
+func (s meteredStore) countResult(operation, name string, bytes int, err error) error {
 	if err != nil {
 		s.metrics.failures.WithLabelValues(operation).Inc()
 		return fmt.Errorf("%s %s: %w", operation, name, err)
 	}
 	s.metrics.bytes.WithLabelValues(operation).Add(float64(bytes))
 	return nil
+}
+
+// meteredRange is the result of meteredStore.OpenRange.
+type meteredRange struct {
+	store  meteredStore
+	name   string
+	body   io.ReadCloser
+	timer  *time.Timer // cancels the request
+	cancel context.CancelCauseFunc
+}
+
+// Read fills the whole slice or fails, so that the timeout also stops a store that sends single bytes.
+func (r *meteredRange) Read(into []byte) (int, error) {
+	r.timer.Reset(r.store.timeoutFor(into))
+	defer r.timer.Stop()
+	n, err := io.ReadFull(r.body, into)
+	return n, r.store.countResult(opGet, r.name, n, err)
+}
+
+func (r *meteredRange) Close() error {
+	defer r.cancel(nil)
+	return r.body.Close()
 }

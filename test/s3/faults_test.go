@@ -245,6 +245,42 @@ func TestFlippedByteIsNeverServed(t *testing.T) {
 	c.checkIntact(0)
 }
 
+// cutWriter aborts a response after some bytes.
+type cutWriter struct {
+	http.ResponseWriter
+	left int
+}
+
+func (w *cutWriter) Write(b []byte) (int, error) {
+	if w.left -= len(b); w.left < 0 {
+		panic(http.ErrAbortHandler)
+	}
+	return w.ResponseWriter.Write(b)
+}
+
+// TestDownloadsAreInterrupted checks that clients notice nothing if each response delivers at least one extent.
+func TestDownloadsAreInterrupted(t *testing.T) {
+	t.Parallel()
+	s := startStore(t)
+	c := newCluster(t, s, 1, faultyArgs(s)...).start()
+	s.inject(respond(http.StatusForbidden)) // All data then enters one object.
+	c.write(1, 12<<20)
+	s.repair()
+	c.waitArchived(0)
+	c.waitReceipts()
+	var requests atomic.Int64
+	s.inject(func(w http.ResponseWriter, r *http.Request, store http.Handler) {
+		if matches(r, http.MethodGet, "/objects/") {
+			requests.Add(1)
+		}
+		store.ServeHTTP(&cutWriter{w, 5 << 19}, r)
+	})
+	c.read(c.Nodes[0], c.streams)
+	if got := requests.Load(); got < 5 {
+		t.Fatalf("got %d requests, want at least 5", got)
+	}
+}
+
 // TestDiskFillsWhileTheStoreFails checks that the cluster recovers automatically when the store works again.
 func TestDiskFillsWhileTheStoreFails(t *testing.T) {
 	harness.Require(t)

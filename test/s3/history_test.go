@@ -54,10 +54,8 @@ func TestLongHistory(t *testing.T) {
 
 	s.throughput(t, s.download) // loads the objects into the page cache for all measurements
 	own, relayed := s.throughput(t, s.download), s.throughput(t, s.startRelay(t))
-	inRanges := s.throughput(t, s.downloadInRanges)
 	catchUp := readThroughput(t, fourth, large) // The cache of the node is empty.
 	t.Logf("minimal relay: %.0f MB/s, ratio to the store %.2f", relayed/1e6, relayed/own)
-	t.Logf("store with ranges of 1 MiB: %.0f MB/s, ratio of the catch-up %.2f", inRanges/1e6, catchUp/inRanges)
 	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
 	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 	if soak {

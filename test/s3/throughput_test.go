@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -38,32 +36,11 @@ func (s *store) throughput(t *testing.T, download downloader) float64 {
 
 // download is a downloader that sends one request.
 func (s *store) download(ctx context.Context, name string) (int64, error) {
-	return discard(s.open(ctx, name, minio.GetObjectOptions{}))
+	return discard(s.open(ctx, name))
 }
 
-// downloadInRanges is a downloader that sends one request for each MiB, as a node does.
-func (s *store) downloadInRanges(ctx context.Context, name string) (received int64, err error) {
-	const rangeBytes = 1 << 20
-	info, err := os.Stat(filepath.Join(s.dir, name))
-	if err != nil {
-		return 0, err
-	}
-	for offset := int64(0); offset < info.Size(); offset += rangeBytes {
-		var options minio.GetObjectOptions
-		if err := options.SetRange(offset, min(offset+rangeBytes, info.Size())-1); err != nil {
-			return 0, err
-		}
-		n, err := discard(s.open(ctx, name, options))
-		if err != nil {
-			return 0, err
-		}
-		received += n
-	}
-	return received, nil
-}
-
-func (s *store) open(ctx context.Context, name string, options minio.GetObjectOptions) (io.ReadCloser, error) {
-	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, bucket, name, options)
+func (s *store) open(ctx context.Context, name string) (io.ReadCloser, error) {
+	body, _, _, err := minio.Core{Client: s.client}.GetObject(ctx, bucket, name, minio.GetObjectOptions{})
 	return body, err
 }
 
@@ -80,7 +57,7 @@ func discard(body io.ReadCloser, err error) (int64, error) {
 // A node has to do more, so the relay shows which throughput the machine permits.
 func (s *store) startRelay(t *testing.T) downloader {
 	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := s.open(r.Context(), strings.TrimPrefix(r.URL.Path, "/"), minio.GetObjectOptions{})
+		body, err := s.open(r.Context(), strings.TrimPrefix(r.URL.Path, "/"))
 		if err == nil {
 			defer body.Close()
 			checksum := crc32.New(crc32.MakeTable(crc32.Castagnoli))

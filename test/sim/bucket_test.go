@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -160,6 +162,11 @@ func (b *bucketClient) ReadAt(ctx context.Context, name string, into []byte, off
 		return errBucket
 	}
 	return err
+}
+
+func (b *bucketClient) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	data := make([]byte, length)
+	return io.NopCloser(bytes.NewReader(data)), b.ReadAt(ctx, name, data, offset)
 }
 
 func (b *bucketClient) Delete(ctx context.Context, name string) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -30,12 +31,12 @@ func (s refusingStore) Delete(ctx context.Context, name string) error {
 	return s.bucketClient.Delete(ctx, name)
 }
 
-func (s refusingStore) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
-	if len(into) == len("password") {
+func (s refusingStore) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
+	if length == int64(len("password")) {
 		<-ctx.Done()
-		return ctx.Err()
+		return nil, ctx.Err()
 	}
-	return s.bucketClient.ReadAt(ctx, name, into, offset)
+	return s.bucketClient.OpenRange(ctx, name, offset, length)
 }
 
 func (b *bucket) configureRefusing(n *Node, c *tier.Config) {
