@@ -21,7 +21,7 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 		return &cobra.Command{Use: use, Short: short, Long: short + ". " + long, Args: noArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				return n.changeTier(cmd.Context(), wire.TierChange{Mode: m.String()},
-					"the mode is set; `mainstem tier status` shows the progress")
+					"the mode is set to "+m.String()+"; `mainstem tier status` shows the progress")
 			}}
 	}
 	return []*cobra.Command{
