@@ -4,7 +4,9 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+	"time"
 )
 
 func TestErrorsOfAzureHaveOneLine(t *testing.T) {
@@ -14,10 +16,7 @@ func TestErrorsOfAzureHaveOneLine(t *testing.T) {
 		io.WriteString(w, "<Error>\n</Error>")
 	}))
 	defer server.Close()
-	b, err := OpenBucket("azblob://c/p", Config{AzureConnection: "AccountName=a;AccountKey=a2V5;BlobEndpoint=" + server.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := openTestAzure(t, server.URL)
 	ctx, data := t.Context(), []byte("x")
 	_, getErr := b.Get(ctx, "a")
 	_, listErr := b.List(ctx)
@@ -27,4 +26,22 @@ func TestErrorsOfAzureHaveOneLine(t *testing.T) {
 			t.Errorf("call %d: got %v, want %s", i, err, want)
 		}
 	}
+}
+
+func TestAzureReadsARange(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Set("Range", r.Header.Get("X-Ms-Range"))
+		http.ServeContent(w, r, "", time.Time{}, strings.NewReader("012345"))
+	}))
+	defer server.Close()
+	checkRangeBeyondTheEnd(t, openTestAzure(t, server.URL), "a")
+}
+
+func openTestAzure(t *testing.T, endpoint string) Bucket {
+	t.Helper()
+	b, err := OpenBucket("azblob://c/p", Config{AzureConnection: "AccountName=a;AccountKey=a2V5;BlobEndpoint=" + endpoint})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
 }

@@ -28,6 +28,7 @@ type Bucket interface {
 	Walk(ctx context.Context, dir string, visit func(name string) error) error
 }
 
+// errTooShort wraps fs.ErrNotExist, because callers treat a short object like a missing one.
 var errTooShort = fmt.Errorf("the object is too short: %w", fs.ErrNotExist)
 
 // readAt implements ReadAt with OpenRange.
@@ -41,7 +42,7 @@ func readAt(ctx context.Context, b Bucket, name string, into []byte, offset int6
 	return err
 }
 
-// shortBody is a response that is shorter than the requested range. Its end is errTooShort.
+// shortBody is a response that is shorter than the requested range. Read returns errTooShort instead of io.EOF.
 type shortBody struct{ io.ReadCloser }
 
 func (b shortBody) Read(into []byte) (int, error) {

@@ -27,13 +27,14 @@ const (
 func (l *Loaded) derive(command string) {
 	c := &l.Config
 	budget := c.Storage.memoryBytes
-	blocks := budget / 5
+	blockCacheBytes := budget / 5
 	if c.Tier.URL != "" {
-		// The leader reads archived data twice, and appends wait for the second read. Pebble subtracts its
-		// memtables from the cache, so one fifth would not keep the blocks. The sum stays within the budget.
-		blocks *= 2
+		// The leader reads data from the database for an upload, and again when it applies RecordObject. Appends
+		// wait for the second read, so the blocks should stay in the cache. Pebble counts its memtables as a part
+		// of the cache, so both together still fit into three fifths.
+		blockCacheBytes *= 2
 	}
-	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blocks)
+	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blockCacheBytes)
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
 	if c.Space.BallastBytes == 0 {

@@ -19,7 +19,7 @@ const (
 	cacheFilesMax   = 64 << 10
 	cacheBlockBytes = 4 << 10 // a file occupies whole blocks
 	// cacheWriteRate limits the bytes per second of new files. Further downloads stay only in memory, so that they
-	// neither wait for the disk nor delay the fsyncs of the Raft log. fetcher.receive has an exception.
+	// neither wait for the disk nor delay the fsyncs of the Raft log. keepOnDisk has an exception.
 	cacheWriteRate  = 32 << 20
 	cacheWriteBurst = 64 << 20
 	cacheNameFormat = "%016x-%016x-%016x"

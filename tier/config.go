@@ -18,6 +18,7 @@ type Config struct {
 	Store       Store         // nil: this node uploads nothing and cannot read archived data
 	LocalBytes  uint64        // the leader uploads while more data is local; 10 GiB
 	ObjectBytes int           // size at which an object is complete; 16 MiB
+	ExtentBytes int           // limits an extent with several records; 1 MiB
 	CacheBytes  int64         // of the disk cache; 1 GiB
 	DeleteAfter time.Duration // time from the release of an object to its deletion; 1 h
 	Timeout     time.Duration // of a read, and of a request for up to 1 MiB; 20 s
@@ -75,7 +76,7 @@ const (
 func (c Config) WithDefaults() Config {
 	c.LocalBytes, c.ObjectBytes = cmp.Or(c.LocalBytes, 10<<30), cmp.Or(c.ObjectBytes, 16<<20)
 	c.CacheBytes, c.DeleteAfter = cmp.Or(c.CacheBytes, 1<<30), cmp.Or(c.DeleteAfter, time.Hour)
-	c.Timeout = cmp.Or(c.Timeout, 20*time.Second)
+	c.Timeout, c.ExtentBytes = cmp.Or(c.Timeout, 20*time.Second), cmp.Or(c.ExtentBytes, extentBytes)
 	return c
 }
 

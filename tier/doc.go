@@ -10,11 +10,12 @@
 // Terms:
 //
 //   - An extent is the data of adjacent records in an object. The record headers stay in the database.
-//   - A load returns a span to one reader. A fetch gets one extent for all loads. A download serves the
-//     fetches of adjacent extents with one request.
-//   - A marker is a file that identifies the store. A claim records the marker in the database. It is
-//     not a lock, and several clusters can share a store.
-//   - An epoch fences uploads: only objects of the current epoch can enter the table of objects. One
+//   - A span is a range of bytes in one stream. A load returns a span to one reader.
+//   - A fetch gets one extent. All loads that need the extent share the fetch.
+//   - A download is one request that serves the fetches of several adjacent extents.
+//   - A marker is a file that identifies the store. A claim records the marker in the database. A claim
+//     does not lock the store. Several clusters can share a store.
+//   - Each upload has an epoch. The table of objects accepts only objects of the current epoch. One
 //     Raft term can have many epochs, because each failed upload leads to a new one.
 //   - An orphan is an object that is not in the table and can no longer enter it.
 //   - A hold prevents the deletion of the objects that a backup needs.

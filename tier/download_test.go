@@ -3,136 +3,17 @@ package tier
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"io/fs"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/iotest"
 	"testing/synctest"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/storage"
 	"mainstem/stream"
 )
-
-const (
-	testExtentBytes   = 8 << 10
-	testObjectExtents = 16
-	testIndexBytes    = 100
-)
-
-// archive has one stream in several objects. It is also the store and the cluster of its tier.
-type archive struct {
-	Store
-	Cluster
-	tier    *Tier
-	extents []stream.Extent
-	data    []byte
-	objects map[string][]byte
-	wrap    func(ctx context.Context, body io.Reader) io.Reader // injects a fault; may be nil
-
-	requests, open, received atomic.Int64
-}
-
-func withArchive(t *testing.T, objects int, test func(t *testing.T, a *archive)) {
-	synctest.Test(t, func(t *testing.T) {
-		engine, err := storage.Open(storage.Config{Dir: "database", FS: vfs.NewMem(), MemTableBytes: 1 << 20})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer engine.Close()
-		a := &archive{data: make([]byte, objects*testObjectExtents*testExtentBytes), objects: map[string][]byte{}}
-		rand.NewChaCha8([32]byte{}).Read(a.data)
-		batch := engine.NewBatch()
-		for i := range uint64(objects) {
-			a.addObject(batch, i)
-		}
-		if err := engine.Commit(batch, storage.Globals{Applied: 1}); err != nil {
-			t.Fatal(err)
-		}
-		if a.tier, err = Open(Config{Store: a, FS: vfs.NewMem(), CacheDir: "cache"}, engine, a); err != nil {
-			t.Fatal(err)
-		}
-		test(t, a)
-		if a.tier.Close(); a.open.Load() != 0 || len(a.tier.reader.fetches) != 0 || a.tier.reader.longDownloads != 0 {
-			t.Fatalf("Close has left %d requests and %d fetches", a.open.Load(), len(a.tier.reader.fetches))
-		}
-	})
-}
-
-func (a *archive) addObject(batch *storage.Batch, number uint64) {
-	const size = testObjectExtents * testExtentBytes
-	id, data := stream.ObjectID{Epoch: 1, Sequence: number + 1}, a.data[number*size:][:size]
-	batch.PutObject(stream.Object{ID: id, Owner: "c", Bytes: size + testIndexBytes, DataBytes: size, UsedBytes: size})
-	a.objects[ObjectName("c", id)] = append(bytes.Clone(data), make([]byte, testIndexBytes)...)
-	for at := uint64(0); at < size; at += testExtentBytes {
-		from := number*size + at
-		e := stream.Extent{Span: stream.Span{Incarnation: 1, From: from, To: from + testExtentBytes}, Object: id,
-			Offset: at, Checksum: stream.ExtentChecksum(0, data[at:][:testExtentBytes]), UsedBytes: testExtentBytes}
-		batch.PutExtent(e)
-		a.extents = append(a.extents, e)
-	}
-}
-
-func (a *archive) DiskIsLow() bool { return false }
-
-func (a *archive) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
-	a.requests.Add(1)
-	content := a.objects[name]
-	if offset >= int64(len(content)) {
-		return nil, fs.ErrNotExist
-	}
-	body := io.MultiReader(io.NewSectionReader(bytes.NewReader(content), offset, length), iotest.ErrReader(fs.ErrNotExist))
-	if a.wrap != nil {
-		body = a.wrap(ctx, body)
-	}
-	a.open.Add(1)
-	return countedBody{a, body}, nil
-}
-
-type countedBody struct {
-	archive *archive
-	body    io.Reader
-}
-
-func (b countedBody) Read(into []byte) (int, error) {
-	n, err := b.body.Read(into)
-	b.archive.received.Add(int64(n))
-	return n, err
-}
-
-func (b countedBody) Close() error {
-	b.archive.open.Add(-1)
-	return nil
-}
-
-type readerFunc func([]byte) (int, error)
-
-func (f readerFunc) Read(into []byte) (int, error) { return f(into) }
-
-// wantLoads loads the extents from first to before end, one at a time. Each load must return the error want.
-func (a *archive) wantLoads(t *testing.T, first, end int, want error) {
-	t.Helper()
-	for i, e := range a.extents[first:end] {
-		data, err := a.tier.Load(t.Context(), e.Span)
-		if !errors.Is(err, want) || err == nil && !bytes.Equal(data, a.data[e.From:e.To]) {
-			t.Errorf("extent %d: got %d bytes and %v, want its data or %v", first+i, len(data), err, want)
-			return
-		}
-	}
-}
-
-func wantCount(t *testing.T, what string, got *atomic.Int64, want int) {
-	t.Helper()
-	if synctest.Wait(); got.Load() != int64(want) {
-		t.Fatalf("got %d %s, want %d", got.Load(), what, want)
-	}
-}
 
 func TestReadersShareOneRequestForEachObject(t *testing.T) {
 	withArchive(t, 3, func(t *testing.T, a *archive) {
@@ -173,9 +54,7 @@ func TestALoadCanSkipExtentsOfADownload(t *testing.T) {
 
 func TestAReaderThatWaitsForTheStoreGetsTwoDownloads(t *testing.T) {
 	withArchive(t, 3, func(t *testing.T, a *archive) {
-		a.wrap = func(_ context.Context, body io.Reader) io.Reader {
-			return readerFunc(func(into []byte) (int, error) { time.Sleep(time.Millisecond); return body.Read(into) })
-		}
+		a.delayReads(func([]byte) time.Duration { return time.Millisecond })
 		a.wantLoads(t, 0, 1, nil)
 		wantCount(t, "open requests", &a.open, 1)
 		a.wantLoads(t, 1, 2, nil)
@@ -184,11 +63,11 @@ func TestAReaderThatWaitsForTheStoreGetsTwoDownloads(t *testing.T) {
 }
 
 func TestWaitingDownloadsAreLimited(t *testing.T) {
-	withArchive(t, 2*longDownloadsMax, func(t *testing.T, a *archive) {
+	withArchive(t, 2*downloadsMax, func(t *testing.T, a *archive) {
 		for i := 0; i < len(a.extents); i += testObjectExtents {
 			a.wantLoads(t, i, i+1, nil)
 		}
-		wantCount(t, "open requests", &a.open, longDownloadsMax)
+		wantCount(t, "open requests", &a.open, downloadsMax)
 	})
 }
 
@@ -196,7 +75,7 @@ func TestADownloadContinuesAfterALostConnection(t *testing.T) {
 	withArchive(t, 1, func(t *testing.T, a *archive) {
 		a.wrap = func(_ context.Context, body io.Reader) io.Reader { return io.LimitReader(body, 4*testExtentBytes+1) }
 		a.wantLoads(t, 0, len(a.extents), nil)
-		wantCount(t, "requests", &a.requests, testObjectExtents/4)
+		wantCount(t, "requests", &a.requests, 1+testObjectExtents-4) // The download has delivered four extents.
 	})
 }
 
@@ -205,8 +84,12 @@ func TestDamageAffectsOnlyItsExtents(t *testing.T) {
 		name := ObjectName("c", a.extents[0].Object)
 		a.objects[name] = a.objects[name][:10*testExtentBytes+1]
 		a.objects[name][2*testExtentBytes] ^= 1
-		a.wantLoads(t, 0, 2, nil)
+		a.wantLoads(t, 0, 1, nil)
+		synctest.Wait()
+		a.wantDamageCount(t, 1) // from the download
 		a.wantLoads(t, 2, 3, ErrDamaged)
+		a.wantDamageCount(t, 2) // from a request for one extent
+		a.wantLoads(t, 0, 2, nil)
 		a.wantLoads(t, 3, 10, nil)
 		a.wantLoads(t, 10, len(a.extents), ErrDamaged)
 	})
@@ -225,8 +108,135 @@ func TestADownloadEndsIfTheStoreSendsSingleBytes(t *testing.T) {
 			})
 		}
 		a.wantLoads(t, 0, 1, context.DeadlineExceeded)
+		time.Sleep(a.tier.cfg.Timeout) // for the requests that replace the download
 		wantCount(t, "open requests", &a.open, 0)
 		a.wrap = nil
 		a.wantLoads(t, 0, len(a.extents), nil)
 	})
+}
+
+func TestAStalledExtentDelaysLaterOnesOnlyOnce(t *testing.T) {
+	withArchive(t, 1, func(t *testing.T, a *archive) {
+		a.delayReads(func(data []byte) time.Duration {
+			if bytes.Equal(data, a.data[testExtentBytes:2*testExtentBytes]) {
+				return time.Hour
+			}
+			return 0
+		})
+		a.wantLoads(t, 0, 1, nil)
+		time.Sleep(time.Second)
+		a.wantLoads(t, 12, 13, nil)
+	})
+}
+
+func TestCloseEndsTheReadOfAnIndex(t *testing.T) {
+	withArchive(t, 1, func(t *testing.T, a *archive) {
+		a.delayReads(func(data []byte) time.Duration {
+			if len(data) == testIndexBytes {
+				return time.Hour
+			}
+			return 0
+		})
+		a.wantLoads(t, 0, testObjectExtents-1, nil)
+		wantCount(t, "open requests", &a.open, 1)
+	})
+}
+
+func TestADownloadEndsBeforeOtherExtents(t *testing.T) {
+	replace := func(change func(*stream.Extent)) func(*testing.T, *archive) {
+		return func(t *testing.T, a *archive) {
+			e := a.extents[8]
+			change(&e)
+			a.change(t, func(b *storage.Batch) { b.PutExtent(e) })
+		}
+	}
+	for name, prepare := range map[string]func(*testing.T, *archive){
+		"cached":       func(t *testing.T, a *archive) { a.wantLoads(t, 8, 9, nil) },
+		"with a fetch": func(_ *testing.T, a *archive) { a.tier.reader.startOrJoin(a.extents[8]) },
+		"after a gap":  replace(func(e *stream.Extent) { e.From++ }),
+		"other object": replace(func(e *stream.Extent) { e.Object.Epoch++ }),
+		"other offset": replace(func(e *stream.Extent) { e.Offset++ }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			withArchive(t, 1, func(t *testing.T, a *archive) {
+				a.delayReads(func([]byte) time.Duration { return time.Millisecond })
+				prepare(t, a)
+				r := a.tier.reader
+				plan := r.planDownload(a.extents[0])
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				if got := len(r.limitDownload(plan)); got != 8 {
+					t.Fatalf("got %d extents, want 8", got)
+				}
+			})
+		})
+	}
+}
+
+func TestALoadFindsAnExtentThatMovesDuringADownload(t *testing.T) {
+	withArchive(t, 1, func(t *testing.T, a *archive) {
+		var deleted atomic.Bool
+		a.wrap = func(_ context.Context, body io.Reader) io.Reader {
+			isOld := !deleted.Load()
+			return readerFunc(func(into []byte) (int, error) {
+				if isOld && deleted.Load() {
+					return 0, fs.ErrNotExist
+				}
+				return body.Read(into)
+			})
+		}
+		a.wantLoads(t, 0, 1, nil)
+		synctest.Wait()
+		old, id := a.extents[0].Object, stream.ObjectID{Epoch: 2, Sequence: 1}
+		a.objects = map[string][]byte{ObjectName("c", id): a.data}
+		a.change(t, func(b *storage.Batch) {
+			b.DeleteObject(old)
+			b.PutObject(stream.Object{ID: id, Owner: "c"})
+			for _, e := range a.extents {
+				e.Object = id
+				b.PutExtent(e)
+			}
+		})
+		deleted.Store(true)
+		a.wantLoads(t, 1, len(a.extents), nil)
+		a.wantDamageCount(t, 0)
+	})
+}
+
+func TestTheReadAheadFitsIntoASmallCache(t *testing.T) {
+	withArchive(t, 4, func(t *testing.T, a *archive) {
+		r := a.tier.reader
+		r.memory.bytesMax, r.cache.cfg.CacheBytes = 6*testExtentBytes, 6*testExtentBytes
+		a.delayReads(func([]byte) time.Duration { return 10 * time.Millisecond })
+		a.wantLoads(t, 0, len(a.extents), nil)
+		wantCount(t, "bytes", &a.received, len(a.data)+4*testIndexBytes)
+	})
+}
+
+func TestADownloadFillsTheDiskCache(t *testing.T) {
+	withArchive(t, 1, func(t *testing.T, a *archive) {
+		a.wantLoads(t, 0, len(a.extents), nil)
+		a.tier.reader.memory.clear()
+		a.wantLoads(t, 0, len(a.extents), nil)
+		wantCount(t, "requests", &a.requests, 1)
+	})
+}
+
+func TestALoadReturnsTheStartOfItsSpan(t *testing.T) {
+	const extent = testExtentBytes
+	for name, c := range map[string]struct{ from, to, end uint64 }{
+		"part of an extent":    {10, 20, 20},
+		"parts of two objects": {15*extent + 1, 17*extent + 2, 17*extent + 2},
+		"long":                 {0, 20*extent + 1, 20 * extent},
+		"too many extents":     {0, 40 * extent, loadExtentsMax * extent},
+		"with a gap":           {44 * extent, 47 * extent, 45 * extent},
+	} {
+		withArchive(t, 3, func(t *testing.T, a *archive) {
+			a.change(t, func(b *storage.Batch) { b.DeleteExtent(a.extents[45]) })
+			got, err := a.tier.Load(t.Context(), stream.Span{Incarnation: 1, From: c.from, To: c.to})
+			if err != nil || !bytes.Equal(got, a.data[c.from:c.end]) {
+				t.Fatalf("%s: got %d bytes and %v, want %d bytes", name, len(got), err, c.end-c.from)
+			}
+		})
+	}
 }

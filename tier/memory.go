@@ -72,11 +72,11 @@ func (c *memoryCache) markRead(s stream.Span) {
 	}
 }
 
-// isHalfUnread reports whether unread extents occupy more than half of the memory.
-func (c *memoryCache) isHalfUnread() bool {
+// unreadFillsHalf reports whether the unread extents and further bytes would occupy more than half of the cache.
+func (c *memoryCache) unreadFillsHalf(further int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.unreadBytes > c.bytesMax/2
+	return c.unreadBytes+further > c.bytesMax/2
 }
 
 func (c *memoryCache) clear() {

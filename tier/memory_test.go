@@ -11,7 +11,7 @@ func TestMemoryCacheCountsUnreadExtents(t *testing.T) {
 	span := func(i uint64) stream.Span { return stream.Span{From: 10 * i, To: 10*i + 10} }
 	check := func(step string, want bool) {
 		t.Helper()
-		if got := c.isHalfUnread(); got != want {
+		if got := c.unreadFillsHalf(0); got != want {
 			t.Fatalf("%s: got %v with %d unread bytes", step, got, c.unreadBytes)
 		}
 	}

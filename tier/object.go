@@ -19,7 +19,7 @@ const (
 	objectMagic = "mstier\x00\x01"
 	trailerLen  = 4 + 4 + len(objectMagic)
 
-	// extentBytes limits an extent with several records.
+	// extentBytes is the default of Config.ExtentBytes.
 	extentBytes = 1 << 20
 )
 

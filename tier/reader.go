@@ -11,16 +11,20 @@ import (
 	"mainstem/stream"
 )
 
-// Limits of reads.
 const (
-	loadBytesMax     = 256 << 20 // of the extents of running loads; further loads wait
-	cachedBytesMax   = 64 << 20  // the same for loads that need no request, and for reads of cache files
-	loadsMax         = 1024      // that run or wait; further loads fail
-	loadExtentsMax   = 32        // of one load; a span with more extents is returned in part
-	earlyEndBytesMin = 128 << 10 // of a load that ends early; see locate
+	// loadsMax limits the loads that run or wait. Further loads fail. Cached loads have a separate count.
+	loadsMax = 1024
+	// loadBytesMax and cachedBytesMax limit the extents of running loads. Further loads wait.
+	loadBytesMax   = 256 << 20
+	cachedBytesMax = 64 << 20
+	// loadExtentsMax limits one load. A span with more extents is returned in part.
+	loadExtentsMax = 32
+	// A load that has partialLoadBytesMin bytes omits a last extent that it needs only in part.
+	partialLoadBytesMin = 128 << 10
+
 	readAheadExtents = 4
-	// farAheadExtents replaces readAheadExtents for a reader that is faster than the store. It reaches into
-	// the next object, so that two downloads run at the same time.
+	// farAheadExtents replaces readAheadExtents for a reader that is faster than the store. These extents usually
+	// include the start of the next object, so two downloads run at the same time.
 	farAheadExtents = 16
 )
 
@@ -47,7 +51,7 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 	}
 	weight := int64(min(needed[len(needed)-1].To-needed[0].From, loadBytesMax))
 	loads, budget := &r.loads, r.loadBytes
-	if !slices.ContainsFunc(needed, r.needsRequest) { // Loads that wait for the store must not delay this one.
+	if !slices.ContainsFunc(needed, r.needsRequest) { // A cached load must not wait for the store.
 		loads, budget, weight = &r.cachedLoads, r.cachedBytes, min(weight, cachedBytesMax)
 	}
 	defer loads.Add(-1)
@@ -58,20 +62,14 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 		return nil, err
 	}
 	defer budget.Release(weight)
-	if !r.isFetching(needed[0]) || r.memory.isHalfUnread() {
-		ahead = ahead[:min(len(ahead), readAheadExtents)]
-	}
+	isFasterThanStore := r.hasWantedFetch(needed[0])
 	fetches := make([]*fetch, len(needed))
 	for i, e := range needed {
-		if fetches[i] = r.start(e); fetches[i] == nil {
+		if fetches[i] = r.startOrJoin(e); fetches[i] == nil {
 			return nil, errBusy
 		}
 	}
-	for _, e := range ahead {
-		if r.cache.accepts(e.Span) && r.needsRequest(e) {
-			r.start(e)
-		}
-	}
+	r.readAhead(ahead, isFasterThanStore)
 	pieces := make([][]byte, len(needed))
 	for i, f := range fetches {
 		select {
@@ -93,12 +91,25 @@ func (r *reader) load(ctx context.Context, s stream.Span) ([]byte, error) {
 	return bytes.Join(pieces, nil), nil
 }
 
-// locate returns adjacent extents that contain the start of a span, and some that follow them.
+// readAhead starts fetches for the extents that a reader will probably need next.
+func (r *reader) readAhead(extents []stream.Extent, isFasterThanStore bool) {
+	for i, e := range extents {
+		if i >= readAheadExtents && (!isFasterThanStore || !r.hasSpareMemory()) {
+			return
+		}
+		// An extent that the disk cache rejects could leave the memory before a load reads it.
+		if r.cache.accepts(e.Span) && r.needsRequest(e) {
+			r.startOrJoin(e)
+		}
+	}
+}
+
+// locate returns the extents for a load and the extents to read ahead. The needed extents can end before the span.
 func (r *reader) locate(s stream.Span) (needed, ahead []stream.Extent, err error) {
 	pos := s.From
 	err = r.tables.Extents(s.Incarnation, pos, func(e stream.Extent) bool {
-		// A long load ends before a partly needed extent. The next load then needs the whole extent and no copy.
-		startsNextLoad := e.To > s.To && e.From >= s.From+earlyEndBytesMin
+		// A sequential reader starts its next load at the omitted extent, and then gets it without a copy.
+		startsNextLoad := e.To > s.To && e.From >= s.From+partialLoadBytesMin
 		switch {
 		case e.From > pos:
 			return false

@@ -26,10 +26,11 @@ type scanner struct {
 
 // selection is the content of one object.
 type selection struct {
-	parts     []Part
-	data      []byte // of all parts
-	bytesLeft int
-	records   int
+	parts       []Part
+	data        []byte // of all parts
+	bytesLeft   int
+	extentBytes int // limits a part with several records
+	records     int
 }
 
 // next selects the parts of the next object. It returns the time to wait after its upload.
@@ -85,7 +86,7 @@ func (s *selection) isFull() bool {
 }
 
 func (s *selection) add(name stream.Name, state *stream.State, r *stream.Record) {
-	if n := len(s.parts); n == 0 || !s.parts[n-1].canGrow(state.Incarnation, r) {
+	if n := len(s.parts); n == 0 || !s.parts[n-1].canGrow(state.Incarnation, r, s.extentBytes) {
 		s.parts = append(s.parts, Part{Name: name, ContentType: state.ContentType, Inherited: state.Inherited,
 			Span: stream.Span{Incarnation: state.Incarnation, From: r.Start}})
 	}
@@ -98,6 +99,6 @@ func (s *selection) add(name stream.Name, state *stream.State, r *stream.Record)
 	s.records++
 }
 
-func (p *Part) canGrow(incarnation uint64, r *stream.Record) bool {
-	return p.Span.Incarnation == incarnation && p.Span.To == r.Start && len(p.Data)+len(r.Data) <= extentBytes
+func (p *Part) canGrow(incarnation uint64, r *stream.Record, bytesMax int) bool {
+	return p.Span.Incarnation == incarnation && p.Span.To == r.Start && len(p.Data)+len(r.Data) <= bytesMax
 }

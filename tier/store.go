@@ -46,7 +46,7 @@ func (s meteredStore) Delete(ctx context.Context, name string) error {
 	return s.count(opDelete, name, 0, s.inner.Delete(ctx, name))
 }
 
-// Walk limits the time between two objects, because a listing can have any length.
+// Walk limits the wait for each name. It does not limit the total time, because a listing can have any length.
 func (s meteredStore) Walk(ctx context.Context, dir string, visit func(string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -66,6 +66,7 @@ func (s meteredStore) timeoutFor(content []byte) time.Duration {
 	return s.timeout
 }
 
+// count records a request and its result. It adds the operation and the name to an error.
 func (s meteredStore) count(operation, name string, bytes int, err error) error {
 	s.metrics.requests.WithLabelValues(operation).Inc()
 	return s.countResult(operation, name, bytes, err)
@@ -89,7 +90,7 @@ type meteredRange struct {
 	cancel context.CancelCauseFunc
 }
 
-// Read fills the whole slice or fails, so that the timeout also stops a store that sends single bytes.
+// Read fills the whole slice or fails. The timeout covers the whole slice, so a very slow response also fails.
 func (r *meteredRange) Read(into []byte) (int, error) {
 	r.timer.Reset(r.store.timeoutFor(into))
 	defer r.timer.Stop()

@@ -102,7 +102,8 @@ func (u *uploader) archive(ctx context.Context, s stream.TierState) (pause time.
 	began, stored := time.Now(), u.engine.Globals().Stored
 	// The last record can exceed the size of an object.
 	u.buffer = slices.Grow(u.buffer[:0], int(min(uint64(u.cfg.ObjectBytes+extentBytes), u.localBytes(s))))
-	advanced, selected := u.scanner, selection{data: u.buffer, bytesLeft: u.cfg.ObjectBytes}
+	advanced := u.scanner
+	selected := selection{data: u.buffer, bytesLeft: u.cfg.ObjectBytes, extentBytes: u.cfg.ExtentBytes}
 	scanPause, err := advanced.next(ctx, u.replica, &selected)
 	if err != nil {
 		return 0, err

@@ -258,7 +258,7 @@ func (w *cutWriter) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// TestDownloadsAreInterrupted checks that clients notice nothing if each response delivers at least one extent.
+// TestDownloadsAreInterrupted checks that clients notice nothing if the store closes each long response early.
 func TestDownloadsAreInterrupted(t *testing.T) {
 	t.Parallel()
 	s := startStore(t)

@@ -57,7 +57,7 @@ func newBucket(seed uint64) *bucket {
 
 func (b *bucket) configure(n *Node, c *tier.Config) {
 	*c = tier.Config{Store: &bucketClient{bucket: b, node: n}, LocalBytes: tierLocalBytes, ObjectBytes: 2 << 10,
-		CacheBytes: 32 << 10, DeleteAfter: tierDeleteAfter, Timeout: 2 * time.Second}
+		ExtentBytes: 64, CacheBytes: 32 << 10, DeleteAfter: tierDeleteAfter, Timeout: 2 * time.Second}
 }
 
 func (b *bucket) content() map[string][]byte {
@@ -166,8 +166,18 @@ func (b *bucketClient) ReadAt(ctx context.Context, name string, into []byte, off
 
 func (b *bucketClient) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
 	data := make([]byte, length)
-	return io.NopCloser(bytes.NewReader(data)), b.ReadAt(ctx, name, data, offset)
+	body := bytes.NewReader(data)
+	return io.NopCloser(readerFunc(func(into []byte) (int, error) {
+		if _, err := b.transfer(ctx, nil); err != nil { // Each read can fail or stall.
+			return 0, err
+		}
+		return body.Read(into)
+	})), b.ReadAt(ctx, name, data, offset)
 }
+
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(into []byte) (int, error) { return f(into) }
 
 func (b *bucketClient) Delete(ctx context.Context, name string) error {
 	if _, err := b.transfer(ctx, nil); err != nil || !isReceipt(name) && b.dies("before delete") {

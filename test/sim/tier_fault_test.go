@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"sync"
 	"testing"
@@ -31,12 +30,12 @@ func (s refusingStore) Delete(ctx context.Context, name string) error {
 	return s.bucketClient.Delete(ctx, name)
 }
 
-func (s refusingStore) OpenRange(ctx context.Context, name string, offset, length int64) (io.ReadCloser, error) {
-	if length == int64(len("password")) {
+func (s refusingStore) ReadAt(ctx context.Context, name string, into []byte, offset int64) error {
+	if len(into) == len("password") {
 		<-ctx.Done()
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
-	return s.bucketClient.OpenRange(ctx, name, offset, length)
+	return s.bucketClient.ReadAt(ctx, name, into, offset)
 }
 
 func (b *bucket) configureRefusing(n *Node, c *tier.Config) {
