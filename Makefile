@@ -134,7 +134,7 @@ bench-compare: build ## compare the speed with another version (25 minutes): mak
 	MAINSTEM_BENCH_BASELINE="$(abspath $(BASELINE))" $(GO) test -count=1 -timeout 80m -v \
 	  -run '^TestCompareWithBaseline$$/$(ROWS)' ./test/bench
 
-bench-tier: build ## compare the speed of appends with and without tiered storage (10 minutes)
+bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	MAINSTEM_BENCH=tier $(GO) test -count=1 -timeout 40m -v -run '^TestCompareWithTier$$/$(ROWS)' ./test/bench
 
 test-short: ## run the tests that take less than a minute
