@@ -81,18 +81,13 @@ func ReadExtent(ctx context.Context, store Store, owner string, e stream.Extent)
 
 func readRange(ctx context.Context, store Store, name string, offset, length uint64) ([]byte, error) {
 	data := make([]byte, length)
-	if err := store.ReadAt(ctx, name, data, int64(offset)); err != nil {
-		return nil, missingAsDamage(err)
+	switch err := store.ReadAt(ctx, name, data, int64(offset)); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, fmt.Errorf("%w: %w", ErrDamaged, err)
+	case err != nil:
+		return nil, err
 	}
 	return data, nil
-}
-
-// missingAsDamage adds ErrDamaged to an error of the store if the object is missing or too short.
-func missingAsDamage(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrDamaged, err)
-	}
-	return err
 }
 
 // checkExtent verifies data that was read from an object.
