@@ -11,7 +11,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 5
+	FeatureLevel = 6
 
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so
@@ -25,6 +25,8 @@ const (
 	tierFeatureLevel = 4
 	// BoundsFeatureLevel bounded the work of each command and the state that clients can create.
 	BoundsFeatureLevel = 5
+	// PositionsFeatureLevel added numbers of messages, checkpoints, packed bodies and rules for new streams.
+	PositionsFeatureLevel = 6
 )
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
