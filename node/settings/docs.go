@@ -34,6 +34,14 @@ func documentSection(b *strings.Builder, title string) {
 func (s setting) document(b *strings.Builder) {
 	fmt.Fprintf(b, "| `%s` | %s | `%s` | %s | %s | %s |\n",
 		s.key, code("--", s.flag), s.env(), strings.ReplaceAll(s.value.kind, "|", " or "), s.documentDefault(), s.usage)
+	for _, c := range s.value.columns {
+		def := ""
+		if c.required {
+			def = "(required)"
+		}
+		fmt.Fprintf(b, "| `%s[].%s` |  |  | %s | %s | %s |\n",
+			s.key, c.name, strings.ReplaceAll(c.value.kind, "|", " or "), def, c.usage)
+	}
 }
 
 const documentHead = `# Configuration
@@ -66,6 +74,9 @@ A size is a number of bytes, or a number with a unit:
 ` + "`65536`, `64KiB`, `10MB`, `1.5GiB`. `1G` and `1Gi` mean `1GiB`, and `1GB`" + ` means 1,000,000,000 bytes.
 Units and words such as ` + "`INFO`" + ` can be in capitals or not. In variables and flags, ` + "`yes`, `on` and `1` mean `true`" + `, and
 ` + "`no`, `off` and `0` mean `false`. `~/`" + ` at the start of a path is the home directory.
+A setting with the value "tables" is an array of tables. The rows with ` + "`[]`" + ` list their keys. A file has a line
+` + "`[[SECTION.KEY]]`" + ` above each table, and a variable contains ` + "`[{key = \"text\"}, …]`" + ` or the same in JSON. A later source
+replaces the whole array.
 Text files can be UTF-8, UTF-16 or UTF-32, with a byte order mark and with any line ends.
 "(serve)" in the column "default" means that ` + "`mainstem dev`" + ` does not use the setting.
 `

@@ -100,6 +100,11 @@ func fileLayer(rows []setting, path string, values map[string]any) layer {
 		}) {
 			continue // The section has only comments.
 		}
+		if array := enclosingTables(rows, key); array != "" {
+			l.problems = append(l.problems, rejection{array,
+				fmt.Errorf("%s (%s): write [[%s]] with double brackets above each table", key, path, array)})
+			continue
+		}
 		if !known {
 			err := fmt.Errorf("%s (%s): unknown setting; %s", key, path, suggest(key, keys))
 			l.problems = append(l.problems, rejection{mostSimilar(key, keys), textfile.Explain(err, []byte(key))})
@@ -145,6 +150,9 @@ func (v value) fromFile(given any) (string, error) {
 		if v.list {
 			return joinElements(g)
 		}
+		if v.kind == tablesKind {
+			return tablesText(g)
+		}
 	}
 	return "", fmt.Errorf("%v has the wrong type; use %s", given, v.fileType())
 }
@@ -156,6 +164,8 @@ func (v value) fileType() string {
 		return v.kind
 	case v.number:
 		return `a number of bytes, or a text such as "64KiB"`
+	case v.kind == tablesKind:
+		return "an array of tables, each below a line [[SECTION.KEY]]"
 	case v.list:
 		return "an array of texts (" + v.kind + ")"
 	default:

@@ -146,6 +146,8 @@ func (s settingWithKind) toml() string {
 	switch {
 	case s.Value == "" || s.Value == redacted:
 		return strconv.Quote(s.Value)
+	case s.value.kind == tablesKind:
+		return tablesAsTOML(s.Value)
 	case s.value.list:
 		return `["` + strings.Join(strings.Split(s.Value, ","), `", "`) + `"]`
 	case s.value.boolean, s.value.number && err == nil:

@@ -216,6 +216,7 @@ func TestInvalidValuesAreRejectedByName(t *testing.T) {
 		"number":         {"x", "-3", "1.5", "99999999999"},
 		"bytes":          {"x", "-1", "1,5MiB", "1.5", "9999999999GB", "MiB"},
 		"NAME=VALUE,…":   {"swordfish", "a b=c", "a=b\x01"},
+		"tables":         {"x", "[1]", "{}", "[{}]", `[{"unknown": 1}]`},
 		"ratio":          {"x", "-0.1", "1.5", "NaN", "5%"},
 		"port":           {"0", "65536", "-1", "http"},
 		"file|in-memory": {"ram", "disk"},

@@ -25,6 +25,8 @@ type value struct {
 	number  bool   // A file can have a number.
 	boolean bool   // A file can have true or false.
 
+	columns []column // of an array of tables
+
 	set func(text string) error
 	// convert is set instead of set if the row is another name of a setting. It returns the text
 	// for that setting.

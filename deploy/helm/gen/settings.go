@@ -69,6 +69,14 @@ func insert(section schema, path []string, leaf schema) error {
 		properties[path[0]] = leaf
 		return nil
 	}
+	if name, isArray := strings.CutSuffix(path[0], "[]"); isArray {
+		array, _ := properties[name].(schema)
+		items, ok := array["items"].(schema)
+		if !ok {
+			return errors.New("the key does not follow an array of tables")
+		}
+		return insert(items, path[1:], leaf)
+	}
 	next, ok := properties[path[0]].(schema)
 	if !ok {
 		next = newSection()
@@ -85,6 +93,8 @@ func kindSchema(kind string) schema {
 		return schema{"type": "boolean"}
 	case kind == "number" || kind == "port":
 		return schema{"type": "integer"}
+	case kind == "tables":
+		return schema{"type": "array", "items": newSection()}
 	case kind == "ratio":
 		return schema{"type": "number", "minimum": 0, "maximum": 1}
 	case strings.HasPrefix(kind, "seconds"):

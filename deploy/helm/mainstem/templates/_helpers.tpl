@@ -101,7 +101,7 @@ http://{{ include "mainstem.fullname" . }}-admin.{{ .Release.Namespace }}.svc.{{
 {{- include "mainstem.settings" (dict "prefix" (printf "%s__" $name) "settings" $value) }}
 {{- else if kindIs "slice" $value }}
 - name: {{ $name }}
-  value: {{ join "," $value | quote }}
+  value: {{ ternary (toJson $value) (join "," $value) (kindIs "map" (first $value)) | quote }}
 {{- else if kindIs "float64" $value }}
 - name: {{ $name }}
   value: {{ $value | toJson | quote }}
