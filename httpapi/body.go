@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strings"
 	"time"
 
 	"mainstem/stream"
@@ -22,12 +21,11 @@ func (c *requestContext) readBody() ([]byte, error) {
 	if r.ContentLength == 0 || r.Body == nil || r.Body == http.NoBody {
 		return nil, nil
 	}
-	if encoding, ok, err := singleHeader(r.Header, headerContentEncoding); err != nil {
+	isGzip, err := c.isGzipBody()
+	if err != nil {
 		return nil, err
-	} else if ok && !strings.EqualFold(encoding, "identity") {
-		return nil, errContentEncoding
 	}
-	if r.ContentLength > s.cfg.BodyBytesMax {
+	if r.ContentLength > s.cfg.BodyBytesMax && !isGzip {
 		return nil, tooLarge(s.cfg.BodyBytesMax, bodyLimitSetting)
 	}
 	if r.ContentLength > firstBufferMax && !c.requestMemory.fits(min(r.ContentLength, secondBufferMax)) {
@@ -36,13 +34,18 @@ func (c *requestContext) readBody() ([]byte, error) {
 	if body, ok := r.Body.(*timedBody); ok {
 		c.requestMemory.beginTransfer(body)
 	}
-	data, err := c.copyBody(r.Body, r.ContentLength, s.cfg.BodyBytesMax)
+	var data []byte
+	if isGzip {
+		data, err = c.copyGzipBody(r.Body, s.cfg.BodyBytesMax)
+	} else {
+		data, err = c.copyBody(r.Body, r.ContentLength, s.cfg.BodyBytesMax)
+	}
 	if !c.requestMemory.endTransfer() {
 		err = errStalledBody
 	}
 	s.metrics.bytesIn.Add(float64(len(data)))
-	if r.ContentLength < 0 {
-		s.limits.rates.addBytes(c, len(data))
+	if unannounced := len(data) - int(max(r.ContentLength, 0)); unannounced > 0 {
+		s.limits.rates.addBytes(c, unannounced)
 	}
 	return data, err
 }

@@ -67,6 +67,8 @@ type Config struct {
 
 	// StateOffsets adds offsets to the events of the State Protocol.
 	StateOffsets bool
+	// DisableCompression makes reads ignore Accept-Encoding.
+	DisableCompression bool
 
 	Authenticator Authenticator // nil permits everything to all clients
 	Gate          Gate          // nil: the node always serves clients

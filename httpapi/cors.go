@@ -12,7 +12,7 @@ const allowedMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, OPTIONS"
 // Headers of the protocol that web pages of other origins may send and read.
 var (
 	corsRequestHeaders = strings.Join([]string{
-		"Content-Type", "Authorization", "If-Match", "If-None-Match", "Last-Event-ID", "Cache-Control",
+		"Content-Type", "Authorization", "If-Match", "If-None-Match", "Last-Event-ID", "Cache-Control", "Content-Encoding",
 		"Stream-TTL", "Stream-Expires-At", "Stream-Seq", "Stream-Closed", "Stream-Forked-From",
 		"Stream-Fork-Offset", "Stream-Fork-Sub-Offset", "Stream-Read-Consistency",
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",

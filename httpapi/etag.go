@@ -19,7 +19,7 @@ import (
 //	o   the events contain their offsets
 //	lN  HEAD: a writer lease of N seconds
 //
-// Nodes with the same settings return the same tags.
+// coding.etag adds the name of a compression. Nodes with the same settings return the same tags.
 
 // beginETag appends a tag without the closing quote.
 func beginETag(b []byte, i *stream.Info, start, end uint64, closed bool) []byte {
@@ -52,7 +52,7 @@ func matchesETag(ifNoneMatch []string, tag string) bool {
 	for _, line := range ifNoneMatch {
 		for candidate := range strings.SplitSeq(line, ",") {
 			candidate = strings.TrimSpace(candidate)
-			if candidate == "*" || strings.TrimPrefix(candidate, "W/") == tag {
+			if candidate == "*" || strings.TrimPrefix(candidate, "W/") == strings.TrimPrefix(tag, "W/") {
 				return true
 			}
 		}

@@ -10,6 +10,7 @@ import (
 // Header names in the canonical form of package http, so that they can index http.Header directly.
 const (
 	headerAccelBuffering   = "X-Accel-Buffering"
+	headerAcceptEncoding   = "Accept-Encoding"
 	headerAllow            = "Allow"
 	headerAuthorization    = "Authorization"
 	headerCacheControl     = "Cache-Control"

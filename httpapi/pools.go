@@ -9,12 +9,16 @@ type pools struct {
 	contexts sync.Pool // of *requestContext
 	events   sync.Pool // of *[]byte; see newHTTPChunk
 	bodies   bodyBuffers
+
+	compressors compressors
 }
 
 func newPools() *pools {
 	return &pools{
 		contexts: sync.Pool{New: func() any { return new(requestContext) }},
 		events:   sync.Pool{New: newEventBuffer},
+
+		compressors: newCompressors(),
 	}
 }
 

@@ -62,7 +62,12 @@ var (
 	}
 	errContentEncoding = &problem{
 		problemType: problemType{http.StatusUnsupportedMediaType, codeBadRequest, "CONTENT_ENCODING"},
-		detail:      "this server does not decode a Content-Encoding; nothing was written; send the body without one",
+		detail:      "this server decodes only the Content-Encoding gzip; nothing was written; use gzip, or no encoding",
+	}
+	errInvalidGzip = &problem{
+		problemType: problemType{http.StatusBadRequest, codeBadRequest, "INVALID_GZIP"},
+		detail: "the body is not complete and valid gzip; nothing was written; compress it with gzip, " +
+			"or omit Content-Encoding",
 	}
 	errRequestMemory = unavailable("TOO_MUCH_IN_FLIGHT", "this node has reached its limit for the memory of requests; "+
 		"nothing was written; try again shortly, or use another node", nil)

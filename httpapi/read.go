@@ -55,7 +55,7 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	q.name, q.stateOffsets = name, s.cfg.StateOffsets
+	q.name, q.stateOffsets, q.coding = name, s.cfg.StateOffsets, c.acceptedCoding()
 	session, err := c.newReadSession()
 	if err != nil {
 		return nil, err
@@ -94,18 +94,30 @@ func (s *Server) readLimit(mode readMode) int {
 
 // writeChunk responds with a chunk, or with 304 if the client already has it.
 func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *stream.Chunk) error {
-	notModified := !session.stale && q.isNotModified(chunk)
+	k, notModified := q.storedCoding(chunk)
+	notModified = notModified && !session.stale
+	varies := c.server.mayCompress(chunk)
+	var compressed []byte
 	if !notModified {
-		if err := c.addStateOffsets(q.name, chunk); err != nil {
+		err := c.addStateOffsets(q.name, chunk)
+		if err != nil {
 			return err
 		}
 		if !c.responseMemory.holdChunk(chunk) {
 			return errResponseMemory
 		}
+		if k = uncoded; varies {
+			if k, compressed, err = c.compressChunk(q.coding, chunk); err != nil {
+				return err
+			}
+		}
 	}
 	h := c.Response().Header()
 	if !session.stale {
-		c.setCacheHeaders(q, chunk)
+		c.setCacheHeaders(q, chunk, k)
+	}
+	if varies {
+		addVaryEncoding(h)
 	}
 	setPositionHeaders(h, session, chunk)
 	h[headerContentType] = []string{string(chunk.ContentType)}
@@ -113,11 +125,16 @@ func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *s
 		h[headerCursor] = []string{strconv.FormatUint(c.server.nextCursor(q.cursor), 10)}
 	}
 	session.setStaleness(h)
-	if notModified {
+	switch {
+	case notModified:
 		c.Response().WriteHeader(http.StatusNotModified)
-		return nil
+	case compressed != nil:
+		h[headerContentEncoding] = []string{string(k)}
+		c.server.limits.rates.addBytes(c, len(compressed))
+		c.writeBytes(http.StatusOK, compressed)
+	default:
+		c.writeChunkBody(chunk)
 	}
-	c.writeChunkBody(chunk)
 	return nil
 }
 
@@ -143,13 +160,13 @@ func setPositionHeaders(h http.Header, session *readSession, chunk *stream.Chunk
 
 // setCacheHeaders sets Cache-Control, ETag and Vary. Responses to reads from "now" are not cached,
 // because their meaning changes with time.
-func (c *requestContext) setCacheHeaders(q *readQuery, chunk *stream.Chunk) {
+func (c *requestContext) setCacheHeaders(q *readQuery, chunk *stream.Chunk, k coding) {
 	s, h := c.server, c.Response().Header()
 	if q.from.Now() {
 		h[headerCacheControl] = valNoStore
 		return
 	}
-	h[headerETag] = []string{q.chunkETag(chunk)}
+	h[headerETag] = []string{k.etag(q.chunkETag(chunk))}
 	private := c.isPrivate()
 	if private {
 		addVaryCredential(h)

@@ -28,6 +28,8 @@ var hexadecimalOffset = regexp.MustCompile(`^[0-9a-f]{16}_[0-9a-f]{16}$`)
 
 // readQuery holds the parameters of a GET.
 type readQuery struct {
+	coding coding // that the client prefers
+
 	stateOffsets bool // Config.StateOffsets
 
 	name    stream.Name
@@ -121,7 +123,20 @@ func (q *readQuery) chunkETag(c *stream.Chunk) string {
 // isNotModified reports whether the client already has a chunk. A read from "now" is always
 // modified, because its meaning changes with time.
 func (q *readQuery) isNotModified(c *stream.Chunk) bool {
-	return len(q.tags) > 0 && !q.from.Now() && matchesETag(q.tags, q.chunkETag(c))
+	_, isStored := q.storedCoding(c)
+	return isStored
+}
+
+// storedCoding returns the coding with which the client has a chunk: the accepted one, or none.
+func (q *readQuery) storedCoding(c *stream.Chunk) (k coding, isStored bool) {
+	if len(q.tags) == 0 || q.from.Now() {
+		return uncoded, false
+	}
+	tag := q.chunkETag(c)
+	if matchesETag(q.tags, tag) {
+		return uncoded, true
+	}
+	return q.coding, matchesETag(q.tags, q.coding.etag(tag))
 }
 
 // parameter is a query parameter that must not be repeated or empty.

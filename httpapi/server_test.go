@@ -284,8 +284,8 @@ func TestTheSizeOfBodiesIsLimited(t *testing.T) {
 			}
 		})
 	}
-	req := request(http.MethodPost, "/v1/stream/s", "x", "Content-Type", "text/plain", "Content-Encoding", "gzip")
-	doRequest(s, req).want(t, 415)
+	req := request(http.MethodPost, "/v1/stream/s", "x", "Content-Type", "text/plain", "Content-Encoding", "br")
+	doRequest(s, req).want(t, 415, "Accept-Encoding", "gzip")
 }
 
 // The test sends bodies with and without Content-Length through a real connection and reads them
@@ -294,6 +294,7 @@ func TestBodiesOfAllLengthsAreStored(t *testing.T) {
 	n := newNode(t)
 	web := httptest.NewServer(n.serve(httpapi.Config{}))
 	defer web.Close()
+	web.Client().Transport.(*http.Transport).DisableCompression = true
 	for i, length := range []int{1, 511, 8 << 10, 8<<10 + 1, 1 << 20, 1<<20 + 1, 3<<20 + 7} {
 		want := strings.Repeat("0123456789abcdef", length/16+1)[:length]
 		for _, method := range []string{http.MethodPut, http.MethodPost} {
@@ -304,7 +305,7 @@ func TestBodiesOfAllLengthsAreStored(t *testing.T) {
 					send(t, http.MethodPut, name, nil)
 				}
 				send(t, method, name, reader)
-				res, err := http.Get(name)
+				res, err := web.Client().Get(name)
 				if err != nil {
 					t.Fatal(err)
 				}

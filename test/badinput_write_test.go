@@ -42,7 +42,7 @@ func badCreates() map[string]invalidRequest {
 		"create: over the limit": {method: "PUT", target: "bad/new", headers: []string{"Content-Type", text},
 			body: strings.Repeat("x", bodyLimit+1), status: 413},
 		"create: encoded body": {method: "PUT", target: "bad/new",
-			headers: []string{"Content-Type", text, "Content-Encoding", "gzip"}, body: "x", status: 415},
+			headers: []string{"Content-Type", text, "Content-Encoding", "br"}, body: "x", status: 415},
 	}
 	for _, ttl := range []string{"", "-1", "+1", "01", "1.0", "1e3", "abc", "99999999999999999999", "1 2", "0x10"} {
 		cases["create: Stream-TTL "+ttl] = invalidRequest{method: "PUT", target: "bad/new",
@@ -147,7 +147,7 @@ func badAppends() map[string]invalidRequest {
 		"append: sequence twice": {method: "POST", target: "bad/text",
 			headers: []string{"Content-Type", text, "Stream-Seq", "y", "Stream-Seq", "z"}, body: "x", status: 400},
 		"append: encoded body": {method: "POST", target: "bad/text",
-			headers: []string{"Content-Type", text, "Content-Encoding", "gzip"}, body: "x", status: 415},
+			headers: []string{"Content-Type", text, "Content-Encoding", "br"}, body: "x", status: 415},
 	}
 	for _, tag := range []string{"", "x", `""`, `"x"`, `W/"0000000000000001_0000000000000001"`, `"now"`,
 		`"0000000000000001_0000000000000001`, "0000000000000001_0000000000000001", `"-1", "-1"`} {

@@ -39,6 +39,10 @@ func httpSettings(c *Config) []setting {
 			value: boolean(&c.HTTP.StateOffsets),
 			usage: "Adds the end offset of the append to each event of the State Protocol in responses to reads, as " +
 				"headers.offset."},
+		{key: "http.disable_compression", flag: "disable-compression", def: "false",
+			value: boolean(&c.HTTP.DisableCompression),
+			usage: "Ignores Accept-Encoding, so that reads are never compressed. This saves CPU time if all clients " +
+				"are in a fast network."},
 		{key: "console.enabled", flag: "console", def: "true",
 			value: boolean(&c.Server.Console),
 			usage: "Serves the web console at /ui/."},

@@ -1,0 +1,221 @@
+package httpapi
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"runtime"
+	"strconv"
+	"strings"
+
+	"github.com/klauspost/compress"
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+
+	"mainstem/stream"
+)
+
+const (
+	// compressedBytesMin is the smallest chunk that is compressed. A smaller one fits into one packet.
+	compressedBytesMin = 1 << 10
+	// sampleBytes is the part of a chunk that shows whether it is compressed or encrypted already.
+	sampleBytes = 4 << 10
+	// compressorsMax limits the memory of the compressors, which is about 3 MiB for each.
+	compressorsMax = 8
+	// zstdWindowBytes limits the memory of a compressor and of the client.
+	zstdWindowBytes = 256 << 10
+)
+
+// coding is a content coding of HTTP (RFC 9110 §8.4.1).
+type coding string
+
+const (
+	uncoded    coding = ""
+	gzipCoding coding = "gzip"
+	zstdCoding coding = "zstd"
+)
+
+// preferredCoding returns the coding with the highest weight in the values of Accept-Encoding. Among
+// equal weights, zstd comes first. Only gzip is selected by "*", because fewer programs decode zstd.
+func preferredCoding(accepted []string) coding {
+	weights := struct{ zstd, gzip, identity, other float64 }{gzip: -1}
+	for _, line := range accepted {
+		for item := range strings.SplitSeq(strings.ToLower(line), ",") {
+			name, parameter, _ := strings.Cut(item, ";")
+			switch weight := parseWeight(parameter); strings.TrimSpace(name) {
+			case "zstd":
+				weights.zstd = weight
+			case "gzip", "x-gzip":
+				weights.gzip = weight
+			case "identity":
+				weights.identity = weight
+			case "*":
+				weights.other = weight
+			}
+		}
+	}
+	if weights.gzip < 0 {
+		weights.gzip = weights.other
+	}
+	switch best := max(weights.zstd, weights.gzip); {
+	case best == 0 || best < weights.identity:
+		return uncoded
+	case best == weights.zstd:
+		return zstdCoding
+	}
+	return gzipCoding
+}
+
+// parseWeight parses a parameter such as q=0.5. An invalid one has the weight 0.
+func parseWeight(parameter string) float64 {
+	if parameter = strings.TrimSpace(parameter); parameter == "" {
+		return 1
+	}
+	text, isWeight := strings.CutPrefix(parameter, "q=")
+	if weight, err := strconv.ParseFloat(text, 64); isWeight && err == nil && weight > 0 {
+		return min(weight, 1)
+	}
+	return 0
+}
+
+// etag returns the tag of a response with this coding. That of a compressed one is weak, because
+// another version of the compressor can produce other bytes.
+func (k coding) etag(uncodedTag string) string {
+	if k == uncoded {
+		return uncodedTag
+	}
+	return "W/" + strings.TrimSuffix(uncodedTag, `"`) + ":" + string(k) + `"`
+}
+
+// acceptedCoding returns the coding for the response to a read.
+func (c *requestContext) acceptedCoding() coding {
+	if c.server.cfg.DisableCompression {
+		return uncoded
+	}
+	return preferredCoding(c.Request().Header[headerAcceptEncoding])
+}
+
+// mayCompress reports whether any request can get a chunk compressed. The chunk of a 304 may have no data.
+func (s *Server) mayCompress(chunk *stream.Chunk) bool {
+	return !s.cfg.DisableCompression && max(uint64(chunk.Len()), chunk.Next.Pos-chunk.From.Pos) >= compressedBytesMin
+}
+
+// addVaryEncoding keeps the value in one line, because some caches read only one.
+func addVaryEncoding(h http.Header) {
+	value := headerAcceptEncoding
+	if others := h[headerVary]; len(others) > 0 {
+		value = strings.Join(others, ", ") + ", " + value
+	}
+	h[headerVary] = []string{value}
+}
+
+// compressChunk returns the compressed body of a chunk. The body then replaces the chunk in memory and
+// in the claim of the request. It returns uncoded if compression saves too little or has no memory.
+func (c *requestContext) compressChunk(k coding, chunk *stream.Chunk) (coding, []byte, error) {
+	if k == uncoded || chunk.Len() < compressedBytesMin || !seemsCompressible(chunk) {
+		return uncoded, nil, nil
+	}
+	out := claimedBuffer{memory: &c.responseMemory, bytesMax: chunk.Len() - chunk.Len()/8}
+	switch err := c.server.pools.compressors.compress(c.Request().Context(), k, &out, chunk); {
+	case errors.Is(err, errBufferFull):
+		return uncoded, nil, nil
+	case err != nil:
+		return uncoded, nil, err
+	}
+	if chunk.Release != nil {
+		chunk.Release()
+	}
+	chunk.Body, chunk.Release = nil, nil
+	c.responseMemory.release()
+	if !c.holdBody(out.b) {
+		return uncoded, nil, errResponseMemory
+	}
+	return k, out.b, nil
+}
+
+func seemsCompressible(chunk *stream.Chunk) bool {
+	if chunk.ContentType.JSON() {
+		return true
+	}
+	sample := make([]byte, 0, sampleBytes)
+	for _, piece := range chunk.Body {
+		if sample = append(sample, piece[:min(len(piece), sampleBytes-len(sample))]...); len(sample) == sampleBytes {
+			break
+		}
+	}
+	return compress.ShannonEntropyBits(sample) < len(sample)*15/2 || compress.Estimate(sample) > 0.1
+}
+
+var errBufferFull = errors.New("httpapi: the buffer is full")
+
+// claimedBuffer reserves memory before it grows.
+type claimedBuffer struct {
+	b        []byte
+	memory   *memoryClaim
+	bytesMax int
+}
+
+// Write implements io.Writer.
+func (w *claimedBuffer) Write(p []byte) (int, error) {
+	if n := len(w.b) + len(p); n > cap(w.b) {
+		size := min(max(n, 2*cap(w.b)), w.bytesMax)
+		if n > size || !w.memory.Reserve(size-cap(w.b)) {
+			return 0, errBufferFull
+		}
+		w.b = append(make([]byte, 0, size), w.b...)
+	}
+	w.b = append(w.b, p...)
+	return len(p), nil
+}
+
+// compressors holds the compressors that are not in use. A request uses one only while it computes, and
+// never while it waits for its client.
+type compressors chan map[coding]compressor
+
+type compressor interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
+
+func newCompressors() compressors {
+	p := make(compressors, min(runtime.GOMAXPROCS(0), compressorsMax))
+	for range cap(p) {
+		p <- map[coding]compressor{}
+	}
+	return p
+}
+
+func newCompressor(k coding) (compressor, error) {
+	if k == gzipCoding {
+		return gzip.NewWriterLevel(nil, gzip.BestSpeed)
+	}
+	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
+		zstd.WithWindowSize(zstdWindowBytes))
+}
+
+// compress waits for a free compressor, and writes the compressed body of a chunk to out.
+func (p compressors) compress(ctx context.Context, k coding, out io.Writer, chunk *stream.Chunk) error {
+	var byCoding map[coding]compressor
+	select {
+	case byCoding = <-p:
+		defer func() { p <- byCoding }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	w := byCoding[k]
+	if w == nil {
+		var err error
+		if w, err = newCompressor(k); err != nil {
+			return err
+		}
+		byCoding[k] = w
+	}
+	target := &struct{ io.Writer }{out}
+	defer func() { target.Writer = nil }() // The idle compressor must not keep the response in memory.
+	w.Reset(target)
+	if err := writeData(w, chunk.Body, chunk.ContentType.JSON()); err != nil {
+		return err
+	}
+	return w.Close()
+}
