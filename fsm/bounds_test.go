@@ -97,9 +97,10 @@ func streamBounds() map[string]bound {
 			w.now = w.now.Add(-time.Hour)
 			return stream.RewindTime{}
 		}},
-		"stream.Branch":        {writes: 1, random: func(*largeState) any { return stream.Branch{Skip: 1} }},
-		"stream.Probe":         {random: func(*largeState) any { return stream.Probe{} }},
-		"stream.ChecksumRange": {random: func(*largeState) any { return stream.ChecksumRange{Bytes: 1 << 30} }},
+		"stream.Branch":            {writes: 1, random: func(*largeState) any { return stream.Branch{Skip: 1} }},
+		"stream.ContinueNumbering": {random: func(*largeState) any { return stream.ContinueNumbering{} }},
+		"stream.Probe":             {random: func(*largeState) any { return stream.Probe{} }},
+		"stream.ChecksumRange":     {random: func(*largeState) any { return stream.ChecksumRange{Bytes: 1 << 30} }},
 	}
 }
 
@@ -227,6 +228,9 @@ func checkBounds(t *testing.T, w *largeState) {
 		for _, kind := range kinds {
 			b := bounds[kind]
 			c := asCommand(t, kind, b.random(w))
+			for stream.RequiredFeatureLevel(c) >= stream.PositionsFeatureLevel && !w.engine.Globals().Numbering.IsComplete {
+				w.apply(stream.ContinueNumbering{}) // A step of the numbering has its own bound and its own test.
+			}
 			w.takeWork()
 			result := w.applyCounted(c)[0]
 			got := w.takeWork()

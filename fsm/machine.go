@@ -115,6 +115,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		hasCommands := l.Type == raft.LogCommand && !m.isSkipped(l)
 		if hasCommands {
 			m.beginEntry(l.Data)
+			m.continueNumbering(l.Data)
 		}
 		m.txn.globals.Term = l.Term
 		m.txn.tier.index = l.Index

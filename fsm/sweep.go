@@ -72,6 +72,10 @@ func (m *Machine) sweep(
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		m.advanceNumbering(ctx, submit)
+		return nil
+	})
 	g.Go(func() error { return m.continueErases(ctx, submit) })
 	for _, d := range trims {
 		g.Go(func() error { return submit(ctx, stream.Trim{Name: d.Name}) })

@@ -46,6 +46,7 @@ type transaction struct {
 	prefixes           map[stream.Offset]stream.StoredAppend // copies for forks since the last commit
 	unboundedForks     map[uint64]bool                       // of the current entry; see putRecord
 	knownEnds          []recordEnds                          // of the current command
+	lastIndex          knownIndex
 	change             stream.Change
 	previous           []previousState // previous states of the streams in change
 	buf                []byte
@@ -166,6 +167,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		s, previous := t.setStream(&t.change.Streams[i])
 		t.globals.Stored += s.current.StoredBytes() - previous.StoredBytes()
 		t.countStream(s.name, previous, s.current)
+		t.noteUnnumbered(previous, s.current)
 		t.previous = append(t.previous, previousState{s, previous})
 	}
 	t.countProducers(&t.change)
@@ -188,6 +190,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		if err := t.batch.FreeRecords(f.Incarnation, f.From, f.To); err != nil {
 			panic(fmt.Sprintf("fsm: %v", err))
 		}
+		t.freeNumbers(f)
 	}
 	for _, incarnation := range t.change.Dropped {
 		t.dropIncarnation(incarnation)

@@ -70,6 +70,8 @@ var rejectionTypes = [...]problemType{
 	stream.TooManyStreams:       {http.StatusRequestEntityTooLarge, codeTooLarge, "TOO_MANY_STREAMS"},
 	stream.TooManyForks:         {http.StatusRequestEntityTooLarge, codeTooLarge, "TOO_MANY_FORKS"},
 	stream.TooManyProducers:     {http.StatusRequestEntityTooLarge, codeTooLarge, "TOO_MANY_PRODUCERS"},
+	stream.TooManyCheckpoints:   {http.StatusRequestEntityTooLarge, codeTooLarge, "TOO_MANY_CHECKPOINTS"},
+	stream.NoNumbers:            {http.StatusBadRequest, codeBadRequest, "NO_NUMBERS"},
 	stream.ForkTooDeep:          {http.StatusConflict, codeConflict, "FORK_TOO_DEEP"},
 	stream.LeaseNotAllowed:      {http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
 	stream.EraseUnfinished:      {http.StatusServiceUnavailable, codeUnavailable, "ERASE_UNFINISHED"},

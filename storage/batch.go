@@ -26,6 +26,7 @@ type Batch struct {
 	// them, because their iterators do not see this batch.
 	records   []recordKey
 	producers []uint64 // incarnations
+	numbers   []NumberTable
 }
 
 // NewBatch returns an empty batch.
@@ -78,7 +79,7 @@ func (b *Batch) Reset() {
 	if b.inner != nil {
 		b.inner.Reset()
 	}
-	b.records, b.producers = b.records[:0], b.producers[:0]
+	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
 }
 
 // Index makes the changes of the batch visible to its Tier, until Reset.

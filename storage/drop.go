@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -24,7 +25,7 @@ type recordKey struct{ incarnation, pos uint64 }
 func (b *Batch) DropIncarnation(incarnation uint64) error {
 	b.open() // sets target
 	err := b.engine.scan([]byte{prefixData}, []byte{prefixProducer + 1}, func(it *pebble.Iterator) error {
-		for _, prefix := range [...]byte{prefixData, prefixRowIndex, prefixRow, prefixProducer} {
+		for _, prefix := range [...]byte{prefixNumbers, prefixData, prefixRowIndex, prefixRow, prefixProducer} {
 			b.key = appendIncarnation(b.key[:0], prefix, incarnation)
 			b.end = appendIncarnationEnd(b.end[:0], prefix, incarnation)
 			if err := b.deleteStored(it); err != nil {
@@ -42,6 +43,7 @@ func (b *Batch) DropIncarnation(incarnation uint64) error {
 			b.delete()
 		}
 	}
+	b.dropNewNumbers(incarnation, math.MaxUint64)
 	if b.target.erased.end(incarnation) > 0 { // no fork needs the marker any more
 		b.key = appendIncarnation(b.key[:0], prefixErased, incarnation)
 		b.delete()

@@ -22,12 +22,17 @@ type Globals struct {
 	Census Census        // the state that Usage includes
 	Usage  stream.Usage  // number of streams, and size of all state
 	Rewind stream.Rewind // steps back of Now; they are stored only after the census has started
+
+	Numbering Numbering // of the streams from before stream.PositionsFeatureLevel
 }
 
 const (
 	// globalsVersion is the version of the keys and values in the database. Increment it if the
 	// meaning of a key or a value changes.
-	globalsVersion = 2
+	globalsVersion = 3
+	// unnumberedVersion has no Numbering. A database keeps it until its first entry of
+	// stream.PositionsFeatureLevel.
+	unnumberedVersion = 2
 	// uncountedVersion has no Census, Usage and Rewind. A database keeps this version until its census starts,
 	// so that it remains equal to the replicas of older programs.
 	uncountedVersion = 1
@@ -35,12 +40,15 @@ const (
 	globalsLen        = 1 + 5*8
 	rewindAt          = globalsLen + 2*8 // after Usage
 	stepLen           = 2 * 8
-	countedGlobalsLen = rewindAt + (1+stream.EarlierRewinds)*stepLen // without Census.next, which follows
+	countedGlobalsLen = rewindAt + (1+stream.EarlierRewinds)*stepLen // without Numbering and Census.next, which follow
 )
 
 func (g Globals) appendTo(b []byte) []byte {
 	version := byte(uncountedVersion)
 	if g.Census.isStarted {
+		version = unnumberedVersion
+	}
+	if g.Numbering.IsStarted {
 		version = globalsVersion
 	}
 	b = append(b, version)
@@ -54,6 +62,9 @@ func (g Globals) appendTo(b []byte) []byte {
 		b = binary.BigEndian.AppendUint64(b, uint64(g.Rewind.To))
 		for _, s := range g.Rewind.Earlier {
 			b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(s.From)), uint64(s.To))
+		}
+		if g.Numbering.IsStarted {
+			b = g.Numbering.appendTo(b)
 		}
 		b = append(b, g.Census.next...)
 	}
@@ -72,7 +83,7 @@ func parseGlobals(b []byte) (Globals, error) {
 		return Globals{}, fmt.Errorf("the database has version %d and this version reads %d: %w; start the version "+
 			"that wrote it, or upgrade this node", b[0], globalsVersion, ErrNewerFormat)
 	}
-	isCounted := len(b) >= countedGlobalsLen && b[0] == globalsVersion
+	isCounted := len(b) >= countedGlobalsLen && b[0] >= unnumberedVersion
 	if !isCounted && (len(b) != globalsLen || b[0] != uncountedVersion) {
 		return Globals{}, fmt.Errorf("%w: the globals have %d bytes", ErrCorrupt, len(b))
 	}
@@ -84,7 +95,14 @@ func parseGlobals(b []byte) (Globals, error) {
 		Stored:        binary.BigEndian.Uint64(b[33:]),
 	}
 	if isCounted {
-		g.Usage, g.Census = parseUsage(b[globalsLen:]), Census{isStarted: true, next: string(b[countedGlobalsLen:])}
+		rest := b[countedGlobalsLen:]
+		if b[0] > unnumberedVersion {
+			var err error
+			if g.Numbering, rest, err = parseNumbering(rest); err != nil {
+				return Globals{}, err
+			}
+		}
+		g.Usage, g.Census = parseUsage(b[globalsLen:]), Census{isStarted: true, next: string(rest)}
 		g.Rewind.From = stream.Time(binary.BigEndian.Uint64(b[rewindAt:]))
 		g.Rewind.To = stream.Time(binary.BigEndian.Uint64(b[rewindAt+8:]))
 		for i := range g.Rewind.Earlier {

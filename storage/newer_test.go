@@ -86,7 +86,7 @@ func TestNewerFormatsOnDiskAreRejected(t *testing.T) {
 			}
 			_, err = Open(testConfig(fs))
 			return err
-		}, []string{"data/database", "the database has version 3", "reads 2"}},
+		}, []string{"data/database", "the database has version 4", "reads 3"}},
 		"tables of the database": {func(t *testing.T) error {
 			fs := vfs.NewMem()
 			dir := createDatabase(t, fs)
@@ -135,7 +135,7 @@ func TestReceivedSnapshotOfNewerFormatIsRejected(t *testing.T) {
 // too.
 func TestFormatsAreUnchanged(t *testing.T) {
 	got := fmt.Sprintf("%d %d %q", globalsVersion, databaseFormat, archiveMagic)
-	want := `2 24 "msnap\x00\x02\x01"`
+	want := `3 24 "msnap\x00\x02\x01"`
 	if got != want {
 		t.Errorf("got formats %s, want %s", got, want)
 	}

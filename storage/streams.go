@@ -153,34 +153,26 @@ func (r *tailReader) close() error {
 // whether records are missing that retention has not removed. A read at the missing position
 // returns an error.
 func moveToTail(it *pebble.Iterator, s *stream.State) (isShort bool, err error) {
-	end, err := recordsEnd(it, s.Incarnation, s.FreedTo)
+	end, next, err := recordsEnd(it, s.Incarnation, s.FreedTo)
 	isShort = end < s.End && max(s.OwnStart, s.Earliest) < s.End
-	s.End = max(s.End, end)
+	if end > s.End {
+		s.End, s.NextIndex = end, next
+	}
 	return isShort, err
 }
 
 // recordsEnd returns the end of the last record of an incarnation, or 0 if none begins at or after from.
 // The search ends there, so that it does not pass the deleted records of a stream that has no others.
-func recordsEnd(it *pebble.Iterator, incarnation, from uint64) (end uint64, err error) {
+// next is the index after the record.
+func recordsEnd(it *pebble.Iterator, incarnation, from uint64) (end uint64, next stream.Index, err error) {
 	var low, high [dataKeyLen]byte
 	lower := appendDataKey(low[:0], incarnation, from)
 	it.SetBounds(lower, appendIncarnationEnd(high[:0], prefixData, incarnation))
 	if !it.Last() {
-		return 0, it.Error()
+		return 0, next, it.Error()
 	}
-	at, err := parseDataKey(it.Key())
-	if err != nil {
-		return 0, err
-	}
-	value, err := it.ValueAndErr()
-	if err != nil {
-		return 0, err
-	}
-	r, err := stream.ParseRecord(at.First, value)
-	if err != nil {
-		return 0, fmt.Errorf("%w: record at %d of incarnation %d: %w", ErrCorrupt, at.First, incarnation, err)
-	}
-	return r.End(), nil
+	r, err := currentHeader(it)
+	return r.End(), r.Index.Add(r.Messages()), err
 }
 
 func decodeState(name stream.Name, encoded []byte) (*stream.State, error) {

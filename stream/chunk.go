@@ -1,6 +1,9 @@
 package stream
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // Info describes a stream to readers.
 type Info struct {
@@ -9,6 +12,7 @@ type Info struct {
 	Lifetime       Lifetime
 	Deadline       Time   // time at which it expires; 0 for never
 	Earliest, Tail Offset // the first and the last offset that can be read
+	TailIndex      Index  // of the next message
 	Closed         bool
 	SoftDeleted    bool // deleted, but its data is kept for forks (§4.2)
 	Retention      Retention
@@ -21,11 +25,12 @@ type Info struct {
 // Chunk is the result of a read: the data of one or more complete appends.
 type Chunk struct {
 	Info
-	From, Next Offset
-	Base       uint64   // replaces Next.Base if the response has no Stream-Up-To-Date
-	Body       [][]byte // in order; each element holds complete appends; shared, read-only
-	RowEnds    []Offset // if Body holds rows: the end of the append of each element
-	Memo       Memo     // shared by all readers of the same Body; nil if there are no others
+	From, Next           Offset
+	FromIndex, NextIndex Index    // of the messages after From and after Next
+	Base                 uint64   // replaces Next.Base if the response has no Stream-Up-To-Date
+	Body                 [][]byte // in order; each element holds complete appends; shared, read-only
+	RowEnds              []Offset // if Body holds rows: the end of the append of each element
+	Memo                 Memo     // shared by all readers of the same Body; nil if there are no others
 	// Release returns the memory of Body for reuse. The caller may call it once, after
 	// the last use of Body, or not at all. It is nil if the memory is not reused.
 	Release func()
@@ -71,16 +76,21 @@ func (c *Chunk) FirstRecord() uint64 { return max(c.From.Pos, c.RecordsStart) }
 type ArchivedChunk struct {
 	Chunk   Chunk
 	Missing []Span
-	Aliases Aliases // of the stream
+	Aliases Aliases        // of the stream
+	Counts  []MessageCount // for the end of each archived record
+	IsPage  bool           // the chunk must not end early
 }
+
+// MessageCount is the number of messages between the start of a chunk and a position.
+type MessageCount struct{ Pos, Messages uint64 }
 
 func (*ArchivedChunk) Error() string { return "the data is archived and must be loaded from the tier" }
 
-// Complete returns the chunk with all data. load can return fewer appends than the span has, but at
-// least one. The chunk then ends after them.
+// Complete returns the chunk with all data. load can return fewer records than the span has, but at
+// least one. The chunk then ends after them, unless it is a page.
 func (a *ArchivedChunk) Complete(load func(Span) ([]byte, error)) (Chunk, error) {
 	c, missing := a.Chunk, a.Missing
-	for i := range c.Body {
+	for i := 0; i < len(c.Body); i++ {
 		if c.Body[i] != nil {
 			continue
 		}
@@ -90,10 +100,25 @@ func (a *ArchivedChunk) Complete(load func(Span) ([]byte, error)) (Chunk, error)
 			return Chunk{}, err
 		}
 		c.Body[i], missing = data, missing[1:]
-		if end := span.From + uint64(len(data)); end < span.To {
-			c.Body, c.Next = c.Body[:i+1], a.Aliases.Apply(Offset{Incarnation: span.Incarnation, Pos: end, Base: c.Base})
-			break
+		switch span.From += uint64(len(data)); {
+		case span.From == span.To:
+		case a.IsPage:
+			c.Body, missing = slices.Insert(c.Body, i+1, nil), slices.Insert(missing, 0, span)
+		default:
+			c.Body, c.Next = c.Body[:i+1], a.Aliases.Apply(Offset{Incarnation: span.Incarnation, Pos: span.From, Base: c.Base})
+			c.NextIndex = a.indexAt(span.From)
+			return c, nil
 		}
 	}
 	return c, nil
+}
+
+// indexAt returns the index after the archived record that ends at pos.
+func (a *ArchivedChunk) indexAt(pos uint64) Index {
+	for _, count := range a.Counts {
+		if count.Pos == pos {
+			return a.Chunk.FromIndex.Add(count.Messages)
+		}
+	}
+	return Index{}
 }

@@ -34,6 +34,7 @@ type Create struct {
 	Retention   Retention
 	Compact     bool          // Stream-Compact
 	Lease       *LeaseRequest // applies only if the command creates the stream; nil for none
+	Checkpoint  string        // name for the start of Body; "" for none
 }
 
 // Fork names the source of a fork and the fork point (§4.2).
@@ -63,6 +64,7 @@ type Append struct {
 	Close       bool
 	IfMatch     *Offset       // required tail; nil for any, the zero offset for an empty stream
 	Lease       *LeaseRequest // nil for none; without Body and Close, the command is a heartbeat
+	Checkpoint  string        // name for the start of Body; "" for none
 }
 
 // Delete deletes a stream (§5.4).
@@ -189,6 +191,7 @@ const (
 	kindRewindTime
 	kindContinueErase
 	kindBranch
+	kindContinueNumbering
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is

@@ -15,11 +15,12 @@ const (
 	flagIfMatch
 	flagRetention
 	flagLease
-	flagCompact = flagProducer // Create has no producer, and Append has no Stream-Compact.
-	flagLoaded  = flagIfMatch  // Create has no If-Match.
+	flagCompact    = flagProducer // Create has no producer, and Append has no Stream-Compact.
+	flagLoaded     = flagIfMatch  // Create has no If-Match.
+	flagCheckpoint = flagFork     // only of Append
 
 	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact | flagLoaded
-	appendFlags = flagClose | flagProducer | flagIfMatch | flagLease
+	appendFlags = flagCheckpoint | flagClose | flagProducer | flagIfMatch | flagLease
 )
 
 // AppendCommand appends the encoding of c to b. Nodes forward a command and store it in the log in
@@ -32,7 +33,7 @@ func AppendCommand(b []byte, c Command) []byte {
 		return appendCreate(b, c)
 	case Append:
 		return appendAppend(b, c)
-	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase:
+	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
 		return b
 	case Branch:
 		return binary.AppendUvarint(b, c.Skip)
@@ -94,6 +95,8 @@ func DecodeCommand(b []byte) (Command, error) {
 		}
 	case kindContinueErase:
 		c = ContinueErase{}
+	case kindContinueNumbering:
+		c = ContinueNumbering{}
 	case kindBranch:
 		c = Branch{Skip: d.uvarint()}
 	case kindProbe:
@@ -155,7 +158,11 @@ func appendCreate(b []byte, c Create) []byte {
 	if c.Lease != nil {
 		b = appendLeaseRequest(b, c.Lease)
 	}
-	return appendPayload(b, c.Body)
+	b = appendPayload(b, c.Body)
+	if c.Checkpoint != "" { // Optional fields follow in the order of their tags.
+		b = appendBytes(append(b, tagCheckpoint), c.Checkpoint)
+	}
+	return b
 }
 
 func (d *decoder) create(name Name) Create {
@@ -184,6 +191,9 @@ func (d *decoder) create(name Name) Create {
 	}
 	c.Body = d.payload()
 	c.Body.Raw = flags&flagRaw != 0
+	if d.hasTag(tagCheckpoint) {
+		c.Checkpoint = d.string()
+	}
 	return c
 }
 
@@ -193,6 +203,9 @@ func (c Append) flags() (flags byte) {
 	}
 	if c.Producer != nil {
 		flags |= flagProducer
+	}
+	if c.Checkpoint != "" {
+		flags |= flagCheckpoint
 	}
 	if c.IfMatch != nil {
 		flags |= flagIfMatch
@@ -207,6 +220,9 @@ func appendAppend(b []byte, c Append) []byte {
 	b = append(b, c.flags())
 	b = appendBytes(b, c.ContentType)
 	b = appendBytes(b, c.Seq)
+	if c.Checkpoint != "" {
+		b = appendBytes(b, c.Checkpoint)
+	}
 	if c.IfMatch != nil {
 		b = appendOffset(b, *c.IfMatch)
 	}
@@ -226,6 +242,9 @@ func (d *decoder) append(name Name) Append {
 	c := Append{Name: name, Close: flags&flagClose != 0}
 	c.ContentType = d.contentType()
 	c.Seq = d.string()
+	if flags&flagCheckpoint != 0 {
+		c.Checkpoint = d.string()
+	}
 	if flags&flagIfMatch != 0 {
 		at := d.offset()
 		c.IfMatch = &at

@@ -31,6 +31,9 @@ type View interface {
 	// AppendContaining returns the bounds of the append that is stored under incarnation and
 	// contains the byte after pos. The rules call it only for retained data.
 	AppendContaining(incarnation, pos uint64) (AppendBounds, bool)
+	// IndexAt returns the number of the first message of the append that is stored under incarnation
+	// and begins at pos. The rules call it only for retained data of a stream with numbers.
+	IndexAt(incarnation, pos uint64) Index
 	// FreeableEnd returns the highest position up to pos at which the data of incarnation can be
 	// cut: pos itself, or the start of the record that contains pos or may still grow beyond it.
 	// Storage removes complete records only.
@@ -136,7 +139,7 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 		d.renewLease(cmd.Name)
 	case ExpireLease:
 		out, rej = d.expireLease(cmd)
-	case Probe, ContinueErase: // change no stream
+	case Probe, ContinueErase, ContinueNumbering: // change no stream
 	case OpenSession:
 		out = d.openSession()
 	case ChecksumRange, RewindTime, Branch: // change no stream; package fsm handles them

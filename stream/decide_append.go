@@ -1,8 +1,8 @@
 package stream
 
 // append implements §5.2, §5.2.1 and §5.3. It checks in this order: closed, content type, messages,
-// producer, If-Match, Stream-Seq, lease, limits. A repeated append of a producer succeeds although the
-// tail has moved, because If-Match was true when the append was accepted.
+// producer, If-Match, Stream-Seq, lease, checkpoint, limits. A repeated append of a producer succeeds
+// although the tail has moved, because If-Match was true when the append was accepted.
 func (d *decision) append(c Append) (Outcome, *Rejection) {
 	s, rej := d.existing(c.Name)
 	if rej != nil {
@@ -30,7 +30,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 		if duplicate {
 			d.renewTTL(c.Name, s)
 			d.renewLease(c.Name)
-			return Outcome{Next: s.Tail(), Duplicate: true, Producer: &last}, nil
+			return Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Duplicate: true, Producer: &last}, nil
 		}
 		isNewProducer = !known
 	}
@@ -42,6 +42,9 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	}
 	next := *s
 	if next.Lease, rej = requestedLease(s, c.Lease); rej != nil {
+		return Outcome{}, rej
+	}
+	if rej := next.setCheckpoint(c.Checkpoint, s.End, c.Body); rej != nil {
 		return Outcome{}, rej
 	}
 	if rej := d.checkSize(&c, s, next.Lease, isNewProducer); rej != nil {
@@ -83,7 +86,7 @@ func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 	}
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)
-	out := Outcome{Next: s.Tail(), Closed: s.Closed}
+	out := Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed}
 	if p := c.Producer; p != nil {
 		next := ProducerState{Epoch: p.Epoch, LastSeq: p.Seq}
 		d.change.Producers = append(d.change.Producers, ProducerChange{s.Incarnation, p.ID, next, isNewProducer})
@@ -95,7 +98,7 @@ func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 // appendToClosed handles requests for a closed stream (§5.3). Two of them succeed: a second close
 // without a body, and a repetition of the request that closed the stream.
 func (d *decision) appendToClosed(c Append, s *State) (Outcome, *Rejection) {
-	out := Outcome{Next: s.Tail(), Closed: true, Duplicate: true}
+	out := Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: true, Duplicate: true}
 	if c.Producer != nil && s.ClosedBy != nil && *c.Producer == *s.ClosedBy {
 		out.Producer = &ProducerState{Epoch: c.Producer.Epoch, LastSeq: c.Producer.Seq}
 		d.renewTTL(c.Name, s)
@@ -120,6 +123,7 @@ func (d *decision) renewTTL(name Name, s *State) {
 // write adds an append at the end of s.
 func (d *decision) write(s *State, a StoredAppend) {
 	d.aliasAfterBranch(s)
+	a.Index, s.NextIndex = s.NextIndex, s.NextIndex.Add(a.MessageCount())
 	d.change.Writes = append(d.change.Writes, Write{s.Incarnation, s.End, a})
 	if s.IsCompacted() && s.Earliest == s.End { // No earlier append waits for compaction.
 		d.scheduleCompact(s.editCompaction(), d.now)

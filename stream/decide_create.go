@@ -42,6 +42,10 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if rej != nil {
 		return Outcome{}, rej
 	}
+	d.startNumbers(&s)
+	if rej := s.setCheckpoint(c.Checkpoint, s.End+uint64(len(partial.Data)), body); rej != nil {
+		return Outcome{}, rej
+	}
 	if s.End+uint64(len(partial.Data))+uint64(len(body.Data)) > offsetMax {
 		return Outcome{}, &Rejection{Code: StreamTooLong}
 	}
@@ -99,7 +103,7 @@ func (c *Create) enableCompaction(s *State) *Rejection {
 }
 
 func createOutcome(s *State, isNew bool) Outcome {
-	return Outcome{Next: s.Tail(), Closed: s.Closed, Created: isNew, ContentType: s.ContentType}
+	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed, Created: isNew, ContentType: s.ContentType}
 }
 
 // recreate handles the creation of a stream that exists. It succeeds if the configuration is the
@@ -204,6 +208,7 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 	}
 	s.OwnStart, s.End, s.Earliest, s.Inherited = pos, pos, source.Earliest, source.inheritedBy(pos)
 	s.Compaction, s.Aliases = source.Compaction.inherited(), source.Aliases.upTo(pos)
+	s.Checkpoints = source.Checkpoints.before(pos + uint64(len(partial.Data)))
 	if d.isBounded() {
 		s.Origin.EmptySources = source.depth() + 1 - uint64(len(s.Inherited))
 		*s = *s.SkipErased(d.view.ErasedTo) // A replica that reads the state from its database does the same.

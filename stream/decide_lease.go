@@ -51,7 +51,7 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)
 	d.renewLease(c.Name)
-	return Outcome{Next: s.Tail()}, nil
+	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex}, nil
 }
 
 // checkEpoch rejects a producer that another instance has replaced. p can be nil.

@@ -44,7 +44,7 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase:
+	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering:
 		return nil
 	case Branch:
 		if c.Skip > BranchSkipMax {
@@ -87,9 +87,9 @@ func checkAppend(b []byte, level byte) error {
 	flags := d.flags(appendFlags)
 	contentType := d.contentType()
 	d.bytes() // Stream-Seq can have any value
-	inRange := true
+	inRange := flags&flagCheckpoint == 0 || isCheckpointName(d.bytes())
 	if flags&flagIfMatch != 0 {
-		inRange = d.offset().Pos <= offsetMax
+		inRange = d.offset().Pos <= offsetMax && inRange
 	}
 	if flags&flagProducer != 0 {
 		id, epoch, seq := d.bytes(), d.uvarint(), d.uvarint()
@@ -103,7 +103,7 @@ func checkAppend(b []byte, level byte) error {
 	if err := d.done(); err != nil {
 		return err
 	}
-	switch required := flagsFeatureLevel(flags); {
+	switch required := appendFeatureLevel(flags); {
 	case required > level:
 		return levelError(required, level)
 	case !inRange:
@@ -164,7 +164,7 @@ func (c *Create) check() error {
 	if c.Lifetime.ttl > TTLSecondsMax || c.Retention.Age > TTLSecondsMax || c.Retention.Bytes > IntegerMax {
 		return errOutOfRange
 	}
-	if c.Lease != nil && c.Lease.check() != nil {
+	if c.Lease != nil && c.Lease.check() != nil || c.Checkpoint != "" && !isCheckpointName(c.Checkpoint) {
 		return errOutOfRange
 	}
 	if c.Lifetime.kind == lifetimeExpiresAt {

@@ -34,6 +34,8 @@ func RequiredFeatureLevel(c Command) byte {
 	switch c := c.(type) {
 	case ContinueErase, Branch:
 		return BoundsFeatureLevel
+	case ContinueNumbering:
+		return PositionsFeatureLevel
 	case Compact:
 		return compactionFeatureLevel
 	case RewindTime:
@@ -41,6 +43,9 @@ func RequiredFeatureLevel(c Command) byte {
 	case TierCommand:
 		return tierFeatureLevel
 	case Create:
+		if c.Checkpoint != "" {
+			return PositionsFeatureLevel
+		}
 		if c.Fork != nil && c.Fork.Loaded != nil {
 			return tierFeatureLevel
 		}
@@ -49,11 +54,19 @@ func RequiredFeatureLevel(c Command) byte {
 		}
 		return flagsFeatureLevel(c.flags())
 	case Append:
-		return flagsFeatureLevel(c.flags())
+		return appendFeatureLevel(c.flags())
 	case RenewLease, ExpireLease, Probe:
 		return leaseFeatureLevel
 	}
 	return OldestFeatureLevel
+}
+
+// appendFeatureLevel is flagsFeatureLevel for an Append, which gives some flags of Create another meaning.
+func appendFeatureLevel(flags byte) byte {
+	if flags&flagCheckpoint != 0 {
+		return PositionsFeatureLevel
+	}
+	return flagsFeatureLevel(flags)
 }
 
 // flagsFeatureLevel returns the feature level that the flags of an encoded command require.

@@ -42,7 +42,7 @@ func TestNewerFormatsAreRejectedWithAnExplanation(t *testing.T) {
 			return err
 		},
 		"record": func() error {
-			record[0] = archivedRecordVersion + 1
+			record[0] = numberedArchivedRecordVersion + 1
 			_, err := ParseRecord(0, record)
 			return err
 		},

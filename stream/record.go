@@ -6,6 +6,9 @@ import "encoding/binary"
 const (
 	recordVersion         = 1
 	archivedRecordVersion = 2 // the record ends before its data, which is in the tier
+	// The next two versions are the same with the number of the first message.
+	numberedRecordVersion         = 3
+	numberedArchivedRecordVersion = 4
 )
 
 // StoredAppend is the data of one append in a record.
@@ -13,7 +16,11 @@ type StoredAppend struct {
 	Data     []byte
 	Messages []uint32 // lengths of the JSON messages; nil for other content types
 	At       Time
+	Index    Index // of the first message; set only in a Write
 }
+
+// MessageCount returns the number of messages. Data without JSON is one message.
+func (a *StoredAppend) MessageCount() uint64 { return uint64(max(len(a.Messages), 1)) }
 
 // Prefix returns the first count messages, or the first count bytes if a has no messages. ok is false
 // if a is shorter.
@@ -39,10 +46,12 @@ func (a StoredAppend) Prefix(count uint64) (prefix StoredAppend, ok bool) {
 // index that stores the length and the time of each append. Because of the index, readers see the
 // same offsets whether appends share a log entry or not.
 //
-//	version | count | time | count x {data length, time since previous append, table length}
+//	version | number of the first message, from version 3 on | count | time
+//	        | count x {data length, time since previous append, table length}
 //	        | tables of message lengths | data
 type Record struct {
 	Start     uint64 // position of the first byte
+	Index     Index  // of the first message; not set if the stream had no numbers at that time
 	Data      []byte // empty if the record is archived
 	length    uint64 // of the data
 	count     int
@@ -54,7 +63,7 @@ type Record struct {
 // AppendRecordHeader appends the encoded record without its data. The caller adds the data of the
 // appends in the same order.
 func AppendRecordHeader(b []byte, appends []StoredAppend) []byte {
-	b = append(b, recordVersion)
+	b = appendRecordVersion(b, recordVersion, appends[0].Index)
 	b = binary.AppendUvarint(b, uint64(len(appends)))
 	before := appends[0].At
 	b = binary.AppendVarint(b, int64(before))
@@ -70,6 +79,14 @@ func AppendRecordHeader(b []byte, appends []StoredAppend) []byte {
 		}
 	}
 	return b
+}
+
+// appendRecordVersion appends version, or its numbered form and the number.
+func appendRecordVersion(b []byte, version byte, first Index) []byte {
+	if !first.IsSet() {
+		return append(b, version)
+	}
+	return binary.AppendUvarint(append(b, version+numberedRecordVersion-recordVersion), first.Number())
 }
 
 // lengthsSize returns the encoded size of a table of message lengths.
@@ -88,10 +105,14 @@ func lengthsSize(messages []uint32) (n int) {
 func ParseRecord(start uint64, value []byte) (Record, error) {
 	d := decoder{b: value}
 	v := d.byte()
-	if v != recordVersion && v != archivedRecordVersion {
-		return Record{}, unknownVersion("a record of stream data", v, archivedRecordVersion)
+	if v < recordVersion || v > numberedArchivedRecordVersion {
+		return Record{}, unknownVersion("a record of stream data", v, numberedArchivedRecordVersion)
 	}
-	r := Record{Start: start, count: d.count(), firstTime: Time(d.varint()), index: d.b}
+	var first Index
+	if v >= numberedRecordVersion {
+		first = d.index()
+	}
+	r := Record{Start: start, Index: first, count: d.count(), firstTime: Time(d.varint()), index: d.b}
 	var data, tables uint64
 	for range r.count { // each length is limited, so the sums cannot overflow
 		n := d.uvarint()
@@ -102,7 +123,7 @@ func ParseRecord(start uint64, value []byte) (Record, error) {
 		d.varint()
 		tables += uint64(d.count())
 	}
-	if r.length = data; v == archivedRecordVersion {
+	if r.length = data; v == archivedRecordVersion || v == numberedArchivedRecordVersion {
 		data = 0
 	}
 	if d.failed || r.count == 0 || tables > uint64(len(d.b)) || data != uint64(len(d.b))-tables {
@@ -119,18 +140,18 @@ func (r *Record) End() uint64 { return r.Start + r.length }
 func (r *Record) IsArchived() bool { return uint64(len(r.Data)) < r.length }
 
 // Archived returns the encoding of the record without its data.
-func (r *Record) Archived() []byte {
+func (r *Record) Archived() []byte { return r.header(archivedRecordVersion) }
+
+func (r *Record) header(version byte) []byte {
 	header := r.index[:len(r.index)-len(r.Data)]
-	b := append(make([]byte, 0, 16+len(header)), archivedRecordVersion)
+	b := appendRecordVersion(make([]byte, 0, 24+len(header)), version, r.Index)
 	b = binary.AppendVarint(binary.AppendUvarint(b, uint64(r.count)), int64(r.firstTime))
 	return append(b, header...)
 }
 
 // WithData returns the encoding of the record with data, which must have the length of the record.
 func (r *Record) WithData(data []byte) []byte {
-	b := append(r.Archived(), data...)
-	b[0] = recordVersion
-	return b
+	return append(r.header(recordVersion), data...)
 }
 
 // WithoutCopy returns the encoding of the record with zeros in place of its first append. The record
@@ -148,6 +169,39 @@ func (r *Record) Time() Time { return r.firstTime }
 // false.
 func (r *Record) EachAppend(fn func(start, end uint64, at Time) bool) {
 	r.walk(func(a AppendBounds, _ []byte) bool { return fn(a.Start, a.End, a.At) })
+}
+
+// EachAppendCount calls fn with each append and the number of its messages, until fn returns false.
+func (r *Record) EachAppendCount(fn func(a AppendBounds, messages uint64) bool) {
+	r.walk(func(a AppendBounds, table []byte) bool { return fn(a, max(countLengths(table), 1)) })
+}
+
+// Messages returns the number of messages.
+func (r *Record) Messages() uint64 { return max(countLengths(r.tables), uint64(r.count)) }
+
+// MessagesBefore returns the number of messages in the appends that end at or before pos.
+func (r *Record) MessagesBefore(pos uint64) (n uint64) {
+	switch {
+	case pos <= r.Start:
+		return 0
+	case pos >= r.End():
+		return r.Messages()
+	}
+	for a, table := range r.walk {
+		if a.End > pos {
+			break
+		}
+		n += max(countLengths(table), 1)
+	}
+	return n
+}
+
+// countLengths returns the number of message lengths in tables. Only the last byte of each is below 0x80.
+func countLengths(tables []byte) (n uint64) {
+	for _, b := range tables {
+		n += uint64(^b >> 7)
+	}
+	return n
 }
 
 // IsAppendEnd reports whether one of the appends ends at pos.

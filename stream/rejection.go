@@ -31,23 +31,25 @@ const (
 	ForkOffsetBeyondTail
 	InvalidSubOffset
 	StreamTooLong
-	OutcomeUnknown   // the batch may have been applied before, and its result is no longer stored
-	TailMoved        // the tail is not the offset in If-Match
-	Trimmed          // the data after the offset was removed by retention or a trim
-	StreamFull       // see Limits
-	StoreFull        // see Limits
-	Erased           // the data after the offset was erased from the source of a fork
-	NotDeleted       // Erase of a stream that is not deleted
-	ForkTooDeep      // see ForkSourcesMax
-	LeaseNotAllowed  // see LeaseRequest.RenewOnly
-	NotStateChange   // a compacted stream accepts only changes of the State Protocol
-	Compacted        // a delete message after the offset was removed
-	NeedsBytes       // the command must carry the Expected bytes after Next; see LoadedBytes
-	TierRefused      // a TierCommand does not match the state of the tier
-	TooManyStreams   // see CountLimits
-	TooManyForks     // see CountLimits
-	TooManyProducers // see CountLimits
-	EraseUnfinished  // copies of the erased data remain; see ContinueErase
+	OutcomeUnknown     // the batch may have been applied before, and its result is no longer stored
+	TailMoved          // the tail is not the offset in If-Match
+	Trimmed            // the data after the offset was removed by retention or a trim
+	StreamFull         // see Limits
+	StoreFull          // see Limits
+	Erased             // the data after the offset was erased from the source of a fork
+	NotDeleted         // Erase of a stream that is not deleted
+	ForkTooDeep        // see ForkSourcesMax
+	LeaseNotAllowed    // see LeaseRequest.RenewOnly
+	NotStateChange     // a compacted stream accepts only changes of the State Protocol
+	Compacted          // a delete message after the offset was removed
+	NeedsBytes         // the command must carry the Expected bytes after Next; see LoadedBytes
+	TierRefused        // a TierCommand does not match the state of the tier
+	TooManyStreams     // see CountLimits
+	TooManyForks       // see CountLimits
+	TooManyProducers   // see CountLimits
+	EraseUnfinished    // copies of the erased data remain; see ContinueErase
+	TooManyCheckpoints // see checkpointsMax
+	NoNumbers          // see State.Unnumbered
 	codeEnd
 )
 
@@ -113,6 +115,10 @@ var defaultMessages = [codeEnd]string{
 	NeedsBytes: "the source of the fork changed while its data was loaded; nothing was written; try again",
 	EraseUnfinished: "the data was erased, but some forks still have a copy of it; the cluster removes these copies; " +
 		"repeat the request to wait for the end",
+	TooManyCheckpoints: "the stream has 16 checkpoints; nothing was written; " +
+		"use one of their names in Stream-Checkpoint, which moves this checkpoint",
+	NoNumbers: "the messages of a compacted stream and its forks have no numbers, because compaction removes some; " +
+		"read from -1, an offset, a time or a checkpoint",
 	TierRefused: "the upload belongs to an earlier epoch; the leader uploads the data again",
 	StreamTooLong: "the stream has reached the largest position that an offset can represent; " +
 		"continue in a new stream",

@@ -5,6 +5,7 @@ import "encoding/binary"
 // Outcome is the result of a command that was executed, or recognised as a repetition.
 type Outcome struct {
 	Next               Offset // tail after the command
+	NextIndex          Index  // after Create and Append: the number of the next message
 	Closed             bool
 	Created            bool // the command created the stream
 	Duplicate          bool // the command was executed before
@@ -30,6 +31,8 @@ const (
 	resultSession
 	resultSubscription
 	resultEarliest
+	// resultIndex and Outcome.NextIndex precede the flags of an outcome. A rejection has no other flag.
+	resultIndex = resultRejected | resultClosed
 )
 
 // AppendResult appends the encoding of r to b. Results are stored in sessions and returned to the
@@ -44,6 +47,9 @@ func AppendResult(b []byte, r Result) []byte {
 		return binary.AppendUvarint(b, rej.Received)
 	}
 	o := r.Outcome
+	if o.NextIndex.IsSet() {
+		b = binary.AppendUvarint(append(b, resultIndex), o.NextIndex.Number())
+	}
 	var flags byte
 	if o.Closed {
 		flags |= resultClosed
@@ -110,7 +116,11 @@ func (d *decoder) results() []Result {
 }
 
 func (d *decoder) result() Result {
+	var next Index
 	flags := d.byte()
+	if flags == resultIndex {
+		next, flags = d.index(), d.byte()
+	}
 	if flags&resultRejected != 0 {
 		return Result{Rejection: &Rejection{
 			Code: Code(d.byte()), Detail: d.string(), Next: d.offset(),
@@ -122,6 +132,7 @@ func (d *decoder) result() Result {
 		Created:   flags&resultCreated != 0,
 		Duplicate: flags&resultDuplicate != 0,
 		Next:      d.offset(),
+		NextIndex: next,
 	}
 	o.ContentType = d.contentType()
 	if flags&resultProducer != 0 {

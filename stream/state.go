@@ -33,6 +33,10 @@ type State struct {
 	TrimAt           Time   // time of the next trim by retention; 0 for none
 	ErasedTo         uint64 // end of erased data of sources; not encoded, see SkipErased
 
+	NextIndex   Index // of the next message; see AwaitsNumbers
+	Unnumbered  bool  // the stream or one of its sources is compacted, so it never gets numbers
+	Checkpoints Checkpoints
+
 	// WrittenAt is the time of the last append. It is 0 until the stream has a large record. From then
 	// on, package fsm stores the state with each record, so that no reader loads a record for the tail.
 	WrittenAt Time
@@ -51,12 +55,14 @@ type Origin struct {
 	EmptySources      uint64 // streams in the chain of sources that have no Span in State.Inherited
 }
 
-// EqualExceptEnd reports whether two states are equal except for End. Storage reads End from the
-// last record, so an append that changes nothing else writes no state.
+// EqualExceptEnd reports whether two states are equal except for End and the number in NextIndex.
+// Storage reads both from the last record, so an append that changes nothing else writes no state.
 func (s *State) EqualExceptEnd(o *State) bool {
 	return s.Incarnation == o.Incarnation && s.ContentType == o.ContentType && s.CreatedAt == o.CreatedAt &&
 		s.Lifetime == o.Lifetime && s.Deadline == o.Deadline && s.IndexedDeadline == o.IndexedDeadline &&
 		s.WrittenAt == o.WrittenAt &&
+		s.NextIndex.IsSet() == o.NextIndex.IsSet() && s.Unnumbered == o.Unnumbered &&
+		slices.Equal(s.Checkpoints, o.Checkpoints) &&
 		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) && slices.Equal(s.Pins, o.Pins) &&
@@ -204,6 +210,7 @@ func (s *State) Info() Info {
 		Deadline:     s.Deadline,
 		Earliest:     s.EarliestOffset(),
 		Tail:         s.Tail(),
+		TailIndex:    s.NextIndex,
 		Closed:       s.Closed,
 		SoftDeleted:  s.SoftDeleted,
 		Retention:    s.Retention,

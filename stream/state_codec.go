@@ -66,7 +66,8 @@ func AppendState(b []byte, s *State) []byte {
 	if s.WrittenAt != 0 {
 		b = binary.AppendVarint(append(b, tagWrittenAt), int64(s.WrittenAt))
 	}
-	return appendForkFields(b, s)
+	b = appendForkFields(b, s)
+	return appendPositionFields(b, s)
 }
 
 // hasRetentionFields reports whether a field that belongs to retention or trimming is set.
@@ -155,6 +156,7 @@ func DecodeState(b []byte) (State, error) {
 		s.WrittenAt = Time(d.varint())
 	}
 	d.forkFields(&s)
+	d.positionFields(&s)
 	return s, d.done()
 }
 

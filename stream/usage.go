@@ -45,6 +45,9 @@ func (s *State) Usage(name Name) Usage {
 	if s.Origin != nil {
 		n += len(s.Origin.Source)
 	}
+	for _, c := range s.Checkpoints {
+		n += checkpointFixedBytes + len(c.Name)
+	}
 	return Usage{Count: 1, Bytes: uint64(n)}
 }
 

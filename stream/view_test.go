@@ -118,6 +118,11 @@ func (r *replica) AppendContaining(incarnation, pos uint64) (AppendBounds, bool)
 	return AppendBounds{}, false
 }
 
+func (r *replica) IndexAt(incarnation, pos uint64) Index {
+	a, _ := r.AppendAt(incarnation, pos)
+	return a.Index
+}
+
 // FreeableEnd treats an append that begins at a multiple of three as the start of a record. The
 // last record can still grow.
 func (r *replica) FreeableEnd(incarnation, pos uint64) uint64 {

@@ -1,0 +1,69 @@
+package stream
+
+import (
+	"strings"
+	"time"
+)
+
+// PositionKind is the text before the colon of a Position.
+type PositionKind string
+
+// The kinds of positions.
+const (
+	TailPosition       PositionKind = "tail"
+	IndexPosition      PositionKind = "index"
+	TimePosition       PositionKind = "time"
+	CheckpointPosition PositionKind = "checkpoint"
+)
+
+// Position describes a place in a stream for which a client has no offset. A server resolves it to
+// the offset at the start of an append.
+type Position struct {
+	Kind       PositionKind
+	Number     uint64 // of messages before the tail, or of one message
+	At         Time
+	Checkpoint string
+}
+
+// ParsePosition parses a value of the parameter offset. It returns nil if the value has no colon, as
+// offsets have none.
+func ParsePosition(s string) (*Position, error) {
+	kind, value, found := strings.Cut(s, ":")
+	if !found {
+		return nil, nil
+	}
+	p, ok := &Position{Kind: PositionKind(kind)}, false
+	example := "tail:100, index:4200, time:2026-12-26T10:00:00Z or checkpoint:NAME"
+	switch p.Kind {
+	case TailPosition, IndexPosition:
+		p.Number, ok = ParseInteger(value)
+		example = "a whole number from 0, for example " + kind + ":100"
+	case TimePosition:
+		// A query turns the plus sign of a time zone into a space.
+		at, err := time.Parse(time.RFC3339, strings.ToUpper(strings.ReplaceAll(value, " ", "+")))
+		p.At, ok = Time(at.UnixMilli()), err == nil
+		example = "a time of RFC 3339 with its zone, for example time:2026-12-26T10:00:00Z"
+	case CheckpointPosition:
+		p.Checkpoint, ok = value, isCheckpointName(value)
+		example = "1 to 64 letters, digits, dots, hyphens or underscores, for example checkpoint:last-answer"
+	}
+	if !ok {
+		return nil, &Rejection{Code: InvalidOffset, Detail: "the position is malformed; use " + example}
+	}
+	return p, nil
+}
+
+// Page selects the appends that contain the last messages before an offset.
+type Page struct {
+	Before   From
+	Messages uint64
+	BytesMax int // A page has fewer messages if they exceed this size, but at least one append.
+}
+
+// AppendInfo describes one append without its data.
+type AppendInfo struct {
+	From, Next Offset
+	Index      Index // of its first message
+	Messages   uint64
+	At         Time
+}
