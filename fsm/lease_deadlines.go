@@ -83,8 +83,8 @@ func (d *leaseDeadlines) count() int {
 	return len(d.leases)
 }
 
-// advance subtracts time from all leases, and returns commands for at most limit expired ones.
-func (d *leaseDeadlines) advance(elapsed time.Duration, term uint64, limit int) (expired []stream.ExpireLease) {
+// advance subtracts time from all leases, and returns commands for the expired ones.
+func (d *leaseDeadlines) advance(elapsed time.Duration, term uint64) (expired []stream.ExpireLease) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, l := range d.leases {
@@ -92,7 +92,7 @@ func (d *leaseDeadlines) advance(elapsed time.Duration, term uint64, limit int) 
 			l.renewed = false
 			continue
 		}
-		if l.remaining -= elapsed; l.remaining <= 0 && len(expired) < limit {
+		if l.remaining -= elapsed; l.remaining <= 0 {
 			expired = append(expired, stream.ExpireLease{Name: name, Version: l.version, Term: term})
 		}
 	}

@@ -13,7 +13,7 @@ const (
 	// leaseInterval is the time between two rounds of ExpireLeases. A lease expires up to two
 	// intervals late.
 	leaseInterval = 200 * time.Millisecond
-	// leaseExpiriesMax limits the leases that expire in one round.
+	// leaseExpiriesMax limits the leases that expire at the same time.
 	leaseExpiriesMax = 4096
 )
 
@@ -52,7 +52,8 @@ func (m *Machine) ExpireLeases(
 			elapsed = leaseInterval
 		}
 		var proposals errgroup.Group
-		for _, c := range m.leases.advance(elapsed, term, leaseExpiriesMax) {
+		proposals.SetLimit(leaseExpiriesMax)
+		for _, c := range m.leases.advance(elapsed, term) {
 			proposals.Go(func() error { return submit(ctx, c) })
 		}
 		if err := proposals.Wait(); err != nil && ctx.Err() == nil {

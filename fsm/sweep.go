@@ -12,7 +12,7 @@ import (
 
 // Limits of a sweep.
 const (
-	sweepBatch  = 256 // streams per interval
+	sweepBatch  = 256 // streams per step
 	sweepErases = 16  // steps of an erase per interval
 	sweepSlow   = 10  // number of intervals to skip after an error
 )
@@ -60,14 +60,6 @@ func (m *Machine) repeat(ctx context.Context, interval time.Duration, warning st
 func (m *Machine) sweep(
 	ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error,
 ) error {
-	due, err := m.engine.Due(storage.ExpiryIndex, now, sweepBatch)
-	if err != nil {
-		return err
-	}
-	trims, err := m.engine.Due(storage.TrimIndex, now, sweepBatch)
-	if err != nil {
-		return err
-	}
 	if err := m.continueCensus(ctx, submit); err != nil {
 		return err
 	}
@@ -77,13 +69,32 @@ func (m *Machine) sweep(
 		return nil
 	})
 	g.Go(func() error { return m.continueErases(ctx, submit) })
-	for _, d := range trims {
-		g.Go(func() error { return submit(ctx, stream.Trim{Name: d.Name}) })
-	}
-	for _, d := range due {
-		g.Go(func() error { return submit(ctx, stream.Expire{Name: d.Name}) })
-	}
+	g.Go(func() error {
+		return m.eachDue(storage.TrimIndex, now, func(name stream.Name) error { return submit(ctx, stream.Trim{Name: name}) })
+	})
+	g.Go(func() error {
+		return m.eachDue(storage.ExpiryIndex, now, func(name stream.Name) error { return submit(ctx, stream.Expire{Name: name}) })
+	})
 	return g.Wait()
+}
+
+// eachDue calls submit for all entries of an index up to now, sweepBatch at a time. Each step continues
+// after the previous one, so that a stream that stays due cannot prolong the loop.
+func (m *Machine) eachDue(index storage.TimeIndex, now stream.Time, submit func(stream.Name) error) error {
+	for after := (storage.Due{}); ; {
+		due, err := m.engine.DueAfter(index, after, now, sweepBatch)
+		if err != nil {
+			return err
+		}
+		var step errgroup.Group
+		for _, d := range due {
+			step.Go(func() error { return submit(d.Name) })
+		}
+		if err := step.Wait(); err != nil || len(due) < sweepBatch {
+			return err
+		}
+		after = due[len(due)-1]
+	}
 }
 
 // continueCensus writes a log entry if the census needs one, because an idle cluster has none. Earlier

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,6 +166,26 @@ func TestSweepRemovesManyStreams(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestOneSweepRemovesAllStreamsThatAreDue(t *testing.T) {
+	l := &leader{node: newNode(t)}
+	const streams = 600
+	for i := range streams {
+		l.must(withTTL(t, stream.Name(fmt.Sprint(i)), "1"))
+	}
+	// Commands without effect leave all streams due, which must not prolong the sweep.
+	var ignored atomic.Int64
+	err := l.SweepOnce(t.Context(), epoch+1000, func(context.Context, stream.Command) error {
+		ignored.Add(1)
+		return nil
+	})
+	if err != nil || ignored.Load() != streams {
+		t.Fatalf("got %d commands, %v, want %d", ignored.Load(), err, streams)
+	}
+	if err := l.SweepOnce(t.Context(), epoch+1000, l.submit); err != nil || l.count() != streams || l.alive("99") {
+		t.Fatalf("got %d commands, %v, want %d", l.count(), err, streams)
+	}
 }
 
 func TestSweepRemovesChainsOfForks(t *testing.T) {

@@ -41,11 +41,16 @@ type Due struct {
 }
 
 // Due returns the entries of an index up to now, oldest first, and at most limit.
-func (e *Engine) Due(index TimeIndex, now stream.Time, limit int) (due []Due, err error) {
-	if now < 0 || limit <= 0 {
+func (e *Engine) Due(index TimeIndex, now stream.Time, limit int) ([]Due, error) {
+	return e.DueAfter(index, Due{}, now, limit)
+}
+
+// DueAfter is like Due for the entries that follow another one. It does not pass the deleted entries before it.
+func (e *Engine) DueAfter(index TimeIndex, after Due, now stream.Time, limit int) (due []Due, err error) {
+	if now <= 0 || limit <= 0 {
 		return nil, nil
 	}
-	lower := []byte{byte(index)}
+	lower := append(appendTimeKey(nil, byte(index), after.At, after.Name), 0)
 	upper := binary.BigEndian.AppendUint64([]byte{byte(index)}, uint64(now)+1)
 	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
 		for ok := it.First(); ok && len(due) < limit; ok = it.Next() {
