@@ -43,7 +43,7 @@ func (c *committedSubscriptions) load(writer *subscriptionState) {
 
 // publish applies the changes of a commit and resets them in the state of the writer.
 func (c *committedSubscriptions) publish(writer *subscriptionState) {
-	if len(writer.changed)+len(writer.feedsChanged) == 0 && !writer.keysChanged {
+	if !writer.hasUnpublished() {
 		return
 	}
 	c.mu.Lock()
@@ -65,6 +65,10 @@ func (c *committedSubscriptions) publish(writer *subscriptionState) {
 	clear(writer.changed)
 	writer.keysChanged, writer.wakesStarted, writer.leasesExpired = false, 0, 0
 	c.notify()
+}
+
+func (s *subscriptionState) hasUnpublished() bool {
+	return len(s.changed)+len(s.feedsChanged) > 0 || s.keysChanged
 }
 
 func (c *committedSubscriptions) put(s *subs.Subscription) {

@@ -15,9 +15,12 @@ import (
 
 // Config configures a Machine. Zero values select the documented defaults.
 type Config struct {
-	// CachedStreams limits the number of stream states in memory, separately for the writer and for
-	// readers. Default 32768.
+	// CachedStreams limits the number of stream states in memory. Streams without appends use at most
+	// a quarter of it. Default 131072.
 	CachedStreams int
+	// BackgroundCommits lets ApplyBatch return before a group of appends is in the database. The caller must
+	// then use WaitApplied before it reads, and must not change the data of the entries.
+	BackgroundCommits bool
 	// StreamCacheBytes limits the memory for the newest data of watched streams. One stream uses at
 	// most 1/128 of it; readers get the rest of its data from the database. Default 64 MiB; a
 	// negative value disables the cache.
@@ -46,8 +49,11 @@ type Machine struct {
 	log           *slog.Logger
 	listSlots     slots
 
-	mu  sync.Mutex // guards txn, which ApplyBatch, snapshots and Restore use
-	txn *transaction
+	backgroundCommits bool
+
+	mu     sync.Mutex // guards txn and staged, which ApplyBatch, snapshots and Restore use
+	txn    *transaction
+	staged stagedCommit
 }
 
 var _ raft.BatchingFSM = (*Machine)(nil)
@@ -55,7 +61,7 @@ var _ raft.BatchingFSM = (*Machine)(nil)
 // New returns a machine that uses engine. The caller closes engine.
 func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 	if cfg.CachedStreams == 0 {
-		cfg.CachedStreams = 32 << 10
+		cfg.CachedStreams = 128 << 10
 	}
 	if cfg.StreamCacheBytes == 0 {
 		cfg.StreamCacheBytes = 64 << 20
@@ -69,15 +75,11 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.Default()
 	}
-	txn, err := newTransaction(engine, cfg.CachedStreams)
-	if err != nil {
-		return nil, err
-	}
 	m := &Machine{
 		engine:        engine,
 		subscriptions: newCommittedSubscriptions(),
 		dataReader: dataReader{
-			cache:  newStreamCache(engine, cfg.CachedStreams, cfg.StreamCacheBytes),
+			cache:  newStreamCache(engine, cfg.CachedStreams/idleShare, cfg.StreamCacheBytes),
 			chunks: newChunkCache(max(cfg.ChunkCacheBytes, 0)),
 		},
 		listSlots:   make(slots, listSlotsMax),
@@ -86,10 +88,23 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		ranges:      cfg.Ranges,
 		skipEntries: cfg.SkipEntries,
 		log:         cfg.Log,
-		txn:         txn,
+
+		backgroundCommits: cfg.BackgroundCommits,
 	}
-	m.subscriptions.load(txn.subscriptions)
+	if err := m.load(cfg.CachedStreams); err != nil {
+		return nil, err
+	}
+	m.subscriptions.load(m.txn.subscriptions)
 	return m, nil
+}
+
+// load begins a transaction on the current database.
+func (m *Machine) load(cachedStreams int) error {
+	t, err := newTransaction(m.engine.After(m.staged.writing.Wait), cachedStreams)
+	if err == nil {
+		m.txn, m.staged.batch = t, t.engine.NewBatch()
+	}
+	return err
 }
 
 // Apply implements raft.FSM.
@@ -107,7 +122,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	results := make([]any, len(logs))
-	before := m.txn.globals.Applied
+	before, onlyAppends := m.txn.globals.Applied, true
 	for i, l := range logs {
 		if l.Index <= m.txn.globals.Applied {
 			continue
@@ -119,6 +134,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		}
 		m.txn.globals.Term = l.Term
 		m.txn.tier.index = l.Index
+		appends, others := m.txn.appends, m.txn.otherCommands
 		if hasCommands {
 			result, err := m.applyEntry(l)
 			if err != nil {
@@ -129,15 +145,15 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			}
 			results[i] = result
 		}
+		onlyAppends = onlyAppends && m.txn.appends > appends && m.txn.otherCommands == others
 		m.txn.globals.Applied = l.Index
 		m.passChecksumRanges(l.Index)
 		if i < len(logs)-1 && m.txn.batch.Bytes() >= batchBytesMax {
 			m.commit()
 		}
 	}
-	if g := &m.txn.globals; g.Applied > before {
-		m.commit()
-		m.observer.Committed(g.Applied, g.Term)
+	if m.txn.globals.Applied > before {
+		m.commitGroup(onlyAppends)
 	}
 	return results
 }
@@ -199,6 +215,11 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 			results = append(results, stream.Result{Rejection: rej})
 			continue
 		}
+		if _, ok := c.(stream.Append); ok {
+			t.appends++
+		} else {
+			t.otherCommands++
+		}
 		result, err := t.execute(c)
 		if err != nil {
 			return nil, err
@@ -218,28 +239,6 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 // any goroutine can call it.
 func (m *Machine) CheckEnvelope(envelope []byte) error {
 	return stream.CheckEnvelope(envelope, subs.CheckCommand)
-}
-
-// commit writes the changes to the database, publishes them to readers, and then advances the
-// applied index. Requests that wait for the index therefore find the published data.
-func (m *Machine) commit() {
-	erased := m.txn.erasedIncarnations
-	if len(erased) > 0 {
-		m.engine.QueuePurge(erased)
-	}
-	changed, err := m.txn.commit()
-	if err != nil {
-		panic(fmt.Sprintf("fsm: write database: %v", err))
-	}
-	m.cache.publish(changed, m.txn.finished)
-	if len(erased) > 0 {
-		m.txn.erasedIncarnations = nil
-		m.engine.AllowPurge(m.observer.Erased)
-	}
-	m.subscriptions.publish(m.txn.subscriptions)
-	m.leases.update(changed)
-	m.txn.recycle()
-	m.applied.set(m.txn.globals.Applied)
 }
 
 // advanceTo sets the applied index to an entry without commands. It does not notify the Observer.

@@ -19,7 +19,10 @@ type checkpointSink interface {
 }
 
 // Snapshot implements raft.FSM. Raft applies no entries while it runs, so Persist does the work.
-func (m *Machine) Snapshot() (raft.FSMSnapshot, error) { return snapshot{m}, nil }
+func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
+	m.WaitCommitted()
+	return snapshot{m}, nil
+}
 
 type snapshot struct{ machine *Machine }
 
@@ -97,16 +100,15 @@ func (m *Machine) Restore(source io.ReadCloser) (err error) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.staged.writing.Wait()
 	if err := m.engine.Replace(c.Checkpoint()); err != nil {
 		return fmt.Errorf("fsm: replace database: %w", err)
 	}
-	t, err := newTransaction(m.engine, m.txn.streams.max)
-	if err != nil {
+	if err := m.load(m.txn.streams.max); err != nil {
 		return fmt.Errorf("fsm: %w", err)
 	}
-	m.txn = t
 	m.cache.reset()
-	m.subscriptions.load(t.subscriptions)
+	m.subscriptions.load(m.txn.subscriptions)
 	m.chunks.clear()
 	m.applied.set(m.txn.globals.Applied)
 	if m.engine.IsPurgeDue() { // The sender had not yet removed erased data from the files.

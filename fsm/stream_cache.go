@@ -29,7 +29,7 @@ type cacheShard struct {
 	recent       list.List // of *watchedStream with blocks; the longest unchanged one is first
 	cost         int64     // memory of all blocks
 	publications uint64    // number of publications
-	statesMax    int       // maximum number of states
+	statesMax    int       // maximum number of states, in addition to one for each watched stream
 	costMax      int64     // maximum of cost
 }
 
@@ -121,7 +121,7 @@ func (c *streamCache) storedState(name stream.Name) (*stream.State, error) {
 }
 
 func (s *cacheShard) store(name stream.Name, state *stream.State) {
-	if len(s.states) >= s.statesMax {
+	if len(s.states) >= s.statesMax+len(s.watched) {
 		clear(s.states)
 	}
 	s.states[name] = state

@@ -37,8 +37,9 @@ func TestReadBetweenCommitAndPublication(t *testing.T) {
 				}
 			}
 			r.machine.txn.finishEntry()
-			changed, err := r.machine.txn.commit()
-			if err != nil {
+			r.machine.stage()
+			staged := &r.machine.staged
+			if err := r.engine.Commit(staged.batch, staged.globals); err != nil {
 				t.Fatal(err)
 			}
 			chunk, err := r.machine.Read("s", stream.From{}, 100)
@@ -51,8 +52,7 @@ func TestReadBetweenCommitAndPublication(t *testing.T) {
 			case err != nil || len(chunk.Body) != 1 || string(chunk.Body[0]) != after.want:
 				t.Fatalf("%q, %v; want %q", chunk.Body, err, after.want)
 			}
-			r.machine.cache.publish(changed, r.machine.txn.finished)
-			r.machine.txn.recycle()
+			r.machine.cache.publish(staged.changed, staged.records)
 		})
 	}
 }

@@ -36,6 +36,8 @@ type transaction struct {
 	changedInEntry []*cachedStream // streams whose state must be stored because of the current entry
 	isWakeEvent    bool            // the current command appends a wake event
 	producers      map[producerKey]stream.ProducerState
+	appends        int // Append commands since the last commit
+	otherCommands  int // only its changes are used
 
 	records            []pendingRecord // records of the current entry
 	recordIndex        map[uint64]int  // index in records by incarnation, after the first linearSearchMax
@@ -173,6 +175,9 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 	t.countProducers(&t.change)
 	for _, p := range t.change.Producers {
 		t.producers[producerKey{p.Incarnation, p.ID}] = p.State
+		for _, changed := range t.previous {
+			changed.stream.putProducer(p)
+		}
 	}
 	for _, w := range t.change.Writes {
 		t.addAppend(w)
@@ -268,14 +273,26 @@ func (t *transaction) setStream(c *stream.StreamChange) (s *cachedStream, previo
 		next := c.State
 		s.current = &next
 	}
+	s.written = s.written || previous != nil && s.current != nil && s.current.End > previous.End
 	// In a converted database, each stored state has the current end.
-	onlyGrew := previous != nil && s.current != nil && previous.EqualExceptEnd(s.current) &&
+	onlyGrew := previous != nil && s.current != nil && t.followsFromRecords(previous, s.current) &&
 		(s.current.WrittenAt == 0 || s.current.End == previous.End) && t.level != stream.ConvertedFeatureLevel
 	if !onlyGrew && !s.changedInEntry {
 		s.changedInEntry = true
 		t.changedInEntry = append(t.changedInEntry, s)
 	}
 	return s, previous
+}
+
+// followsFromRecords reports whether storage derives the next state of a stream from the previous one and
+// from the last record, whose time renews the TTL.
+func (t *transaction) followsFromRecords(previous, next *stream.State) bool {
+	if t.level >= stream.PositionsFeatureLevel && next.End > previous.End && next.Deadline != previous.Deadline {
+		renewed := *previous
+		renewed.Deadline = renewed.DeadlineAfterUse(t.globals.Now)
+		return renewed.EqualExceptEnd(next)
+	}
+	return previous.EqualExceptEnd(next)
 }
 
 func (t *transaction) addAppend(w stream.Write) {
@@ -373,9 +390,8 @@ func (t *transaction) putRecord(r *pendingRecord) {
 	}
 }
 
-// commit writes all changes since the last commit and the applied index in one batch. It returns
-// the changed streams.
-func (t *transaction) commit() ([]committedStream, error) {
+// stage completes the batch with all changes since the last commit. It returns the changed streams.
+func (t *transaction) stage() []committedStream {
 	changed := make([]committedStream, 0, len(t.dirty))
 	for _, s := range t.dirty {
 		t.stageStream(s)
@@ -391,24 +407,19 @@ func (t *transaction) commit() ([]committedStream, error) {
 	t.stageRows(t.batch)
 	t.stageUsage(t.batch)
 	t.subscriptions.stage(t.batch)
-	if err := t.engine.Commit(t.batch, t.globals); err != nil {
-		return nil, fmt.Errorf("commit entry %d: %w", t.globals.Applied, err)
-	}
-	t.batch.Reset()
-	t.streams.rotate()
-	return changed, nil
+	t.streams.evict()
+	return changed
 }
 
-// recycle reuses the memory of committed records. It is called after they were published.
-func (t *transaction) recycle() {
-	for _, r := range t.finished {
+// recycle reuses the memory of committed records. It returns the empty list.
+func (t *transaction) recycle(records []pendingRecord) []pendingRecord {
+	for _, r := range records {
 		if cap(r.appends) <= spareListCap && len(t.spareLists) < spareListsMax {
-			clear(r.appends)
 			t.spareLists = append(t.spareLists, r.appends[:0])
 		}
 	}
-	clear(t.finished)
-	t.finished = t.finished[:0]
+	clear(records)
+	return records[:0]
 }
 
 // stageStream adds the state of a stream and its entries in the indexes to the batch, if it

@@ -15,6 +15,9 @@ func (t *transaction) Stream(name stream.Name) *stream.State {
 }
 
 func (t *transaction) Producer(incarnation uint64, id string) (stream.ProducerState, bool) {
+	if p := t.streams.last.producer(incarnation, id); p != nil {
+		return p.State, true
+	}
 	if p, ok := t.producers[producerKey{incarnation, id}]; ok {
 		return p, true
 	}

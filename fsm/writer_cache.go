@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"mainstem/storage"
 	"mainstem/stream"
@@ -18,6 +19,9 @@ type cachedStream struct {
 	toStore        *stream.State // the state after the last entry that changed more than the end
 	erases         uint64        // value of writerCache.erases that current reflects
 	links          *linkCache    // links of subscriptions; nil until they are needed
+
+	written   bool                    // had an append since it entered its queue in the cache
+	producers []stream.ProducerChange // the last new ones among those that appended, with their current states
 }
 
 // indexEntries are the entries of a stream in the indexes of the database. Zero values mean no entry.
@@ -37,29 +41,63 @@ func indexEntriesOf(s *stream.State) (e indexEntries) {
 	return e
 }
 
-// writerCache caches streams in two generations. When the newer generation is full, it becomes the
-// older one, and the streams of the previous older generation are removed unless they were used
-// since.
+const (
+	// cachedProducersMax is the number of producers that a cachedStream keeps.
+	cachedProducersMax = 4
+	// idleShare is the part of the cache for streams without recent appends: one in so many.
+	idleShare = 4
+)
+
+// producer returns a cached producer, or nil. s can be nil.
+func (s *cachedStream) producer(incarnation uint64, id string) *stream.ProducerChange {
+	for i := 0; s != nil && i < len(s.producers); i++ {
+		if p := &s.producers[i]; p.Incarnation == incarnation && p.ID == id {
+			return p
+		}
+	}
+	return nil
+}
+
+// putProducer caches a producer if it belongs to s. Incarnations are never used twice, so the
+// producers of a removed one need no invalidation.
+func (s *cachedStream) putProducer(c stream.ProducerChange) {
+	if p := s.producer(c.Incarnation, c.ID); p != nil {
+		p.State = c.State
+	} else if s.current != nil && s.current.Incarnation == c.Incarnation {
+		if len(s.producers) == cachedProducersMax {
+			s.producers = slices.Delete(s.producers, 0, 1)
+		}
+		s.producers = append(s.producers, c)
+	}
+}
+
+// writerCache caches streams in two queues. A stream enters the short one. At the end of a queue, it
+// moves to the long one if it had an append in the meantime, and leaves the cache otherwise. Many
+// streams that are only created or read thus use little memory, and do not replace the active ones.
 type writerCache struct {
 	engine       *storage.Engine
-	max          int // of each generation
-	newer, older map[stream.Name]*cachedStream
-	erases       uint64 // number of erases since the cache was created
+	max          int // of both queues together
+	byName       map[stream.Name]*cachedStream
+	idle, active []*cachedStream // oldest first
+	last         *cachedStream   // result of the last get; nil after evict
+	erases       uint64          // number of erases since the cache was created
 }
 
 func newWriterCache(engine *storage.Engine, max int) *writerCache {
-	return &writerCache{engine: engine, max: max, newer: map[stream.Name]*cachedStream{}}
+	return &writerCache{engine: engine, max: max, byName: map[stream.Name]*cachedStream{}}
 }
 
 func (c *writerCache) get(name stream.Name) *cachedStream {
-	s, ok := c.newer[name]
-	if !ok {
-		if s, ok = c.older[name]; !ok {
-			s = &cachedStream{name: name, current: loadState(c.engine, name), erases: c.erases}
-			s.indexed = indexEntriesOf(s.current)
-		}
-		c.newer[name] = s
+	s := c.last
+	if s == nil || s.name != name {
+		s = c.byName[name]
 	}
+	if s == nil {
+		s = &cachedStream{name: name, current: loadState(c.engine, name), erases: c.erases}
+		s.indexed = indexEntriesOf(s.current)
+		c.byName[name], c.idle = s, append(c.idle, s)
+	}
+	c.last = s
 	c.skipErased(s)
 	return s
 }
@@ -72,11 +110,22 @@ func (c *writerCache) skipErased(s *cachedStream) {
 	s.erases = c.erases
 }
 
-// rotate starts a new generation if the current one is full. It is called after a commit, when no
-// stream has uncommitted changes.
-func (c *writerCache) rotate() {
-	if len(c.newer) >= c.max {
-		c.newer, c.older = make(map[stream.Name]*cachedStream), c.newer
+// evict shortens the queues to their limits. It is called when all changes are staged.
+func (c *writerCache) evict() {
+	c.last = nil
+	c.shorten(&c.idle, c.max/idleShare+1)
+	c.shorten(&c.active, c.max-c.max/idleShare)
+}
+
+func (c *writerCache) shorten(queue *[]*cachedStream, length int) {
+	for len(*queue) > length {
+		s := (*queue)[0]
+		(*queue)[0], *queue = nil, (*queue)[1:]
+		if s.written {
+			s.written, c.active = false, append(c.active, s)
+		} else {
+			delete(c.byName, s.name)
+		}
 	}
 }
 

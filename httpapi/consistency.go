@@ -259,6 +259,8 @@ func (r *readSession) renewTTL(ctx context.Context, q *readQuery, c *stream.Chun
 	switch {
 	case !renewable && (now < c.Deadline || !canWait):
 		return nil
+	case canWait && c.Lifetime.ReadMargin() > 0 && now.Add(ttl) < c.Deadline:
+		return nil // An earlier renewal covers this read.
 	case !canWait, ttl >= shortTTL && now.Add(ttl/4) <= c.Deadline:
 		if s.renewals.add(q.name) || !canWait {
 			return nil

@@ -144,6 +144,28 @@ func TestReadsCauseOneRenewalPerInterval(t *testing.T) {
 	})
 }
 
+// The log always has a deadline that covers the last read, so the loss of a node changes nothing.
+func TestReadsOfAStreamWithALongTTLRarelyWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 24 * time.Hour
+		n := newNode(t)
+		n.apply(true, withTTL(create("s", text, "data"), int(ttl.Seconds())))
+		s := n.serve(httpapi.Config{})
+		defer run(s)()
+		for range 150 {
+			read := stream.TimeOf(time.Now())
+			do(s, http.MethodGet, "/v1/stream/s", "").want(t, 200)
+			time.Sleep(time.Minute)
+			if info, _, _ := n.Info("s"); info.Deadline < read.Add(ttl) || info.Deadline > read.Add(ttl+time.Hour+time.Second) {
+				t.Fatalf("got a deadline %d ms after a read", info.Deadline-read)
+			}
+		}
+		if _, touches, _ := n.counts(); touches != 3 {
+			t.Fatalf("got %d renewals, want one for each hour", touches)
+		}
+	})
+}
+
 func TestFailedRenewalsAreRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)

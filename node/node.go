@@ -90,9 +90,11 @@ func (n *Node) openMachine() (err error) {
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}
+	c.BackgroundCommits = true
 	if n.Machine, err = fsm.New(n.Engine, c); err != nil {
 		return err
 	}
+	n.opened.Push("state machine", func() error { n.Machine.WaitCommitted(); return nil })
 	registerLeaseMetrics(n.cfg.Metrics, n.Machine)
 	n.registerLogTimeMetrics()
 	if n.cfg.Webhooks == nil {

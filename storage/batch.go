@@ -84,6 +84,7 @@ func (b *Batch) Reset() {
 
 // Index makes the changes of the batch visible to its Tier, until Reset.
 func (b *Batch) Index() {
+	b.engine.awaitWrites()
 	if plain := b.open(); !plain.Indexed() {
 		b.inner = b.target.db.NewIndexedBatch()
 		must(b.inner.Apply(plain, nil))

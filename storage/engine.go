@@ -12,12 +12,18 @@ import (
 	"mainstem/internal/durable"
 )
 
-// Engine is the database of one node. Commit and Replace must be called by one goroutine. All other
+// Engine is the database of one node. Commit and Replace must not run at the same time. All other
 // methods are safe for concurrent use.
 //
 // The database is in a subdirectory of Config.Dir. Replace creates the next subdirectory, and the
 // file current.json names the valid one. Open removes the others, which a crash has left.
 type Engine struct {
+	*database
+	beforeRead func() // see After; nil for none
+}
+
+// database is what an Engine shares with the results of After.
+type database struct {
 	cfg     Config
 	cache   *pebble.Cache
 	current atomic.Pointer[instance] // nil after Close
@@ -61,7 +67,7 @@ func open(cfg Config) (*Engine, error) {
 	if err := removeUnused(cfg.FS, cfg.Dir, name); err != nil {
 		return nil, err
 	}
-	e := &Engine{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}
+	e := &Engine{database: &database{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}}
 	e.retries.closing = e.closing
 	in, err := e.openCurrent(name)
 	if err != nil {
@@ -128,8 +134,19 @@ func (e *Engine) UnflushedBytes() int64 {
 	return int64(in.db.Metrics().MemTable.Size)
 }
 
+// After returns an Engine for the same database that calls wait before each read of keys, also by its
+// batches. The state machine uses it to read after a commit that another goroutine runs.
+func (e *Engine) After(wait func()) *Engine { return &Engine{e.database, wait} }
+
+func (e *Engine) awaitWrites() {
+	if e.beforeRead != nil {
+		e.beforeRead()
+	}
+}
+
 // acquire returns the current instance, which stays open until the caller calls release.
 func (e *Engine) acquire() (*instance, error) {
+	e.awaitWrites()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	in := e.current.Load()

@@ -69,7 +69,8 @@ func inspectTables(dir string, progress func(read, total int64)) (g Globals, err
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return g, durable.Corruptf(dir, "it is missing")
 	}
-	e := &Engine{cfg: Config{Dir: dir, FS: readOnlyFS{vfs.Default}}.withDefaults(), closing: make(chan struct{})}
+	e := &Engine{database: &database{
+		cfg: Config{Dir: dir, FS: readOnlyFS{vfs.Default}}.withDefaults(), closing: make(chan struct{})}}
 	close(e.closing) // errors in the background are not fatal here
 	e.retries.closing = e.closing
 	e.cache = pebble.NewCache(e.cfg.CacheBytes)

@@ -12,7 +12,8 @@ import (
 
 // An append stores only a record, and not the state of the stream. Therefore the stored state can
 // have an old tail. The functions in this file return states with the current tail, which is the
-// end of the last record. A state with WrittenAt is stored with each record, and needs no such search.
+// end of the last record. The last append has also renewed the TTL.
+// A state with WrittenAt is stored with each record, and needs no such search.
 
 // Stream returns the state of a stream, or nil if it does not exist. The caller may keep it.
 func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
@@ -153,26 +154,27 @@ func (r *tailReader) close() error {
 // whether records are missing that retention has not removed. A read at the missing position
 // returns an error.
 func moveToTail(it *pebble.Iterator, s *stream.State) (isShort bool, err error) {
-	end, next, err := recordsEnd(it, s.Incarnation, s.FreedTo)
+	var low, high [dataKeyLen]byte
+	// The search ends at FreedTo, so that it does not pass the deleted records of a stream that has no others.
+	it.SetBounds(appendDataKey(low[:0], s.Incarnation, s.FreedTo), appendIncarnationEnd(high[:0], prefixData, s.Incarnation))
+	var last stream.Record
+	if it.Last() {
+		last, err = currentHeader(it)
+	} else {
+		err = it.Error()
+	}
+	end := last.End()
 	isShort = end < s.End && max(s.OwnStart, s.Earliest) < s.End
 	if end > s.End {
-		s.End, s.NextIndex = end, next
+		s.End, s.NextIndex = end, last.Index.Add(last.Messages())
+		if s.Deadline != 0 {
+			last.EachAppend(func(_, _ uint64, at stream.Time) bool {
+				s.Deadline = s.DeadlineAfterUse(at)
+				return true
+			})
+		}
 	}
 	return isShort, err
-}
-
-// recordsEnd returns the end of the last record of an incarnation, or 0 if none begins at or after from.
-// The search ends there, so that it does not pass the deleted records of a stream that has no others.
-// next is the index after the record.
-func recordsEnd(it *pebble.Iterator, incarnation, from uint64) (end uint64, next stream.Index, err error) {
-	var low, high [dataKeyLen]byte
-	lower := appendDataKey(low[:0], incarnation, from)
-	it.SetBounds(lower, appendIncarnationEnd(high[:0], prefixData, incarnation))
-	if !it.Last() {
-		return 0, next, it.Error()
-	}
-	r, err := currentHeader(it)
-	return r.End(), r.Index.Add(r.Messages()), err
 }
 
 func decodeState(name stream.Name, encoded []byte) (*stream.State, error) {

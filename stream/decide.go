@@ -233,13 +233,20 @@ func (d *decision) find(name Name) int {
 	return -1
 }
 
-// touch renews the TTL of a stream.
+// touch renews the TTL of a stream for a read.
 func (d *decision) touch(c Touch) (Outcome, *Rejection) {
 	s, rej := d.existing(c.Name)
 	if rej != nil {
 		return Outcome{}, rej
 	}
-	d.renewTTL(c.Name, s)
+	if margin := s.Lifetime.ReadMargin(); margin > 0 && d.view.FeatureLevel() >= PositionsFeatureLevel {
+		next := *s
+		next.HeldUntil = s.Lifetime.deadline(d.now).Add(margin)
+		next.renewDeadline(d.now)
+		d.put(c.Name, next)
+	} else {
+		d.renewTTL(c.Name, s)
+	}
 	return Outcome{Next: s.Tail(), Closed: s.Closed}, nil
 }
 

@@ -129,7 +129,8 @@ func (r Rewind) AdjustState(s *State, now Time) *State {
 // Reschedule returns the commands that bring forward what a stream has scheduled before a Rewind:
 // the end of its TTL, the next trim, and the next step of compaction.
 func (s *State) Reschedule(name Name, now Time, compact Compact) (commands []Command) {
-	if s.Lifetime.kind == lifetimeTTL && s.Deadline > s.Lifetime.deadline(now) {
+	if s.Lifetime.kind == lifetimeTTL && s.Deadline > s.Lifetime.deadline(now) &&
+		(s.Deadline != s.HeldUntil || s.HeldUntil > s.Lifetime.deadline(now).Add(s.Lifetime.ReadMargin())) {
 		commands = append(commands, Touch{name})
 	}
 	if s.TrimAt > now+s.Retention.maxAge() {

@@ -40,6 +40,9 @@ type State struct {
 	// WrittenAt is the time of the last append. It is 0 until the stream has a large record. From then
 	// on, package fsm stores the state with each record, so that no reader loads a record for the tail.
 	WrittenAt Time
+	// HeldUntil is the earliest value of Deadline. A Touch sets it beyond a long TTL, so that the next reads
+	// need no command. It is 0 otherwise.
+	HeldUntil Time
 }
 
 // Span is inherited data: the bytes from position From to To are stored under another incarnation.
@@ -60,7 +63,7 @@ type Origin struct {
 func (s *State) EqualExceptEnd(o *State) bool {
 	return s.Incarnation == o.Incarnation && s.ContentType == o.ContentType && s.CreatedAt == o.CreatedAt &&
 		s.Lifetime == o.Lifetime && s.Deadline == o.Deadline && s.IndexedDeadline == o.IndexedDeadline &&
-		s.WrittenAt == o.WrittenAt &&
+		s.WrittenAt == o.WrittenAt && s.HeldUntil == o.HeldUntil &&
 		s.NextIndex.IsSet() == o.NextIndex.IsSet() && s.Unnumbered == o.Unnumbered &&
 		slices.Equal(s.Checkpoints, o.Checkpoints) &&
 		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
@@ -228,10 +231,13 @@ func (s *State) expired(now Time) bool {
 	return s.Deadline != 0 && now >= s.Deadline && !s.SoftDeleted
 }
 
+// DeadlineAfterUse returns the deadline of a stream that is used at now.
+func (s *State) DeadlineAfterUse(now Time) Time { return max(s.Lifetime.deadline(now), s.HeldUntil) }
+
 // renewDeadline sets the deadline after a use at now. The expiry index is only updated if the
 // deadline becomes earlier. Otherwise Expire corrects it when the old entry is due.
 func (s *State) renewDeadline(now Time) {
-	s.Deadline = s.Lifetime.deadline(now)
+	s.Deadline = s.DeadlineAfterUse(now)
 	if s.Deadline != 0 && (s.IndexedDeadline == 0 || s.Deadline < s.IndexedDeadline) {
 		s.IndexedDeadline = s.Deadline
 	}

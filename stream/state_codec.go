@@ -20,6 +20,7 @@ const (
 const (
 	tagAliases   = 1
 	tagWrittenAt = 2
+	tagHeldUntil = 18
 )
 
 // AppendState appends the encoding of s to b.
@@ -67,7 +68,11 @@ func AppendState(b []byte, s *State) []byte {
 		b = binary.AppendVarint(append(b, tagWrittenAt), int64(s.WrittenAt))
 	}
 	b = appendForkFields(b, s)
-	return appendPositionFields(b, s)
+	b = appendPositionFields(b, s)
+	if s.HeldUntil != 0 {
+		b = binary.AppendVarint(append(b, tagHeldUntil), int64(s.HeldUntil))
+	}
+	return b
 }
 
 // hasRetentionFields reports whether a field that belongs to retention or trimming is set.
@@ -157,6 +162,9 @@ func DecodeState(b []byte) (State, error) {
 	}
 	d.forkFields(&s)
 	d.positionFields(&s)
+	if d.hasTag(tagHeldUntil) {
+		s.HeldUntil = Time(d.varint())
+	}
 	return s, d.done()
 }
 

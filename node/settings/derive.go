@@ -13,6 +13,9 @@ import (
 // memTableBytesMax is the size of the largest memtable that Pebble supports.
 const memTableBytesMax = 1 << 30
 
+// budgetPerCachedStream gives 131,072 cached streams with the default of storage.memory_bytes.
+const budgetPerCachedStream = 2560
+
 // Defaults for a node in memory. The limits of streams are those of durable-streams-server. The
 // node keeps few log entries, because it has no followers.
 const (
@@ -38,6 +41,7 @@ func (l *Loaded) derive(command string) {
 	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blockCacheBytes)
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
+	c.Machine.CachedStreams = int(budget / budgetPerCachedStream)
 	if c.Space.BallastBytes == 0 {
 		c.Space.BallastBytes = -1 // In SpaceConfig, 0 selects the default.
 	}

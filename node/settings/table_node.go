@@ -55,7 +55,8 @@ func storageSettings(c *Config) []setting {
 		{key: "storage.memory_bytes", flag: "memory-bytes", def: "320MiB",
 			value: size(&c.Storage.memoryBytes, 1<<20, 1<<40),
 			usage: "Memory for stream data: one fifth for blocks from disk, two fifths for new writes, one fifth for " +
-				"live reads, and one fifth for catch-up reads. The process needs about 50 MiB more, and memory for its " +
+				"live reads, and one fifth for catch-up reads. For each 2,560 bytes, the node also caches the state of one " +
+				"active stream. The process needs about 50 MiB more, 1 KiB for each cached stream, and memory for its " +
 				"connections."},
 		{key: "storage.cache_bytes", flag: "cache-bytes",
 			value: size(&c.Database.CacheBytes, 1<<20, 1<<40),

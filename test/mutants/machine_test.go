@@ -80,9 +80,8 @@ var machineMutants = []mutant{
 		name:   "entry applied before it is visible",
 		breaks: "a read immediately after an acknowledgement does not return the append",
 		edits: []edit{
-			{"fsm/machine.go", "\tm.cache.publish(changed, m.txn.finished)\n",
-				"\tm.applied.set(m.txn.globals.Applied)\n\tm.cache.publish(changed, m.txn.finished)\n"},
-			{"fsm/machine.go", "\tm.txn.recycle()\n\tm.applied.set(m.txn.globals.Applied)\n", "\tm.txn.recycle()\n"},
+			{"fsm/commit.go", "\tc.batch.Reset()\n", "\tc.batch.Reset()\n\tm.applied.set(c.globals.Applied)\n"},
+			{"fsm/commit.go", "\tm.applied.set(m.staged.globals.Applied)\n", ""},
 		},
 		caught: []catcher{inUnit("fsm", "TestAppliedEntriesAreVisible").within(3)},
 	},
@@ -95,7 +94,8 @@ var machineMutants = []mutant{
 	{
 		name:   "old cache after a snapshot",
 		breaks: "a replica that has installed a snapshot uses old data for decisions",
-		edits:  []edit{{"fsm/snapshot.go", "\tm.txn = t\n", "\tm.txn.globals = t.globals\n"}},
+		edits:  []edit{{"fsm/snapshot.go", "m.load(m.txn.streams.max); err != nil {",
+			"error(nil); func() bool { m.txn.globals = m.engine.Globals(); return err != nil }() {"}},
 		caught: []catcher{inUnit("fsm", "TestSnapshotRestoresAnotherNode")},
 	},
 }

@@ -1,0 +1,74 @@
+package fsm_test
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
+
+	"mainstem/fsm"
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+func cpuNanoseconds(b *testing.B, clock int32) float64 {
+	var t unix.Timespec
+	if err := unix.ClockGettime(clock, &t); err != nil {
+		b.Fatal(err)
+	}
+	return float64(t.Nano())
+}
+
+// BenchmarkAnswers reports the CPU time of an append to a stream with a producer, a TTL, a lease and a
+// watcher: in the goroutine that applies, and in the whole process.
+func BenchmarkAnswers(b *testing.B) {
+	const anEntry = 100
+	for _, streams := range []int{1000, 100_000} {
+		b.Run(fmt.Sprint(streams, " streams"), func(b *testing.B) {
+			n := openNodeWith(b, storage.Config{Dir: b.TempDir(), CacheBytes: 64 << 20, MemTableBytes: 32 << 20},
+				fsm.Config{BackgroundCommits: true})
+			defer n.WaitCommitted()
+			next, lifetime := 0, ttl(b, "3600")
+			apply := func() float64 {
+				n.index, n.now = n.index+1, n.now+1
+				var commands []stream.Command
+				for range anEntry {
+					name := stream.Name(fmt.Sprintf("answers/%08d", next*7919%streams))
+					if next < streams {
+						c := create(name, "")
+						c.Lifetime, c.Lease = lifetime, &stream.LeaseRequest{Seconds: 30}
+						commands = append(commands, c)
+						n.Watch(name)
+					} else {
+						c := add(name, `{"type":"text-delta","id":"0123456789abcdef","delta":"some words of an answer"}`)
+						c.Producer = &stream.Producer{ID: "writer", Seq: uint64(next/streams - 1)}
+						commands = append(commands, c)
+					}
+					next++
+				}
+				l := entry(n.index, n.now, commands...)
+				stream.RaiseFeatureLevel(l.Data, stream.FeatureLevel)
+				start := cpuNanoseconds(b, unix.CLOCK_THREAD_CPUTIME_ID)
+				results := n.ApplyBatch([]*raft.Log{l})
+				took := cpuNanoseconds(b, unix.CLOCK_THREAD_CPUTIME_ID) - start
+				if rej := results[0].([]stream.Result)[0].Rejection; rej != nil {
+					b.Fatal(rej)
+				}
+				return took
+			}
+			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
+			for next < 2*streams {
+				apply()
+			}
+			applying, start := 0.0, cpuNanoseconds(b, unix.CLOCK_PROCESS_CPUTIME_ID)
+			for b.Loop() {
+				applying += apply()
+			}
+			b.ReportMetric(applying/float64(b.N*anEntry), "applying-ns/append")
+			b.ReportMetric((cpuNanoseconds(b, unix.CLOCK_PROCESS_CPUTIME_ID)-start)/float64(b.N*anEntry), "process-ns/append")
+		})
+	}
+}

@@ -1,0 +1,101 @@
+package fsm
+
+import (
+	"fmt"
+	"sync"
+
+	"mainstem/storage"
+)
+
+// A commit has two halves. The goroutine of Raft stages the changes of the transaction in a batch. The
+// second half writes the batch to the database, publishes the changes and advances the applied index.
+//
+//	goroutine of Raft   | decide 1, stage 1 | decide 2, stage 2 | wait | decide 3, stage 3 |
+//	background                              | write 1, publish 1       | write 2, publish 2 |
+//
+// With Config.BackgroundCommits, another goroutine runs the second half for a group of many appends. Raft
+// then has the results before readers see the data. This is the same state as on a follower: the
+// entries are durable in the log, and a linearizable read waits for the applied index.
+//
+// At most one commit runs in the background. Each read of the transaction from the database waits for
+// it, so that no decision depends on its progress.
+
+// backgroundAppendsMin is the number of appends from which a commit is worth another goroutine.
+const backgroundAppendsMin = 16
+
+// stagedCommit is the input of the second half. The next commit reuses its memory.
+type stagedCommit struct {
+	writing sync.WaitGroup // the goroutine that owns the other fields, if there is one
+	batch   *storage.Batch
+	globals storage.Globals
+	changed []committedStream
+	records []pendingRecord
+}
+
+// commit writes the changes to the database, publishes them to readers, and then advances the
+// applied index. Requests that wait for the index therefore find the published data.
+func (m *Machine) commit() {
+	m.stage()
+	erased := m.txn.erasedIncarnations
+	if len(erased) > 0 {
+		m.engine.QueuePurge(erased)
+	}
+	m.write()
+	if len(erased) > 0 {
+		m.txn.erasedIncarnations = nil
+		m.engine.AllowPurge(m.observer.Erased)
+	}
+	m.subscriptions.publish(m.txn.subscriptions)
+	m.applied.set(m.staged.globals.Applied)
+}
+
+// commitGroup commits at the end of ApplyBatch. The tasks of a leader read the database directly after
+// their commands, so only appends are written in the background.
+func (m *Machine) commitGroup(onlyAppends bool) {
+	t, c := m.txn, &m.staged
+	if !m.backgroundCommits || !onlyAppends || t.appends < backgroundAppendsMin ||
+		len(t.erasedIncarnations) > 0 || t.subscriptions.hasUnpublished() {
+		m.commit()
+		m.observer.Committed(c.globals.Applied, c.globals.Term)
+		return
+	}
+	m.stage()
+	c.writing.Go(func() {
+		m.write()
+		m.applied.set(c.globals.Applied)
+		m.observer.Committed(c.globals.Applied, c.globals.Term)
+	})
+}
+
+// stage moves the changes of the transaction to m.staged.
+func (m *Machine) stage() {
+	t, c := m.txn, &m.staged
+	changed := t.stage()
+	c.writing.Wait()
+	*c.batch, *t.batch = *t.batch, *c.batch // Parts of the transaction keep the pointer.
+	c.records, t.finished = t.finished, t.recycle(c.records)
+	c.changed, c.globals, t.appends = changed, t.globals, 0
+}
+
+// write writes m.staged to the database and publishes its streams. It does not use the transaction.
+func (m *Machine) write() {
+	c := &m.staged
+	if err := m.engine.Commit(c.batch, c.globals); err != nil {
+		panic(fmt.Sprintf("fsm: write database: commit entry %d: %v", c.globals.Applied, err))
+	}
+	c.batch.Reset()
+	m.cache.publish(c.changed, c.records)
+	m.leases.update(c.changed)
+	for _, r := range c.records {
+		clear(r.appends) // They refer to the memory of log entries.
+	}
+	c.changed = nil
+}
+
+// WaitCommitted returns when the entries of all earlier calls of ApplyBatch are in the database. Call it
+// before the engine is closed.
+func (m *Machine) WaitCommitted() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.staged.writing.Wait()
+}
