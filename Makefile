@@ -16,7 +16,7 @@ export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=o
 # All packages except the end-to-end tests, which need the binary. Only targets that use the list compute it.
 PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
 
-.PHONY: help build dev cluster docs check test test-short test-sim test-faults test-deploy battery promises chaos soak
+.PHONY: help build dev cluster docs check test test-short test-sim test-sdk test-faults test-deploy battery promises chaos soak
 .PHONY: chart-test monitor-test backup-test image release bench bench-compare bench-tier mutants fuzz rename-module clean
 
 help: ## list the targets
@@ -49,6 +49,7 @@ check: ## check the format of the code, run the linters, and search for known vu
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(GO) run $(GOLANGCI_LINT) run --timeout 20m ./...
+	sdk/check.sh
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -70,9 +71,13 @@ test: build ## run the tests of all packages and the end-to-end tests; installs 
 	  $(filter-out %/test/sim %/test/apps %/test/s3 %/test/attack,$(PRODUCT)) $(FLAGS)
 	@$(MAKE) --no-print-directory -o build battery
 	@printf 'skip\t%s\n' "faults, attacks and deployment: make test-faults and make test-deploy run these suites"
+	@printf 'skip\t%s\n' "the npm package: make test-sdk runs its suite"
 
 test-sim: ## run the simulation of whole clusters; make test includes it
 	@$(TEST) -timeout 30m ./test/sim $(FLAGS)
+
+test-sdk: build ## test the npm package and its adapters against three nodes; installs Node.js 24 if necessary
+	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec $(FLAGS) sdk/test/all.ts
 
 # make test-faults runs these slow end-to-end tests of failures, restarts and the tier.
 FAULTS := InstallSnapshot|ScrubFindsDamage|FullDisks|OneFullDisk|Kill(SingleNode|AllNodes|Leader)|FailoverTime|Overload
@@ -139,7 +144,7 @@ backup-test: build ## test a backup of one gigabyte
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image
 	VERSION=$(VERSION) deploy/image.sh
 
-release: ## build programs, packages, image and chart in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
+release: ## build programs, packages, image, chart and npm package in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
 # ROUNDS replaces the number of rounds. Each round of make bench takes about three minutes.
@@ -179,4 +184,4 @@ rename-module: ## change the module path: make rename-module MODULE=example.org/
 	echo "the module is now $(MODULE); it was $$old"
 
 clean: ## delete bin, dist and .data
-	rm -rf bin dist .data
+	rm -rf bin dist sdk/dist .data

@@ -21,7 +21,7 @@ step() { echo "[$SECONDS s] $*"; }
 can_build_image() { [ -z "$image_obstacle" ]; }
 pack() { tar --owner=0 --group=0 --numeric-owner -czf "$@"; }
 
-for program in go tar gzip; do command -v $program >/dev/null || fail "$program is missing; install it"; done
+for program in go npm tar gzip; do command -v $program >/dev/null || fail "$program is missing; install it"; done
 [[ $REGISTRY =~ ^[a-z0-9][a-z0-9._:/-]*[a-z0-9]$ && $REGISTRY != *//* ]] ||
   fail "REGISTRY is $REGISTRY; use a host and a path in lower case, such as registry.example.com/team"
 for platform in $PLATFORMS; do
@@ -109,6 +109,10 @@ for file in values.yaml README.md; do
     -e 's|\[\([^]]*\)](\.\./\.\./\.\./docs/\([^)]*\))|'"$link|g" $chart/$file >"$work/mainstem/$file"
 done
 pack "$DIST/mainstem-$VERSION.tgz" -C "$work" mainstem
+
+step "npm package"
+(cd sdk && npm pack --silent --pack-destination "$DIST" >/dev/null)
+[ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/package.json is not $VERSION; correct it"
 
 cp deploy/install.sh "$DIST"
 (cd "$DIST" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi) >"$work/sums"

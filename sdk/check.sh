@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Runs tsc and ESLint on the TypeScript projects of the repository, for make check. Further arguments, such as --fix,
+# go to ESLint.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# Each project is a directory with a tsconfig.json. One that imports the package needs `npm --prefix sdk run build` first.
+projects=(sdk)
+
+sdk/setup.sh
+for project in "${projects[@]}"; do sdk/node_modules/.bin/tsc --project "$project"; done
+sdk/node_modules/.bin/eslint --config sdk/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"

@@ -1,0 +1,31 @@
+#!/usr/bin/env bash
+# Installs the npm packages that build, check and test the package.
+#
+# With the argument node, it also prints the path of Node.js 22.18 or later, which the frameworks and the tests
+# need. If the Node.js on the PATH is older, it installs one from conda-forge, outside of the repository.
+set -euo pipefail
+cd "$(dirname "$0")"
+
+fail() { echo "sdk/setup.sh: $*" >&2; exit 1; }
+command -v npm >/dev/null || fail "npm is missing; install Node.js 20.19 or later"
+
+# npm writes this file last, so an interrupted installation is repeated.
+installed=node_modules/.package-lock.json
+if [ ! -e $installed ] || [ package-lock.json -nt $installed ] || [ package.json -nt $installed ]; then
+  npm ci --include=dev --ignore-scripts --no-dry-run --loglevel=error >&2
+  touch $installed
+fi
+[ "${1:-}" = node ] || exit 0
+
+if node -e 'process.exit(process.features.typescript ? 0 : 1)'; then
+  command -v node
+  exit
+fi
+dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/nodejs-24
+if [ ! -e "$dir/complete" ]; then
+  command -v micromamba >/dev/null || fail "the tests need Node.js 22.18 or later; install it or micromamba"
+  rm -rf "$dir"
+  micromamba create --quiet --yes --prefix "$dir" --override-channels --channel conda-forge nodejs=24 >&2
+  touch "$dir/complete"
+fi
+echo "$dir/bin/node"

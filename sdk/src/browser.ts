@@ -1,0 +1,17 @@
+export type { ConnectionOptions } from "./connection.ts"
+export {
+  AuthenticationError,
+  ClosedError,
+  ConflictError,
+  GoneError,
+  InvalidRequestError,
+  MainstemError,
+  NotFoundError,
+  PermissionError,
+  TokenExpiredError,
+  UnavailableError,
+  WrongUrlError,
+} from "./errors.ts"
+export { path } from "./names.ts"
+export { Reader } from "./reader.ts"
+export type { Batch, Page, Position, ReadOptions, StreamEntry, StreamInfo } from "./reader.ts"

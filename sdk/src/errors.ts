@@ -1,0 +1,97 @@
+/** The base of all errors of this package. The message states the cause and the remedy. */
+export class MainstemError extends Error {
+  override name = "MainstemError"
+  /** The HTTP status, if a response caused the error. */
+  readonly status: number | undefined
+  /** The `reason` of the response, such as `STREAM_CLOSED`. docs/errors.md lists all reasons. */
+  readonly reason: string | undefined
+
+  constructor(message: string, details: { status?: number; reason?: string | undefined; cause?: unknown } = {}) {
+    super(message, details)
+    this.status = details.status
+    this.reason = details.reason
+  }
+}
+
+/** The URL is invalid, or no Mainstem node has ever responded at it. */
+export class WrongUrlError extends MainstemError {
+  override name = "WrongUrlError"
+}
+
+/** No node could serve the request in time. A write may have been stored. */
+export class UnavailableError extends MainstemError {
+  override name = "UnavailableError"
+}
+
+/** The token is missing or invalid. */
+export class AuthenticationError extends MainstemError {
+  override name = "AuthenticationError"
+}
+
+/** The token has expired, and no callback returned a valid one. */
+export class TokenExpiredError extends AuthenticationError {
+  override name = "TokenExpiredError"
+}
+
+/** The token is valid, but lacks the right for the request. */
+export class PermissionError extends MainstemError {
+  override name = "PermissionError"
+}
+
+/** The stream does not exist, has expired or was deleted. */
+export class NotFoundError extends MainstemError {
+  override name = "NotFoundError"
+}
+
+/** The stream no longer has the data at this position. */
+export class GoneError extends MainstemError {
+  override name = "GoneError"
+}
+
+/** The stream is closed. */
+export class ClosedError extends MainstemError {
+  override name = "ClosedError"
+}
+
+/** The stream has another configuration or another writer. */
+export class ConflictError extends MainstemError {
+  override name = "ConflictError"
+}
+
+/** An argument or a request is invalid, or exceeds a limit. */
+export class InvalidRequestError extends MainstemError {
+  override name = "InvalidRequestError"
+}
+
+export const urlRemedy = "Set url to the address of a node, such as http://127.0.0.1:4437."
+
+/** Returns the error for a failed response. `request` names the method and the URL, without the query. */
+export async function errorOf(response: Response, request: string): Promise<MainstemError> {
+  const { status } = response
+  const problem = (await response.json().catch(() => null)) as { reason?: string; detail?: string } | null
+  const reason = problem?.reason
+  const [Type, remedy] = classify(status, reason)
+  const detail = problem?.detail ? `: ${problem.detail}` : ""
+  return new Type(`${request} got ${status}${detail}. ${remedy}`.trim(), { status, reason })
+}
+
+function classify(status: number, reason: string | undefined): [typeof MainstemError, string] {
+  if (reason === "CREDENTIALS_EXPIRED") return [TokenExpiredError, "Set token to a function that returns a new token."]
+  if (status === 401) return [AuthenticationError, "Set token to an API key or a token that the nodes accept."]
+  if (reason === "STREAM_CLOSED") return [ClosedError, "A client or the lease has closed it. Write to a new stream."]
+  if (status === 409 || status === 412 || reason === "PRODUCER_FENCED") return [ConflictError, ""]
+  if (reason === "FOREIGN_ORIGIN") return [PermissionError, "Add the origin of the page to http.cors_origins."]
+  if (status === 403) return [PermissionError, "Use a token with this scope and a pattern that matches the stream."]
+  if (reason === "NO_ROUTE" || (!reason && (status === 404 || status === 405))) return [WrongUrlError, urlRemedy]
+  if (status === 404 || reason === "STREAM_GONE") return [NotFoundError, "Check the name, and create the stream first."]
+  if (status === 410) return [GoneError, 'Read again from "start".']
+  if (status >= 500 || status === 429 || status === 408) return [UnavailableError, "Run mainstem doctor."]
+  return [InvalidRequestError, ""]
+}
+
+/** Returns a handler for `catch` that turns errors of one type into `undefined`. */
+export function ignore(Type: typeof MainstemError): (error: unknown) => undefined {
+  return (error) => {
+    if (!(error instanceof Type)) throw error
+  }
+}

@@ -1,0 +1,24 @@
+import { InvalidRequestError } from "./errors.ts"
+
+/**
+ * Builds the name of a stream or folder. Each value becomes literal text within one segment, so the ID of a user cannot
+ * select another folder or act as a pattern: path`users/${user}/chats/${chat}`.
+ */
+export function path(text: TemplateStringsArray, ...values: (string | number)[]): string {
+  const segments = values.map((value) => {
+    if (typeof value !== "number" && (typeof value !== "string" || !value)) {
+      throw new InvalidRequestError("An ID in the name of a stream is missing. Pass a text that is not empty.")
+    }
+    return encodeURIComponent(value).replaceAll("*", "%2A")
+  })
+  return escapeName(String.raw({ raw: text }, ...segments))
+}
+
+/** Returns a name as the path of a URL. Escapes remain, so the names of a listing do not change. */
+export function escapeName(name: string): string {
+  // A URL would resolve these segments, and address another stream.
+  if (typeof name !== "string" || !name || /(^|\/)(\.|%2e){1,2}(\/|$)/i.test(name)) {
+    throw new InvalidRequestError('The name of a stream is empty or has the segment "." or "..". Use another name.')
+  }
+  return name.replace(/%(?![\da-f]{2})|[^\w\-.~:@!$&'()*+,;=/%]+/gi, encodeURIComponent)
+}

@@ -1,0 +1,76 @@
+import { fromBase64 } from "./base64.ts"
+import type { Connection } from "./connection.ts"
+import { MainstemError } from "./errors.ts"
+
+/** The request is not a current webhook of this cluster. Respond with status 401. */
+export class WebhookError extends MainstemError {
+  override name = "WebhookError"
+}
+
+/** A request, or its header `Webhook-Signature` and its unparsed body. */
+export type WebhookRequest = Request | { signature: string | null | undefined; body: string | Uint8Array }
+
+/** The body of a webhook, with the fields of docs/guides/subscriptions.md. */
+export interface Wake {
+  subscription_id: string
+  wake_id: string
+  generation: number
+  streams: {
+    path: string
+    link_type: string
+    acked_offset: string
+    tail_offset: string
+    has_pending: boolean
+    closed?: boolean
+  }[]
+  callback_url: string
+  callback_token: string
+}
+
+type Key = JsonWebKey & { kid: string }
+
+const signatureAgeSecondsMax = 300
+const keysAgeMsMax = 300_000
+// An unknown key causes at most one request in this time, because anyone can send one.
+const keysAgeMsMin = 1000
+
+export class WebhookVerifier {
+  readonly #connection: Connection
+  #keys: { time: number; list: Promise<Key[]> } | undefined
+
+  constructor(connection: Connection) {
+    this.#connection = connection
+  }
+
+  async verify(request: WebhookRequest): Promise<Wake> {
+    const header = "headers" in request ? request.headers.get("Webhook-Signature") : request.signature
+    const [, seconds, kid, signature] = /^t=(\d+),kid=([^,]+),ed25519=([\w-]{86})$/.exec(header ?? "") ?? []
+    if (!seconds || !signature) {
+      throw new WebhookError("The request has no valid header Webhook-Signature. Check that proxies pass it on.")
+    }
+    if (Math.abs(Date.now() / 1000 - Number(seconds)) > signatureAgeSecondsMax) {
+      throw new WebhookError("The time of the webhook differs by more than five minutes. Check the clocks.")
+    }
+    const hasKid = (key: Key) => key.kid === kid
+    const jwk = (await this.#list(keysAgeMsMax)).find(hasKid) ?? (await this.#list(keysAgeMsMin)).find(hasKid)
+    if (!jwk) throw new WebhookError("The cluster does not have the key of the webhook. Check that url is its sender.")
+
+    const body = "headers" in request ? await request.arrayBuffer() : request.body
+    const raw = new Blob([body as BlobPart])
+    const key = await crypto.subtle.importKey("raw", fromBase64(jwk.x ?? ""), "Ed25519", false, ["verify"])
+    const signed = await new Blob([`${seconds}.`, raw]).arrayBuffer()
+    if (!(await crypto.subtle.verify("Ed25519", key, fromBase64(signature), signed))) {
+      throw new WebhookError("The signature does not match the body. Pass the body as it arrived, before parsing it.")
+    }
+    return JSON.parse(await raw.text()) as Wake
+  }
+
+  #list(ageMsMax: number): Promise<Key[]> {
+    if (!this.#keys || Date.now() - this.#keys.time > ageMsMax) {
+      const request = this.#connection.json<{ keys: Key[] }>(`${this.#connection.basePath}__ds/jwks.json`)
+      const keys = (this.#keys = { time: Date.now(), list: request.then((set) => set.keys) })
+      keys.list.catch(() => (keys.time = 0))
+    }
+    return this.#keys.list
+  }
+}

@@ -1,0 +1,182 @@
+import type { Connection } from "./connection.ts"
+import { ClosedError, ConflictError, InvalidRequestError, UnavailableError } from "./errors.ts"
+import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
+import { noop, sleep } from "./streams.ts"
+
+export interface LeaseOptions {
+  /**
+   * The server closes the stream if the writer is dead for this time. Default: 10. Use 0 for a stream that outlives
+   * its writer; `signal` is then aborted only by a write.
+   */
+  leaseSeconds?: number | undefined
+  /** The last message of the stream if the writer dies or fails. Use an error message of your readers. */
+  will?: unknown
+}
+
+export type Source<T> = AsyncIterable<T> | ReadableStream<T>
+
+// A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
+const heartbeatMs = 1000
+// pipe reads its source only while fewer characters wait for the server.
+const backlogMax = 1024 * 1024
+
+/** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail` or `pipe`. */
+export class Writer<T = unknown> {
+  readonly name: string
+  /**
+   * Is aborted when the stream takes no more messages of this writer: another client has closed or deleted it, or a
+   * write has failed. Pass it to the model. Its `reason` is the error. A successful `close` does not abort it.
+   */
+  readonly signal: AbortSignal
+  readonly #aborted = new AbortController()
+  readonly #heartbeats = new AbortController()
+  readonly #connection: Connection
+  readonly #producer: Producer
+  readonly #will: string[]
+  #closing: Promise<void> | undefined
+  #wasActive = false
+
+  constructor(connection: Connection, name: string, options: LeaseOptions) {
+    this.name = name
+    this.signal = this.#aborted.signal
+    this.#connection = connection
+    this.#will = options.will === undefined ? [] : [encode(options.will)]
+    // A PUT starts no lease if the stream exists, so the first append and the heartbeats have the headers too.
+    const lease = leaseHeaders(options)
+    this.#producer = new Producer(connection, name, {
+      id: crypto.randomUUID(),
+      epoch: 0,
+      firstHeaders: lease,
+      onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
+    })
+    if (lease["Stream-Lease"]) void this.#renew(lease, Number(lease["Stream-Lease"]) * 1000)
+  }
+
+  /**
+   * Appends a message, and returns its number when it is stored. You need not wait for the result: the order is that of
+   * the calls, and `close` reports a failure.
+   */
+  write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
+    return this.#add([encode(message)], headersOf(options))
+  }
+
+  /** Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends. */
+  async claim(message: T): Promise<boolean> {
+    try {
+      // Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
+      await this.#add([encode(message)], { "If-Match": '"-1"' })
+      return true
+    } catch (error) {
+      if (error instanceof ConflictError || error instanceof ClosedError) return false
+      throw error
+    }
+  }
+
+  /** Stores the waiting messages and `last`, and closes the stream. It throws if the writer was stopped or has failed. */
+  close(last?: T): Promise<void> {
+    return this.#close(last === undefined ? [] : [encode(last)])
+  }
+
+  /** Closes the stream with the will, without waiting for the lease. */
+  fail(): Promise<void> {
+    return this.#close(this.#will)
+  }
+
+  /**
+   * Writes all values of a source and closes the stream. If another client closes the stream first, it cancels the
+   * source and returns `"stopped"`. If the source throws, it appends the will and throws the same error.
+   */
+  async pipe(source: Source<T>): Promise<"complete" | "stopped"> {
+    const { next, cancel } = pullerOf(source)
+    let interrupt: (error: unknown) => void = noop
+    const onAbort = () => interrupt(this.signal.reason)
+    this.signal.addEventListener("abort", onAbort)
+    try {
+      for (;;) {
+        this.signal.throwIfAborted()
+        const result = await new Promise<Awaited<ReturnType<typeof next>>>((resolve, reject) => {
+          interrupt = reject
+          next().then(resolve, reject)
+        })
+        if (result.done) break
+        const stored = this.write(result.value)
+        if (this.#producer.backlog > backlogMax) await stored
+      }
+      await this.close()
+      return "complete"
+    } catch (error) {
+      cancel(error).catch(noop)
+      if (this.signal.reason instanceof ClosedError) return "stopped"
+      await this.fail().catch(noop)
+      throw error
+    } finally {
+      this.signal.removeEventListener("abort", onAbort)
+    }
+  }
+
+  #add(messages: string[], headers: Record<string, string>): Promise<number | undefined> {
+    const stored = this.#closing
+      ? Promise.reject(new ClosedError(`The writer of ${this.name} is closed. Write before close.`))
+      : this.#producer.add(messages, headers)
+    stored.catch(noop)
+    return stored
+  }
+
+  #close(messages: string[]): Promise<void> {
+    return (this.#closing ??= this.#add(messages, { "Stream-Closed": "true" }).then(() => this.#heartbeats.abort()))
+  }
+
+  #abort(error: Error): void {
+    if (this.#heartbeats.signal.aborted) return
+    this.#heartbeats.abort()
+    this.#producer.fail(error)
+    this.#aborted.abort(error)
+    if (!(error instanceof InvalidRequestError)) return
+    // The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true" }
+    const body = this.#will.length ? `[${this.#will.join()}]` : null
+    this.#connection.stream(this.name, { method: "POST", headers, body }).catch(noop)
+  }
+
+  async #renew(lease: Record<string, string>, leaseMs: number): Promise<void> {
+    const { signal } = this.#heartbeats
+    for (;;) {
+      await sleep(Math.min(heartbeatMs, leaseMs / 4), signal)
+      if (signal.aborted) return
+      if (this.#wasActive) {
+        this.#wasActive = false
+        continue
+      }
+      try {
+        // A node that hangs must leave time to reach another one.
+        const headers = { ...lease, ...this.#producer.headers }
+        await this.#connection.stream(this.name, { method: "POST", headers, signal, silenceMs: leaseMs / 3 })
+      } catch (error) {
+        // After close, a heartbeat can find the stream closed before the response to the last append arrives.
+        if (this.#closing) return
+        if (!(error instanceof UnavailableError) || error.status !== 507) this.#abort(error as Error)
+      }
+    }
+  }
+}
+
+export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<string, string> {
+  if (leaseSeconds === 0) return {}
+  const headers: Record<string, string> = { "Stream-Lease": `${leaseSeconds}` }
+  const escape = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
+  if (will !== undefined) headers["Stream-Will"] = `[${encode(will)}]`.replace(/[^ -~]/g, escape)
+  return headers
+}
+
+// The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.
+function pullerOf<T>(source: Source<T>): {
+  next: () => Promise<{ done?: false; value: T } | { done: true }>
+  cancel: (reason: unknown) => Promise<unknown>
+} {
+  if ("getReader" in source) {
+    const reader = source.getReader()
+    return { next: () => reader.read(), cancel: (reason) => reader.cancel(reason) }
+  }
+  const iterator = source[Symbol.asyncIterator]()
+  return { next: () => iterator.next(), cancel: async () => iterator.return?.() }
+}

@@ -1,0 +1,5 @@
+// Runs all tests in one process, with one cluster. The last file kills its leader.
+import "./writer.test.ts"
+import "./reader.test.ts"
+import "./access.test.ts"
+import "./package.test.ts"

@@ -1,0 +1,96 @@
+// Starts three nodes with access control. All test files of one process share them.
+import { execFileSync, spawn } from "node:child_process"
+import { generateKeyPairSync } from "node:crypto"
+import { once } from "node:events"
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { createServer } from "node:net"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
+import { type ConnectionOptions, Mainstem } from "../src/index.ts"
+import { until } from "./support.ts"
+
+const program = join(import.meta.dirname, "../../bin/mainstem")
+export const directory = mkdtempSync(join(tmpdir(), "mainstem-sdk-"))
+
+export const privateKeys = {
+  ES256: generateKeyPairSync("ec", { namedCurve: "P-256" }),
+  EdDSA: generateKeyPairSync("ed25519"),
+  RS256: generateKeyPairSync("rsa", { modulusLength: 2048 }),
+}
+export const privateKey = privateKeys.ES256.privateKey.export({ type: "pkcs8", format: "pem" }) as string
+const publicKeys = Object.values(privateKeys).map(({ publicKey }) => publicKey.export({ type: "spki", format: "pem" }))
+writeFileSync(join(directory, "public.pem"), publicKeys.join(""))
+
+const keysFile = join(directory, "keys.toml")
+const newKey = `"$0" auth new-key --name test --scopes admin --streams '**' 2>&1 >"$1" | grep -o 'ms_[^ ]*'`
+export const apiKey = execFileSync("sh", ["-c", newKey, program, keysFile], { encoding: "utf8" }).trim()
+
+// The ports are below those of outgoing connections and of the tests in Go.
+let nextPort = 10_000 + Math.floor(Math.random() * 9000)
+
+export async function freeAddresses(count: number): Promise<string[]> {
+  const addresses = []
+  while (addresses.length < count) {
+    const port = nextPort++
+    const server = createServer().listen(port, "127.0.0.1")
+    if (!(await once(server, "listening").catch(() => false))) continue
+    await once(server.close(), "close")
+    addresses.push(`127.0.0.1:${port}`)
+  }
+  return addresses
+}
+
+const addresses = await freeAddresses(9)
+const gossip = addresses.slice(6)
+const nodes = [0, 1, 2].map((i) => {
+  const id = `n${i + 1}`
+  const log = join(directory, `${id}.log`)
+  const flags = {
+    "node-id": id,
+    "data-dir": join(directory, id),
+    addr: addresses[i],
+    "peer-addr": addresses[3 + i],
+    "gossip-addr": gossip[i],
+    "bootstrap-expect": 3,
+    join: gossip.join(),
+    "auth-keys": keysFile,
+    "auth-jwt-key": join(directory, "public.pem"),
+    "auth-jwt-leeway": "1s",
+    "webhooks-allow-insecure": true,
+  }
+  const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
+  const child = spawn(program, ["serve", ...args], { env: {}, stdio: ["ignore", "ignore", openSync(log, "w")] })
+  child.unref()
+  return { id, log, child, url: `http://${addresses[i]}` }
+})
+
+process.on("exit", (code) => {
+  for (const node of nodes) {
+    node.child.kill("SIGKILL")
+    if (code) console.error(`The end of the log of ${node.id}:\n${readFileSync(node.log, "utf8").slice(-1500)}`)
+  }
+  rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+})
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1))
+
+export const urls = nodes.map((node) => node.url)
+
+/** Returns a new client, which shares nothing with the others. */
+export function connect(options: Partial<ConnectionOptions> = {}): Mainstem {
+  return new Mainstem({ url: urls, token: apiKey, ...options })
+}
+
+async function status(url: string) {
+  const response = await fetch(`${url}/v1/cluster/status`, { headers: { Authorization: `Bearer ${apiKey}` } })
+  return (await response.json()) as { leader?: string; failure_tolerance?: number }
+}
+
+/** Returns the leader, when the cluster tolerates its loss. */
+export function leader() {
+  return until("a leader and three voters", async () => {
+    const all = await Promise.all(urls.map(status)).catch(() => [])
+    return all.every((one) => one.failure_tolerance === 1) && nodes.find((node) => node.id === all[0]?.leader)
+  })
+}
+
+await leader()

@@ -1,0 +1,89 @@
+import assert from "node:assert/strict"
+import { execFile } from "node:child_process"
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
+import { join } from "node:path"
+import { before, describe, it } from "node:test"
+import { promisify } from "node:util"
+import { gzipSync } from "node:zlib"
+import { build } from "esbuild"
+import manifest from "../package.json" with { type: "json" }
+import { apiKey, directory, urls } from "./cluster.ts"
+
+const root = join(import.meta.dirname, "..")
+const project = join(directory, "project")
+const env = { ...process.env, STREAMS_URL: urls[0], STREAMS_KEY: apiKey }
+
+async function run(program: string, args: string[], cwd = project): Promise<string> {
+  try {
+    return (await promisify(execFile)(program, args, { cwd, env })).stdout
+  } catch (error) {
+    throw new Error(`${program} has failed: ${(error as { stdout: string }).stdout}`, { cause: error })
+  }
+}
+
+const install = (name: string) => run("npm", ["install", "--prefer-offline", "--no-audit", "--ignore-scripts", name])
+const read = (file: string) => readFileSync(join(root, file), "utf8")
+const write = (file: string, text: string) => writeFileSync(join(project, file), text)
+const firstBlock = (page: string, language: string) => read(page).split(`\`\`\`${language}\n`)[1]!.split("```")[0]!
+
+const model = `
+import { simulateReadableStream } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
+const chunks = [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "Hello" }] as const
+const endless = () => simulateReadableStream({ chunks: [...chunks] }).pipeThrough(new TransformStream({ flush: () => new Promise(() => {}) }))
+export const model = new MockLanguageModelV3({ doStream: async () => ({ stream: endless() }) })
+`
+const main = `
+import { DELETE, GET, POST } from "./route.js"
+const route = { params: Promise.resolve({ id: "packed" }) }
+const body = JSON.stringify({ id: "packed", messages: [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }] })
+const request = new Request("http://localhost/api/chat", { method: "POST", body })
+const first = (await POST(request)).body!.pipeThrough(new TextDecoderStream()).getReader()
+while (!(await first.read()).value!.includes("Hello"));
+await first.cancel()
+const resumed = await GET(request, route)
+await DELETE(request, route)
+console.log(await resumed.text(), (await GET(request, route)).status)
+`
+
+describe("the packed file", { timeout: 600_000 }, () => {
+  before(async () => {
+    mkdirSync(project)
+    write("package.json", '{"type":"module"}')
+    await run("npm", ["pack", "--pack-destination", project], root)
+    await install(/npm install (\S+)/.exec(read("README.md"))![1]!)
+  })
+
+  it("has the version of the program", () => {
+    assert.equal(manifest.version, read("../VERSION").trim())
+    assert.ok(read("../docs/javascript.md").includes(`npm install ./mainstem-sdk-${manifest.version}.tgz`))
+  })
+
+  it("runs the program of the README without a framework, with the Node.js on the PATH", async () => {
+    write("readme.js", firstBlock("README.md", "js"))
+    assert.equal(await run("node", ["readme.js"]), "{ text: 'Hello' }\n{ text: ' world' }\n")
+  })
+
+  it("adds at most 5 KB with gzip to the official client in a browser", async (t) => {
+    const size = async (contents: string) => {
+      const stdin = { contents, resolveDir: project }
+      const { outputFiles } = await build({ stdin, bundle: true, minify: true, format: "esm", write: false })
+      return gzipSync(outputFiles[0]!.contents).length
+    }
+    const official = await size('export { stream } from "@durable-streams/client"')
+    const added = (await size('export * from "@mainstem/sdk/browser"')) - official
+    t.diagnostic(`the official client has ${official} bytes, and the package adds ${added}`)
+    assert.ok(added <= 5000, `${added} bytes`)
+  })
+
+  it("compiles and runs the five lines of the manual", async () => {
+    await install(`ai@${manifest.devDependencies.ai}`)
+    write("route.ts", firstBlock("../docs/javascript.md", "ts"))
+    write("model.ts", model)
+    write("main.ts", main)
+    const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]
+    const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", ...types]
+    await run(join(root, "node_modules/.bin/tsc"), [...options, "main.ts"])
+    assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\]\s+204/s)
+  })
+})

@@ -1,0 +1,126 @@
+import assert from "node:assert/strict"
+import { getEventListeners } from "node:events"
+import { describe, it } from "node:test"
+import { DurableStream } from "@durable-streams/client"
+import { InvalidRequestError, NotFoundError, Reader, WrongUrlError } from "../src/browser.ts"
+import { apiKey, connect, freeAddresses, urls } from "./cluster.ts"
+import { all, collect, range, timeout, unique, until } from "./support.ts"
+
+const mainstem = connect()
+
+/** Returns a response that breaks after `length` bytes, or ends there. */
+function cut(response: Response, length: number, breaks: boolean): Response {
+  const transform = new TransformStream<Uint8Array, Uint8Array>({
+    async transform(chunk, controller) {
+      controller.enqueue(chunk.subarray(0, length))
+      if ((length -= chunk.length) >= 0) return
+      await new Promise(setImmediate)
+      if (breaks) controller.error(new TypeError("network error"))
+      else controller.terminate()
+    },
+  })
+  return new Response(response.body?.pipeThrough(transform), response)
+}
+
+describe("reader", { concurrency: true, timeout }, () => {
+  it("returns each message once, at whichever byte an SSE response ends", async () => {
+    const read = async (length: number) => {
+      const name = unique()
+      await mainstem.create(name)
+      let connections = 0
+      const reader = connect({
+        fetch: async (url, init) => {
+          if (!(url as string).includes("live=sse")) return fetch(url, init)
+          if (++connections > 1) {
+            await mainstem.stop(name, "last")
+            return fetch(url, init)
+          }
+          await mainstem.append(name, "grüße")
+          const response = await fetch(url, init)
+          await mainstem.append(name, "x".repeat(300))
+          return cut(response, length, length % 2 === 0)
+        },
+      })
+      assert.deepEqual(await all(reader.messages(name)), ["grüße", "x".repeat(300), "last"], `after ${length} bytes`)
+    }
+    await Promise.all(range(0, 90).map((i) => read(i * 3)))
+  })
+
+  it("repeats a read whose body breaks, and continues after many short responses", async () => {
+    const name = unique()
+    await mainstem.append(name, "first", { create: true })
+    let requests = 0
+    const reader = connect({
+      fetch: async (url, init) => (++requests === 2 || requests > 7 ? fetch(url, init) : cut(await fetch(url, init), 3, true)),
+    })
+    const read = collect(reader.messages(name))
+    await until("the eighth request", () => requests > 7)
+    await mainstem.stop(name, "last")
+    assert.deepEqual([await read.ended, read.values], [undefined, ["first", "last"]])
+  })
+
+  it("continues at an offset, or at the end", async () => {
+    const name = unique()
+    await mainstem.append(name, 1, { create: true })
+    const { offset } = (await mainstem.info(name))!
+    await mainstem.append(name, 2)
+    const fromNow = collect(mainstem.read(name, { from: "now" }))
+    await until("the first batch", () => fromNow.values.length)
+    await mainstem.stop(name, 3)
+    await fromNow.ended
+    assert.deepEqual(fromNow.values.flatMap((batch) => batch.messages), [3])
+    assert.deepEqual(await all(mainstem.messages(name, { from: { offset } })), [2, 3])
+  })
+
+  it("ends its connection after an abort or a break, and removes its listeners", async () => {
+    const name = unique()
+    await mainstem.append(name, 1, { create: true })
+    for (const how of ["abort", "break"]) {
+      const live: AbortSignal[] = []
+      const reader = connect({
+        fetch: (url, init) => ((url as string).includes("live=") && live.push(init!.signal!), fetch(url, init)),
+      })
+      const controller = new AbortController()
+      for await (const batch of reader.read(name, { signal: controller.signal })) {
+        await until("the live request", () => live.length)
+        if (how === "break") break
+        if (batch.upToDate) setImmediate(() => controller.abort())
+      }
+      await until(`the end of the connection after the ${how}`, () => live.every((signal) => signal.aborted))
+      assert.equal(getEventListeners(controller.signal, "abort").length, 0)
+    }
+  })
+
+  it("fails when the stream is deleted", async () => {
+    const name = unique()
+    await mainstem.append(name, 1, { create: true })
+    const read = collect(mainstem.messages(name))
+    await until("the message", () => read.values.length)
+    await mainstem.delete(name)
+    assert.ok((await read.ended) instanceof NotFoundError)
+    assert.equal(await mainstem.info(name), undefined)
+  })
+
+  it("refuses a stream of another type", async () => {
+    const name = unique()
+    await mainstem.create(name, { headers: { "Content-Type": "text/plain" } })
+    for (const live of [true, false]) await assert.rejects(all(mainstem.messages(name, { live })), InvalidRequestError)
+  })
+
+  it("gives the official client the token and all nodes, and sends the token nowhere else", async () => {
+    const [dead] = await freeAddresses(1)
+    const reader = new Reader({ url: [`http://${dead}`, `${urls[0]}/v1/stream/`], token: apiKey })
+    const url = reader.url(unique())
+    const stream = await DurableStream.create({ url, fetch: reader.fetch, contentType: "text/plain" })
+    await stream.append("text")
+    assert.equal(await (await stream.stream({ live: false })).text(), "text")
+    await assert.rejects(reader.fetch(`${urls[1]}/v1/stream/a`), WrongUrlError)
+  })
+
+  it("does not repeat an append of the official client without producer headers", async () => {
+    let requests = 0
+    const reader = connect({ fetch: () => (requests++, Promise.resolve(new Response(null, { status: 503 }))) })
+    assert.equal((await reader.fetch(reader.url("a"), { method: "POST", body: "1" })).status, 503)
+    assert.equal(requests, 1)
+  })
+})

@@ -1,0 +1,54 @@
+import { setTimeout as sleep } from "node:timers/promises"
+
+/** Returns the first result of `check` that is truthy. */
+export async function until<T>(what: string, check: () => T | Promise<T>): Promise<Exclude<T, false | undefined | null>> {
+  for (const deadline = Date.now() + 90_000; Date.now() < deadline; await sleep(25)) {
+    const result = await check()
+    if (result) return result as Exclude<T, false | undefined | null>
+  }
+  throw new Error(`timeout while waiting for ${what}`)
+}
+
+export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
+  const result = []
+  for await (const value of values) result.push(value)
+  return result
+}
+
+/** Reads in the background. `ended` has the error, if any. */
+export function collect<T>(source: AsyncIterable<T>): { values: T[]; ended: Promise<Error | undefined> } {
+  const values: T[] = []
+  const read = async () => {
+    for await (const value of source) values.push(value)
+    return undefined
+  }
+  return { values, ended: read().catch((error: unknown) => error as Error) }
+}
+
+export function range(from: number, to: number): number[] {
+  return Array.from({ length: to - from }, (_, i) => from + i)
+}
+
+export function unique(): string {
+  return crypto.randomUUID()
+}
+
+export function deferred<T = void>(): { promise: Promise<T>; resolve: (value: T) => void } {
+  let resolve!: (value: T) => void
+  return { promise: new Promise<T>((settle) => (resolve = settle)), resolve }
+}
+
+/** A fetch that loses the first response to each write, after the node has processed the request. */
+export function losingFetch(): typeof fetch {
+  const seen = new Set<string>()
+  return async (url, init) => {
+    const response = await fetch(url, init)
+    const key = JSON.stringify([new URL(url as string).pathname, init?.method, [...new Headers(init?.headers)]])
+    if (!init?.method || seen.has(key)) return response
+    seen.add(key)
+    await response.body?.cancel()
+    throw new TypeError("fetch failed")
+  }
+}
+
+export const timeout = 120_000

@@ -1,0 +1,144 @@
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { describe, it } from "node:test"
+import { ClosedError, InvalidRequestError, NotFoundError } from "../src/index.ts"
+import { connect, urls } from "./cluster.ts"
+import { all, deferred, losingFetch, range, timeout, unique, until } from "./support.ts"
+
+const mainstem = connect()
+
+describe("writer", { concurrency: true, timeout }, () => {
+  it("sends the first message at once, and joins those that arrive during the request", async () => {
+    const bodies: unknown[] = []
+    const client = connect({ fetch: (url, init) => (init?.body && bodies.push(init.body), fetch(url, init)) })
+    const writer = await client.writer(unique(), { leaseSeconds: 0 })
+    void writer.write("a")
+    void writer.write(["b", "c"])
+    void writer.write(null)
+    await writer.close("d")
+    assert.deepEqual([...new Set(bodies)], ['["a"]', '[["b","c"],null,"d"]'])
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["a", ["b", "c"], null, "d"])
+    assert.equal(writer.signal.aborted, false)
+    await assert.rejects(writer.write("late"), ClosedError)
+  })
+
+  it("stores each message once although each response is lost", async () => {
+    const writer = await connect({ fetch: losingFetch() }).writer(unique())
+    for (const i of range(0, 5)) await writer.write(i)
+    await writer.close(5)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), range(0, 6))
+  })
+
+  it("closes an empty stream without its will", async () => {
+    const writer = await mainstem.writer(unique(), { will: "lost" })
+    await writer.close()
+    assert.deepEqual(await all(mainstem.messages(writer.name)), [])
+  })
+
+  it("splits a backlog that exceeds the limit of a body", async () => {
+    const writer = await mainstem.writer<string>(unique(), { leaseSeconds: 0 })
+    for (const i of range(0, 110)) void writer.write(`${i}`.padEnd(100_000))
+    await writer.close()
+    assert.deepEqual((await all(mainstem.messages(writer.name, { live: false }))).map(Number), range(0, 110))
+  })
+
+  it("aborts its signal and cancels a silent source when another client stops the stream", async () => {
+    const writer = await mainstem.writer(unique(), { will: "lost" })
+    const cancelled = deferred<unknown>()
+    const piped = writer.pipe(new ReadableStream({ cancel: cancelled.resolve }))
+    await mainstem.stop(writer.name, "stopped")
+    await mainstem.stop(writer.name, "again")
+    assert.equal(await piped, "stopped")
+    assert.ok((await cancelled.promise) instanceof ClosedError)
+    assert.ok(writer.signal.reason instanceof ClosedError)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["stopped"])
+  })
+
+  it("aborts its signal when the stream is deleted", async () => {
+    const writer = await mainstem.writer(unique())
+    await Promise.all([once(writer.signal, "abort"), mainstem.delete(writer.name)])
+    await assert.rejects(writer.close(), NotFoundError)
+  })
+
+  it("appends the will at once if the source fails", async () => {
+    const writer = await mainstem.writer(unique(), { will: ["verloren ✗"], leaseSeconds: 3600 })
+    async function* source() {
+      yield await Promise.resolve("a")
+      throw new Error("the model has failed")
+    }
+    await assert.rejects(writer.pipe(source()), /the model has failed/)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["a", ["verloren ✗"]])
+  })
+
+  it("appends the will, and nothing after a message that the server rejects", async () => {
+    const tooLarge = () => Promise.resolve(Response.json({ reason: "BODY_TOO_LARGE" }, { status: 413 }))
+    const client = connect({ fetch: (url, init) => (init?.body === '["large"]' ? tooLarge() : fetch(url, init)) })
+    const writer = await client.writer(unique(), { will: "lost", leaseSeconds: 3600 })
+    await writer.write("a")
+    void writer.write("large")
+    void writer.write("b")
+    await assert.rejects(writer.close(), InvalidRequestError)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["a", "lost"])
+  })
+
+  it("keeps the lease during a pause, and loses it without a network", async () => {
+    let heartbeats = 0
+    let offline = false
+    const send: typeof fetch = (url, init) => (offline ? Promise.reject(new TypeError("offline")) : (heartbeats++, fetch(url, init)))
+    const writer = await connect({ fetch: send }).writer(unique(), { will: "verloren ✗", leaseSeconds: 5 })
+    await until("more heartbeats than fit into the lease", () => heartbeats > 7)
+    await writer.write("alive")
+    offline = true
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive", "verloren ✗"])
+    offline = false
+    await assert.rejects(writer.close(), ClosedError)
+  })
+
+  it("leaves a node that hangs before the lease ends", async () => {
+    let hangs = false
+    const client = connect({
+      fetch: async (url, init) => {
+        if (hangs && (url as string).startsWith(urls[0]!)) await once(init!.signal!, "abort")
+        else if (hangs) reached.resolve(url)
+        return fetch(url, init)
+      },
+    })
+    const reached = deferred<unknown>()
+    const writer = await client.writer(unique(), { will: "lost", leaseSeconds: 9 })
+    hangs = true
+    await reached.promise
+    await writer.close("alive")
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive"])
+  })
+
+  it("elects one of several writers although responses are lost", async () => {
+    const name = unique()
+    const writers = await Promise.all(range(0, 4).map(() => connect({ fetch: losingFetch() }).writer(name)))
+    const won = await Promise.all(writers.map((writer, i) => writer.claim(i)))
+    assert.equal(won.filter(Boolean).length, 1)
+    await writers[won.indexOf(true)]!.close()
+    assert.deepEqual(await all(mainstem.messages(name)), [won.indexOf(true)])
+  })
+})
+
+describe("append", { concurrency: true, timeout }, () => {
+  it("keeps the order of concurrent calls, and stores each message once", async () => {
+    const client = connect({ fetch: losingFetch() })
+    const name = unique()
+    const spellings = [`${name}/a=ü`, `${name}/a%3d%C3%BC`]
+    await Promise.all(range(0, 10).map((i) => client.append(spellings[i % 2]!, i, { create: { ttlSeconds: 600 } })))
+    await client.append(spellings[0]!, 10)
+    assert.deepEqual(await all(mainstem.messages(spellings[1]!, { live: false })), range(0, 11))
+    assert.deepEqual((await all(mainstem.list(name))).map((entry) => entry.ttl_seconds), [600])
+  })
+
+  it("continues after a failure and after a new creation", async () => {
+    const name = unique()
+    await assert.rejects(mainstem.append(name, 1), NotFoundError)
+    await mainstem.append(name, 2, { create: true })
+    await connect({ fetch: losingFetch() }).delete(name)
+    await mainstem.append(name, 3, { create: true })
+    await assert.rejects(mainstem.append(name, undefined), InvalidRequestError)
+    assert.deepEqual(await all(mainstem.messages(name, { live: false })), [3])
+  })
+})
