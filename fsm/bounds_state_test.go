@@ -56,6 +56,13 @@ func newLargeState(t *testing.T, seed uint64) *largeState {
 	for !w.engine.Globals().Census.IsComplete() {
 		w.applyCounted(stream.Probe{})
 	}
+	for w.level = stream.FeatureLevel; !w.engine.Globals().Numbering.IsComplete; {
+		w.takeWork()
+		w.apply(stream.ContinueNumbering{})
+		if got := w.takeWork(); got.KeysRead > 4*1024 || got.KeysWritten > 1024 {
+			t.Fatalf("a step of the numbering did %+v", got)
+		}
+	}
 	if err := w.engine.Flush(); err != nil { // removes old values, which would count as work
 		t.Fatal(err)
 	}

@@ -228,9 +228,6 @@ func checkBounds(t *testing.T, w *largeState) {
 		for _, kind := range kinds {
 			b := bounds[kind]
 			c := asCommand(t, kind, b.random(w))
-			for stream.RequiredFeatureLevel(c) >= stream.PositionsFeatureLevel && !w.engine.Globals().Numbering.IsComplete {
-				w.apply(stream.ContinueNumbering{}) // A step of the numbering has its own bound and its own test.
-			}
 			w.takeWork()
 			result := w.applyCounted(c)[0]
 			got := w.takeWork()

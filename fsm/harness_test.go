@@ -23,6 +23,7 @@ type node struct {
 	*fsm.Machine
 	index uint64
 	now   stream.Time
+	level byte // the least feature level of the entries
 }
 
 const epoch stream.Time = 1_700_000_000_000
@@ -72,7 +73,9 @@ func entry(index uint64, at stream.Time, commands ...stream.Command) *raft.Log {
 // apply applies commands as one entry.
 func (n *node) apply(commands ...stream.Command) []stream.Result {
 	n.index++
-	return n.Apply(entry(n.index, n.now, commands...)).([]stream.Result)
+	e := entry(n.index, n.now, commands...)
+	stream.RaiseFeatureLevel(e.Data, n.level)
+	return n.Apply(e).([]stream.Result)
 }
 
 // must applies a command that is accepted.

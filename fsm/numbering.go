@@ -31,6 +31,7 @@ type numberingStep struct {
 	*storage.Numbering
 	t                    *transaction
 	keys, records, bytes int
+	forks                []stream.Name // that wait for the current stream, the nearest one last
 }
 
 // continueNumbering executes one step. Like the census, it commits the earlier entries first.
@@ -87,7 +88,7 @@ func (n *numberingStep) numberCurrent() {
 		if s.Origin != nil {
 			name := s.Origin.SourceName(n.t.Stream)
 			if source = n.t.Stream(name); source.AwaitsNumbers() {
-				n.Current = name
+				n.forks, n.Current = append(n.forks, n.Current), name
 				return
 			}
 		}
@@ -102,6 +103,9 @@ func (n *numberingStep) numberCurrent() {
 	}
 	n.t.setStream(&stream.StreamChange{Name: n.Current, State: next})
 	n.Current, n.Incarnation = "", 0
+	if last := len(n.forks) - 1; last >= 0 {
+		n.Current, n.forks = n.forks[last], n.forks[:last]
+	}
 }
 
 // firstOwnNumber returns the number after the inherited messages. It is 0 if none of them is stored.

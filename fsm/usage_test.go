@@ -31,7 +31,7 @@ func entryOfLevel(index uint64, level byte, l stream.CountLimits, commands ...st
 func (n *node) applyCounted(commands ...stream.Command) []stream.Result {
 	n.index++
 	e := entry(n.index, n.now, commands...)
-	stream.RaiseFeatureLevel(e.Data, stream.BoundsFeatureLevel)
+	stream.RaiseFeatureLevel(e.Data, max(n.level, stream.BoundsFeatureLevel))
 	return n.Apply(e).([]stream.Result)
 }
 
