@@ -62,7 +62,8 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	if err := t.limitTrailing(r, divisorOf(level)); err != nil {
 		t.log.Warn("the number of log entries to keep was not changed", "err", err)
 	}
-	requested := t.requested.Swap(false)
+	released := r.transport.transfers.review(transferBytesMax(level, t.cfg.SnapshotBytes))
+	requested := t.requested.Swap(false) || released
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) &&
 		!t.reclaim.due(level, r.log.stored()) {
 		return

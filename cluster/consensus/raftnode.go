@@ -17,10 +17,6 @@ const (
 	raftConnsMax = 3
 	// raftCacheBytes limits the newest log entries in memory: two batches in flight and one request.
 	raftCacheBytes = 16 << 20
-	// transferSnapshots limits the log that is kept for a member that receives a snapshot, as a
-	// multiple of SnapshotBytes. With the default, a log that grows by 20 MiB/s can do so for three
-	// minutes.
-	transferSnapshots = 8
 )
 
 // raftNode is the instance of hashicorp/raft on this node. Before start, it has no term, no log and

@@ -72,6 +72,43 @@ func TestTheLogIsKeptForAMemberThatReceivesASnapshot(t *testing.T) {
 	}
 }
 
+func TestTheLogIsKeptOnlyWhileAMemberMakesProgress(t *testing.T) {
+	const snapshot = 300
+	for name, test := range map[string]struct {
+		reads    bool   // the snapshot
+		receives uint64 // entries per minute; the log grows by 10
+		kept     bool
+	}{
+		"it reads the snapshot":     {reads: true, kept: true},
+		"it reduces its lag":        {receives: 11, kept: true},
+		"it is stuck":               {},
+		"it is slower than the log": {receives: 9},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var end uint64
+				l, _ := newRetainingLog(t, 1000, 1<<30, func(string) (uint64, time.Time) { return end, time.Now() })
+				l.transfers.begin("x", snapshot)
+				l.transfers.truncatableTo(900)
+				released := false
+				for minute := range uint64(30) {
+					time.Sleep(time.Minute)
+					grow(t, l, 10)
+					if test.reads {
+						l.transfers.sending("x")
+					} else {
+						end = snapshot + minute*test.receives
+					}
+					released = l.transfers.review(1<<30) || released
+				}
+				if kept := l.transfers.truncatableTo(900) < 900; kept != test.kept || released == kept {
+					t.Fatalf("kept: %v, released: %v; want kept: %v", kept, released, test.kept)
+				}
+			})
+		})
+	}
+}
+
 // Raft needs its term for the next member that receives the snapshot.
 func TestTheLogKeepsTheEntryOfTheNewestSnapshot(t *testing.T) {
 	const snapshot = 900

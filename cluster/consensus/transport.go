@@ -120,7 +120,7 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		return errSnapshotNotLeads // the member would reject the snapshot only after it has read it
 	}
 	t.transfers.begin(string(id), q.LastLogIndex)
-	err := t.NetworkTransport.InstallSnapshot(id, target, q, a, data)
+	err := t.NetworkTransport.InstallSnapshot(id, target, q, a, sentSnapshot{data, t.transfers, string(id)})
 	if err != nil || !a.Success {
 		t.transfers.end(string(id))
 	}
