@@ -70,6 +70,9 @@ func (a *admission) become(ctx context.Context, clusterID string, initial []cons
 			return err
 		}
 	}
+	if err := a.storeRole(clusterID); err != nil {
+		return err
+	}
 	if err := a.identity.setCluster(clusterID); err != nil {
 		return err
 	}
@@ -115,15 +118,19 @@ func (a *admission) advice() string {
 	const checkJoin = "check that --join lists their gossip addresses, that TCP and UDP reach these ports, " +
 		"and that all nodes have the same join token"
 	own, nodes, expect := a.identity.clusterID(), a.discovery.Nodes(), a.cfg.BootstrapExpect
+	nodes = slices.DeleteFunc(slices.Clone(nodes), isNewReadReplica)
 	members, err := membersOf(nodes, own)
 	switch conflicts := a.discovery.Conflicts(); {
 	case len(conflicts) > 0:
 		return conflicts[0].Fix()
 	case err != nil:
 		return "restart this node with only the addresses of one cluster in --join"
+	case len(members) > 0 && a.cfg.ReadReplica:
+		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader, and all members need a " +
+			"version that supports read replicas"
 	case len(members) > 0:
 		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node"
-	case own != "":
+	case own != "", a.cfg.ReadReplica:
 		return "start the members of the cluster; " + checkJoin
 	case slices.ContainsFunc(nodes, func(n gossip.Node) bool { return n.Expect != expect }):
 		return "restart the new nodes with the same value of --bootstrap-expect"
@@ -152,7 +159,7 @@ func (a *admission) try(ctx context.Context) (missing string) {
 		return a.join(ctx, members)
 	case own != "":
 		return "a member of cluster " + own + ", whose log this node does not have"
-	case a.cfg.BootstrapExpect == 1 && len(a.seeds) > 0: // this node must not create a cluster
+	case a.cfg.ReadReplica, a.cfg.BootstrapExpect == 1 && len(a.seeds) > 0: // this node must not create a cluster
 		return "a member of an existing cluster at the join addresses"
 	}
 	return a.bootstrap(ctx, nodes)
@@ -198,9 +205,10 @@ func (a *admission) joinThrough(ctx context.Context, m gossip.Node) error {
 	id := a.identity.get()
 	request := joinRequest{
 		NodeID: a.cfg.NodeID, DirectoryID: id.DirectoryID, PeerAddr: a.cfg.AdvertisePeer, ClusterID: id.ClusterID, Level: *a.cfg.Level,
+		readReplica: a.cfg.ReadReplica,
 	}
 	response, err := peer.CallJSON[joinResponse](request, func(body []byte) ([]byte, error) {
-		return a.peers.CallAdmission(callCtx, peer.Target{ID: m.NodeID, Addr: m.PeerAddr}, methodJoin, body)
+		return a.peers.CallAdmission(callCtx, peer.Target{ID: m.NodeID, Addr: m.PeerAddr}, request.method(), body)
 	})
 	if err != nil {
 		return fmt.Errorf("join through node %q: %w", m.NodeID, err)

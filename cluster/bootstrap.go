@@ -40,7 +40,7 @@ func (a *admission) bootstrap(ctx context.Context, nodes []gossip.Node) (missing
 			return fmt.Sprintf("a unique node ID: another node is also called %q", n.NodeID)
 		case n.Expect == expect:
 			first = append(first, consensus.Member{ID: n.NodeID, Address: n.PeerAddr, Voter: true})
-		default:
+		case !isNewReadReplica(n):
 			a.warnUnequal(n)
 		}
 	}
@@ -178,6 +178,8 @@ func (a *admission) serveBootstrapVote(q bootstrapRequest) (struct{}, error) {
 	switch {
 	case a.isMember():
 		return struct{}{}, peer.Refuse("this node is a member of cluster %s", own)
+	case a.cfg.ReadReplica:
+		return struct{}{}, peer.Refuse("%s", replicaNotReady)
 	case own != "" && own != q.ClusterID:
 		return struct{}{}, peer.Refuse("%s", otherClusterReason(own, q.ClusterID))
 	case q.ClusterID == "" || !slices.Contains(q.Nodes, a.cfg.NodeID):

@@ -56,6 +56,7 @@ func (n *Node) ClusterChecks() []Check {
 		}
 		st.Members[i].Reachable = responded
 		switch {
+		case m.ReadReplica:
 		case !m.Voter:
 			notReady = append(notReady, m.NodeID+" (not a voter yet)")
 		case !responded:

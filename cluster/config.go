@@ -115,6 +115,9 @@ func (c Config) withDefaults() Config {
 	if c.BootstrapExpect == 0 {
 		c.BootstrapExpect = 1
 	}
+	if c.ReadReplica {
+		c.BootstrapExpect = 0 // No bootstrap of any version includes a node with this value.
+	}
 	if c.StabilizationTime == 0 {
 		c.StabilizationTime = 2 * time.Second
 	}

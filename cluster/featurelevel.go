@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"mainstem/cluster/consensus"
 	"mainstem/stream"
@@ -42,6 +43,7 @@ type featureLevels struct {
 	group   *consensus.Group
 	reports *reportTable
 	stable  consensus.StableStore // stores agreed
+	started time.Time             // of this node
 
 	updating sync.Mutex    // held during update, so that the newest result remains
 	current  atomic.Uint32 // result of the last update; 0 before
@@ -71,7 +73,7 @@ func (f *featureLevels) check(needs byte) error {
 func (f *featureLevels) update() byte {
 	f.updating.Lock()
 	defer f.updating.Unlock()
-	members, _ := f.group.Members()
+	members := f.counted()
 	lowest, complete := f.own, len(members) > 0
 	for _, m := range members {
 		level, reported := f.levelOf(m.ID)
@@ -111,8 +113,7 @@ func (f *featureLevels) observeAgreed(level byte) {
 
 // behind returns the members with a lower level than needs.
 func (f *featureLevels) behind(needs byte) (ids []string) {
-	members, _ := f.group.Members()
-	for _, m := range members {
+	for _, m := range f.counted() {
 		if level, _ := f.levelOf(m.ID); level < needs {
 			ids = append(ids, m.ID)
 		}

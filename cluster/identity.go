@@ -34,6 +34,9 @@ const (
 	// bootstrapKey contains the cluster that this node is creating. After a crash between the
 	// creation of the log and IdentityStore.Save, the node continues as a member of this cluster.
 	bootstrapKey = "mainstem-founding-cluster"
+	// readReplicaKey contains the cluster that this node has joined as a read replica. A recovery creates
+	// another cluster, in which this node can be the voter.
+	readReplicaKey = "mainstem-read-replica-of-cluster"
 	// agreedLevelKey contains the highest feature level that all members supported at one time.
 	agreedLevelKey = "mainstem-agreed-feature-level"
 )

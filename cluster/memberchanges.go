@@ -23,6 +23,16 @@ type joinRequest struct {
 	Level       byte   `json:"level"`                // highest feature level that the node supports
 	ClusterID   string `json:"cluster_id,omitempty"` // of which the node was a member before
 	Forwarded   bool   `json:"forwarded,omitempty"`  // by a member to the leader
+
+	// readReplica is sent as the method. An older version would ignore a field, and add a voter.
+	readReplica bool
+}
+
+func (q joinRequest) method() byte {
+	if q.readReplica {
+		return methodJoinAsReadReplica
+	}
+	return methodJoin
 }
 
 type joinResponse struct {
@@ -55,6 +65,11 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 			"and the log of this cluster may contain commands of level %d; "+
 			"start it with the version of the members", q.NodeID, level, agreed)
 	}
+	if q.readReplica {
+		if err := c.levels.checkReadReplicas(); err != nil {
+			return joinResponse{}, err
+		}
+	}
 	members, version := c.group.Members()
 	old, returns := findMember(members, q.NodeID)
 	if returns {
@@ -73,10 +88,11 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 		}
 		_, version = c.group.Members()
 	}
-	if err := c.group.PutMember(consensus.Member{ID: q.NodeID, Address: q.PeerAddr}, version); err != nil {
+	added := consensus.Member{ID: q.NodeID, Address: q.PeerAddr, ReadReplica: q.readReplica}
+	if err := c.group.PutMember(added, version); err != nil {
 		return joinResponse{}, peer.NoEffect(fmt.Errorf("add node %q: %w", q.NodeID, err))
 	}
-	c.log.Info("new member, a non-voter", "member", q.NodeID, "addr", q.PeerAddr)
+	c.log.Info("new member, a non-voter", "member", q.NodeID, "addr", q.PeerAddr, "read_replica", q.readReplica)
 	return joinResponse{ClusterID: clusterID}, nil
 }
 
@@ -155,7 +171,7 @@ func (c *memberChanges) updateMember(id string) {
 	case addr != "" && addr != m.Address:
 		c.log.Info("member has moved", "member", id, "from", m.Address, "to", addr)
 		m.Address = addr
-	case !m.Voter && id != c.cfg.NodeID && c.canVote(id):
+	case !m.Voter && !m.ReadReplica && id != c.cfg.NodeID && c.canVote(id):
 		c.log.Info("member has caught up; it becomes a voter", "member", id)
 		m.Voter = true
 	default:

@@ -13,7 +13,10 @@ const (
 	methodTransfer                                                     // adminRequest →
 	methodRemovalNotice                                                // removalNotice →
 	methodDescribe                                                     // topic → see Config.Describe
+	methodJoinAsReadReplica                                            // joinRequest → joinResponse
 )
 
 // admissionMethods are available to nodes that are not members.
-var admissionMethods = map[byte]bool{methodJoin: true, methodBootstrapVote: true, methodWithdrawBootstrapVote: true}
+var admissionMethods = map[byte]bool{
+	methodJoin: true, methodJoinAsReadReplica: true, methodBootstrapVote: true, methodWithdrawBootstrapVote: true,
+}

@@ -24,9 +24,16 @@ func nodeMetrics(n *Node) []prometheus.Collector {
 		members, _ := n.group.Members()
 		return float64(len(members))
 	}
+	replicas := func() float64 {
+		members := n.Status(context.Background()).Members
+		return float64(len(members) - len(withoutReadReplicas(members)))
+	}
 	return []prometheus.Collector{
 		newMemberMetrics(n),
 		metricset.Gauge("mainstem_raft_voters", "Number of voters.", voters),
+		metricset.Gauge("mainstem_raft_read_replicas", "Number of read replicas.", replicas),
+		metricset.Gauge("mainstem_read_replica", "1 if this node is a read replica, otherwise 0.",
+			func() float64 { return metricset.Bool(n.cfg.ReadReplica) }),
 		metricset.Gauge("mainstem_raft_peers", "Number of members of the cluster, including this node.", members),
 		metricset.Gauge("mainstem_raft_failure_tolerance",
 			"Number of voters that can fail before the cluster stops accepting writes.",

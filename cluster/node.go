@@ -101,7 +101,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
 	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports,
-		stable: stores.Stable}
+		stable: stores.Stable, started: time.Now()}
 	n.levels.loadAgreed()
 	n.catchUp = &catchUp{cfg: cfg, machine: n.machine, group: n.group, reports: n.reports}
 	n.changes = &memberChanges{
@@ -143,6 +143,9 @@ func (n *Node) seeds() (seeds []string) {
 
 func (n *Node) start(hasState bool) error {
 	a := n.admission
+	if err := a.checkRole(hasState); err != nil {
+		return err
+	}
 	if hasState {
 		if len(a.seeds) > 0 || n.cfg.BootstrapExpect > 1 {
 			n.log.Info("this node is already a member of a cluster; "+

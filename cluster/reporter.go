@@ -126,6 +126,7 @@ func (r *reporter) exchangeOrSearch(ctx context.Context, id string) error {
 	if err != nil {
 		r.log.Debug("no report", "from", id, "err", err)
 		r.access.observeFailure(id)
+		r.levels.update() // A read replica stops counting after a long absence.
 	} else if theirs.Access == nil {
 		r.access.queryIfDue(callCtx, id, r.describe)
 	}
@@ -216,6 +217,8 @@ func (r *reporter) ownReport() report {
 	notReady := ""
 	if err := r.ready(); err != nil {
 		notReady = err.Error()
+	} else if r.cfg.ReadReplica {
+		notReady = replicaNotReady
 	}
 	return report{
 		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),

@@ -74,8 +74,11 @@ func (n requests) Serve(ctx context.Context, r peer.Request) ([]byte, error) {
 	switch r.Method {
 	case methodReport:
 		return peer.ServeJSON(r.Body, func(q report) (report, error) { return n.reporter.serveReport(ctx, q) })
-	case methodJoin:
-		return peer.ServeJSON(r.Body, func(q joinRequest) (joinResponse, error) { return n.serveJoin(ctx, q) })
+	case methodJoin, methodJoinAsReadReplica:
+		return peer.ServeJSON(r.Body, func(q joinRequest) (joinResponse, error) {
+			q.readReplica = r.Method == methodJoinAsReadReplica
+			return n.serveJoin(ctx, q)
+		})
 	case methodBootstrapVote:
 		return peer.ServeJSON(r.Body, n.admission.serveBootstrapVote)
 	case methodWithdrawBootstrapVote:
@@ -120,6 +123,6 @@ func (n requests) serveJoin(ctx context.Context, q joinRequest) (joinResponse, e
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	return peer.CallJSON[joinResponse](q, func(body []byte) ([]byte, error) {
-		return n.call(ctx, leader.ID, methodJoin, body)
+		return n.call(ctx, leader.ID, q.method(), body)
 	})
 }

@@ -47,6 +47,9 @@ type Member struct {
 	Disk      Disk   `json:"disk"`
 	Damage    string `json:"damage,omitempty"` // of its database, which then serves no reads
 
+	// ReadReplica is true for a member that never becomes a voter.
+	ReadReplica bool `json:"read_replica,omitempty"`
+
 	// UnreachableSeconds is the age of the last report of an unreachable member. It is 0 if this node
 	// has received no report since its start.
 	UnreachableSeconds int64 `json:"unreachable_seconds,omitempty"`
@@ -97,7 +100,7 @@ func (n *Node) Status(context.Context) Status {
 }
 
 func (n *Node) statusOf(member consensus.Member) Member {
-	m := Member{NodeID: member.ID, PeerAddr: member.Address, Voter: member.Voter}
+	m := Member{NodeID: member.ID, PeerAddr: member.Address, Voter: member.Voter, ReadReplica: member.ReadReplica}
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
 		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()

@@ -80,6 +80,10 @@ func (s *summarizer) observe(accepts bool, tolerance int, now time.Time) time.Ti
 // because the nodes that it cannot reach may have a quorum.
 func describeWrites(st Status) (text string, accepted bool) {
 	voters, reachable := countVoters(st.Members)
+	node := "node"
+	if slices.ContainsFunc(st.Members, func(m Member) bool { return m.ReadReplica }) {
+		node = "voter"
+	}
 	switch {
 	case len(st.Members) == 0:
 		return fmt.Sprintf("Node %s accepts no writes, because it is not a member of a cluster yet", st.NodeID), false
@@ -93,12 +97,12 @@ func describeWrites(st Status) (text string, accepted bool) {
 	case len(st.OutOfSpace) > 0:
 		return fmt.Sprintf("The cluster accepts no new data, because the disk of %s is full",
 			strings.Join(st.OutOfSpace, ", ")), false
-	case len(st.Members) == 1:
-		return "The cluster accepts writes, and its only node must not fail", true
+	case len(withoutReadReplicas(st.Members)) == 1:
+		return "The cluster accepts writes, and its only " + node + " must not fail", true
 	case st.FailureTolerance == 0:
-		return "The cluster accepts writes, but no node may fail", true
+		return "The cluster accepts writes, but no " + node + " may fail", true
 	}
-	return fmt.Sprintf("The cluster accepts writes, and %d of %d nodes may fail", st.FailureTolerance, reachable), true
+	return fmt.Sprintf("The cluster accepts writes, and %d of %d %ss may fail", st.FailureTolerance, reachable, node), true
 }
 
 func problemsOf(st Status) []Problem {
@@ -108,13 +112,17 @@ func problemsOf(st Status) []Problem {
 	}
 	for _, m := range st.Members {
 		if message, fix := problemOf(m); message != "" {
-			problems = append(problems, Problem{m.NodeID + " " + message, fix})
+			name := m.NodeID
+			if m.ReadReplica {
+				name = "read replica " + name
+			}
+			problems = append(problems, Problem{name + " " + message, fix})
 		}
 	}
 	for _, c := range st.Conflicts {
 		problems = append(problems, Problem{c.String(), c.Fix()})
 	}
-	if len(st.Members) == 2 {
+	if len(withoutReadReplicas(st.Members)) == 2 {
 		problems = append(problems, Problem{"two nodes tolerate no failure", "add a third node"})
 	}
 	return problems
@@ -132,7 +140,7 @@ func problemOf(m Member) (message, fix string) {
 	case m.Disk.Level == diskspace.Full, m.Disk.Level == diskspace.Low:
 		return fmt.Sprintf("needs disk space (%v)", m.Disk),
 			"delete streams or other files, or enlarge the disk: docs/guides/full-disk.md"
-	case !m.Voter:
+	case !m.Voter && !m.ReadReplica:
 		return "is not a voter yet", "wait until it has caught up"
 	case m.behind:
 		return fmt.Sprintf("is %d log entries behind", m.Lag),

@@ -114,6 +114,8 @@ func (t *leadershipTransfer) serve(ctx context.Context, to string) error {
 		return nil // it is already the leader
 	case to != "" && !ok:
 		return notMemberError(to)
+	case target.ReadReplica:
+		return peer.Refuse("node %q is a read replica, which cannot be the leader", to)
 	case to != "" && !target.Voter:
 		return peer.Refuse("node %q is not a voter yet; it becomes one after it has caught up", to)
 	case t.group.Status().OnlyVoter:

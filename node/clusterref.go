@@ -114,7 +114,9 @@ func (r *clusterRef) Membership() tier.Membership {
 	st := n.Status(context.Background())
 	view := tier.Membership{ClusterID: st.ClusterID, NodeID: st.NodeID, Applied: map[string]uint64{}}
 	for _, m := range st.Members {
-		view.Applied[m.NodeID] = m.Applied
+		if !m.ReadReplica { // It must delay neither uploads nor the deletion of objects.
+			view.Applied[m.NodeID] = m.Applied
+		}
 	}
 	return view
 }

@@ -26,6 +26,8 @@ const (
 type clock struct {
 	now     func() time.Time
 	logTime func() stream.Time
+	// ignoresOwn is true on a read replica. Its clock counts only while it has no other.
+	ignoresOwn bool
 
 	mu      sync.Mutex // guards members
 	members map[string]clockReading
@@ -42,7 +44,7 @@ type clockReading struct {
 // hide a jump from comparisons.
 type clocks struct {
 	own    time.Time
-	sorted []time.Time // ascending, including own
+	sorted []time.Time // ascending; includes own unless the clock ignores it
 	median time.Time
 }
 
@@ -84,7 +86,10 @@ func (c *clock) read() clocks {
 	own := c.now().Round(0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := append(make([]time.Time, 0, 1+len(c.members)), own)
+	all := make([]time.Time, 0, 1+len(c.members))
+	if !c.ignoresOwn || len(c.members) == 0 {
+		all = append(all, own)
+	}
 	for _, r := range c.members {
 		all = append(all, r.clock.Add(time.Since(r.at)))
 	}

@@ -107,7 +107,8 @@ func isDamaged(h Health) bool {
 
 // Config configures a Group. A zero value selects the default in the comment.
 type Config struct {
-	NodeID string // required
+	NodeID      string // required
+	ReadReplica bool   // this node joins as a permanent non-voter
 
 	MaxBatchBytes    int                // 1 MiB
 	MaxBatchCommands int                // 1000

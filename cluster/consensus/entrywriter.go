@@ -196,7 +196,8 @@ func (w *entryWriter) rewindIfAhead(at stream.Time) error {
 	ahead := time.UnixMilli(int64(logTime)).Sub(time.UnixMilli(int64(at)))
 	behind := w.clock.read().countUpTo(time.UnixMilli(int64(logTime)).Add(-stream.RewindMin))
 	servers, _ := w.node.servers()
-	if behind <= len(servers)/2 || w.membership.Level() < stream.RequiredFeatureLevel(stream.RewindTime{}) {
+	counted := len(slices.DeleteFunc(slices.Clone(servers), isReadReplica))
+	if behind <= counted/2 || w.membership.Level() < stream.RequiredFeatureLevel(stream.RewindTime{}) {
 		if w.warnings.Allow("log") {
 			w.log.Warn("the time of the log is ahead of the clocks, so that streams expire early or late; "+
 				"see docs/runbooks/ClockSkew.md", "ahead", ahead)

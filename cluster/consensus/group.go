@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"math"
 	"net"
 	"time"
@@ -60,6 +61,7 @@ type Group struct {
 
 	node      *raftNode
 	clock     *clock
+	replicas  *clock // the clocks of read replicas, which do not count for the agreed time
 	reports   reports
 	leader    *knownLeader
 	entries   *entryWriter
@@ -83,6 +85,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 		cfg: cfg, log: cfg.Log, stores: stores, machine: machine, peers: peers, membership: membership, metrics: newMetrics(),
 		clock: newClock(cfg.Now, func() stream.Time { return machine.LogTime() }),
 	}
+	g.clock.ignoresOwn, g.replicas = cfg.ReadReplica, newClock(cfg.Now, nil)
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.leader = newKnownLeader(g.ctx, cfg.Now())
 	g.node = &raftNode{cfg: cfg, log: cfg.Log, streams: newStreams(cfg.NodeID, peers, address)}
@@ -186,14 +189,27 @@ func (g *Group) Applied(index, term uint64) {
 func (g *Group) Observe(id string, r Report) { g.reports.put(id, r) }
 
 // ObserveClock stores the current time of another member.
-func (g *Group) ObserveClock(id string, now time.Time) { g.clock.observe(id, now, false) }
+func (g *Group) ObserveClock(id string, now time.Time) { g.observeClock(id, now, false) }
 
 // ObserveDelayedClock is ObserveClock for a time that has travelled for an unknown duration. It counts
 // until the first call of ObserveClock.
-func (g *Group) ObserveDelayedClock(id string, sent time.Time) { g.clock.observe(id, sent, true) }
+func (g *Group) ObserveDelayedClock(id string, sent time.Time) { g.observeClock(id, sent, true) }
+
+func (g *Group) observeClock(id string, now time.Time, delayed bool) {
+	to, other := g.clock, g.replicas
+	servers, _ := g.node.servers()
+	if s, _ := findServer(servers, raft.ServerID(id)); isReadReplica(s) {
+		to, other = other, to
+	}
+	to.observe(id, now, delayed)
+	other.forget(id) // A node can return with another role.
+}
 
 // ForgetClock removes the clock of a node that is no longer a member.
-func (g *Group) ForgetClock(id string) { g.clock.forget(id) }
+func (g *Group) ForgetClock(id string) {
+	g.clock.forget(id)
+	g.replicas.forget(id)
+}
 
 // AgreedTime returns the time that this node would write into the log now if it were the leader. It
 // is the time of this node while no other clock is known.
@@ -204,7 +220,11 @@ func (g *Group) AgreedTime() time.Time { return g.clock.read().agreed() }
 func (g *Group) RepairedTime() time.Time { return g.clock.read().withoutLog().agreed() }
 
 // ClockOffsets returns by how much the clock of each other member is ahead of the clock of this node.
-func (g *Group) ClockOffsets() map[string]time.Duration { return g.clock.offsets() }
+func (g *Group) ClockOffsets() map[string]time.Duration {
+	offsets := g.clock.offsets()
+	maps.Copy(offsets, g.replicas.offsets())
+	return offsets
+}
 
 // LatestTime returns the latest time that any member would write into the log now if it were the
 // leader.

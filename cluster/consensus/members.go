@@ -18,6 +18,25 @@ type Member struct {
 	ID      string
 	Address string // may be outdated, and then equal to that of another member
 	Voter   bool
+	// ReadReplica marks a non-voter that never becomes a voter.
+	ReadReplica bool
+}
+
+// readReplicaMark follows the ID in the address of a read replica: ID/read-replica@HOST:PORT. The
+// configuration of Raft has no other field for the role. Each node thus has the role in its log and its
+// snapshots, also while the replica is down.
+const readReplicaMark = "/read-replica"
+
+func (m Member) raftAddress() raft.ServerAddress {
+	if m.ReadReplica {
+		return withID(m.ID+readReplicaMark, m.Address)
+	}
+	return raft.ServerAddress(m.Address)
+}
+
+func isReadReplica(s raft.Server) bool {
+	id, _ := splitID(s.Address)
+	return s.Suffrage != raft.Voter && id == string(s.ID)+readReplicaMark
 }
 
 // Members returns the latest configuration, which may be uncommitted, and its version. A change of
@@ -31,7 +50,9 @@ func (g *Group) Members() (members []Member, version uint64) {
 func MembersOf(servers []raft.Server) (members []Member) {
 	for _, s := range servers {
 		_, addr := splitID(s.Address)
-		members = append(members, Member{ID: string(s.ID), Address: addr, Voter: s.Suffrage == raft.Voter})
+		members = append(members, Member{
+			ID: string(s.ID), Address: addr, Voter: s.Suffrage == raft.Voter, ReadReplica: isReadReplica(s),
+		})
 	}
 	return members
 }
@@ -48,7 +69,7 @@ func (g *Group) PutMember(m Member, version uint64) error {
 		if m.Voter {
 			change = r.AddVoter
 		}
-		return change(raft.ServerID(m.ID), raft.ServerAddress(m.Address), version, changeTimeout)
+		return change(raft.ServerID(m.ID), m.raftAddress(), version, changeTimeout)
 	})
 }
 

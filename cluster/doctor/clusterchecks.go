@@ -23,11 +23,11 @@ const (
 // clusterChecks compare the members with each other.
 func clusterChecks() []check {
 	return []check{
-		{name: "availability", ok: "all members respond", run: checkAvailability,
+		{name: "availability", ok: "all members respond", run: ofVoters(checkAvailability),
 			risk: "the cluster stops accepting writes when a majority of its voters fails",
 			fix:  "check the address and the scheme (http or https) of --url, that the process runs, and its log"},
 		{name: "peer connections", needs: everyAdmitted, ok: "all members can connect to each other",
-			run:  checkPeerConnections,
+			run:  ofVoters(checkPeerConnections),
 			risk: "the cluster stops accepting writes if the leader cannot reach a majority of the voters",
 			fix: "if there is a problem with the join tokens, solve it first; " +
 				"then check the network, the firewall and the certificates between their peer ports"},
@@ -37,7 +37,7 @@ func clusterChecks() []check {
 			fix: "write the same content to the file of cluster.join_token_file on every node; " +
 				"a restart is not necessary: docs/security.md"},
 		{name: "leader", needs: everyAdmitted, ok: "all nodes are in the same cluster and have a leader",
-			run:  checkLeader,
+			run:  ofVoters(checkLeader),
 			risk: "without a leader, the cluster accepts no writes",
 			fix: "run this command again, because an election takes some seconds; " +
 				"then check the connections between the voters: docs/runbooks/NoLeader.md"},
@@ -60,7 +60,7 @@ func clusterChecks() []check {
 		{name: "versions", needs: everyReport, ok: "all nodes run the same version", run: checkVersions,
 			risk: "the cluster does not use new features until all members support them",
 			fix:  "upgrade the other nodes, one at a time: docs/upgrading.md"},
-		{name: "lag", needs: everyReport, ok: "all members are up to date", run: checkLag,
+		{name: "lag", needs: everyReport, ok: "all members are up to date", run: ofVoters(checkLag),
 			risk: "reads on this node wait or return old data, and the node cannot replace the leader quickly",
 			fix:  "check the disk and the load of the machine: docs/runbooks/ApplyLag.md"},
 		{name: "backup", needs: everyMetrics, run: checkBackup,
@@ -110,7 +110,11 @@ func checkPeerConnections(x Examination) (results []result) {
 	for _, m := range x.responding() {
 		for _, other := range m.Status.Members {
 			if !other.Reachable && clusterOf[other.NodeID] == m.Status.ClusterID {
-				results = append(results, critical(m.ID, "%s cannot reach %s", m.ID, other.NodeID))
+				r := critical(m.ID, "%s cannot reach %s", m.ID, other.NodeID)
+				if other.ReadReplica {
+					r = r.forReadReplica()
+				}
+				results = append(results, r)
 			}
 		}
 	}
@@ -217,7 +221,7 @@ func checkLogTime(x Examination) []result {
 func checkBootstrapExpect(x Examination) []result {
 	nodes := map[string][]string{}
 	for _, m := range x.responding() {
-		if n := m.Settings["cluster.bootstrap_expect"]; n != "" {
+		if n := m.Settings["cluster.bootstrap_expect"]; n != "" && m.Settings["cluster.read_replica"] != "true" {
 			nodes[n] = append(nodes[n], m.ID)
 		}
 	}

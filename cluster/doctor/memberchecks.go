@@ -22,14 +22,14 @@ func memberChecks() []check {
 	return []check{
 		{name: "settings", needs: everyStatus, ok: "the settings of all nodes can be read", run: checkSettings,
 			risk: "mistakes in the settings of this node are not found"},
-		{name: "disk space", needs: everyReport, ok: "all nodes have enough free disk space", run: checkDiskSpace,
+		{name: "disk space", needs: everyReport, ok: "all nodes have enough free disk space", run: ofVoters(checkDiskSpace),
 			risk: "when the disk of one voter is full, the cluster rejects all appends",
 			fix:  "free disk space on this machine, or enlarge the volume of the data directory: docs/runbooks/DiskWatermark.md"},
-		{name: "damage", needs: everyMetrics, ok: "no node has found damaged data", run: checkDamage,
+		{name: "damage", needs: everyMetrics, ok: "no node has found damaged data", run: ofVoters(checkDamage),
 			risk: "a damaged node serves no reads, and the cluster tolerates one failure less",
 			fix: "stop the node, run `mainstem recover resync --data-dir DIRECTORY --yes` with its data directory, " +
 				"and start it with --join: docs/runbooks/CorruptionDetected.md"},
-		{name: "fsync", needs: everyMetrics, ok: "the disks are fast enough", run: checkFsync,
+		{name: "fsync", needs: everyMetrics, ok: "the disks are fast enough", run: ofVoters(checkFsync),
 			risk: "each append waits for such a write on the leader and on a follower; " +
 				"if the writes are too slow, the cluster elects a new leader",
 			fix: "use a local SSD or a volume with more operations per second; `mainstem bench disk DIRECTORY` measures a disk"},

@@ -16,7 +16,7 @@ type Node struct {
 	DirectoryID string `json:"d,omitempty"` // of its data directory
 	PeerAddr    string `json:"p"`
 	HTTPAddr    string `json:"h,omitempty"`
-	Expect      int    `json:"e,omitempty"` // number of nodes that create a cluster
+	Expect      int    `json:"e,omitempty"` // number of nodes that create a cluster; 0 on a read replica
 	Version     string `json:"v,omitempty"`
 	Format      int    `json:"f"` // version of this metadata; set by Discovery, 0 in versions before 0.1.0
 

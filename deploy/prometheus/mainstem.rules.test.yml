@@ -186,6 +186,23 @@ tests:
         eval_time: 4m
         exp_samples:
           - {labels: 'ALERTS{alertname="MainstemDiskWatermark",alertstate="firing",instance="n1",job="m",severity="critical"}', value: 1}
+  - name: "A read replica neither raises nor hides an alert about the voters"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_read_replica{job="m",instance="r1"}', values: '1x10'}
+      - {series: 'mainstem_disk_watermark{job="m",instance="r1"}', values: '2x10'}
+      - {series: 'mainstem_raft_failure_tolerance{job="m",instance="r1"}', values: '1x10'}
+      - {series: 'mainstem_raft_failure_tolerance{job="m",instance="n1"}', values: '0x10'}
+      - {series: 'mainstem_raft_voters{job="m",instance="n1"}', values: '3x10'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemDiskWatermark",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemDiskWatermark",alertstate="firing",instance="r1",job="m",severity="warning"}', value: 1}
+      - expr: 'ALERTS{alertname="MainstemQuorumAtRisk",alertstate="firing"}'
+        eval_time: 8m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemQuorumAtRisk",alertstate="firing",job="m",severity="critical"}', value: 1}
   - name: "DiskWatermark: there is room"
     interval: 1m
     input_series:

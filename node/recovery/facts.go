@@ -41,6 +41,8 @@ type Member struct {
 	NodeID   string `json:"node_id"`
 	PeerAddr string `json:"peer_addr"`
 	Voter    bool   `json:"voter"`
+
+	ReadReplica bool `json:"read_replica,omitempty"`
 }
 
 // position is the term and the index of a log entry.

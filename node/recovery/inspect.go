@@ -161,7 +161,7 @@ func (i *inspection) readSnapshots() error {
 
 func membersOf(c raft.Configuration) (members []Member) {
 	for _, m := range consensus.MembersOf(c.Servers) {
-		members = append(members, Member{NodeID: m.ID, PeerAddr: m.Address, Voter: m.Voter})
+		members = append(members, Member{NodeID: m.ID, PeerAddr: m.Address, Voter: m.Voter, ReadReplica: m.ReadReplica})
 	}
 	return members
 }

@@ -54,6 +54,9 @@ func MakePlan(nodes []Facts, suffix string) Plan {
 	p.Base, p.ClusterID = base.NodeID, base.ClusterID
 	p.NewCluster = cluster.Recovered(base.ClusterID, suffix)
 	p.assessLoss(*base)
+	if base.isReadReplica() {
+		p.addFinding("%s is a read replica and becomes a voter; start it without --read-replica", base.NodeID)
+	}
 	return p
 }
 
@@ -114,16 +117,20 @@ func (p *Plan) describe(f Facts) {
 	}
 }
 
-// selectBase returns the usable node with the latest log, which would also win an election. It
-// returns nil if no node is usable.
+// selectBase returns the usable node with the latest log, which would also win an election. A read
+// replica is selected only if its log is later than all others. It returns nil if no node is usable.
 func (p *Plan) selectBase() (base *Facts) {
 	for i := range p.Nodes {
 		f := &p.Nodes[i]
-		if f.isUsable() && (base == nil || base.end().before(f.end())) {
+		if f.isUsable() && (base == nil || base.end().before(f.end()) || base.end() == f.end() && base.isReadReplica()) {
 			base = f
 		}
 	}
 	return base
+}
+
+func (f Facts) isReadReplica() bool {
+	return slices.ContainsFunc(f.Members, func(m Member) bool { return m.NodeID == f.NodeID && m.ReadReplica })
 }
 
 // assessLoss determines whether acknowledged entries can be missing in the data of the base.

@@ -112,3 +112,16 @@ func TestPlanDoesNotDependOnTheOrderOfTheNodes(t *testing.T) {
 		t.Fatalf("got %+v and %+v", p, q)
 	}
 }
+
+func TestAReadReplicaIsTheBaseOnlyWithTheLatestLog(t *testing.T) {
+	for last, want := range map[uint64]string{90: "n1", 91: "a"} {
+		replica, voter := node("a", 3, 4, last, 80), node("n1", 3, 4, 90, 80)
+		replica.Members = append(replica.Members, recovery.Member{NodeID: "a", ReadReplica: true})
+		voter.Members = replica.Members
+		p := recovery.MakePlan([]recovery.Facts{replica, voter}, "x")
+		advises := strings.Contains(strings.Join(p.Findings, "\n"), "without --read-replica")
+		if p.Base != want || advises != (want == "a") || len(p.Voters) != 3 || p.Certain || p.Unnecessary != "" {
+			t.Errorf("got %+v, want the base %s and no quorum", p, want)
+		}
+	}
+}

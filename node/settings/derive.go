@@ -69,7 +69,7 @@ func (l *Loaded) derive(command string) {
 	}
 	if command == Dev || c.Storage.InMemory() { // The node has no other nodes.
 		c.Peers = Peers{Addr: "127.0.0.1:0", TLS: peertls.Config{Mode: peertls.Off}}
-		c.Cluster.Join, c.Cluster.BootstrapExpect = nil, 1
+		c.Cluster.Join, c.Cluster.BootstrapExpect, c.Cluster.ReadReplica = nil, 1, false
 	}
 	c.Peers.TLS.NodeID, c.Peers.TLS.Host = c.Cluster.NodeID, c.Peers.Host()
 	c.Tracing.NodeID = c.Cluster.NodeID

@@ -128,6 +128,10 @@ func clusterSettings(c *Config) []setting {
 			value: count(&c.Cluster.BootstrapExpect, 1, 99),
 			usage: "Number of new nodes that create a cluster together. With 1 and other nodes in cluster.join, the " +
 				"node joins their cluster and never creates one."},
+		{key: "cluster.read_replica", flag: "read-replica", def: "false", command: Serve,
+			value: boolean(&c.Cluster.ReadReplica),
+			usage: "Join as a read replica: a member that serves all requests, but never votes and does not count " +
+				"for the quorum. A new read replica needs cluster.join. A member cannot change its role."},
 		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve,
 			value: text(&c.Peers.JoinTokenFile),
 			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +

@@ -87,6 +87,8 @@ func (c *Config) validateStorage(command string) (problems []error) {
 		"remove this setting or cluster.join (--join)")
 	check(c.Cluster.BootstrapExpect <= 1, "storage.mode (--storage-mode): memory supports only a single node; "+
 		"remove this setting or cluster.bootstrap_expect (--bootstrap-expect)")
+	check(!c.Cluster.ReadReplica, "storage.mode (--storage-mode): memory supports only a single node; "+
+		"remove this setting or cluster.read_replica (--read-replica)")
 	return problems
 }
 

@@ -65,7 +65,7 @@ type Cluster interface {
 // Membership describes the cluster as this node sees it.
 type Membership struct {
 	ClusterID, NodeID string
-	Applied           map[string]uint64 // index of each member, by node ID; 0 if it is unknown
+	Applied           map[string]uint64 // index of each member except read replicas, by node ID; 0 if it is unknown
 }
 
 const (

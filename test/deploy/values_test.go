@@ -38,6 +38,7 @@ var invalidValues = map[string]struct{ values, message string }{
 	"unknown setting":                    {"config: {limits: {max_body_byte: 1MiB}}", "max_body_byte"},
 	"setting of the chart":               {"config: {cluster: {node_id: a}}", "node_id"},
 	"text instead of a number":           {"replicaCount: three", "replicaCount"},
+	"host without read replicas":         {"ingress: {hosts: [{host: a, readReplicas: true}]}", "readReplicas.count is 0"},
 	"no nodes":                           {"replicaCount: 0", "replicaCount"},
 	"unknown TLS mode":                   {"tls: {client: {mode: ssl, secretName: c}}", "mode"},
 	"TLS without a certificate":          {"tls: {client: {mode: tls}}", "tls.client.secretName is empty"},

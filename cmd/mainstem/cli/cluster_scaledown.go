@@ -31,6 +31,8 @@ type scaleDown struct {
 	prefix string
 	size   int
 	pause  time.Duration
+
+	readReplicas bool // select only read replicas
 }
 
 func (n *nodeClient) scaleDownCommand() *cobra.Command {
@@ -46,8 +48,9 @@ func (n *nodeClient) scaleDownCommand() *cobra.Command {
 		Example: "  mainstem cluster scale-down --prefix mainstem- --to 3   # removes mainstem-4 and mainstem-3",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if s.prefix == "" || s.size < 1 {
-				return errors.New("scale-down needs --prefix, and a --to of 1 or more")
+			none := s.size == 0 && s.readReplicas && cmd.Flags().Changed("to")
+			if s.prefix == "" || s.size < 1 && !none {
+				return errors.New("scale-down needs --prefix, and a --to of 1 or more; --read-replicas also permits 0")
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
@@ -56,6 +59,7 @@ func (n *nodeClient) scaleDownCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&s.prefix, "prefix", "", "`PREFIX` of the node IDs, before the number, such as mainstem-")
 	cmd.Flags().IntVar(&s.size, "to", 0, "`NUMBER` of members that remain")
+	cmd.Flags().BoolVar(&s.readReplicas, "read-replicas", false, "remove only read replicas; --to can then be 0")
 	cmd.Flags().DurationVar(&timeout, "timeout", scaleDownTimeout, "time limit")
 	return cmd
 }
@@ -123,7 +127,7 @@ func (s scaleDown) selectFrom(members []cluster.Member) (ids []string) {
 	for _, m := range members {
 		digits, hasPrefix := strings.CutPrefix(m.NodeID, s.prefix)
 		number, err := strconv.Atoi(digits)
-		if !hasPrefix || err != nil || digits != strconv.Itoa(number) || number < s.size {
+		if !hasPrefix || err != nil || digits != strconv.Itoa(number) || number < s.size || s.readReplicas && !m.ReadReplica {
 			continue
 		}
 		numbers[m.NodeID] = number

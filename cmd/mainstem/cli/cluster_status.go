@@ -91,6 +91,8 @@ func role(m cluster.Member) string {
 		return "leader"
 	case m.Voter:
 		return "voter"
+	case m.ReadReplica:
+		return "read-replica"
 	}
 	return "non-voter"
 }

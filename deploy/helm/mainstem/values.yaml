@@ -6,6 +6,17 @@
 # @schema {"minimum": 1, "maximum": 9}
 replicaCount: 3
 
+readReplicas:
+  # -- Number of read replicas: nodes that serve clients through the Service RELEASE-read, and never vote. They have the settings of the other nodes. Their volumes are deleted after a scale-down.
+  # @schema {"minimum": 0, "maximum": 32}
+  count: 0
+  # -- Resources of a read replica. The default is the value of resources.
+  # @schema {"additionalProperties": true}
+  resources: {}
+  # -- Annotations of the Service of the read replicas.
+  # @schema {"additionalProperties": {"type": "string"}}
+  serviceAnnotations: {}
+
 # -- Replaces the name of the chart in the names of all objects.
 nameOverride: ""
 # -- Replaces the complete name. The names of the nodes start with it, so it cannot change after the installation.
@@ -79,7 +90,7 @@ tls:
     # -- TLS between nodes (cluster.tls.mode). To change a running cluster from off to required, first upgrade to permissive.
     # @schema {"enum": ["off", "permissive", "required"]}
     mode: "off"
-    # -- Secret of type kubernetes.io/tls with tls.crt and tls.key. The certificate needs the name `*.RELEASE-peers.NAMESPACE.svc.DOMAIN` and both server and client authentication. Nodes read a changed certificate without a restart.
+    # -- Secret of type kubernetes.io/tls with tls.crt and tls.key. The certificate needs the name `*.RELEASE-peers.NAMESPACE.svc.DOMAIN`, with read replicas also `*.RELEASE-read-peers.NAMESPACE.svc.DOMAIN`, and both server and client authentication. Nodes read a changed certificate without a restart.
     secretName: ""
     # -- Key of the CA certificates in that Secret. These CAs must sign certificates for nodes only.
     # @schema {"minLength": 1}
@@ -166,8 +177,8 @@ ingress:
     nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
     nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
     nginx.ingress.kubernetes.io/proxy-next-upstream: error
-  # -- Host names, each with its paths. A name can begin with `*.`, and `*` stands for all names. The default path is `/`.
-  # @schema {"items": {"type": "object", "properties": {"host": {"type": "string", "minLength": 1}, "paths": {"type": "array", "items": {"type": "string", "pattern": "^/"}}}, "required": ["host"], "additionalProperties": false}}
+  # -- Host names, each with its paths. A name can begin with `*.`, and `*` stands for all names. The default path is `/`. With `readReplicas: true`, the read replicas serve the host.
+  # @schema {"items": {"type": "object", "properties": {"host": {"type": "string", "minLength": 1}, "readReplicas": {"type": "boolean"}, "paths": {"type": "array", "items": {"type": "string", "pattern": "^/"}}}, "required": ["host"], "additionalProperties": false}}
   hosts: []
   # -- The field `spec.tls` of the Ingress.
   # @schema {"items": {"type": "object", "properties": {"hosts": {"type": "array", "items": {"type": "string"}}, "secretName": {"type": "string"}}, "additionalProperties": false}}
@@ -300,7 +311,7 @@ networkPolicy:
     - {}
 
 decommission:
-  # -- Remove members from the cluster before an upgrade lowers replicaCount.
+  # -- Remove members from the cluster before an upgrade lowers replicaCount or readReplicas.count.
   enabled: true
   # -- Maximum duration of the removal. After it the upgrade fails and changes nothing else.
   # @schema {"minimum": 10}

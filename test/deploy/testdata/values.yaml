@@ -275,3 +275,11 @@ jobs:
   extraVolumeMounts:
   - {name: ca, mountPath: /etc/mainstem/ca}
   - {name: data, mountPath: /scratch, subPath: scratch}
+read replicas:
+  readReplicas:
+    count: 2
+  ingress:
+    enabled: true
+    hosts:
+    - {host: streams.example.com}
+    - {host: read.example.com, readReplicas: true}

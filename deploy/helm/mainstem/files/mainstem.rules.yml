@@ -71,7 +71,8 @@ groups:
           runbook_url: "{{ $externalURL }}/user/runbooks/NoLeader.md"
       - alert: MainstemQuorumAtRisk
         expr: >-
-          max by (namespace, job) (mainstem_raft_failure_tolerance) == 0 and max by (namespace, job) (mainstem_raft_voters) > 1
+          max by (namespace, job) (mainstem_raft_failure_tolerance unless on (namespace, job, instance) mainstem_read_replica == 1) == 0
+          and max by (namespace, job) (mainstem_raft_voters) > 1
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -120,20 +121,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} will be full within a day"
-          description: "The forecast uses the last six hours. When the disk is full, the cluster rejects creates and appends."
+          description: "The forecast uses the last six hours. When the disk of a voter is full, the cluster rejects creates and appends."
           runbook_url: "{{ $externalURL }}/user/runbooks/DiskWillFill.md"
       - alert: MainstemDiskWatermark
         expr: >-
           max by (namespace, job, instance) (mainstem_disk_watermark) == 1
+          or max by (namespace, job, instance) (mainstem_disk_watermark == 2 and on (namespace, job, instance) mainstem_read_replica == 1)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is almost full"
-          description: "The free space is below the soft limit. Below the hard limit, the cluster rejects creates and appends."
+          description: "The free space is below the soft limit. If a voter is below the hard limit, the cluster rejects creates and appends."
           runbook_url: "{{ $externalURL }}/user/runbooks/DiskWatermark.md"
       - alert: MainstemDiskWatermark
         expr: >-
-          max by (namespace, job, instance) (mainstem_disk_watermark) == 2
+          max by (namespace, job, instance) (mainstem_disk_watermark) == 2 unless on (namespace, job, instance) mainstem_read_replica == 1
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -14,7 +14,7 @@
 {{- end }}
 
 {{- define "mainstem.peers" -}}
-{{ include "mainstem.fullname" . }}-peers
+{{ include "mainstem.fullname" . }}{{ if hasKey . "ReadReplica" }}-read{{ end }}-peers
 {{- end }}
 
 {{- define "mainstem.serviceAccountName" -}}
@@ -29,7 +29,19 @@
 {{- define "mainstem.selectorLabels" -}}
 app.kubernetes.io/name: {{ include "mainstem.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
-app.kubernetes.io/component: node
+app.kubernetes.io/component: {{ ternary "read-replica" "node" (hasKey . "ReadReplica") }}
+{{- end }}
+
+{{/* The label selector of all members: the voters and the read replicas. */}}
+{{- define "mainstem.memberSelector" -}}
+matchLabels:
+{{- if (.Values.readReplicas).count }}
+  {{- omit (include "mainstem.selectorLabels" . | fromYaml) "app.kubernetes.io/component" | toYaml | nindent 2 }}
+matchExpressions:
+  - {key: app.kubernetes.io/component, operator: In, values: [node, read-replica]}
+{{- else }}
+  {{- include "mainstem.selectorLabels" . | nindent 2 }}
+{{- end }}
 {{- end }}
 
 {{/* The labels of the other pods: hooks and tests. */}}
@@ -67,7 +79,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* The gossip addresses of the first nodes. Later nodes are not listed, so that scaling up does not restart the existing nodes. */}}
 {{- define "mainstem.join" -}}
-{{- $root := . -}}
+{{- $root := omit . "ReadReplica" -}}
 {{- $names := list -}}
 {{- range $i := until (int (include "mainstem.bootstrapExpect" .)) -}}
 {{- $names = append $names (printf "%s-%d.%s.%s.svc.%s:4439" (include "mainstem.fullname" $root) $i (include "mainstem.peers" $root) $root.Release.Namespace $root.Values.clusterDomain) -}}
@@ -181,6 +193,11 @@ volumes:
 {{- end }}
 {{- if and (.Values.trustedCA).configMap (.Values.trustedCA).secret }}
 {{- fail "trustedCA.configMap and trustedCA.secret are both set: put all certificates into one of them" }}
+{{- end }}
+{{- range .Values.ingress.hosts }}
+{{- if and .readReplicas (not ($.Values.readReplicas).count) }}
+{{- fail (printf "the host %s of the Ingress uses read replicas, but readReplicas.count is 0: set it, or remove readReplicas from the host" .host) }}
+{{- end }}
 {{- end }}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) }}
 {{- fail "ingress.enabled is true, but ingress.hosts is empty: add a host" }}

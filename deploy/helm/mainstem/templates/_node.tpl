@@ -12,6 +12,10 @@
   value: {{ include "mainstem.join" . }}
 - name: DS_CLUSTER__BOOTSTRAP_EXPECT
   value: {{ include "mainstem.bootstrapExpect" . | quote }}
+{{- if hasKey . "ReadReplica" }}
+- name: DS_CLUSTER__READ_REPLICA
+  value: "true"
+{{- end }}
 - name: DS_CLUSTER__PEER_ADDRESS
   value: 0.0.0.0:4438
 - name: DS_CLUSTER__GOSSIP_ADDRESS
@@ -86,6 +90,9 @@
 {{- $hosts := list (printf "%s.%s" $name $namespace) (printf "%s-admin.%s" $name $namespace) }}
 {{- $hosts = concat $hosts (list (printf "*.%s" $peers) (printf "*.%s.%s" $peers $namespace)) }}
 {{- $hosts = append $hosts (printf "*.svc.%s" .Values.clusterDomain) }}
+{{- if hasKey . "ReadReplica" }}
+{{- $hosts = append $hosts (printf "%s-read.%s" $name $namespace) }}
+{{- end }}
 {{- range .Values.ingress.hosts }}
 {{- $hosts = append $hosts .host }}
 {{- end }}

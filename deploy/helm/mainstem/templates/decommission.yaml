@@ -1,12 +1,15 @@
 {{- /*
-This Job runs before an upgrade that lowers replicaCount. It removes the members from the cluster whose
+This Job runs before an upgrade that lowers replicaCount or readReplicas.count. It removes the members whose
 pods the upgrade deletes: a member that is only stopped still counts for the quorum. Other upgrades do not
 create the Job, because they must also work while the cluster is unavailable. A client-side dry run cannot
 look up the StatefulSet and always shows the Job.
 */}}
 {{- $found := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "mainstem.fullname" .) }}
 {{- $lowers := or (not $found) (gt (int (dig "spec" "replicas" 0 (default dict $found))) (int .Values.replicaCount)) }}
-{{- if and .Values.decommission.enabled .Release.IsUpgrade $lowers }}
+{{- $readCount := int (.Values.readReplicas).count }}
+{{- $reads := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-read" (include "mainstem.fullname" .)) }}
+{{- $lowersReads := or (and (not $found) $readCount) (gt (int (dig "spec" "replicas" 0 (default dict $reads))) $readCount) }}
+{{- if and .Values.decommission.enabled .Release.IsUpgrade (or $lowers $lowersReads) }}
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -31,4 +34,9 @@ spec:
           args: [cluster, scale-down, --prefix, "{{ include "mainstem.fullname" . }}-", --to, "{{ .Values.replicaCount }}"]
           {{- $env := include "mainstem.adminEnv" . | fromYamlArray }}
           {{- include "mainstem.toolContainer" (dict "root" . "env" $env) | nindent 10 }}
+        {{- if $lowersReads }}
+        - name: read-replicas
+          args: [cluster, scale-down, --read-replicas, --prefix, "{{ include "mainstem.fullname" . }}-read-", --to, "{{ $readCount }}"]
+          {{- include "mainstem.toolContainer" (dict "root" . "env" $env) | nindent 10 }}
+        {{- end }}
 {{- end }}

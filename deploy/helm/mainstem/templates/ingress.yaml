@@ -27,12 +27,13 @@ spec:
       {{- end }}
       http:
         paths:
+          {{- $suffix := ternary "-read" "" (default false .readReplicas) }}
           {{- range default (list "/") .paths }}
           - path: {{ . | quote }}
             pathType: Prefix
             backend:
               service:
-                name: {{ include "mainstem.fullname" $ }}
+                name: {{ include "mainstem.fullname" $ }}{{ $suffix }}
                 port: {name: client}
           {{- end }}
     {{- end }}

@@ -8,8 +8,7 @@ metadata:
     {{- include "mainstem.labels" . | nindent 4 }}
 spec:
   podSelector:
-    matchLabels:
-      {{- include "mainstem.selectorLabels" . | nindent 6 }}
+    {{- include "mainstem.memberSelector" . | nindent 4 }}
   policyTypes: [Ingress, Egress]
   ingress:
     - ports: [{port: client, protocol: TCP}]
@@ -26,8 +25,7 @@ spec:
         - {port: gossip-udp, protocol: UDP}
       from:
         - podSelector:
-            matchLabels:
-              {{- include "mainstem.selectorLabels" . | nindent 14 }}
+            {{- include "mainstem.memberSelector" . | nindent 12 }}
     - ports: [{port: admin, protocol: TCP}]
       from:
         {{- if .Values.networkPolicy.monitoring }}
@@ -63,8 +61,7 @@ spec:
 {{- define "mainstem.egress" -}}
 - to:
     - podSelector:
-        matchLabels:
-          {{- include "mainstem.selectorLabels" . | nindent 10 }}
+        {{- include "mainstem.memberSelector" . | nindent 8 }}
 - ports:
     - {port: 53, protocol: UDP}
     - {port: 53, protocol: TCP}

@@ -10,6 +10,8 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
+  # The voters and the read replicas are one job, because the alerts identify a cluster by its job.
+  jobLabel: mainstem/job
   selector:
     matchLabels:
       {{- include "mainstem.selectorLabels" . | nindent 6 }}

@@ -31,6 +31,33 @@ spec:
   ports:
     - {name: admin, port: 4440, targetPort: admin}
 ---
+{{ include "mainstem.peersService" . }}
+{{- if (.Values.readReplicas).count }}
+{{- $reads := dict "Values" .Values "Release" .Release "Chart" .Chart "ReadReplica" true }}
+---
+# For readers. The read replicas also accept writes, and forward them to the leader.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "mainstem.fullname" . }}-read
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "mainstem.labels" $reads | nindent 4 }}
+  {{- with .Values.readReplicas.serviceAnnotations }}
+  annotations:
+    {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector:
+    {{- include "mainstem.selectorLabels" $reads | nindent 4 }}
+  ports:
+    - {name: client, port: {{ .Values.service.port }}, targetPort: client}
+---
+{{ include "mainstem.peersService" $reads }}
+{{- end }}
+
+{{- define "mainstem.peersService" -}}
 # For the nodes. Gives each pod a DNS name, also before the pod is ready.
 apiVersion: v1
 kind: Service
@@ -38,8 +65,9 @@ metadata:
   name: {{ include "mainstem.peers" . }}
   namespace: {{ .Release.Namespace }}
   labels:
-    {{- include "mainstem.labels" . | nindent 4 }}
+    {{- include "mainstem.labels" (omit . "ReadReplica") | nindent 4 }}
     mainstem/scrape: "true"
+    mainstem/job: {{ include "mainstem.peers" (omit . "ReadReplica") }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -51,3 +79,4 @@ spec:
     - {name: gossip, port: 4439, targetPort: gossip}
     - {name: gossip-udp, port: 4439, targetPort: gossip-udp, protocol: UDP}
     - {name: admin, port: 4440, targetPort: admin}
+{{- end }}

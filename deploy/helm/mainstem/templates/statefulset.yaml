@@ -1,9 +1,17 @@
 {{- include "mainstem.check" . }}
-{{- $name := include "mainstem.fullname" . }}
+{{ include "mainstem.statefulSet" . }}
+{{- if (.Values.readReplicas).count }}
+---
+{{ include "mainstem.statefulSet" (dict "Values" .Values "Release" .Release "Chart" .Chart "ReadReplica" true) }}
+{{- end }}
+
+{{- /* The voters, or the read replicas if the context has the key ReadReplica. */}}
+{{- define "mainstem.statefulSet" -}}
+{{- $reads := hasKey . "ReadReplica" -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $name }}
+  name: {{ include "mainstem.fullname" . }}{{ if $reads }}-read{{ end }}
   namespace: {{ .Release.Namespace }}
   labels:
     {{- include "mainstem.labels" . | nindent 4 }}
@@ -12,7 +20,7 @@ spec:
   # keep a quorum during an upgrade. The program does: after SIGTERM, it continues to serve until the other
   # nodes have a quorum.
   podManagementPolicy: Parallel
-  replicas: {{ .Values.replicaCount }}
+  replicas: {{ if $reads }}{{ .Values.readReplicas.count }}{{ else }}{{ .Values.replicaCount }}{{ end }}
   serviceName: {{ include "mainstem.peers" . }}
   selector:
     matchLabels:
@@ -20,8 +28,8 @@ spec:
   updateStrategy:
     type: RollingUpdate
   persistentVolumeClaimRetentionPolicy:
-    whenDeleted: {{ .Values.persistence.whenDeleted }}
-    whenScaled: {{ .Values.persistence.whenScaled }}
+    whenDeleted: {{ ternary "Delete" .Values.persistence.whenDeleted $reads }}
+    whenScaled: {{ ternary "Delete" .Values.persistence.whenScaled $reads }}
   template:
     metadata:
       labels:
@@ -126,7 +134,7 @@ spec:
             failureThreshold: {{ .Values.probes.readiness.failureThreshold }}
             timeoutSeconds: 5
           resources:
-            {{- toYaml .Values.resources | nindent 12 }}
+            {{- toYaml (or (and $reads .Values.readReplicas.resources) .Values.resources) | nindent 12 }}
           securityContext:
             {{- include "mainstem.containerSecurity" . | nindent 12 }}
           volumeMounts:
@@ -148,3 +156,4 @@ spec:
         resources:
           requests:
             storage: {{ .Values.persistence.size }}
+{{- end }}

@@ -15,7 +15,8 @@ function headline({ summary, members, failure_tolerance: tolerance }) {
   const hasQuorum = voters.filter((m) => m.reachable).length > voters.length / 2
   if (!summary.accepts_writes) return hasQuorum ? "Writes are refused." : "No quorum: writes are refused."
   if (members.length === 1) return "The node accepts writes. It has no replicas."
-  return `${healthy.length} of ${members.length} nodes are healthy; ${tolerance || "none"} may fail.`
+  const ofVoters = members.some((m) => m.read_replica) ? " of the voters" : ""
+  return `${healthy.length} of ${members.length} nodes are healthy; ${tolerance || "none"}${ofVoters} may fail.`
 }
 
 export default async function cluster({ poll }) {
@@ -39,7 +40,7 @@ const clockOffset = (s) => Math.abs(s) < 0.001 ? "Within 1 ms" : `${duration(Mat
 const members = (status, { clock_offsets_seconds: clocks }) => table("Nodes", status.members, {
   Node: (m) => [h("div", h("strong", m.node_id)), h("small", m.http_addr)],
   Role: (m) => !m.reachable ? badge("Unreachable", "critical") : m.damage ? badge("Damaged", "critical")
-    : m.leader ? badge("Leader", "accent") : badge(m.voter ? "Follower" : "Non-voter"),
+    : m.leader ? badge("Leader", "accent") : badge(m.voter ? "Follower" : m.read_replica ? "Read replica" : "Non-voter"),
   Lag: (m) => count(m.lag, "entry", "entries"),
   Disk: ({ disk }) => disk.total_bytes
     ? [`${bytes(disk.free_bytes)} free `, disk.level !== "ok" && badge(disk.level, "warning")] : undefined,
@@ -48,7 +49,7 @@ const members = (status, { clock_offsets_seconds: clocks }) => table("Nodes", st
     : Object.hasOwn(clocks, id) ? clockOffset(clocks[id]) : undefined,
   Actions: isAdmin() && activeOrigin === location.origin && status.members.length > 1 && ((m) => h("div.row",
     !m.leader && m.voter && m.reachable && button("Make leader", () => transfer(m.node_id), "plain", m.node_id),
-    button("Remove", () => remove(m.node_id, status.members.length - 1), "plain", m.node_id))),
+    button("Remove", () => remove(m.node_id, status.members.filter((o) => o !== m && !o.read_replica).length), "plain", m.node_id))),
 })
 
 const change = (method, path, body) =>
