@@ -177,16 +177,21 @@ func (f *fanOut) watch(g *fanOutGroup) {
 	}
 }
 
-// wakeGroup wakes all connections of a group. It serves a single one itself, which is faster than
-// to start a worker.
+// wakeGroup wakes all connections of a group. It serves the first one itself, which is faster than to
+// start a worker. The workers then find the event of this connection and need not encode it at the same
+// time. It serves no more, because it would notice the next change later.
 func (f *fanOut) wakeGroup(g *fanOutGroup) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(g.conns) == 1 && g.conns[0].state == connIdle && f.queueHead == nil {
-		g.conns[0].state = connRunning
-		f.serve(context.Background(), g.conns[0])
-	} else {
-		for _, c := range g.conns {
+	var served *fanOutConn
+	// A connection that waits for its client is behind, and its next read can need the disk.
+	if len(g.conns) > 0 && g.conns[0].state == connIdle && !g.conns[0].waiting && f.queueHead == nil {
+		served = g.conns[0]
+		served.state = connRunning
+		f.serve(context.Background(), served)
+	}
+	for _, c := range g.conns {
+		if c != served {
 			f.wakeConn(c)
 		}
 	}

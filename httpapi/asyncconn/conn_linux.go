@@ -54,7 +54,7 @@ func (c *Conn) Write(b []byte) (n int, err error) {
 // more, so that it cannot miss an event of the poller.
 func (c *Conn) send(fd uintptr) bool {
 	for len(c.out) > 0 {
-		n, err := unix.Write(int(fd), c.out)
+		n, err := write(fd, c.out)
 		switch {
 		case err == unix.EINTR:
 		case err == unix.EAGAIN:
