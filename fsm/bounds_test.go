@@ -80,6 +80,10 @@ func streamBounds() map[string]bound {
 			w.now++
 			return stream.Touch{Name: name}
 		}},
+		"stream.SetPolicy": {reads: stateKeys, writes: stateKeys, random: func(w *largeState) any {
+			return stream.SetPolicy{Name: w.leased(), Parts: stream.PartLifetime | stream.PartRetentionAge,
+				Policy: stream.Policy{Lifetime: stream.TTLOf(time.Hour), Retention: stream.Retention{Age: 1}}}
+		}},
 		"stream.RenewLease": {reads: stateKeys, writes: stateKeys, copied: stream.WillBytesMax, random: func(w *largeState) any {
 			return stream.RenewLease{Name: w.leased()}
 		}},

@@ -49,7 +49,7 @@ func NeedsCountLimits(envelope []byte) bool {
 		d := decoder{b: command}
 		kind := commandKind(d.byte())
 		d.bytes() // the name
-		if err != nil || kind == kindCreate || kind == kindAppend && d.byte()&flagProducer != 0 {
+		if err != nil || kind == kindCreate || kind == kindAppend && d.byte()&(flagProducer|flagCreate) != 0 {
 			return true
 		}
 		commands = rest

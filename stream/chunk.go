@@ -20,6 +20,8 @@ type Info struct {
 	Compacted      bool   // created with Stream-Compact
 	RecordsStart   uint64 // data before this position was trimmed or compacted
 	LeaseSeconds   uint64 // duration of the writer lease; 0 for none
+	TTLAfterClose  uint64 // see Policy
+	PolicyChanged  bool   // The policy can differ from the request that created the stream.
 }
 
 // Chunk is the result of a read: the data of one or more complete appends.

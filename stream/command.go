@@ -35,6 +35,9 @@ type Create struct {
 	Compact     bool          // Stream-Compact
 	Lease       *LeaseRequest // applies only if the command creates the stream; nil for none
 	Checkpoint  string        // name for the start of Body; "" for none
+
+	TTLAfterClose uint64 // see Policy
+	Defaults      Policy // of the rule for the name; a new stream gets the values that it lacks
 }
 
 // Fork names the source of a fork and the fork point (§4.2).
@@ -65,6 +68,7 @@ type Append struct {
 	IfMatch     *Offset       // required tail; nil for any, the zero offset for an empty stream
 	Lease       *LeaseRequest // nil for none; without Body and Close, the command is a heartbeat
 	Checkpoint  string        // name for the start of Body; "" for none
+	Create      *Policy       // If it is set, a first append creates a missing stream with these Defaults.
 }
 
 // Delete deletes a stream (§5.4).
@@ -192,6 +196,7 @@ const (
 	kindContinueErase
 	kindBranch
 	kindContinueNumbering
+	kindSetPolicy
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -200,7 +205,7 @@ const (
 func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
-		kindTier, kindRewindTime, kindContinueErase:
+		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase:
 		return false
 	}
 	return true

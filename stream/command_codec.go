@@ -15,12 +15,13 @@ const (
 	flagIfMatch
 	flagRetention
 	flagLease
-	flagCompact    = flagProducer // Create has no producer, and Append has no Stream-Compact.
-	flagLoaded     = flagIfMatch  // Create has no If-Match.
-	flagCheckpoint = flagFork     // only of Append
+	flagCompact    = flagProducer   // Create has no producer, and Append has no Stream-Compact.
+	flagLoaded     = flagIfMatch    // Create has no If-Match.
+	flagCheckpoint = flagFork       // only of Append
+	flagCreate     = flagForkOffset // only of Append
 
 	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact | flagLoaded
-	appendFlags = flagCheckpoint | flagClose | flagProducer | flagIfMatch | flagLease
+	appendFlags = flagCheckpoint | flagCreate | flagClose | flagProducer | flagIfMatch | flagLease
 )
 
 // AppendCommand appends the encoding of c to b. Nodes forward a command and store it in the log in
@@ -35,6 +36,8 @@ func AppendCommand(b []byte, c Command) []byte {
 		return appendAppend(b, c)
 	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
 		return b
+	case SetPolicy:
+		return appendPolicy(append(b, byte(c.Parts)), c.Policy)
 	case Branch:
 		return binary.AppendUvarint(b, c.Skip)
 	case ExpireLease:
@@ -99,6 +102,8 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = ContinueNumbering{}
 	case kindBranch:
 		c = Branch{Skip: d.uvarint()}
+	case kindSetPolicy:
+		c = SetPolicy{name, PolicyParts(d.flags(allPolicyParts)), d.policy()}
 	case kindProbe:
 		c = Probe{}
 	case kindRewindTime:
@@ -162,7 +167,7 @@ func appendCreate(b []byte, c Create) []byte {
 	if c.Checkpoint != "" { // Optional fields follow in the order of their tags.
 		b = appendBytes(append(b, tagCheckpoint), c.Checkpoint)
 	}
-	return b
+	return appendCreatePolicy(b, &c)
 }
 
 func (d *decoder) create(name Name) Create {
@@ -194,6 +199,7 @@ func (d *decoder) create(name Name) Create {
 	if d.hasTag(tagCheckpoint) {
 		c.Checkpoint = d.string()
 	}
+	d.createPolicy(&c)
 	return c
 }
 
@@ -210,6 +216,9 @@ func (c Append) flags() (flags byte) {
 	if c.IfMatch != nil {
 		flags |= flagIfMatch
 	}
+	if c.Create != nil {
+		flags |= flagCreate
+	}
 	if c.Lease != nil {
 		flags |= flagLease
 	}
@@ -222,6 +231,9 @@ func appendAppend(b []byte, c Append) []byte {
 	b = appendBytes(b, c.Seq)
 	if c.Checkpoint != "" {
 		b = appendBytes(b, c.Checkpoint)
+	}
+	if c.Create != nil {
+		b = appendPolicy(b, *c.Create)
 	}
 	if c.IfMatch != nil {
 		b = appendOffset(b, *c.IfMatch)
@@ -244,6 +256,10 @@ func (d *decoder) append(name Name) Append {
 	c.Seq = d.string()
 	if flags&flagCheckpoint != 0 {
 		c.Checkpoint = d.string()
+	}
+	if flags&flagCreate != 0 {
+		defaults := d.policy()
+		c.Create = &defaults
 	}
 	if flags&flagIfMatch != 0 {
 		at := d.offset()

@@ -122,7 +122,13 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 	case Create:
 		out, rej = d.create(cmd)
 	case Append:
-		out, rej = d.append(cmd)
+		if cmd.Create != nil {
+			out, rej = d.createAndAppend(cmd)
+		} else {
+			out, rej = d.append(cmd)
+		}
+	case SetPolicy:
+		out, rej = d.setPolicy(cmd)
 	case Delete:
 		out, rej = d.delete(cmd)
 	case Touch:

@@ -83,6 +83,7 @@ func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 	if c.Close {
 		s.Closed, s.ClosedBy = true, c.Producer
 		s.Lease = s.Lease.ended()
+		s.applyTTLAfterClose()
 	}
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)

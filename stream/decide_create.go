@@ -1,5 +1,7 @@
 package stream
 
+import "cmp"
+
 // forkCopyBytesMax is the number of bytes that the rules copy from the source of a fork. A change of
 // this value requires a new feature level.
 const forkCopyBytesMax = 4 << 10
@@ -17,6 +19,8 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		CreatedAt:   d.now,
 		Closed:      c.Closed,
 		Retention:   c.Retention,
+
+		TTLAfterClose: c.TTLAfterClose,
 	}
 	var partial StoredAppend
 	if c.Fork != nil {
@@ -31,6 +35,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if rej := c.enableCompaction(&s); rej != nil {
 		return Outcome{}, rej
 	}
+	c.applyDefaults(&s, d.now)
 	lease, rej := requestedLease(&s, c.Lease)
 	if rej != nil {
 		return Outcome{}, rej
@@ -125,7 +130,8 @@ func (d *decision) recreate(c Create, s *State) (Outcome, *Rejection) {
 	return createOutcome(s, false), nil
 }
 
-// mismatch returns the name of the first part of the configuration that differs, or "".
+// mismatch returns the name of the first part of the configuration that differs, or "". Each value of
+// the policy can be the one that the first request has sent, or the current one.
 func (c *Create) mismatch(s *State) string {
 	inherits := c.Fork != nil && s.Origin != nil
 	want := c.ContentType
@@ -135,14 +141,17 @@ func (c *Create) mismatch(s *State) string {
 	if want == "" {
 		want = DefaultContentType
 	}
-	sameLifetime := c.Lifetime.Equal(s.Lifetime) || inherits && c.Lifetime.IsNone() &&
-		s.Origin.InheritsLifetime
+	first := s.requested()
+	sameLifetime := c.Lifetime.Equal(s.Lifetime) || c.Lifetime.Equal(first.Lifetime) ||
+		inherits && c.Lifetime.IsNone() && s.Origin.InheritsLifetime
 	switch {
 	case !want.SameMediaType(s.ContentType):
 		return "content type"
 	case !sameLifetime:
 		return "lifetime (Stream-TTL or Stream-Expires-At)"
-	case c.Retention != s.Retention:
+	case c.TTLAfterClose != s.TTLAfterClose && c.TTLAfterClose != first.TTLAfterClose:
+		return "lifetime (Stream-TTL-After-Close)"
+	case c.Retention != s.Retention && c.Retention != first.Retention:
 		return "retention (Stream-Retention-Bytes or Stream-Retention-Age)"
 	case c.Compact != s.IsCompacted():
 		return "compaction (Stream-Compact)"
@@ -193,15 +202,16 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 	if c.ContentType == "" {
 		s.ContentType = source.ContentType
 	}
+	inherits := c.Lifetime.IsNone() && !source.LifetimeFromRule // A rule applies only to its pattern.
 	s.Origin = &Origin{
 		Source:            c.Fork.Source,
 		SourceIncarnation: source.Incarnation,
 		Offset:            source.OffsetAt(pos),
 		SubOffset:         c.Fork.SubOffset,
-		InheritsLifetime:  c.Lifetime.IsNone() && !source.Lifetime.IsNone(),
+		InheritsLifetime:  inherits && !source.Lifetime.IsNone(),
 	}
-	if c.Lifetime.IsNone() {
-		s.Lifetime = source.Lifetime // §4.2, table of lifetimes
+	if inherits { // §4.2, table of lifetimes
+		s.Lifetime, s.TTLAfterClose = source.Lifetime, cmp.Or(c.TTLAfterClose, source.TTLAfterClose)
 	}
 	if !s.Retention.IsNone() && pos > source.Earliest {
 		s.TrimAt = max(d.now, 1) // inherited data can exceed the retention of the fork

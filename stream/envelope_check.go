@@ -61,6 +61,10 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		if min(c.MinAge, c.DeleteRetention) < 0 || max(c.MinAge, c.DeleteRetention) > IntegerMax {
 			return errOutOfRange
 		}
+	case SetPolicy:
+		if !c.Policy.isInRange() {
+			return errOutOfRange
+		}
 	case Expire:
 		if c.Name.IsRetired() {
 			return nil
@@ -88,6 +92,9 @@ func checkAppend(b []byte, level byte) error {
 	contentType := d.contentType()
 	d.bytes() // Stream-Seq can have any value
 	inRange := flags&flagCheckpoint == 0 || isCheckpointName(d.bytes())
+	if flags&flagCreate != 0 {
+		inRange = d.policy().isInRange() && inRange
+	}
 	if flags&flagIfMatch != 0 {
 		inRange = d.offset().Pos <= offsetMax && inRange
 	}
@@ -161,16 +168,11 @@ func (c *Create) check() error {
 			return errOutOfRange
 		}
 	}
-	if c.Lifetime.ttl > TTLSecondsMax || c.Retention.Age > TTLSecondsMax || c.Retention.Bytes > IntegerMax {
+	if !c.policy().isInRange() || !c.Defaults.isInRange() {
 		return errOutOfRange
 	}
 	if c.Lease != nil && c.Lease.check() != nil || c.Checkpoint != "" && !isCheckpointName(c.Checkpoint) {
 		return errOutOfRange
-	}
-	if c.Lifetime.kind == lifetimeExpiresAt {
-		if l, err := ParseLifetime(nil, &c.Lifetime.text); err != nil || l != c.Lifetime {
-			return errOutOfRange
-		}
 	}
 	// The body of a fork that inherits its content type is framed when the type is known.
 	inherits := c.Fork != nil && c.ContentType == ""

@@ -42,8 +42,10 @@ func RequiredFeatureLevel(c Command) byte {
 		return BoundsFeatureLevel
 	case TierCommand:
 		return tierFeatureLevel
+	case SetPolicy:
+		return PositionsFeatureLevel
 	case Create:
-		if c.Checkpoint != "" {
+		if c.Checkpoint != "" || c.Defaults != (Policy{}) || c.TTLAfterClose != 0 {
 			return PositionsFeatureLevel
 		}
 		if c.Fork != nil && c.Fork.Loaded != nil {
@@ -63,7 +65,7 @@ func RequiredFeatureLevel(c Command) byte {
 
 // appendFeatureLevel is flagsFeatureLevel for an Append, which gives some flags of Create another meaning.
 func appendFeatureLevel(flags byte) byte {
-	if flags&flagCheckpoint != 0 {
+	if flags&(flagCheckpoint|flagCreate) != 0 {
 		return PositionsFeatureLevel
 	}
 	return flagsFeatureLevel(flags)

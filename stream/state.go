@@ -37,6 +37,10 @@ type State struct {
 	Unnumbered  bool  // the stream or one of its sources is compacted, so it never gets numbers
 	Checkpoints Checkpoints
 
+	TTLAfterClose    uint64  // see Policy; 0 once the stream is closed
+	LifetimeFromRule bool    // Lifetime and TTLAfterClose come from Create.Defaults
+	Requested        *Policy // of the request that created the stream; nil if the policy has not changed
+
 	// WrittenAt is the time of the last append. It is 0 until the stream has a large record. From then
 	// on, package fsm stores the state with each record, so that no reader loads a record for the tail.
 	WrittenAt Time
@@ -66,6 +70,8 @@ func (s *State) EqualExceptEnd(o *State) bool {
 		s.WrittenAt == o.WrittenAt && s.HeldUntil == o.HeldUntil &&
 		s.NextIndex.IsSet() == o.NextIndex.IsSet() && s.Unnumbered == o.Unnumbered &&
 		slices.Equal(s.Checkpoints, o.Checkpoints) &&
+		s.TTLAfterClose == o.TTLAfterClose && s.LifetimeFromRule == o.LifetimeFromRule &&
+		equalPointees(s.Requested, o.Requested) &&
 		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) && slices.Equal(s.Pins, o.Pins) &&
@@ -221,6 +227,9 @@ func (s *State) Info() Info {
 		Compacted:    s.IsCompacted(),
 		RecordsStart: s.Earliest,
 		LeaseSeconds: s.Lease.Seconds,
+
+		TTLAfterClose: s.TTLAfterClose,
+		PolicyChanged: s.Requested != nil,
 	}
 }
 

@@ -69,6 +69,7 @@ func AppendState(b []byte, s *State) []byte {
 	}
 	b = appendForkFields(b, s)
 	b = appendPositionFields(b, s)
+	b = appendPolicyFields(b, s)
 	if s.HeldUntil != 0 {
 		b = binary.AppendVarint(append(b, tagHeldUntil), int64(s.HeldUntil))
 	}
@@ -162,6 +163,7 @@ func DecodeState(b []byte) (State, error) {
 	}
 	d.forkFields(&s)
 	d.positionFields(&s)
+	d.policyFields(&s)
 	if d.hasTag(tagHeldUntil) {
 		s.HeldUntil = Time(d.varint())
 	}

@@ -39,6 +39,9 @@ func (s *State) Usage(name Name) Usage {
 	}
 	n := streamFixedBytes + len(name) + len(s.ContentType) + len(s.Lifetime.text) + len(s.Seq) + len(s.Lease.Will) +
 		spanFixedBytes*len(s.Inherited)
+	if s.Requested != nil {
+		n += len(s.Requested.Lifetime.text)
+	}
 	if s.ClosedBy != nil {
 		n += len(s.ClosedBy.ID)
 	}
