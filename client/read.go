@@ -40,7 +40,8 @@ func (c *Client) Read(ctx context.Context, name, offset string) iter.Seq2[Chunk,
 }
 
 // Follow is like Read, but waits for new data at the tail. The sequence ends when the stream is
-// closed. It ends with an error when ctx ends.
+// closed. It ends with an error when ctx ends. If a rule of the server has wait_for_creation, Follow waits
+// for a missing stream. Its chunks have no data and no content type until then.
 func (c *Client) Follow(ctx context.Context, name, offset string) iter.Seq2[Chunk, error] {
 	return c.chunks(ctx, name, offset, true)
 }
@@ -53,6 +54,10 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 		for {
 			turn := c.turn.Load()
 			chunk, err := c.readChunk(ctx, name, offset, cursor, wait)
+			if follow && !wait && offset == Start && isNotFound(err) { // A rule can let a long-poll wait for the stream.
+				wait = true
+				continue
+			}
 			var interrupted *interruptedError
 			if errors.As(err, &interrupted) && time.Since(lastSuccess) < c.retryTimeout &&
 				sleep(ctx, retryDelayMin) == nil {
@@ -96,7 +101,11 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 			target += "&cursor=" + url.QueryEscape(cursor)
 		}
 	}
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, canReadLocally: !wait})
+	header := http.Header{}
+	if !wait && (offset == Start || offset == Now) {
+		header.Set("Stream-Rules", "none") // Only a long-poll waits for the creation of the stream.
+	}
+	res, err := c.do(ctx, request{method: http.MethodGet, url: target, header: header, idempotent: true, canReadLocally: !wait})
 	if err != nil {
 		return Chunk{}, err
 	}
@@ -115,6 +124,11 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
 		noLeader: h.Get("Stream-Staleness") != "",
 	}, nil
+}
+
+func isNotFound(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Status == http.StatusNotFound
 }
 
 // interruptedError is the error of a response that ended before it was complete.

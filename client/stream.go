@@ -25,6 +25,8 @@ type Info struct {
 	SizeBytes   *uint64 `json:"size_bytes,omitempty"`    // of the retained data; only from List
 	LastWriteAt string  `json:"last_write_at,omitempty"` // RFC 3339; only from List
 
+	TTLAfterCloseSeconds uint64 `json:"ttl_after_close_seconds,omitempty"` // see CreateOptions
+
 	Compact             string `json:"compact,omitempty"` // see CreateOptions
 	RetentionBytes      uint64 `json:"retention_bytes,omitempty"`
 	RetentionAgeSeconds uint64 `json:"retention_age_seconds,omitempty"`
@@ -46,7 +48,8 @@ func infoFromHeader(name string, h http.Header) Info {
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
-		Horizon: h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
+		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"),
+		Horizon:              h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
 	}
 	if h.Get("Stream-TTL") != "" {
 		ttl := number("Stream-TTL")
@@ -83,6 +86,11 @@ type CreateOptions struct {
 
 	// With Compact "state", Mainstem keeps only the last version of each row of the State Protocol.
 	Compact string
+
+	// TTLAfterClose becomes the TTL when the stream is closed, in whole seconds. Only Mainstem supports it.
+	TTLAfterClose time.Duration
+	// IgnoreRules keeps the rules of a Mainstem server from adding a lifetime and a retention.
+	IgnoreRules bool
 
 	// Deprecated: Use Data.
 	Body []byte
@@ -134,6 +142,12 @@ func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
 	}
 	if o.RetentionAge > 0 {
 		h.Set("Stream-Retention-Age", seconds(o.RetentionAge))
+	}
+	if o.TTLAfterClose > 0 {
+		h.Set("Stream-TTL-After-Close", seconds(o.TTLAfterClose))
+	}
+	if o.IgnoreRules {
+		h.Set("Stream-Rules", "none")
 	}
 	if o.Closed {
 		h.Set("Stream-Closed", "true")

@@ -148,12 +148,16 @@ func (c *requestContext) authorize(needs requirements) error {
 			return err
 		}
 		if !ok {
-			return &problem{problemType: problemType{http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
-				detail: fmt.Sprintf("%s does not have the permission %s for %s: %s; nothing was read or written",
-					c.principal.Name, r.action, cmp.Or(r.target, "this request"), r.whyNotMet(c.principal))}
+			return c.notAllowed(r)
 		}
 	}
 	return nil
+}
+
+func (c *requestContext) notAllowed(r requirement) error {
+	return &problem{problemType: problemType{http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
+		detail: fmt.Sprintf("%s does not have the permission %s for %s: %s; nothing was read or written",
+			c.principal.Name, r.action, cmp.Or(r.target, "this request"), r.whyNotMet(c.principal))}
 }
 
 // isPermitted reports whether the principal has a permission. An authorisation service has only

@@ -28,7 +28,7 @@ func (s *Server) append(c *requestContext) error {
 	if err != nil {
 		return err
 	}
-	out, err := c.submitTimed(cmd)
+	out, err := c.submitAppend(cmd)
 	if cmd.Producer != nil {
 		s.metrics.producerAppend(out, err)
 	}

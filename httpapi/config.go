@@ -65,6 +65,9 @@ type Config struct {
 	ClientSubscriptionsMax  int   // subscriptions of the client; no limit
 	StreamSubscriptionsMax  int   // subscriptions to one stream, or with the same pattern; no limit
 
+	// Rules apply to streams by their names. Only the first rule that matches a name applies.
+	Rules []StreamRule
+
 	// StateOffsets adds offsets to the events of the State Protocol.
 	StateOffsets bool
 	// DisableCompression makes reads ignore Accept-Encoding.
@@ -160,6 +163,9 @@ func (c Config) Validate() error {
 	}
 	if err := validateAliases(c.Aliases); err != nil {
 		return fmt.Errorf("httpapi: Aliases: %w", err)
+	}
+	if _, err := compileRules(c.Rules); err != nil {
+		return fmt.Errorf("httpapi: Rules: %w", err)
 	}
 	if c.BasePath == "" {
 		return nil

@@ -18,6 +18,7 @@ var (
 		"Producer-Id", "Producer-Epoch", "Producer-Seq", "Traceparent", "Tracestate",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
+		"Stream-TTL-After-Close", "Stream-Rules",
 	}, ", ")
 	corsResponseHeaders = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -25,7 +26,7 @@ var (
 		"Stream-TTL", "Stream-Expires-At", "Stream-SSE-Data-Encoding", "Stream-Staleness",
 		"Producer-Epoch", "Producer-Seq", "Producer-Expected-Seq", "Producer-Received-Seq",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
-		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon",
+		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
 	}, ", ")
 )
 

@@ -47,12 +47,15 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 	if cmd.ContentType, err = parseContentType(h); err != nil {
 		return cmd, err
 	}
-	if cmd.Lifetime, err = parseLifetime(h); err != nil {
+	p, err := parsePolicy(h)
+	if err != nil {
 		return cmd, err
 	}
-	if cmd.Retention, err = parseRetention(h); err != nil {
+	rule, err := c.ruleFor(cmd.Name)
+	if err != nil {
 		return cmd, err
 	}
+	cmd.Lifetime, cmd.TTLAfterClose, cmd.Retention, cmd.Defaults = p.Lifetime, p.TTLAfterClose, p.Retention, rule.defaults
 	if cmd.Compact, err = parseCompact(h); err != nil {
 		return cmd, err
 	}

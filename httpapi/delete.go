@@ -33,7 +33,8 @@ const eraseStepsMax = 2048
 
 // patch responds to PATCH of a stream, which removes data. With Stream-Erase, it removes the data
 // of a deleted stream that forks still use. With Stream-Earliest-Offset, it removes the data
-// before an offset. The protocol does not define PATCH, so other servers reject it.
+// before an offset. With a lifetime or a retention, it changes what is removed later. The protocol
+// does not define PATCH, so other servers reject it.
 func (s *Server) patch(c *requestContext) error {
 	name, err := c.streamName()
 	if err != nil {
@@ -45,6 +46,9 @@ func (s *Server) patch(c *requestContext) error {
 			return malformed(headerRetentionHorizon, "differs from Stream-Earliest-Offset", "send only one of the two headers")
 		}
 		h[headerEarliestOffset] = older
+	}
+	if changesPolicy(h) {
+		return s.setPolicy(c, name)
 	}
 	if _, ok := h[headerErase]; ok {
 		return s.erase(c, name)

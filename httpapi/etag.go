@@ -18,6 +18,7 @@ import (
 //	x   the rows begin with a reset
 //	o   the events contain their offsets
 //	lN  HEAD: a writer lease of N seconds
+//	pN  HEAD: the headers of a policy that has changed, with one bit for each
 //
 // coding.etag adds the name of a compression. Nodes with the same settings return the same tags.
 
@@ -42,6 +43,16 @@ func streamETag(i *stream.Info) string {
 	tag := beginETag(make([]byte, 0, 64), i, i.Earliest.Pos, i.Tail.Pos, i.Closed)
 	if i.LeaseSeconds > 0 {
 		tag = strconv.AppendUint(append(tag, ":l"...), i.LeaseSeconds, 10)
+	}
+	if i.PolicyChanged {
+		var headers uint64
+		for bit, present := range []bool{i.Lifetime.TTLText() != "", i.Lifetime.ExpiresAtText() != "",
+			i.TTLAfterClose > 0, i.Retention.Bytes > 0, i.Retention.Age > 0} {
+			if present {
+				headers |= 1 << bit
+			}
+		}
+		tag = strconv.AppendUint(append(tag, ":p"...), headers, 10)
 	}
 	return string(append(tag, '"'))
 }

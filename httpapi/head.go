@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"net/http"
+	"strconv"
 
 	"mainstem/stream"
 )
@@ -35,6 +36,9 @@ func (s *Server) head(c *requestContext) error {
 	}
 	if at := info.Lifetime.ExpiresAtText(); at != "" {
 		h[headerExpiresAt] = []string{at}
+	}
+	if info.TTLAfterClose > 0 {
+		h[headerTTLAfterClose] = []string{strconv.FormatUint(info.TTLAfterClose, 10)}
 	}
 	setRetentionHeaders(h, &info)
 	if info.LeaseSeconds > 0 {

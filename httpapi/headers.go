@@ -52,6 +52,8 @@ const (
 	headerStaleness        = "Stream-Staleness"
 	headerTiming           = "Stream-Timing"
 	headerTTL              = "Stream-Ttl"
+	headerTTLAfterClose    = "Stream-Ttl-After-Close"
+	headerRules            = "Stream-Rules"
 	headerUpToDate         = "Stream-Up-To-Date"
 	headerProducerID       = "Producer-Id"
 	headerProducerEpoch    = "Producer-Epoch"

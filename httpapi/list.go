@@ -60,6 +60,7 @@ type listedStream struct {
 	ExpiresAt   string      `json:"expires_at,omitempty"`
 	ForkedFrom  stream.Name `json:"forked_from,omitempty"`
 
+	TTLAfterClose  uint64 `json:"ttl_after_close_seconds,omitempty"`
 	LeaseSeconds   uint64 `json:"lease_seconds,omitempty"`
 	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
@@ -154,6 +155,7 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 		Name: name, ContentType: string(s.ContentType), NextOffset: s.Tail().String(), Closed: s.Closed,
 		CreatedAt: formatTime(s.CreatedAt), ExpiresAt: s.Lifetime.ExpiresAtText(),
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
+		TTLAfterClose: s.TTLAfterClose,
 	}
 	l.SizeBytes = s.End - s.Earliest
 	switch {

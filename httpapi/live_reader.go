@@ -81,7 +81,14 @@ func (r *liveReader) read(ctx context.Context, at stream.Offset, limit int) (chu
 	if r.changed, err = nextChange(r.readStream); r.changed == nil && err != nil {
 		return chunk, err
 	}
-	return r.server.readChunk(ctx, r.renewal.name, stream.FromOffset(at), limit, r.memory)
+	return r.server.readChunk(ctx, r.renewal.name, positionAt(at), limit, r.memory)
+}
+
+// followTTL starts the renewals again if the stream has another TTL than before, or was just created.
+func (r *liveReader) followTTL(before, now *stream.Info) {
+	if before.Lifetime != now.Lifetime {
+		r.renewal = r.server.newLiveRenewal(r.renewal.name, now)
+	}
 }
 
 // nextChange returns the channel that the next change of a watched stream closes. It reads no data.

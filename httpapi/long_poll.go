@@ -34,7 +34,8 @@ func (s *Server) longPoll(c *requestContext, session *readSession, q *readQuery,
 }
 
 // waitForChunk waits for data after an empty chunk. It returns an empty chunk after the timeout,
-// when the stream is closed without further data, or when the server drains.
+// when the stream is closed without further data, or when the server drains. A catch-up read waits
+// only for the creation of the stream; see missing_stream.go.
 func (s *Server) waitForChunk(
 	c *requestContext, session *readSession, q *readQuery, chunk stream.Chunk,
 ) (stream.Chunk, error) {
@@ -44,9 +45,13 @@ func (s *Server) waitForChunk(
 	}
 	defer reader.close()
 	ctx := c.Request().Context()
-	until := reader.access.limit(s.cfg.Now().Add(s.cfg.LongPollTimeout))
+	timeout := s.cfg.LongPollTimeout
+	if q.mode == catchUp {
+		timeout = min(timeout, catchUpWaitMax)
+	}
+	until := reader.access.limit(s.cfg.Now().Add(timeout))
 	_, leaderSince, _ := s.cluster.Leader()
-	for chunk.Len() == 0 && !chunk.Closed {
+	for chunk.Len() == 0 && !chunk.Closed && (q.mode != catchUp || chunk.Next.IsZero()) {
 		switch err := reader.wait(ctx, until); {
 		case err == nil:
 			if err := session.waitAgainAfterAbsence(ctx, leaderSince); err != nil {
@@ -63,9 +68,12 @@ func (s *Server) waitForChunk(
 		default:
 			return chunk, err
 		}
-		if chunk, err = reader.read(ctx, chunk.Next, s.cfg.ChunkBytes); err != nil {
-			return chunk, err
+		next, err := reader.read(ctx, chunk.Next, s.cfg.ChunkBytes)
+		if unlessAwaited(chunk.Next, err) != nil {
+			return next, err
 		}
+		reader.followTTL(&chunk.Info, &next.Info)
+		chunk = next
 	}
 	s.metrics.delivered(reader.changedAt)
 	return chunk, nil
@@ -80,5 +88,6 @@ func (s *Server) readAtTimeout(
 	if err := session.waitUntilCurrent(ctx); err != nil {
 		return chunk, noLeaderError(err)
 	}
-	return s.readChunk(ctx, q.name, stream.FromOffset(chunk.Next), s.cfg.ChunkBytes, session.memory)
+	next, err := s.readChunk(ctx, q.name, positionAt(chunk.Next), s.cfg.ChunkBytes, session.memory)
+	return next, unlessAwaited(chunk.Next, err)
 }

@@ -68,6 +68,9 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 	if err == nil {
 		err = session.renewTTL(ctx, &q, &chunk)
 	}
+	if isNotFound(err) {
+		chunk, err = c.readMissing(&session, &q, err)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -32,12 +32,13 @@ type readQuery struct {
 
 	stateOffsets bool // Config.StateOffsets
 
-	name    stream.Name
-	from    stream.From
-	mode    readMode
-	cursor  string
-	tags    []string // values of If-None-Match
-	resumed bool     // from is the value of Last-Event-ID
+	name      stream.Name
+	from      stream.From
+	mode      readMode
+	cursor    string
+	tags      []string // values of If-None-Match
+	hasOffset bool     // The request has the parameter offset.
+	resumed   bool     // from is the value of Last-Event-ID
 }
 
 // parseReadQuery parses the parameters of §5.6 to §5.8. It ignores unknown parameters.
@@ -76,7 +77,7 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 	case q.mode != catchUp:
 		err = malformed("the parameter offset", "is missing", "add it to the live read: -1, now, or a Stream-Next-Offset")
 	}
-	q.tags = r.Header[headerIfNoneMatch]
+	q.tags, q.hasOffset = r.Header[headerIfNoneMatch], offset.isSet
 	if err == nil && q.mode == sse {
 		err = q.parseLastEventID(r.Header)
 	}

@@ -20,6 +20,7 @@ type Server struct {
 	base      string   // cfg.BasePath and a slash
 	aliases   []string // see aliasPrefixes
 	origins   cors.Origins
+	rules     []rule
 	consensus Consensus
 	database  Database
 	cluster   Cluster
@@ -61,6 +62,9 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		pools:        newPools(),
 		drain:        newDrain(cfg.Jitter),
 		keysReplaced: newBroadcast(),
+	}
+	if s.rules, err = compileRules(cfg.Rules); err != nil {
+		return nil, err
 	}
 	s.renewals, s.leaseRenewals, s.fanOut = newTTLRenewals(s), newLeaseRenewals(s), newFanOut(s)
 	s.registerRoutes()

@@ -37,6 +37,9 @@ func (c *requestContext) startSSE(session *readSession, q *readQuery, chunk stre
 		closeAt:     reader.access.limit(now.Add(s.sseLifetime())),
 		keepAliveAt: now.Add(s.cfg.SSEKeepAlive),
 	}
+	if chunk.Next.IsZero() { // The reader waits for the creation; see adoptContentType.
+		conn.encoding = textLines
+	}
 	conn.utf8 = conn.encoding == textLines && isUTF8(chunk.ContentType)
 	c.writeSSEHeader(session, conn)
 	return conn, nil

@@ -128,15 +128,29 @@ func (c *sseConn) readNext(ctx context.Context, now time.Time) (err error) {
 	} else {
 		chunk, err = c.read(ctx, c.chunk.Next, c.server.readLimit(sse))
 	}
-	if err != nil {
+	if err == nil && c.chunk.Next.IsZero() { // The stream was created.
+		err = c.adoptContentType(chunk.ContentType)
+	}
+	if unlessAwaited(c.chunk.Next, err) != nil {
 		c.memory.release()
 		return err
 	}
+	c.followTTL(&c.chunk.Info, &chunk.Info)
 	c.chunk = chunk
 	c.unsent = c.chunk.Next != c.chunk.From || c.chunk.Len() > 0 || c.chunk.EndOfStream()
 	if !c.unsent {
 		c.changedAt = time.Time{}
 	}
+	return nil
+}
+
+// adoptContentType selects the encoding for a stream that was created after the response had begun. Only a
+// header can announce base64, so the client of a binary stream must connect again.
+func (c *sseConn) adoptContentType(t stream.ContentType) error {
+	if c.encoding = encodingOf(t); c.encoding == base64Line {
+		return errTimeout
+	}
+	c.utf8 = c.encoding == textLines && isUTF8(t)
 	return nil
 }
 
@@ -179,9 +193,9 @@ func (c *sseConn) discardBody() {
 // gets a *stream.ArchivedChunk.
 func (c *sseConn) readAt(ctx context.Context, from stream.Offset, limit int) (stream.Chunk, error) {
 	if c.readStream != nil || c.mayLoad {
-		return c.server.readChunk(ctx, c.renewal.name, stream.FromOffset(from), limit, c.memory)
+		return c.server.readChunk(ctx, c.renewal.name, positionAt(from), limit, c.memory)
 	}
-	return readStored(c.server.database, c.renewal.name, stream.FromOffset(from), limit, c.memory)
+	return readStored(c.server.database, c.renewal.name, positionAt(from), limit, c.memory)
 }
 
 // encode returns the events of a chunk, and reserves their memory before it allocates them. Readers

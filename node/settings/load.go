@@ -47,6 +47,7 @@ func Load(command string, flags *pflag.FlagSet, environ []string) (Loaded, error
 		return *l, errors.Join(errs...)
 	}
 	l.derive(command)
+	l.Notes = append(l.Notes, l.ruleNotes()...)
 	if l.Auth.JWTs.AcceptsAllTenants() {
 		l.Notes = append(l.Notes, AllTenantsNote)
 	}

@@ -55,7 +55,8 @@ func table(c *Config) []setting { return append(ownSettings(c), otherNames()...)
 
 // ownSettings returns the settings with the names that Mainstem uses.
 func ownSettings(c *Config) []setting {
-	return slices.Concat(serverSettings(c), storageSettings(c), compactionSettings(c), clusterSettings(c),
+	return slices.Concat(serverSettings(c), streamSettings(c), storageSettings(c),
+		compactionSettings(c), clusterSettings(c),
 		tierSettings(c), raftSettings(c), httpSettings(c),
 		connectionSettings(c), tlsSettings(c), proxySettings(c), authSettings(c), forwardAuthSettings(c),
 		sizeLimitSettings(c),

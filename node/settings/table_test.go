@@ -86,6 +86,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 		"limits.max_header_bytes":    {"128KiB", "300000"},
 		"auth.jwt.algorithms":        {"HS256,ES256", "EdDSA"},
 		"cluster.admin_token":        {"an-admin-token-of-a-test", "another-admin-token"},
+		"streams.rules":              {`[{pattern = "a/**", ttl = "1h"}]`, `[{"pattern": "b"}]`},
 		"console.enabled":            {"false", "true"},
 		"tier.url":                   {"s3://bucket/prefix?region=x", "file:///tier"},
 		"storage.mode":               {ModeFileFast, ModeACID},

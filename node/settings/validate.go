@@ -35,6 +35,7 @@ func (c *Config) validate(command, profile string) (problems []error) {
 	}
 	problems = append(problems, c.TLS.validate()...)
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)
+	problems = append(problems, c.validateRules()...)
 	problems = append(problems, c.validateRaft()...)
 	problems = append(problems, c.validateStorage(command)...)
 	check(c.Tier.URL == "" || !c.Storage.InMemory() && !c.Storage.Temporary,

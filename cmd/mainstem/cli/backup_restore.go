@@ -219,6 +219,7 @@ func createOptionsOf(s backup.Stream) (o client.CreateOptions, err error) {
 	if ttl, ok := s.State.Lifetime.TTL(); ok {
 		o.TTL = ttl
 	}
+	o.TTLAfterClose = migrate.Seconds(s.State.TTLAfterClose)
 	o.RetentionBytes = int64(s.State.Retention.Bytes)
 	if s.State.IsCompacted() {
 		o.Compact = stream.CompactState

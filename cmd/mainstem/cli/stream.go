@@ -86,7 +86,7 @@ func newStreamCommand(in Invocation) *cobra.Command {
 		Use:   "stream",
 		Short: "Create, append to, read and delete streams",
 		Long: "Create, append to, read and delete streams. The commands work with every server that implements the " +
-			"Durable Streams protocol; list, trim and erase need a Mainstem server. If the server becomes " +
+			"Durable Streams protocol; list, update, trim and erase need a Mainstem server. If the server becomes " +
 			"unavailable while a command runs, the command repeats its request for up to 30 s if that is safe.\n\n" +
 			exitCodeHelp,
 		Example: "  mainstem stream create chat --content-type json\n" +
@@ -96,7 +96,8 @@ func newStreamCommand(in Invocation) *cobra.Command {
 	s.addFlags(cmd)
 	s.addJSONFlag(cmd)
 	cmd.AddCommand(s.createCommand(), s.appendCommand(), s.readCommand(), s.tailCommand(), s.listCommand(),
-		s.showCommand(), s.forkCommand(), s.closeCommand(), s.deleteCommand(), s.trimCommand(), s.eraseCommand(),
+		s.showCommand(), s.forkCommand(), s.closeCommand(), s.deleteCommand(), s.updateCommand(),
+		s.trimCommand(), s.eraseCommand(),
 		s.producersCommand())
 	s.completeNames(cmd.Commands())
 	return cmd

@@ -45,6 +45,7 @@ func (s *streamCommands) createCommand() *cobra.Command {
 		"content `TYPE` of the stream; json is short for application/json (default application/octet-stream)")
 	f.DurationVar(&c.options.TTL, "ttl", 0,
 		"delete the stream this long after its last read or write, in whole seconds")
+	f.DurationVar(&c.options.TTLAfterClose, "ttl-after-close", 0, "use this TTL after the stream is closed")
 	f.StringVar(&c.expiresAt, "expires-at", "", "delete the stream at this `TIME`, such as 2027-01-31T12:00:00Z")
 	f.StringVar(&c.retainSize, "retain-bytes", "",
 		"keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data")

@@ -36,6 +36,9 @@ func (s *streamCommands) printInfo(info client.Info) error {
 	if info.TTLSeconds != nil {
 		fmt.Fprintf(w, "TTL\t%d s\n", *info.TTLSeconds)
 	}
+	if info.TTLAfterCloseSeconds > 0 {
+		fmt.Fprintf(w, "TTL after close\t%d s\n", info.TTLAfterCloseSeconds)
+	}
 	if info.ExpiresAt != "" {
 		fmt.Fprintf(w, "expires at\t%s\n", info.ExpiresAt)
 	}

@@ -155,6 +155,7 @@ func discardsData(s client.Info) bool {
 // createOptions returns the properties of the source.
 func (c *streamCopy) createOptions() (o client.CreateOptions, err error) {
 	o = client.CreateOptions{ContentType: c.info.ContentType, Compact: c.info.Compact,
+		TTLAfterClose: Seconds(c.info.TTLAfterCloseSeconds), IgnoreRules: true,
 		RetentionBytes: int64(c.info.RetentionBytes), RetentionAge: Seconds(c.info.RetentionAgeSeconds)}
 	switch {
 	case c.info.TTLSeconds != nil: // If the source sends both, a fixed time could delete a stream that is in use.

@@ -53,6 +53,7 @@ func CheckDeleted(ctx context.Context, target *client.Client, name string) error
 // Create creates the stream with all messages, and returns its tail. After an error, it deletes the
 // incomplete stream, which would look like a complete one.
 func (s Stream) Create(ctx context.Context, target *client.Client) (tail string, err error) {
+	s.Options.IgnoreRules = true // A copy must not lose data that its original keeps.
 	info, created, err := target.Create(ctx, s.Name, s.Options)
 	if IsRejection(err) {
 		return "", explainBlocked(s.Name, err)

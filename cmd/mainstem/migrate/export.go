@@ -48,6 +48,7 @@ type ExportedConfig struct {
 	RetentionBytes uint64 `json:"retention_bytes,omitempty"`
 	Compact        string `json:"compact,omitempty"`
 	RetentionAge   uint64 `json:"retention_age_seconds,omitempty"`
+	TTLAfterClose  uint64 `json:"ttl_after_close_seconds,omitempty"`
 	RawContentType []byte `json:"content_type_base64,omitempty"` // if it is not UTF-8, which JSON needs
 }
 
@@ -171,7 +172,7 @@ func (e *ExportWriter) Close() error {
 // Describe returns the fields of a stream in an export that is written at now.
 func Describe(info client.Info, now time.Time) ExportedStream {
 	s := ExportedStream{
-		Config: ExportedConfig{ContentType: info.ContentType, TTL: info.TTLSeconds,
+		Config: ExportedConfig{ContentType: info.ContentType, TTL: info.TTLSeconds, TTLAfterClose: info.TTLAfterCloseSeconds,
 			RetentionBytes: info.RetentionBytes, RetentionAge: info.RetentionAgeSeconds, Compact: info.Compact},
 		CreatedAt: info.CreatedAt,
 	}

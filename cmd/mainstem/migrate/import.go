@@ -21,6 +21,7 @@ import (
 func (s *ExportedStream) CreateOptions(now time.Time) (o client.CreateOptions, expires time.Time, err error) {
 	o.ContentType, o.Compact = s.Config.contentType(), s.Config.Compact
 	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), Seconds(s.Config.RetentionAge)
+	o.TTLAfterClose = Seconds(s.Config.TTLAfterClose)
 	if s.Config.ExpiresAt != nil {
 		if expires, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {
 			return o, expires, fmt.Errorf("expires_at: %w", err)

@@ -1,0 +1,81 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mainstem/client"
+	"mainstem/node/settings"
+)
+
+func (s *streamCommands) updateCommand() *cobra.Command {
+	var o client.UpdateOptions
+	cmd := &cobra.Command{
+		Use: "update NAME...", Short: "Change the TTL or the retention of streams (Mainstem only)",
+		Long: "Change the TTL or the retention of streams. The value none removes a limit. --ttl and --expires-at " +
+			"replace the whole lifetime, including the TTL after the close. The other values remain.",
+		Example: "  mainstem stream update runs/42 --ttl none\n" +
+			"  mainstem stream update logs/app --retain-age 7d",
+		Args: argCount(1, 1000), SuggestFor: []string{"patch", "set", "expire"},
+		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if o == (client.UpdateOptions{}) {
+				return errors.New("nothing to change; add --ttl, --expires-at, --ttl-after-close, --retain-bytes or --retain-age")
+			}
+			var errs []error
+			for _, name := range args {
+				info, err := c.Update(ctx, name, o)
+				if err == nil {
+					err = s.printResult(info, "updated %s", name)
+				} else {
+					err = fmt.Errorf("%s: %w", name, err)
+				}
+				errs = append(errs, err)
+			}
+			return errors.Join(errs...)
+		}),
+	}
+	f := cmd.Flags()
+	f.Func("ttl", "delete the stream this `DURATION` after its last read or write", orNone(&o.TTL, parseWholeSeconds))
+	f.Func("expires-at", "delete the stream at this `TIME`, such as 2027-01-31T12:00:00Z",
+		orNone(&o.ExpiresAt, func(text string) (time.Time, error) {
+			at, err := time.Parse(time.RFC3339, text)
+			if err != nil {
+				err = errors.New("use a time such as 2027-01-31T12:00:00Z, or none")
+			}
+			return at, err
+		}))
+	f.Func("ttl-after-close", "use this `DURATION` as the TTL after the stream is closed",
+		orNone(&o.TTLAfterClose, parseWholeSeconds))
+	f.Func("retain-bytes", "keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data",
+		orNone(&o.RetentionBytes, settings.ParseSize))
+	f.Func("retain-age", "delete data that is older than this `DURATION`", orNone(&o.RetentionAge, parseWholeSeconds))
+	return cmd
+}
+
+// orNone returns the parser of a flag that stores a value, or the zero value for the word none.
+func orNone[T any](field **T, parse func(string) (T, error)) func(string) error {
+	return func(text string) (err error) {
+		if *field = new(T); !strings.EqualFold(text, "none") {
+			**field, err = parse(text)
+		}
+		return err
+	}
+}
+
+// parseWholeSeconds accepts the same durations as other flags, but no fraction of a second.
+func parseWholeSeconds(text string) (time.Duration, error) {
+	if _, err := strconv.ParseUint(text, 10, 64); err == nil {
+		text += "s"
+	}
+	d, err := settings.ParseDuration(text)
+	if err == nil && (d < 0 || d%time.Second != 0) {
+		err = errors.New("use whole seconds, or none")
+	}
+	return d, err
+}

@@ -1,0 +1,74 @@
+package settings
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"mainstem/httpapi"
+	"mainstem/stream"
+)
+
+const rulesKey = "streams.rules"
+
+func streamSettings(c *Config) []setting {
+	return []setting{
+		{key: rulesKey,
+			value: tables(&c.HTTP.Rules, ruleColumns, func(r *httpapi.StreamRule) error { return r.Validate() }),
+			usage: "[Rules](guides/rules.md) for streams by their names. The first rule that matches gives a new stream " +
+				"the values that its request omits. Use the same rules on all nodes."},
+	}
+}
+
+func ruleColumns(r *httpapi.StreamRule) []column {
+	return []column{
+		{name: "pattern", value: text(&r.Pattern), required: true,
+			usage: "Names to which the rule applies. `*` stands for one segment, and `**` for any number."},
+		{name: "ttl", value: durationOrZero(&r.TTL),
+			usage: "Time after the last read or write at which the stream is deleted."},
+		{name: "ttl_after_close", value: durationOrZero(&r.TTLAfterClose),
+			usage: "TTL of the stream after it is closed."},
+		{name: "retention_bytes", value: size(&r.RetentionBytes, 0, stream.IntegerMax),
+			usage: "Size of the newest data that the stream keeps."},
+		{name: "retention_age", value: durationOrZero(&r.RetentionAge),
+			usage: "Age at which data is removed from the stream."},
+		{name: "create_on_append", value: boolean(&r.CreateOnAppend),
+			usage: "The first append creates the stream. It needs the scope create."},
+		{name: "wait_for_creation", value: boolean(&r.WaitForCreation),
+			usage: "A live read waits for the stream instead of getting status 404."},
+	}
+}
+
+func (c *Config) validateRules() []error {
+	if err := (httpapi.Config{Rules: c.HTTP.Rules}).Validate(); err != nil {
+		return []error{fmt.Errorf("%s: %w", rulesKey, errors.Unwrap(err))}
+	}
+	return nil
+}
+
+// ruleNotes warns of valid rules that probably never apply.
+func (c *Config) ruleNotes() (notes []string) {
+	patterns := make([]stream.Pattern, len(c.HTTP.Rules))
+	for i, r := range c.HTTP.Rules {
+		patterns[i], _ = stream.ParseCredentialPattern(r.Pattern) // The rules are valid.
+		note := func(format string, args ...any) {
+			notes = append(notes, fmt.Sprintf("%s: rule %d (%q) ", rulesKey, i+1, r.Pattern)+fmt.Sprintf(format, args...))
+		}
+		switch base := strings.TrimPrefix(c.HTTP.BasePath, "/") + "/"; {
+		case strings.HasPrefix(r.Pattern, "/"), strings.HasPrefix(r.Pattern, base):
+			note("looks like a path; a pattern matches the name after /%s", base)
+		case strings.HasSuffix(r.Pattern, "/"):
+			note("matches only names that end with a slash; add ** for the streams in this folder")
+		case strings.TrimSpace(r.Pattern) != r.Pattern:
+			note("begins or ends with a space, which is a part of the name")
+		}
+		for j, earlier := range patterns[:i] {
+			if earlier.Covers(patterns[i]) {
+				note("never applies, because rule %d (%q) matches all its streams; move it before that rule",
+					j+1, c.HTTP.Rules[j].Pattern)
+				break
+			}
+		}
+	}
+	return notes
+}
