@@ -41,9 +41,9 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 		}),
 	}
 	f := cmd.Flags()
-	f.Func("ttl", "delete the stream this `DURATION` after its last read or write", orNone(&o.TTL, parseWholeSeconds))
+	f.Func("ttl", "delete the stream this `DURATION` after its last read or write", valueOrNone(&o.TTL, parseWholeSeconds))
 	f.Func("expires-at", "delete the stream at this `TIME`, such as 2027-01-31T12:00:00Z",
-		orNone(&o.ExpiresAt, func(text string) (time.Time, error) {
+		valueOrNone(&o.ExpiresAt, func(text string) (time.Time, error) {
 			at, err := time.Parse(time.RFC3339, text)
 			if err != nil {
 				err = errors.New("use a time such as 2027-01-31T12:00:00Z, or none")
@@ -51,15 +51,15 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 			return at, err
 		}))
 	f.Func("ttl-after-close", "use this `DURATION` as the TTL after the stream is closed",
-		orNone(&o.TTLAfterClose, parseWholeSeconds))
+		valueOrNone(&o.TTLAfterClose, parseWholeSeconds))
 	f.Func("retain-bytes", "keep at least this `SIZE` of the newest data, such as 1GiB, and delete older data",
-		orNone(&o.RetentionBytes, settings.ParseSize))
-	f.Func("retain-age", "delete data that is older than this `DURATION`", orNone(&o.RetentionAge, parseWholeSeconds))
+		valueOrNone(&o.RetentionBytes, settings.ParseSize))
+	f.Func("retain-age", "delete data that is older than this `DURATION`", valueOrNone(&o.RetentionAge, parseWholeSeconds))
 	return cmd
 }
 
-// orNone returns the parser of a flag that stores a value, or the zero value for the word none.
-func orNone[T any](field **T, parse func(string) (T, error)) func(string) error {
+// valueOrNone returns the parser of a flag that stores a value, or the zero value for the word none.
+func valueOrNone[T any](field **T, parse func(string) (T, error)) func(string) error {
 	return func(text string) (err error) {
 		if *field = new(T); !strings.EqualFold(text, "none") {
 			**field, err = parse(text)
