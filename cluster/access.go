@@ -205,7 +205,7 @@ func (w *accessWatch) update() {
 
 // decide publishes a new decision, and stores the record. The caller holds mu.
 func (w *accessWatch) decide() {
-	members, _ := w.group.Members()
+	members := w.group.Members()
 	if _, isMember := findMember(members, w.nodeID); !isMember {
 		return // The log of a new node does not have the current members yet.
 	}

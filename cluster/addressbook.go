@@ -54,7 +54,7 @@ func (b *addressBook) addrOf(id string) string {
 
 // configured returns the address in the configuration of the group.
 func (b *addressBook) configured(id string) string {
-	members, _ := b.group.Members()
+	members := b.group.Members()
 	m, _ := findMember(members, id)
 	return m.Address
 }
@@ -62,7 +62,7 @@ func (b *addressBook) configured(id string) string {
 // warnIfMoved logs a warning if the stored configuration has another address for this node. A node
 // cannot distinguish its moved data directory from an old copy.
 func (b *addressBook) warnIfMoved() {
-	members, _ := b.group.Members()
+	members := b.group.Members()
 	if m, ok := findMember(members, b.nodeID); ok && len(members) > 1 && m.Address != b.own {
 		b.log.Warn("the data directory was last used at another address", "before", m.Address, "now", b.own,
 			"fix", "none if the node has moved; if the directory is a copy, stop this node and start it with an "+
@@ -101,7 +101,7 @@ func (b *addressBook) search(ctx context.Context, id string) {
 func (b *addressBook) candidates(id string) []string {
 	last, _ := b.reports.get(id)
 	list := []string{last.PeerAddr, b.gossiped(id)}
-	members, _ := b.group.Members()
+	members := b.group.Members()
 	for _, m := range members {
 		if r, ok := b.reports.recent(m.ID); m.ID == id || !ok || r.PeerAddr != m.Address {
 			list = append(list, m.Address)

@@ -33,7 +33,7 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 	maybeRemoved := false
 	return n.retryAdmin(ctx, func(ctx context.Context) error {
 		err := n.atLeader(ctx, methodRemove, adminRequest{NodeID: id}, func() error { return n.removeMember(ctx, id) })
-		if members, _ := n.group.Members(); maybeRemoved && Refused(err) {
+		if members := n.group.Members(); maybeRemoved && Refused(err) {
 			if _, ok := findMember(members, id); !ok {
 				return nil // an earlier attempt, whose response was lost, has succeeded
 			}

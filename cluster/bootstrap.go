@@ -149,7 +149,7 @@ func (a *admission) callVote(ctx context.Context, m consensus.Member, method byt
 // other nodes received a message from the cluster. The log then contains only the first entry.
 func (a *admission) remind(ctx context.Context) {
 	for a.group.Status().LastIndex <= 1 {
-		members, _ := a.group.Members()
+		members := a.group.Members()
 		q := bootstrapRequest{From: a.cfg.NodeID, ClusterID: a.identity.clusterID(), Expect: len(members), Created: true}
 		var others []consensus.Member
 		for _, m := range members {

@@ -100,7 +100,7 @@ func (s *diskSpace) update() {
 	s.updating.Lock()
 	defer s.updating.Unlock()
 	s.group.SetDiskLevel(s.local.Disk().Level)
-	members, _ := s.group.Members()
+	members := s.group.Members()
 	var full []string
 	for _, m := range members {
 		if m.Voter && s.levelOf(m.ID) == diskspace.Full {

@@ -61,7 +61,7 @@ func (d *drainer) waitUntilDispensable(ctx context.Context, since time.Time) (ot
 	for {
 		result := d.checkDispensable(ctx, since)
 		if result.canStop {
-			if members, _ := d.group.Members(); len(members) > 1 {
+			if members := d.group.Members(); len(members) > 1 {
 				d.log.Info("this node can stop", "why", result.reason)
 			}
 			return result.others
@@ -87,7 +87,7 @@ type dispensability struct {
 }
 
 func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispensability {
-	members, _ := d.group.Members()
+	members := d.group.Members()
 	voters := slices.DeleteFunc(members, func(m consensus.Member) bool { return !m.Voter })
 	quorum := len(voters)/2 + 1
 	_, votes := findMember(voters, d.cfg.NodeID)

@@ -70,7 +70,7 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 			return joinResponse{}, err
 		}
 	}
-	members, version := c.group.Members()
+	members := c.group.Members()
 	old, returns := findMember(members, q.NodeID)
 	if returns {
 		if err := c.checkReplacement(old, q); err != nil {
@@ -83,13 +83,12 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 	if returns {
 		c.log.Warn("a member has returned without its data; it becomes a non-voter", "member", q.NodeID, "directory",
 			q.DirectoryID)
-		if err := c.group.RemoveMember(old.ID, version); err != nil {
+		if err := c.group.RemoveMember(old.ID); err != nil {
 			return joinResponse{}, peer.NoEffect(fmt.Errorf("remove the old member %q: %w", q.NodeID, err))
 		}
-		_, version = c.group.Members()
 	}
 	added := consensus.Member{ID: q.NodeID, Address: q.PeerAddr, ReadReplica: q.readReplica}
-	if err := c.group.PutMember(added, version); err != nil {
+	if err := c.group.PutMember(added); err != nil {
 		return joinResponse{}, peer.NoEffect(fmt.Errorf("add node %q: %w", q.NodeID, err))
 	}
 	c.log.Info("new member, a non-voter", "member", q.NodeID, "addr", q.PeerAddr, "read_replica", q.readReplica)
@@ -153,7 +152,7 @@ func (c *memberChanges) run(ctx context.Context) {
 // update changes the addresses of members that have moved, and promotes non-voters that have caught
 // up. A change that fails is repeated by the next call, and does not prevent other changes.
 func (c *memberChanges) update() {
-	members, _ := c.group.Members()
+	members := c.group.Members()
 	for _, m := range members {
 		c.updateMember(m.ID)
 	}
@@ -162,7 +161,7 @@ func (c *memberChanges) update() {
 func (c *memberChanges) updateMember(id string) {
 	c.lock.Lock()
 	defer c.lock.Unlock()
-	members, version := c.group.Members()
+	members := c.group.Members()
 	m, ok := findMember(members, id)
 	if !ok {
 		return
@@ -177,7 +176,7 @@ func (c *memberChanges) updateMember(id string) {
 	default:
 		return
 	}
-	if err := c.group.PutMember(m, version); err != nil {
+	if err := c.group.PutMember(m); err != nil {
 		c.log.Warn("the member was not changed", "member", id, "err", err)
 	}
 }
@@ -200,7 +199,7 @@ func (c *memberChanges) remove(ctx context.Context, id string, reports map[strin
 	if !c.group.Status().LeaderReady {
 		return removed, peer.NoEffect(ErrNoLeader)
 	}
-	members, version := c.group.Members()
+	members := c.group.Members()
 	member, ok := findMember(members, id)
 	if !ok {
 		return removed, notMemberError(id)
@@ -213,7 +212,7 @@ func (c *memberChanges) remove(ctx context.Context, id string, reports map[strin
 	if id == c.cfg.NodeID {
 		return member, errRemoveLeader
 	}
-	if err := c.group.RemoveMember(id, version); err != nil {
+	if err := c.group.RemoveMember(id); err != nil {
 		return removed, err
 	}
 	c.log.Warn("member removed", "member", id)

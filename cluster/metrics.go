@@ -12,7 +12,7 @@ import (
 func nodeMetrics(n *Node) []prometheus.Collector {
 	voters := func() float64 {
 		count := 0
-		members, _ := n.group.Members()
+		members := n.group.Members()
 		for _, m := range members {
 			if m.Voter {
 				count++
@@ -21,7 +21,7 @@ func nodeMetrics(n *Node) []prometheus.Collector {
 		return float64(count)
 	}
 	members := func() float64 {
-		members, _ := n.group.Members()
+		members := n.group.Members()
 		return float64(len(members))
 	}
 	replicas := func() float64 {

@@ -73,7 +73,7 @@ func (f *featureLevels) checkReadReplicas() error {
 // counted returns the members that determine the feature level. A read replica counts, so that it continues
 // to run during an upgrade. It does not count after a long absence, or if the log is already too new for it.
 func (f *featureLevels) counted() []consensus.Member {
-	members, _ := f.group.Members()
+	members := f.group.Members()
 	return slices.DeleteFunc(members, func(m consensus.Member) bool {
 		if !m.ReadReplica || m.ID == f.nodeID {
 			return false

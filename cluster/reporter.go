@@ -68,7 +68,7 @@ func (r *reporter) run(ctx context.Context) {
 	defer running.Wait()
 	triggers := map[string]trigger{} // by node ID
 	for {
-		members, _ := r.group.Members()
+		members := r.group.Members()
 		r.reports.keep(members)
 		r.space.update()
 		r.levels.storeAgreed()
@@ -184,7 +184,7 @@ func (r *reporter) applyReport(theirs report) {
 func (r *reporter) serveReport(ctx context.Context, theirs report) (report, error) {
 	stays, removed, token := false, false, ""
 	if r.admission.isMember() {
-		members, _ := r.group.Members()
+		members := r.group.Members()
 		if _, ok := findMember(members, theirs.NodeID); ok && theirs.NodeID != r.cfg.NodeID {
 			stays = r.departure.promise(r.cfg.NodeID, theirs)
 			r.group.ObserveDelayedClock(theirs.NodeID, theirs.Clock)
@@ -238,7 +238,7 @@ func (r *reporter) reportsOfVoters(ctx context.Context) map[string]report {
 	var mu sync.Mutex // guards reports
 	reports := map[string]report{}
 	var exchanges sync.WaitGroup
-	members, _ := r.group.Members()
+	members := r.group.Members()
 	for _, m := range members {
 		if m.ID == r.cfg.NodeID || !m.Voter {
 			continue

@@ -74,7 +74,7 @@ func (n *Node) Status(context.Context) Status {
 		Term: raft.Term, CommitIndex: raft.CommitIndex, LastIndex: raft.LastIndex, AppliedIndex: n.machine.AppliedIndex(),
 		OutOfSpace: append([]string{}, n.space.fullVoters()...), Members: []Member{},
 	}
-	members, _ := n.group.Members()
+	members := n.group.Members()
 	head := st.AppliedIndex
 	for _, member := range members {
 		m := n.statusOf(member)

@@ -55,7 +55,7 @@ func (t *leadershipTransfer) to(ctx context.Context, id string) error {
 func (t *leadershipTransfer) targets(ctx context.Context, id string) (targets []consensus.Member, obstacles []string) {
 	for {
 		reports := t.reporter.reportsOfVoters(ctx)
-		members, _ := t.group.Members()
+		members := t.group.Members()
 		var found []string
 		for _, m := range members {
 			if m.ID == t.cfg.NodeID || !m.Voter || id != "" && m.ID != id {
@@ -107,7 +107,7 @@ func (t *leadershipTransfer) obstacle(m consensus.Member, reports map[string]rep
 
 // serve transfers the leadership at the request of an operator, to one voter or to any if to is "".
 func (t *leadershipTransfer) serve(ctx context.Context, to string) error {
-	members, _ := t.group.Members()
+	members := t.group.Members()
 	target, ok := findMember(members, to)
 	switch {
 	case to == t.cfg.NodeID:

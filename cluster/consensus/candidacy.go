@@ -119,7 +119,7 @@ func (c *candidacy) processEnded(ctx context.Context, id string) bool {
 // position returns the position of this node among the voters without the leader. It returns -1 if
 // this node is not a voter.
 func (c *candidacy) position(leader string) int {
-	servers, _ := c.node.servers()
+	servers := c.node.servers()
 	var voters []string
 	for _, v := range servers {
 		if v.Suffrage == raft.Voter && string(v.ID) != leader {

@@ -195,7 +195,7 @@ func (w *entryWriter) rewindIfAhead(at stream.Time) error {
 	}
 	ahead := time.UnixMilli(int64(logTime)).Sub(time.UnixMilli(int64(at)))
 	behind := w.clock.read().countUpTo(time.UnixMilli(int64(logTime)).Add(-stream.RewindMin))
-	servers, _ := w.node.servers()
+	servers := w.node.servers()
 	counted := len(slices.DeleteFunc(slices.Clone(servers), isReadReplica))
 	if behind <= counted/2 || w.membership.Level() < stream.RequiredFeatureLevel(stream.RewindTime{}) {
 		if w.warnings.Allow("log") {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -76,6 +77,8 @@ type Group struct {
 	raftUsers tasks.Group // goroutines that may wait for futures of Raft; they end before Raft stops
 	loops     tasks.Group // other goroutines; some end only after Raft has closed its connections
 	futures   tasks.Gate  // changes of the members that wait for Raft
+	// openChanges counts these changes. Raft does not tell whether its latest configuration is committed.
+	openChanges atomic.Int32
 }
 
 // New returns a Group. It does not take part in Raft before Start.
@@ -197,7 +200,7 @@ func (g *Group) ObserveDelayedClock(id string, sent time.Time) { g.observeClock(
 
 func (g *Group) observeClock(id string, now time.Time, delayed bool) {
 	to, other := g.clock, g.replicas
-	servers, _ := g.node.servers()
+	servers := g.node.servers()
 	if s, _ := findServer(servers, raft.ServerID(id)); isReadReplica(s) {
 		to, other = other, to
 	}

@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -39,12 +40,8 @@ func isReadReplica(s raft.Server) bool {
 	return s.Suffrage != raft.Voter && id == string(s.ID)+readReplicaMark
 }
 
-// Members returns the latest configuration, which may be uncommitted, and its version. A change of
-// the members needs the version on which it is based. Before Start there are no members.
-func (g *Group) Members() (members []Member, version uint64) {
-	servers, index := g.node.servers()
-	return MembersOf(servers), index
-}
+// Members returns the latest configuration, which may be uncommitted. Before Start there are no members.
+func (g *Group) Members() []Member { return MembersOf(g.node.servers()) }
 
 // MembersOf returns the members in a configuration of Raft.
 func MembersOf(servers []raft.Server) (members []Member) {
@@ -58,10 +55,9 @@ func MembersOf(servers []raft.Server) (members []Member) {
 }
 
 // PutMember adds a member, or changes its address or its vote. It fails on a node that is not the
-// leader, and if the configuration has another version.
-func (g *Group) PutMember(m Member, version uint64) error {
-	version, err := g.releaseAddress(m, version)
-	if err != nil {
+// leader. The caller makes one change of the members at a time.
+func (g *Group) PutMember(m Member) error {
+	if err := g.releaseAddress(m); err != nil {
 		return err
 	}
 	return g.changeMembers(func(r *instance) raft.IndexFuture {
@@ -69,39 +65,32 @@ func (g *Group) PutMember(m Member, version uint64) error {
 		if m.Voter {
 			change = r.AddVoter
 		}
-		return change(raft.ServerID(m.ID), m.raftAddress(), version, changeTimeout)
+		return change(raft.ServerID(m.ID), m.raftAddress(), 0, changeTimeout)
 	})
 }
 
-// releaseAddress makes the address of m available, and returns the version after that. Raft rejects
-// two members with the same address. The previous owner may be stopped, or may wait for the address of
-// m, so it keeps its address, but in a form that includes its ID.
-func (g *Group) releaseAddress(m Member, version uint64) (uint64, error) {
-	servers, _ := g.node.servers()
-	for _, s := range servers {
+// releaseAddress makes the address of m available. Raft rejects two members with the same address. The
+// previous owner may be stopped, or may wait for the address of m, so it keeps its address, but in a
+// form that includes its ID.
+func (g *Group) releaseAddress(m Member) error {
+	for _, s := range g.node.servers() {
 		if string(s.Address) != m.Address || string(s.ID) == m.ID {
 			continue
 		}
-		var change raft.IndexFuture
 		err := g.changeMembers(func(r *instance) raft.IndexFuture {
 			// AddNonvoter does not take the vote from a voter.
-			change = r.AddNonvoter(s.ID, withID(string(s.ID), m.Address), version, changeTimeout)
-			return change
+			return r.AddNonvoter(s.ID, withID(string(s.ID), m.Address), 0, changeTimeout)
 		})
 		if err != nil {
-			return 0, fmt.Errorf("release the address %s of member %q: %w", m.Address, s.ID, err)
+			return fmt.Errorf("release the address %s of member %q: %w", m.Address, s.ID, err)
 		}
-		return change.Index(), nil
 	}
-	return version, nil
+	return nil
 }
 
-// RemoveMember removes a member. It fails on a node that is not the leader, and if the
-// configuration has another version.
-func (g *Group) RemoveMember(id string, version uint64) error {
-	return g.changeMembers(func(r *instance) raft.IndexFuture {
-		return r.RemoveServer(raft.ServerID(id), version, changeTimeout)
-	})
+// RemoveMember removes a member. The conditions of PutMember apply.
+func (g *Group) RemoveMember(id string) error {
+	return g.changeMembers(func(r *instance) raft.IndexFuture { return r.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
 }
 
 func (g *Group) changeMembers(change func(*instance) raft.IndexFuture) error {
@@ -113,6 +102,8 @@ func (g *Group) changeMembers(change func(*instance) raft.IndexFuture) error {
 		return peer.NoEffect(ErrClosing)
 	}
 	defer g.futures.Leave()
+	g.openChanges.Add(1)
+	defer g.openChanges.Add(-1)
 	if err := change(r).Error(); err != nil {
 		return proposeError(err)
 	}
@@ -126,9 +117,9 @@ func (g *Group) ConfirmedMembers(ctx context.Context) ([]Member, error) {
 	if !ready {
 		return nil, errNotLeading
 	}
-	members, version := g.Members()
-	if committed := g.node.commitIndex(); committed < version {
-		return nil, fmt.Errorf("the configuration at log index %d is not committed yet", version)
+	members := g.Members()
+	if g.openChanges.Load() > 0 { // A change that has ended is committed, unless the leadership is lost.
+		return nil, errors.New("a change of the members is not committed yet")
 	}
 	if _, err := g.reader.leaderRounds.wait(ctx); err != nil { // a round that begins after the read
 		return nil, err

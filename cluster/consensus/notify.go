@@ -65,7 +65,7 @@ func (c *commitNotifier) notify(ctx context.Context, n commitNotification) {
 		return
 	}
 	c.newest = n
-	servers, _ := c.node.servers()
+	servers := c.node.servers()
 	for _, s := range servers {
 		needs := time.Since(c.reads[s.ID]) < reportLife || c.reports.mayHaveReaders(string(s.ID))
 		if needs && string(s.ID) != c.node.cfg.NodeID {
@@ -77,7 +77,7 @@ func (c *commitNotifier) notify(ctx context.Context, n commitNotification) {
 // readRequested is called when a member has requested a read index. The member receives
 // notifications until its next report shows whether it has live readers.
 func (c *commitNotifier) readRequested(ctx context.Context, id raft.ServerID) {
-	if servers, _ := c.node.servers(); !containsServer(servers, id) {
+	if servers := c.node.servers(); !containsServer(servers, id) {
 		return
 	}
 	c.mu.Lock()
@@ -148,7 +148,7 @@ func (c *commitNotifier) latest() (n commitNotification, onSend func(commitNotif
 
 // findMember returns a member. If it is not in the configuration, findMember removes its state.
 func (c *commitNotifier) findMember(id raft.ServerID) (raft.Server, bool) {
-	servers, _ := c.node.servers()
+	servers := c.node.servers()
 	s, ok := findServer(servers, id)
 	if !ok {
 		c.mu.Lock()

@@ -167,21 +167,21 @@ func (n *raftNode) readyLeaderTerm() (term uint64, ready bool) {
 // leadsMember reports whether this node is the leader of a term, and id is a member.
 func (n *raftNode) leadsMember(id raft.ServerID, term uint64) bool {
 	current, leads := n.leaderTerm()
-	servers, _ := n.servers()
+	servers := n.servers()
 	return leads && current == term && containsServer(servers, id)
 }
 
-// servers returns the latest configuration, which may be uncommitted, and its log index.
-func (n *raftNode) servers() ([]raft.Server, uint64) {
+// servers returns the latest configuration, which may be uncommitted.
+func (n *raftNode) servers() []raft.Server {
 	r := n.current.Load()
 	if r == nil {
-		return nil, 0
+		return nil
 	}
 	f := r.GetConfiguration()
 	if f.Error() != nil {
-		return nil, 0
+		return nil
 	}
-	return f.Configuration().Servers, f.Index()
+	return f.Configuration().Servers
 }
 
 // refreshSingle updates single.
@@ -189,7 +189,7 @@ func (n *raftNode) refreshSingle() { n.single.Store(n.isOnlyVoter()) }
 
 // isOnlyVoter reports whether this node is the only voter.
 func (n *raftNode) isOnlyVoter() bool {
-	servers, _ := n.servers()
+	servers := n.servers()
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && string(s.ID) != n.cfg.NodeID {
 			return false

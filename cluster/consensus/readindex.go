@@ -122,7 +122,7 @@ func (r *reader) confirmReadIndex(context.Context) (uint64, error) {
 		return 0, errNotLeading
 	}
 	index := r.node.commitIndex()
-	servers, _ := r.node.servers()
+	servers := r.node.servers()
 	if err := r.quorum.confirm(servers, term, replaced); err != nil {
 		return 0, fmt.Errorf("confirm leadership: %w", err)
 	}

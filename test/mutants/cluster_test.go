@@ -77,9 +77,9 @@ var clusterMutants = []mutant{
 		name:   "a voter without its data votes",
 		breaks: "an empty node can elect a leader that lacks acknowledged appends",
 		edits: []edit{{"cluster/memberchanges.go",
-			"\t\tif err := c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}",
+			"\t\tif err := c.group.RemoveMember(old.ID); err != nil {\n\t\t\treturn joinResponse{}",
 			"\t\tif old.Voter {\n\t\t\treturn joinResponse{ClusterID: clusterID}, nil\n\t\t}\n\t\tif err := " +
-				"c.group.RemoveMember(old.ID, version); err != nil {\n\t\t\treturn joinResponse{}"}},
+				"c.group.RemoveMember(old.ID); err != nil {\n\t\t\treturn joinResponse{}"}},
 		caught: []catcher{inUnit("cluster", "TestAVoterWithoutItsDataReturnsAsNonVoter")},
 	},
 	{
