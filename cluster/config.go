@@ -34,6 +34,8 @@ type Local interface {
 	HasReaders() bool
 	// Note returns short data for the other members; see Member.Note.
 	Note() json.RawMessage
+	// Purged returns the ID of the last stream.Purge that is complete on this node.
+	Purged() uint64
 	// Lead runs the tasks of the leader until ctx ends. It is called when this node has become the
 	// leader and has applied all earlier entries.
 	Lead(ctx context.Context)
@@ -48,6 +50,9 @@ func (DefaultLocal) Disk() Disk { return Disk{} }
 
 // HasReaders implements Local.
 func (DefaultLocal) HasReaders() bool { return true }
+
+// Purged implements Local.
+func (DefaultLocal) Purged() uint64 { return 0 }
 
 // Note implements Local.
 func (DefaultLocal) Note() json.RawMessage { return nil }

@@ -26,6 +26,7 @@ type report struct {
 	Clock       time.Time `json:"clock"`
 	Applied     uint64    `json:"applied"`
 	LogEnd      uint64    `json:"log_end,omitempty"`
+	Purged      uint64    `json:"purged,omitempty"`      // Local.Purged
 	HasReaders  bool      `json:"has_readers,omitempty"` // clients wait for new data
 	Closing     bool      `json:"closing,omitempty"`
 	Draining    bool      `json:"draining,omitempty"` // it will stop; see departure

@@ -58,7 +58,8 @@ type Member struct {
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
 
-	Note json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
+	Purged uint64          `json:"-"` // Local.Purged of the member
+	Note   json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
 
 	// behind is true if the member lagged by more than ReadyLagMax entries when its report arrived. Lag
 	// also counts the entries since then.
@@ -104,12 +105,14 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
 		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
+		m.Purged = n.cfg.Local.Purged()
 		return m
 	}
 	m.OtherJoinToken = n.reports.hasOtherJoinToken(m.NodeID)
 	if r, ok := n.reports.get(m.NodeID); ok {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
+		m.Purged = r.Purged
 		m.behind = r.caughtUpSince.IsZero()
 		if !m.Reachable {
 			m.UnreachableSeconds = int64(time.Since(r.at).Seconds())

@@ -105,6 +105,11 @@ func streamBounds() map[string]bound {
 		"stream.ContinueNumbering": {random: func(*largeState) any { return stream.ContinueNumbering{} }},
 		"stream.Probe":             {random: func(*largeState) any { return stream.Probe{} }},
 		"stream.ChecksumRange":     {random: func(*largeState) any { return stream.ChecksumRange{Bytes: 1 << 30} }},
+		"stream.Purge":             {reads: 1, writes: 1, random: func(*largeState) any { return stream.Purge{} }},
+		"stream.AdvancePurge": {reads: 1, writes: 1, random: func(w *largeState) any {
+			w.applyCounted(stream.Purge{}) // Without IsComplete, it adds the work of ReclaimExtents.
+			return stream.AdvancePurge{ID: 1 << 40, IsComplete: true}
+		}},
 	}
 }
 

@@ -86,6 +86,7 @@ func (m *Machine) write() {
 	c.batch.Reset()
 	m.cache.publish(c.changed, c.records)
 	m.leases.update(c.changed)
+	m.notifyFolders(c.changed)
 	for _, r := range c.records {
 		clear(r.appends) // They refer to the memory of log entries.
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"mainstem/internal/namewatch"
 	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -48,6 +49,7 @@ type Machine struct {
 	leases        leaseDeadlines
 	log           *slog.Logger
 	listSlots     slots
+	folders       namewatch.Registry
 
 	backgroundCommits bool
 

@@ -140,7 +140,11 @@ func (t *transaction) execute(c stream.Command) (stream.Result, error) {
 	if c, ok := c.(stream.ExpireLease); ok && c.Term != t.globals.Term {
 		return stream.Result{}, nil // The election has restarted the lease.
 	}
-	switch c.(type) {
+	switch c := c.(type) {
+	case stream.Purge:
+		return t.requestPurge(), nil
+	case stream.AdvancePurge:
+		return t.advancePurge(c), nil
 	case stream.Erase, stream.ContinueErase:
 		return t.executeErase(c), nil
 	}

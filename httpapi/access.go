@@ -62,7 +62,10 @@ func needsAdmin(*requestContext) ([]requirement, error) {
 	return []requirement{{action: auth.Admin}}, nil
 }
 
-func needsListing(*requestContext) ([]requirement, error) {
+func needsListing(c *requestContext) ([]requirement, error) {
+	if c.Request().URL.Query().Has("erase_id") {
+		return []requirement{{action: auth.Delete, any: true}}, nil
+	}
 	return []requirement{{action: auth.Read, any: true}}, nil
 }
 

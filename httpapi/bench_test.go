@@ -12,6 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"mainstem/httpapi"
+	"mainstem/internal/namewatch"
 	"mainstem/stream"
 )
 
@@ -50,7 +51,8 @@ func (immediateBackend) EachProducer(uint64, func(string, stream.ProducerState) 
 func (immediateBackend) List(string, stream.Name, func(stream.Name, *stream.State) bool) error {
 	return nil
 }
-func (immediateBackend) LeaderContact() (time.Time, bool) { return time.Now(), true }
+func (immediateBackend) WatchFolder(string, func(string) string) *namewatch.Watch { return nil }
+func (immediateBackend) LeaderContact() (time.Time, bool)                         { return time.Now(), true }
 func (immediateBackend) Leader() (string, time.Time, bool) {
 	return "leader", time.Time{}, true
 }

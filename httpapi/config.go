@@ -54,6 +54,7 @@ type Config struct {
 	// Limits of all requests together. Requests above a limit are rejected.
 
 	LiveReadersMax   int   // concurrent long-polls and SSE connections; 100000
+	FolderReadersMax int   // SSE connections that follow a folder; 10000
 	InFlightBytesMax int64 // memory of write requests without a response; 64 MiB
 	OutgoingBytesMax int64 // memory of response data that clients have not received yet; 128 MiB
 
@@ -85,6 +86,8 @@ type Config struct {
 	DeliveryErrors func(context.Context) map[uint64]string
 
 	Tier Tier // required if the database can have archived data
+
+	EraseProgress EraseProgress // nil: no erase has a status
 
 	// Damaged is closed when the local database is damaged and must not be read any more.
 	Damaged <-chan struct{}
@@ -138,6 +141,7 @@ func (c Config) Validate() error {
 		{"ChunkBytes", int64(c.ChunkBytes)},
 		{"NameSegmentsMax", int64(c.NameSegmentsMax)},
 		{"LiveReadersMax", int64(c.LiveReadersMax)},
+		{"FolderReadersMax", int64(c.FolderReadersMax)},
 		{"InFlightBytesMax", c.InFlightBytesMax},
 		{"OutgoingBytesMax", c.OutgoingBytesMax},
 		{"ClientRequestsPerSecond", int64(c.ClientRequestsPerSecond)},
@@ -215,6 +219,7 @@ func (c Config) WithDefaults() Config {
 	c.NameBytesMax = cmp.Or(c.NameBytesMax, stream.NameBytesMax)
 	c.InFlightBytesMax = cmp.Or(c.InFlightBytesMax, 64<<20)
 	c.OutgoingBytesMax = cmp.Or(c.OutgoingBytesMax, 128<<20)
+	c.FolderReadersMax = cmp.Or(c.FolderReadersMax, 10_000)
 	c.LiveReadersMax = cmp.Or(c.LiveReadersMax, 100_000)
 	if c.Aliases == nil {
 		c.Aliases = []string{"/streams", "/v1/streams"}

@@ -20,6 +20,7 @@
 //	               etag.go, head.go, state_offsets.go, ttl_renewal.go, tier.go (archived data),
 //	               damage.go (damaged database)
 //	listing        list.go, list_details.go (one stream)
+//	folders        folder_follow.go (live listing), folder_usage.go, folder_delete.go, folder_erase_status.go
 //	long-polls     long_poll.go, live_reader.go (waits for changes; cursors)
 //	SSE            sse.go (start), sse_conn.go (steps of a connection), sse_writer.go (to the network),
 //	               sse_encoding.go (text and size of events), sse_shared.go (encoded once for all)

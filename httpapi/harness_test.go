@@ -18,6 +18,7 @@ import (
 
 	"mainstem/fsm"
 	"mainstem/httpapi"
+	"mainstem/internal/namewatch"
 	"mainstem/storage"
 	"mainstem/stream"
 )
@@ -200,6 +201,10 @@ func (n *testNode) LastWrite(tail stream.Offset) (stream.Time, error) {
 
 func (n *testNode) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
 	return n.database().List(prefix, after, visit)
+}
+
+func (n *testNode) WatchFolder(prefix string, keyOf func(string) string) *namewatch.Watch {
+	return n.database().WatchFolder(prefix, keyOf)
 }
 
 // Watch reads the database that is current at the time of each read.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mainstem/auth"
+	"mainstem/internal/namewatch"
 	"mainstem/stream"
 )
 
@@ -50,6 +51,9 @@ type Database interface {
 	// names, until visit returns false. Deleted streams that forks still use are included. visit
 	// must not change or keep the state.
 	List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error
+
+	// WatchFolder collects the names with a prefix whose entry in List can have changed.
+	WatchFolder(prefix string, keyOf func(name string) string) *namewatch.Watch
 
 	// ReadSpan returns a copy of a part of one append, or nil if the append is archived or was removed.
 	ReadSpan(span stream.Span) ([]byte, error)

@@ -15,6 +15,7 @@ type limits struct {
 
 	liveReadersMax int64
 	liveReaders    atomic.Int64 // long-polls and SSE connections
+	folderReaders  atomic.Int64
 }
 
 func newLimits(cfg Config) (*limits, error) {

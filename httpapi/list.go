@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -75,14 +76,16 @@ type listedStream struct {
 
 // listQuery is the query of a listing.
 type listQuery struct {
-	prefix     string
-	after      stream.Name
-	limit      int
-	folders    bool // delimiter=/
-	actions    bool
-	forkedFrom stream.Name
-	source     uint64      // incarnation of forkedFrom; an erased stream can have had the same name
-	name       stream.Name // selects the details of one stream
+	prefix      string
+	after       stream.Name
+	limit       int
+	folders     bool // delimiter=/
+	actions     bool
+	forkedFrom  stream.Name
+	source      uint64      // incarnation of forkedFrom; an erased stream can have had the same name
+	name        stream.Name // selects the details of one stream
+	live, usage bool
+	eraseID     *uint64 // selects the status of an erase
 }
 
 // list responds to GET /v1/streams. The listing does not contain deleted streams that forks still
@@ -100,22 +103,18 @@ func (s *Server) list(c *requestContext) error {
 	if err := session.waitUntilCurrent(ctx); err != nil {
 		return noLeaderError(err)
 	}
-	if q.name != "" {
+	switch {
+	case q.eraseID != nil:
+		return s.showEraseStatus(c, *q.eraseID)
+	case q.name != "":
 		return s.showDetails(c, q.name)
+	case q.usage:
+		return s.showUsage(c, q)
+	case q.live:
+		return s.follow(c, q)
 	}
-	page, err := q.scan(c)
+	page, err := q.page(c)
 	if err != nil {
-		return err
-	}
-	if !c.responseMemory.Reserve(page.memory()) {
-		return errResponseMemory
-	}
-	if q.actions {
-		for i, l := range page.Streams {
-			page.Streams[i].Actions = permittedActions(c.principal, l.Name)
-		}
-	}
-	if err := s.addLastWrites(page.Streams); err != nil {
 		return err
 	}
 	body, err := json.Marshal(page)
@@ -130,6 +129,28 @@ func (s *Server) list(c *requestContext) error {
 	h[headerCacheControl] = valNoStore
 	c.writeBytes(http.StatusOK, body)
 	return nil
+}
+
+// page returns a complete page, and reserves its memory.
+func (q listQuery) page(c *requestContext) (listPage, error) {
+	page, err := q.scan(c)
+	if err != nil {
+		return page, err
+	}
+	if !c.responseMemory.Reserve(page.memory()) {
+		return page, errResponseMemory
+	}
+	return page, q.complete(c, page.Streams)
+}
+
+// complete adds the fields that describeStream leaves out.
+func (q listQuery) complete(c *requestContext, streams []listedStream) error {
+	if q.actions {
+		for i, l := range streams {
+			streams[i].Actions = permittedActions(c.principal, l.Name)
+		}
+	}
+	return c.server.addLastWrites(streams)
 }
 
 // addLastWrites reads the time of the last append of each stream whose state does not contain it.
@@ -157,13 +178,9 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
 		TTLAfterClose: s.TTLAfterClose,
 	}
-	l.SizeBytes = s.End - s.Earliest
-	switch {
-	case s.End <= max(s.OwnStart, s.Earliest): // The stream retains no data of its own.
-	case s.WrittenAt != 0:
-		l.LastWriteAt = formatTime(s.WrittenAt)
-	default:
-		l.ownTail = s.StoredOffsetAt(s.End)
+	at, tail := lastWriteOf(s)
+	if l.SizeBytes, l.ownTail = sizeOf(s), tail; at != 0 {
+		l.LastWriteAt = formatTime(at)
 	}
 	if ttl, ok := s.Lifetime.TTL(); ok {
 		seconds := uint64(ttl / time.Second)
@@ -171,7 +188,6 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 	}
 	if s.IsCompacted() {
 		l.Compact = stream.CompactState
-		l.SizeBytes += s.Compaction.Bytes
 	}
 	if s.IsTrimmed() {
 		l.Earliest = s.EarliestOffset().String()
@@ -183,13 +199,34 @@ func (c *requestContext) describeStream(name stream.Name, s *stream.State) liste
 	return l
 }
 
+func sizeOf(s *stream.State) uint64 {
+	if s.IsCompacted() {
+		return s.End - s.Earliest + s.Compaction.Bytes
+	}
+	return s.End - s.Earliest
+}
+
+// lastWriteOf returns the time of the last append, or else the argument with which Database.LastWrite finds it.
+func lastWriteOf(s *stream.State) (at stream.Time, ownTail stream.Offset) {
+	switch {
+	case s.End <= max(s.OwnStart, s.Earliest): // The stream retains no data of its own.
+	case s.WrittenAt != 0:
+		at = s.WrittenAt
+	default:
+		ownTail = s.StoredOffsetAt(s.End)
+	}
+	return at, ownTail
+}
+
 // parseListQuery ignores unknown parameters.
 func (s *Server) parseListQuery(r *http.Request) (q listQuery, err error) {
 	values, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return q, malformed("the query", "has an invalid escape sequence", "write a percent sign as %25")
 	}
-	for _, name := range []string{"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name"} {
+	for _, name := range []string{
+		"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name", "live", "usage", "erase_id",
+	} {
 		if len(values[name]) > 1 {
 			return q, malformed("the parameter "+name, "is repeated", "send it once")
 		}
@@ -200,17 +237,60 @@ func (s *Server) parseListQuery(r *http.Request) (q listQuery, err error) {
 	if q.after, err = parsePosition(s.cfg.ListingSecret(), values.Get("after")); err != nil {
 		return q, err
 	}
-	q.limit = listLimitStd
-	if text := values["limit"]; text != nil {
-		n, ok := stream.ParseInteger(text[0])
-		if !ok || n < 1 || n > listLimitMax {
-			return q, malformed("the parameter limit",
-				"is not a number from 1 to "+strconv.Itoa(listLimitMax), "omit it for "+strconv.Itoa(listLimitStd))
-		}
-		q.limit = int(n)
+	if err = q.parseMode(values); err == nil {
+		err = q.parseSelection(values)
 	}
-	err = q.parseSelection(values)
 	return q, err
+}
+
+// parseMode parses the parameters that select another response than a page, and the limit.
+func (q *listQuery) parseMode(values url.Values) (err error) {
+	if q.live = values.Has("live"); q.live && values.Get("live") != "sse" {
+		return malformed("the parameter live", "is not sse", "use live=sse or omit it")
+	}
+	if q.usage, err = parseSwitch(values, "usage"); err != nil {
+		return err
+	}
+	for _, excluded := range [][]string{
+		{"live", "usage", "erase_id", "name", "after", "forked_from"},
+		{"usage", "erase_id", "name", "delimiter", "forked_from"},
+	} {
+		if i := slices.IndexFunc(excluded[1:], values.Has); i >= 0 && values.Has(excluded[0]) {
+			return malformed("the parameter "+excluded[0], "is combined with "+excluded[1+i], "send only one of them")
+		}
+	}
+	switch {
+	case values.Has("erase_id"):
+		q.eraseID = new(uint64)
+		*q.eraseID, err = parseEraseID(values.Get("erase_id"))
+	case q.live:
+		q.limit, err = parseLimit(values, listScanMax, listScanMax)
+	case q.usage:
+		q.limit, err = parseLimit(values, listLimitMax, listLimitMax)
+	default:
+		q.limit, err = parseLimit(values, listLimitStd, listLimitMax)
+	}
+	return err
+}
+
+func parseLimit(values url.Values, standard, most int) (int, error) {
+	if !values.Has("limit") {
+		return standard, nil
+	}
+	n, ok := stream.ParseInteger(values.Get("limit"))
+	if !ok || n < 1 || n > uint64(most) {
+		return 0, malformed("the parameter limit",
+			"is not a number from 1 to "+strconv.Itoa(most), "omit it for "+strconv.Itoa(standard))
+	}
+	return int(n), nil
+}
+
+// parseSwitch parses a parameter that is missing or true.
+func parseSwitch(values url.Values, name string) (bool, error) {
+	if values.Has(name) && values.Get(name) != "true" {
+		return false, malformed("the parameter "+name, "is not true", "use "+name+"=true or omit it")
+	}
+	return values.Has(name), nil
 }
 
 // parseSelection parses the parameters that select the entries and their fields.
@@ -218,8 +298,8 @@ func (q *listQuery) parseSelection(values url.Values) (err error) {
 	if q.folders = values.Has("delimiter"); q.folders && values.Get("delimiter") != "/" {
 		return malformed("the parameter delimiter", "is not a slash", "use delimiter=/ or omit it")
 	}
-	if q.actions = values.Has("actions"); q.actions && values.Get("actions") != "true" {
-		return malformed("the parameter actions", "is not true", "use actions=true or omit it")
+	if q.actions, err = parseSwitch(values, "actions"); err != nil {
+		return err
 	}
 	isFolder := q.after != "" && q.after == q.folderOf(q.after)
 	// An encrypted position is always that of a stream; see scan.

@@ -25,6 +25,9 @@ const pathStreams = "/v1/streams"
 //	HEAD           one state
 //	OPTIONS        no read
 //	listing        listScanMax states, and the small last records of up to listLimitMax streams
+//	usage          listScanMax states and their small last records
+//	listing, live  as usage for each round of events, and namewatch.NamesMax names; FolderReadersMax requests
+//	folder DELETE  listLimitMax states, and a deletion and an erase for each
 //	details        one state, two records, and detailEntriesMax producers and subscriptions
 func (s *Server) registerRoutes() {
 	e := s.echo
@@ -39,6 +42,7 @@ func (s *Server) registerRoutes() {
 	s.registerSubscriptionRoutes()
 	e.GET(pathStreams, s.handle(opList, needsListing, s.list))
 	e.HEAD(pathStreams, s.handle(opList, needsListing, s.list))
+	e.DELETE(pathStreams, s.handle(opDelete, needsFolderDelete, s.deleteFolder))
 	e.OPTIONS(pathStreams, s.handle(opPreflight, public, preflight))
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
 		noRoute := func(*requestContext) error { return s.routeError(err) }

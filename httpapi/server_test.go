@@ -65,7 +65,7 @@ func TestUnknownMethodsReturn405(t *testing.T) {
 			}
 		}
 	}
-	do(s, http.MethodPost, "/v1/streams", "").want(t, 405, "Allow", "OPTIONS, GET, HEAD")
+	do(s, http.MethodPost, "/v1/streams", "").want(t, 405, "Allow", "OPTIONS, DELETE, GET, HEAD")
 }
 
 func TestProblemDetails(t *testing.T) {

@@ -172,7 +172,7 @@ func (n *Node) openCluster() (err error) {
 func (n *Node) openStreams() (err error) {
 	c := n.cfg.HTTP
 	c.Damaged = n.Health.Damaged()
-	c.Tier = n.Tier
+	c.Tier, c.EraseProgress = n.Tier, eraseProgress{n}
 	c.Log, c.Metrics, c.Tracer = cmp.Or(c.Log, n.cfg.Log), cmp.Or(c.Metrics, n.cfg.Metrics), cmp.Or(c.Tracer, n.cfg.Tracer)
 	if c.Now == nil {
 		c.Now = n.cfg.Now
@@ -190,6 +190,7 @@ func (n *Node) runInBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.Tier.Run(ctx) })
+	tasks.Go(func() { n.runPurges(ctx) })
 	tasks.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
 		tasks.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends

@@ -24,6 +24,7 @@ type instance struct {
 	persisted atomic.Pointer[Globals] // of the last flush
 	erased    erasures
 	purges    purgeQueue
+	purged    atomic.Uint64 // see Engine.Purged
 	busy      busyStreams
 
 	committing sync.Mutex // held by Commit and by the writes of Purge
@@ -62,6 +63,7 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	if err := in.purges.load(e.cfg.FS, dir, &in.erased); err != nil {
 		return nil, errors.Join(wrapError("read incarnations to purge of "+dir, dir, err), db.Close())
 	}
+	e.loadPurged(in)
 	in.globals.Store(&g)
 	in.persisted.Store(&g) // there is no write-ahead log, so everything in an opened database was flushed
 	return in, nil

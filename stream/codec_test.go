@@ -74,6 +74,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"compact":        Compact{Name: "s", MinAge: 1000, DeleteRetention: 2},
 		"create-compact": Create{Name: "s", ContentType: "application/json", Compact: true},
 		"branch":         Branch{Skip: 1 << 20},
+		"purge":          Purge{},
+		"advance purge":  AdvancePurge{ID: 300, IsComplete: true},
 		"probe":          Probe{},
 		"rewind time":    RewindTime{},
 

@@ -197,6 +197,8 @@ const (
 	kindBranch
 	kindContinueNumbering
 	kindSetPolicy
+	kindPurge
+	kindAdvancePurge
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -205,7 +207,7 @@ const (
 func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
-		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase:
+		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge:
 		return false
 	}
 	return true

@@ -38,6 +38,10 @@ func AppendCommand(b []byte, c Command) []byte {
 		return b
 	case SetPolicy:
 		return appendPolicy(append(b, byte(c.Parts)), c.Policy)
+	case Purge:
+		return b
+	case AdvancePurge:
+		return c.appendTo(b)
 	case Branch:
 		return binary.AppendUvarint(b, c.Skip)
 	case ExpireLease:
@@ -100,6 +104,10 @@ func DecodeCommand(b []byte) (Command, error) {
 		c = ContinueErase{}
 	case kindContinueNumbering:
 		c = ContinueNumbering{}
+	case kindPurge:
+		c = Purge{}
+	case kindAdvancePurge:
+		c = AdvancePurge{d.uvarint(), d.flags(1) != 0}
 	case kindBranch:
 		c = Branch{Skip: d.uvarint()}
 	case kindSetPolicy:

@@ -44,7 +44,7 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering:
+	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge:
 		return nil
 	case Branch:
 		if c.Skip > BranchSkipMax {

@@ -34,7 +34,7 @@ func RequiredFeatureLevel(c Command) byte {
 	switch c := c.(type) {
 	case ContinueErase, Branch:
 		return BoundsFeatureLevel
-	case ContinueNumbering:
+	case ContinueNumbering, Purge, AdvancePurge:
 		return PositionsFeatureLevel
 	case Compact:
 		return compactionFeatureLevel

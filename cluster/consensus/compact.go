@@ -32,7 +32,8 @@ type logTruncater struct {
 	log       *slog.Logger
 	node      *raftNode
 	submit    func(context.Context, stream.Command, StageFunc) (stream.Result, error)
-	requested atomic.Bool // a snapshot was requested
+	requested atomic.Bool   // a snapshot was requested
+	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
 	reclaim   reclaim // only used by run
 }
@@ -89,7 +90,7 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 func (t *logTruncater) limitTrailing(r *instance, divisor uint64) error {
 	now := r.ReloadableConfig()
 	keep := max(1, r.log.newest(t.cfg.TrailingBytes/divisor, t.cfg.TrailingLogs/divisor))
-	if keep == now.TrailingLogs {
+	if keep = t.entriesAfterDrop(r, keep); keep == now.TrailingLogs {
 		return nil
 	}
 	now.TrailingLogs = keep

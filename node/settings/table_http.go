@@ -248,6 +248,10 @@ func sizeLimitSettings(c *Config) []setting {
 			value: count(&c.HTTP.LiveReadersMax, 1, 10_000_000),
 			usage: "Maximum number of concurrent long-polls and SSE connections on this node. Further ones get status " +
 				"429."},
+		{key: "limits.max_folder_readers", flag: "max-folder-readers", def: "10000",
+			value: count(&c.HTTP.FolderReadersMax, 1, 10_000_000),
+			usage: "Maximum number of connections on this node that follow a folder. They also count as live readers. " +
+				"Further ones get status 429."},
 		{key: "limits.max_stream_name_bytes", flag: "max-stream-name-bytes", def: "1024",
 			value: count(&c.HTTP.NameBytesMax, 1, stream.NameBytesMax),
 			usage: "Maximum length of the escaped name of a new stream. Longer names get status 414."},

@@ -24,6 +24,8 @@ type segmentFiles struct {
 	metrics *Metrics
 	fatal   func(error)
 
+	sealBefore atomic.Uint64 // segments with a lower ID end with their next write; see Log.EndSegment
+
 	mu      sync.Mutex              // guards the following fields
 	open    map[string]*segmentFile // segments that are open for writing, by name
 	ends    map[string]int64        // ends of the data in segments that are not open yet

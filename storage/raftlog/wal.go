@@ -23,7 +23,7 @@ func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles) (
 	w, err := wal.Open(cfg.Dir,
 		wal.WithCodec(codec),
 		wal.WithMetaStore(m),
-		wal.WithSegmentFiler(codecFiler{segment.NewFiler(cfg.Dir, files)}),
+		wal.WithSegmentFiler(codecFiler{segment.NewFiler(cfg.Dir, files), files}),
 		wal.WithSegmentSize(cfg.SegmentBytes),
 		wal.WithLogger(newHCLogger(cfg.Log)),
 	)
@@ -45,14 +45,19 @@ func withCodec(info types.SegmentInfo) types.SegmentInfo {
 }
 
 // codecFiler applies withCodec to the headers of the segment files.
-type codecFiler struct{ types.SegmentFiler }
+type codecFiler struct {
+	types.SegmentFiler
+	files *segmentFiles
+}
 
 func (f codecFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.SegmentFiler.Create(withCodec(info))
+	w, err := f.SegmentFiler.Create(withCodec(info))
+	return f.sealable(info, w, err)
 }
 
 func (f codecFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.SegmentFiler.RecoverTail(withCodec(info))
+	w, err := f.SegmentFiler.RecoverTail(withCodec(info))
+	return f.sealable(info, w, err)
 }
 
 func (f codecFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {

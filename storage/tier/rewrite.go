@@ -60,7 +60,12 @@ func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState) error
 		return nil
 	}
 	q.searchAt = time.Now().Add(u.cfg.upkeepInterval())
-	err := u.eachObject(ctx, func(o stream.Object) error {
+	purges, err := u.markedPurges()
+	if err != nil {
+		return err
+	}
+	err = u.eachObject(ctx, func(o stream.Object) error {
+		o.HasErased = o.HasErased || u.isMarked(o, purges)
 		if u.needsRewrite(o, s.Owner) && (o.HasErased || !q.onlyErased) {
 			q.due = append(q.due, o.ID)
 		}

@@ -104,7 +104,9 @@ func (t *Tier) Lead(ctx context.Context) {
 	}
 	t.waitWhileOriginalExists(ctx)
 	tasks.Go(func() { t.repeat(ctx, "the leader deletes no objects", (&copyDetector{replica: t.replica}).step) })
-	tasks.Go(func() { t.repeat(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).step) })
+	tasks.Go(func() {
+		t.repeat(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).stepAndCompletePurges)
+	})
 	u := &uploader{replica: t.replica}
 	u.rewrites.warnings.Interval = time.Minute
 	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {

@@ -58,6 +58,9 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 		}
 		u.checked = true
 	}
+	if err := u.markPurges(ctx); err != nil {
+		return 0, err
+	}
 	return u.write(ctx, s)
 }
 

@@ -1,0 +1,60 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"mainstem/stream"
+)
+
+// EraseProgress reports where the data of an erased folder can still be.
+type EraseProgress interface {
+	// EraseStatus returns the status of the stream.Purge with an ID, or for 0, of the last one. It does not
+	// set Complete. ok is false if there is no such purge.
+	EraseStatus(ctx context.Context, id uint64) (status EraseStatus, ok bool, err error)
+}
+
+// EraseStatus is the body of GET /v1/streams?erase_id=ID.
+type EraseStatus struct {
+	ID           uint64        `json:"erase_id"` // a log index: backups with a lower one can contain the data
+	RequestedAt  time.Time     `json:"requested_at"`
+	Complete     bool          `json:"complete"`
+	Members      []EraseMember `json:"members"`
+	TierComplete bool          `json:"tier_complete"`
+	Holds        []string      `json:"holds"` // of the backups that can keep objects with the data in the tier
+}
+
+// EraseMember is the progress of one member.
+type EraseMember struct {
+	NodeID    string `json:"node_id"`
+	Reachable bool   `json:"reachable"`
+	Complete  bool   `json:"complete"`
+}
+
+// parseEraseID returns 0 for the last erase.
+func parseEraseID(text string) (uint64, error) {
+	id, ok := stream.ParseInteger(text)
+	if text != "last" && (!ok || id == 0) {
+		return 0, malformed("the parameter erase_id", "is not an ID", "send the erase_id of a deletion, or last")
+	}
+	return id, nil
+}
+
+func (s *Server) showEraseStatus(c *requestContext, id uint64) (err error) {
+	status, ok := EraseStatus{}, false
+	if s.cfg.EraseProgress != nil {
+		if status, ok, err = s.cfg.EraseProgress.EraseStatus(c.Request().Context(), id); err != nil {
+			return err
+		}
+	}
+	if !ok {
+		return &problem{problemType: problemType{http.StatusNotFound, codeNotFound, "ERASE_NOT_FOUND"},
+			detail: "this cluster has no such erase; use the erase_id that the deletion of a folder with erase=true has returned"}
+	}
+	status.Complete = status.TierComplete && len(status.Members) > 0
+	for _, m := range status.Members {
+		status.Complete = status.Complete && m.Complete
+	}
+	return c.writeJSON(http.StatusOK, status)
+}

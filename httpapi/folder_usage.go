@@ -1,0 +1,89 @@
+package httpapi
+
+import (
+	"net/http"
+
+	"mainstem/stream"
+)
+
+// usagePage is the body of GET /v1/streams?usage=true. A client adds up the pages.
+type usagePage struct {
+	Usage   folderUsage   `json:"usage"`
+	Folders []folderUsage `json:"folders"` // the first one can continue the last one of the previous page
+	Next    string        `json:"next,omitempty"`
+}
+
+type folderUsage struct {
+	Name        string `json:"name"`
+	Streams     uint64 `json:"streams"`
+	SizeBytes   uint64 `json:"size_bytes"`
+	LastWriteAt string `json:"last_write_at,omitempty"`
+
+	lastWrite stream.Time
+}
+
+func (u *folderUsage) add(size uint64, lastWrite stream.Time) {
+	u.Streams++
+	u.SizeBytes += size
+	if lastWrite > u.lastWrite {
+		u.lastWrite, u.LastWriteAt = lastWrite, formatTime(lastWrite)
+	}
+}
+
+// countedStream is what showUsage keeps of a stream until it may read the database again.
+type countedStream struct {
+	folder    int // index in usagePage.Folders; -1 for a stream directly below the prefix
+	size      uint64
+	writtenAt stream.Time
+	ownTail   stream.Offset
+}
+
+// showUsage adds up the next listScanMax streams that the client may read, in at most q.limit folders.
+func (s *Server) showUsage(c *requestContext, q listQuery) error {
+	page := usagePage{Usage: folderUsage{Name: q.prefix}, Folders: []folderUsage{}}
+	var streams []countedStream
+	scanned, last := 0, stream.Name("")
+	q.folders = true
+	err := s.database.List(q.prefix, q.after, func(name stream.Name, state *stream.State) bool {
+		folder, n := string(q.folderOf(name)), len(page.Folders)
+		counts := q.selects(c, name, state)
+		isNew := counts && folder != "" && (n == 0 || page.Folders[n-1].Name != folder)
+		if scanned == listScanMax || isNew && n == q.limit {
+			page.Next = c.positionAfter(last)
+			return false
+		}
+		if scanned, last = scanned+1, name; isNew {
+			page.Folders = append(page.Folders, folderUsage{Name: folder})
+		}
+		if counts {
+			counted := countedStream{folder: len(page.Folders) - 1, size: sizeOf(state)}
+			if counted.writtenAt, counted.ownTail = lastWriteOf(state); folder == "" {
+				counted.folder = -1
+			}
+			streams = append(streams, counted)
+		}
+		return true
+	})
+	if err != nil {
+		return err
+	}
+	for _, counted := range streams {
+		at, err := s.database.LastWrite(counted.ownTail)
+		if err != nil {
+			return err
+		}
+		at = max(at, counted.writtenAt)
+		if page.Usage.add(counted.size, at); counted.folder >= 0 {
+			page.Folders[counted.folder].add(counted.size, at)
+		}
+	}
+	return c.writeJSON(http.StatusOK, page)
+}
+
+// positionAfter returns the value of the parameter after that continues behind a stream.
+func (c *requestContext) positionAfter(name stream.Name) string {
+	if c.canRead(name) && !name.IsRetired() {
+		return string(name)
+	}
+	return encryptPosition(c.server.cfg.ListingSecret(), name)
+}

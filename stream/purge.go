@@ -1,0 +1,66 @@
+package stream
+
+// PurgesMax is the number of the newest purges that the state keeps. A change requires a new feature level.
+const PurgesMax = 1024
+
+// Purge requests that all data that was deleted before it leaves the disks and the tier. The ID of the
+// purge is the index of its log entry, and is in Outcome.Session. Package fsm records the request, and
+// each node does the work in the background.
+//
+// Bound: one key with PurgesMax purges.
+type Purge struct{}
+
+// AdvancePurge records the progress of the tier for the purges up to an ID. Without IsComplete, it
+// marks the objects that must leave the store, as soon as no freed range waits in the queue. The leader
+// proposes this between two uploads. The command changes nothing if ID is 0.
+//
+// Bound: one key with PurgesMax purges, and one ReclaimExtents.
+type AdvancePurge struct {
+	ID         uint64
+	IsComplete bool // the marked objects have left the store, unless a backup holds them
+}
+
+func (Purge) kind() commandKind        { return kindPurge }
+func (AdvancePurge) kind() commandKind { return kindAdvancePurge }
+func (Purge) streamName() Name         { return "" }
+func (AdvancePurge) streamName() Name  { return "" }
+
+// PurgeState is the replicated state of a Purge.
+type PurgeState struct {
+	ID uint64
+	At Time
+	// Each object that was recorded and had unused data at this entry can contain deleted data.
+	MarkedIndex uint64 // 0 before the first step of AdvancePurge
+	MarkedAt    Time
+	TierIndex   uint64 // of the entry from which the tier has none of the data; 0 before
+}
+
+// Marks reports whether an object must leave the store for the purge. now is the time of the log.
+func (p PurgeState) Marks(o Object, r Rewind, now Time) bool {
+	return o.RecordedIndex <= p.MarkedIndex && o.UsedBytes < o.DataBytes &&
+		r.Adjust(o.ShrunkAt, now) <= r.Adjust(p.MarkedAt, now)
+}
+
+// AppendPurges appends the encoding of purges to b.
+func AppendPurges(b []byte, purges []PurgeState) []byte {
+	for _, p := range purges {
+		b = appendNumbers(b, p.ID, uint64(p.At), p.MarkedIndex, uint64(p.MarkedAt), p.TierIndex)
+	}
+	return b
+}
+
+// DecodePurges decodes the result of AppendPurges.
+func DecodePurges(b []byte) (purges []PurgeState, err error) {
+	d := decoder{b: b}
+	for len(d.b) > 0 && len(purges) < PurgesMax {
+		purges = append(purges, PurgeState{d.uvarint(), Time(d.uvarint()), d.uvarint(), Time(d.uvarint()), d.uvarint()})
+	}
+	return purges, d.done()
+}
+
+func (c AdvancePurge) appendTo(b []byte) []byte {
+	if b = appendNumbers(b, c.ID); c.IsComplete {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
