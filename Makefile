@@ -149,13 +149,13 @@ release: ## build programs, packages, image, chart and npm package in dist; docs
 
 # ROUNDS replaces the number of rounds. Each round of make bench takes about three minutes.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure for 13 minutes, and write docs/benchmarks.md; ROUNDS=7 is more exact
+bench: build ## install other servers, measure for half an hour, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
-	@$(call benchmark,-e2e -run '^TestBenchmarks$$')
+	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))')
 
 bench-compare: build ## compare the speed with another version (30 minutes): make bench-compare BASELINE=path/to/mainstem
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
-	@$(call benchmark,-run '^TestCompareWithBaseline$$/$(ROWS)' -baseline "$(abspath $(BASELINE))")
+	@$(call benchmark,-run '^TestCompareWithBaseline$$/($(ROWS))' -baseline "$(abspath $(BASELINE))")
 
 bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	@$(call benchmark,-e2e -run '^TestCompareWithTier$$/$(ROWS)')

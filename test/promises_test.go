@@ -68,14 +68,8 @@ type release struct {
 
 func buildRelease(t *testing.T, commit string, commits []string) *release {
 	t.Helper()
-	dir := t.TempDir()
 	r := &release{commit: commit, commits: commits, source: t.TempDir()}
-	archive := filepath.Join(dir, "source.tar")
-	if _, err := output(harness.Root(t), "git", "archive", "--output", archive, commit); err != nil {
-		t.Fatalf("%v\nIn a clone without history, run git fetch --unshallow.", err)
-	}
-	mustOutput(t, r.source, "tar", "-xf", archive)
-	r.program = harness.BuildProgram(t, r.source, filepath.Join(dir, "mainstem"), "-buildvcs=false", "-ldflags=-s -w")
+	r.program = harness.BuildCommit(t, commit, r.source, filepath.Join(t.TempDir(), "mainstem"))
 	return r
 }
 

@@ -19,7 +19,7 @@ var (
 )
 
 // TestBenchmarks measures all loads, and writes the page and the figures in the README. With -short, it only
-// checks that all loads run. After a check, without root or without one of the servers, it only prints the page.
+// checks that all loads run. After a check, without root, without one of the servers, or with selected rows, it only prints the results.
 func TestBenchmarks(t *testing.T) {
 	harness.Require(t)
 	p := page{start: time.Now(), machine: machine(), rounds: roundsOr(3), results: map[string][]series{}}
@@ -27,7 +27,7 @@ func TestBenchmarks(t *testing.T) {
 	if testing.Short() {
 		p.rounds, long = roundsOr(1), min(long, 2*time.Second)
 	}
-	starts := servers(harness.BuildEdited(t, slowFsync...))
+	starts := servers(t.TempDir())
 	for _, row := range allRows() {
 		t.Run(testName(row), func(t *testing.T) { p.results[row.name] = measureRow(t, row, p.rounds, starts) })
 	}
@@ -38,7 +38,7 @@ func TestBenchmarks(t *testing.T) {
 
 	complete := p.isComplete() && !testing.Short()
 	if t.Failed() || !complete && *pagePath == "" {
-		t.Logf("the page was not written:\n%s", p.markdown())
+		t.Logf("the page was not written:\n%s", p.summary())
 		return
 	}
 	out := cmp.Or(*pagePath, filepath.Join(harness.Root(t), "docs", "benchmarks.md"))
@@ -85,6 +85,9 @@ func shorten(c bench.Config) bench.Config {
 		c.Streams = 100
 	}
 	c.Megabytes = 4
+	if c.Scenario == "firstread" {
+		c.Megabytes = 1
+	}
 	return c
 }
 

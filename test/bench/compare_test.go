@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	baselinePath     = flag.String("baseline", "", "absolute path of the program of another version")
+	baselinePath     = flag.String("baseline", "", "absolute path of the program of another version; for the page, of "+baselineCommit)
 	slowBaselinePath = flag.String("slow-baseline", "", "the same, built with the edits of slowFsync, for slow disks")
 )
 
@@ -30,7 +30,10 @@ func TestCompareWithBaseline(t *testing.T) {
 	}
 	table := "| load | server | baseline | this version | ratio (range of the rounds) |\n|---|---|---|---|---|\n"
 	for _, row := range allRows() {
-		if row.cold {
+		if row.run != nil {
+			continue
+		}
+		if row.cold && row.once {
 			row.name, row.config.Megabytes = fmt.Sprintf("%d MB from disk, 1 reader", coldMegabytes), coldMegabytes
 		}
 		for _, name := range slices.DeleteFunc(row.servers, func(name string) bool { return !isMainstem(name) }) {

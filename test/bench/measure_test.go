@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"math"
@@ -73,6 +74,9 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	run := bench.Run
 	if server.run != nil {
 		run = server.run
+	}
+	if row.run != nil {
+		run = func(_ context.Context, c bench.Config) (*bench.Result, error) { return row.run(t, server, c) }
 	}
 	before := bytesOnDisk()
 	r, err := run(t.Context(), c)

@@ -43,7 +43,7 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials.
 - A ratio is Mainstem / the server of its line, for the first figure of the result. Above 1 is better
   for rates, and worse for times and memory. The range of the rounds follows in parentheses. Differences
   below 10 %% are noise, and single rounds can differ by 50 %%.
-- Ratios use one node of Mainstem. For etcd, NATS and the HTTP limit, they use three nodes.
+- Ratios use one node of Mainstem. For etcd, NATS, the HTTP limit and other clusters, they use three nodes.
 - CPU time is that of all nodes together. Written bytes come from the counter of the disk, after a
   final sync. They include compression, and the whole block that each fsync writes.
 
@@ -51,6 +51,7 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials.
 |---|---|---|
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
 | Mainstem with slow disks | built with a pause of 1.5 ms after each fsync, as on a common cloud volume | the same |
+| 51a6fae | the release of Mainstem with this commit | as Mainstem |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
 | reference server | the server of the protocol's authors, in Node.js; one node | with files, after a write to disk; in memory, at once |
 | etcd | three nodes; one key for each message, through its own client | after an fsync on a quorum |
@@ -90,6 +91,20 @@ func (p page) markdown() string {
 	return strings.ReplaceAll(b.String(), "´", "`")
 }
 
+// summary returns only the measured rows.
+func (p page) summary() string {
+	text := tableLine([]string{"load", "server", "result", "Mainstem / this server"})
+	for _, row := range allRows() {
+		for _, cells := range row.lines(p.results[row.name]) {
+			text += tableLine(cells[:4])
+		}
+	}
+	if p.soak != nil {
+		text += p.soak.markdown()
+	}
+	return text
+}
+
 // unavailable is the result of a server or a load that this machine cannot run.
 const unavailable = "not available on this machine"
 
@@ -107,7 +122,7 @@ var headlineForm = regexp.MustCompile(`\| load \| result \|\n(?:\|.*\n)+`)
 
 // headlines returns that table.
 func (p page) headlines() string {
-	figure := func(name, server string) string {
+	headline := func(name, server string) string {
 		v, all := rowNamed(name).values[0], p.results[name]
 		return number(all[slices.IndexFunc(all, func(s series) bool { return s.server == server })].median(v), v.unit)
 	}
@@ -116,7 +131,7 @@ func (p page) headlines() string {
 | one node, 16 writers | %s |
 | three nodes, 64 writers | %s |
 | one node, 1,000 live readers of a stream | a message arrives after %s (median) |
-`, figure("16 writers", oneNode), figure("64 writers", threeNodes), figure("SSE, 1,000 readers, 20 messages/s", oneNode))
+`, headline("16 writers", oneNode), headline("64 writers", threeNodes), headline("SSE, 1,000 readers, 20 messages/s", oneNode))
 }
 
 func tableLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -149,6 +164,8 @@ func (r row) lines(all []series) (lines [][]string) {
 // counterpart returns the form of Mainstem with which the page compares a server, or "" for Mainstem.
 func counterpart(server string) string {
 	switch {
+	case server == baselineThree:
+		return threeNodes
 	case isMainstem(server):
 		return ""
 	case server == etcd || server == nats || server == httpLimit:

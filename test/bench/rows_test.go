@@ -2,6 +2,7 @@ package bench
 
 import (
 	"slices"
+	"testing"
 	"time"
 
 	"mainstem/cmd/mainstem/bench"
@@ -23,6 +24,9 @@ type row struct {
 	follow  bool    // The clients of a cluster use only its followers.
 	cold    bool    // The server is restarted without cached files before the reads.
 	once    bool    // The load is slow, so the page has only one round of it.
+
+	// run replaces bench.Run. A comparison with another version omits such a row.
+	run func(*testing.T, running, bench.Config) (*bench.Result, error)
 }
 
 // value is a number in a result.
@@ -38,10 +42,15 @@ func sections() []section {
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
 			"the response before its next append. The writers of a cluster\nuse all nodes."},
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
-			"The read from disk follows a restart with an empty page\ncache."},
+			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
+			"same time, and one reader reads every fourth stream once."},
 		{title: "Live delivery", rows: liveRows(), text: "The time is from sending an append to its arrival at a " +
 			"reader. All readers follow one stream, unless\nthe load says something else. " +
 			"The clients of a cluster use only its followers."},
+		{title: "Capacity", rows: capacityRows(), text: "Each stream of an answer has a producer, a TTL and a lease, and " +
+			"1,000 of the streams have a reader. The CPU\ntimes come from a profile with 100 samples per second: *applying* is the " +
+			"goroutine that applies the log,\nand *background* is the goroutine that writes large groups of appends. The figures " +
+			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space includes the log."},
 		{title: "Creates and memory", rows: streamRows(), text: "The memory is the highest resident size of the server."},
 	}
 }
@@ -61,7 +70,10 @@ func appendRows() []row {
 			servers: []string{oneNode, rust}},
 		{name: "64 KiB, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: measured},
-			servers: []string{oneNode, threeNodes, rust}},
+			servers: []string{oneNode, threeNodes, baselineThree, rust}},
+		{name: "64 KiB for 25 s, 8 writers", values: []value{rate("MB/s"), memory()},
+			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: 25 * time.Second},
+			servers: []string{oneNode, rust}},
 	}
 }
 
@@ -73,6 +85,33 @@ func readRows() []row {
 		{name: "4 GB from disk, 1 reader", cold: true, once: true, values: speed, servers: []string{oneNode},
 			config: bench.Config{Scenario: "catchup", Megabytes: 4000, Connections: 1, Duration: time.Second,
 				Warmup: -1, Timeout: time.Minute}},
+		firstReads("100 bytes", 100, 256, 10), firstReads("4 KiB", 4<<10, 256, 100), firstReads("64 KiB", 64<<10, 64, 200),
+	}
+}
+
+func firstReads(name string, size, streams, megabytes int) row {
+	return row{name: "first reads from disk, appends of " + name, cold: true, values: []value{rate("MB/s")},
+		servers: []string{oneNode, rust},
+		config:  bench.Config{Scenario: "firstread", Size: size, Streams: streams, Connections: streams, Megabytes: megabytes}}
+}
+
+func capacityRows() []row {
+	answers := func(name string, streams int) row {
+		return row{name: name, run: runProfiled, servers: []string{oneNode, baselineOne},
+			values: []value{figure("applying", "µs"), figure("background", "µs"), rate("messages sent/s"), memory()},
+			config: bench.Config{Scenario: "answers", Streams: streams, Duration: 6 * time.Second}}
+	}
+	return []row{
+		answers("1,000 answers", 1000), answers("100,000 answers", 100_000),
+		{name: "expiry of 10,000 streams", run: runExpiries, servers: []string{oneNode},
+			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
+			config: bench.Config{Scenario: "create", Streams: 10_000}},
+		{name: "positions in 10 million messages, mostly archived", run: runPositions, once: true, servers: []string{withTier},
+			values: []value{figure("tail", "times"), figure("index", "times"), figure("time", "times"), rate("requests to the store")},
+			config: bench.Config{Megabytes: 100}},
+		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace, once: true,
+			servers: []string{oneNode, baselineOne}, values: []value{rate("bytes on disk per byte")},
+			config: bench.Config{Scenario: "firstread", Size: 64 << 10, Streams: 8, Megabytes: 1000}},
 	}
 }
 
@@ -140,6 +179,9 @@ func tails(mode string, readers int, rate float64) bench.Config {
 func rate(name string) value {
 	return value{unit: name, of: func(r *bench.Result) float64 { return r.Rates[name] }}
 }
+
+// figure returns an element of Result.Rates whose name is not its unit.
+func figure(name, unit string) value { return value{name: name, unit: unit, of: rate(name).of} }
 
 // latency returns the percentile 50 or 99 of a latency.
 func latency(name string, percentile int) value {

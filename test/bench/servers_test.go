@@ -2,13 +2,17 @@ package bench
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
@@ -39,17 +43,30 @@ type running struct {
 	pids   []int
 	blind  bool // The server does not support reads.
 
+	admin string // URL of the metrics and profiles of a single node of Mainstem
+	dir   string // with the data of that node
+	stop  func() // stops that node
+
 	// restartCold restarts the server and removes its files from the page cache.
 	restartCold func() error
 	// run measures the server. The default is bench.Run.
 	run func(context.Context, bench.Config) (*bench.Result, error)
 }
 
+// url returns the address of the first node without a path.
+func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
+
+// baselineCommit is the release with which some rows compare this version.
+const baselineCommit = "51a6fae"
+
 // The names of the servers. The introduction of the page describes them.
 const (
 	oneNode         = "Mainstem, one node"
 	threeNodes      = "Mainstem, three nodes"
 	slowDisks       = "Mainstem, three nodes with slow disks"
+	withTier        = "Mainstem, one node with a tier"
+	baselineOne     = baselineCommit + ", one node"
+	baselineThree   = baselineCommit + ", three nodes"
 	rust            = "Rust server"
 	referenceFiles  = "reference server, files"
 	referenceMemory = "reference server, memory"
@@ -60,12 +77,35 @@ const (
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
 
-// servers returns the functions that start the servers. slowProgram has the edits of slowFsync.
-func servers(slowProgram string) map[string]startFunc {
+// servers returns the functions that start the servers. The first use of another program builds it in dir.
+func servers(dir string) map[string]startFunc {
+	baseline, slow := *baselinePath, ""
+	startBaseline := func(form string) startFunc {
+		return func(t *testing.T) running {
+			if baseline == "" {
+				baseline = harness.BuildCommit(t, baselineCommit, t.TempDir(), filepath.Join(dir, "baseline"))
+			}
+			return starter(form, baseline)(t)
+		}
+	}
+	startSlow := func(t *testing.T) running {
+		if slow == "" {
+			slow = filepath.Join(dir, "slow")
+			if err := os.Rename(harness.BuildEdited(t, slowFsync...), slow); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return startThree(t, slow)
+	}
 	return map[string]startFunc{
-		oneNode:         starter(oneNode, ""),
-		threeNodes:      starter(threeNodes, ""),
-		slowDisks:       starter(slowDisks, slowProgram),
+		oneNode:       starter(oneNode, ""),
+		threeNodes:    starter(threeNodes, ""),
+		slowDisks:     startSlow,
+		baselineOne:   startBaseline(oneNode),
+		baselineThree: startBaseline(threeNodes),
+		withTier: func(t *testing.T) running {
+			return startOne(t, "", "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
+		},
 		rust:            startRust,
 		referenceFiles:  func(t *testing.T) running { return startReference(t, true) },
 		referenceMemory: func(t *testing.T) running { return startReference(t, false) },
@@ -82,20 +122,51 @@ func quiet() []string { return []string{"--log-level", "error"} }
 
 func startOne(t *testing.T, program string, args ...string) running {
 	n := harness.NewNode(t, harness.Dir(t), "a")
-	n.Program, n.Args = program, append(quiet(), args...)
+	admin := harness.FreeAddr(t)
+	n.Program, n.Args = program, slices.Concat(quiet(), []string{"--admin-addr", admin}, args)
 	n.Start()
 	n.WaitReady()
-	restartCold := func() error {
+	r := running{writes: []string{n.URL() + base}, reads: []string{n.URL() + base}, pids: []int{n.Pid()},
+		admin: "http://" + admin, dir: n.Dir, stop: n.Stop}
+	r.restartCold = func() error {
+		takeSnapshot(t, r)
 		n.Stop()
-		if err := os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0o200); err != nil {
-			return fmt.Errorf("drop the page cache: %w", err)
-		}
 		n.Start()
 		n.WaitReady()
-		return nil
+		return dropPageCache()
 	}
-	return running{writes: []string{n.URL() + base}, reads: []string{n.URL() + base}, pids: []int{n.Pid()},
-		restartCold: restartCold}
+	return r
+}
+
+// takeSnapshot moves the newest data to tables on disk. A restart would otherwise read it from the log into
+// memory. An erase causes a snapshot.
+func takeSnapshot(t *testing.T, r running) {
+	const metric = "mainstem_snapshot_last_timestamp_seconds"
+	c, before := harness.NewClient(r.url()), metricSum(t, r, metric)
+	must := func(a harness.Answer, err error) {
+		if err != nil || a.Status >= http.StatusMultipleChoices {
+			t.Fatal(a, err)
+		}
+	}
+	must(c.Create("erased", nil, "x"))
+	must(c.Create("fork", harness.Headers("Stream-Forked-From", harness.StreamPath("erased")), ""))
+	must(c.Delete("erased"))
+	must(c.Do(t.Context(), http.MethodPatch, harness.StreamPath("erased"), harness.Headers("Stream-Erase", "true"), nil))
+	harness.Eventually(t, time.Minute, "a snapshot", func() error {
+		if metricSum(t, r, metric) == before {
+			return errors.New("there is no new snapshot")
+		}
+		return nil
+	})
+}
+
+// dropPageCache follows the start of a server, because the start can read the data.
+func dropPageCache() error {
+	unix.Sync()
+	if err := os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0o200); err != nil {
+		return fmt.Errorf("drop the page cache: %w", err)
+	}
+	return nil
 }
 
 // startThree starts a cluster of three nodes.
@@ -159,10 +230,18 @@ func startRust(t *testing.T) running {
 	}
 	addr := harness.FreeAddr(t)
 	_, port, _ := strings.Cut(addr, ":")
-	p := startProgram(t, rust, program, "--port", port, "--data-dir", harness.Dir(t), "--durability", "wal")
-	url := "http://" + addr + base
-	waitFor(t, url+"/warm-up", http.MethodPut)
-	return running{writes: []string{url}, reads: []string{url}, pids: []int{p.Pid()}}
+	dir, url := harness.Dir(t), "http://"+addr+base
+	var p *harness.Process
+	start := func() {
+		p = startProgram(t, rust, program, "--port", port, "--data-dir", dir, "--durability", "wal")
+		waitFor(t, url+"/warm-up", http.MethodPut)
+	}
+	start()
+	return running{writes: []string{url}, reads: []string{url}, pids: []int{p.Pid()}, restartCold: func() error {
+		p.Kill()
+		start()
+		return dropPageCache()
+	}}
 }
 
 func startReference(t *testing.T, file bool) running {

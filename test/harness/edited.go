@@ -79,3 +79,16 @@ func BuildProgram(t testing.TB, top, to string, args ...string) string {
 	t.Logf("built in %v", time.Since(start).Round(time.Second))
 	return to
 }
+
+// BuildCommit extracts a commit of this repository into the directory source, and builds its program at the path to.
+func BuildCommit(t testing.TB, commit, source, to string) string {
+	t.Helper()
+	archive := filepath.Join(t.TempDir(), "source.tar")
+	if out, err := exec.Command("git", "-C", Root(t), "archive", "--output", archive, commit).CombinedOutput(); err != nil {
+		t.Fatalf("git archive: %v: %s\nIn a clone without history, run git fetch --unshallow.", err, out)
+	}
+	if out, err := exec.Command("tar", "-C", source, "-xf", archive).CombinedOutput(); err != nil {
+		t.Fatalf("tar: %v: %s", err, out)
+	}
+	return BuildProgram(t, source, to, "-buildvcs=false", "-ldflags=-s -w")
+}

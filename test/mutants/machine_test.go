@@ -42,7 +42,7 @@ var machineMutants = []mutant{
 	{
 		name:   "tail without the last records",
 		breaks: "after a restart, the last acknowledged appends are missing",
-		edits:  []edit{{"storage/streams.go", "s.End = max(s.End, end)", "_ = end"}},
+		edits:  []edit{{"storage/streams.go", "if end > s.End {", "if end > s.End && s.End == 1<<63 {"}},
 		caught: []catcher{inUnit("storage", "TestTheTailIsWhereTheLastRecordEnds"), inUnit("fsm", "TestStoredStatesEqualCachedStates")},
 	},
 	{

@@ -136,6 +136,7 @@ func TestRunDetectsErrorsOfServer(t *testing.T) {
 		"fanout":              func(c *Config) { c.Readers, c.Rate = 3, 200 },
 		"fanout by long-poll": func(c *Config) { c.Readers, c.Rate, c.Mode = 3, 200, ModeLongPoll },
 		"mixed":               func(c *Config) { c.Readers, c.Streams, c.Connections, c.Rate = 6, 3, 2, 200 },
+		"answers":             func(c *Config) { c.Readers, c.Streams, c.Connections = 3, 3, 2 },
 		"mixed without limit": func(c *Config) { c.Readers, c.Streams, c.Connections, c.Rate = 6, 3, 2, RateUnlimited },
 	} {
 		for fault, errors := range map[string]func(*Result) uint64{
@@ -176,6 +177,18 @@ func TestCatchupReadsCompleteStream(t *testing.T) {
 	r, err := Run(context.Background(), c)
 	if err != nil || !r.OK || r.Rates["MB/s"] <= 0 || r.Check.Expected != 1000 || r.Check.Read != 1000 {
 		t.Fatalf("got %+v, %v", r, err)
+	}
+}
+
+func TestFirstReadChecksAllStreams(t *testing.T) {
+	for fault, ok := range map[string]bool{"": true, "loses": false} {
+		c, loaded := startServer(t, fault), false
+		c.Scenario, c.Streams, c.Connections, c.Megabytes, c.Size = "firstread", 5, 2, 1, 10_000
+		c.Loaded = func() error { loaded = true; return nil }
+		r, err := Run(t.Context(), c)
+		if err != nil || !loaded || r.OK != ok || r.Check.Expected != 100 || r.Rates["MB/s"] <= 0 {
+			t.Fatalf("fault %q: got %+v, %v", fault, r, err)
+		}
 	}
 }
 

@@ -192,8 +192,8 @@ func (c *client) readBody(method string, res *response) (err error) {
 	return err
 }
 
-func (c *client) create(stream, contentType string) error {
-	res, err := c.do("PUT", stream, "", "Content-Type: "+contentType+"\r\n", nil)
+func (c *client) create(stream, headers string) error {
+	res, err := c.do("PUT", stream, "", headers, nil)
 	if err != nil {
 		return fmt.Errorf("create stream: %w", err)
 	}

@@ -30,14 +30,14 @@ type Config struct {
 	Readers     int     // live readers of all streams; 100
 	Rate        float64 // messages per second in all streams with live readers; 100, or RateUnlimited
 	Mode        string  // of live readers: ModeSSE or ModeLongPoll; ModeSSE
-	Megabytes   int     // size of the stream in the scenario catchup; 64
+	Megabytes   int     // size of the data in the scenarios catchup and firstread; 64
 
 	Blind bool // The messages are not read back.
 	Keep  bool // The streams are not deleted after the run.
 
 	// Progress is called with the completed part of a step, from 0 to 1.
 	Progress func(step string, done float64)
-	// Loaded is called in the scenario catchup before the measurement, when the stream is complete.
+	// Loaded is called in the scenarios catchup and firstread before the measurement, when the data is complete.
 	// It can restart the server.
 	Loaded func() error
 	// Sampled is called in each interval of SampleEvery during a measurement with live readers.

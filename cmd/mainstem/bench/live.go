@@ -51,6 +51,9 @@ func runLive(ctx context.Context, t *trial) (*Result, error) {
 		return nil, err
 	}
 	w := l.startWriters()
+	if t.writesAnswers {
+		w.awaitActiveStreams(ctx)
+	}
 	var usage *usageMonitor
 	var start time.Time
 	var samples *sampler

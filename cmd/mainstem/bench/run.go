@@ -37,6 +37,10 @@ func scenarios() map[string]scenario {
 			Config{Connections: 1, Streams: 1}, runLive},
 		"mixed": {"Measure the delivery of messages in many streams with one live reader each",
 			Config{Connections: 64, Streams: 1000, Readers: 1000, Rate: 1000}, runLive},
+		"answers": {"Measure the load of AI answers: many streams, each with a producer, a TTL, a lease and a live reader",
+			Config{Connections: 256, Streams: 1000, Readers: 1000, Size: 128, Rate: RateUnlimited}, runAnswers},
+		"firstread": {"Measure the first reads of streams that were written at the same time",
+			Config{Connections: 64, Streams: 256, Size: 4096}, runFirstRead},
 		"create": {"Measure the creation and deletion of streams, and HEAD requests", Config{Streams: 10_000}, runCreate},
 	}
 }
@@ -55,6 +59,8 @@ type trial struct {
 	headers string // lines for each request
 	id      string // part of the stream names of this run
 	errors  errorCounter
+
+	writesAnswers bool // The streams have a producer, a TTL and a lease.
 }
 
 // Run runs a scenario once. Result.OK is false if the server made errors. Run returns an error if
@@ -120,8 +126,12 @@ func (t *trial) forEach(ctx context.Context, n, workers int, fn func(c *client, 
 
 func (t *trial) createStreams(ctx context.Context) error {
 	t.Progress("create streams", 0)
-	return t.forEach(ctx, t.Streams, setupConnections, func(c *client, i int) error {
-		return c.create(t.stream(i), t.format.contentType())
+	headers, workers := "Content-Type: "+t.format.contentType()+"\r\n", setupConnections
+	if t.writesAnswers {
+		headers, workers = headers+answerHeaders, max(workers, t.Connections)
+	}
+	return t.forEach(ctx, t.Streams, workers, func(c *client, i int) error {
+		return c.create(t.stream(i), headers)
 	})
 }
 

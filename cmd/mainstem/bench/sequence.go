@@ -22,7 +22,11 @@ const retryPause = 10 * time.Millisecond
 // them.
 func (t *trial) append(c *client, b *body, s *sequence) bool {
 	content := b.fill(s.writer, s.next, time.Now().UnixNano())
-	res, err := c.do("POST", t.stream(s.stream), "", "Content-Type: "+t.format.contentType()+"\r\n", content)
+	headers := "Content-Type: " + t.format.contentType() + "\r\n"
+	if t.writesAnswers {
+		headers += producerHeaders(s, len(b.starts))
+	}
+	res, err := c.do("POST", t.stream(s.stream), "", headers, content)
 	first := s.next
 	s.next += uint64(len(b.starts))
 	switch {

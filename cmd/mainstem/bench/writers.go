@@ -14,6 +14,7 @@ type writers struct {
 	sequences [][]*sequence // by writer
 	latency   *histogram    // until the acknowledgement
 	sent      atomic.Uint64 // messages during the measurement
+	appends   atomic.Uint64 // requests since the start
 	delay     atomic.Int64  // the longest time in nanoseconds that a writer was behind its schedule
 	stop      chan struct{}
 	running   sync.WaitGroup
@@ -55,6 +56,7 @@ func (w *writers) write(writer int, next time.Time, interval time.Duration) {
 			w.latency.record(time.Since(start))
 			w.sent.Add(uint64(l.Batch))
 		}
+		w.appends.Add(1)
 	}
 }
 

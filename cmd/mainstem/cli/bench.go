@@ -77,13 +77,16 @@ func scenarioCommand(in Invocation, name string) *cobra.Command {
 	f.IntVar(&c.Size, "size", c.Size, "size of a message in `BYTES`")
 	acceptSizes(f.Lookup("size"))
 	f.IntVar(&c.Batch, "batch", c.Batch, "`NUMBER` of messages in one append")
-	if name == "fanout" || name == "mixed" {
+	if name == "fanout" || name == "mixed" || name == "answers" {
 		f.IntVar(&c.Readers, "readers", c.Readers, "`NUMBER` of live readers of all streams")
 		f.Float64Var(&c.Rate, "rate", c.Rate, "`NUMBER` of messages per second in all streams; -1 for no limit")
 		f.StringVar(&c.Mode, "mode", c.Mode, "`MODE` of the readers: sse or long-poll")
 	}
 	if name == "catchup" {
 		f.IntVar(&c.Megabytes, "megabytes", c.Megabytes, "size of the stream in `MB`")
+	}
+	if name == "firstread" {
+		f.IntVar(&c.Megabytes, "megabytes", c.Megabytes, "size of all streams in `MB`")
 	}
 	f.BoolVar(&c.Bytes, "bytes", false, "send bytes instead of JSON messages")
 	f.StringArrayVar(&b.headers, "header", nil,

@@ -1,0 +1,212 @@
+package bench
+
+import (
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/cmd/mainstem/bench"
+	"mainstem/test/harness"
+)
+
+// This file has the loads that need more than bench.Run. Each adds its figures to Result.Rates.
+
+// runProfiled adds the CPU time of an append in the goroutine that applies, and in the writes to the
+// database. It takes a CPU profile of the node, which every version offers.
+func runProfiled(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+	c.Duration = max(c.Duration, time.Second).Round(time.Second)
+	var profile chan []byte
+	c.Progress = func(step string, _ float64) {
+		if step == "measure" && profile == nil {
+			profile = make(chan []byte, 1)
+			go func() {
+				profile <- download(t, s, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", c.Duration.Seconds()))
+			}()
+		}
+	}
+	r, err := bench.Run(t.Context(), c)
+	var data []byte
+	if profile != nil {
+		data = <-profile
+	}
+	if err != nil {
+		return nil, err
+	}
+	path := filepath.Join(t.TempDir(), "profile")
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		return nil, err
+	}
+	table, err := exec.Command("go", "tool", "pprof", "-top", "-unit=us", "-nodefraction=0", "-symbolize=none", path).CombinedOutput()
+	if err != nil {
+		return nil, fmt.Errorf("go tool pprof: %w: %s", err, table)
+	}
+	appends := r.Rates["messages sent/s"] * c.Duration.Seconds()
+	r.Rates["applying"] = cumulative(string(table), "raft.(*Raft).runFSM") / appends
+	r.Rates["background"] = cumulative(string(table), "fsm.(*Machine).commitGroup.func1") / appends
+	return r, nil
+}
+
+// cumulative returns the microseconds of a function and its callees in the output of pprof -top.
+func cumulative(table, function string) float64 {
+	for line := range strings.Lines(table) {
+		if f := strings.Fields(line); len(f) >= 6 && strings.HasSuffix(f[5], "/"+function) {
+			microseconds, _ := strconv.ParseFloat(strings.TrimSuffix(f[3], "us"), 64)
+			return microseconds
+		}
+	}
+	return 0
+}
+
+// runExpiries measures creates, and then how fast the node removes as many streams with the same expiry time.
+func runExpiries(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+	r, err := bench.Run(t.Context(), c)
+	if err != nil {
+		return nil, err
+	}
+	creates := r.Rates["streams created/s"]
+	expiry := time.Now().Add(time.Duration(3*float64(c.Streams)/creates+3) * time.Second)
+	c.Scenario, c.Blind, c.Duration, c.Warmup = "append", true, time.Millisecond, -1
+	c.Headers = []string{"Stream-Expires-At: " + expiry.UTC().Format(time.RFC3339Nano)}
+	if _, err := bench.Run(t.Context(), c); err != nil {
+		return nil, err
+	}
+	stored := func() float64 { return metricSum(t, s, "mainstem_stored_streams") }
+	if n := stored(); n < float64(c.Streams) || time.Now().After(expiry) {
+		return nil, fmt.Errorf("only %v streams exist before their expiry", n)
+	}
+	for time.Sleep(time.Until(expiry)); stored() > 0; time.Sleep(20 * time.Millisecond) {
+		if time.Since(expiry) > time.Minute {
+			return nil, fmt.Errorf("%v streams have not expired", stored())
+		}
+	}
+	r.Rates["expiries/s"] = float64(c.Streams) / time.Since(expiry).Seconds()
+	r.Rates["expiries per create"] = r.Rates["expiries/s"] / creates
+	return r, nil
+}
+
+// positionStream is a stream in which runPositions resolves positions.
+type positionStream struct {
+	name     string
+	messages int
+	from, to time.Time // of its appends
+}
+
+const positionMessage = `"0123456",`
+
+// runPositions compares the times of the redirects for positions in a long and in a short stream.
+func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+	const requests = 300
+	client := harness.NewClient(s.url())
+	long := fillStream(t, client, "long", c.Megabytes*1e6/len(positionMessage), 1000)
+	short := fillStream(t, client, "short", 100, 1)
+	harness.Eventually(t, 2*time.Minute, "the end of the uploads", func() error {
+		before := metricSum(t, s, "mainstem_tier_archived_bytes")
+		time.Sleep(2 * time.Second)
+		if n := metricSum(t, s, "mainstem_tier_archived_bytes"); n != before || n < float64(c.Megabytes)*1e6/2 {
+			return fmt.Errorf("%v bytes are archived", n)
+		}
+		return nil
+	})
+	r := &bench.Result{OK: true, Rates: map[string]float64{}}
+	before := metricSum(t, s, "mainstem_tier_requests_total")
+	for kind, position := range map[string]func(positionStream) string{
+		"tail":  func(positionStream) string { return "100" },
+		"index": func(p positionStream) string { return strconv.Itoa(rand.IntN(p.messages)) },
+		"time": func(p positionStream) string {
+			return p.from.Add(rand.N(p.to.Sub(p.from))).UTC().Format(time.RFC3339Nano)
+		},
+	} {
+		var times [2][]time.Duration
+		for i := range 2 * requests {
+			p := []positionStream{long, short}[i%2]
+			times[i%2] = append(times[i%2], timeRedirect(t, s.writes[0]+"/"+p.name+"?offset="+kind+":"+position(p)))
+		}
+		slices.Sort(times[0])
+		slices.Sort(times[1])
+		r.Rates[kind] = float64(times[0][requests/2]) / float64(times[1][requests/2])
+	}
+	r.Rates["requests to the store"] = metricSum(t, s, "mainstem_tier_requests_total") - before
+	return r, nil
+}
+
+func fillStream(t *testing.T, c *harness.Client, name string, messages, perAppend int) positionStream {
+	header := harness.Headers("Content-Type", "application/json")
+	body := "[" + strings.TrimSuffix(strings.Repeat(positionMessage, perAppend), ",") + "]"
+	p := positionStream{name: name, messages: messages, from: time.Now()}
+	a, err := c.Create(name, header, "")
+	for sent := 0; err == nil && a.Status < 300 && sent < messages; sent += perAppend {
+		a, err = c.Append(name, header, body)
+	}
+	if err != nil || a.Status >= 300 {
+		t.Fatal(a, err)
+	}
+	p.to = time.Now()
+	return p
+}
+
+func timeRedirect(t *testing.T, url string) time.Duration {
+	client := http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	start := time.Now()
+	res, err := client.Get(url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if body, err := io.ReadAll(res.Body); err != nil || res.StatusCode != http.StatusTemporaryRedirect {
+		t.Fatalf("%s: got %d %.200s, %v, want 307", url, res.StatusCode, body, err)
+	}
+	return time.Since(start)
+}
+
+// metricSum returns the sum of all series of a metric.
+func metricSum(t *testing.T, s running, name string) (sum float64) {
+	for line := range strings.Lines(string(download(t, s, "/metrics"))) {
+		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
+			fields := strings.Fields(line)
+			v, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
+			sum += v
+		}
+	}
+	return sum
+}
+
+// download returns a page of the admin port. Any goroutine can call it.
+func download(t *testing.T, s running, path string) []byte {
+	token, err := os.ReadFile(filepath.Join(s.dir, harness.AdminTokenFile))
+	if err != nil {
+		t.Error(err)
+		return nil
+	}
+	c := harness.NewClient(s.admin)
+	defer c.CloseIdle()
+	a, err := c.Do(t.Context(), http.MethodGet, path, harness.Headers("Authorization", "Bearer "+strings.TrimSpace(string(token))), nil)
+	if err != nil || a.Status != http.StatusOK {
+		t.Errorf("%s: got %v, %v", path, a, err)
+	}
+	return a.Body
+}
+
+// runForDiskSpace adds the growth of the data directory for each appended byte.
+func runForDiskSpace(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
+	empty, err := harness.DiskUse(s.dir)
+	if err != nil {
+		return nil, err
+	}
+	r, err := bench.Run(t.Context(), c)
+	if err != nil {
+		return nil, err
+	}
+	s.stop()
+	used, err := harness.DiskUse(s.dir)
+	r.Rates["bytes on disk per byte"] = float64(used-empty) / float64(r.Check.Expected) / float64(c.Size)
+	return r, err
+}
