@@ -32,11 +32,12 @@ type chunkKey struct {
 	incarnation, pos uint64
 	limit            int
 	tail             uint64 // set if the tail ends the chunk, which is then longer after the next append
+	isNumbered       bool
 }
 
 // chunkKeyOf returns the key of a read. isLong is false if the chunk is too short for the cache.
 func chunkKeyOf(s *stream.State, pos uint64, limit int) (key chunkKey, isLong bool) {
-	key = chunkKey{incarnation: s.Incarnation, pos: pos, limit: limit}
+	key = chunkKey{incarnation: s.Incarnation, pos: pos, limit: limit, isNumbered: s.NextIndex.IsSet()}
 	if s.End-pos <= uint64(limit) {
 		key.tail = s.End
 	}
@@ -49,6 +50,8 @@ type cachedChunk struct {
 	memo stream.Memo // nil unless the chunk is one append that is longer than the limit
 	end  uint64
 	cost int64
+
+	fromIndex, nextIndex stream.Index
 }
 
 const (
@@ -101,6 +104,7 @@ func (c *chunkCache) add(key chunkKey, read *stream.Chunk) {
 		return
 	}
 	chunk := &cachedChunk{key: key, body: read.Body, end: read.Next.Pos, cost: cachedChunkOverhead + int64(n)}
+	chunk.fromIndex, chunk.nextIndex = read.FromIndex, read.NextIndex
 	if n > key.limit { // The append has its own buffer. Live readers share its events.
 		chunk.memo, chunk.cost = new(atomic.Value), cachedChunkOverhead+costWithMemo(n)
 	} else { // The buffer is reused, and can be much larger than its data.

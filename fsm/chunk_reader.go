@@ -26,6 +26,7 @@ type chunkReader struct {
 	err    error
 
 	archived []stream.Span // one for each nil element of body
+	numbers  chunkNumbers
 
 	buffer     []byte  // data that was copied from the database
 	extendLast bool    // the last element of body is the end of buffer, so it can be extended
@@ -130,6 +131,9 @@ func (c *chunkReader) visitEnds(r *stream.Record, cut uint64) {
 }
 
 func (c *chunkReader) advance(r *stream.Record, cut, end uint64) (more bool) {
+	if c.state.NextIndex.IsSet() {
+		c.numbers.add(r, c.pos, cut)
+	}
 	c.limit -= int(cut - c.pos)
 	c.pos = cut
 	return c.limit > 0 && cut == min(r.End(), end)

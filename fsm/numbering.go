@@ -10,7 +10,7 @@ import (
 
 // The streams from before stream.PositionsFeatureLevel get their numbers in passes over all names, with
 // one step before each log entry of this level. A step counts the messages of stored records, and writes
-// the result to a storage.NumberTable. It counts at least two records, and an entry adds at most one to a
+// the result to tables (storage/numbers.go). It counts at least two records, and an entry adds at most one to a
 // stream, so the count reaches the tail of a busy stream too. The state then gets its NextIndex, and each
 // later record has its number in its header. A source is numbered before its forks, which continue
 // its numbers.

@@ -138,11 +138,13 @@ func (d *dataReader) readRecords(v *publishedStream, pos uint64, limit int, memo
 	s := v.state
 	chunk := stream.Chunk{Info: s.Info(), From: s.OffsetAt(pos)}
 	if pos == s.End {
-		chunk.Next = chunk.From
+		chunk.Next, chunk.FromIndex, chunk.NextIndex = chunk.From, s.NextIndex, s.NextIndex
 		return chunk, nil
 	}
+	v.dropUnnumberedBlocks()
 	if b := v.lastBlock(pos, limit); b != nil {
 		chunk.Body, chunk.Next, chunk.Memo = b.body, chunk.Tail, &b.memo
+		chunk.FromIndex, chunk.NextIndex = b.record.Index, s.NextIndex
 		return chunk, nil
 	}
 	reader := &chunkReader{state: s, blocks: v.blocks, pool: &d.buffers, memory: memory, pos: pos, limit: limit}
@@ -174,7 +176,11 @@ func (v *publishedStream) lastBlock(pos uint64, limit int) *block {
 
 // readChunk fills chunk with the data of a reader.
 func readChunk(engine *storage.Engine, reader *chunkReader, chunk stream.Chunk) (stream.Chunk, error) {
-	if err := reader.read(engine); err != nil {
+	err := reader.read(engine)
+	if err == nil {
+		err = reader.numbers.setIndexes(engine, reader.state, &chunk)
+	}
+	if err != nil {
 		reader.release()
 		return stream.Chunk{}, err
 	}
@@ -183,7 +189,8 @@ func readChunk(engine *storage.Engine, reader *chunkReader, chunk stream.Chunk) 
 		chunk.Release = reader.release
 	}
 	if reader.archived != nil {
-		return stream.Chunk{}, &stream.ArchivedChunk{Chunk: chunk, Missing: reader.archived, Aliases: reader.state.Aliases}
+		return stream.Chunk{}, &stream.ArchivedChunk{
+			Chunk: chunk, Missing: reader.archived, Aliases: reader.state.Aliases, Counts: reader.numbers.archived}
 	}
 	return chunk, nil
 }
@@ -236,6 +243,7 @@ func (d *dataReader) readCached(reader *chunkReader, chunk stream.Chunk) (stream
 	}
 	if cached != nil {
 		chunk.Body, chunk.Next, chunk.Memo = cached.body, s.OffsetAt(cached.end), cached.memo
+		chunk.FromIndex, chunk.NextIndex = cached.fromIndex, cached.nextIndex
 		return chunk, nil
 	}
 	chunk, err := readChunk(d.cache.engine, reader, chunk)

@@ -36,7 +36,7 @@ func (s *Server) append(c *requestContext) error {
 		return c.explainTypeMismatch(c.explainUnexpectedOffset(err), cmd.Name, cmd.ContentType)
 	}
 	h := c.Response().Header()
-	h[headerNextOffset] = []string{out.Next.String()}
+	setTailHeaders(h, &out)
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
@@ -100,6 +100,9 @@ func (c *requestContext) parseAppend() (cmd stream.Append, err error) {
 		return cmd, err
 	}
 	if cmd.IfMatch, err = parseRequiredTail(h); err != nil {
+		return cmd, err
+	}
+	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {
 		return cmd, err
 	}
 	if cmd.Lease, err = c.parseLease(cmd.Name); err != nil {

@@ -150,3 +150,15 @@ func BenchmarkLongPoll(b *testing.B) {
 	}
 	benchmark(b, s, http.MethodGet, pollTarget, "")
 }
+
+func (immediateBackend) Resolve(stream.Name, stream.Position) (stream.Offset, error) {
+	return stream.Offset{}, nil
+}
+
+func (immediateBackend) ReadPage(stream.Name, stream.Page, stream.Memory) (stream.Chunk, error) {
+	return stream.Chunk{}, nil
+}
+
+func (immediateBackend) PageAppends(stream.Name, stream.Page) ([]stream.AppendInfo, error) {
+	return nil, nil
+}

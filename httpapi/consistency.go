@@ -183,7 +183,7 @@ func (r *readSession) read(ctx context.Context, q *readQuery) (stream.Chunk, err
 // the tail. It needs only the state of the stream, so it is cheaper than a read.
 func (r *readSession) notModified(q *readQuery) (chunk stream.Chunk, ok bool) {
 	from, named := q.from.Offset()
-	if !named || q.mode != catchUp || len(q.tags) == 0 {
+	if !named || q.mode != catchUp || q.isPage() || len(q.tags) == 0 {
 		return chunk, false
 	}
 	info, exists, err := r.server.database.Info(q.name)
@@ -191,13 +191,16 @@ func (r *readSession) notModified(q *readQuery) (chunk stream.Chunk, ok bool) {
 		from.Incarnation != info.Incarnation || info.Tail.Incarnation != info.Incarnation {
 		return chunk, false
 	}
-	chunk = stream.Chunk{Info: info, From: from, Next: info.Tail}
+	chunk = stream.Chunk{Info: info, From: from, Next: info.Tail, NextIndex: info.TailIndex}
 	return chunk, info.RecordsStart <= from.Pos && from.Pos < info.Tail.Pos &&
 		info.Tail.Pos-from.Pos <= uint64(r.server.cfg.ChunkBytes) && q.isNotModified(&chunk)
 }
 
 func (r *readSession) readLocal(ctx context.Context, q *readQuery) (stream.Chunk, error) {
 	r.memory.release() // of an earlier chunk, which this one replaces
+	if q.isPage() {
+		return r.server.readPage(ctx, q, r.memory)
+	}
 	return r.server.readChunk(ctx, q.name, q.from, r.server.readLimit(q.mode), r.memory)
 }
 

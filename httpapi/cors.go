@@ -19,6 +19,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
 		"Stream-TTL-After-Close", "Stream-Rules",
+		"Stream-Checkpoint",
 	}, ", ")
 	corsResponseHeaders = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -27,6 +28,7 @@ var (
 		"Producer-Epoch", "Producer-Seq", "Producer-Expected-Seq", "Producer-Received-Seq",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
+		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions",
 	}, ", ")
 )
 
@@ -68,7 +70,7 @@ func preflight(c *requestContext) error {
 		cors.Preflight(h, c.Request(), allowedMethods, corsRequestHeaders)
 		h["Access-Control-Max-Age"] = valOneDay
 	}
-	h[headerAllow] = valAllowedMethods
+	h[headerAllow], h[headerExtensions] = valAllowedMethods, valExtensions
 	c.Response().WriteHeader(http.StatusNoContent)
 	return nil
 }

@@ -20,7 +20,7 @@ func (s *Server) create(c *requestContext) error {
 	}
 	h := c.Response().Header()
 	h[headerContentType] = []string{string(out.ContentType)}
-	h[headerNextOffset] = []string{out.Next.String()}
+	setTailHeaders(h, &out)
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
@@ -63,6 +63,9 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 		return cmd, err
 	}
 	if cmd.Fork, err = c.streamFork(); err != nil {
+		return cmd, err
+	}
+	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {
 		return cmd, err
 	}
 	if cmd.Lease, err = c.parseLease(cmd.Name); err != nil {

@@ -49,6 +49,21 @@ func (d checkedDatabase) ReadWithin(
 	return chunk, d.check(err)
 }
 
+func (d checkedDatabase) Resolve(name stream.Name, p stream.Position) (stream.Offset, error) {
+	o, err := d.Database.Resolve(name, p)
+	return o, d.check(err)
+}
+
+func (d checkedDatabase) ReadPage(name stream.Name, page stream.Page, memory stream.Memory) (stream.Chunk, error) {
+	chunk, err := d.Database.ReadPage(name, page, memory)
+	return chunk, d.check(err)
+}
+
+func (d checkedDatabase) PageAppends(name stream.Name, page stream.Page) ([]stream.AppendInfo, error) {
+	appends, err := d.Database.PageAppends(name, page)
+	return appends, d.check(err)
+}
+
 func (d checkedDatabase) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit func(stream.Offset)) error {
 	return d.check(d.Database.EachAppendEnd(name, chunk, visit))
 }

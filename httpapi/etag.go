@@ -13,6 +13,7 @@ import (
 //
 //	c   Stream-Closed
 //	t   Stream-Earliest-Offset
+//	n   Stream-Index and Stream-Next-Index
 //	m   no Stream-Up-To-Date: more data follows
 //	rN  rows as of the compaction up to N
 //	x   the rows begin with a reset
@@ -29,7 +30,7 @@ func beginETag(b []byte, i *stream.Info, start, end uint64, closed bool) []byte 
 	b = strconv.AppendUint(b, max(i.Incarnation, i.Tail.Incarnation), 10)
 	b = strconv.AppendUint(append(b, ':'), start, 10)
 	b = strconv.AppendUint(append(b, ':'), end, 10)
-	return appendMark(appendMark(b, 'c', closed), 't', i.Trimmed)
+	return appendMark(appendMark(appendMark(b, 'c', closed), 't', i.Trimmed), 'n', i.TailIndex.IsSet())
 }
 
 func appendMark(b []byte, mark byte, applies bool) []byte {

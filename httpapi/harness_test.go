@@ -187,6 +187,18 @@ func (n *testNode) EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit fu
 	return n.database().EachAppendEnd(name, chunk, visit)
 }
 
+func (n *testNode) Resolve(name stream.Name, p stream.Position) (stream.Offset, error) {
+	return n.database().Resolve(name, p)
+}
+
+func (n *testNode) ReadPage(name stream.Name, page stream.Page, memory stream.Memory) (stream.Chunk, error) {
+	return n.database().ReadPage(name, page, memory)
+}
+
+func (n *testNode) PageAppends(name stream.Name, page stream.Page) ([]stream.AppendInfo, error) {
+	return n.database().PageAppends(name, page)
+}
+
 func (n *testNode) AppendStart(o stream.Offset) (uint64, error) { return n.database().AppendStart(o) }
 
 func (n *testNode) EachProducer(incarnation uint64, visit func(string, stream.ProducerState) bool) error {

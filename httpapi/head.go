@@ -10,6 +10,7 @@ import (
 // head responds to HEAD of a stream (§5.5). It does not renew the TTL.
 func (s *Server) head(c *requestContext) error {
 	ctx, h := c.Request().Context(), c.Response().Header()
+	h[headerExtensions] = valExtensions
 	name, err := c.streamName()
 	if err != nil {
 		return err
@@ -30,6 +31,7 @@ func (s *Server) head(c *requestContext) error {
 	h[headerCacheControl] = valNoStore
 	h[headerContentType] = []string{string(info.ContentType)}
 	h[headerNextOffset] = []string{info.Tail.String()}
+	setIndex(h, headerNextIndex, info.TailIndex)
 	h[headerETag] = []string{tag}
 	if ttl := info.Lifetime.TTLText(); ttl != "" {
 		h[headerTTL] = []string{ttl}

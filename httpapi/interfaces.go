@@ -43,6 +43,16 @@ type Database interface {
 	// and returns stream.ErrNoMemory if that fails. It reserves nothing for data that readers share.
 	ReadWithin(name stream.Name, from stream.From, limit int, memory stream.Memory) (stream.Chunk, error)
 
+	// Resolve returns the offset of a position. Like the next two methods, it returns
+	// stream.ErrAwaitsNumbers if it needs numbers that the stream does not have yet.
+	Resolve(name stream.Name, p stream.Position) (stream.Offset, error)
+
+	// ReadPage is like ReadWithin for the data before an offset.
+	ReadPage(name stream.Name, page stream.Page, memory stream.Memory) (stream.Chunk, error)
+
+	// PageAppends describes the appends that ReadPage returns.
+	PageAppends(name stream.Name, page stream.Page) ([]stream.AppendInfo, error)
+
 	// EachAppendEnd calls visit with the end of each append in a chunk that ReadWithin has returned, in
 	// order. It returns a *stream.Rejection if the data was removed after the read.
 	EachAppendEnd(name stream.Name, chunk *stream.Chunk, visit func(stream.Offset)) error

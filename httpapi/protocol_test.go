@@ -175,13 +175,13 @@ func TestReadResponses(t *testing.T) {
 	}
 	const cached = "public, max-age=60, stale-while-revalidate=300"
 	first := get("")
-	first.want(t, 200, "Content-Type", "text/plain", "Content-Length", "3", "ETag", `"1:0:3:m"`, "Cache-Control", cached,
+	first.want(t, 200, "Content-Type", "text/plain", "Content-Length", "3", "ETag", `"1:0:3:n:m"`, "Cache-Control", cached,
 		"Stream-Up-To-Date", "", "Stream-Closed", "", "X-Content-Type-Options", "nosniff", "Cross-Origin-Resource-Policy",
 		"cross-origin")
 	second := get("?offset=" + first.header.Get("Stream-Next-Offset"))
-	second.want(t, 200, "ETag", `"1:3:6"`, "Stream-Up-To-Date", "true", "Stream-Next-Offset", tail, "Stream-Closed", "")
+	second.want(t, 200, "ETag", `"1:3:6:n"`, "Stream-Up-To-Date", "true", "Stream-Next-Offset", tail, "Stream-Closed", "")
 	get("?offset="+tail).want(t, 200,
-		"Content-Length", "0", "Stream-Up-To-Date", "true", "Stream-Next-Offset", tail, "ETag", `"1:6:6"`)
+		"Content-Length", "0", "Stream-Up-To-Date", "true", "Stream-Next-Offset", tail, "ETag", `"1:6:6:n"`)
 	get("?offset=now", "If-None-Match", "*").want(t, 200,
 		"Content-Length", "0", "Cache-Control", "no-store", "ETag", "", "Stream-Next-Offset", tail)
 	get("", "Authorization", "Bearer x").want(t, 200,
@@ -190,21 +190,21 @@ func TestReadResponses(t *testing.T) {
 
 	// §10.1: The tag changes when the stream is closed. A 304 has the same headers as a 200.
 	query := "?offset=" + first.header.Get("Stream-Next-Offset")
-	for _, tag := range []string{`"1:3:6"`, `W/"1:3:6"`, `"x", "1:3:6"`, "*"} {
+	for _, tag := range []string{`"1:3:6:n"`, `W/"1:3:6:n"`, `"x", "1:3:6:n"`, "*"} {
 		get(query, "If-None-Match", tag).want(t, 304,
-			"ETag", `"1:3:6"`, "Stream-Next-Offset", tail, "Stream-Up-To-Date", "true", "Cache-Control", cached)
+			"ETag", `"1:3:6:n"`, "Stream-Next-Offset", tail, "Stream-Up-To-Date", "true", "Cache-Control", cached)
 	}
 	n.apply(true, stream.Append{Name: "s", Close: true})
-	get(query, "If-None-Match", `"1:3:6"`).want(t, 200,
-		"ETag", `"1:3:6:c"`, "Stream-Closed", "true", "Stream-Up-To-Date", "true")
-	get("", "If-None-Match", `"1:0:3:m"`).want(t, 304, "Stream-Closed", "", "Stream-Up-To-Date", "")
-	get("?offset="+tail).want(t, 200, "Content-Length", "0", "Stream-Closed", "true", "ETag", `"1:6:6:c"`)
+	get(query, "If-None-Match", `"1:3:6:n"`).want(t, 200,
+		"ETag", `"1:3:6:c:n"`, "Stream-Closed", "true", "Stream-Up-To-Date", "true")
+	get("", "If-None-Match", `"1:0:3:n:m"`).want(t, 304, "Stream-Closed", "", "Stream-Up-To-Date", "")
+	get("?offset="+tail).want(t, 200, "Content-Length", "0", "Stream-Closed", "true", "ETag", `"1:6:6:c:n"`)
 	get("?offset=now").want(t, 200, "Stream-Closed", "true", "Stream-Up-To-Date", "true")
 
 	// §4: After the stream was created again, old offsets return 410, and the tag is different.
 	n.apply(true, stream.Delete{Name: "s"}, create("s", text, "abcdef"))
 	get("?offset="+tail).want(t, 410)
-	get("", "If-None-Match", `"1:0:3"`).want(t, 200, "ETag", `"2:0:6"`)
+	get("", "If-None-Match", `"1:0:3:n"`).want(t, 200, "ETag", `"2:0:6:n"`)
 }
 
 func TestJSONReadsAreOneArray(t *testing.T) {
@@ -240,12 +240,12 @@ func TestHeadResponses(t *testing.T) {
 	a := do(s, http.MethodHead, base+"s", "")
 	a.want(t, 200,
 		"Content-Type", "text/plain", "Stream-Next-Offset", "0000000000000001_0000000000000003", "Stream-TTL", "3600",
-		"Stream-Expires-At", "", "Stream-Closed", "", "Cache-Control", "no-store", "ETag", `"1:0:3"`)
-	do(s, http.MethodHead, base+"s", "", "If-None-Match", `"1:0:3"`).want(t, 304,
+		"Stream-Expires-At", "", "Stream-Closed", "", "Cache-Control", "no-store", "ETag", `"1:0:3:n"`)
+	do(s, http.MethodHead, base+"s", "", "If-None-Match", `"1:0:3:n"`).want(t, 304,
 		"Stream-Next-Offset", "0000000000000001_0000000000000003")
 	n.apply(true, stream.Append{Name: "s", Close: true}, stream.Create{Name: "fork", Fork: &stream.Fork{Source: "s"}})
-	do(s, http.MethodHead, base+"s", "").want(t, 200, "Stream-Closed", "true", "ETag", `"1:0:3:c"`)
-	do(s, http.MethodHead, base+"fork", "").want(t, 200, "ETag", `"2:0:3"`, "Stream-TTL", "3600")
+	do(s, http.MethodHead, base+"s", "").want(t, 200, "Stream-Closed", "true", "ETag", `"1:0:3:c:n"`)
+	do(s, http.MethodHead, base+"fork", "").want(t, 200, "ETag", `"2:0:3:n"`, "Stream-TTL", "3600")
 	n.apply(true, stream.Delete{Name: "s"})
 	for _, method := range []string{http.MethodHead, http.MethodGet, http.MethodDelete} {
 		do(s, method, base+"s", "").want(t, 410)

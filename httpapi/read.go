@@ -61,6 +61,12 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 		return nil, err
 	}
 	c.operation = q.mode.operation()
+	switch {
+	case q.position != nil:
+		return nil, c.redirectToOffset(&session, &q)
+	case q.describes:
+		return nil, c.describePage(&session, &q)
+	}
 	chunk, err := session.read(ctx, &q)
 	if q.mode == sse && errors.Is(err, errResponseMemory) {
 		return c.refuseSSE(&session, &q)
@@ -124,6 +130,9 @@ func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *s
 	}
 	setPositionHeaders(h, session, chunk)
 	h[headerContentType] = []string{string(chunk.ContentType)}
+	if q.isPage() {
+		h[headerStartOffset] = []string{chunk.From.String()}
+	}
 	if q.mode == longPoll && !chunk.EndOfStream() {
 		h[headerCursor] = []string{strconv.FormatUint(c.server.nextCursor(q.cursor), 10)}
 	}
@@ -147,6 +156,8 @@ func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *s
 func setPositionHeaders(h http.Header, session *readSession, chunk *stream.Chunk) {
 	h[headerContentSecurity] = valSandbox
 	h[headerNextOffset] = []string{chunk.Next.String()}
+	setIndex(h, headerIndex, chunk.FromIndex)
+	setIndex(h, headerNextIndex, chunk.NextIndex)
 	if chunk.Trimmed {
 		setEarliestOffset(h, chunk.Earliest)
 	}

@@ -39,11 +39,16 @@ type readQuery struct {
 	tags      []string // values of If-None-Match
 	hasOffset bool     // The request has the parameter offset.
 	resumed   bool     // from is the value of Last-Event-ID
+
+	position     *stream.Position // replaces from; nil for an offset
+	pageMessages uint64           // the parameter limit if from is the parameter before, and otherwise 0
+	describes    bool             // view=appends
 }
 
 // parseReadQuery parses the parameters of §5.6 to §5.8. It ignores unknown parameters.
 func parseReadQuery(r *http.Request) (q readQuery, err error) {
 	var offset, live parameter
+	var page pageParameters
 	for rest := r.URL.RawQuery; rest != ""; {
 		var pair string
 		pair, rest, _ = strings.Cut(rest, "&")
@@ -58,6 +63,12 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 			err = offset.set(key, value)
 		case "live":
 			err = live.set(key, value)
+		case "before":
+			err = page.before.set(key, value)
+		case "limit":
+			page.limit = append(page.limit, value)
+		case "view":
+			page.view = append(page.view, value)
 		case "cursor":
 			q.cursor, err = unescapeParameter(key, value)
 		}
@@ -69,11 +80,10 @@ func parseReadQuery(r *http.Request) (q readQuery, err error) {
 		return q, err
 	}
 	switch {
+	case page.before.isSet:
+		err = q.parsePage(page, offset)
 	case offset.isSet:
-		q.from, err = stream.ParseFrom(offset.value)
-		if err != nil && hexadecimalOffset.MatchString(offset.value) {
-			err = errForeignOffset
-		}
+		err = q.parseFrom(offset.value)
 	case q.mode != catchUp:
 		err = malformed("the parameter offset", "is missing", "add it to the live read: -1, now, or a Stream-Next-Offset")
 	}
@@ -94,7 +104,7 @@ func (q *readQuery) parseLastEventID(h http.Header) error {
 	if err != nil {
 		return malformed("Last-Event-ID", "is not an offset", "send the id of the last event, or omit the header")
 	}
-	q.from, q.resumed = stream.FromOffset(offset), true
+	q.from, q.position, q.resumed = stream.FromOffset(offset), nil, true
 	return nil
 }
 

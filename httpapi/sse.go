@@ -81,6 +81,7 @@ func (c *requestContext) writeSSEHeader(session *readSession, conn *sseConn) {
 		h[headerSSEEncoding] = valBase64
 	}
 	h[headerNextOffset] = []string{chunk.From.String()} // the position before the first event
+	setIndex(h, headerIndex, chunk.FromIndex)
 	if chunk.EndOfStream() && chunk.Len() == 0 {
 		h[headerUpToDate], h[headerClosed] = valTrue, valTrue
 	}

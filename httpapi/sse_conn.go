@@ -309,7 +309,7 @@ func (c *sseConn) completeCharacter(ctx context.Context, now time.Time) (hold bo
 		if err != nil {
 			return false, err
 		}
-		if !last.IsZero() {
+		if last.appends > 0 {
 			truncate(&c.chunk, last)
 			return false, nil
 		}
@@ -336,45 +336,54 @@ func (c *sseConn) extendChunk(ctx context.Context, now time.Time) (hold bool, er
 		if err != nil {
 			return false, err
 		}
-		if !first.IsZero() {
+		if first.appends > 0 {
 			truncate(&more, first)
 		}
 		left -= more.Len()
 		more.Memo, more.Release = nil, nil // They belong to the body without the previous appends.
-		more.From, more.Body = chunk.From, append(chunk.Body, more.Body...)
+		more.From, more.FromIndex, more.Body = chunk.From, chunk.FromIndex, append(chunk.Body, more.Body...)
 		*chunk = more
 	}
 	return false, nil
 }
 
+// appendEnd is the end of an append, and the number of appends up to it in its chunk.
+type appendEnd struct {
+	offset  stream.Offset
+	appends uint64
+}
+
 // characterEnds returns the ends of the first and the last append of a chunk that do not split a
-// character, or zero offsets if there is no such append. before is the text that precedes the chunk.
-func (c *sseConn) characterEnds(before [][]byte, chunk *stream.Chunk) (first, last stream.Offset, err error) {
+// character, or zero values if there is no such append. before is the text that precedes the chunk.
+func (c *sseConn) characterEnds(before [][]byte, chunk *stream.Chunk) (first, last appendEnd, err error) {
+	var appends uint64
 	text := [][]byte{lastBytes(before), nil}
 	pos, pieces := chunk.From.Pos, chunk.Body // pos is the start of pieces.
 	err = c.server.database.EachAppendEnd(c.renewal.name, chunk, func(end stream.Offset) {
 		if end.Pos > pos+uint64(len(pieces[0])) { // Each piece consists of whole appends.
 			text[0], pos, pieces = lastBytes(text), pos+uint64(len(pieces[0])), pieces[1:]
 		}
+		appends++
 		if text[1] = pieces[0][:end.Pos-pos]; splitsCharacter(text) {
 			return
 		}
-		if last = end; first.IsZero() {
-			first = end
+		if last = (appendEnd{end, appends}); first.appends == 0 {
+			first = last
 		}
 	})
 	return first, last, err
 }
 
-// truncate removes the appends after end from a chunk of records.
-func truncate(chunk *stream.Chunk, end stream.Offset) {
+// truncate removes the appends after end from a chunk of text, in which each append is one message.
+func truncate(chunk *stream.Chunk, end appendEnd) {
 	var body [][]byte
-	for n := int(end.Pos - chunk.From.Pos); n > 0; {
+	for n := int(end.offset.Pos - chunk.From.Pos); n > 0; {
 		piece := chunk.Body[len(body)]
 		body = append(body, piece[:min(n, len(piece))])
 		n -= len(piece)
 	}
-	chunk.Body, chunk.Next, chunk.Memo = body, end, nil
+	chunk.Body, chunk.Next, chunk.Memo = body, end.offset, nil
+	chunk.NextIndex = chunk.FromIndex.Add(end.appends)
 }
 
 // lastBytes returns the end of a text, which contains the start of its last character.

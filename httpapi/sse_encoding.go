@@ -42,7 +42,7 @@ func appendEvents(b []byte, format eventFormat, chunk *stream.Chunk, cursor uint
 	if chunk.Len() > 0 {
 		b = appendDataEvent(b, format.encoding, chunk)
 	}
-	return appendControlEvent(b, chunk.Next, cursor, format.upToDate, format.closed)
+	return appendControlEvent(b, chunk.Next, chunk.NextIndex, cursor, format.upToDate, format.closed)
 }
 
 // appendDataEvent appends a data event (§5.8). Clients can decode each event separately.
@@ -106,10 +106,12 @@ func appendBase64(b []byte, chunk *stream.Chunk) []byte {
 }
 
 // appendControlEvent appends the control event that follows each data event.
-func appendControlEvent(b []byte, next stream.Offset, cursor uint64, upToDate, closed bool) []byte {
+func appendControlEvent(b []byte, next stream.Offset, index stream.Index, cursor uint64, upToDate, closed bool) []byte {
 	b = append(b, "event: control\ndata:{\"streamNextOffset\":\""...)
 	b = next.AppendTo(b)
-	b = append(b, '"')
+	if b = append(b, '"'); index.IsSet() {
+		b = index.AppendTo(append(b, `,"streamNextIndex":`...))
+	}
 	switch {
 	case closed && upToDate:
 		return append(b, ",\"upToDate\":true,\"streamClosed\":true}\n\n"...)

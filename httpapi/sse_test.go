@@ -24,6 +24,7 @@ type sseEvent struct{ kind, data string }
 // controlEvent is the data of a control event.
 type controlEvent struct {
 	StreamNextOffset string
+	StreamNextIndex  uint64
 	StreamCursor     string
 	UpToDate         bool
 	StreamClosed     bool
@@ -108,7 +109,7 @@ func testSSESendsAStreamToItsEnd(t *testing.T, newNode newNodeFunc) {
 		if want := []string{`[{"a":1},{"b":2}]`}; !reflect.DeepEqual(data, want) {
 			t.Fatalf("got %q, want %q", data, want)
 		}
-		if want := (controlEvent{at.String(), "0", true, false}); controls[0] != want {
+		if want := (controlEvent{at.String(), 2, "0", true, false}); controls[0] != want {
 			t.Fatalf("got %+v, want %+v", controls[0], want)
 		}
 
@@ -122,7 +123,7 @@ func testSSESendsAStreamToItsEnd(t *testing.T, newNode newNodeFunc) {
 		if want := []string{`[{"a":1},{"b":2}]`, `["c"]`, "[{\n \"d\": 4\n}]"}; !reflect.DeepEqual(data, want) {
 			t.Fatalf("got %q, want %q", data, want)
 		}
-		if got, want := controls[2], (controlEvent{end.String(), "", true, true}); got != want {
+		if got, want := controls[2], (controlEvent{end.String(), 4, "", true, true}); got != want {
 			t.Fatalf("got %+v, want %+v", got, want)
 		}
 		if !a.ended() {
@@ -145,7 +146,7 @@ func testSSEOfAClosedStreamEndsAtOnce(t *testing.T, newNode newNodeFunc) {
 		a := do(s, http.MethodGet, "/v1/stream/s?live=sse&offset="+offset, "")
 		a.want(t, 200, "Stream-Closed", "true", "Stream-Up-To-Date", "true")
 		data, controls := parseSSE(t, a.text())
-		if want := []controlEvent{{end.String(), "", true, true}}; data != nil || !reflect.DeepEqual(controls, want) {
+		if want := []controlEvent{{end.String(), 1, "", true, true}}; data != nil || !reflect.DeepEqual(controls, want) {
 			t.Fatalf("got %q and %+v, want %+v", data, controls, want)
 		}
 	}

@@ -12,6 +12,20 @@ func (s *Server) readChunk(
 	ctx context.Context, name stream.Name, from stream.From, limit int, memory *memoryClaim,
 ) (stream.Chunk, error) {
 	chunk, err := readStored(s.database, name, from, limit, memory)
+	return s.completeChunk(ctx, chunk, err, memory)
+}
+
+// readPage is like readChunk for a page.
+func (s *Server) readPage(ctx context.Context, q *readQuery, memory *memoryClaim) (stream.Chunk, error) {
+	chunk, err := s.database.ReadPage(q.name, s.pageOf(q), memory)
+	if errors.Is(err, stream.ErrNoMemory) {
+		err = errResponseMemory
+	}
+	return s.completeChunk(ctx, chunk, explainAwaitedNumbers(err), memory)
+}
+
+// completeChunk returns the result of a read, after it has loaded the data that is archived.
+func (s *Server) completeChunk(ctx context.Context, chunk stream.Chunk, err error, memory *memoryClaim) (stream.Chunk, error) {
 	if archived, ok := err.(*stream.ArchivedChunk); ok {
 		return archived.Complete(func(span stream.Span) ([]byte, error) { return s.loadWithin(ctx, span, memory) })
 	}

@@ -26,7 +26,7 @@ type Batch struct {
 	// them, because their iterators do not see this batch.
 	records   []recordKey
 	producers []uint64 // incarnations
-	numbers   []NumberTable
+	numbers   []numberTable
 }
 
 // NewBatch returns an empty batch.

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"encoding/binary"
 	"fmt"
 	"slices"
@@ -11,16 +10,16 @@ import (
 	"mainstem/stream"
 )
 
-// numberTableRecordsMax is the number of records in one NumberTable. A change of this value requires a
+// numberTableRecordsMax is the number of records in one numberTable. A change of this value requires a
 // new feature level.
 const numberTableRecordsMax = 256
 
-// NumberTable has the numbers of the messages in adjacent records whose headers have none. Records never
+// numberTable has the numbers of the messages in adjacent records whose headers have none. Records never
 // change, because backups and objects depend on that. A table needs none of its records, so a trim or an
 // erase can remove any of them. Its key has the end of the last record.
 //
 //	start | number of the first message | for each record {length, number of messages}
-type NumberTable struct {
+type numberTable struct {
 	incarnation, end uint64
 	records          int
 	value            []byte
@@ -33,7 +32,7 @@ func (b *Batch) AddNumbers(incarnation uint64, r *stream.Record, first uint64) {
 	if last < 0 || b.numbers[last].incarnation != incarnation || b.numbers[last].end != r.Start ||
 		b.numbers[last].records == numberTableRecordsMax {
 		value := binary.AppendUvarint(binary.AppendUvarint(nil, r.Start), first)
-		b.numbers, last = append(b.numbers, NumberTable{incarnation: incarnation, value: value}), last+1
+		b.numbers, last = append(b.numbers, numberTable{incarnation: incarnation, value: value}), last+1
 	}
 	t := &b.numbers[last]
 	t.value = binary.AppendUvarint(binary.AppendUvarint(t.value, r.End()-r.Start), r.Messages())
@@ -61,7 +60,7 @@ func (b *Batch) FreeNumbers(incarnation, pos uint64) error {
 
 // dropNewNumbers removes the tables in this batch that end at or before pos.
 func (b *Batch) dropNewNumbers(incarnation, pos uint64) {
-	b.numbers = slices.DeleteFunc(b.numbers, func(t NumberTable) bool {
+	b.numbers = slices.DeleteFunc(b.numbers, func(t numberTable) bool {
 		if t.incarnation != incarnation || t.end > pos {
 			return false
 		}
@@ -71,7 +70,7 @@ func (b *Batch) dropNewNumbers(incarnation, pos uint64) {
 	})
 }
 
-// RecordIndex is like Headers.RecordIndex, and includes the tables in the batch.
+// RecordIndex is like Engine.RecordIndex, and includes the tables in the batch.
 func (b *Batch) RecordIndex(incarnation, start uint64) (first stream.Index, err error) {
 	for _, t := range b.numbers {
 		if t.incarnation == incarnation && start < t.end {
@@ -83,31 +82,21 @@ func (b *Batch) RecordIndex(incarnation, start uint64) (first stream.Index, err 
 	return b.engine.RecordIndex(incarnation, start)
 }
 
-// RecordIndex is like Headers.RecordIndex.
-func (e *Engine) RecordIndex(incarnation, start uint64) (first stream.Index, err error) {
-	err = e.ReadHeaders(func(h Headers) error {
-		first, err = h.RecordIndex(incarnation, start)
-		return err
-	})
-	return first, err
-}
-
 // RecordIndex returns the number of the first message of a record whose header has none. The result is not
 // set if no table has the record.
-func (h Headers) RecordIndex(incarnation, start uint64) (stream.Index, error) {
-	return seekNumber(h.it, incarnation, start)
-}
-
-func seekNumber(it *pebble.Iterator, incarnation, start uint64) (stream.Index, error) {
-	key := appendNumbersKey(make([]byte, 0, dataKeyLen), incarnation, start+1)
-	if !it.SeekGE(key) || !bytes.HasPrefix(it.Key(), key[:1+8]) {
-		return stream.Index{}, it.Error()
-	}
-	value, err := it.ValueAndErr()
-	if err != nil {
-		return stream.Index{}, err
-	}
-	return findNumber(value, start)
+func (e *Engine) RecordIndex(incarnation, start uint64) (first stream.Index, err error) {
+	lower, upper := appendNumbersKey(nil, incarnation, start+1), appendIncarnationEnd(nil, prefixNumbers, incarnation)
+	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
+		if !it.First() {
+			return nil
+		}
+		value, err := it.ValueAndErr()
+		if err == nil {
+			first, err = findNumber(value, start)
+		}
+		return err
+	})
+	return first, wrapError("read the number of a record", e.cfg.Dir, err)
 }
 
 // findNumber searches an encoded table. Its first pair advances from position 0 to the first record.

@@ -67,7 +67,7 @@ func (s *State) setCheckpoint(name string, pos uint64, body Payload) *Rejection 
 	case name == "":
 		return nil
 	case body.Empty():
-		return malformed("Stream-Checkpoint", "names the start of an append", "send it with at least one message")
+		return checkpointWithoutData()
 	}
 	others := slices.DeleteFunc(slices.Clone(s.Checkpoints), func(c Checkpoint) bool { return c.Name == name })
 	if len(others) >= checkpointsMax {
@@ -75,4 +75,8 @@ func (s *State) setCheckpoint(name string, pos uint64, body Payload) *Rejection 
 	}
 	s.Checkpoints = append(others, Checkpoint{name, pos})
 	return nil
+}
+
+func checkpointWithoutData() *Rejection {
+	return malformed("Stream-Checkpoint", "names the start of an append", "send it with at least one message")
 }

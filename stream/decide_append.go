@@ -8,6 +8,9 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if rej != nil {
 		return Outcome{}, rej
 	}
+	if c.Checkpoint != "" && c.Body.Empty() {
+		return Outcome{}, checkpointWithoutData()
+	}
 	if c.Lease != nil && c.Body.Empty() && !c.Close {
 		return d.heartbeat(c, *s)
 	}

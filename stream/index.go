@@ -2,6 +2,7 @@ package stream
 
 import (
 	"encoding/binary"
+	"errors"
 	"strconv"
 )
 
@@ -27,12 +28,18 @@ func (i Index) Add(n uint64) Index {
 }
 
 // String returns the decimal number, or "" if there is none.
-func (i Index) String() string {
+func (i Index) String() string { return string(i.AppendTo(make([]byte, 0, 20))) }
+
+// AppendTo appends the result of String to b.
+func (i Index) AppendTo(b []byte) []byte {
 	if !i.IsSet() {
-		return ""
+		return b
 	}
-	return strconv.FormatUint(i.Number(), 10)
+	return strconv.AppendUint(b, i.Number(), 10)
 }
+
+// ErrAwaitsNumbers is the error of a read that needs the numbers of a stream; see State.AwaitsNumbers.
+var ErrAwaitsNumbers = errors.New("the messages of the stream have no numbers yet")
 
 // ContinueNumbering changes nothing. Package fsm numbers the streams from before PositionsFeatureLevel
 // in one step before each entry of this level, and an idle cluster has no other entries.

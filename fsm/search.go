@@ -1,0 +1,270 @@
+package fsm
+
+import (
+	"errors"
+
+	"mainstem/storage"
+	"mainstem/stream"
+)
+
+const (
+	// estimatesMax is the number of records that a search selects by interpolation alone. After them, each
+	// second one halves the range, which bounds the search for any distribution of sizes and times.
+	estimatesMax = 8
+	// pageAttempts is how often a page is searched if trims remove its start before it is read.
+	pageAttempts = 4
+)
+
+// Resolve returns the offset of a position. It reads only headers of records, and never the tier.
+// The error is stream.ErrAwaitsNumbers if the position needs numbers that the stream does not have yet.
+func (m *Machine) Resolve(name stream.Name, p stream.Position) (o stream.Offset, err error) {
+	err = m.search(name, func(q *search) error {
+		pos, err := q.resolve(p, m.engine.Globals().Now)
+		o = q.OffsetAt(pos)
+		return err
+	})
+	return o, err
+}
+
+// ReadPage is like ReadWithin for a page. The chunk ends at page.Before.
+func (m *Machine) ReadPage(name stream.Name, page stream.Page, memory stream.Memory) (chunk stream.Chunk, err error) {
+	for range pageAttempts {
+		err = m.search(name, func(q *search) error {
+			from, to, err := q.page(page)
+			chunk = stream.Chunk{Info: q.Info(), From: q.OffsetAt(from), Next: q.OffsetAt(to.pos), FromIndex: to.index, NextIndex: to.index}
+			return err
+		})
+		if err != nil || chunk.From == chunk.Next {
+			return chunk, err
+		}
+		chunk, err = m.ReadWithin(name, stream.FromOffset(chunk.From), int(chunk.Next.Pos-chunk.From.Pos), memory)
+		if archived, ok := err.(*stream.ArchivedChunk); ok {
+			archived.IsPage = true
+		}
+		if !errors.Is(err, &stream.Rejection{Code: stream.Trimmed}) && !errors.Is(err, &stream.Rejection{Code: stream.Erased}) {
+			break
+		}
+	}
+	return chunk, err
+}
+
+// PageAppends describes the appends of a page. It reads only headers of records.
+func (m *Machine) PageAppends(name stream.Name, page stream.Page) (appends []stream.AppendInfo, err error) {
+	err = m.search(name, func(q *search) error {
+		pos, to, err := q.page(page)
+		for appends = nil; err == nil && pos < to.pos; {
+			err = q.eachAppend(pos, func(a numberedAppend) bool {
+				if a.Start == pos {
+					appends, pos = append(appends, stream.AppendInfo{
+						From: q.OffsetAt(a.Start), Next: q.OffsetAt(a.End), Index: a.index, Messages: a.messages, At: a.At}), a.End
+				}
+				return pos < to.pos
+			})
+		}
+		return err
+	})
+	return appends, err
+}
+
+// search finds appends of one stream.
+type search struct {
+	*stream.State
+	engine  *storage.Engine
+	headers storage.Headers
+}
+
+type numberedAppend struct {
+	stream.AppendBounds
+	index    stream.Index // of the first message
+	messages uint64
+}
+
+// boundary is the start of an append, or the tail.
+type boundary struct {
+	pos   uint64
+	index stream.Index
+}
+
+// search calls fn, and calls it again with a newer state if a trim or an erase has removed a record.
+func (m *Machine) search(name stream.Name, fn func(*search) error) error {
+	v, err := m.cache.lookup(name)
+	for err == nil {
+		if err = checkReadable(v.state); err != nil {
+			break
+		}
+		if err = m.cache.searchInSlot(v.state, fn); !isMissing(err) {
+			break
+		}
+		v, err = m.cache.reload(name, v, err)
+	}
+	return m.reportCorruption(err)
+}
+
+func (c *streamCache) searchInSlot(s *stream.State, fn func(*search) error) error {
+	c.slots.acquire()
+	defer c.slots.release()
+	return c.engine.ReadHeaders(func(h storage.Headers) error { return fn(&search{s, c.engine, h}) })
+}
+
+func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err error) {
+	switch p.Kind {
+	case stream.CheckpointPosition:
+		pos, ok := q.Checkpoints.Find(p.Checkpoint)
+		if !ok {
+			return q.EarliestOffset().Pos, nil
+		}
+		if rej := q.CheckRetained(pos); rej != nil && q.Compaction == nil { // Rows replace compacted records.
+			return 0, rej
+		}
+		return pos, nil
+	case stream.TimePosition:
+		if pos, err = q.findTime(p.At, now); pos == q.Earliest {
+			pos = q.EarliestOffset().Pos // Rows have no times, so each of them can be new enough.
+		}
+		return pos, err
+	}
+	earliest, err := q.numberedBoundary(q.Earliest)
+	tail := boundary{q.End, q.NextIndex}
+	switch {
+	case err != nil:
+		return 0, err
+	case p.Kind == stream.TailPosition:
+		return q.findLast(p.Number, earliest, tail)
+	case p.Number > tail.index.Number():
+		return 0, &stream.Rejection{Code: stream.InvalidOffset, Detail: "the number is beyond the end of the stream; " +
+			"use at most index:" + tail.index.String() + ", which is the Stream-Next-Index of HEAD"}
+	case p.Number < earliest.index.Number():
+		return 0, q.CheckRetained(q.Earliest - 1)
+	}
+	return q.findNumber(p.Number, earliest, tail)
+}
+
+// page returns the bounds of a page.
+func (q *search) page(p stream.Page) (from uint64, to boundary, err error) {
+	earliest, err := q.numberedBoundary(q.Earliest)
+	if err == nil {
+		to.pos, err = startPosition(q.State, p.Before)
+	}
+	if err == nil {
+		to, err = q.numberedBoundary(to.pos)
+	}
+	if err == nil {
+		from, err = q.findLast(p.Messages, earliest, to)
+	}
+	if err != nil || to.pos-from <= uint64(p.BytesMax) {
+		return from, to, err
+	}
+	least := to.pos - uint64(p.BytesMax)
+	err = q.eachAppend(least, func(a numberedAppend) bool {
+		if from = a.Start; a.Start < least && a.End < to.pos {
+			from = a.End
+		}
+		return a.End <= least
+	})
+	return from, to, err
+}
+
+// numberedBoundary returns the number at a retained position. It rejects a position inside an append, and a
+// stream without numbers.
+func (q *search) numberedBoundary(pos uint64) (b boundary, err error) {
+	switch {
+	case q.Unnumbered:
+		return b, &stream.Rejection{Code: stream.NoNumbers}
+	case q.AwaitsNumbers():
+		return b, stream.ErrAwaitsNumbers
+	case pos == q.End:
+		return boundary{pos, q.NextIndex}, nil
+	case pos == 0:
+		return boundary{0, stream.IndexOf(0)}, nil
+	}
+	err = q.eachAppend(pos, func(a numberedAppend) bool {
+		b = boundary{a.Start, a.index}
+		return a.End <= pos
+	})
+	if err == nil && b.pos != pos {
+		err = &stream.Rejection{Code: stream.InvalidOffset}
+	}
+	return b, err
+}
+
+// findLast returns the start of the appends that contain the last n messages before to, or else from.
+func (q *search) findLast(n uint64, from, to boundary) (uint64, error) {
+	if n >= to.index.Number()-from.index.Number() {
+		return from.pos, nil
+	}
+	return q.findNumber(to.index.Number()-n, from, to)
+}
+
+// findNumber returns the start of the append that contains a message, or to if that is its number.
+func (q *search) findNumber(number uint64, from, to boundary) (uint64, error) {
+	if number == to.index.Number() {
+		return to.pos, nil
+	}
+	low, high := searchBound{from.pos, int64(from.index.Number())}, searchBound{to.pos, int64(to.index.Number())}
+	return q.findFirst(int64(number)+1, low, high, func(a numberedAppend) (start, end int64) {
+		return int64(a.index.Number()), int64(a.index.Number() + a.messages)
+	})
+}
+
+// findTime returns the start of the first append at or after a time, or the tail.
+func (q *search) findTime(at, now stream.Time) (uint64, error) {
+	low, high := searchBound{q.Earliest, int64(q.CreatedAt)}, searchBound{q.End, int64(now)}
+	return q.findFirst(int64(at), low, high, func(a numberedAppend) (start, end int64) { return int64(a.At), int64(a.At) })
+}
+
+// searchBound is an end of the range of a search. Its key only selects the next record, so it can be an estimate.
+type searchBound struct {
+	pos uint64
+	key int64
+}
+
+// findFirst returns the start of the first append between low and high whose end has at least the key
+// target, or else high. keys returns the keys at both ends of an append.
+func (q *search) findFirst(
+	target int64, low, high searchBound, keys func(numberedAppend) (start, end int64),
+) (pos uint64, err error) {
+	for reads := 0; low.pos < high.pos && err == nil; reads++ {
+		share := 0.5
+		if high.key > low.key && (reads < estimatesMax || reads%2 == 1) {
+			share = min(max((float64(target-low.key)-0.5)/float64(high.key-low.key), 0), 1)
+		}
+		pos = min(low.pos+uint64(share*float64(high.pos-low.pos)), high.pos-1)
+		err = q.eachAppend(pos, func(a numberedAppend) bool {
+			switch start, end := keys(a); {
+			case a.Start < low.pos:
+			case end < target:
+				low = searchBound{a.End, end}
+			case start < target:
+				low.pos, high.pos = a.Start, a.Start
+			default:
+				high = searchBound{a.Start, start}
+			}
+			return low.pos < high.pos && a.End < high.pos
+		})
+	}
+	return low.pos, err
+}
+
+// eachAppend calls fn with the appends of the record that contains the byte after pos, until fn returns
+// false. It omits the appends of a source after the fork point.
+func (q *search) eachAppend(pos uint64, fn func(numberedAppend) bool) error {
+	incarnation, end := q.IncarnationAt(pos)
+	r, ok, err := q.headers.Containing(incarnation, pos)
+	if ok && q.NextIndex.IsSet() && !r.Index.IsSet() {
+		r.Index, err = q.engine.RecordIndex(incarnation, r.Start)
+		ok = r.Index.IsSet()
+	}
+	switch {
+	case err != nil:
+		return err
+	case !ok:
+		return &missingData{incarnation, pos}
+	}
+	index := r.Index
+	r.EachAppendCount(func(a stream.AppendBounds, messages uint64) bool {
+		more := fn(numberedAppend{a, index, messages})
+		index = index.Add(messages)
+		return more && a.End < end
+	})
+	return nil
+}
