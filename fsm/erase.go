@@ -102,7 +102,7 @@ func (t *transaction) eraseCopy(c stream.Copy) (size int) {
 		return false
 	}))
 	if zeroed != nil {
-		t.batch.PutRecord(c.Fork, c.Pos, zeroed)
+		t.batch.ReplaceRecords(span, []uint64{c.Pos}, [][]byte{zeroed})
 	}
 	t.tier.queueFreed(span, true) // A version before stream.BoundsFeatureLevel can have archived it.
 	t.markErased(c.Fork, end)

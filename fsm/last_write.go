@@ -56,7 +56,7 @@ func (m *Machine) appendBefore(o stream.Offset, found func(start, end uint64, at
 	m.listSlots.acquire()
 	defer m.listSlots.release()
 	var parseErr error
-	err := m.engine.Records(o.Incarnation, o.Pos-1, func(first uint64, value []byte) bool {
+	err := m.engine.RecordHeaders(o.Incarnation, o.Pos-1, func(first uint64, value []byte) bool {
 		var r stream.Record
 		if r, parseErr = stream.ParseRecord(first, value); parseErr == nil {
 			r.EachAppend(func(start, end uint64, at stream.Time) bool {

@@ -135,7 +135,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			m.continueNumbering(l.Data)
 		}
 		m.txn.globals.Term = l.Term
-		m.txn.tier.index = l.Index
+		m.txn.tier.index, m.txn.entry = l.Index, l
 		appends, others := m.txn.appends, m.txn.otherCommands
 		if hasCommands {
 			result, err := m.applyEntry(l)

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/hashicorp/raft"
+
 	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -25,6 +27,7 @@ type transaction struct {
 	limits  stream.Limits // of the current envelope
 	level   byte          // feature level of the current envelope
 
+	entry      *raft.Log   // the current entry, until finishEntry
 	proposedAt stream.Time // of the current envelope; it can be before the time of the log
 
 	branchedAt     uint64 // see stream.Branch
@@ -369,12 +372,16 @@ func (t *transaction) finishEntry() {
 	for i := range t.records {
 		r := &t.records[i]
 		t.buf = stream.AppendRecordHeader(t.buf[:0], r.appends)
+		if t.batch.PutReferences(t.entry, r.incarnation, r.start, t.buf, r.appends) {
+			continue
+		}
 		t.parts = append(t.parts[:0], t.buf)
 		for _, a := range r.appends {
 			t.parts = append(t.parts, a.Data)
 		}
 		t.putRecord(r)
 	}
+	t.entry = nil
 	clear(t.unboundedForks)
 	clear(t.parts) // they refer to the memory of the log entry
 	t.finished = append(t.finished, t.records...)

@@ -51,7 +51,7 @@ func (t *transaction) PrefixBytes(incarnation, pos, count uint64) (n uint64, ok 
 	if a, ok := t.prefixes[stream.Offset{Incarnation: incarnation, Pos: pos}].Prefix(count); ok {
 		return uint64(len(a.Data)), true
 	}
-	t.readStored(incarnation, pos, func(r *stream.Record) { n, ok = r.PrefixBytes(pos, count) })
+	t.readHeader(incarnation, pos, func(r *stream.Record) { n, ok = r.PrefixBytes(pos, count) })
 	return n, ok
 }
 
@@ -113,7 +113,7 @@ func (t *transaction) AppendContaining(incarnation, pos uint64) (bounds stream.A
 			start = end
 		}
 	}
-	t.readStored(incarnation, pos, func(r *stream.Record) {
+	t.readHeader(incarnation, pos, func(r *stream.Record) {
 		r.EachAppend(func(start, end uint64, at stream.Time) bool {
 			bounds, ok = stream.AppendBounds{Start: start, End: end, At: t.adjust(at)}, start <= pos && pos < end
 			return !ok
@@ -133,7 +133,7 @@ func (t *transaction) FreeableEnd(incarnation, pos uint64) uint64 {
 			start = r.start
 		}
 	}
-	t.readStored(incarnation, pos, func(r *stream.Record) { start = r.Start })
+	t.readHeader(incarnation, pos, func(r *stream.Record) { start = r.Start })
 	return start
 }
 
@@ -152,13 +152,23 @@ func (t *transaction) uncommitted(incarnation uint64) iter.Seq[pendingRecord] {
 
 // readStored calls fn with the committed record that contains pos, if there is one.
 func (t *transaction) readStored(incarnation, pos uint64, fn func(*stream.Record)) {
-	err := t.engine.Records(incarnation, pos, func(start uint64, value []byte) bool {
+	readRecord(t.engine.Records, incarnation, pos, func(r *stream.Record) { t.tier.withRecalledData(incarnation, r, fn) })
+}
+
+// readHeader is readStored for a caller that uses no data.
+func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record)) {
+	readRecord(t.engine.RecordHeaders, incarnation, pos, fn)
+}
+
+func readRecord(records func(uint64, uint64, func(uint64, []byte) bool) error, incarnation, pos uint64,
+	fn func(*stream.Record)) {
+	err := records(incarnation, pos, func(start uint64, value []byte) bool {
 		r, err := stream.ParseRecord(start, value)
 		if err != nil {
 			panic(fmt.Sprintf("fsm: record %d of incarnation %d: %v", start, incarnation, err))
 		}
 		if start <= pos && pos < r.End() {
-			t.tier.withRecalledData(incarnation, &r, fn)
+			fn(&r)
 		}
 		return false
 	})

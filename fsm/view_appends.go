@@ -39,7 +39,7 @@ func (t *transaction) endsAround(incarnation, pos uint64) (ends []uint64) {
 			return r.ends
 		}
 	}
-	t.readStored(incarnation, pos, func(r *stream.Record) {
+	t.readHeader(incarnation, pos, func(r *stream.Record) {
 		r.EachAppend(func(_, end uint64, _ stream.Time) bool {
 			ends = append(ends, end)
 			return true

@@ -51,6 +51,7 @@ func (n *Node) purgeIfRequested(ctx context.Context) error {
 		return err
 	}
 	id := purges[len(purges)-1].ID
+	committed := max(id, n.Engine.Globals().Applied) // The commit of the purge can have had later entries.
 	complete, err := n.Engine.PurgeAll(ctx)
 	if err != nil {
 		return err
@@ -59,7 +60,10 @@ func (n *Node) purgeIfRequested(ctx context.Context) error {
 	if err := waitUntil(ctx, func() (bool, error) { return !n.Engine.IsPurgeDue(), nil }); err != nil {
 		return err
 	}
-	if err := n.dropLog(ctx, id); err != nil {
+	if err := n.dropLog(ctx, committed); err != nil {
+		return err
+	}
+	if err := n.waitForSweep(ctx, committed); err != nil {
 		return err
 	}
 	n.Machine.DropCaches()

@@ -16,6 +16,7 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	if err != nil {
 		return err
 	}
+	s.snapshots = snapshots
 	s.files = append(s.files, scrub.Store{Name: "snapshots", Verify: snapshots.Verify})
 	stores := cluster.Stores{Snapshots: snapshots, Identity: s.identity()}
 	if s.cfg.inMemory() {
@@ -35,6 +36,7 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 		return err
 	}
 	s.opened.Push("term and vote", stable.Close)
+	s.sweepSegments()
 	stores.Log, stores.Stable = s.raftLog, stable
 	s.Stores = env.Interceptor.Stores(stores)
 	return nil

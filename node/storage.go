@@ -25,6 +25,7 @@ type Storage struct {
 	Space  *datadir.Space  // nil if free disk space is not monitored
 
 	cfg        Config
+	snapshots  *storage.Snapshots
 	raftLog    *raftlog.Log  // nil in memory
 	files      []scrub.Store // with checksums that the scrub verifies
 	clusterRef *clusterRef
@@ -73,6 +74,9 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 	c.Log, c.Metrics, c.Fatal, c.Damaged = s.cfg.Log, metrics, s.cfg.Fatal, s.Health.ReportCorruption
 	if s.Space != nil {
 		c.MayCompact = s.Space.MayCompact
+	}
+	if !s.cfg.inMemory() {
+		c.RaftLog = keptLog{s}
 	}
 	if s.Engine, err = storage.Open(c); err != nil {
 		return err

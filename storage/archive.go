@@ -39,7 +39,8 @@ type archiveFile struct {
 	size int64
 }
 
-// listArchive returns the files of a checkpoint and the size of its archive.
+// listArchive returns the files of a checkpoint and the size of its archive. Segments count as empty; see
+// archiver.addSegments.
 func listArchive(fs vfs.FS, dir string) (files []archiveFile, size int64, err error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -55,8 +56,12 @@ func listArchive(fs vfs.FS, dir string) (files []archiveFile, size int64, err er
 		if info.IsDir() || !isArchiveName(name) {
 			return nil, 0, fmt.Errorf("checkpoint %s: %q cannot be archived", dir, name)
 		}
-		files = append(files, archiveFile{name, info.Size()})
-		size += archiveFileOverhead + int64(len(name)) + info.Size()
+		file := archiveFile{name, info.Size()}
+		if isSegmentName(name) {
+			file.size = 0
+		}
+		files = append(files, file)
+		size += archiveFileOverhead + int64(len(name)) + file.size
 	}
 	if len(files) == 0 || len(files) > archiveFilesMax {
 		return nil, 0, fmt.Errorf("checkpoint %s has %d files", dir, len(files))
@@ -86,8 +91,10 @@ type archiver struct {
 	files []archiveFile // that follow the current one
 	count uint32        // of all files
 
+	segments *segmentSource // nil if there are none
+
 	header []byte // unread bytes before the content of file
-	file   vfs.File
+	file   io.ReadCloser
 	left   int64  // unread bytes of file
 	crc    uint32 // of file
 	crcAll uint32 // of the checksums of all files
@@ -116,7 +123,7 @@ func (a *archiver) Read(p []byte) (int, error) {
 	a.crc = durable.CRC32C(a.crc, p[:n])
 	a.left -= int64(n)
 	if n == 0 && err != nil {
-		return 0, durable.Corruptf(a.dir, "a file is too short: %v", err)
+		return 0, durable.Corruptf(a.dir, "a file is too short or unreadable: %v", err)
 	}
 	return n, nil
 }
@@ -127,7 +134,7 @@ func (a *archiver) next() error {
 	if a.file != nil {
 		header = binary.BigEndian.AppendUint32(header, a.crc)
 		a.crcAll = durable.CRC32C(a.crcAll, header)
-		if err := a.Close(); err != nil {
+		if err := a.closeFile(); err != nil {
 			return err
 		}
 	}
@@ -139,7 +146,7 @@ func (a *archiver) next() error {
 		return nil
 	}
 	next := a.files[0]
-	file, err := a.fs.Open(a.fs.PathJoin(a.dir, next.name))
+	file, err := a.open(next.name)
 	if err != nil {
 		return fmt.Errorf("archive %s: %w", a.dir, err)
 	}
@@ -157,8 +164,10 @@ func appendFileHeader(b []byte, f archiveFile) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(f.size))
 }
 
-// Close closes the current file.
-func (a *archiver) Close() error {
+// Close closes all files.
+func (a *archiver) Close() error { return errors.Join(a.closeFile(), a.segments.close()) }
+
+func (a *archiver) closeFile() error {
 	if a.file == nil {
 		return nil
 	}

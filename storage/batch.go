@@ -27,6 +27,8 @@ type Batch struct {
 	records   []recordKey
 	producers []uint64 // incarnations
 	numbers   []numberTable
+
+	references batchReferences
 }
 
 // NewBatch returns an empty batch.
@@ -62,12 +64,12 @@ func (b *Batch) PutRecord(incarnation, pos uint64, encoded ...[]byte) {
 // Empty reports whether the batch has no changes.
 func (b *Batch) Empty() bool { return b.inner == nil || b.inner.Empty() }
 
-// Bytes returns the encoded size of the batch.
+// Bytes returns the encoded size of the batch, and of the data to which its records refer.
 func (b *Batch) Bytes() int {
 	if b.inner == nil {
 		return 0
 	}
-	return b.inner.Len()
+	return b.inner.Len() + b.references.bytes
 }
 
 // Reset empties the batch.
@@ -80,6 +82,7 @@ func (b *Batch) Reset() {
 		b.inner.Reset()
 	}
 	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
+	b.references = batchReferences{}
 }
 
 // Index makes the changes of the batch visible to its Tier, until Reset.
@@ -145,6 +148,7 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 	if e.current.Load() == nil {
 		return ErrClosed
 	}
+	b.finishReferences(g.Applied)
 	b.key = append(b.key[:0], prefixGlobals)
 	b.end = g.appendTo(b.end[:0])
 	b.put(b.end)

@@ -7,8 +7,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"hash"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 // Sum is a checksum of the whole database. Two nodes with the same Applied have the same Sum. It
@@ -29,11 +27,13 @@ func (e *Engine) Checksum(ctx context.Context) (Sum, error) {
 	if err != nil {
 		return Sum{}, err
 	}
-	sum, err := checksum(ctx, v.snap)
+	sum, err := checksum(ctx, v)
 	return sum, wrapError("checksum", v.instance.dir, errors.Join(err, v.Close()))
 }
 
-func checksum(ctx context.Context, r pebble.Reader) (sum Sum, err error) {
+func checksum(ctx context.Context, view *View) (sum Sum, err error) {
+	r, bodies := view.snap, view.engine.resolver(view.instance)
+	defer bodies.close()
 	g, err := loadGlobals(r)
 	if err != nil {
 		return Sum{}, err
@@ -45,11 +45,11 @@ func checksum(ctx context.Context, r pebble.Reader) (sum Sum, err error) {
 	defer func() { err = errors.Join(err, it.Close()) }()
 	sum.Applied = g.Applied
 	h := sha256.New()
-	for ok := it.First(); ok; ok = it.Next() {
+	for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
 		if sum.Keys%checksumStride == 0 && ctx.Err() != nil {
 			return Sum{}, ctx.Err()
 		}
-		v, err := it.ValueAndErr()
+		v, err := bodies.replicatedValue(it)
 		if err != nil {
 			return Sum{}, err
 		}

@@ -27,6 +27,9 @@ type Config struct {
 	MemTableBytes int64
 	Log           *slog.Logger // nil: no messages
 	Metrics       *Metrics     // nil: not counted
+	// RaftLog has the entries that Batch.PutReferences receives. It must be on the same file system. nil:
+	// the database copies all appends.
+	RaftLog RaftLog
 	// MayCompact reports whether a compaction may continue to use disk space, which it releases at
 	// its end. nil: always. See datadir.Space.MayCompact.
 	MayCompact func() bool

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"mainstem/stream"
 )
 
 // singleDeletesMax is the number of keys up to which each key is deleted separately. Range
@@ -24,6 +26,7 @@ type recordKey struct{ incarnation, pos uint64 }
 // and producers in this batch.
 func (b *Batch) DropIncarnation(incarnation uint64) error {
 	b.open() // sets target
+	b.releaseBodies(stream.Span{Incarnation: incarnation, To: math.MaxUint64})
 	err := b.engine.scan([]byte{prefixData}, []byte{prefixProducer + 1}, func(it *pebble.Iterator) error {
 		for _, prefix := range [...]byte{prefixNumbers, prefixData, prefixRowIndex, prefixRow, prefixProducer} {
 			b.key = appendIncarnation(b.key[:0], prefix, incarnation)
@@ -60,6 +63,7 @@ func (b *Batch) DropIncarnation(incarnation uint64) error {
 // including those in this batch.
 func (b *Batch) FreeRecords(incarnation, from, to uint64) error {
 	b.open() // sets target
+	b.releaseBodies(stream.Span{Incarnation: incarnation, From: from, To: to})
 	b.key = appendDataKey(b.key[:0], incarnation, from)
 	b.end = appendDataKey(b.end[:0], incarnation, to)
 	if err := b.engine.scan(b.key, b.end, b.deleteStored); err != nil {

@@ -34,6 +34,7 @@ type database struct {
 
 	replaced atomic.Uint64 // see ReplacedBytes
 	views    openViews
+	pins     pins
 
 	closeOnce sync.Once
 	closeErr  error

@@ -34,7 +34,8 @@ const exportIteratorBytes = 64 << 20
 func (v *View) Export(
 	ctx context.Context, exported func(incarnation uint64) (last uint64, ok bool), to ExportTarget,
 ) error {
-	x := &exporter{view: v, exported: exported, to: to}
+	x := &exporter{view: v, exported: exported, to: to, bodies: v.engine.resolver(v.instance)}
+	defer x.bodies.close()
 	for _, part := range []func() error{
 		func() error { return x.pairs(ctx, nil, []byte{prefixData}) },
 		func() error { return x.records(ctx) },
@@ -72,7 +73,8 @@ type exporter struct {
 	to       ExportTarget
 	current  *RecordRange // of the incarnation whose records are being read, or nil
 
-	state []byte // buffer
+	bodies resolver
+	state  []byte // buffer
 }
 
 // pairs exports the pairs that are not records, from one key up to another.
@@ -82,7 +84,7 @@ func (x *exporter) pairs(ctx context.Context, from, to []byte) error {
 			var tails tailReader
 			defer func() { err = errors.Join(err, tails.close()) }()
 			read := 0
-			for ok := it.First(); ok; ok = it.Next() {
+			for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
 				value, err := it.ValueAndErr()
 				if err != nil {
 					return err
@@ -180,7 +182,7 @@ func (x *exporter) someRecords(ctx context.Context, it *pebble.Iterator, from []
 				continue
 			}
 		}
-		value, err := it.ValueAndErr()
+		value, err := x.bodies.replicatedValue(it)
 		if err != nil {
 			return nil, err
 		}

@@ -40,6 +40,9 @@ func (e *Engine) Checkpoint(dir string) error {
 		return err
 	}
 	err = in.db.Checkpoint(dir)
+	if err == nil {
+		err = linkSegments(e.cfg.FS, in.dir, dir)
+	}
 	if err == nil { // The queue is read last, so it has each erase of the checkpoint.
 		err = in.purges.saveUnpurged(dir, &in.erased)
 	}

@@ -58,6 +58,9 @@ func currentHeader(it *pebble.Iterator) (r stream.Record, err error) {
 		return r, err
 	}
 	value, err := it.ValueAndErr()
+	if err == nil {
+		value, err = withoutBodies(value)
+	}
 	if err != nil {
 		return r, err
 	}

@@ -115,7 +115,7 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 			}
 		}
 	}
-	return nil
+	return inspectSegments(db, dir, pace)
 }
 
 // checkStreams compares the streams with their records, and the size of all streams with g.Stored.

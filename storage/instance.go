@@ -26,8 +26,10 @@ type instance struct {
 	purges    purgeQueue
 	purged    atomic.Uint64 // see Engine.Purged
 	busy      busyStreams
+	segments  keptSegments
+	damaged   func(error) // reports a damaged segment
 
-	committing sync.Mutex // held by Commit and by the writes of Purge
+	committing sync.Mutex // held by Commit and by the writes of purges and sweeps
 }
 
 // existence says whether openInstance may create a database.
@@ -42,6 +44,10 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
 	in := &instance{name: name, dir: dir}
 	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
+	in.damaged = func(err error) {
+		e.cfg.Metrics.corruption(storeDatabase)
+		e.cfg.Damaged(err)
+	}
 	opts := e.options()
 	opts.ErrorIfNotExists = x == mustExist
 	in.busy.install(opts)
@@ -64,6 +70,9 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 		return nil, errors.Join(wrapError("read incarnations to purge of "+dir, dir, err), db.Close())
 	}
 	e.loadPurged(in)
+	if err := in.loadSegments(e.cfg.FS); err != nil {
+		return nil, errors.Join(wrapError("list the segments of "+dir, dir, err), db.Close())
+	}
 	in.globals.Store(&g)
 	in.persisted.Store(&g) // there is no write-ahead log, so everything in an opened database was flushed
 	return in, nil

@@ -7,6 +7,7 @@ import (
 // The keys of the database. Do not change a prefix: snapshots of older versions must stay readable.
 //
 //	a                   the last purges; see stream.Purge
+//	b table ...         tables of the kept segments, which differ between replicas; see segments.go
 //	c incarnation end   numbers of the messages in records from before their stream had numbers
 //	d incarnation pos   record: data of a stream from pos on
 //	e incarnation       marker of an erased incarnation whose data forks inherit, or of an erased copy
@@ -36,6 +37,7 @@ import (
 // Numbers are big-endian, so that keys have the same order as the numbers.
 const (
 	prefixPurges       = 'a'
+	prefixSegments     = 'b'
 	prefixNumbers      = 'c'
 	prefixData         = 'd'
 	prefixErased       = 'e'

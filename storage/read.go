@@ -67,10 +67,34 @@ func successor(b []byte) []byte {
 // begins with the last record that starts at or before pos, or with the first record. fn must not
 // retain value. All records are of the same state of the database.
 func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	in, err := e.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	defer e.pins.unpin(e.pin(in))
+	r := e.resolver(in)
+	defer r.close()
+	return e.records(in, incarnation, pos, r.resolve, fn)
+}
+
+// RecordHeaders is Records for a caller that needs no data. Records whose data needs a read of its own are in
+// their archived form.
+func (e *Engine) RecordHeaders(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	in, err := e.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	return e.records(in, incarnation, pos, withoutBodies, fn)
+}
+
+func (e *Engine) records(in *instance, incarnation, pos uint64, convert func(stored []byte) ([]byte, error),
+	fn func(start uint64, value []byte) (more bool)) error {
 	var low, high, seek [dataKeyLen]byte
 	lower := appendIncarnation(low[:0], prefixData, incarnation)
 	upper := appendIncarnationEnd(high[:0], prefixData, incarnation)
-	err := e.scan(lower, upper, func(it *pebble.Iterator) error {
+	err := e.scanInstance(in, lower, upper, func(it *pebble.Iterator) error {
 		at := appendDataKey(seek[:0], incarnation, pos)
 		ok := it.SeekGE(at) && string(it.Key()) == string(at) // common: a read continues where the previous one ended
 		if !ok {
@@ -82,6 +106,9 @@ func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []
 				return err
 			}
 			v, err := it.ValueAndErr()
+			if err == nil {
+				v, err = convert(v)
+			}
 			if err != nil {
 				return err
 			}
@@ -95,12 +122,16 @@ func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []
 }
 
 // scan calls fn with an iterator over a consistent state of the database.
-func (e *Engine) scan(lower, upper []byte, fn func(*pebble.Iterator) error) (err error) {
+func (e *Engine) scan(lower, upper []byte, fn func(*pebble.Iterator) error) error {
 	in, err := e.acquire()
 	if err != nil {
 		return err
 	}
 	defer in.release()
+	return e.scanInstance(in, lower, upper, fn)
+}
+
+func (e *Engine) scanInstance(in *instance, lower, upper []byte, fn func(*pebble.Iterator) error) (err error) {
 	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return err

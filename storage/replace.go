@@ -55,7 +55,7 @@ func (e *Engine) createFrom(checkpoint, name string) error {
 	return durable.SyncDir(fs, to)
 }
 
-// linkCheckpoint creates hard links to the tables, which never change, and copies the other files.
+// linkCheckpoint creates hard links to the tables and the segments, and copies the other files.
 func linkCheckpoint(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if err != nil {
@@ -63,7 +63,7 @@ func linkCheckpoint(fs vfs.FS, from, to string) error {
 	}
 	for _, name := range names {
 		src, dst := fs.PathJoin(from, name), fs.PathJoin(to, name)
-		if strings.HasSuffix(name, tableSuffix) && fs.Link(src, dst) == nil {
+		if (strings.HasSuffix(name, tableSuffix) || isSegmentName(name)) && fs.Link(src, dst) == nil {
 			continue
 		}
 		if err := durable.CopyFile(fs, src, dst); err != nil {

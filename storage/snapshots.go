@@ -169,7 +169,7 @@ func newestFirst(a, b *snapshot) int {
 	return cmp.Compare(j, i)
 }
 
-// List returns the complete snapshots, newest first.
+// List returns the complete snapshots, newest first. Their sizes do not include kept segments.
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,6 +206,21 @@ func (s *Snapshots) release(snap *snapshot) {
 // Open returns a snapshot as an archive of exactly meta.Size bytes. The reader is a
 // *SnapshotReader. The checkpoint is not removed before the reader is closed.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	r := s.reader(id)
+	if r == nil {
+		return nil, nil, fmt.Errorf("open snapshot %s: it does not exist", id)
+	}
+	bodies, err := r.archive.addSegments()
+	if err != nil {
+		return nil, nil, errors.Join(wrapError("open snapshot "+id, r.dir, err), r.Close())
+	}
+	meta := r.snap.meta
+	meta.Size += bodies
+	return &meta, r, nil
+}
+
+// reader returns nil if the snapshot does not exist.
+func (s *Snapshots) reader(id string) *SnapshotReader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, snap := range s.complete {
@@ -213,14 +228,20 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 			continue
 		}
 		snap.readers++
-		meta := snap.meta
 		dir := s.databaseDir(id)
-		return &meta, &SnapshotReader{
-			store: s, snap: snap, dir: dir,
-			archive: newArchiver(s.cfg.FS, dir, snap.files),
-		}, nil
+		return &SnapshotReader{store: s, snap: snap, dir: dir, archive: newArchiver(s.cfg.FS, dir, snap.files)}
 	}
-	return nil, nil, fmt.Errorf("open snapshot %s: it does not exist", id)
+	return nil
+}
+
+// OldestIndex returns the index of the oldest snapshot that can still be read, or 0 if there is none.
+func (s *Snapshots) OldestIndex() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.complete) == 0 {
+		return 0
+	}
+	return s.complete[len(s.complete)-1].meta.Index
 }
 
 // add adds a snapshot whose files are durable.

@@ -148,12 +148,40 @@ func (t Tier) Freed(limit int) (queue []Freed, err error) {
 
 // Records visits the records that start in a span. fn must not retain the memory of a record.
 func (t Tier) Records(s stream.Span, fn func(stream.Record) bool) error {
+	e := t.engine
+	in, err := e.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	defer e.pins.unpin(e.pin(in))
+	bodies := e.resolver(in)
+	defer bodies.close()
+	visit := func(it *pebble.Iterator) error {
+		for ok := it.First(); ok; ok = it.Next() {
+			value, err := it.ValueAndErr()
+			if err == nil {
+				value, err = bodies.resolve(value)
+			}
+			if err != nil {
+				return err
+			}
+			_, start, _ := ParseRecordKey(it.Key())
+			r, err := stream.ParseRecord(start, value)
+			if err != nil {
+				return fmt.Errorf("%w: key %x: %w", ErrCorrupt, it.Key(), err)
+			}
+			if !fn(r) {
+				break
+			}
+		}
+		return nil
+	}
 	lower, upper := appendDataKey(nil, s.Incarnation, s.From), appendDataKey(nil, s.Incarnation, s.To)
-	return t.each(lower, upper, func(key, value []byte) (bool, error) {
-		_, start, _ := ParseRecordKey(key)
-		r, err := stream.ParseRecord(start, value)
-		return err == nil && fn(r), err
-	})
+	if t.batch != nil && t.batch.isIndexed() {
+		return t.scan(lower, upper, visit)
+	}
+	return wrapError("read records for the tier", e.cfg.Dir, e.scanInstance(in, lower, upper, visit))
 }
 
 func getValue[T any](t Tier, key []byte, decode func([]byte) (T, error)) (value T, ok bool, err error) {

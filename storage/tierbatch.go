@@ -71,6 +71,7 @@ const replacedRangeBytesMin = 256 << 10
 // ReplaceRecords replaces the values of the records in a span. starts must list all of these records.
 func (b *Batch) ReplaceRecords(s stream.Span, starts []uint64, values [][]byte) {
 	b.engine.replaced.Add(s.Len())
+	b.releaseBodies(s)
 	// Pebble schedules compactions for deleted data, but not for overwritten data.
 	if s.Len() >= replacedRangeBytesMin {
 		b.key, b.end = appendDataKey(b.key[:0], s.Incarnation, s.From), appendDataKey(b.end[:0], s.Incarnation, s.To)

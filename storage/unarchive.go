@@ -103,7 +103,12 @@ func (u *unarchiver) writeFile(nameLen int) error {
 	if err != nil {
 		return err
 	}
-	if err := u.copyContent(f, int64(size)); err != nil {
+	if isSegmentName(name) {
+		err = u.copyBodies(f, int64(size))
+	} else {
+		err = u.copyContent(f, int64(size))
+	}
+	if err != nil {
 		return errors.Join(err, f.Close())
 	}
 	if err := f.Sync(); err != nil {
@@ -126,7 +131,7 @@ func (u *unarchiver) writeFile(nameLen int) error {
 }
 
 // copyContent writes directly from the buffer of the reader.
-func (u *unarchiver) copyContent(f vfs.File, size int64) error {
+func (u *unarchiver) copyContent(f io.Writer, size int64) error {
 	for size > 0 {
 		b, err := u.r.Peek(int(min(size, unarchiveBuffer)))
 		if len(b) == 0 {

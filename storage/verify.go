@@ -17,8 +17,8 @@ import (
 	"mainstem/internal/durable"
 )
 
-// Verify reads every table of the database from its file, without the block cache, and verifies the
-// checksum of each block. The error wraps ErrCorrupt if a table is damaged or missing.
+// Verify reads every table and large append of the database from its file, without the block cache, and
+// verifies the checksums. The error wraps ErrCorrupt if a table is damaged or missing.
 func (e *Engine) Verify(ctx context.Context, pace Pace) error {
 	err := e.verify(ctx, pace)
 	if errors.Is(err, ErrCorrupt) {
@@ -55,7 +55,7 @@ func (e *Engine) verify(ctx context.Context, pace Pace) error {
 			return durable.Corruptf(e.cfg.FS.PathJoin(dir, table), "the table is missing")
 		}
 	}
-	return nil
+	return e.verifySegments(ctx, pace)
 }
 
 // tables returns the files of the current tables. The directory can also have tables that are being

@@ -36,6 +36,8 @@ type View struct {
 	instance *instance
 	snap     *pebble.Snapshot
 	views    *openViews
+	engine   *Engine
+	pinned   uint64 // see Engine.pin
 
 	closeOnce sync.Once
 	closeErr  error
@@ -55,7 +57,8 @@ func (e *Engine) View() (*View, error) {
 	}
 	e.views.mu.Lock() // afterOpenViews must find each view that is older than its call.
 	defer e.views.mu.Unlock()
-	v := &View{instance: in, snap: in.db.NewSnapshot(), views: &e.views}
+	pinned := e.pin(in)
+	v := &View{instance: in, snap: in.db.NewSnapshot(), views: &e.views, engine: e, pinned: pinned}
 	if e.views.afterClose == nil {
 		e.views.afterClose = map[*View][]func(){}
 	}
@@ -85,6 +88,7 @@ func (e *Engine) afterOpenViews(f func()) {
 func (v *View) Close() error {
 	v.closeOnce.Do(func() {
 		v.closeErr = v.snap.Close()
+		v.engine.pins.unpin(v.pinned)
 		v.instance.release()
 		for _, f := range v.views.remove(v) {
 			f()
@@ -118,15 +122,17 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 	if err != nil {
 		return RangeSum{}, wrapError(operation, v.instance.dir, err)
 	}
+	bodies := v.engine.resolver(v.instance)
+	defer bodies.close()
 	h, unpaced := sha256.New(), 0
 	err = func() error {
-		for ok := it.First(); ok; ok = it.Next() {
+		for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
 			key := it.Key()
 			if sum.Keys > 0 && sum.Bytes >= limit {
 				sum.Next = string(key)
 				return nil
 			}
-			value, err := it.ValueAndErr()
+			value, err := bodies.replicatedValue(it)
 			if err != nil {
 				return err
 			}

@@ -19,9 +19,10 @@ const (
 	flagLoaded     = flagIfMatch    // Create has no If-Match.
 	flagCheckpoint = flagFork       // only of Append
 	flagCreate     = flagForkOffset // only of Append
+	flagPacked     = flagRaw        // only of Append
 
 	createFlags = flagClose | flagFork | flagForkOffset | flagRaw | flagRetention | flagLease | flagCompact | flagLoaded
-	appendFlags = flagCheckpoint | flagCreate | flagClose | flagProducer | flagIfMatch | flagLease
+	appendFlags = flagCheckpoint | flagCreate | flagClose | flagProducer | flagIfMatch | flagLease | flagPacked
 )
 
 // AppendCommand appends the encoding of c to b. Nodes forward a command and store it in the log in
@@ -202,7 +203,7 @@ func (d *decoder) create(name Name) Create {
 	if flags&flagLease != 0 {
 		c.Lease = d.leaseRequest()
 	}
-	c.Body = d.payload()
+	c.Body = d.payload(false)
 	c.Body.Raw = flags&flagRaw != 0
 	if d.hasTag(tagCheckpoint) {
 		c.Checkpoint = d.string()
@@ -212,6 +213,9 @@ func (d *decoder) create(name Name) Create {
 }
 
 func (c Append) flags() (flags byte) {
+	if c.Body.Packed != nil {
+		flags |= flagPacked
+	}
 	if c.Close {
 		flags |= flagClose
 	}
@@ -254,6 +258,9 @@ func appendAppend(b []byte, c Append) []byte {
 	if c.Lease != nil {
 		b = appendLeaseRequest(b, c.Lease)
 	}
+	if c.Body.Packed != nil {
+		return appendPackedPayload(b, c.Body)
+	}
 	return appendPayload(b, c.Body)
 }
 
@@ -279,7 +286,7 @@ func (d *decoder) append(name Name) Append {
 	if flags&flagLease != 0 {
 		c.Lease = d.leaseRequest()
 	}
-	c.Body = d.payload()
+	c.Body = d.payload(flags&flagPacked != 0)
 	return c
 }
 

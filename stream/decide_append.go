@@ -78,7 +78,7 @@ func (d *decision) checkSize(c *Append, s *State, lease Lease, isNewProducer boo
 // accept executes an append that has passed all checks.
 func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 	if !c.Body.Empty() {
-		d.write(&s, StoredAppend{Data: c.Body.Data, Messages: c.Body.Messages, At: d.now})
+		d.write(&s, StoredAppend{Data: c.Body.Data, Messages: c.Body.Messages, At: d.now, Packed: c.Body.Packed})
 	}
 	if c.Seq != "" {
 		s.Seq = c.Seq

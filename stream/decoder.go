@@ -149,14 +149,26 @@ func appendRetention(b []byte, r Retention) []byte {
 func (d *decoder) retention() Retention { return Retention{Bytes: d.uvarint(), Age: d.uvarint()} }
 
 func appendPayload(b []byte, p Payload) []byte {
-	b = binary.AppendUvarint(b, uint64(len(p.Messages)))
-	for _, n := range p.Messages {
-		b = binary.AppendUvarint(b, uint64(n))
-	}
-	return appendBytes(b, p.Data)
+	return appendBytes(appendMessageLengths(b, p.Messages), p.Data)
 }
 
-func (d *decoder) payload() Payload {
+func appendMessageLengths(b []byte, lengths []uint32) []byte {
+	b = binary.AppendUvarint(b, uint64(len(lengths)))
+	for _, n := range lengths {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+// payloadData reads the part of a payload that follows the lengths of its messages.
+func (d *decoder) payloadData(isPacked bool) (data, packed []byte) {
+	if isPacked {
+		return d.unpack()
+	}
+	return d.bytes(), nil
+}
+
+func (d *decoder) payload(isPacked bool) Payload {
 	var p Payload
 	if n := d.count(); n > 0 {
 		p.Messages = make([]uint32, n)
@@ -164,7 +176,7 @@ func (d *decoder) payload() Payload {
 			p.Messages[i] = uint32(d.uvarint())
 		}
 	}
-	p.Data = d.bytes()
+	p.Data, p.Packed = d.payloadData(isPacked)
 	var sum uint64
 	for _, n := range p.Messages {
 		sum += uint64(n)

@@ -106,7 +106,7 @@ func checkAppend(b []byte, level byte) error {
 	if flags&flagLease != 0 && d.leaseRequest().check() != nil {
 		inRange = false
 	}
-	framed := d.checkPayload(contentType)
+	framed := d.checkPayload(contentType, flags&flagPacked != 0)
 	if err := d.done(); err != nil {
 		return err
 	}
@@ -128,14 +128,14 @@ func checkAppend(b []byte, level byte) error {
 var errFraming = errors.New("the encoding of the body does not match its content type")
 
 // checkPayload reads a payload and reports whether it has the form that Frame returns. Unlike
-// isFramed, it does not allocate, because the leader checks every forwarded append.
-func (d *decoder) checkPayload(t ContentType) bool {
+// isFramed, it allocates only for a packed body, because the leader checks every forwarded append.
+func (d *decoder) checkPayload(t ContentType, isPacked bool) bool {
 	n := d.count()
 	lengths := *d
 	for range n {
 		d.uvarint()
 	}
-	data := d.bytes()
+	data, _ := d.payloadData(isPacked)
 	if n == 0 {
 		return len(data) == 0 || !t.JSON()
 	}

@@ -65,7 +65,7 @@ func RequiredFeatureLevel(c Command) byte {
 
 // appendFeatureLevel is flagsFeatureLevel for an Append, which gives some flags of Create another meaning.
 func appendFeatureLevel(flags byte) byte {
-	if flags&(flagCheckpoint|flagCreate) != 0 {
+	if flags&(flagCheckpoint|flagCreate|flagPacked) != 0 {
 		return PositionsFeatureLevel
 	}
 	return flagsFeatureLevel(flags)

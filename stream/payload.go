@@ -11,6 +11,8 @@ type Payload struct {
 	// Raw means that Data is still the request body. Decide calls Frame when it has the content
 	// type: a fork can inherit it from its source.
 	Raw bool
+	// Packed is the compressed form of Data that the log contains, or nil. Only an Append can have it.
+	Packed []byte
 }
 
 // Empty reports whether the payload appends nothing.

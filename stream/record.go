@@ -16,7 +16,8 @@ type StoredAppend struct {
 	Data     []byte
 	Messages []uint32 // lengths of the JSON messages; nil for other content types
 	At       Time
-	Index    Index // of the first message; set only in a Write
+	Index    Index  // of the first message; set only in a Write
+	Packed   []byte // see Payload.Packed
 }
 
 // MessageCount returns the number of messages. Data without JSON is one message.
@@ -38,7 +39,7 @@ func (a StoredAppend) Prefix(count uint64) (prefix StoredAppend, ok bool) {
 	if n > uint64(len(a.Data)) {
 		return prefix, false
 	}
-	a.Data = a.Data[:n]
+	a.Data, a.Packed = a.Data[:n], nil
 	return a, true
 }
 

@@ -35,7 +35,7 @@ var libraries = map[string][]string{
 
 // pureImports are the only imports of stream and stream/subs. None of them reaches a disk or a network.
 var pureImports = strings.Fields(`bytes cmp crypto/sha256 encoding/binary encoding/hex encoding/json errors fmt hash/crc32
-	io iter maps math math/bits reflect regexp slices sort strconv strings time unicode/utf8`)
+	io iter maps math math/bits reflect regexp slices sort strconv strings time unicode/utf8 github.com/klauspost/compress/s2`)
 
 var clockFunctions = []string{"Now", "Since", "Until"}
 

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,11 +41,13 @@ func newProposal(b *batch) *proposal {
 	if p.commands == 1 {
 		return p
 	}
-	p.envelope = stream.NewEnvelope(make([]byte, 0, b.bytes))
+	header := stream.NewEnvelope(make([]byte, 0, envelopeHeaderLen))
+	parts := append(make([][]byte, 0, 1+len(b.envelopes)), header)
 	for _, envelope := range b.envelopes {
-		p.envelope = append(p.envelope, envelope[envelopeHeaderLen:]...)
-		stream.RaiseFeatureLevel(p.envelope, stream.EnvelopeFeatureLevel(envelope))
+		parts = append(parts, envelope[envelopeHeaderLen:])
+		stream.RaiseFeatureLevel(header, stream.EnvelopeFeatureLevel(envelope))
 	}
+	p.envelope = bytes.Join(parts, nil) // Unlike make, it does not clear the memory first.
 	return p
 }
 

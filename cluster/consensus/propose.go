@@ -41,11 +41,9 @@ type proposer struct {
 	batches *batcher
 }
 
-// submit writes a command to the log and returns its result. It adds the command to a batch, which
-// send proposes, and waits for the result. An invalid command is rejected before it is added to a
+// submitPlain is submit for a command as it is. An invalid command is rejected before it is added to a
 // batch, because the leader refuses a forwarded batch as a whole.
-func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
-	start := time.Now()
+func (p *proposer) submitPlain(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
 	envelope := stream.AppendToEnvelope(stream.NewEnvelope(make([]byte, 0, envelopeCapacity)), c)
 	if len(envelope) > entryBytesMax {
 		return stream.Result{}, ErrTooLarge
@@ -57,6 +55,12 @@ func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc
 		return stream.Result{Rejection: &stream.Rejection{Code: stream.Malformed,
 			Detail: "the request is invalid: " + err.Error()}}, nil
 	}
+	return p.submitChecked(ctx, envelope, stage)
+}
+
+// submitChecked adds the command in an envelope to a batch, which send proposes, and waits for the result.
+func (p *proposer) submitChecked(ctx context.Context, envelope []byte, stage StageFunc) (stream.Result, error) {
+	start := time.Now()
 	b, i, err := p.batches.add(ctx, envelope, 1)
 	if err != nil {
 		return stream.Result{}, err

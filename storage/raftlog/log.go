@@ -85,6 +85,7 @@ type Log struct {
 	wal   *wal.WAL
 	files *segmentFiles
 	codec *recordCodec
+	tail  tailWriter
 
 	mu     sync.Mutex // held during writes; guards codec.first and failed
 	failed error      // of the first failed write, or errClosed after Close
@@ -127,7 +128,7 @@ func open(cfg Config) (*Log, error) {
 		}
 	}
 	l := &Log{cfg: cfg, meta: meta, codec: &recordCodec{id: meta.recordID()}, files: newSegmentFiles(cfg)}
-	if l.wal, err = openWAL(cfg, meta, l.codec, l.files); err != nil {
+	if l.wal, err = openWAL(cfg, meta, l.codec, l.files, &l.tail); err != nil {
 		return nil, err
 	}
 	// The previous process may have created a segment without a sync of the directory.

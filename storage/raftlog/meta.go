@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/errors/oserror"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -27,6 +28,8 @@ type metaFile struct {
 	path string
 
 	sealed func(segment string) // called for each segment that is complete; may be nil
+	// segments is state.WAL.Segments for readers that must not wait for a write of the file.
+	segments atomic.Pointer[[]types.SegmentInfo]
 
 	mu            sync.Mutex // guards the following fields
 	state         metaState
@@ -177,6 +180,7 @@ func (m *metaFile) write(next metaState) error {
 		return fmt.Errorf("write %s: %w", m.path, err)
 	}
 	m.state = next
+	m.segments.Store(&next.WAL.Segments)
 	return nil
 }
 
@@ -184,6 +188,7 @@ func (m *metaFile) write(next metaState) error {
 func (m *metaFile) Load(string) (types.PersistentState, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.segments.Store(new(slices.Clone(m.state.WAL.Segments)))
 	return m.state.WAL, nil
 }
 

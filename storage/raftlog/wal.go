@@ -15,7 +15,7 @@ import (
 )
 
 // openWAL repairs the segments and opens raft-wal with our metadata, encoding and file system.
-func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles) (*wal.WAL, error) {
+func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles, tail *tailWriter) (*wal.WAL, error) {
 	if err := repairSegments(cfg, m, files); err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles) (
 	w, err := wal.Open(cfg.Dir,
 		wal.WithCodec(codec),
 		wal.WithMetaStore(m),
-		wal.WithSegmentFiler(codecFiler{segment.NewFiler(cfg.Dir, files), files}),
+		wal.WithSegmentFiler(codecFiler{segment.NewFiler(cfg.Dir, files), files, tail}),
 		wal.WithSegmentSize(cfg.SegmentBytes),
 		wal.WithLogger(newHCLogger(cfg.Log)),
 	)
@@ -44,19 +44,22 @@ func withCodec(info types.SegmentInfo) types.SegmentInfo {
 	return info
 }
 
-// codecFiler applies withCodec to the headers of the segment files.
+// codecFiler applies withCodec to the headers of the segment files. It also reports each new writer.
 type codecFiler struct {
 	types.SegmentFiler
 	files *segmentFiles
+	tail  *tailWriter
 }
 
 func (f codecFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.Create(withCodec(info))
+	f.tail.set(info.ID, w)
 	return f.sealable(info, w, err)
 }
 
 func (f codecFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.RecoverTail(withCodec(info))
+	f.tail.set(info.ID, w)
 	return f.sealable(info, w, err)
 }
 

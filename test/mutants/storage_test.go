@@ -31,6 +31,19 @@ var storageMutants = []mutant{
 			inUnit("test/sim", "TestLaggingNodeIsRestoredFromASnapshot")},
 	},
 	{
+		name:   "bodies cleared before the next snapshot",
+		breaks: "a snapshot, or the database after a power failure, lacks large appends",
+		edits: []edit{{"storage/segmentsweep.go", "min(snapshot, in.persisted.Load().Applied)",
+			"max(snapshot, in.globals.Load().Applied)"}},
+		caught: []catcher{inUnit("storage", "TestPowerCutsWhileSegmentsAreKeptClearedAndRemoved")},
+	},
+	{
+		name:   "segment cleared while the log uses it",
+		breaks: "entries of the log are lost",
+		edits:  []edit{{"storage/segmentsweep.go", "if e.isInLog(id) {", "if e.isInLog(id) && false {"}},
+		caught: []catcher{inUnit("storage", "TestSweepChangesOnlyWhatItMust")},
+	},
+	{
 		name:   "small files renamed before fsync",
 		breaks: "after a power failure, the files with the node identity or a snapshot can be empty",
 		edits:  []edit{{"internal/durable/files.go", "if err := f.Sync(); err != nil {", "if err := error(nil); err != nil {"}},

@@ -30,6 +30,9 @@ type Load struct {
 // permanent streams exist from the beginning to the end.
 var permanent = []string{"log-0", "log-1", "log-2", "json-0", "prod-0", "prod-1"}
 
+// largeEvery is the number of appends to the first permanent stream for each one with a packed body.
+const largeEvery = 50
+
 // isJSON reports whether a stream has JSON messages, which its name shows.
 func isJSON(name string) bool { return strings.HasPrefix(name, "json-") }
 
@@ -188,6 +191,9 @@ func (c *client) create(name string) *Op {
 func (c *client) append(name string) *Op {
 	if !isJSON(name) {
 		data := c.payload()
+		if name == permanent[0] && c.rng.IntN(largeEvery) == 0 {
+			data = strings.Repeat("y", stream.PackedBytesMin) + data
+		}
 		return c.saveOffset(c.do(&Op{Kind: Append, Stream: name, Data: data}, "POST", "", headersOf(name), data))
 	}
 	var elements []string

@@ -1,0 +1,55 @@
+package consensus
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"mainstem/cluster/peer"
+	"mainstem/stream"
+)
+
+// scratchBytesMax is the size up to which the buffers for large appends are reused.
+const scratchBytesMax = 4 << 20
+
+// scratch has the memory for an envelope that is only checked, and for a packed body.
+type scratch struct{ envelope, packed []byte }
+
+var scratches = sync.Pool{New: func() any { return new(scratch) }}
+
+// submit writes a command to the log and returns its result. It packs the body of a large append on the
+// goroutine of the request, so that all cores share this work. During an upgrade, it leaves the body as it is.
+func (p *proposer) submit(ctx context.Context, c stream.Command, stage StageFunc) (stream.Result, error) {
+	if a, ok := c.(stream.Append); ok && len(a.Body.Data) >= stream.PackedBytesMin {
+		if envelope := p.pack(a); envelope != nil {
+			result, err := p.submitChecked(ctx, envelope, stage)
+			// The leader can know of an older member before this node does.
+			if !errors.Is(err, stream.ErrUpgradeUnfinished) || errors.Is(err, peer.ErrOutcomeUnknown) {
+				return result, err
+			}
+		}
+	}
+	return p.submitPlain(ctx, c, stage)
+}
+
+// pack returns a checked envelope with the packed append, or nil if a check fails. It checks the plain
+// form, which saves a decompression.
+func (p *proposer) pack(a stream.Append) []byte {
+	s := scratches.Get().(*scratch)
+	if len(a.Body.Data) <= scratchBytesMax {
+		defer scratches.Put(s)
+	}
+	s.envelope = stream.AppendToEnvelope(stream.NewEnvelope(s.envelope[:0]), a)
+	stream.RaiseFeatureLevel(s.envelope, stream.PositionsFeatureLevel)
+	if len(s.envelope) > entryBytesMax || p.membership.CheckCommands(s.envelope) != nil ||
+		p.machine.CheckEnvelope(s.envelope) != nil {
+		return nil
+	}
+	a.Body = a.Body.Pack(s.packed)
+	s.packed = a.Body.Packed
+	s.envelope = stream.AppendToEnvelope(stream.NewEnvelope(s.envelope[:0]), a)
+	if len(s.envelope) > entryBytesMax {
+		return nil
+	}
+	return append([]byte(nil), s.envelope...)
+}

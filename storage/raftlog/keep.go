@@ -1,0 +1,154 @@
+package raftlog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+
+	"mainstem/internal/durable"
+)
+
+// The database keeps segments as the data of large appends. This relies on a property of raft-wal: it never
+// moves or overwrites a stored entry. When Raft deletes the end of the log, the next entries go to a new segment.
+
+// SegmentID identifies a segment among those of all nodes. It consists of the random ID of the log, the
+// number of the segment and its first index.
+type SegmentID [recordIDLen + 8 + 8]byte
+
+// FirstIndex returns the index of the first entry in the segment.
+func (id SegmentID) FirstIndex() uint64 { return binary.BigEndian.Uint64(id[recordIDLen+8:]) }
+
+// Place is the location of the data of an entry.
+type Place struct {
+	Segment SegmentID
+	Offset  uint32
+}
+
+// EntryHeaderBytes is the number of bytes before a Place that belong to its entry. They contain no data.
+const EntryHeaderBytes = frameHeaderLen + recordHeaderLen
+
+// Locate returns the place of an entry. It reads the checksum of the entry there, so that it never returns a
+// place with other data.
+func (l *Log) Locate(entry *raft.Log) (p Place, err error) {
+	// The metadata has the index of a segment before the next segment has a writer.
+	tail, writer := l.tail.get()
+	info, ok := l.meta.segmentOf(entry.Index)
+	if !ok {
+		return p, raft.ErrLogNotFound
+	}
+	f, err := os.Open(filepath.Join(l.cfg.Dir, segment.FileName(info)))
+	if err != nil {
+		return p, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	var frame uint32
+	var header [recordHeaderLen]byte
+	if info.ID == tail && writer != nil {
+		frame, err = writer.OffsetForFrame(entry.Index)
+	} else {
+		_, err = f.ReadAt(header[:4], int64(info.IndexStart+4*(entry.Index-info.BaseIndex)))
+		frame = binary.LittleEndian.Uint32(header[:])
+	}
+	if err == nil {
+		_, err = f.ReadAt(header[:], int64(frame)+frameHeaderLen)
+	}
+	if err != nil {
+		return p, err
+	}
+	h, err := parseRecordHeader(header[:], l.codec.id)
+	if err != nil || h.index != entry.Index || int(h.dataLen) != len(entry.Data) ||
+		h.crc != recordCRC(header[:], entry.Data, entry.Extensions) {
+		return p, fmt.Errorf("%s does not have entry %d at %d", f.Name(), entry.Index, frame)
+	}
+	copy(p.Segment[:], l.codec.id[:])
+	binary.BigEndian.PutUint64(p.Segment[recordIDLen:], info.ID)
+	binary.BigEndian.PutUint64(p.Segment[recordIDLen+8:], info.BaseIndex)
+	p.Offset = frame + EntryHeaderBytes
+	return p, nil
+}
+
+// Link makes path a hard link to a segment, unless it is one already. The stored entries are then durable, but
+// the caller must sync the directory of path. Link fails on a file system without holes, where one
+// append would keep the space of a whole segment.
+func (l *Log) Link(id SegmentID, path string) (err error) {
+	f, err := os.OpenFile(l.segmentPath(id), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	const afterAllEntries = 1 << 32
+	if err := durable.PunchHole(f.Fd(), afterAllEntries, 1); err != nil {
+		return err
+	}
+	// A killed process can leave entries that only the page cache has.
+	if err := f.Sync(); err != nil {
+		return l.files.fail(fmt.Errorf("fsync raft log segment %s: %w", f.Name(), err))
+	}
+	if err := os.Link(f.Name(), path); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	own, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	other, err := os.Stat(path)
+	if err == nil && !os.SameFile(own, other) { // A copy of the directory, or a snapshot of another node.
+		return fmt.Errorf("%s is a copy of the segment", path)
+	}
+	return err
+}
+
+// Uses reports whether the log can still read a segment. raft-wal deletes the file after the metadata is
+// durable and the last read has ended.
+func (l *Log) Uses(id SegmentID) bool {
+	if recordID(id[:recordIDLen]) != l.codec.id {
+		return false
+	}
+	_, err := os.Stat(l.segmentPath(id))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+func (l *Log) segmentPath(id SegmentID) string {
+	return filepath.Join(l.cfg.Dir, segment.FileName(types.SegmentInfo{
+		ID: binary.BigEndian.Uint64(id[recordIDLen:]), BaseIndex: id.FirstIndex(),
+	}))
+}
+
+// segmentOf returns the segment that has an entry, if the log has the entry.
+func (m *metaFile) segmentOf(index uint64) (types.SegmentInfo, bool) {
+	segments := m.segments.Load()
+	for i := len(*segments) - 1; i >= 0; i-- {
+		if s := (*segments)[i]; s.BaseIndex <= index {
+			return s, true
+		}
+	}
+	return types.SegmentInfo{}, false
+}
+
+// tailWriter remembers the writer of the last segment, which has the offsets of its entries in memory.
+type tailWriter struct {
+	mu     sync.Mutex // guards the following fields
+	id     uint64
+	writer *segment.Writer
+}
+
+func (t *tailWriter) set(id uint64, w types.SegmentWriter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.id = id
+	t.writer, _ = w.(*segment.Writer)
+}
+
+func (t *tailWriter) get() (uint64, *segment.Writer) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.id, t.writer
+}

@@ -1,0 +1,135 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/storage/raftlog"
+)
+
+// A kept segment changes while a snapshot has a link to it, and it contains data that is no part of the
+// snapshot. In an archive, its content is therefore only the live bodies, in ascending order:
+//
+//	offset 4 | length 4 | body
+//
+// The receiver writes a file with holes.
+const sentBodyHeaderLen = 8
+
+// segmentSource reads the segments of a checkpoint for an archive.
+type segmentSource struct {
+	db       *pebble.DB
+	live     liveBodies
+	resolver resolver
+}
+
+// addSegments adds the bodies of the checkpoint to the sizes of the files, and returns their sum. Call it
+// before Read.
+func (a *archiver) addSegments() (size int64, err error) {
+	if !slices.ContainsFunc(a.files, func(f archiveFile) bool { return isSegmentName(f.name) }) {
+		return 0, nil
+	}
+	db, err := pebble.Open(a.dir, &pebble.Options{FS: readOnlyFS{a.fs}, ReadOnly: true, ErrorIfNotExists: true,
+		Logger: quietLogger{}, EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}})
+	if err != nil {
+		return 0, openError(a.dir, err)
+	}
+	a.segments, a.files = &segmentSource{db: db, resolver: resolver{fs: a.fs, dir: a.dir}}, slices.Clone(a.files)
+	if a.segments.live, err = newLiveBodies(db); err != nil {
+		return 0, err
+	}
+	for i, file := range a.files {
+		id, ok := parseSegmentName(file.name)
+		if !ok {
+			continue
+		}
+		bodies, err := a.segments.live.of(id)
+		if err != nil {
+			return 0, err
+		}
+		for _, b := range bodies {
+			a.files[i].size += sentBodyHeaderLen + int64(b.length)
+		}
+		size += a.files[i].size
+	}
+	return size, nil
+}
+
+// open returns the content of a file of the archive.
+func (a *archiver) open(name string) (io.ReadCloser, error) {
+	id, ok := parseSegmentName(name)
+	if !ok {
+		return a.fs.Open(a.fs.PathJoin(a.dir, name))
+	}
+	bodies, err := a.segments.live.of(id)
+	return io.NopCloser(&bodyReader{resolver: &a.segments.resolver, segment: id, bodies: bodies}), err
+}
+
+func (s *segmentSource) close() error {
+	if s == nil {
+		return nil
+	}
+	s.resolver.close()
+	return s.db.Close()
+}
+
+// bodyReader reads the bodies of one segment, and verifies their checksums.
+type bodyReader struct {
+	resolver *resolver
+	segment  raftlog.SegmentID
+	bodies   []keptBody // that follow the current one
+
+	header, content []byte // unread
+}
+
+func (r *bodyReader) Read(p []byte) (n int, err error) {
+	if len(r.content) == 0 {
+		if len(r.bodies) == 0 {
+			return 0, io.EOF
+		}
+		b := r.bodies[0].body
+		if r.content, err = r.resolver.read(r.segment, b); err != nil {
+			return 0, err
+		}
+		r.header = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, b.offset), b.length)
+		r.bodies = r.bodies[1:]
+	}
+	i := copy(p, r.header)
+	j := copy(p[i:], r.content)
+	r.header, r.content = r.header[i:], r.content[j:]
+	return i + j, nil
+}
+
+// copyBodies writes the bodies of a segment to their offsets.
+func (u *unarchiver) copyBodies(f vfs.File, size int64) error {
+	for end := int64(0); size > 0; {
+		header, err := u.read(sentBodyHeaderLen)
+		if err != nil {
+			return err
+		}
+		offset, length := int64(binary.BigEndian.Uint32(header)), int64(binary.BigEndian.Uint32(header[4:]))
+		if size -= sentBodyHeaderLen + length; size < 0 || offset < end {
+			return fmt.Errorf("%w: %s has a body of %d bytes at %d", errArchive, u.last, length, offset)
+		}
+		if err := u.copyContent(io.NewOffsetWriter(f, offset), length); err != nil {
+			return err
+		}
+		end = offset + length
+	}
+	return nil
+}
+
+// quietLogger drops the messages of a database that is only read. Its errors reach the caller.
+type quietLogger struct{}
+
+func (quietLogger) Infof(string, ...any)  {}
+func (quietLogger) Errorf(string, ...any) {}
+
+func (quietLogger) Fatalf(format string, args ...any) {
+	panic(errors.New("read a checkpoint: " + fmt.Sprintf(format, args...)))
+}

@@ -1,0 +1,67 @@
+package stream
+
+import (
+	"bytes"
+	"reflect"
+	"strings"
+	"testing"
+)
+
+func packedAppend(t *testing.T, contentType ContentType, body string) Append {
+	t.Helper()
+	p, err := Frame(contentType, []byte(body))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return Append{Name: "a", ContentType: contentType, Body: p.Pack(nil)}
+}
+
+func TestPackedAppendIsDecodedWithItsData(t *testing.T) {
+	for name, c := range map[string]Append{
+		"text": packedAppend(t, "text/plain", "no repetition"),
+		"JSON": packedAppend(t, "application/json", "["+strings.Repeat(`{"a":1},`, 5000)+"2]"),
+		"zero": packedAppend(t, DefaultContentType, string(make([]byte, 1<<20))),
+	} {
+		envelope := AppendToEnvelope(NewEnvelope(nil), c)
+		if err := CheckEnvelope(envelope, nil); err != nil || EnvelopeFeatureLevel(envelope) != PositionsFeatureLevel {
+			t.Fatalf("%s: got %v at level %d", name, err, EnvelopeFeatureLevel(envelope))
+		}
+		if len(envelope)*packRatioMax < len(c.Body.Data) {
+			t.Fatalf("%s: got %d bytes for %d bytes of data", name, len(envelope), len(c.Body.Data))
+		}
+		got, _, err := NextCommand(envelope[envelopeHeaderLen:])
+		if err != nil || !reflect.DeepEqual(got, c) {
+			t.Fatalf("%s: got another command, or %v", name, err)
+		}
+		if envelope[0] = BoundsFeatureLevel; CheckEnvelope(envelope, nil) == nil {
+			t.Fatalf("%s: accepted at level %d", name, envelope[0])
+		}
+	}
+}
+
+func TestInvalidPackedAppendIsRefused(t *testing.T) {
+	for name, change := range map[string]func(*Payload){
+		"truncated block":    func(p *Payload) { p.Packed = p.Packed[:len(p.Packed)-1] },
+		"no padding":         func(p *Payload) { p.Data = p.Data[:1] },
+		"wrong message ends": func(p *Payload) { p.Messages[0]++ },
+		"no data":            func(p *Payload) { *p = Payload{}.Pack(nil) },
+	} {
+		c := packedAppend(t, "application/json", "["+strings.Repeat(`"abc",`, 5000)+"2]")
+		change(&c.Body)
+		if CheckEnvelope(AppendToEnvelope(NewEnvelope(nil), c), nil) == nil {
+			t.Fatalf("%s: passed the check", name)
+		}
+		if _, err := DecodeCommand(AppendCommand(nil, c)); err == nil {
+			t.Fatalf("%s: decoded", name)
+		}
+	}
+}
+
+func TestArchivedHeaderIsArchivedRecord(t *testing.T) {
+	a := StoredAppend{Data: []byte("1,22,"), Messages: []uint32{2, 3}, At: 7, Index: IndexOf(5)}
+	header := AppendRecordHeader(nil, []StoredAppend{a})
+	r, err := ParseRecord(9, append(bytes.Clone(header), a.Data...))
+	if got := ArchivedHeader(header); err != nil || !bytes.Equal(got, r.Archived()) {
+		t.Fatalf("got %x, %v, want %x", got, err, r.Archived())
+	}
+}
