@@ -33,8 +33,8 @@ type Config struct {
 	// MayCompact reports whether a compaction may continue to use disk space, which it releases at
 	// its end. nil: always. See datadir.Space.MayCompact.
 	MayCompact func() bool
-	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends. It must not block,
-	// because locks are held. It may be nil.
+	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends, so that tests can
+	// count them. It must not block, because locks are held. It may be nil.
 	CountJob func(delta int)
 	// CountWork receives the work of each read and of each commit, so that tests can check the bounds of
 	// commands. It may be nil.

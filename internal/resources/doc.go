@@ -1,2 +1,2 @@
-// Package resources adapts a process to the memory, the cores and the file descriptors that it can use.
+// Package resources adapts a process to the memory and the file descriptors that it can use.
 package resources

@@ -81,10 +81,6 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
-	if threads := resources.NewSpareThreads(); threads != nil {
-		s.cfg.Database.CountJob = threads.CountJob
-		go threads.Run(ctx)
-	}
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(s.ports.clients.serve)
 	if s.ports.admin != nil {
