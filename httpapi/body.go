@@ -47,6 +47,9 @@ func (c *requestContext) readBody() ([]byte, error) {
 	if unannounced := len(data) - int(max(r.ContentLength, 0)); unannounced > 0 {
 		s.limits.rates.addBytes(c, unannounced)
 	}
+	if err == nil && len(data) > 0 {
+		data = c.body.b[:len(data)] // The rest of the buffer has room for the comma after a JSON message.
+	}
 	return data, err
 }
 
@@ -119,10 +122,10 @@ func bodyError(err error) error {
 	return errBodyIncomplete
 }
 
-// frameBody is stream.Frame with the position of a syntax error in the message. stream.Frame does not report the
-// position, because its rejections can be replicated and must be the same in all versions.
+// frameBody is stream.FrameInPlace with the position of a syntax error in the message. Package stream does not
+// report it, because its rejections can be replicated and must be the same in all versions.
 func frameBody(t stream.ContentType, body []byte) (stream.Payload, error) {
-	p, err := stream.Frame(t, body)
+	p, err := stream.FrameInPlace(t, body)
 	if err == nil {
 		return p, nil
 	}

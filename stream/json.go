@@ -4,7 +4,7 @@ import "unicode/utf8"
 
 // frameJSON validates body and splits one level of array into messages (§9.1.2). It copies the
 // bytes of each message unchanged, which preserves large integers, the order of keys and duplicate
-// keys. It does not change body.
+// keys. It changes body only with jsonScanner.inPlace, and only if it succeeds.
 func frameJSON(s jsonScanner) (Payload, error) {
 	p, ok := s.frame()
 	switch {
@@ -13,6 +13,9 @@ func frameJSON(s jsonScanner) (Payload, error) {
 	case s.high >= utf8.RuneSelf && !utf8.Valid(s.data):
 		return Payload{}, &Rejection{Code: InvalidJSON,
 			Detail: "the body is valid JSON but not valid UTF-8; encode it as UTF-8"}
+	}
+	if s.inPlace && len(p.Data) > 0 {
+		p.Data[len(p.Data)-1] = ','
 	}
 	return p, nil
 }
@@ -28,8 +31,7 @@ func (s *jsonScanner) frame() (p Payload, ok bool) {
 		if !ok || s.skipSpace(end) != len(s.data) {
 			return p, false
 		}
-		p.Data = make([]byte, 0, end-i+1)
-		p.add(s.data[i:end], 1)
+		s.add(&p, i, end, end-i+1)
 		return p, true
 	}
 	if i = s.skipSpace(i + 1); s.at(i) != ']' {
@@ -43,13 +45,12 @@ func (s *jsonScanner) frame() (p Payload, ok bool) {
 // elements adds the elements of an array to p. The first element begins at i. It returns the
 // position of the closing bracket.
 func (s *jsonScanner) elements(i int, p *Payload) (int, bool) {
-	p.Data = make([]byte, 0, len(s.data)-i)
 	for {
 		end, ok := s.value(i, jsonDepthMax-1)
 		if !ok {
 			return 0, false
 		}
-		p.add(s.data[i:end], (len(s.data)-i)/(end-i+1)+1)
+		s.add(p, i, end, len(s.data)-i)
 		switch i = s.skipSpace(end); s.at(i) {
 		case ',':
 			i = s.skipSpace(i + 1)
@@ -65,11 +66,23 @@ func (s *jsonScanner) elements(i int, p *Payload) (int, bool) {
 // read.
 const messagesGuessMax = 1024
 
-// add appends a message. guess is the expected number of messages from this one on.
-func (p *Payload) add(message []byte, guess int) {
+// add appends the message between two positions. This message and the later ones have at most rest bytes.
+// In place, p.Data is a part of the input until a space separates two messages.
+func (s *jsonScanner) add(p *Payload, start, end, rest int) {
+	n := end - start + 1
 	if p.Messages == nil {
-		p.Messages = make([]uint32, 0, min(guess, messagesGuessMax))
+		p.Messages, s.first = make([]uint32, 0, min(rest/n+1, messagesGuessMax)), start
 	}
-	p.Data = append(append(p.Data, message...), ',')
-	p.Messages = append(p.Messages, uint32(len(message)+1))
+	p.Messages = append(p.Messages, uint32(n))
+	if s.inPlace && start == s.first+len(p.Data) && end < cap(s.data) {
+		p.Data = s.data[s.first : end+1 : end+1]
+		return
+	}
+	if before := len(p.Data); s.inPlace || before == 0 {
+		p.Data, s.inPlace = append(make([]byte, 0, before+rest), p.Data...), false
+		if before > 0 {
+			p.Data[before-1] = ','
+		}
+	}
+	p.Data = append(append(p.Data, s.data[start:end]...), ',')
 }

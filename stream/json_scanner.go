@@ -19,6 +19,8 @@ type jsonScanner struct {
 	high byte // bitwise OR of all bytes in strings; at least 0x80 if the input is not ASCII
 	// controlDigits accepts the bytes 0x10 to 0x19 as digits after \u; see ConvertedFeatureLevel.
 	controlDigits bool
+	inPlace       bool // the payload can use the memory of data, up to its capacity
+	first         int  // position of the first message
 }
 
 func (s *jsonScanner) at(i int) byte {
@@ -134,7 +136,7 @@ const (
 func (s *jsonScanner) quoted(i int) (int, bool) {
 	b, high := s.data, uint64(0)
 	for i++; ; {
-		for i+8 <= len(b) { // until one of eight bytes is a quote, a backslash or a control character
+		for start := i; i+8 <= len(b); { // until one of eight bytes is a quote, a backslash or a control character
 			w := binary.LittleEndian.Uint64(b[i:])
 			quote, slash := w^'"'*everyByte, w^'\\'*everyByte
 			found := ((quote-everyByte)&^quote | (slash-everyByte)&^slash | (w-' '*everyByte)&^w) & topBits
@@ -145,7 +147,9 @@ func (s *jsonScanner) quoted(i int) (int, bool) {
 				break
 			}
 			high |= w
-			i += 8
+			if i += 8; i-start == longStringBytes {
+				i += plainBytes(b[i:])
+			}
 		}
 		switch c := s.at(i); {
 		case c == '"':
@@ -166,6 +170,23 @@ func (s *jsonScanner) quoted(i int) (int, bool) {
 			i++
 		}
 	}
+}
+
+// longStringBytes is the number of plain bytes after which a string is read in larger steps.
+const longStringBytes = 32
+
+// plainBytes returns a number of bytes at the start of b that are ASCII and need no check in a string.
+func plainBytes(b []byte) (n int) {
+	special := func(b []byte) uint64 {
+		w := binary.LittleEndian.Uint64(b)
+		return (w ^ '"'*everyByte - everyByte) | (w ^ '\\'*everyByte - everyByte) | (w - ' '*everyByte) | w
+	}
+	for ; len(b) >= 32; b, n = b[32:], n+32 {
+		if (special(b)|special(b[8:])|special(b[16:])|special(b[24:]))&topBits != 0 {
+			break
+		}
+	}
+	return n
 }
 
 // escape returns the length of the escape sequence at i, or 0 if it is invalid.

@@ -205,3 +205,25 @@ func BenchmarkJSONFraming(b *testing.B) {
 		})
 	}
 }
+
+func TestFramingInPlaceHasTheSameResults(t *testing.T) {
+	bodies := []string{`1`, ` 1 `, `[]`, `[1]`, `[1,2,[3]]`, `[ 1,2 ] `, `[1,2 ,3,4]`, `[1, 2]`, `[1,2`, `[1,2]x`, "[\"\xff\"]"}
+	for at := range 140 { // each position in the steps of a long string
+		for _, special := range []string{`"`, `\`, `\n`, "\x1f", "ä", "\xff"} {
+			bodies = append(bodies, `"`+strings.Repeat("a", at)+special+strings.Repeat("x", 70)+`"`)
+		}
+	}
+	for _, body := range bodies {
+		want, wantErr := Frame("application/json", []byte(body))
+		if isValid := json.Valid([]byte(body)) && utf8.ValidString(body); isValid != (wantErr == nil) {
+			t.Fatalf("%q: got %v, want valid %v", body, wantErr, isValid)
+		}
+		for spare := range 2 {
+			input := append(make([]byte, 0, len(body)+spare), body...)
+			got, err := FrameInPlace("application/json", input)
+			if !reflect.DeepEqual(got, want) || !reflect.DeepEqual(err, wantErr) || err != nil && string(input) != body {
+				t.Fatalf("%q: got %q, %v and the input %q, want %q, %v", body, got.Data, err, input, want.Data, wantErr)
+			}
+		}
+	}
+}

@@ -22,6 +22,15 @@ func (p Payload) Empty() bool { return len(p.Data) == 0 }
 // JSON array returns an empty payload; the caller decides whether the request allows it (§9.1.3).
 func Frame(t ContentType, body []byte) (Payload, error) { return frameAt(FeatureLevel, t, body) }
 
+// FrameInPlace is Frame without a copy of compact JSON. If it succeeds, it can have changed body, and one more
+// byte within its capacity.
+func FrameInPlace(t ContentType, body []byte) (Payload, error) {
+	if !t.JSON() || len(body) == 0 {
+		return Frame(t, body)
+	}
+	return frameJSON(jsonScanner{data: body, inPlace: true})
+}
+
 // frameAt is Frame with the results of a feature level.
 func frameAt(level byte, t ContentType, body []byte) (Payload, error) {
 	if !t.JSON() || len(body) == 0 {
