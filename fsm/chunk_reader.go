@@ -41,6 +41,7 @@ func (c *chunkReader) read(engine *storage.Engine) error {
 		if i, ok := findBlock(c.blocks, incarnation, c.pos); ok {
 			more = c.readBlocks(c.blocks[i:], end)
 		} else {
+			engine.ReadAhead(incarnation, c.pos, min(end, c.pos+2*uint64(max(c.limit, 0)))) // this chunk and the next
 			err := engine.Records(incarnation, c.pos, func(start uint64, value []byte) bool {
 				more = c.readRecord(start, end, value)
 				return more && c.pos < end

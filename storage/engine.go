@@ -35,6 +35,7 @@ type database struct {
 	replaced atomic.Uint64 // see ReplacedBytes
 	views    openViews
 	pins     pins
+	ahead    readAhead
 
 	closeOnce sync.Once
 	closeErr  error
