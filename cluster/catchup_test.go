@@ -95,7 +95,7 @@ func TestANodeVotesOnlyWhenItHasCaughtUp(t *testing.T) {
 }
 
 func isVoter(leader *clustertest.Member, id string) bool {
-	members, _ := leader.Group().Members()
+	members := leader.Group().Members()
 	return slices.ContainsFunc(members, func(m consensus.Member) bool { return m.ID == id && m.Voter })
 }
 
