@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -122,6 +123,20 @@ func TestAppliedIndexWaitsForABackgroundCommit(t *testing.T) {
 	}
 	if _, got := n.readAll("a", 100); len(got) != 17 {
 		t.Fatalf("got %q", got)
+	}
+}
+
+// A new leader writes an empty entry, and then relies on the database.
+func TestOtherEntriesAreCommittedAtOnce(t *testing.T) {
+	n := openNode(t, vfs.NewMem(), fsm.Config{BackgroundCommits: true})
+	n.must(create("a", "x"))
+	appends := slices.Repeat([]stream.Command{add("a", "y")}, 100)
+	for _, other := range [][]stream.Command{nil, {create("b", "x")}} {
+		n.index += 2
+		n.ApplyBatch([]*raft.Log{entry(n.index-1, epoch, appends...), entry(n.index, epoch, other...)})
+		if got := n.AppliedIndex(); got != n.index {
+			t.Fatalf("%v: got the applied index %d, want %d", other, got, n.index)
+		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"mainstem/storage"
+	"mainstem/stream"
 )
 
 // A commit has two halves. The goroutine of Raft stages the changes of the transaction in a batch. The
@@ -22,6 +23,23 @@ import (
 
 // backgroundAppendsMin is the number of appends from which a commit is worth another goroutine.
 const backgroundAppendsMin = 16
+
+// group describes the commands of a commit.
+type group struct {
+	commands  int
+	isAwaited bool // The proposer of an entry may read the database directly after its result.
+}
+
+// add counts a command. Probes for leases and renewals by readers accompany every load of appends, and
+// their proposers do not depend on the local database.
+func (g *group) add(c stream.Command) {
+	g.commands++
+	switch c.(type) {
+	case stream.Append, stream.Touch, stream.Probe:
+	default:
+		g.isAwaited = true
+	}
+}
 
 // stagedCommit is the input of the second half. The next commit reuses its memory.
 type stagedCommit struct {
@@ -49,11 +67,10 @@ func (m *Machine) commit() {
 	m.applied.set(m.staged.globals.Applied)
 }
 
-// commitGroup commits at the end of ApplyBatch. The tasks of a leader read the database directly after
-// their commands, so only appends are written in the background.
-func (m *Machine) commitGroup(onlyAppends bool) {
+// commitGroup commits at the end of ApplyBatch.
+func (m *Machine) commitGroup() {
 	t, c := m.txn, &m.staged
-	if !m.backgroundCommits || !onlyAppends || t.appends < backgroundAppendsMin ||
+	if !m.backgroundCommits || t.group.isAwaited || t.group.commands < backgroundAppendsMin ||
 		len(t.erasedIncarnations) > 0 || t.subscriptions.hasUnpublished() {
 		m.commit()
 		m.observer.Committed(c.globals.Applied, c.globals.Term)
@@ -74,7 +91,7 @@ func (m *Machine) stage() {
 	c.writing.Wait()
 	*c.batch, *t.batch = *t.batch, *c.batch // Parts of the transaction keep the pointer.
 	c.records, t.finished = t.finished, t.recycle(c.records)
-	c.changed, c.globals, t.appends = changed, t.globals, 0
+	c.changed, c.globals, t.group = changed, t.globals, group{}
 }
 
 // write writes m.staged to the database and publishes its streams. It does not use the transaction.

@@ -124,7 +124,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	results := make([]any, len(logs))
-	before, onlyAppends := m.txn.globals.Applied, true
+	before := m.txn.globals.Applied
 	for i, l := range logs {
 		if l.Index <= m.txn.globals.Applied {
 			continue
@@ -136,7 +136,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		}
 		m.txn.globals.Term = l.Term
 		m.txn.tier.index, m.txn.entry = l.Index, l
-		appends, others := m.txn.appends, m.txn.otherCommands
+		commands := m.txn.group.commands
 		if hasCommands {
 			result, err := m.applyEntry(l)
 			if err != nil {
@@ -147,7 +147,9 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 			}
 			results[i] = result
 		}
-		onlyAppends = onlyAppends && m.txn.appends > appends && m.txn.otherCommands == others
+		if m.txn.group.commands == commands { // A new leader uses an empty entry to wait for all earlier ones.
+			m.txn.group.isAwaited = true
+		}
 		m.txn.globals.Applied = l.Index
 		m.passChecksumRanges(l.Index)
 		if i < len(logs)-1 && m.txn.batch.Bytes() >= batchBytesMax {
@@ -155,7 +157,7 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		}
 	}
 	if m.txn.globals.Applied > before {
-		m.commitGroup(onlyAppends)
+		m.commitGroup()
 	}
 	return results
 }
@@ -217,11 +219,7 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 			results = append(results, stream.Result{Rejection: rej})
 			continue
 		}
-		if _, ok := c.(stream.Append); ok {
-			t.appends++
-		} else {
-			t.otherCommands++
-		}
+		t.group.add(c)
 		result, err := t.execute(c)
 		if err != nil {
 			return nil, err

@@ -176,8 +176,10 @@ func TestOneSweepRemovesAllStreamsThatAreDue(t *testing.T) {
 	}
 	// Commands without effect leave all streams due, which must not prolong the sweep.
 	var ignored atomic.Int64
-	err := l.SweepOnce(t.Context(), epoch+1000, func(context.Context, stream.Command) error {
-		ignored.Add(1)
+	err := l.SweepOnce(t.Context(), epoch+1000, func(_ context.Context, c stream.Command) error {
+		if _, ok := c.(stream.Expire); ok {
+			ignored.Add(1)
+		}
 		return nil
 	})
 	if err != nil || ignored.Load() != streams {

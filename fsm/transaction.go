@@ -39,8 +39,7 @@ type transaction struct {
 	changedInEntry []*cachedStream // streams whose state must be stored because of the current entry
 	isWakeEvent    bool            // the current command appends a wake event
 	producers      map[producerKey]stream.ProducerState
-	appends        int // Append commands since the last commit
-	otherCommands  int // only its changes are used
+	group          group // commands since the last commit
 
 	records            []pendingRecord // records of the current entry
 	recordIndex        map[uint64]int  // index in records by incarnation, after the first linearSearchMax
