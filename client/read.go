@@ -25,11 +25,15 @@ type Chunk struct {
 	UpToDate    bool   // the chunk ends at the tail
 	Closed      bool   // the stream is closed, and the chunk ends at its tail
 
+	// Index and NextIndex are the numbers of the first message and of the message at Next. They are nil if
+	// the stream has no numbers.
+	Index, NextIndex *uint64
+
 	noLeader bool   // the node could not confirm that its replica is current
 	cursor   string // for the next long-poll
 }
 
-// Read returns the data of a stream from an offset to the tail, in chunks.
+// Read returns the data of a stream from an offset or a position, such as Last(10), to the tail, in chunks.
 //
 // A chunk whose transfer is interrupted is read again, so that the sequence contains all data once
 // and in order. If a request fails, the sequence ends with the error. The caller can then continue
@@ -118,12 +122,19 @@ func (c *Client) readChunk(ctx context.Context, name, offset, cursor string, wai
 	if h.Get("Stream-Next-Offset") == "" {
 		return Chunk{}, fmt.Errorf("the response to GET %s has no Stream-Next-Offset header", res.Request.URL.Redacted())
 	}
+	chunk := chunkFromHeader(h, data)
+	chunk.UpToDate = chunk.UpToDate || res.StatusCode == http.StatusNoContent
+	return chunk, nil
+}
+
+func chunkFromHeader(h http.Header, data []byte) Chunk {
 	return Chunk{
+		Index: indexFromHeader(h, "Stream-Index"), NextIndex: indexFromHeader(h, "Stream-Next-Index"),
 		Data: data, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
-		UpToDate: isTrue(h.Get("Stream-Up-To-Date")) || res.StatusCode == http.StatusNoContent,
+		UpToDate: isTrue(h.Get("Stream-Up-To-Date")),
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
 		noLeader: h.Get("Stream-Staleness") != "",
-	}, nil
+	}
 }
 
 func isNotFound(err error) bool {

@@ -21,6 +21,7 @@ type Info struct {
 	ExpiresAt   string  `json:"expires_at,omitempty"`  // RFC 3339
 	ForkedFrom  string  `json:"forked_from,omitempty"` // only from List
 	ETag        string  `json:"etag,omitempty"`        // only from Head
+	NextIndex   *uint64 `json:"next_index,omitempty"`  // number of the next message; not from List; nil without numbers
 
 	SizeBytes   *uint64 `json:"size_bytes,omitempty"`    // of the retained data; only from List
 	LastWriteAt string  `json:"last_write_at,omitempty"` // RFC 3339; only from List
@@ -44,6 +45,7 @@ func infoFromHeader(name string, h http.Header) Info {
 		return n
 	}
 	info := Info{
+		NextIndex: indexFromHeader(h, "Stream-Next-Index"),
 		Name: name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
@@ -73,6 +75,7 @@ type CreateOptions struct {
 	ExpiresAt   time.Time     // zero for no fixed expiry time
 	Closed      bool
 	Data        []byte // first data of the stream
+	Checkpoint  string // name for the start of Data; see AtCheckpoint
 
 	// A stream with a ForkFrom is a fork: it begins with the data of that stream.
 	ForkFrom      string // name of a stream on the same server
@@ -127,6 +130,7 @@ func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
 	}
 	set("Content-Type", o.ContentType)
 	set("Stream-Compact", o.Compact)
+	set("Stream-Checkpoint", o.Checkpoint)
 	if o.TTL > 0 {
 		h.Set("Stream-TTL", seconds(o.TTL))
 	}
@@ -185,6 +189,7 @@ type AppendOptions struct {
 	Seq         string    // Stream-Seq; "" for none
 	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; "" for any
 	Close       bool      // close the stream after the append
+	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 }
 
 // Append appends data to a stream and returns the new tail. If the content type is application/json,
@@ -193,11 +198,20 @@ type AppendOptions struct {
 // If the outcome is unknown, the error matches ErrOutcomeUnknown. This cannot happen with a Producer
 // while the server responds within the retry timeout.
 func (c *Client) Append(ctx context.Context, name string, data []byte, options AppendOptions) (next string, err error) {
+	info, err := c.AppendWithInfo(ctx, name, data, options)
+	return info.Next, err
+}
+
+// AppendWithInfo is like Append. The result has Name, Next, NextIndex and Closed.
+func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
 	target, err := c.urlOf(name)
 	if err != nil {
-		return "", err
+		return Info{}, err
 	}
 	h := http.Header{}
+	if options.Checkpoint != "" {
+		h.Set("Stream-Checkpoint", options.Checkpoint)
+	}
 	if options.ContentType != "" {
 		h.Set("Content-Type", options.ContentType)
 	}
@@ -219,9 +233,9 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 	res, err := c.do(ctx, request{method: http.MethodPost, url: target, header: h, body: data,
 		idempotent: options.Producer != nil || onlyCloses})
 	if err != nil {
-		return "", err
+		return Info{}, err
 	}
-	return res.Header.Get("Stream-Next-Offset"), res.Body.Close()
+	return infoFromHeader(name, res.Header), res.Body.Close()
 }
 
 // Head returns the properties of a stream.

@@ -31,6 +31,7 @@ type streamAppend struct {
 	producer          string
 	epoch             uint64
 	resume            string
+	checkpoint        string
 }
 
 func (s *streamCommands) appendCommand() *cobra.Command {
@@ -69,6 +70,7 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.BoolVar(&a.close, "close", false, "close the stream after the last append")
 	f.StringVar(&a.ifMatch, "if-match", "",
 		"append only if the tail is at this `OFFSET`, or -1 for an empty stream; otherwise, the exit code is 4")
+	f.StringVar(&a.checkpoint, "checkpoint", "", "`NAME` for the offset at which the data begins; readers can begin there")
 	f.StringVar(&a.producer, "producer", "", "`ID` of this producer")
 	f.Uint64Var(&a.epoch, "epoch", 0, "epoch of the producer, a `NUMBER`; the server rejects lower epochs from then on")
 	f.StringVar(&a.resume, "resume", "", "`FILE` for the progress of the transfer; it is removed at the end")
@@ -89,7 +91,7 @@ func (a *streamAppend) check() (batchBytes int64, err error) {
 	if a.producer == "" && a.epoch != 0 {
 		return 0, errors.New("--epoch needs --producer")
 	}
-	return batchBytes, nil
+	return batchBytes, checkCheckpointFlag(a.checkpoint)
 }
 
 func (a *streamAppend) run(ctx context.Context, name string, words []string) error {
@@ -295,6 +297,9 @@ func (u *upload) appendAs(ctx context.Context, producer *client.Producer, data [
 		return err
 	}
 	options := client.AppendOptions{ContentType: u.contentType, Seq: u.seq, IfMatch: u.ifMatch, Producer: producer}
+	if u.next == "" && u.state.Position == 0 {
+		options.Checkpoint = u.checkpoint
+	}
 	next, err := u.client.Append(ctx, u.state.Stream, data, options)
 	if err != nil {
 		return err

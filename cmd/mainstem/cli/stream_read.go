@@ -22,8 +22,9 @@ import (
 // streamRead holds the flags of `stream read` and `stream tail`.
 type streamRead struct {
 	*streamCommands
-	offset, output, resume string
-	follow, lines, raw     bool
+	start              readStart
+	output, resume     string
+	follow, lines, raw bool
 }
 
 func (s *streamCommands) readCommand() *cobra.Command {
@@ -53,10 +54,11 @@ func (s *streamCommands) readCommand() *cobra.Command {
 func (s *streamCommands) tailCommand() *cobra.Command {
 	r := &streamRead{streamCommands: s, follow: true}
 	cmd := &cobra.Command{
-		Use:        "tail NAME",
-		Short:      "Print new data of a stream",
-		Long:       "Print the data that is appended to a stream from now on, until the stream is closed.",
-		Example:    "  mainstem stream tail chat",
+		Use:   "tail NAME",
+		Short: "Print new data of a stream",
+		Long: "Print the data that is appended to a stream from now on, until the stream is closed. " +
+			"With -n, --since or --checkpoint, the command begins earlier.",
+		Example:    "  mainstem stream tail chat\n  mainstem stream tail chat -n 10\n  mainstem stream tail chat --since 1h",
 		SuggestFor: []string{"follow"},
 		Args:       argCount(1, 1),
 		RunE:       r.withClient(r.run),
@@ -67,8 +69,7 @@ func (s *streamCommands) tailCommand() *cobra.Command {
 
 func (r *streamRead) addFlags(cmd *cobra.Command, from string) {
 	f := cmd.Flags()
-	f.StringVar(&r.offset, "offset", from,
-		"first `OFFSET`: -1 for the start of the stream, now for its tail, or an offset from the server")
+	r.start.addFlags(cmd, from)
 	f.BoolVar(&r.lines, "lines", false, "print each JSON message on a line")
 	f.BoolVar(&r.raw, "raw", false, "pass control characters on to a terminal; files and pipes always receive the exact data")
 	f.StringVarP(&r.output, "output", "o", "", "write the data to `FILE` (default: the standard output)")
@@ -77,7 +78,7 @@ func (r *streamRead) addFlags(cmd *cobra.Command, from string) {
 
 func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (err error) {
 	name := args[0]
-	offset, resumed, err := r.firstOffset()
+	offset, resumed, err := r.firstOffset(ctx, c, name)
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,10 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 			err = explainMissingStream(readErr, name, "`mainstem stream list` shows all streams")
 			break
 		}
-		if err = w.write(chunk); err != nil {
+		if err = r.start.omitEarlier(&chunk); err == nil {
+			err = w.write(chunk)
+		}
+		if err != nil {
 			break
 		}
 		received += int64(len(chunk.Data))
@@ -137,14 +141,15 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 	return r.printResult(last, "read %s up to %s", name, last.Next)
 }
 
-// firstOffset returns the offset of the --resume file if there is one, or --offset.
-func (r *streamRead) firstOffset() (offset string, resumed bool, err error) {
-	if r.resume == "" {
-		return r.offset, false, nil
+// firstOffset returns the offset of the --resume file if there is one, or the start that the flags select.
+func (r *streamRead) firstOffset(ctx context.Context, c *client.Client, name string) (offset string, resumed bool, err error) {
+	var saved []byte
+	if r.resume != "" {
+		saved, err = textfile.Read(r.resume)
 	}
-	saved, err := textfile.Read(r.resume)
-	if errors.Is(err, fs.ErrNotExist) {
-		return r.offset, false, nil
+	if r.resume == "" || errors.Is(err, fs.ErrNotExist) {
+		offset, err = r.start.position(ctx, c, name)
+		return offset, false, err
 	}
 	if offset = strings.TrimSpace(string(saved)); err == nil && offset == "" {
 		err = fmt.Errorf("--resume %s is empty; delete it to begin at --offset", r.resume)

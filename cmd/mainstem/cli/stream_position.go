@@ -1,0 +1,103 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mainstem/client"
+	"mainstem/cmd/mainstem/migrate"
+	"mainstem/node/settings"
+	"mainstem/stream"
+)
+
+// readStart holds the flags that select the start of `stream read` and `stream tail`.
+type readStart struct {
+	offset, last, since, checkpoint string
+
+	firstIndex uint64 // of the first message to print; its append can begin earlier
+}
+
+func (r *readStart) addFlags(cmd *cobra.Command, from string) {
+	f := cmd.Flags()
+	f.StringVar(&r.offset, "offset", from, "first `OFFSET`: -1 for the start of the stream, now for its tail, "+
+		"an offset from the server, or a position such as index:4200")
+	f.StringVarP(&r.last, "last", "n", "", "begin with the last `N` messages; without JSON, each append is a message")
+	f.StringVar(&r.since, "since", "", "begin at a `TIME`: a duration before now, such as 1h, or 2026-12-26T10:00:00Z")
+	f.StringVar(&r.checkpoint, "checkpoint", "", "begin at the checkpoint with this `NAME`, or at the start if there is none")
+	cmd.MarkFlagsMutuallyExclusive("offset", "last", "since", "checkpoint")
+}
+
+// position returns the offset or the position that the flags select.
+func (r *readStart) position(ctx context.Context, c *client.Client, name string) (string, error) {
+	switch {
+	case r.last != "":
+		n, err := strconv.ParseUint(r.last, 10, 53)
+		if err != nil {
+			return "", errors.New("--last: use a number of messages, such as 10")
+		}
+		return r.lastMessages(ctx, c, name, n)
+	case r.since != "":
+		if at, err := time.Parse(time.RFC3339, r.since); err == nil {
+			return client.Since(at), nil
+		}
+		if age, err := settings.ParseDuration(r.since); err == nil && age >= 0 {
+			return client.Since(time.Now().Add(-age)), nil
+		}
+		return "", errors.New("--since: use a duration such as 1h, or a time with its zone such as 2026-12-26T10:00:00Z")
+	case r.checkpoint != "":
+		return client.AtCheckpoint(r.checkpoint), checkCheckpointFlag(r.checkpoint)
+	}
+	return r.offset, nil
+}
+
+// lastMessages returns the position of the last n messages, and sets firstIndex. The position tail: alone
+// does not tell how many messages of the first append to omit.
+func (r *readStart) lastMessages(ctx context.Context, c *client.Client, name string, n uint64) (string, error) {
+	info, err := c.Head(ctx, name)
+	if err != nil {
+		return "", explainMissingStream(err, name, "`mainstem stream list` shows all streams")
+	}
+	if info.NextIndex == nil { // The server explains why.
+		return client.Last(n), nil
+	}
+	r.firstIndex = *info.NextIndex - min(n, *info.NextIndex)
+	position := client.AtIndex(r.firstIndex)
+	if info.Earliest != "" {
+		if e, ok := errors.AsType[*client.Error](checkReadable(ctx, c, name, position)); ok && e.Status == http.StatusGone {
+			return client.Start, nil
+		}
+	}
+	return position, nil
+}
+
+// omitEarlier removes the JSON messages before firstIndex from the first chunk.
+func (r *readStart) omitEarlier(chunk *client.Chunk) error {
+	first := r.firstIndex
+	if r.firstIndex = 0; chunk.Index == nil || *chunk.Index >= first || !isJSON(chunk.ContentType) {
+		return nil
+	}
+	var kept [][]byte
+	index := *chunk.Index
+	err := migrate.EachMessage(jsonType, chunk.Data, func(message []byte) error {
+		if index++; index > first {
+			kept = append(kept, bytes.Clone(message))
+		}
+		return nil
+	})
+	chunk.Data = fmt.Appendf(nil, "[%s]", bytes.Join(kept, []byte(",")))
+	return err
+}
+
+func checkCheckpointFlag(name string) error {
+	if err := stream.CheckCheckpointName(name); err != nil && name != "" {
+		return fmt.Errorf("--checkpoint: %w", err)
+	}
+	return nil
+}
