@@ -39,6 +39,7 @@ func Check(h *History) *Report {
 		}
 		r.checkAppends(name, byStream[name], final)
 		r.checkReads(name, byStream[name], final)
+		r.checkNumbers(byStream[name], final)
 		r.checkClosed(name, byStream[name], final)
 		r.checkForks(name, byStream[name], final, h)
 	}
@@ -161,7 +162,7 @@ func (r *Report) checkOrder(name string, ops []*Op, body string) {
 // checkReads checks that each response has the bytes of the stream between its offsets.
 func (r *Report) checkReads(name string, ops []*Op, final Final) {
 	for _, o := range ops {
-		if o.Kind != Read && o.Kind != Poll && o.Kind != Event || o.Status != 200 {
+		if o.Kind != Read && o.Kind != Poll && o.Kind != Event && o.Kind != Page || o.Status != 200 {
 			continue
 		}
 		r.Counts["reads compared"]++

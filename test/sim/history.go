@@ -27,6 +27,9 @@ const (
 	Read   Kind = "read" // from Op.From, once
 	Poll   Kind = "poll" // long-poll from Op.From
 	Event  Kind = "sse"  // one event of an SSE connection that has read up to Op.From
+
+	Page    Kind = "page"     // the response sets Op.From
+	Resolve Kind = "position" // the response sets Op.From
 )
 
 // Op is an operation as its client saw it.
@@ -49,6 +52,8 @@ type Op struct {
 	Reason     string `json:",omitempty"`
 	Err        string `json:",omitempty"` // the outcome is unknown to the client
 	Next       stream.Offset
+	Index      string        `json:",omitempty"`
+	NextIndex  string        `json:",omitempty"`
 	Body       string        `json:",omitempty"` // read bytes, as the stream stores them
 	UpToDate   bool          `json:",omitempty"`
 	Closed     bool          `json:",omitempty"`

@@ -100,6 +100,7 @@ func (l *Load) Run(meanwhile func()) {
 		l.start(func(c *client) { c.follow(name) })
 		l.start(func(c *client) { c.longPoll(name) })
 	}
+	l.start((*client).openAnywhere)
 	meanwhile()
 	cancel()
 	l.clients.Wait()
@@ -175,10 +176,11 @@ func (o *Op) record(r Reply) {
 		o.Earliest = earliest
 	}
 	o.Status, o.Next, o.UpToDate, o.Closed, o.Stale = r.Status, r.Next(), r.UpToDate(), r.Closed(), r.Stale()
+	o.recordPosition(r)
 	switch {
 	case r.Status >= 400:
 		o.Reason = r.Reason()
-	case o.Kind == Read || o.Kind == Poll:
+	case o.Kind == Read || o.Kind == Poll || o.Kind == Page:
 		o.Body = storedBytes(o.Stream, r.Body)
 	}
 }

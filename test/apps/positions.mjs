@@ -1,0 +1,76 @@
+// @ts-check
+// A page follows each position with the official client and with a plain EventSource, and the page of the guide
+// scrolls backwards. The node has another origin and needs a token. Usage:
+//   node positions.mjs NODE_ORIGIN TOKEN
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { readFileSync } from "node:fs"
+import { createServer } from "node:http"
+import { build } from "esbuild"
+import { openPage } from "./chromium.mjs"
+
+const [origin, token] = process.argv.slice(2)
+const url = `${origin}/streams/chat`, authorization = `Bearer ${token}`
+
+/** @type {(method: string, body: unknown, headers?: Record<string, string>, target?: string) => Promise<void>} */
+async function send(method, body, headers = {}, target = url) {
+  const response = await fetch(target, {
+    method, body: JSON.stringify(body), headers: { authorization, "Content-Type": "application/json", ...headers },
+  })
+  assert.ok(response.ok, await response.text())
+}
+
+const client = await build({
+  stdin: { contents: `export { stream } from "@durable-streams/client"`, resolveDir: process.cwd() },
+  bundle: true, globalName: "official", write: false,
+})
+const guide = readFileSync(new URL("../../docs/guides/long-streams.md", import.meta.url), "utf8")
+/** @type {Record<string, string>} */
+const pages = {
+  "/": `<script>${client.outputFiles[0].text}
+    var received = {}
+    async function follow(url, token, offset) {
+      const list = (reader) => (received[offset + " " + reader] = [])
+      const plain = list("EventSource")
+      new EventSource(url + "?" + new URLSearchParams({ token, offset, live: "sse" }))
+        .addEventListener("data", ({ data }) => plain.push(...JSON.parse(data)))
+      for (const live of ["sse", "long-poll"]) {
+        const messages = list(live)
+        const response = await official.stream({ url, offset, live, headers: { Authorization: "Bearer " + token } })
+        response.subscribeJson((batch) => void messages.push(...batch.items))
+      }
+    }</script>`,
+  "/guide": guide.split("```html file=history.html")[1].split("```")[0]
+    .replace("http://127.0.0.1:4437/v1/stream/chat", `${origin}/v1/stream/long?token=${token}`),
+}
+const server = createServer((request, response) => response.writeHead(200, { "Content-Type": "text/html" }).end(pages[request.url ?? ""]))
+await once(server.listen(0, "127.0.0.1"), "listening")
+const site = `http://localhost:${/** @type {import("node:net").AddressInfo} */ (server.address()).port}`
+
+await send("PUT", [0, 1])
+await send("POST", [2, 3], { "Stream-Checkpoint": "answer" })
+await send("POST", [4])
+const firstMessages = { "tail:1": 4, "index:3": 2, "time:2020-01-01T01:00:00+01:00": 0, "checkpoint:answer": 2 }
+let next = 5
+for (const [offset, first] of Object.entries(firstMessages)) { // A page has at most six connections to the node.
+  const page = await openPage(site)
+  await page.evaluate(`follow(${JSON.stringify(url)}, "${token}", "${offset}")`)
+  for (const appends of [false, true]) {
+    if (appends) await send("POST", [next++])
+    await page.waitForFunction(`Object.values(received).every((list) => list.at(-1) === ${next - 1})`, null, { polling: 20 })
+  }
+  const want = Array.from({ length: next - first }, (_, i) => first + i)
+  assert.deepEqual(Object.values(await page.evaluate("received")), [want, want, want], offset)
+  await page.close()
+}
+
+const texts = Array.from({ length: 160 }, (_, i) => `message ${i}`), long = `${origin}/v1/stream/long`
+await send("PUT", [], {}, long)
+for (let i = 0; i < texts.length; i += 20) await send("POST", texts.slice(i, i + 20).map((text) => ({ text })), {}, long)
+const chat = await openPage(`${site}/guide`), items = chat.locator("#messages p")
+await items.last().waitFor()
+assert.deepEqual(await items.allTextContents(), texts.slice(100))
+await send("POST", { text: "live" }, {}, long)
+await chat.waitForFunction(`(chat.scrollTop = 0, document.querySelectorAll("#messages p").length > 160)`, null, { polling: 20 })
+assert.deepEqual(await items.allTextContents(), [...texts, "live"])
+console.log("all checks passed")

@@ -1,0 +1,15 @@
+package apps
+
+import (
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+func TestPagesOfOtherOriginsFollowPositions(t *testing.T) {
+	harness.Require(t)
+	t.Parallel()
+	keyPath, token := newServerToken(t)
+	c := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath)
+	startWithChromium(t, nil, "positions.mjs", c.Nodes[0].URL(), token).waitOutput(t, "all checks passed")
+}
