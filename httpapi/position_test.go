@@ -170,3 +170,9 @@ func TestPositionsAndPagesNeedTheRightToRead(t *testing.T) {
 		}
 	}
 }
+
+func TestAPositionWaitsForTheCreationOfItsStream(t *testing.T) {
+	s := newNode(t).serve(withRules())
+	do(s, "GET", runPath+"?offset=checkpoint:answer&live=sse", "").want(t, http.StatusTemporaryRedirect, "Location", "?offset=-1&live=sse")
+	do(s, "GET", runPath+"?offset=index:1", "").want(t, http.StatusNotFound)
+}
