@@ -88,6 +88,8 @@ func (m *Machine) commitGroup() {
 func (m *Machine) stage() {
 	t, c := m.txn, &m.staged
 	changed := t.stage()
+	m.removedBytes.Add(t.removedBytes)
+	t.removedBytes = 0
 	c.writing.Wait()
 	*c.batch, *t.batch = *t.batch, *c.batch // Parts of the transaction keep the pointer.
 	c.records, t.finished = t.finished, t.recycle(c.records)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -48,6 +49,7 @@ type Machine struct {
 	skipEntries   []stream.EntryID
 	leases        leaseDeadlines
 	log           *slog.Logger
+	removedBytes  atomic.Uint64
 	listSlots     slots
 	folders       namewatch.Registry
 

@@ -30,6 +30,7 @@ type transaction struct {
 	entry      *raft.Log   // the current entry, until finishEntry
 	proposedAt stream.Time // of the current envelope; it can be before the time of the log
 
+	removedBytes   uint64 // since the last commit; see Machine.RemovedBytes
 	branchedAt     uint64 // see stream.Branch
 	tier           tierTables
 	sessions       *sessions
@@ -175,6 +176,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		s, previous := t.setStream(&t.change.Streams[i])
 		t.globals.Stored += s.current.StoredBytes() - previous.StoredBytes()
 		t.countStream(s.name, previous, s.current)
+		t.countRemoved(s.name, previous, s.current)
 		t.noteUnnumbered(previous, s.current)
 		t.previous = append(t.previous, previousState{s, previous})
 	}

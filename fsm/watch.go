@@ -201,7 +201,7 @@ func (c *streamCache) reset() {
 		s := &c.shards[i]
 		s.mu.Lock()
 		s.publications++
-		clear(s.states)
+		s.states = map[stream.Name]*stream.State{} // clear would keep the memory
 		var channels []chan struct{}
 		for _, w := range s.watched {
 			s.dropBlocks(w)

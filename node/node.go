@@ -191,6 +191,7 @@ func (n *Node) runInBackground() {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.Tier.Run(ctx) })
 	tasks.Go(func() { n.runPurges(ctx) })
+	tasks.Go(func() { n.shrinkWhenIdle(ctx) })
 	tasks.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
 		tasks.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends

@@ -93,3 +93,10 @@ func percentFor(live, heapMin uint64) int {
 func isWorthChange(from, to int) bool {
 	return from != to && (to == percentDefault || 10*max(to-from, from-to) > from)
 }
+
+// ReleaseMemory returns all unused memory of the process to the operating system. The runtime needs minutes for
+// that in an idle process.
+func ReleaseMemory() {
+	runtime.GC() // A sync.Pool keeps its content for one collection.
+	debug.FreeOSMemory()
+}

@@ -10,6 +10,7 @@ import (
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/overview"
+	"mainstem/internal/resources"
 	"mainstem/node"
 	"mainstem/storage/datadir"
 )
@@ -44,7 +45,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 		Tier: c.Tier.Config,
 		Environment: node.Environment{
 			Network: s.peerNetwork(), Discovery: s.ports.discovery, Fatal: s.exit, Progress: s.startup,
-			Log: s.log, Metrics: s.metrics, Tracer: s.tracer,
+			Log: s.log, Metrics: s.metrics, Tracer: s.tracer, ReleaseMemory: resources.ReleaseMemory,
 		},
 	}
 }
