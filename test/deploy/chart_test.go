@@ -139,8 +139,10 @@ func TestChartRejectsInvalidValues(t *testing.T) {
 }
 
 func TestSettingsBecomeEnvironmentVariables(t *testing.T) {
-	rendered := render(t, validValues["settings"])
+	rendered := render(t, validValues["settings"]) +
+		render(t, `config: {streams: {rules: [{pattern: "runs/**", retention_bytes: 10000000, ttl: 24h}]}}`)
 	for _, want := range []string{
+		`value: "[{\"pattern\":\"runs/**\",\"retention_bytes\":10000000,\"ttl\":\"24h\"}]"`,
 		"- name: DS_LIMITS__MAX_BODY_BYTES\n              value: \"20MiB\"",
 		"- name: DS_LIMITS__MAX_LIVE_READERS\n              value: \"1000000\"",
 		"- name: DS_HTTP__CORS_ORIGINS\n              value: \"a.example,b.example\"",

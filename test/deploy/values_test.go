@@ -36,6 +36,7 @@ var invalidValues = map[string]struct{ values, message string }{
 	"unknown value":                      {"replicas: 3", "replicas"},
 	"unknown nested value":               {"image: {tagg: x}", "tagg"},
 	"unknown setting":                    {"config: {limits: {max_body_byte: 1MiB}}", "max_body_byte"},
+	"unknown key of a rule":              {"config: {streams: {rules: [{pattern: a, tll: 1h}]}}", "tll"},
 	"setting of the chart":               {"config: {cluster: {node_id: a}}", "node_id"},
 	"text instead of a number":           {"replicaCount: three", "replicaCount"},
 	"host without read replicas":         {"ingress: {hosts: [{host: a, readReplicas: true}]}", "readReplicas.count is 0"},
