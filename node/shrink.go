@@ -73,6 +73,9 @@ func (n *Node) shrink(ctx context.Context) error {
 	if err := n.dropLog(ctx, applied); err != nil {
 		return err
 	}
+	if err := n.waitForSweep(ctx, applied); err != nil {
+		return err
+	}
 	n.Machine.ReleaseCaches()
 	if n.cfg.ReleaseMemory != nil {
 		n.cfg.ReleaseMemory()
