@@ -35,6 +35,12 @@ func (a *Authenticator) Digests() map[string]string {
 			kinds["keys of JWTs"] = append(kinds["keys of JWTs"], string(encoded))
 		}
 	}
+	if a.JWTs != nil {
+		for _, g := range a.JWTs.cfg.Grants {
+			kinds["grants of JWTs"] = append(kinds["grants of JWTs"],
+				fmt.Sprintf("%q %q", slices.Sorted(slices.Values(g.Streams)), slices.Sorted(slices.Values(g.Scopes))))
+		}
+	}
 	digests := map[string]string{}
 	for kind, keys := range kinds {
 		slices.Sort(keys)

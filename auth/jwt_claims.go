@@ -73,8 +73,9 @@ func (c jwtClaims) audience() []string {
 }
 
 // principal returns the client and its permissions. The token must name its streams: a scope alone
-// grants nothing, because it can be meant for another application.
-func (c jwtClaims) principal() (p *Principal, err error) {
+// grants nothing, because it can be meant for another application. The grants apply only to a token that
+// names no streams, so that a token for one stream opens no other one.
+func (c jwtClaims) principal(grants []grant) (p *Principal, err error) {
 	p = &Principal{Name: "JWT"}
 	subject, err := c.subject()
 	if err != nil {
@@ -90,10 +91,13 @@ func (c jwtClaims) principal() (p *Principal, err error) {
 		p.permissions, err = c.onStream()
 	case c.has("streams"):
 		p.permissions, err = c.onPatterns()
+	case len(grants) > 0:
+		p.permissions, err = c.granted(grants)
 	case c.has("server") && server != "false":
 		err = wrongType("server", "true or false, without quotes")
 	default:
-		err = errors.New("has none of these claims: server; stream and permissions; streams and scopes")
+		err = errors.New("has none of these claims: server; stream and permissions; streams and scopes; " +
+			"without them, it needs auth.jwt.grants")
 	}
 	if err != nil {
 		return nil, err

@@ -38,6 +38,9 @@ type JWTsConfig struct {
 	// Leeway is the accepted difference between the clocks of the issuer and of this server. A token is
 	// valid for this time after it expires. 0 selects 30 s, and a negative value none.
 	Leeway time.Duration
+	// Grants give permissions to tokens without claims of this server, such as those of a login provider.
+	// With JWKSURL, they need Issuer or Audience.
+	Grants []JWTGrant
 
 	Client *http.Client     // for JWKSURL; http.Client without options if nil
 	Now    func() time.Time // time.Now if nil
@@ -55,6 +58,7 @@ type JWTs struct {
 	cfg        JWTsConfig
 	algorithms []jose.SignatureAlgorithm
 	keys       *jwtKeys
+	grants     []grant
 	warnings   loglimit.Limiter
 }
 
@@ -88,6 +92,9 @@ func OpenJWTs(cfg JWTsConfig) (*JWTs, error) {
 		j.algorithms = append(j.algorithms, algorithmEd25519)
 	}
 	var err error
+	if j.grants, err = parseGrants(cfg); err != nil {
+		return nil, err
+	}
 	j.keys, err = openJWTKeys(cfg)
 	return j, err
 }
@@ -133,7 +140,7 @@ func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := claims.principal()
+	p, err := claims.principal(j.grants)
 	if err != nil {
 		return nil, err
 	}

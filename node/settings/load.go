@@ -48,6 +48,7 @@ func Load(command string, flags *pflag.FlagSet, environ []string) (Loaded, error
 	}
 	l.derive(command)
 	l.Notes = append(l.Notes, l.ruleNotes()...)
+	l.Notes = append(l.Notes, l.Auth.grantNotes()...)
 	if l.Auth.JWTs.AcceptsAllTenants() {
 		l.Notes = append(l.Notes, AllTenantsNote)
 	}

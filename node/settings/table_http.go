@@ -196,6 +196,10 @@ func authSettings(c *Config) []setting {
 			value: choices(&c.Auth.JWTs.Algorithms, "ES256", "ES384", "ES512", "EdDSA", "RS256", "RS384", "RS512",
 				"PS256", "PS384", "PS512", "HS256"),
 			usage: "Signature algorithms that the node accepts for JWTs."},
+		{key: "auth.jwt.grants",
+			value: grants(&c.Auth.JWTs.Grants),
+			usage: "Permissions for each valid JWT without the claims server, stream and streams, such as the token of " +
+				"a login provider. A token gets the permissions of all tables."},
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
 			value: text(&c.Auth.JWTs.Cookie),
 			usage: "Name of a cookie that can contain a JWT. The node uses it if a request has no other credentials. " +

@@ -33,6 +33,7 @@ func (c *Config) validate(command, profile string) (problems []error) {
 			"set auth.api_keys_path, auth.signed_url, auth.jwt or auth.forward, or permit access without credentials "+
 			"with auth.allow_anonymous (--allow-anonymous, or DS_AUTH__ALLOW_ANONYMOUS=true)", profile)
 	}
+	problems = append(problems, c.Auth.validateGrants()...)
 	problems = append(problems, c.TLS.validate()...)
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)
 	problems = append(problems, c.validateRules()...)

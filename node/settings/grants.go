@@ -1,0 +1,42 @@
+package settings
+
+import (
+	"fmt"
+
+	"mainstem/auth"
+)
+
+// grants accepts the tables of auth.jwt.grants.
+func grants(field *[]auth.JWTGrant) value {
+	asIs := func(s string) (string, error) { return s, nil } // Validate checks the elements.
+	return tables(field, func(g *auth.JWTGrant) []column {
+		return []column{
+			{name: "streams", value: list(&g.Streams, "pattern", asIs), required: true,
+				usage: "Patterns of the streams, such as `users/{sub}/**`. A segment in braces stands for the value of " +
+					"this claim. If the claim is missing or empty, the pattern grants nothing."},
+			{name: "scopes", value: list(&g.Scopes, "scope", asIs), required: true,
+				usage: "Permissions for these streams: read, append, create, delete, subscribe."},
+		}
+	}, (*auth.JWTGrant).Validate)
+}
+
+func (a Auth) validateGrants() (problems []error) {
+	if len(a.JWTs.Grants) == 0 {
+		return nil
+	}
+	check := checkInto(&problems)
+	check(a.UsesJWTs(), "auth.jwt.grants: the node has no keys for JWTs, so the grants would restrict nobody; "+
+		"set auth.jwt.jwks_url, auth.jwt.jwks_path or auth.jwt.key_path")
+	check(!a.JWTs.AcceptsAllTenants(), "auth.jwt.grants: with only auth.jwt.jwks_url, every customer of the issuer "+
+		"could sign a token for any of your users; set auth.jwt.issuer and auth.jwt.audience")
+	return problems
+}
+
+func (a Auth) grantNotes() (notes []string) {
+	for i, g := range a.JWTs.Grants {
+		for _, warning := range g.Warnings() {
+			notes = append(notes, fmt.Sprintf("auth.jwt.grants: table %d: %s", i+1, warning))
+		}
+	}
+	return notes
+}
