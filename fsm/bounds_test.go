@@ -154,6 +154,9 @@ func subscriptionBounds() map[string]bound {
 		"subs.Claim": {reads: search, writes: stateKeys, random: func(w *largeState) any {
 			return subs.Claim{ID: w.idle("all").ID, Worker: "worker", WakeID: "w"}
 		}},
+		"subs.Rewind": {reads: stateKeys + updateKeys, writes: linkKeys, records: 1, random: func(w *largeState) any {
+			return subs.Rewind{ID: "all", Stream: "wide"}
+		}},
 		"subs.Release": one(func(w *largeState) any {
 			s := w.awake("all")
 			return subs.Release{Number: s.Number, Token: s.Generation, Generation: s.Generation, WakeID: s.WakeID}

@@ -237,8 +237,12 @@ func (m *Machine) SubscriptionStats() SubscriptionStats {
 		if s.Failed {
 			stats.Failed++
 		}
-		if s.Pending > 0 && (stats.OldestPending == 0 || s.PendingSince < stats.OldestPending) {
-			stats.OldestPending = s.PendingSince
+		since := s.PendingSince
+		if s.WakeID == "" { // The wait for a minimum interval is intended.
+			since = max(since, s.NotBefore)
+		}
+		if s.Pending > 0 && (stats.OldestPending == 0 || since < stats.OldestPending) {
+			stats.OldestPending = since
 		}
 	}
 	return stats

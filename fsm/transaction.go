@@ -234,7 +234,7 @@ func (t *transaction) updateSubscriptions(c stream.Command) {
 		}
 		_, hasFeed := t.subscriptions.feeds[change.Name]
 		unused := !hasFeed && !t.isWakeEvent && previous.stream.links.unused(t.subscriptions.epoch)
-		if unused && !update.Ended() || !update.Relevant() {
+		if unused && !update.Ended() || !update.Relevant(t.level) {
 			continue // the usual case
 		}
 		t.subscriptions.updateStream(update)

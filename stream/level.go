@@ -29,6 +29,10 @@ const (
 	PositionsFeatureLevel = 6
 )
 
+// ExtendedSubscriptionVersion is the first byte of each SubscriptionCommand that needs
+// PositionsFeatureLevel.
+const ExtendedSubscriptionVersion = 2
+
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
 	switch c := c.(type) {
@@ -40,6 +44,10 @@ func RequiredFeatureLevel(c Command) byte {
 		return compactionFeatureLevel
 	case RewindTime:
 		return BoundsFeatureLevel
+	case SubscriptionCommand:
+		if len(c.Encoded) > 0 && c.Encoded[0] == ExtendedSubscriptionVersion {
+			return PositionsFeatureLevel
+		}
 	case TierCommand:
 		return tierFeatureLevel
 	case SetPolicy:

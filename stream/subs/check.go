@@ -20,6 +20,8 @@ func CheckCommand(b []byte) error {
 		return checkNames(c.Streams...)
 	case RemoveStream:
 		return checkNames(c.Stream)
+	case Rewind:
+		return checkNames(c.Stream)
 	case Ack:
 		for _, a := range c.Acks {
 			if err := checkNames(a.Stream); err != nil {

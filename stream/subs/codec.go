@@ -7,11 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"mainstem/stream"
 )
 
-// version is the first byte of all encodings of this package, except links.
+// version is the first byte of all encodings of this package, except links; see also versionOf.
 const version = 1
 
 var errMalformed = errors.New("subs: malformed encoding")
@@ -33,7 +34,25 @@ func Unwrap(r stream.Result) (Outcome, *Rejection, error) {
 
 // AppendCommand appends the encoding of c to b.
 func AppendCommand(b []byte, c Command) []byte {
-	return appendJSON(append(b, version, byte(c.kind())), c)
+	return appendJSON(append(b, versionOf(c), byte(c.kind())), c)
+}
+
+// versionOf returns the first byte of an encoded command, from which package stream derives its
+// feature level.
+func versionOf(c Command) byte {
+	extended := false
+	switch c := c.(type) {
+	case Create:
+		extended = c.Config.WakeOn != OnAppend || c.Config.MinInterval != 0
+	case Ack:
+		extended = slices.ContainsFunc(c.Acks, func(a Cursor) bool { return a.Closed })
+	case Rewind:
+		extended = true
+	}
+	if extended {
+		return stream.ExtendedSubscriptionVersion
+	}
+	return version
 }
 
 // DecodeCommand decodes a command. It does not refer to the memory of b.
@@ -41,10 +60,18 @@ func DecodeCommand(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errMalformed
 	}
-	if b[0] != version {
+	if b[0] != version && b[0] != stream.ExtendedSubscriptionVersion {
 		return nil, unknownVersion(b[0])
 	}
-	switch body := b[2:]; commandKind(b[1]) {
+	c, err := decodeKind(commandKind(b[1]), b[2:])
+	if err == nil && versionOf(c) != b[0] {
+		return nil, unknownVersion(b[0])
+	}
+	return c, err
+}
+
+func decodeKind(kind commandKind, body []byte) (Command, error) {
+	switch kind {
 	case kindCreate:
 		return decode[Create](body)
 	case kindDelete:
@@ -75,9 +102,11 @@ func DecodeCommand(b []byte) (Command, error) {
 		return decode[PutKey](body)
 	case kindUpdateSubscriptions:
 		return decode[UpdateSubscriptions](body)
+	case kindRewind:
+		return decode[Rewind](body)
 	}
 	return nil, fmt.Errorf("subs: this version of mainstem does not support command kind %d; "+
-		"start the version that wrote it, or upgrade this node", b[1])
+		"start the version that wrote it, or upgrade this node", kind)
 }
 
 func unknownVersion(v byte) error {
@@ -158,27 +187,46 @@ func decodeVersioned[T any](b []byte) (v T, err error) {
 // have a compact binary encoding instead of JSON.
 const linkVersion = 1
 
-const linkExplicit = 1
+// The flags of an encoded link.
+const (
+	linkExplicit     = 1 << iota
+	linkWakesOnClose // AckedClose and ClosedDuring follow the cursor
+	linkIgnoresAppends
+)
+
+var linkFlags = [...]byte{OnAppend: 0, OnAppendOrClose: linkWakesOnClose, OnClose: linkWakesOnClose | linkIgnoresAppends}
 
 // AppendLink appends the encoding of l to b.
 func AppendLink(b []byte, l Link) []byte {
-	var flags byte
+	flags := linkFlags[l.WakeOn]
 	if l.Explicit {
 		flags |= linkExplicit
 	}
 	b = append(b, linkVersion, flags)
 	b = binary.AppendUvarint(b, l.Acked.Incarnation)
-	return binary.AppendUvarint(b, l.Acked.Pos)
+	b = binary.AppendUvarint(b, l.Acked.Pos)
+	if l.WakeOn != OnAppend {
+		b = binary.AppendUvarint(binary.AppendUvarint(b, l.AckedClose), l.ClosedDuring)
+	}
+	return b
 }
 
 // DecodeLink decodes a Link.
 func DecodeLink(b []byte) (Link, error) {
-	if len(b) < 2 || b[0] != linkVersion || b[1]&^linkExplicit != 0 {
+	if len(b) < 2 || b[0] != linkVersion {
 		return Link{}, errMalformed
 	}
-	l := Link{Explicit: b[1] == linkExplicit}
+	wakeOn := slices.Index(linkFlags[:], b[1]&^linkExplicit)
+	if wakeOn < 0 {
+		return Link{}, errMalformed
+	}
+	l := Link{Explicit: b[1]&linkExplicit != 0, WakeOn: WakeOn(wakeOn)}
+	fields := []*uint64{&l.Acked.Incarnation, &l.Acked.Pos, &l.AckedClose, &l.ClosedDuring}
+	if l.WakeOn == OnAppend {
+		fields = fields[:2]
+	}
 	rest := b[2:]
-	for _, field := range []*uint64{&l.Acked.Incarnation, &l.Acked.Pos} {
+	for _, field := range fields {
 		n, size := binary.Uvarint(rest)
 		if size <= 0 {
 			return Link{}, errMalformed

@@ -40,7 +40,7 @@ func sampleCommands() []Command {
 			LeaseTTL: time.Minute, Description: "<d> é"}, BaseURL: "https://x/v1/stream"},
 		Create{ID: "p", Config: Config{Kind: PullWake, Streams: []stream.Name{"b"}, WakeStream: "w", LeaseTTL: time.Second}},
 		Delete{"s"}, AddStreams{ID: "s", Streams: []stream.Name{"a", "b%2Fc"}}, RemoveStream{"s", "a"}, Claim{"s", "worker", "w_1"},
-		Ack{Number: 9, Endpoint: PullWake, Token: 3, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at}}, Done: true},
+		Ack{Number: 9, Endpoint: PullWake, Token: 3, Generation: 3, WakeID: "w_1", Acks: []Cursor{{Stream: "a", Offset: at}}, Done: true},
 		Ack{Number: 9, Generation: 3, WakeID: "w_1", WebhookResponse: true},
 		Release{9, 3, 3, "w_1"}, StartWake{9, "w_2", -200}, RetryDelivery{9, 4, "w_2"}, Delivered{9, 4, "w_2"},
 		DeliveryFailed{9, 4, "w_2", 17},
@@ -48,6 +48,10 @@ func sampleCommands() []Command {
 		UpdateSubscriptions{"a"}, AddStreams{ID: "s", Streams: []stream.Name{"a"}, Quota: Quota{PerStream: 7}},
 		Create{ID: "q", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second},
 			Owner: "key a", Quota: Quota{PerClient: 5}},
+		Create{ID: "c", Config: Config{Kind: Webhook, Pattern: "a", URL: "https://h/", LeaseTTL: time.Second,
+			WakeOn: OnClose, MinInterval: time.Minute}},
+		Ack{Number: 9, Generation: 3, WakeID: "w_1", Acks: []Cursor{{"a", at, true}}, WebhookResponse: true},
+		Rewind{"s", "a", &at}, Rewind{ID: "s", Stream: "a"},
 	}
 }
 
@@ -56,7 +60,7 @@ func sampleSubscription() *Subscription {
 		Config: Config{Kind: Webhook, Pattern: "a/*", URL: "https://h/", LeaseTTL: time.Minute}, Hash: "00ff",
 		BaseURL: "https://x", CreatedAt: epoch, Owner: "key a", Generation: 4, WakeID: "w_2", Phase: Retrying,
 		Holder: "h", LeaseUntil: epoch + 1, Retries: 2,
-		NextAttempt: epoch + 2, Failed: true, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
+		NextAttempt: epoch + 2, Failed: true, NotBefore: epoch + 4, Pending: 3, PendingSince: epoch + 3, Trigger: "a/b", Linking: true,
 		LinkedUpTo: "a/c", Deleted: true}
 }
 
@@ -91,14 +95,15 @@ func TestEncodingsAreGolden(t *testing.T) {
 	}
 	line(b)
 	for _, f := range []Feed{{EndsWithEvents: true, ClientEnd: 3},
-		{Pass: &Pass{From: Ends{1, 2}, To: Ends{3, 4}, After: 5, Begin: 6}}} {
+		{Pass: &Pass{From: Ends{All: 1, Client: 2}, To: Ends{All: 3, Client: 4}, After: 5, Begin: 6}}} {
 		b := AppendFeed(nil, f)
 		if got, err := DecodeFeed(b); err != nil || !reflect.DeepEqual(got, f) {
 			t.Fatalf("got %+v, %v", got, err)
 		}
 		line(b)
 	}
-	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}}} {
+	for _, l := range []Link{{}, {Explicit: true, Acked: stream.Offset{Incarnation: 300, Pos: 1 << 50}},
+		{WakeOn: OnAppendOrClose, AckedClose: 7}, {Explicit: true, WakeOn: OnClose, ClosedDuring: 3}} {
 		b := AppendLink(nil, l)
 		if got, err := DecodeLink(b); err != nil || got != l {
 			t.Fatalf("got %+v, %v", got, err)

@@ -60,6 +60,7 @@ type Claim struct {
 type Cursor struct {
 	Stream stream.Name
 	Offset stream.Offset
+	Closed bool `json:",omitempty"` // the worker has seen the close; only if the subscription wakes on it
 }
 
 // Ack moves cursors. It also extends the lease, or ends the wake (§7.1, §7.2).
@@ -169,6 +170,7 @@ const (
 	kindContinue
 	kindPutKey
 	kindUpdateSubscriptions
+	kindRewind
 )
 
 func (Create) kind() commandKind              { return kindCreate }
@@ -186,6 +188,7 @@ func (ExpireLease) kind() commandKind         { return kindExpireLease }
 func (Continue) kind() commandKind            { return kindContinue }
 func (PutKey) kind() commandKind              { return kindPutKey }
 func (UpdateSubscriptions) kind() commandKind { return kindUpdateSubscriptions }
+func (Rewind) kind() commandKind              { return kindRewind }
 
 // Outcome is the result of a command that was executed.
 type Outcome struct {

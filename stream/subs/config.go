@@ -17,6 +17,7 @@ const (
 	LeaseTTLMin     = time.Second
 	LeaseTTLMax     = 10 * time.Minute
 	LeaseTTLDefault = 30 * time.Second
+	MinIntervalMax  = 24 * time.Hour
 	// StreamsMax is the maximum number of streams, or of cursors, in one request.
 	StreamsMax = 1000
 	// SubscriptionsMax is the maximum number of subscriptions. All are kept in memory.
@@ -65,7 +66,9 @@ type Config struct {
 	URL         string        `json:",omitempty"` // for Webhook
 	WakeStream  stream.Name   `json:",omitempty"` // for PullWake
 	LeaseTTL    time.Duration
-	Description string `json:",omitempty"`
+	Description string        `json:",omitempty"`
+	WakeOn      WakeOn        `json:",omitempty"`
+	MinInterval time.Duration `json:",omitempty"` // between the starts of two wakes
 }
 
 // Normalise validates c and converts it to its canonical form, so that equal configurations have
@@ -90,6 +93,10 @@ func (c *Config) Normalise() *Rejection {
 		return invalid("the request has more than 1000 streams; add the others with POST to /streams")
 	case c.LeaseTTL < LeaseTTLMin || c.LeaseTTL > LeaseTTLMax || c.LeaseTTL%time.Millisecond != 0:
 		return invalid("lease_ttl_ms is not an integer from 1000 to 600000")
+	case c.MinInterval < 0 || c.MinInterval > MinIntervalMax || c.MinInterval%time.Millisecond != 0:
+		return invalid("min_interval_ms is not an integer from 0 to 86400000")
+	case c.WakeOn > OnClose:
+		return invalid(`wake_on is unknown; use "append", "close", or both`)
 	case len(c.Description) > descriptionBytesMax || !utf8.ValidString(c.Description):
 		return invalid("the description is longer than 4096 bytes or not valid UTF-8")
 	}

@@ -134,6 +134,8 @@ func Decide(v View, now stream.Time, cmd Command, c *Change) Result {
 		out = d.putKey(cmd)
 	case UpdateSubscriptions:
 		out = d.updateSubscriptions(cmd)
+	case Rewind:
+		out, rej = d.rewind(cmd)
 	default:
 		panic(fmt.Sprintf("subs: no rule for %T", cmd))
 	}
@@ -247,12 +249,16 @@ func (d *decision) countPending(s *Subscription, name stream.Name, before, after
 	}
 }
 
-// tail returns the cursor of a new link: existing data is not delivered.
-func (d *decision) tail(name stream.Name) stream.Offset {
-	if s := d.view.Stream(name); s != nil && !s.SoftDeleted {
-		return s.Tail()
+// linkAtTail adds a link for which the existing data and an earlier close are not delivered.
+func (d *decision) linkAtTail(s *Subscription, name stream.Name, explicit bool) {
+	l := Link{Explicit: explicit, WakeOn: s.Config.WakeOn}
+	if state := d.view.Stream(name); state != nil && !state.SoftDeleted {
+		l.Acked = state.Tail()
+		if state.Closed && l.WakeOn != OnAppend {
+			l.AckedClose = state.Incarnation
+		}
 	}
-	return stream.Offset{}
+	d.setLink(s, name, l)
 }
 
 // pendingSearchMax limits the number of searches for a pending stream, because the log waits for

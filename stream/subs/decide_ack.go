@@ -71,6 +71,9 @@ func (d *decision) checkCursors(s *Subscription, acks []Cursor, lenient bool) ([
 		switch {
 		case reason == "":
 			l.Acked = c.Offset
+			if d.acknowledgesClose(s, l, c, lenient) {
+				l.AckedClose = d.view.Stream(c.Stream).Incarnation
+			}
 			latest[c.Stream] = l
 			moves = append(moves, cursorMove{c.Stream, l})
 		case !lenient:
@@ -103,11 +106,15 @@ func (d *decision) cursorError(l Link, c Cursor) string {
 	switch {
 	case known == stream.InStream && pos < before:
 		return "the offset is before the cursor, which cannot move back"
-	case pos > state.Earliest && pos != state.End &&
-		!d.view.IsAppendEnd(state.StoredOffsetAt(pos).Incarnation, pos):
+	case !d.isAppendEnd(state, pos):
 		return "this stream did not return the offset"
 	}
 	return ""
+}
+
+// isAppendEnd reports whether an append ends at a position. It accepts all positions in removed data.
+func (d *decision) isAppendEnd(state *stream.State, pos uint64) bool {
+	return pos <= state.Earliest || pos == state.End || d.view.IsAppendEnd(state.StoredOffsetAt(pos).Incarnation, pos)
 }
 
 // release implements the release of §7.2.

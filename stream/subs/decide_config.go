@@ -37,7 +37,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	d.change.Allocated = s.Number
 	d.change.Subscriptions = append(d.change.Subscriptions, s)
 	for _, name := range c.Config.Streams {
-		d.setLink(s, name, Link{Explicit: true, Acked: d.tail(name)})
+		d.linkAtTail(s, name, true)
 	}
 	if s.Config.Kind == PullWake && d.isConverted() {
 		d.unlinkPatterns(s.Config.WakeStream)
@@ -85,7 +85,7 @@ func (d *decision) addStreams(c AddStreams) (Outcome, *Rejection) {
 		l, had := d.link(s.Number, name)
 		switch {
 		case !had:
-			d.setLink(s, name, Link{Explicit: true, Acked: d.tail(name)})
+			d.linkAtTail(s, name, true)
 		case !l.Explicit:
 			l.Explicit = true
 			d.setLink(s, name, l)
@@ -108,7 +108,8 @@ func (d *decision) removeStream(c RemoveStream) (Outcome, *Rejection) {
 	p, hasPattern := s.Pattern()
 	state := d.view.Stream(c.Stream)
 	if hasPattern && p.Match(c.Stream) && !d.isHiddenFromPatterns(c.Stream) && state != nil && state.Exists(d.now) {
-		d.setLink(s, c.Stream, Link{Acked: l.Acked})
+		l.Explicit = false
+		d.setLink(s, c.Stream, l)
 	} else {
 		d.unlink(s, c.Stream)
 	}
@@ -156,7 +157,7 @@ func (d *decision) linkExisting(s *Subscription) Outcome {
 			continue
 		}
 		if state := d.view.Stream(name); state != nil && state.Exists(d.now) {
-			d.setLink(s, name, Link{Acked: state.Tail()})
+			d.linkAtTail(s, name, false)
 		}
 	}
 	if len(names) < streamsPerCommand {

@@ -18,10 +18,11 @@ type StreamUpdate struct {
 	WakeEvent bool // the data is a wake event
 }
 
-// Relevant reports whether the update can affect subscriptions.
-func (u *StreamUpdate) Relevant() bool {
+// Relevant reports whether the update can affect subscriptions at a feature level.
+func (u *StreamUpdate) Relevant(level byte) bool {
 	return u.Appended || u.Before == nil || u.After == nil || u.Before.End != u.After.End ||
-		u.Before.Incarnation != u.After.Incarnation || u.Before.SoftDeleted != u.After.SoftDeleted
+		u.Before.Incarnation != u.After.Incarnation || u.Before.SoftDeleted != u.After.SoftDeleted ||
+		level >= stream.PositionsFeatureLevel && u.Closes()
 }
 
 // Ended reports whether the old stream no longer exists. There can be a new stream with the same
@@ -39,8 +40,8 @@ const ImmediateUpdatesMax = 16
 // subscriptions. The View must show the stream after the update.
 //
 // If the stream ends, links by pattern are removed. Explicit links remain, and all data of a new
-// stream with this name is pending for them. If the stream was appended to and matches a pattern,
-// it is linked at the position before the append (§6.2).
+// stream with this name is pending for them. If the stream was appended to or closed and matches
+// a pattern, it is linked at the position before the append (§6.2).
 func DecideStreamUpdate(v View, now stream.Time, u StreamUpdate, c *Change) {
 	d := decision{view: v, now: now, change: c}
 	ended, before := u.Ended(), v.Feed(u.Name)
@@ -74,11 +75,12 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 	if len(links) <= limit {
 		matches = d.newMatches(u, limit)
 	}
+	begin := u.Start
+	if !u.Appended && u.After != nil {
+		begin = u.After.End
+	}
 	if len(links)+len(matches) > limit {
-		after.Pass = &Pass{From: before.ends(u.Before), Begin: u.After.End}
-		if u.Appended {
-			after.Pass.Begin = u.Start
-		}
+		after.Pass = &Pass{From: d.passEnds(before, u.Before), Begin: begin}
 		return after
 	}
 	ends := after.ends(u.After)
@@ -86,24 +88,26 @@ func (d *decision) updateLinks(u StreamUpdate, before, after Feed) Feed {
 		remove := ended && !l.Link.Explicit
 		wasPending := l.Link.isPending(before.counted(l.Number, u.Before), u.Before)
 		d.recount(u.Name, l, wasPending, !remove && l.Link.isPending(ends, u.After))
+		if !remove && u.Closes() {
+			d.recordClose(u.Name, l)
+		}
 		if remove && d.edit(l.Number) != nil {
 			d.change.Links = append(d.change.Links, LinkChange{Number: l.Number, Name: u.Name, Removed: true})
 		}
 	}
 	for _, number := range matches {
 		if s := d.edit(number); s != nil {
-			l := Link{Acked: u.After.OffsetAt(u.Start)}
-			d.countPending(s, u.Name, false, l.isPending(ends, u.After))
-			d.change.Links = append(d.change.Links, LinkChange{Number: number, Name: u.Name, Link: l})
+			d.linkByPattern(s, u.Name, u.After, begin, ends)
 		}
 	}
 	return after
 }
 
-// newMatches returns the subscriptions whose pattern matches a stream after an append, but that are
-// not linked to it yet. If there are more than limit, the result has more than limit elements.
+// newMatches returns the subscriptions whose pattern matches a stream after an append or a close, but
+// that are not linked to it yet. If there are more than limit, the result has more than limit elements.
 func (d *decision) newMatches(u StreamUpdate, limit int) []uint64 {
-	if !u.Appended || u.WakeEvent || u.After == nil || u.After.SoftDeleted || d.isHiddenFromPatterns(u.Name) {
+	changed := u.Appended || u.Closes() && d.seesCloses()
+	if !changed || u.WakeEvent || u.After == nil || u.After.SoftDeleted || d.isHiddenFromPatterns(u.Name) {
 		return nil
 	}
 	ended := u.Ended()

@@ -9,11 +9,11 @@ import (
 // startWake starts a wake, or changes nothing if none is due.
 func (d *decision) startWake(c StartWake) Outcome {
 	s := d.edit(c.Number)
-	if s == nil || s.WakeID != "" || s.Pending == 0 || s.NextAttempt > d.now {
+	if s == nil || s.WakeID != "" || s.Pending == 0 || max(s.NextAttempt, s.NotBefore) > d.now {
 		return Outcome{Number: c.Number}
 	}
 	if s.Config.Kind == Webhook {
-		s.startWake(c.WakeID, Sending)
+		s.startWake(d.now, c.WakeID, Sending)
 		s.extendLease(d.now)
 	} else if !d.announce(s, c.WakeID) {
 		s.scheduleRetry(d.now, c.Jitter)
@@ -31,27 +31,31 @@ func (d *decision) announce(s *Subscription, wakeID string) bool {
 	if state == nil || !state.Exists(d.now) || state.Closed || !state.ContentType.JSON() || state.IsCompacted() {
 		return false
 	}
-	body, err := wakeEvent(s, d.pendingStream(s), s.Generation+1, d.now)
+	body, err := d.wakeEvent(s)
 	if err != nil {
 		return false
 	}
-	s.startWake(wakeID, Announced)
+	s.startWake(d.now, wakeID, Announced)
 	s.resetFailures()
 	d.change.Event = &Event{Stream: s.Config.WakeStream, Body: body}
 	return true
 }
 
-// wakeEvent returns the message that a wake appends to the wake stream (§7.2).
-func wakeEvent(
-	s *Subscription, pending stream.Name, generation uint64, now stream.Time,
-) (stream.Payload, error) {
+// wakeEvent returns the message that the next wake appends to the wake stream (§7.2).
+func (d *decision) wakeEvent(s *Subscription) (stream.Payload, error) {
+	pending, closed := d.pendingStream(s), false
+	if d.seesCloses() {
+		state := d.view.Stream(pending)
+		closed = state != nil && state.Closed
+	}
 	message, err := json.Marshal(struct {
 		Type           string      `json:"type"`
 		SubscriptionID ID          `json:"subscription_id"`
 		Stream         stream.Name `json:"stream"`
 		Generation     uint64      `json:"generation"`
 		TS             stream.Time `json:"ts"`
-	}{"wake", s.ID, pending, generation, now})
+		Closed         bool        `json:"closed,omitempty"`
+	}{"wake", s.ID, pending, s.Generation + 1, d.now, closed})
 	if err != nil {
 		return stream.Payload{}, err
 	}
@@ -75,10 +79,13 @@ func (d *decision) claim(c Claim) (Outcome, *Rejection) {
 			Detail: "worker " + quote(s.Holder) + " has claimed the subscription; wait until its lease ends"}
 	case s.Pending == 0:
 		return Outcome{}, &Rejection{Code: NoPendingWork}
+	case s.WakeID == "" && s.NotBefore > d.now:
+		return Outcome{}, &Rejection{Code: NoPendingWork,
+			Detail: "min_interval_ms has not passed since the last wake; wait for the next wake"}
 	}
 	if s.WakeID == "" {
 		if !d.announce(s, c.WakeID) {
-			s.startWake(c.WakeID, Announced) // the worker does not need the event
+			s.startWake(d.now, c.WakeID, Announced) // the worker does not need the event
 		}
 		d.change.WakesStarted++
 	}

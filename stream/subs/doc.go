@@ -3,10 +3,11 @@
 //
 // A subscription is a durable position in one or more streams. A link connects it to one stream and
 // stores its cursor: the offset up to which a worker has processed the stream. A link is pending
-// while the stream has data after the cursor. If a subscription has pending links and no worker,
-// the leader starts a wake. The number of the wake is its generation. A webhook subscription sends
-// the wake to a URL. A pull-wake subscription appends it to a stream, from which a worker claims
-// it. The worker holds a lease, acknowledges cursors, and ends the wake:
+// while the stream has data after the cursor; [WakeOn] can add or substitute its close. If a
+// subscription has pending links and no worker, the leader starts a wake. The number of the wake is
+// its generation. A webhook subscription sends the wake to a URL. A pull-wake subscription appends it
+// to a stream, from which a worker claims it. The worker holds a lease, acknowledges cursors, and ends
+// the wake:
 //
 //	webhook:    idle --StartWake--> sending --Delivered or callback--> accepted --done, lease expires--> idle
 //	                                 |    ^

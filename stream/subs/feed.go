@@ -28,6 +28,7 @@ type Pass struct {
 type Ends struct {
 	All    uint64 // for explicit links
 	Client uint64 // for links by pattern, which ignore wake events
+	Closed bool   `json:",omitempty"`
 }
 
 func (e Ends) of(l Link) uint64 {
@@ -46,9 +47,9 @@ func (f Feed) ends(s *stream.State) Ends {
 	case s == nil || s.SoftDeleted:
 		return Ends{}
 	case f.EndsWithEvents:
-		return Ends{All: s.End, Client: f.ClientEnd}
+		return Ends{All: s.End, Client: f.ClientEnd, Closed: s.Closed}
 	}
-	return Ends{All: s.End, Client: s.End}
+	return Ends{All: s.End, Client: s.End, Closed: s.Closed}
 }
 
 // counted returns the ends that a subscription has used to determine whether its link is pending.
@@ -89,7 +90,7 @@ func (d *decision) updateSubscriptions(c UpdateSubscriptions) Outcome {
 	}
 	pass := *feed.Pass
 	if pass.After == 0 {
-		pass.To = feed.ends(state)
+		pass.To = d.passEnds(feed, state)
 	}
 	links := d.view.LinksOf(c.Stream, pass.After, updatesPerCommand)
 	matches := d.view.MatchingSubscriptions(c.Stream, pass.After, updatesPerCommand)
@@ -100,6 +101,9 @@ func (d *decision) updateSubscriptions(c UpdateSubscriptions) Outcome {
 			pass.After = links[0].Number
 			link := links[0].Link
 			d.recount(c.Stream, links[0], link.isPending(pass.From, state), link.isPending(pass.To, state))
+			if pass.To.Closed && !pass.From.Closed {
+				d.recordClose(c.Stream, links[0])
+			}
 			links = links[1:]
 		} else {
 			pass.After = matches[0]
@@ -112,7 +116,7 @@ func (d *decision) updateSubscriptions(c UpdateSubscriptions) Outcome {
 	feed.Pass = &pass
 	if updated < updatesPerCommand {
 		feed.Pass = nil
-		if feed.ends(state) != pass.To { // appends during the pass require another one
+		if d.passEnds(feed, state) != pass.To { // appends during the pass require another one
 			feed.Pass = &Pass{From: pass.To, Begin: pass.To.All}
 		}
 	}
@@ -128,9 +132,17 @@ func (d *decision) linkMatch(number uint64, name stream.Name, begin uint64, to E
 	if s == nil || s.Linking && state.Incarnation < s.Number {
 		return
 	}
-	l := Link{Acked: state.OffsetAt(begin)}
+	d.linkByPattern(s, name, state, begin, to)
+}
+
+// linkByPattern adds the link to a stream that has changed from position begin on.
+func (d *decision) linkByPattern(s *Subscription, name stream.Name, state *stream.State, begin uint64, to Ends) {
+	l := Link{WakeOn: s.Config.WakeOn, Acked: state.OffsetAt(begin)}
+	if to.Closed {
+		l = s.markClose(l)
+	}
 	d.countPending(s, name, false, l.isPending(to, state))
-	d.change.Links = append(d.change.Links, LinkChange{Number: number, Name: name, Link: l})
+	d.change.Links = append(d.change.Links, LinkChange{Number: s.Number, Name: name, Link: l})
 }
 
 // recount updates the pending links of a subscription if the state of its link has changed.

@@ -81,7 +81,7 @@ func TestAppendDuringAPassReachesAllSubscriptions(t *testing.T) {
 	w.allPending(1, first)
 	w.must(0, StartWake{Number: first, WakeID: "w"})
 	w.must(0, Ack{Number: first, Generation: 1, WakeID: "w", WebhookResponse: true, Done: true,
-		Acks: []Cursor{{"e/a", w.tail("e/a")}}})
+		Acks: []Cursor{{Stream: "e/a", Offset: w.tail("e/a")}}})
 	w.allPending(0, first)
 	w.add("e/a", 4)
 	w.allPending(0, first)
@@ -190,7 +190,7 @@ func TestWakeEventsDoNotWakePatterns(t *testing.T) {
 			}
 			out := w.must(time.Second, Claim{ID: id, Worker: "w", WakeID: fmt.Sprint(id, round)})
 			w.must(0, Ack{Number: number, Endpoint: PullWake, Token: out.Generation, Generation: out.Generation, WakeID: out.WakeID,
-				Acks: []Cursor{{"work", w.tail("work")}}, Done: true})
+				Acks: []Cursor{{Stream: "work", Offset: w.tail("work")}}, Done: true})
 			events++
 		}
 	}

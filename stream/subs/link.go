@@ -5,14 +5,22 @@ import "mainstem/stream"
 // Link is the connection between a subscription and a stream.
 type Link struct {
 	Explicit bool          // requested by name; the pattern can match the stream as well
+	WakeOn   WakeOn        // of the subscription, so that an append needs only the link
 	Acked    stream.Offset // the cursor: data up to this offset is processed
+
+	// These fields are 0 with OnAppend.
+	AckedClose   uint64 // the incarnation whose close is processed
+	ClosedDuring uint64 // the generation of a wake that can have reported the closed stream as open
 }
 
-// isPending reports whether the stream has data between the cursor and its end. s is nil if the
-// stream does not exist.
+// isPending reports whether the stream has data between the cursor and its end, or a close that is
+// not processed, as far as WakeOn selects them. s is nil if the stream does not exist.
 func (l Link) isPending(e Ends, s *stream.State) bool {
 	if s == nil || s.SoftDeleted {
 		return false
+	}
+	if closed := l.WakeOn != OnAppend && e.Closed && l.AckedClose != s.Incarnation; closed || l.WakeOn == OnClose {
+		return closed
 	}
 	pos, at := s.Locate(l.Acked)
 	if at != stream.InStream { // the cursor is from an older incarnation
@@ -34,6 +42,7 @@ type LinkInfo struct {
 	Acked    stream.Offset
 	Resume   stream.Offset // where a worker reads: Acked, or the start of the data if Acked cannot be read
 	Tail     stream.Offset // the zero offset if the stream does not exist
+	Closed   bool
 	Pending  bool
 }
 
@@ -41,7 +50,7 @@ type LinkInfo struct {
 func (l Link) Info(name stream.Name, s *stream.State, f Feed) LinkInfo {
 	info := LinkInfo{Name: name, Explicit: l.Explicit, Acked: l.Acked, Pending: l.isPending(f.ends(s), s)}
 	if s != nil && !s.SoftDeleted {
-		info.Resume, info.Tail = l.resume(s), s.Tail()
+		info.Resume, info.Tail, info.Closed = l.resume(s), s.Tail(), s.Closed
 	}
 	return info
 }
@@ -67,13 +76,14 @@ type StreamBody struct {
 	AckedOffset string `json:"acked_offset"`
 	TailOffset  string `json:"tail_offset"`
 	HasPending  bool   `json:"has_pending"`
+	Closed      bool   `json:"closed,omitempty"` // an extension of the protocol
 }
 
 // Body returns the JSON form of the link.
 func (l LinkInfo) Body() StreamBody {
 	return StreamBody{
 		Path: string(l.Name), LinkType: l.Type(),
-		AckedOffset: l.Resume.String(), TailOffset: l.Tail.String(), HasPending: l.Pending,
+		AckedOffset: l.Resume.String(), TailOffset: l.Tail.String(), HasPending: l.Pending, Closed: l.Closed,
 	}
 }
 

@@ -35,7 +35,7 @@ func TestDeletedStreamKeepsOnlyExplicitLinks(t *testing.T) {
 	// The cursor accepts offsets of the new incarnation only.
 	w.must(0, StartWake{Number: x, WakeID: "w1"})
 	ack := func(o stream.Offset) Ack {
-		return Ack{Number: x, Endpoint: Webhook, Token: 1, Generation: 1, WakeID: "w1", Acks: []Cursor{{"e/a", o}}}
+		return Ack{Number: x, Endpoint: Webhook, Token: 1, Generation: 1, WakeID: "w1", Acks: []Cursor{{Stream: "e/a", Offset: o}}}
 	}
 	w.rejected(0, ack(stream.Offset{Incarnation: old.Incarnation, Pos: 8}), InvalidOffset)
 	w.must(0, ack(w.tail("e/a")))

@@ -38,6 +38,7 @@ type Subscription struct {
 	Retries     uint32      `json:",omitempty"` // consecutive failed deliveries
 	NextAttempt stream.Time `json:",omitempty"` // after a failure; 0 means now
 	Failed      bool        `json:",omitempty"` // the last delivery failed, and another one is scheduled
+	NotBefore   stream.Time `json:",omitempty"` // start of the last wake plus Config.MinInterval; 0 without one
 
 	Pending      uint64      `json:",omitempty"` // number of links with data after their cursor
 	PendingSince stream.Time `json:",omitempty"`
@@ -65,6 +66,18 @@ func (s *Subscription) Status() string {
 	return "active"
 }
 
+// FailureReason returns why the last delivery failed, or "" if it did not. webhookError is the error
+// that the leader has recorded, or "".
+func (s *Subscription) FailureReason(webhookError string) string {
+	switch {
+	case !s.Failed:
+		return ""
+	case s.Config.Kind == PullWake:
+		return "the wake stream is missing, closed or not JSON"
+	}
+	return webhookError
+}
+
 // Task is a command that the leader must propose for a subscription.
 type Task uint8
 
@@ -84,7 +97,7 @@ func (s *Subscription) NextTask() (task Task, at stream.Time) {
 		return TaskContinue, 0
 	case s.WakeID == "":
 		if s.Pending > 0 {
-			return TaskWake, s.NextAttempt
+			return TaskWake, max(s.NextAttempt, s.NotBefore)
 		}
 	case s.Phase == Retrying:
 		return TaskRetry, s.NextAttempt
@@ -95,7 +108,10 @@ func (s *Subscription) NextTask() (task Task, at stream.Time) {
 }
 
 // startWake starts a new generation.
-func (s *Subscription) startWake(wakeID string, phase Phase) {
+func (s *Subscription) startWake(now stream.Time, wakeID string, phase Phase) {
+	if s.Config.MinInterval > 0 {
+		s.NotBefore = now.Add(s.Config.MinInterval)
+	}
 	s.Generation++
 	s.WakeID, s.Phase, s.Holder = wakeID, phase, ""
 	s.LeaseUntil, s.NextAttempt = 0, 0
@@ -114,6 +130,7 @@ func (s *Subscription) extendLease(now stream.Time) { s.LeaseUntil = now.Add(s.C
 // while the time of the log does not decrease.
 func (s *Subscription) limitTimes(now stream.Time) {
 	s.LeaseUntil = min(s.LeaseUntil, now.Add(s.Config.LeaseTTL))
+	s.NotBefore = min(s.NotBefore, now.Add(s.Config.MinInterval))
 	s.PendingSince = min(s.PendingSince, now)
 	if s.NextAttempt > now.Add(Backoff(math.MaxUint32, JitterMax)) {
 		s.NextAttempt = now

@@ -27,7 +27,7 @@ func TestTrimKeepsCursors(t *testing.T) {
 	if l, _ := w.Link(n, "e/a"); !l.isPending(Feed{}.ends(w.streams["e/a"]), w.streams["e/a"]) {
 		t.Fatal("the remaining data is not pending")
 	}
-	ack := Ack{Number: n, Endpoint: PullWake, Token: 1, Generation: 1, WakeID: "w1", Acks: []Cursor{{"e/a", middle}}}
+	ack := Ack{Number: n, Endpoint: PullWake, Token: 1, Generation: 1, WakeID: "w1", Acks: []Cursor{{Stream: "e/a", Offset: middle}}}
 	w.must(time.Millisecond, ack)
 	ack.Acks[0].Offset = late
 	w.must(time.Millisecond, ack)

@@ -96,7 +96,7 @@ func TestWebhookWakeKeepsItsGenerationUntilDone(t *testing.T) {
 	}
 	snapshot := w.tail("e/a")
 	w.add("e/a", 4) // after the wake
-	out = w.must(time.Millisecond, Ack{Number: n, Generation: 1, WakeID: "w1", Acks: []Cursor{{"e/a", snapshot}},
+	out = w.must(time.Millisecond, Ack{Number: n, Generation: 1, WakeID: "w1", Acks: []Cursor{{Stream: "e/a", Offset: snapshot}},
 		Done: true, WebhookResponse: true})
 	if !out.Pending || w.acked("s", "e/a") != snapshot {
 		t.Fatalf("got %+v and %v; want pending links and the cursor at the tail of the first wake", out, w.acked("s", "e/a"))
@@ -237,23 +237,23 @@ func TestAnAckMovesAllCursorsOrNone(t *testing.T) {
 	inside.Pos--
 	beyond.Pos++
 	for name, bad := range map[string]Cursor{
-		"beyond the tail":     {"e/a", beyond},
-		"inside an append":    {"e/a", inside},
-		"of a later life":     {"e/a", newer},
-		"of another stream":   {"e/a", w.tail("e/b")},
-		"a stream not linked": {"e/none", middle},
-		"before the cursor":   {"e/a", stream.Offset{}},
+		"beyond the tail":     {Stream: "e/a", Offset: beyond},
+		"inside an append":    {Stream: "e/a", Offset: inside},
+		"of a later life":     {Stream: "e/a", Offset: newer},
+		"of another stream":   {Stream: "e/a", Offset: w.tail("e/b")},
+		"a stream not linked": {Stream: "e/none", Offset: middle},
+		"before the cursor":   {Stream: "e/a", Offset: stream.Offset{}},
 	} {
-		rej := w.rejected(0, ack(Cursor{"e/b", w.tail("e/b")}, bad), InvalidOffset)
+		rej := w.rejected(0, ack(Cursor{Stream: "e/b", Offset: w.tail("e/b")}, bad), InvalidOffset)
 		if w.acked("s", "e/b") == w.tail("e/b") {
 			t.Fatalf("%s: rejected (%v), but a cursor moved", name, rej)
 		}
 	}
-	w.must(0, ack(Cursor{"e/a", middle}, Cursor{"e/a", w.tail("e/a")}))
-	w.must(0, ack(Cursor{"e/a", w.tail("e/a")})) // a repeated ack
-	w.rejected(0, ack(Cursor{"e/a", middle}), InvalidOffset)
-	w.rejected(0, ack(Cursor{"e/a", start}), InvalidOffset)
-	done := ack(Cursor{"e/b", w.tail("e/b")})
+	w.must(0, ack(Cursor{Stream: "e/a", Offset: middle}, Cursor{Stream: "e/a", Offset: w.tail("e/a")}))
+	w.must(0, ack(Cursor{Stream: "e/a", Offset: w.tail("e/a")})) // a repeated ack
+	w.rejected(0, ack(Cursor{Stream: "e/a", Offset: middle}), InvalidOffset)
+	w.rejected(0, ack(Cursor{Stream: "e/a", Offset: start}), InvalidOffset)
+	done := ack(Cursor{Stream: "e/b", Offset: w.tail("e/b")})
 	done.Done = true
 	if out := w.must(0, done); out.Pending || w.subs[n].Pending != 0 || w.subs[n].Holder != "" {
 		t.Fatalf("got %+v and %+v", out, w.subs[n])

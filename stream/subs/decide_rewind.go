@@ -1,0 +1,59 @@
+package subs
+
+import "mainstem/stream"
+
+// Rewind moves a cursor back, so that the data after it and the close are delivered again. It ends
+// the wake in flight, whose acknowledgement would move the cursor forward again.
+//
+// Bound: one subscription, one link, one state and one record.
+type Rewind struct {
+	ID     ID
+	Stream stream.Name
+	To     *stream.Offset `json:",omitempty"` // nil for the first offset that can be read
+}
+
+func (d *decision) rewind(c Rewind) (Outcome, *Rejection) {
+	s, rej := d.editByID(c.ID)
+	if rej != nil {
+		return Outcome{}, rej
+	}
+	l, linked := d.link(s.Number, c.Stream)
+	state := d.view.Stream(c.Stream)
+	reason := ""
+	switch {
+	case state == nil || !state.Exists(d.now):
+		reason = "the stream does not exist"
+	case !linked:
+		reason = "the subscription is not linked to it"
+	case c.To == nil:
+		l.Acked = state.EarliestOffset()
+	default:
+		reason, l.Acked = d.rewindError(l, state, *c.To), *c.To
+	}
+	if reason != "" {
+		return Outcome{}, &Rejection{Code: InvalidOffset,
+			Detail: "the cursor of stream " + quote(string(c.Stream)) + " has not moved: " + reason}
+	}
+	l.AckedClose = 0
+	d.setLink(s, c.Stream, l)
+	s.endWake()
+	return Outcome{Number: s.Number, Generation: s.Generation, Pending: s.Pending > 0}, nil
+}
+
+// rewindError returns the reason why a cursor cannot move back to an offset, or "".
+func (d *decision) rewindError(l Link, state *stream.State, to stream.Offset) string {
+	const unknown = "this stream did not return the offset"
+	pos, at := state.Locate(to)
+	cursor, known := state.Locate(l.Acked)
+	switch {
+	case at != stream.InStream:
+		return unknown
+	case pos > 0 && (known != stream.InStream || pos > cursor):
+		return "the offset is after the cursor; only a worker moves a cursor forward"
+	case (Link{Acked: to}).resume(state) != to:
+		return "the data at the offset was removed; use -1 for all remaining data"
+	case !d.isAppendEnd(state, pos):
+		return unknown
+	}
+	return ""
+}
