@@ -145,18 +145,29 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 		return hash, nil, textfile.Explain(err, []byte(e.SHA256))
 	}
 	hash = keyHash(decoded)
-	granted := permission{}
-	if granted.actions, err = parseScopes(e.Scopes); err != nil {
-		return hash, nil, err
-	}
-	if len(e.Streams) == 0 {
-		return hash, nil, errors.New(`streams has no pattern; use ["**"] for all streams`)
-	}
-	if granted.streams, err = parsePatterns(e.Streams); err != nil {
+	granted, err := parsePermission(e.Scopes, e.Streams)
+	if err != nil {
 		return hash, nil, err
 	}
 	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires}
 	return hash, &apiKey{principal: principal, entry: e}, nil
+}
+
+// CheckPermissions returns an error unless a key or a token can have these scopes and patterns.
+func CheckPermissions(scopes, streams []string) error {
+	_, err := parsePermission(scopes, streams)
+	return err
+}
+
+func parsePermission(scopes, streams []string) (p permission, err error) {
+	if p.actions, err = parseScopes(scopes); err != nil {
+		return p, err
+	}
+	if len(streams) == 0 {
+		return p, errors.New(`streams has no pattern; use ["**"] for all streams`)
+	}
+	p.streams, err = parsePatterns(streams)
+	return p, err
 }
 
 // verify looks up the hash of the token. The duration of the lookup reveals nothing about valid
@@ -177,14 +188,23 @@ func (k *APIKeys) run(ctx context.Context) { k.file.Run(ctx) }
 
 // NewAPIKey generates an API key. It returns the key and its entry for the key file.
 func NewAPIKey(name string, scopes, streams []string) (key, entry string, err error) {
+	return NewExpiringAPIKey(name, scopes, streams, time.Time{})
+}
+
+// NewExpiringAPIKey is like NewAPIKey for a key that is valid until a time. The zero time means for ever.
+func NewExpiringAPIKey(name string, scopes, streams []string, expires time.Time) (key, entry string, err error) {
 	key = apiKeyPrefix + rand.Text() + rand.Text()
 	sum := sha256.Sum256([]byte(key))
 	e := keyEntry{Name: name, SHA256: hex.EncodeToString(sum[:]), Scopes: scopes, Streams: streams}
 	if _, _, err := e.parse(); err != nil {
 		return "", "", err
 	}
-	return key, fmt.Sprintf("[[key]]\nname = %q\nsha256 = %q\nscopes = %s\nstreams = %s\n\n",
-		name, e.SHA256, tomlArray(scopes), tomlArray(streams)), nil
+	entry = fmt.Sprintf("[[key]]\nname = %q\nsha256 = %q\nscopes = %s\nstreams = %s\n",
+		name, e.SHA256, tomlArray(scopes), tomlArray(streams))
+	if !expires.IsZero() {
+		entry += "expires = " + expires.UTC().Format(time.RFC3339) + "\n"
+	}
+	return key, entry + "\n", nil
 }
 
 func tomlArray(texts []string) string {

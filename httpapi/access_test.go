@@ -57,7 +57,8 @@ func TestAllRoutesRequirePermissions(t *testing.T) {
 		routes++
 		do(s, route.Method, path, "x", "Content-Type", "text/plain").want(t, 401,
 			"WWW-Authenticate", `Bearer realm="mainstem"`, "X-Content-Type-Options", "nosniff")
-		if route.Path == "/v1/streams" && route.Method != http.MethodDelete { // See TestListingContainsOnlyReadableStreams.
+		// See TestListingContainsOnlyReadableStreams and TestLoginTokensSeparateUsers.
+		if route.Path == "/v1/streams" && route.Method != http.MethodDelete || route.Path == "/v1/stream/__ds/access" {
 			do(s, route.Method, path, "", "Authorization", key).want(t, 200)
 			continue
 		}

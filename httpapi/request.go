@@ -30,6 +30,8 @@ type requestContext struct {
 	// detached is set if the fan-out continues to write the response after the handler has
 	// returned.
 	detached bool
+	// authorized is set if the request has reached its handler.
+	authorized bool
 
 	name         stream.Name   // see streamName
 	fork         *stream.Fork  // see streamFork
@@ -58,6 +60,7 @@ func (c *requestContext) serve(needs requirements, h handler) error {
 	if err := c.authorize(needs); err != nil {
 		return err
 	}
+	c.authorized = true
 	return h(c)
 }
 
@@ -70,6 +73,7 @@ func (c *requestContext) finish(begin time.Time, panicked any) {
 		c.recoverPanic(panicked)
 	}
 	if !c.detached {
+		c.audit()
 		c.record(begin)
 	}
 	s := c.server

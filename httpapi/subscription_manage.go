@@ -25,6 +25,10 @@ type subscriptionRequest struct {
 	WakeStream  string `json:"wake_stream"`
 	LeaseTTL    *int64 `json:"lease_ttl_ms"`
 	Description string `json:"description"`
+
+	// Extensions of the protocol.
+	WakeOn      []string `json:"wake_on"`
+	MinInterval int64    `json:"min_interval_ms"`
 }
 
 // create responds to PUT (§6.2). It links existing streams in several commands, because each
@@ -108,6 +112,13 @@ func (a *subscriptionAPI) parseConfig(c *requestContext) (config subs.Config, er
 		}
 		config.LeaseTTL = time.Duration(ms) * time.Millisecond
 	}
+	if config.WakeOn, rejection = subs.ParseWakeOn(q.WakeOn); rejection != nil {
+		return config, rejection
+	}
+	if q.MinInterval < 0 || q.MinInterval > subs.MinIntervalMax.Milliseconds() {
+		return config, invalidRequest("min_interval_ms is out of range; use a whole number from 0 to 86400000")
+	}
+	config.MinInterval = time.Duration(q.MinInterval) * time.Millisecond
 	if rejection := config.Normalise(); rejection != nil {
 		return config, rejection
 	}
@@ -170,6 +181,22 @@ type subscriptionBody struct {
 	CreatedAt      string       `json:"created_at"`
 	Status         string       `json:"status"`
 	Description    *string      `json:"description"`
+	wakeOptions
+	LastError string `json:"last_error,omitempty"`
+}
+
+// wakeOptions are extensions of the protocol. Their defaults are omitted.
+type wakeOptions struct {
+	WakeOn      []string `json:"wake_on,omitempty"`
+	MinInterval int64    `json:"min_interval_ms,omitempty"`
+}
+
+func wakeOptionsOf(s *subs.Subscription) wakeOptions {
+	o := wakeOptions{MinInterval: s.Config.MinInterval.Milliseconds()}
+	if s.Config.WakeOn != subs.OnAppend {
+		o.WakeOn = s.Config.WakeOn.Events()
+	}
+	return o
 }
 
 type linkBody struct {
@@ -206,11 +233,23 @@ func (a *subscriptionAPI) show(c *requestContext, id subs.ID) error {
 }
 
 func (a *subscriptionAPI) writeSubscription(c *requestContext, status int, sub *subs.Subscription) error {
-	body, err := a.describe(c.Request().Context(), sub)
+	ctx := c.Request().Context()
+	body, err := a.describe(ctx, sub)
 	if err != nil {
 		return err
 	}
+	if sub.Failed {
+		body.LastError = sub.FailureReason(a.deliveryErrors(ctx)[sub.Number])
+	}
 	return c.writeJSON(status, body)
+}
+
+// deliveryErrors returns the last errors of webhooks by the number of the subscription, if they are known.
+func (a *subscriptionAPI) deliveryErrors(ctx context.Context) map[uint64]string {
+	if load := a.server.cfg.DeliveryErrors; load != nil {
+		return load(ctx)
+	}
+	return nil
 }
 
 func (a *subscriptionAPI) describe(ctx context.Context, sub *subs.Subscription) (*subscriptionBody, error) {
@@ -223,7 +262,8 @@ func (a *subscriptionAPI) describe(ctx context.Context, sub *subs.Subscription) 
 		Pattern: nullIfEmpty(sub.Config.Pattern), WakeStream: nullIfEmpty(sub.Config.WakeStream),
 		Description: nullIfEmpty(sub.Config.Description),
 		Streams:     make([]linkBody, len(links)), LeaseTTL: sub.Config.LeaseTTL.Milliseconds(),
-		CreatedAt: time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
+		CreatedAt:   time.UnixMilli(int64(sub.CreatedAt)).UTC().Format("2006-01-02T15:04:05.000Z"),
+		wakeOptions: wakeOptionsOf(sub),
 	}
 	for i, l := range links {
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
@@ -264,6 +304,7 @@ type listedSubscription struct {
 	PendingSince stream.Time `json:"pending_since,omitempty"`
 	LastError    string      `json:"last_error,omitempty"`
 	CanWake      bool        `json:"can_wake,omitempty"`
+	wakeOptions
 }
 
 // list responds to GET of all subscriptions, which is an extension of the protocol for operators.
@@ -282,10 +323,7 @@ func (a *subscriptionAPI) list(c *requestContext) error {
 		Subscriptions []listedSubscription `json:"subscriptions"`
 		Next          string               `json:"next,omitempty"`
 	}{Subscriptions: []listedSubscription{}}
-	var deliveryErrors map[uint64]string
-	if load := a.server.cfg.DeliveryErrors; load != nil {
-		deliveryErrors = load(r.Context())
-	}
+	deliveryErrors := a.deliveryErrors(r.Context())
 	a.subscriptions.EachSubscription(func(sub *subs.Subscription) bool {
 		if sub.Number <= after {
 			return true
@@ -308,13 +346,8 @@ func describeListed(s *subs.Subscription, deliveryError string) listedSubscripti
 		ID: s.ID, Type: s.Config.Kind.String(), Status: s.Status(),
 		Pattern: nullIfEmpty(s.Config.Pattern), WakeStream: nullIfEmpty(s.Config.WakeStream), URL: nullIfEmpty(s.Config.URL),
 		Pending: s.Pending, Generation: s.Generation, Holder: nullIfEmpty(s.Holder), Retries: s.Retries,
-		PendingSince: s.PendingSince, CanWake: canWake(s),
-	}
-	switch {
-	case s.Failed && s.Config.Kind == subs.PullWake:
-		l.LastError = "the wake stream is missing, closed or not JSON"
-	case s.Failed:
-		l.LastError = deliveryError
+		PendingSince: s.PendingSince, CanWake: canWake(s), LastError: s.FailureReason(deliveryError),
+		wakeOptions: wakeOptionsOf(s),
 	}
 	if s.NextAttempt != 0 {
 		at := int64(s.NextAttempt)

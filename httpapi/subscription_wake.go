@@ -20,6 +20,7 @@ type wakeRequest struct {
 		Stream string `json:"stream"`
 		Path   string `json:"path"` // used if Stream is missing, like in the reference server
 		Offset string `json:"offset"`
+		Closed bool   `json:"closed"` // an extension of the protocol
 	} `json:"acks"`
 	Done bool `json:"done"`
 }
@@ -98,7 +99,7 @@ func (a *subscriptionAPI) acknowledge(c *requestContext, id subs.ID, kind subs.K
 		return err
 	}
 	cmd := subs.Ack{Number: sub.Number, Endpoint: kind, Token: generation, Generation: q.Generation, WakeID: q.WakeID, Done: q.Done}
-	if cmd.Acks, err = q.cursors(); err != nil {
+	if cmd.Acks, err = q.cursors(sub.Config.WakeOn); err != nil {
 		return err
 	}
 	out, err := a.submit(c.Request().Context(), cmd)
@@ -160,7 +161,7 @@ func bearerToken(h http.Header) (string, error) {
 	return strings.TrimSpace(token), nil
 }
 
-func (q *wakeRequest) cursors() (list []subs.Cursor, err error) {
+func (q *wakeRequest) cursors(wakeOn subs.WakeOn) (list []subs.Cursor, err error) {
 	if len(q.Acks) > subs.StreamsMax {
 		return nil, invalidRequest("there are more than 1000 acks; send them in several requests, the last one with done")
 	}
@@ -178,7 +179,7 @@ func (q *wakeRequest) cursors() (list []subs.Cursor, err error) {
 			return nil, &subs.Rejection{Code: subs.InvalidOffset,
 				Detail: "the offset of an ack is malformed; use a Stream-Next-Offset of the stream, or the tail_offset of the wake"}
 		}
-		list = append(list, subs.Cursor{Stream: name, Offset: offset})
+		list = append(list, subs.Cursor{Stream: name, Offset: offset, Closed: ack.Closed && wakeOn != subs.OnAppend})
 	}
 	return list, nil
 }
@@ -187,7 +188,7 @@ func (q *wakeRequest) cursors() (list []subs.Cursor, err error) {
 func canWake(s *subs.Subscription) bool { return s.Phase == subs.Retrying || s.Phase == subs.Announced }
 
 // wake responds to POST of wake, which is an extension for operators. It ends the waiting wake without moving a
-// cursor. The leader then starts a new wake at once.
+// cursor. The leader then starts a new wake as soon as the minimum interval permits it.
 func (a *subscriptionAPI) wake(c *requestContext, id subs.ID) error {
 	ctx := c.Request().Context()
 	s, err := a.find(ctx, id)
@@ -201,6 +202,34 @@ func (a *subscriptionAPI) wake(c *requestContext, id subs.ID) error {
 	end := subs.Ack{Number: s.Number, Generation: s.Generation, WakeID: s.WakeID,
 		Endpoint: s.Config.Kind, Token: s.Generation, Done: true}
 	if _, err := a.submit(ctx, end); err != nil {
+		return err
+	}
+	return c.writeNoContent()
+}
+
+// rewind responds to POST of rewind, which is an extension for operators. It moves one cursor back.
+func (a *subscriptionAPI) rewind(c *requestContext, id subs.ID) error {
+	var q struct {
+		Stream string `json:"stream"`
+		Offset string `json:"offset"`
+	}
+	if err := c.parseJSON(&q); err != nil {
+		return err
+	}
+	name, rejection := subs.ParsePath(q.Stream)
+	if rejection != nil {
+		return rejection
+	}
+	cmd := subs.Rewind{ID: id, Stream: name}
+	if q.Offset != "-1" {
+		to, err := stream.ParseOffset(q.Offset)
+		if err != nil {
+			return &subs.Rejection{Code: subs.InvalidOffset,
+				Detail: "offset is missing or malformed; use a Stream-Next-Offset of the stream, or -1 for its start"}
+		}
+		cmd.To = &to
+	}
+	if _, err := a.submit(c.Request().Context(), cmd); err != nil {
 		return err
 	}
 	return c.writeNoContent()

@@ -63,6 +63,7 @@ type subscriptionAPI struct {
 // A request has a body of at most subscriptionBodyMax. The bounds of the responses are:
 //
 //	jwks.json      the signing keys
+//	access         the patterns of one credential
 //	subscriptions  listedSubscriptionsMax entries, after a pass over the subscriptions in memory
 //	PUT, GET       shownStreamsMax streams
 //	claim          claimedStreamsMax streams
@@ -76,6 +77,7 @@ func (s *Server) registerSubscriptionRoutes() {
 	e, root := s.echo, s.base+subscriptionRoot
 	one := root + "/subscriptions/:id/"
 	e.GET(root+"/jwks.json", s.handle(opSubscriptions, public, a.serveOnly("jwks.json")))
+	e.GET(root+"/access", s.handle(opList, needsCredential, describeAccess))
 	for _, action := range []string{"callback", "ack", "release"} {
 		e.POST(one+action, s.handle(opSubscriptions, public, a.serveOnly(action)))
 	}
@@ -136,6 +138,8 @@ func (a *subscriptionAPI) serve(c *requestContext) error {
 		return post(a.ack)
 	case "wake":
 		return post(a.wake)
+	case "rewind":
+		return post(a.rewind)
 	case "release":
 		return post(a.release)
 	}

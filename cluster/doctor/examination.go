@@ -14,6 +14,7 @@ type Examination struct {
 	At          time.Time
 	Members     []Member
 	Directories []Directory
+	Failing     *FailingSubscriptions // nil if unknown
 	// TokenVariable is the name of the environment variable with the admin token. Some fixes
 	// mention it.
 	TokenVariable string

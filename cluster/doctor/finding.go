@@ -103,8 +103,8 @@ func critical(node, format string, args ...any) result {
 // Findings runs all checks. It returns the most severe findings first.
 func (x Examination) Findings() []Finding {
 	var findings []Finding
-	checks := slices.Concat(clusterChecks(), memberChecks(), tierChecks(x), accessChecks(), exposureChecks(),
-		directoryChecks())
+	checks := slices.Concat(clusterChecks(), memberChecks(), tierChecks(x), subscriptionChecks(x), accessChecks(),
+		exposureChecks(), directoryChecks())
 	for _, c := range checks {
 		for _, r := range x.results(c) {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message}

@@ -35,12 +35,13 @@ type Config struct {
 	Profiles    *Profiles
 	Secrets     *strings.Replacer // removes secrets from the command line among the profiles; may be nil
 
-	Log *slog.Logger // of backups; nil: discarded
+	Log *slog.Logger // of changes and backups; nil: discarded
 }
 
 // API serves the endpoints. Its handler accepts all paths for which Serves returns true.
 type API struct {
 	guard   Guard
+	log     *slog.Logger
 	origins origins
 	mux     *http.ServeMux
 	routes  []route
@@ -65,7 +66,7 @@ func New(cfg Config) (*API, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	a := &API{guard: cfg.Guard, origins: origins{cors.New(cfg.Origins)}, mux: http.NewServeMux()}
+	a := &API{guard: cfg.Guard, log: cfg.Log, origins: origins{cors.New(cfg.Origins)}, mux: http.NewServeMux()}
 	if cfg.Replica != nil {
 		a.add(checksumRoutes(cfg.Replica))
 	}
@@ -114,7 +115,7 @@ func New(cfg Config) (*API, error) {
 // add registers routes with their access check.
 func (a *API) add(routes []route) {
 	for _, r := range routes {
-		handler := a.guard.protect(r.access, r.handler)
+		handler := a.guard.protect(r.access, r.handler, a.log)
 		if path, isGet := strings.CutPrefix(r.pattern, "GET "); isGet && r.access != admins {
 			handler = a.origins.allow(handler)
 			a.mux.HandleFunc("OPTIONS "+path, a.origins.preflight)

@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 
@@ -33,14 +34,16 @@ type Guard struct {
 	RefusesClients func() bool
 }
 
-// protect returns a handler that calls next if the client has access.
-func (g Guard) protect(a access, next http.Handler) http.Handler {
+// protect returns a handler that calls next if the client has access. It logs who requests a change.
+func (g Guard) protect(a access, next http.Handler, log *slog.Logger) http.Handler {
 	if a == everyone {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if a == adminsIfAccessControl && !g.hasAccessControl() || g.admit(w, r) {
+		if a == adminsIfAccessControl && !g.hasAccessControl() {
 			next.ServeHTTP(w, r)
+		} else if principal := g.admit(w, r); principal != nil {
+			serveAudited(w, r, next, principal, log)
 		}
 	})
 }
@@ -49,15 +52,15 @@ func (g Guard) hasAccessControl() bool {
 	return g.Clients.Required() || g.RefusesClients != nil && g.RefusesClients()
 }
 
-// admit reports whether the client can administer the node. If not, it writes the response.
-func (g Guard) admit(w http.ResponseWriter, r *http.Request) bool {
+// admit returns the client if it can administer the node. If not, it writes the response and returns nil.
+func (g Guard) admit(w http.ResponseWriter, r *http.Request) *auth.Principal {
 	// The router decodes escapes, so an authorisation service must see the decoded path too.
 	r = r.Clone(r.Context())
 	r.URL.RawPath = ""
 	principal, rejection := g.Clients.Authenticate(r)
 	switch {
 	case rejection == nil && principal.Can(auth.Admin, ""):
-		return true
+		return principal
 	case rejection == nil:
 		problem.Write(w, r, http.StatusForbidden, "FORBIDDEN", "NOT_ALLOWED",
 			principal.Name+" does not have the scope admin; nothing was changed")
@@ -68,7 +71,7 @@ func (g Guard) admit(w http.ResponseWriter, r *http.Request) bool {
 	default:
 		g.requireToken(w, r, rejection.Reason)
 	}
-	return false
+	return nil
 }
 
 // requireToken writes a response with status 401 that names the file with the admin token. Clients on

@@ -17,6 +17,7 @@ import (
 	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/storage/datadir"
+	"mainstem/stream/subs"
 )
 
 // The topics of requests between members, and their responses.
@@ -62,6 +63,8 @@ type Config struct {
 	CountStreams   func(context.Context) (int64, error)
 	LastBackup     func() (datadir.LastBackup, error)
 	DeliveryErrors func() map[uint64]string
+	// EachSubscription visits the subscriptions of this node in the order of their creation. nil: there are none.
+	EachSubscription func(visit func(*subs.Subscription) bool)
 }
 
 // Collector records the history of this node, and combines it with that of the other members.
@@ -240,6 +243,7 @@ func (c *Collector) combine(ctx context.Context) wire.Overview {
 		Streams: c.streams.get(ctx), StoredBytes: int64(stored), StepSeconds: step.Seconds(),
 		ClockOffsets: metrics.ByLabel("mainstem_member_clock_offset_seconds", "member"),
 		JoinAddress:  c.cfg.JoinAddress, JoinFlags: c.cfg.JoinFlags, Backups: []wire.Backup{}, Missing: []string{},
+		Failing: c.failingSubscriptions(ctx),
 	}
 	var histories [][]sample
 	for _, r := range askAll[activity](ctx, c.cfg.Cluster, topicActivity) {
@@ -258,7 +262,7 @@ func (c *Collector) combine(ctx context.Context) wire.Overview {
 }
 
 func (c *Collector) examine(ctx context.Context) []doctor.Finding {
-	x := doctor.Examination{At: time.Now(), TokenVariable: wire.TokenVariable}
+	x := doctor.Examination{At: time.Now(), TokenVariable: wire.TokenVariable, Failing: c.failingSubscriptions(ctx)}
 	for _, r := range askAll[diagnosis](ctx, c.cfg.Cluster, topicDiagnosis) {
 		m := doctor.Member{ID: r.id, Err: r.err}
 		if r.err == nil {

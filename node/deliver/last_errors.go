@@ -1,8 +1,12 @@
 package deliver
 
 import (
+	"crypto/tls"
+	"errors"
 	"maps"
+	"net"
 	"sync"
+	"syscall"
 )
 
 const lastErrorsMax = 1000
@@ -23,6 +27,12 @@ func (l *lastErrors) record(number uint64, r result, cause error) {
 		text = "the receiver did not respond in time"
 	case r == resultAddress:
 		text = "the address is not allowed; see webhooks.allow"
+	case errors.As(cause, new(*net.DNSError)):
+		text = "the host name of the receiver cannot be resolved"
+	case errors.As(cause, new(*tls.CertificateVerificationError)):
+		text = "the certificate of the receiver is not valid"
+	case errors.Is(cause, syscall.ECONNREFUSED):
+		text = "the receiver refused the connection"
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -88,8 +88,8 @@ func (s *server) overviewConfig() overview.Config {
 		Settings: diagnosis.CurrentConfig, RecentLog: diagnosis.WholeLog, JoinFlags: s.joinFlags(),
 		NodeID: s.cfg.Cluster.NodeID, Cluster: s.node.Cluster, Metrics: s.metrics,
 		CountStreams: s.node.Engine.CountStreams, LastBackup: s.node.LastBackup,
-		DeliveryErrors: s.node.Webhooks.LastErrors,
-		LeaderChanged:  func() <-chan struct{} { return s.node.Cluster.Group().Leader().Changed },
+		DeliveryErrors: s.node.Webhooks.LastErrors, EachSubscription: s.node.Machine.EachSubscription,
+		LeaderChanged: func() <-chan struct{} { return s.node.Cluster.Group().Leader().Changed },
 	}
 	if _, port, err := net.SplitHostPort(s.cfg.Peers.GossipAddr); err == nil {
 		c.JoinAddress = net.JoinHostPort(s.cfg.Peers.Host(), port)

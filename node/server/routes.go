@@ -155,15 +155,15 @@ func (s *server) routes() http.Handler {
 	}))
 }
 
-// protectConsoleEndpoints rejects other origins for the overview, the doctor and the manual wake, also if the
-// console is off. The path of a wake can begin with any alias.
+// protectConsoleEndpoints rejects other origins for the overview, the doctor, the manual wake and the rewind
+// of a cursor, also if the console is off. The path of a subscription can begin with any alias.
 func (s *server) protectConsoleEndpoints(next http.Handler) http.Handler {
 	protected := s.newConsole(console.APIs{}).OwnOriginsOnly(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		path := r.URL.Path
-		isWake := r.Method == http.MethodPost && strings.HasSuffix(path, "/wake") &&
-			strings.Contains(path, "/__ds/subscriptions/")
-		if isWake || path == wire.OverviewPath || path == wire.DoctorPath {
+		isManual := r.Method == http.MethodPost && strings.Contains(path, "/__ds/subscriptions/") &&
+			(strings.HasSuffix(path, "/wake") || strings.HasSuffix(path, "/rewind"))
+		if isManual || path == wire.OverviewPath || path == wire.DoctorPath {
 			protected.ServeHTTP(w, r)
 			return
 		}

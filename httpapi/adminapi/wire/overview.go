@@ -1,6 +1,10 @@
 package wire
 
-import "time"
+import (
+	"time"
+
+	"mainstem/cluster/doctor"
+)
 
 // Overview has the totals and the recent history of all members.
 type Overview struct {
@@ -15,6 +19,8 @@ type Overview struct {
 	JoinAddress  string             `json:"join_address,omitempty"`
 	JoinFlags    []string           `json:"join_flags,omitempty"` // that a new node needs to admit clients and members like this one
 	Missing      []string           `json:"missing"`              // members that did not respond
+
+	Failing *doctor.FailingSubscriptions `json:"failing_subscriptions"` // nil in older versions
 }
 
 // Point is the activity of all members during one step.

@@ -1,0 +1,56 @@
+package doctor
+
+import "cmp"
+
+// FailingSubscriptions describes the subscriptions whose wakes cannot be delivered.
+type FailingSubscriptions struct {
+	Count  int                   `json:"count"`
+	Oldest []FailingSubscription `json:"oldest"` // a limited number, in the order of their creation
+}
+
+// FailingSubscription is a subscription whose last delivery has failed.
+type FailingSubscription struct {
+	ID       string `json:"id"`
+	Reason   string `json:"reason"` // "" until a new leader has tried a delivery
+	Failures uint32 `json:"failures"`
+}
+
+// ReportsFailedSubscriptions reports whether the metrics of a member count a failed subscription.
+func (x Examination) ReportsFailedSubscriptions() bool {
+	return x.maxMetric("mainstem_subscriptions_failed") > 0
+}
+
+func (x Examination) maxMetric(name string) (highest float64) {
+	for _, m := range x.Members {
+		value, _ := m.Metrics.Sum(name)
+		highest = max(highest, value)
+	}
+	return highest
+}
+
+// subscriptionChecks returns no checks for a cluster without subscriptions.
+func subscriptionChecks(x Examination) []check {
+	if x.maxMetric("mainstem_subscriptions") == 0 {
+		return nil
+	}
+	return []check{{name: "subscriptions", needs: anyStatus, ok: "no subscription fails", run: checkSubscriptions,
+		risk: "nobody processes the streams of such a subscription, and their data can expire before that",
+		fix:  "repair the receiver or the wake stream, or run `mainstem subscription delete`; the leader continues to retry"}}
+}
+
+func checkSubscriptions(x Examination) (results []result) {
+	if x.Failing == nil {
+		if x.ReportsFailedSubscriptions() {
+			results = append(results, warning("", "subscriptions fail; `mainstem subscription list` shows the reasons"))
+		}
+		return results
+	}
+	for _, s := range x.Failing.Oldest {
+		results = append(results, warning("", "subscription %q fails (attempt %d): %s", s.ID, s.Failures,
+			cmp.Or(s.Reason, "the leader reports the reason after its next attempt")))
+	}
+	if more := x.Failing.Count - len(x.Failing.Oldest); more > 0 {
+		results = append(results, warning("", "further failing subscriptions: %d; run `mainstem subscription list`", more))
+	}
+	return results
+}
