@@ -31,6 +31,8 @@ type Options struct {
 
 	// With DeleteRetention, state streams are compacted without a minimum age.
 	DeleteRetention time.Duration
+	// Subscriptions enables subscriptions. Tests use pull-wake, because webhooks need a real network.
+	Subscriptions bool
 
 	Cluster func(*cluster.Config)
 	HTTP    func(*httpapi.Config)

@@ -19,6 +19,7 @@ import (
 	"mainstem/httpapi"
 	"mainstem/httpapi/adminapi"
 	"mainstem/node"
+	"mainstem/node/deliver"
 	"mainstem/storage"
 	"mainstem/storage/raftlog"
 	"mainstem/storage/scrub"
@@ -117,6 +118,9 @@ func (p parts) config(n *Node) node.Config {
 		p.opts.HTTP(&cfg.HTTP)
 	}
 	cfg.Compaction.DeleteRetention = p.opts.DeleteRetention
+	if p.opts.Subscriptions {
+		cfg.Webhooks = &deliver.Config{}
+	}
 	if p.opts.Tier != nil {
 		p.opts.Tier(n, &cfg.Tier)
 	}

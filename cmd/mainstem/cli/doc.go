@@ -2,12 +2,12 @@
 //
 //	commands                       files                                    based on
 //	stream, list, export, import   stream*.go, export*.go, import*.go       package client
-//	cluster, subscription, health  cluster*.go, subscription.go, health.go  nodeClient
+//	cluster, subscription, health  cluster*.go, subscription*.go, health.go nodeClient
 //	backup                         backup*.go                               package backup, nodeClient
 //	doctor, debug                  doctor.go, debug.go, members.go          package doctor, adminClient
 //	recover                        recover*.go                              package recovery
 //	bench                          bench*.go                                packages bench, doctor
-//	config, auth                   config.go, auth.go                       packages settings, auth
+//	config, auth                   config.go, auth*.go                      packages settings, auth
 //
 // target selects the URLs and the token of each command from flags, variables and saved contexts
 // (context*.go). oldnames.go adds the hidden commands and flags of released versions.

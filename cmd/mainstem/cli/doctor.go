@@ -99,7 +99,21 @@ func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
 	for _, path := range d.dirs {
 		x.Directories = append(x.Directories, checkDir(ctx, path))
 	}
+	if x.ReportsFailedSubscriptions() {
+		x.Failing = d.failingSubscriptions(ctx)
+	}
 	return x.Findings(), nil
+}
+
+// failingSubscriptions asks the nodes that the user has named. It returns nil if none reports them.
+func (d *doctorCommand) failingSubscriptions(ctx context.Context) *doctor.FailingSubscriptions {
+	for _, address := range d.urls {
+		var o wire.Overview
+		if d.getJSON(ctx, doctor.Member{URL: address}, wire.OverviewPath, &o) == nil && o.Failing != nil {
+			return o.Failing
+		}
+	}
+	return nil
 }
 
 func count(findings []doctor.Finding, l doctor.Level) (n int) {

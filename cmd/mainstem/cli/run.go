@@ -77,7 +77,7 @@ func Commands(in Invocation) []*cobra.Command {
 	add(GroupNode, newConfigCommand(in))
 	add(groupStream, newStreamCommand(in), newListCommand(in), newExportCommand(in), newImportCommand(in),
 		newSubscriptionCommand(in))
-	add(groupCluster, newClusterCommand(in), newAuthCommand(), newBackupCommand(in), newRecoverCommand(in),
+	add(groupCluster, newClusterCommand(in), newAuthCommand(in), newBackupCommand(in), newRecoverCommand(in),
 		newTierCommand(in), newDoctorCommand(in), newDebugCommand(in), newHealthCommand(in), newBenchCommand(in))
 	add("", newContextCommand(in))
 	return all

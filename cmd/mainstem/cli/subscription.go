@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,14 +25,15 @@ func newSubscriptionCommand(in Invocation) *cobra.Command {
 	s := &subscriptionCommands{nodeClient: newNodeClient(in)}
 	cmd := &cobra.Command{
 		Use:   "subscription",
-		Short: "List, show and delete subscriptions",
-		Long: "List, show and delete subscriptions. Clients create subscriptions over HTTP.\n\n" +
+		Short: "Create, inspect and delete subscriptions",
+		Long: "Create, inspect and delete subscriptions, and move their cursors back.\n\n" +
 			adminTokenHelp,
 	}
 	s.addFlags(cmd)
 	cmd.PersistentFlags().StringVar(&s.basePath, "stream-base-path", streamPath,
 		"`PATH` of the streams on the server")
 	cmd.AddCommand(
+		s.createCommand(), s.rewindCommand(),
 		&cobra.Command{
 			Use: "list", Short: "List the subscriptions", Args: noArgs, Aliases: []string{"ls"},
 			RunE: func(cmd *cobra.Command, _ []string) error { return s.list(cmd.Context()) },
@@ -73,6 +76,7 @@ type subscriptionSummary struct {
 	Generation       uint64
 	Retries          uint32
 	NextAttemptAt    *int64 `json:"next_attempt_at"` // in milliseconds since 1970
+	LastError        string `json:"last_error"`
 }
 
 func (s *subscriptionCommands) list(ctx context.Context) error {
@@ -84,7 +88,7 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 		return json.NewEncoder(s.out).Encode(map[string]any{"subscriptions": all})
 	}
 	w := newTable(s.out)
-	fmt.Fprintln(w, "ID\tTYPE\tPATTERN\tSTATUS\tPENDING\tGENERATION\tHOLDER\tRETRIES\tNEXT ATTEMPT")
+	fmt.Fprintln(w, "ID\tTYPE\tPATTERN\tSTATUS\tPENDING\tGENERATION\tHOLDER\tRETRIES\tNEXT ATTEMPT\tLAST ERROR")
 	for _, raw := range all {
 		var sub subscriptionSummary
 		if err := json.Unmarshal(raw, &sub); err != nil {
@@ -94,9 +98,9 @@ func (s *subscriptionCommands) list(ctx context.Context) error {
 		if sub.NextAttemptAt != nil {
 			next = time.UnixMilli(*sub.NextAttemptAt).UTC().Format(time.RFC3339)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\n",
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%d\t%s\t%d\t%s\t%s\n",
 			sub.ID, sub.Type, orDash(sub.Pattern), sub.Status, sub.PendingStreams, sub.Generation,
-			orDash(sub.Holder), sub.Retries, next)
+			orDash(sub.Holder), sub.Retries, next, cmp.Or(sub.LastError, "-"))
 	}
 	return w.Flush()
 }
@@ -126,9 +130,12 @@ func (s *subscriptionCommands) allPages(ctx context.Context) ([]json.RawMessage,
 type subscriptionDetails struct {
 	ID, Type, Status     string
 	Pattern, Description *string
-	WakeStream           *string `json:"wake_stream"`
-	LeaseTTL             int64   `json:"lease_ttl_ms"`
-	CreatedAt            string  `json:"created_at"`
+	WakeStream           *string  `json:"wake_stream"`
+	LeaseTTL             int64    `json:"lease_ttl_ms"`
+	CreatedAt            string   `json:"created_at"`
+	WakeOn               []string `json:"wake_on"`
+	MinInterval          int64    `json:"min_interval_ms"`
+	LastError            string   `json:"last_error"`
 	Webhook              *struct{ URL string }
 	Streams              []struct {
 		Path        string
@@ -140,6 +147,15 @@ type subscriptionDetails struct {
 func (s *subscriptionCommands) printDetails(d subscriptionDetails) error {
 	w := newTable(s.out)
 	fmt.Fprintf(w, "id\t%s\ntype\t%s\nstatus\t%s\n", d.ID, d.Type, d.Status)
+	if d.LastError != "" {
+		fmt.Fprintf(w, "last error\t%s\n", d.LastError)
+	}
+	if d.WakeOn != nil {
+		fmt.Fprintf(w, "wake on\t%s\n", strings.Join(d.WakeOn, ", "))
+	}
+	if d.MinInterval != 0 {
+		fmt.Fprintf(w, "min interval\t%s\n", time.Duration(d.MinInterval)*time.Millisecond)
+	}
 	if d.Description != nil {
 		fmt.Fprintf(w, "description\t%s\n", *d.Description)
 	}
@@ -170,7 +186,11 @@ func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
 	if _, err := s.request(ctx, http.MethodDelete, s.path(id), nil); err != nil {
 		return err
 	}
-	result := "deleted " + id
+	return s.printDone("deleted " + id)
+}
+
+// printDone prints the result of a request whose response has no body.
+func (s *subscriptionCommands) printDone(result string) error {
 	if s.json {
 		result = `{"done":true}`
 	}
