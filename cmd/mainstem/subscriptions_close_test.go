@@ -23,7 +23,7 @@ func TestAWebhookIsCalledWhenAnAnswerEnds(t *testing.T) {
 		fmt.Fprint(w, `{"done":true}`)
 	}))
 	defer receiver.Close()
-	node, base := devWith(t, []string{"DS_WEBHOOKS__ALLOW_INSECURE=true"}, "--storage-mode=memory")
+	node, base := devWith(t, []string{"DS_WEBHOOKS__ALLOW_INSECURE=true"}, "--storage-mode=memory", "--log-level=info")
 	root := strings.TrimSuffix(base, "/v1/stream")
 	command := func(args ...string) string {
 		out, errOut, _ := runWith(t, nil, append(args, "--url", root)...)

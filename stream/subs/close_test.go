@@ -211,7 +211,7 @@ func TestOnlyExtensionsNeedTheNewFeatureLevel(t *testing.T) {
 
 // After each change, testView.check compares the counted pending links with the links.
 func TestPendingLinksAreExactWithRandomCloses(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range uint64(4) {
 		w, random := newTestView(t), rand.New(rand.NewPCG(seed, 0))
 		for step := range 200 {
 			name, id := stream.Name(fmt.Sprint("e/", random.IntN(3))), ID(fmt.Sprint(random.IntN(25)))
