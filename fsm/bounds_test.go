@@ -154,8 +154,8 @@ func subscriptionBounds() map[string]bound {
 		"subs.Claim": {reads: search, writes: stateKeys, random: func(w *largeState) any {
 			return subs.Claim{ID: w.idle("all").ID, Worker: "worker", WakeID: "w"}
 		}},
-		"subs.Rewind": {reads: stateKeys + updateKeys, writes: linkKeys, records: 1, random: func(w *largeState) any {
-			return subs.Rewind{ID: "all", Stream: "wide"}
+		"subs.Rewind": {reads: stateKeys + updateKeys, writes: linkKeys, records: 2, random: func(w *largeState) any {
+			return subs.Rewind{ID: "hook", Stream: "wide", To: &w.wideEnds[0]}
 		}},
 		"subs.Release": one(func(w *largeState) any {
 			s := w.awake("all")

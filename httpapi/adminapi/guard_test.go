@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -17,7 +18,7 @@ func TestOnlyLocalClientsGetThePathOfTheToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	guard := Guard{Clients: &auth.Authenticator{AdminToken: &token}, Token: &token, NodeID: "n1"}
-	protected := guard.protect(admins, http.NotFoundHandler())
+	protected := guard.protect(admins, http.NotFoundHandler(), slog.New(slog.DiscardHandler))
 	for remote, local := range map[string]bool{"127.0.0.1:5": true, "[::1]:5": true, "10.0.0.7:5": false} {
 		r := httptest.NewRequest(http.MethodGet, wire.ConfigPath, nil)
 		r.RemoteAddr = remote
@@ -47,7 +48,7 @@ func TestEscapesDoNotHideAPathFromTheService(t *testing.T) {
 	}
 	guard := Guard{Clients: &auth.Authenticator{ForwardAuth: forward}}
 	for path, want := range map[string]bool{"/v1/cluster/%73tatus": true, "/v1/cluster/%62ackup": false} {
-		if got := guard.admit(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)); got != want {
+		if got := guard.admit(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)) != nil; got != want {
 			t.Fatalf("%s: got admitted %v, want %v", path, got, want)
 		}
 	}

@@ -71,9 +71,10 @@ func TestStableNames(t *testing.T) {
 // settings that are valid only together with others.
 func samples(t *testing.T, s setting) (first, second string) {
 	t.Helper()
-	for _, prefix := range []string{"cluster.tls.", "transport.mode", "transport.tls.", "transport.http.", "proxy."} {
+	for _, prefix := range []string{"cluster.tls.", "transport.mode", "transport.tls.", "transport.http.", "proxy.",
+		"auth.jwt.grants"} {
 		if strings.HasPrefix(s.key, prefix) {
-			return "", "" // see validate_test.go
+			return "", "" // see validate_test.go and grants_test.go
 		}
 	}
 	byKey := map[string][2]string{

@@ -5,7 +5,7 @@ import "mainstem/stream"
 // Rewind moves a cursor back, so that the data after it and the close are delivered again. It ends
 // the wake in flight, whose acknowledgement would move the cursor forward again.
 //
-// Bound: one subscription, one link, one state and one record.
+// Bound: that of an Ack with one cursor.
 type Rewind struct {
 	ID     ID
 	Stream stream.Name
