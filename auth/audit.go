@@ -11,7 +11,7 @@ import (
 // LogChange logs which client has requested a change. p is nil without access control. A status from 400 to 499
 // is not logged, because nothing has changed. After a higher status, the change can have happened. The line
 // does not contain the query, which can have a token.
-func LogChange(log *slog.Logger, r *http.Request, p *Principal, action string, status int) {
+func LogChange(log *slog.Logger, r *http.Request, p *Principal, action string, status int, attrs ...any) {
 	if status >= http.StatusBadRequest && status < http.StatusInternalServerError {
 		return
 	}
@@ -25,6 +25,6 @@ func LogChange(log *slog.Logger, r *http.Request, p *Principal, action string, s
 	if err != nil {
 		address = r.RemoteAddr
 	}
-	log.Info("change requested", "action", action, "path", r.URL.EscapedPath(), "client", client,
-		"address", address, "status", status)
+	log.Info("change requested", append([]any{"action", action, "path", r.URL.EscapedPath(), "client", client,
+		"address", address, "status", status}, attrs...)...)
 }

@@ -66,6 +66,7 @@ func TestLoginTokensSeparateUsers(t *testing.T) {
 				user("GET", "/v1/streams", ""),
 				user("GET", "/v1/streams?prefix="+url.QueryEscape(own+"/"), ""),
 				user("GET", "/v1/streams?prefix=users/&delimiter=/", ""),
+				user("GET", "/v1/streams?prefix=users/&usage=true", ""),
 				user("GET", "/v1/stream/__ds/access", ""),
 			} {
 				if a.want(t, 200); !strings.Contains(a.text(), `"users/`) || strings.Contains(a.text(), "users/ann/") {
@@ -75,6 +76,7 @@ func TestLoginTokensSeparateUsers(t *testing.T) {
 			user("GET", "/v1/streams?name=users/ann/private/chat", "").want(t, 404)
 			for i, a := range []*response{
 				user("GET", secret, ""), user("DELETE", secret, ""), ann("GET", "/v1/stream/"+own+"/chat", ""),
+				user("DELETE", "/v1/streams?prefix=users/", ""), user("DELETE", "/v1/streams?prefix=users/ann/private/", ""),
 				user("PUT", "/v1/stream/"+own+"/copy", "", "Stream-Forked-From", secret),
 				user("PUT", subscriptionsPath+"new", pull("users/*/**", own+"/wake")),
 				user("PUT", subscriptionsPath+"new", pull(own+"/**", "users/ann/wake")),
@@ -111,13 +113,19 @@ func TestTheLogNamesTheClientOfEachChange(t *testing.T) {
 		{"PATCH", source, "", "erase", []string{"Stream-Erase", "true"}},
 		{"DELETE", source + "/missing", "", "", nil},
 		{"DELETE", "/v1/stream/users/bob/a", "", "", nil},
+		{"DELETE", "/v1/streams?prefix=users/ann/&dry_run=true", "", "", nil},
+		{"DELETE", "/v1/streams?prefix=users/ann/", "", `"delete folder"`, nil},
 	} {
 		log.Reset()
 		token := strings.TrimPrefix(login("ann"), "Bearer ")
-		a := do(s, r.method, r.path+"?token="+token, r.body, r.header...)
-		want := fmt.Sprintf(`action=%s path=%s client="subject ann"`, r.action, r.path)
+		path, query, _ := strings.Cut(r.path, "?")
+		a := do(s, r.method, path+"?token="+token+"&"+query, r.body, r.header...)
+		want := fmt.Sprintf(`action=%s path=%s client="subject ann"`, r.action, path)
 		if got := log.String(); r.action == "" && got != "" || r.action != "" && !strings.Contains(got, want) || strings.Contains(got, token) {
 			t.Errorf("%s %s: got status %d and the log %q", r.method, r.path, a.status, got)
 		}
+	}
+	if !strings.Contains(log.String(), "prefix=users/ann/") {
+		t.Errorf("the log does not name the folder: %s", &log)
 	}
 }

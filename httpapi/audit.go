@@ -46,7 +46,19 @@ func subscriptionAction(method, path string) string {
 
 // audit logs who has requested a change, unless it was rejected.
 func (c *requestContext) audit() {
-	if action := c.auditedAction(); action != "" && c.authorized {
-		auth.LogChange(c.server.cfg.Log, c.Request(), c.principal, action, c.Response().Status)
+	action := c.auditedAction()
+	if action == "" || !c.authorized {
+		return
 	}
+	var attrs []any
+	if r := c.Request(); r.URL.EscapedPath() == pathStreams {
+		d, err := c.server.parseFolderDeletion(r)
+		if err != nil || d.dryRun {
+			return
+		}
+		if action, attrs = "delete folder", []any{"prefix", d.prefix}; d.erase {
+			action = "erase folder"
+		}
+	}
+	auth.LogChange(c.server.cfg.Log, c.Request(), c.principal, action, c.Response().Status, attrs...)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/auth"
+	"mainstem/internal/textfile"
 	"mainstem/stream"
 )
 
@@ -112,7 +113,7 @@ func (c *checkCommand) setToken(ctx context.Context, args []string) error {
 		if err != nil {
 			return fmt.Errorf("read the token: %w", err)
 		}
-		token = string(content)
+		token = string(textfile.Decode(content))
 	}
 	if c.target.token = strings.TrimSpace(token); c.target.token == "" { // The target would select another token.
 		return errors.New("the token is empty")

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/auth"
+	"mainstem/internal/textfile"
 )
 
 // privateKeyBytesMax limits the file of --key.
@@ -72,7 +73,7 @@ func (t *jwtCommand) run(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("--key: %w", err)
 	}
-	token, err := auth.SignJWT(content, t.keyID, claims)
+	token, err := auth.SignJWT(textfile.Decode(content), t.keyID, claims)
 	if err != nil {
 		return fmt.Errorf("--key %s: %w", t.keyPath, err)
 	}
