@@ -128,7 +128,7 @@ func subscriptionBounds() map[string]bound {
 		"subs.RemoveStream": {reads: stateKeys + updateKeys, writes: linkKeys, random: func(w *largeState) any {
 			return subs.RemoveStream{ID: subs.ID(fmt.Sprint("u", w.IntN(many))), Stream: "popular"}
 		}},
-		"subs.Continue": {reads: stepLinks * 3 * linkKeys, writes: stepLinks * linkKeys, random: func(w *largeState) any {
+		"subs.Continue": {reads: stateKeys + stepLinks*3*linkKeys, writes: stepLinks * linkKeys, random: func(w *largeState) any {
 			if s, ok := w.SubscriptionByNumber(w.deleted); ok {
 				return subs.Continue{Number: s.Number}
 			}
