@@ -16,8 +16,8 @@
 //		fmt.Printf("%s\n", chunk.Data)
 //	}
 //
-// The client works with every server that implements the protocol. List, Trim and Erase use
-// extensions of Mainstem.
+// The client works with every server that implements the protocol. List, Usage, Trim, Erase and
+// DeleteFolder use extensions of Mainstem.
 //
 // # Errors
 //

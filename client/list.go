@@ -97,22 +97,27 @@ func (c *Client) HasForks(ctx context.Context, name string) (bool, error) {
 
 // getListing decodes a response of the list endpoint.
 func (c *Client) getListing(ctx context.Context, query url.Values, into any) error {
+	return c.callListing(ctx, http.MethodGet, query, into)
+}
+
+func (c *Client) callListing(ctx context.Context, method string, query url.Values, into any) error {
 	targets, err := c.listURLs()
 	if err != nil {
 		return err
 	}
 	for _, target := range targets {
-		err = c.getJSON(ctx, target+"?"+query.Encode(), into)
+		err = c.callJSON(ctx, method, target+"?"+query.Encode(), into)
 		var e *Error
-		if !errors.As(err, &e) || e.Status != http.StatusNotFound || query.Has("name") && e.Reason != "NO_ROUTE" {
+		if !errors.As(err, &e) || e.Status != http.StatusNotFound ||
+			(query.Has("name") || query.Has("erase_id")) && e.Reason != "NO_ROUTE" {
 			return err
 		}
 	}
 	return fmt.Errorf("%s does not list streams; only Mainstem does: %w", targets[0], err)
 }
 
-func (c *Client) getJSON(ctx context.Context, target string, into any) error {
-	res, err := c.do(ctx, request{method: http.MethodGet, url: target, idempotent: true, canReadLocally: true})
+func (c *Client) callJSON(ctx context.Context, method, target string, into any) error {
+	res, err := c.do(ctx, request{method: method, url: target, idempotent: true, canReadLocally: method == http.MethodGet})
 	if err != nil {
 		return err
 	}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,7 @@ func (s *streamCommands) completeNames(commands []*cobra.Command) {
 	}
 	for _, cmd := range commands {
 		cmd.ValidArgsFunction = complete
-		if cmd.Name() == "create" || cmd.Name() == "list" { // The argument is a new name or a prefix.
+		if slices.Contains([]string{"create", "list", "du", "erase-status"}, cmd.Name()) { // The argument is no existing name.
 			cmd.ValidArgsFunction = cobra.NoFileCompletions
 		}
 	}

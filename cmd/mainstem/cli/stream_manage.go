@@ -75,25 +75,6 @@ func (s *streamCommands) closeCommand() *cobra.Command {
 	}
 }
 
-func (s *streamCommands) deleteCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "delete NAME...", Short: "Delete streams", Args: argCount(1, 1000), SuggestFor: []string{"rm", "remove"},
-		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			var errs []error
-			for _, name := range args {
-				err := c.Delete(ctx, name)
-				if err == nil {
-					err = s.printResult(client.Info{Name: name}, "deleted %s", name)
-				} else {
-					err = fmt.Errorf("%s: %w", name, err)
-				}
-				errs = append(errs, err)
-			}
-			return errors.Join(errs...)
-		}),
-	}
-}
-
 func (s *streamCommands) trimCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "trim NAME OFFSET", Short: "Delete the data of a stream before an offset (Mainstem only)",

@@ -1,0 +1,160 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+var errOlderServer = errors.New("the server has an older version of Mainstem; upgrade it")
+
+// Usage adds up the streams with a prefix that the client may read.
+type Usage struct {
+	Name        string    `json:"name"` // the prefix
+	Streams     uint64    `json:"streams"`
+	SizeBytes   uint64    `json:"size_bytes"`
+	LastWriteAt time.Time `json:"last_write_at,omitzero"` // zero if no stream has data
+}
+
+func (u *Usage) add(part Usage) {
+	u.Name, u.Streams, u.SizeBytes = part.Name, u.Streams+part.Streams, u.SizeBytes+part.SizeBytes
+	if part.LastWriteAt.After(u.LastWriteAt) {
+		u.LastWriteAt = part.LastWriteAt
+	}
+}
+
+// Usage returns the usage of a prefix. It calls visit, which may be nil, for each folder directly below
+// the prefix, in the order of their names. Only Mainstem supports it.
+func (c *Client) Usage(ctx context.Context, prefix string, visit func(Usage) error) (total Usage, err error) {
+	var folder Usage // It can continue on the next page.
+	finish := func() error {
+		if visit == nil || folder.Streams == 0 {
+			return nil
+		}
+		return visit(folder)
+	}
+	for query := (url.Values{"prefix": {prefix}, "usage": {"true"}}); ; {
+		var p struct {
+			Usage   *Usage  `json:"usage"`
+			Folders []Usage `json:"folders"`
+			Next    string  `json:"next"`
+		}
+		if err := c.getListing(ctx, query, &p); err != nil {
+			return Usage{}, err
+		} else if p.Usage == nil {
+			return Usage{}, errOlderServer
+		}
+		total.add(*p.Usage)
+		for _, part := range p.Folders {
+			if part.Name != folder.Name {
+				if err := finish(); err != nil {
+					return Usage{}, err
+				}
+				folder = Usage{}
+			}
+			folder.add(part)
+		}
+		if p.Next == "" {
+			return total, finish()
+		}
+		if err := continueAfter(query, p.Next); err != nil {
+			return Usage{}, err
+		}
+	}
+}
+
+func continueAfter(query url.Values, next string) error {
+	if next == query.Get("after") {
+		return fmt.Errorf("the list of streams does not continue after %q", next)
+	}
+	query.Set("after", next)
+	return nil
+}
+
+// DeleteFolderOptions modifies DeleteFolder.
+type DeleteFolderOptions struct {
+	Erase  bool // also removes the data that forks use, and the bytes on the disks and in the tier
+	DryRun bool // changes nothing
+}
+
+// FolderDeletion describes a step of DeleteFolder.
+type FolderDeletion struct {
+	Deleted   uint64 `json:"deleted"`    // number of streams
+	SizeBytes uint64 `json:"size_bytes"` // of these streams
+	// WithForks counts the streams whose data forks use, including streams that were deleted before. A later
+	// step can delete these forks.
+	WithForks uint64          `json:"with_forks"`
+	Streams   []DeletedStream `json:"streams,omitempty"`  // only those that the client may read
+	EraseID   uint64          `json:"erase_id,omitempty"` // for EraseStatus; only in the last step of an erase
+	More      bool            `json:"-"`                  // another step follows
+}
+
+// DeletedStream is a stream of a FolderDeletion.
+type DeletedStream struct {
+	Name          string `json:"name"`
+	SizeBytes     uint64 `json:"size_bytes"`
+	DeletedBefore bool   `json:"deleted_before,omitempty"`
+	HasForks      bool   `json:"has_forks,omitempty"`
+}
+
+// DeleteFolder deletes the streams whose names begin with folder, which ends with a slash. Each element of
+// the sequence is a step of up to 1,000 streams, and the deletion continues only while the caller iterates.
+// It can be repeated after an error. Only Mainstem supports it.
+func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolderOptions) iter.Seq2[FolderDeletion, error] {
+	return func(yield func(FolderDeletion, error) bool) {
+		query := url.Values{"prefix": {folder}}
+		if o.Erase {
+			query.Set("erase", "true")
+		}
+		if o.DryRun {
+			query.Set("dry_run", "true")
+		}
+		for {
+			var p struct {
+				FolderDeletion
+				Next string `json:"next"`
+			}
+			err := c.callListing(ctx, http.MethodDelete, query, &p)
+			if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusMethodNotAllowed {
+				err = errOlderServer
+			}
+			if p.More = p.Next != ""; err == nil && p.More {
+				err = continueAfter(query, p.Next)
+			}
+			if !yield(p.FolderDeletion, err) || err != nil || !p.More {
+				return
+			}
+		}
+	}
+}
+
+// EraseStatus says where the data of an erased folder can still be.
+type EraseStatus struct {
+	ID          uint64    `json:"erase_id"` // Backups with a lower log index can contain the data.
+	RequestedAt time.Time `json:"requested_at"`
+	Complete    bool      `json:"complete"` // on all members and in the tier
+	Members     []struct {
+		NodeID    string `json:"node_id"`
+		Reachable bool   `json:"reachable"`
+		Complete  bool   `json:"complete"`
+	} `json:"members"`
+	TierComplete bool     `json:"tier_complete"`
+	Holds        []string `json:"holds"` // of the backups that can keep objects with the data in the tier
+}
+
+// EraseStatus returns the status of the erase with an ID, or for 0, of the last one. Only Mainstem supports it.
+func (c *Client) EraseStatus(ctx context.Context, id uint64) (status EraseStatus, err error) {
+	text := "last"
+	if id != 0 {
+		text = strconv.FormatUint(id, 10)
+	}
+	if err = c.getListing(ctx, url.Values{"erase_id": {text}}, &status); err == nil && status.ID == 0 {
+		err = errOlderServer
+	}
+	return status, err
+}

@@ -1,0 +1,224 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mainstem/client"
+)
+
+// forkCheckTimeout limits the request that finds out whether forks keep a deleted stream.
+const forkCheckTimeout = 2 * time.Second
+
+// folderDeleter is `mainstem stream delete --prefix`.
+type folderDeleter struct {
+	*streamCommands
+	prefix  string
+	options client.DeleteFolderOptions
+	yes     bool
+}
+
+func (s *streamCommands) deleteCommand() *cobra.Command {
+	d := &folderDeleter{streamCommands: s}
+	cmd := &cobra.Command{
+		Use: "delete {NAME... | --prefix FOLDER}", Short: "Delete streams, or a folder", SuggestFor: []string{"rm", "remove"},
+		Long: "Delete streams, or with --prefix all streams of a folder (Mainstem only). Forks keep the data that they " +
+			"inherit, unless you add --erase. After an interruption, run the command again.",
+		Example: "  mainstem stream delete chat/1\n" +
+			"  mainstem stream delete --prefix users/42/ --dry-run\n" +
+			"  mainstem stream delete --prefix users/42/ --erase --yes",
+		Args: d.checkArgs,
+		RunE: s.withClient(func(ctx context.Context, c *client.Client, names []string) error {
+			if len(names) == 0 {
+				return d.run(ctx, c)
+			}
+			var errs []error
+			for _, name := range names {
+				errs = append(errs, s.deleteStream(ctx, c, name))
+			}
+			return errors.Join(errs...)
+		}),
+	}
+	f := cmd.Flags()
+	f.StringVar(&d.prefix, "prefix", "", "delete all streams in this `FOLDER`, which ends with a slash")
+	f.BoolVar(&d.options.Erase, "erase", false,
+		"also remove the data from forks, from the disks and from the tier; see mainstem stream erase-status")
+	f.BoolVar(&d.options.DryRun, "dry-run", false, "list the streams of the folder, and change nothing")
+	f.BoolVar(&d.yes, "yes", false, "delete the folder without a question")
+	return cmd
+}
+
+func (d *folderDeleter) checkArgs(cmd *cobra.Command, names []string) error {
+	switch hasPrefix := cmd.Flags().Changed("prefix"); {
+	case !hasPrefix && (d.options.Erase || d.options.DryRun):
+		return errors.New("--erase and --dry-run need --prefix; nothing was deleted")
+	case !hasPrefix:
+		return argCount(1, 1000)(cmd, names)
+	case len(names) > 0:
+		return errors.New("--prefix cannot be combined with names; nothing was deleted")
+	case d.prefix == "":
+		return errors.New("--prefix is empty; name a folder, such as users/42/")
+	case !strings.HasSuffix(d.prefix, "/") && !strings.HasSuffix(strings.ToUpper(d.prefix), "%2F"):
+		return fmt.Errorf("--prefix must end with a slash, so that it selects no other folder that begins alike; use %q",
+			d.prefix+"/")
+	}
+	return nil
+}
+
+func (s *streamCommands) deleteStream(ctx context.Context, c *client.Client, name string) error {
+	if err := c.Delete(ctx, name); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, forkCheckTimeout)
+	defer cancel()
+	_, err := c.Head(ctx, name)
+	var e *client.Error
+	result := struct {
+		client.Info
+		HasForks bool `json:"has_forks,omitempty"`
+	}{client.Info{Name: name}, errors.As(err, &e) && e.Status == http.StatusGone}
+	if result.HasForks {
+		return s.printResult(result, "deleted %s; forks keep its data until you run `mainstem stream erase` for it", name)
+	}
+	return s.printResult(result, "deleted %s", name)
+}
+
+func (d *folderDeleter) run(ctx context.Context, c *client.Client) error {
+	if d.options.DryRun {
+		return d.dryRun(ctx, c)
+	}
+	if !d.yes {
+		if err := d.confirm(ctx, c); err != nil {
+			return err
+		}
+	}
+	done, err := d.sum(ctx, c, d.options, func(soFar client.FolderDeletion, _ []client.DeletedStream) error {
+		d.note("deleted %s so far", describeDeletion(soFar))
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%w; if streams remain, run the command again", err)
+	}
+	if done.WithForks > 0 && !d.options.Erase { // A later step can have deleted the forks.
+		kept, err := d.sum(ctx, c, client.DeleteFolderOptions{DryRun: true}, nil)
+		if err != nil {
+			return fmt.Errorf("the streams are deleted, but forks may keep data: %w", err)
+		}
+		done.WithForks = kept.WithForks
+	}
+	text := fmt.Sprintf("deleted %s in %s", describeDeletion(done), d.prefix)
+	if done.WithForks > 0 {
+		text += "\n" + d.describeForks(done.WithForks)
+	}
+	if d.options.Erase {
+		text += fmt.Sprintf("\nthe nodes now remove the bytes; `mainstem stream erase-status %d --wait` waits for the end", done.EraseID)
+	}
+	return d.printResult(done, "%s", text)
+}
+
+// sum adds up the steps of a deletion. It calls visit, which may be nil, between the steps, and in a dry run
+// also after the last one.
+func (d *folderDeleter) sum(ctx context.Context, c *client.Client, o client.DeleteFolderOptions,
+	visit func(soFar client.FolderDeletion, streams []client.DeletedStream) error,
+) (total client.FolderDeletion, err error) {
+	for step, err := range c.DeleteFolder(ctx, d.prefix, o) {
+		if err != nil {
+			return total, err
+		}
+		total = client.FolderDeletion{Deleted: total.Deleted + step.Deleted, SizeBytes: total.SizeBytes + step.SizeBytes,
+			WithForks: total.WithForks + step.WithForks, EraseID: step.EraseID}
+		if visit != nil && (o.DryRun || step.More) {
+			if err := visit(total, step.Streams); err != nil {
+				return total, err
+			}
+		}
+	}
+	return total, nil
+}
+
+func (d *folderDeleter) dryRun(ctx context.Context, c *client.Client) error {
+	total, err := d.sum(ctx, c, d.options, func(_ client.FolderDeletion, streams []client.DeletedStream) (err error) {
+		for _, found := range streams {
+			switch name := nameFor(d.out, found.Name); {
+			case d.json:
+				err = printJSON(d.out, found)
+			case found.DeletedBefore:
+				_, err = fmt.Fprintln(d.out, name, "(deleted before; has forks)")
+			case found.HasForks:
+				_, err = fmt.Fprintln(d.out, name, "(has forks)")
+			default:
+				_, err = fmt.Fprintln(d.out, name)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.printResult(total, "%s", d.describePlan(total))
+}
+
+// confirm asks on a terminal. Without one, it returns an error.
+func (d *folderDeleter) confirm(ctx context.Context, c *client.Client) error {
+	total, err := d.sum(ctx, c, client.DeleteFolderOptions{DryRun: true}, nil)
+	if err != nil {
+		return err
+	}
+	if !isTerminal(d.in) {
+		return fmt.Errorf("%s; nothing was changed; add --yes to delete them", strings.ReplaceAll(d.describePlan(total), "\n", "; "))
+	}
+	fmt.Fprintf(textWriter{d.progress}, "%s\nThis cannot be undone. Continue? [y/N] ", d.describePlan(total))
+	answers := make(chan string, 1)
+	go func() { // A read of the terminal does not end with ctx.
+		var answer string
+		_, _ = fmt.Fscanln(d.in, &answer) // No answer means no.
+		answers <- strings.ToLower(answer)
+	}()
+	select {
+	case answer := <-answers:
+		if answer == "y" || answer == "yes" {
+			return nil
+		}
+		return errors.New("nothing was changed")
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+func (d *folderDeleter) describePlan(total client.FolderDeletion) string {
+	text := fmt.Sprintf("would delete %s in %s", describeDeletion(total), d.prefix)
+	switch {
+	case total.WithForks == 0:
+		return text
+	case d.options.Erase:
+		return fmt.Sprintf("%s\nforks would lose the data of %s", text, countStreams(total.WithForks))
+	}
+	return fmt.Sprintf("%s\nforks outside of the folder would keep the data of up to %s", text, countStreams(total.WithForks))
+}
+
+func (d *folderDeleter) describeForks(n uint64) string {
+	if d.options.Erase {
+		return fmt.Sprintf("erased the data of %s from forks", countStreams(n))
+	}
+	return fmt.Sprintf("forks keep the data of %s; add --erase to remove it", countStreams(n))
+}
+
+func describeDeletion(d client.FolderDeletion) string {
+	return fmt.Sprintf("%s (%s)", countStreams(d.Deleted), formatBytes(int64(d.SizeBytes)))
+}
+
+func countStreams(n uint64) string {
+	if n == 1 {
+		return "1 stream"
+	}
+	return fmt.Sprintf("%d streams", n)
+}

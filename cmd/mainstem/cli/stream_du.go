@@ -1,0 +1,59 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mainstem/client"
+)
+
+func (s *streamCommands) duCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "du [PREFIX]",
+		Short: "Show the number, the size and the last write of the streams in folders (Mainstem only)",
+		Long: "Show the number, the size and the last write of the streams that begin with PREFIX: a line for each folder " +
+			"directly below it, and then the total. Only streams that you may read count. Data that forks share counts " +
+			"for each of them, so the size is not the space on disk.",
+		Example:    "  mainstem stream du users/",
+		SuggestFor: []string{"usage", "size"},
+		Args:       argCount(0, 1),
+		RunE: s.withStaleReads(func(ctx context.Context, c *client.Client, args []string) error {
+			return s.du(ctx, c, strings.Join(args, ""))
+		}),
+	}
+}
+
+func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string) error {
+	table, rows := newTable(withColours(s.out, s.environ, tableHeader())), 0
+	printRow := func(u client.Usage, label string) error {
+		if s.json {
+			return printJSON(s.out, u)
+		}
+		if rows++; rows == 1 {
+			fmt.Fprintln(table, "FOLDER\tSTREAMS\tSIZE\tLAST WRITE")
+		}
+		lastWrite := "-"
+		if !u.LastWriteAt.IsZero() {
+			lastWrite = u.LastWriteAt.Format(time.RFC3339)
+		}
+		_, err := fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", cmp.Or(label, nameFor(s.out, u.Name)), u.Streams,
+			formatBytes(int64(u.SizeBytes)), lastWrite)
+		if err == nil && rows%listPageSize == 0 { // limits the memory of the table
+			err = table.Flush()
+		}
+		return err
+	}
+	total, err := c.Usage(ctx, prefix, func(u client.Usage) error { return printRow(u, "") })
+	if err == nil {
+		err = printRow(total, "total")
+	}
+	if err != nil {
+		return err
+	}
+	return table.Flush()
+}

@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"mainstem/client"
+	"mainstem/node/convert"
+	"mainstem/node/settings"
+	"mainstem/storage/backup"
+	"mainstem/storage/objectstore"
+	"mainstem/stream"
+)
+
+const eraseStatusInterval = 500 * time.Millisecond // between two requests of --wait
+
+// eraseReport is the result of `mainstem stream erase-status`.
+type eraseReport struct {
+	client.EraseStatus
+	Backups []remainingBackup `json:"backups"` // nil without --backups
+}
+
+// remainingBackup is a backup that can contain erased data.
+type remainingBackup struct {
+	Location string `json:"location"`
+	ID       string `json:"id"`
+	Reason   string `json:"reason"`
+}
+
+func (s *streamCommands) eraseStatusCommand() *cobra.Command {
+	stores := objectstore.Config{Stdin: s.in, AzureConnection: settings.Variable(s.environ, objectstore.AzureVariable)}
+	var wait bool
+	var locations []string
+	cmd := &cobra.Command{
+		Use: "erase-status [ID]", Short: "Show whether the bytes of an erased folder are gone (Mainstem only)", Args: argCount(0, 1),
+		Long: "Show whether the bytes of `mainstem stream delete --prefix FOLDER --erase` have left each member and the tier. " +
+			"Without ID, the command shows the last erase. The exit code is 1 until the erase is complete. Backups do not " +
+			"affect the exit code.",
+		Example: "  mainstem stream erase-status --wait --backups s3://backups/mainstem",
+		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
+			id, ok := stream.ParseInteger(strings.Join(args, ""))
+			if len(args) > 0 && (!ok || id == 0) {
+				return fmt.Errorf("%q is not the ID of an erase; use the number that `mainstem stream delete` has printed", args[0])
+			}
+			var report eraseReport
+			if report.EraseStatus, err = s.awaitErase(ctx, c, id, wait); err != nil {
+				return err
+			}
+			for _, location := range locations {
+				if err := report.addBackups(ctx, location, stores); err != nil {
+					return fmt.Errorf("list the backups in %s: %w", describeLocation(location), err)
+				}
+			}
+			if err := s.printEraseReport(report); err != nil || report.Complete {
+				return err
+			}
+			return fmt.Errorf("the erase waits for %s", missingParts(report.EraseStatus))
+		}),
+	}
+	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the erase is complete")
+	cmd.Flags().StringArrayVar(&locations, "backups", nil,
+		"name the backups in this `LOCATION` that can contain the data; can be repeated")
+	return cmd
+}
+
+func (s *streamCommands) awaitErase(ctx context.Context, c *client.Client, id uint64, wait bool) (client.EraseStatus, error) {
+	for shown := ""; ; {
+		status, err := c.EraseStatus(ctx, id)
+		if err != nil || status.Complete || !wait {
+			return status, err
+		}
+		if missing := missingParts(status); missing != shown {
+			s.note("waiting for %s", missing)
+			shown = missing
+		}
+		select {
+		case <-time.After(eraseStatusInterval):
+			id = status.ID
+		case <-ctx.Done():
+			return status, context.Cause(ctx)
+		}
+	}
+}
+
+func missingParts(status client.EraseStatus) string {
+	var parts []string
+	for _, m := range status.Members {
+		if !m.Complete {
+			parts = append(parts, "member "+m.NodeID)
+		}
+	}
+	if !status.TierComplete {
+		parts = append(parts, "the tier")
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (r *eraseReport) addBackups(ctx context.Context, location string, stores objectstore.Config) (err error) {
+	store, err := objectstore.OpenForReading(location, stores)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, store.Close(err == nil)) }()
+	backups, invalid, err := backup.List(ctx, convert.Backups(store))
+	if err != nil {
+		return err
+	}
+	reasons := map[string]string{}
+	for id := range invalid {
+		reasons[id] = "it is incomplete or cannot be read"
+	}
+	for _, m := range backups { // A base precedes the backups that need it.
+		switch {
+		case m.Index < r.ID:
+			reasons[m.ID] = "it is older than the erase"
+		case m.Base != nil && reasons[m.Base.ID] != "":
+			reasons[m.ID] = "it needs " + m.Base.ID
+		case slices.Contains(r.Holds, m.Hold):
+			reasons[m.ID] = "it holds older objects of the tier"
+		}
+	}
+	r.Backups = append([]remainingBackup{}, r.Backups...)
+	for _, id := range slices.Sorted(maps.Keys(reasons)) {
+		r.Backups = append(r.Backups, remainingBackup{describeLocation(location), id, reasons[id]})
+	}
+	return nil
+}
+
+func (s *streamCommands) printEraseReport(r eraseReport) error {
+	if s.json {
+		return printJSON(s.out, r)
+	}
+	state := map[bool]string{true: "complete", false: "not complete"}
+	w := newTable(s.out)
+	fmt.Fprintf(w, "erase %d\t%s; requested at %s\n", r.ID, state[r.Complete], r.RequestedAt.Format(time.RFC3339))
+	for _, m := range r.Members {
+		text := state[m.Complete]
+		if !m.Complete && !m.Reachable {
+			text += "; it is unreachable, and continues when it returns"
+		}
+		fmt.Fprintf(w, "member %s\t%s\n", escapeControls(m.NodeID, ""), text)
+	}
+	if !r.TierComplete {
+		fmt.Fprintln(w, "tier\tnot complete; it needs tier.delete_after and some minutes; see `mainstem tier status`")
+	}
+	switch {
+	case r.Backups == nil:
+		fmt.Fprintln(w, "backups\tearlier ones can contain the data; --backups LOCATION names them")
+		for _, hold := range r.Holds {
+			fmt.Fprintf(w, "hold %s\tits backup can keep the data in the tier\n", escapeControls(hold, ""))
+		}
+	case len(r.Backups) == 0:
+		fmt.Fprintln(w, "backups\tnone contains the data")
+	}
+	for _, b := range r.Backups {
+		fmt.Fprintf(w, "backup %s\tin %s can contain the data: %s\n", escapeControls(b.ID, ""), escapeControls(b.Location, ""), b.Reason)
+	}
+	return w.Flush()
+}

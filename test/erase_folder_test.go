@@ -1,0 +1,120 @@
+package test
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// placesOf returns the first folder below each root that has a file with one of the markers.
+func placesOf(t *testing.T, markers []string, roots ...string) map[string]bool {
+	t.Helper()
+	places := map[string]bool{}
+	for _, root := range roots {
+		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+			var content []byte
+			if err == nil && entry.Type().IsRegular() && entry.Name() != "ballast" {
+				content, err = os.ReadFile(path)
+			}
+			for _, marker := range markers {
+				if bytes.Contains(content, []byte(marker)) {
+					place, _, _ := strings.Cut(strings.TrimPrefix(path, root+"/"), "/")
+					places[place] = true
+				}
+			}
+			if errors.Is(err, fs.ErrNotExist) { // The nodes are running.
+				return nil
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return places
+}
+
+func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
+	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
+	a := &tieredCluster{t: t, folder: t.TempDir(), want: map[string]string{}}
+	a.Cluster = harness.StartCluster(t, 3, archiveArgs(a.folder)...)
+	client, plain, backups := a.Nodes[0].Client(), harness.Headers("Content-Type", text), t.TempDir()
+	var markers []string
+	marker := func() string { // Random text does not compress.
+		markers = append(markers, rand.Text())
+		return markers[len(markers)-1]
+	}
+	store := func(name, data string) (next string) {
+		answer, err := client.Create(name, plain, data)
+		a.accepted(answer, err)
+		a.stored += uint64(len(data))
+		return answer.Next()
+	}
+	a.run("tier", "pause") // The streams then share an object.
+	store("users/4/archived", marker())
+	store("users/4/deleted", marker())
+	store("users/4/forked", marker())
+	trimAt := store("users/4/trimmed", marker())
+	a.want["users/42/a"] = strings.Repeat(rand.Text(), 100)
+	store("users/42/a", a.want["users/42/a"])
+	old := createBackup(t, a.Nodes[0], backups)
+	a.run("tier", "resume")
+	a.waitArchived()
+	a.run("tier", "pause")
+	for _, n := range a.Nodes { // fills the caches
+		_, err := n.Client().ReadAll("users/4/archived", "-1", nil)
+		a.must(err)
+	}
+	store("users/4/local", marker())
+	a.accepted(client.Create("users/4/leased", harness.Headers("Content-Type", text, "Stream-Lease", "600", "Stream-Will", marker()), ""))
+	a.accepted(client.Create("shared", harness.Headers("Stream-Forked-From", harness.StreamPath("users/4/forked")), ""))
+	a.accepted(client.Create("copy", harness.Headers("Stream-Forked-From", harness.StreamPath("users/4/local"),
+		"Stream-Fork-Offset", "0000000000000000_0000000000000000", "Stream-Fork-Sub-Offset", "26"), ""))
+	a.want["shared"], a.want["copy"] = "", ""
+	// An erase of another folder moves the data to the tables and the snapshots.
+	a.run("stream", "delete", "--prefix", "nobody/", "--erase", "--yes")
+	a.run("tier", "resume")
+	a.run("stream", "erase-status", "--wait")
+	store("users/4/new", marker())
+	roots := []string{a.folder}
+	for _, n := range a.Nodes {
+		roots = append(roots, n.Dir)
+	}
+	found := placesOf(t, markers, roots[1:]...)
+	if !found["database"] || !found["snapshots"] || !found["log"] || !found["tier-cache"] || len(placesOf(t, markers, a.folder)) == 0 {
+		t.Fatalf("before the erase, the search finds the data only in %v", found)
+	}
+
+	a.run("stream", "trim", "users/4/trimmed", trimAt)
+	a.run("stream", "delete", "users/4/deleted", "users/4/forked")
+	a.run("stream", "delete", "--prefix", "users/4/", "--erase", "--yes")
+	report := a.run("stream", "erase-status", "--wait", "--backups", backups)
+	if found := placesOf(t, markers, roots...); len(found) > 0 {
+		t.Errorf("after the erase, the data is still in %v", found)
+	}
+	if !strings.Contains(report, "backup "+old.ID) {
+		t.Errorf("the report does not name the backup:\n%s", report)
+	}
+	a.check("")
+	a.WaitEqual()
+
+	away := a.Nodes[2]
+	away.Stop()
+	a.run("stream", "delete", "--prefix", "users/42/", "--erase", "--yes")
+	mustFail(t, "member "+away.ID, "stream", "erase-status", "--url", a.Nodes[0].URL())
+	if harness.Soak() {
+		away.Start()
+		a.run("stream", "erase-status", "--wait")
+		if found := placesOf(t, []string{a.want["users/42/a"][:26]}, roots...); len(found) > 0 {
+			t.Errorf("after the return of the member, the data is still in %v", found)
+		}
+	}
+}
