@@ -62,9 +62,10 @@ func TestLiveReadsEndWhenTheirKeyIsRevoked(t *testing.T) {
 			query string
 			async bool // The connection is taken from net/http.
 		}{
-			"SSE":                  {"?offset=now&live=sse", true},
-			"SSE through net/http": {"?offset=now&live=sse", false},
-			"long-poll":            {"?offset=now&live=long-poll", false},
+			"SSE":                  {"/s?offset=now&live=sse", true},
+			"SSE through net/http": {"/s?offset=now&live=sse", false},
+			"long-poll":            {"/s?offset=now&live=long-poll", false},
+			"folder":               {"?live=sse", false},
 		} {
 			t.Run(change+"/"+reader, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -79,7 +80,7 @@ func TestLiveReadsEndWhenTheirKeyIsRevoked(t *testing.T) {
 					ctx, stop := context.WithCancel(t.Context())
 					defer stop()
 					go authenticator.Run(ctx)
-					a, leave := start(s, http.MethodGet, "/v1/stream/s"+r.query, "Authorization", key)
+					a, leave := start(s, http.MethodGet, "/v1/streams"+r.query, "Authorization", key)
 					defer leave()
 					time.Sleep(8 * time.Second)
 					if a.ended() {
@@ -91,7 +92,7 @@ func TestLiveReadsEndWhenTheirKeyIsRevoked(t *testing.T) {
 					if a.ended() != c.ends {
 						t.Fatalf("ended: %v, want %v", a.ended(), c.ends)
 					}
-					if c.ends && !strings.Contains(change, "expires") && r.query == "?offset=now&live=long-poll" {
+					if c.ends && !strings.Contains(change, "expires") && reader == "long-poll" {
 						a.want(t, 401, "WWW-Authenticate", `Bearer realm="mainstem"`)
 					}
 				})

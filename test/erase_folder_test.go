@@ -96,15 +96,22 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	a.run("stream", "trim", "users/4/trimmed", trimAt)
 	a.run("stream", "delete", "users/4/deleted", "users/4/forked")
 	a.run("stream", "delete", "--prefix", "users/4/", "--erase", "--yes")
-	report := a.run("stream", "erase-status", "--wait", "--backups", backups)
+	a.run("stream", "erase-status", "--wait")
 	if found := placesOf(t, markers, roots...); len(found) > 0 {
 		t.Errorf("after the erase, the data is still in %v", found)
 	}
-	if !strings.Contains(report, "backup "+old.ID) {
-		t.Errorf("the report does not name the backup:\n%s", report)
+	later := t.TempDir()
+	clean := createBackup(t, a.Nodes[0], later)
+	report := a.run("stream", "erase-status", "--backups", backups, "--backups", later)
+	if !strings.Contains(report, "backup "+old.ID) || strings.Contains(report, "backup "+clean.ID) {
+		t.Errorf("the report does not name exactly the old backup:\n%s", report)
 	}
 	a.check("")
 	a.WaitEqual()
+	if harness.Soak() {
+		a.restore(later, archiveArgs(a.folder)...).run("stream", "erase-status", "--wait")
+		a.run("backup", "delete", later, "--backup", clean.ID)
+	}
 
 	away := a.Nodes[2]
 	away.Stop()

@@ -1,0 +1,91 @@
+package sim
+
+import (
+	"encoding/json"
+	"net/http/httptest"
+	"slices"
+	"testing"
+	"time"
+
+	"mainstem/httpapi"
+	"mainstem/storage/tier"
+	"mainstem/stream"
+)
+
+func eraseFolder(t *testing.T, n *Node) {
+	t.Helper()
+	w := httptest.NewRecorder()
+	if n.Streams.ServeHTTP(w, httptest.NewRequest("DELETE", "/v1/streams?prefix=users/4/&erase=true", nil)); w.Code != 200 {
+		t.Fatal(w.Body)
+	}
+}
+
+// lastErase returns the status of the last erase, and the members on which it is not complete.
+func lastErase(t *testing.T, n *Node) (status httpapi.EraseStatus, missing []string) {
+	t.Helper()
+	w := httptest.NewRecorder()
+	n.Streams.ServeHTTP(w, httptest.NewRequest("GET", "/v1/streams?erase_id=last", nil))
+	if err := json.Unmarshal(w.Body.Bytes(), &status); err != nil || w.Code != 200 {
+		t.Fatal(w.Body, err)
+	}
+	for _, m := range status.Members {
+		if !m.Complete {
+			missing = append(missing, m.NodeID)
+		}
+	}
+	return status, missing
+}
+
+// Without the erase, the mostly used object would stay for 168 times tier.delete_after.
+func TestAnEraseIsCompleteOnlyAfterEarlierDeletedDataHasLeftTheTier(t *testing.T) {
+	for _, obstacle := range []string{"none", "orphan", "backup"} {
+		withArchive(t, func(t *testing.T, c *Cluster, b *bucket) {
+			n := c.WaitLeader()
+			request(t, n, "DELETE", "secret", nil, "", 204)
+			switch s, _ := n.Engine.Tier().State(); obstacle {
+			case "orphan":
+				b.set(tier.ObjectName(s.Owner, stream.ObjectID{Epoch: 1, Sequence: 1}), []byte("password"))
+			case "backup":
+				n.Tier.Submit(t.Context(), stream.HoldObjects{ID: "b"})
+			}
+			eraseFolder(t, n)
+			status, _ := lastErase(t, n)
+			for deadline := time.Now().Add(10 * tierDeleteAfter); !status.Complete; status, _ = lastErase(t, n) {
+				if time.Sleep(200 * time.Millisecond); time.Now().After(deadline) {
+					t.Fatalf("%s: the status remains %+v", obstacle, status)
+				}
+			}
+			if isHeld := obstacle == "backup"; (b.find("password") != "") != isHeld || slices.Equal(status.Holds, []string{"b"}) != isHeld {
+				t.Errorf("%s: the data is in the object %q, and the status is %+v", obstacle, b.find("password"), status)
+			}
+			wantRead(t, n, "")
+			c.WaitEqual()
+		})
+	}
+}
+
+func TestAnEraseNamesAMemberThatIsAway(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir})
+		n := c.WaitLeader()
+		away := c.Others(n.ID)[0]
+		request(t, n, "PUT", "users/4/a", text, "password", 201)
+		c.WaitEqual()
+		c.Crash(away)
+		eraseFolder(t, n)
+		time.Sleep(70 * time.Second)
+		status, missing := lastErase(t, n)
+		if first, _ := n.Stores.Log.FirstIndex(); status.Complete || !slices.Equal(missing, []string{away}) || first <= status.ID {
+			t.Fatalf("the log begins at %d, and the status is %+v", first, status)
+		}
+		c.Start(away)
+		if !c.Eventually(func() bool { status, _ = lastErase(t, n); return status.Complete }) {
+			t.Fatalf("after the return of the member, the status is %+v", status)
+		}
+		c.WaitEqual()
+		c.Stop(away)
+		if purged := c.Start(away).Engine.Purged(); purged != status.ID {
+			t.Errorf("after a restart, the last purge is %d instead of %d", purged, status.ID)
+		}
+	})
+}
