@@ -145,3 +145,12 @@ func TestUsageOfAFolder(t *testing.T) {
 		}
 	})
 }
+
+// The service permits all requests that name no other user, as it may have done since the path had only the listing.
+func TestAuthorisationServicePermitsOnlyAdministratorsToDeleteAFolder(t *testing.T) {
+	for admin, want := range map[string]int{"": 403, "true": 200} {
+		n, service := newNode(t), &fakeAuthService{admin: admin}
+		s := n.serve(httpapi.Config{Authenticator: service.authenticator(t, "X-Admin")})
+		do(s, "DELETE", "/v1/streams?prefix=bob/", "", "Cookie", "session=alice").want(t, want)
+	}
+}

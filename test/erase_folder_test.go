@@ -110,7 +110,7 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	a.WaitEqual()
 	if harness.Soak() {
 		a.restore(later, archiveArgs(a.folder)...).run("stream", "erase-status", "--wait")
-		a.run("backup", "delete", later, "--backup", clean.ID)
+		a.run("backup", "delete", later, clean.ID)
 	}
 
 	away := a.Nodes[2]
