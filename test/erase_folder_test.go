@@ -83,19 +83,27 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	a.run("stream", "delete", "--prefix", "nobody/", "--erase", "--yes")
 	a.run("tier", "resume")
 	a.run("stream", "erase-status", "--wait")
+	a.run("tier", "pause")
 	store("users/4/new", marker())
+	large := make([]byte, 32<<10) // It stays in a segment of the log, next to the data of the other user.
+	rand.Read(large)
+	store("users/4/large", string(large[:20<<10])+marker())
+	a.want["users/42/large"] = string(large[12<<10:])
+	store("users/42/large", a.want["users/42/large"])
 	roots := []string{a.folder}
 	for _, n := range a.Nodes {
 		roots = append(roots, n.Dir)
 	}
 	found := placesOf(t, markers, roots[1:]...)
-	if !found["database"] || !found["snapshots"] || !found["log"] || !found["tier-cache"] || len(placesOf(t, markers, a.folder)) == 0 {
+	if !found["database"] || !found["snapshots"] || !found["log"] || !found["tier-cache"] ||
+		len(placesOf(t, markers, a.folder)) == 0 || len(placesOf(t, markers[len(markers)-1:], roots...)) == 0 {
 		t.Fatalf("before the erase, the search finds the data only in %v", found)
 	}
 
 	a.run("stream", "trim", "users/4/trimmed", trimAt)
 	a.run("stream", "delete", "users/4/deleted", "users/4/forked")
 	a.run("stream", "delete", "--prefix", "users/4/", "--erase", "--yes")
+	a.run("tier", "resume")
 	a.run("stream", "erase-status", "--wait")
 	if found := placesOf(t, markers, roots...); len(found) > 0 {
 		t.Errorf("after the erase, the data is still in %v", found)
@@ -108,10 +116,7 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	}
 	a.check("")
 	a.WaitEqual()
-	if harness.Soak() {
-		a.restore(later, archiveArgs(a.folder)...).run("stream", "erase-status", "--wait")
-		a.run("backup", "delete", later, clean.ID)
-	}
+	a.run("backup", "delete", later, clean.ID) // It holds the objects of the other user.
 
 	away := a.Nodes[2]
 	away.Stop()
@@ -123,5 +128,8 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 		if found := placesOf(t, []string{a.want["users/42/a"][:26]}, roots...); len(found) > 0 {
 			t.Errorf("after the return of the member, the data is still in %v", found)
 		}
+		a.want = map[string]string{"shared": ""}
+		createBackup(t, away, later)
+		a.restore(later, archiveArgs(a.folder)...).run("stream", "erase-status", "--wait")
 	}
 }
