@@ -1,13 +1,19 @@
 package httpapi_test
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
 
+	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/stream"
 )
@@ -161,12 +167,41 @@ func TestSSECountsTheAppendsOfAShortenedEvent(t *testing.T) {
 }
 
 func TestPositionsAndPagesNeedTheRightToRead(t *testing.T) {
-	for scope, statuses := range map[string][2]int{"read": {307, 200}, "append": {403, 403}} {
-		authenticator, key := authenticatorWith(t, []string{scope}, "chat")
-		_, s, _ := newChat(t, httpapi.Config{Authenticator: authenticator})
-		for query, i := range map[string]int{"?offset=tail:1": 0, "?offset=checkpoint:answer": 0, "?before=now": 1, "?before=now&view=appends": 1} {
-			do(s, "GET", chatPath+query, "", "Authorization", key).want(t, statuses[i])
-			do(s, "GET", chatPath+query, "").want(t, http.StatusUnauthorized, "Location", "")
+	secret := []byte("0123456789abcdef")
+	signedURLs, err := auth.NewSignedURLs(auth.SignedURLsConfig{Secrets: [][]byte{secret}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("token") != "read" {
+			w.WriteHeader(http.StatusForbidden)
+		}
+	}))
+	defer service.Close()
+	forward, err := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: service.URL, Transport: service.Client().Transport})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, right := range []string{"read", "write"} {
+		keys, key := authenticatorWith(t, []string{strings.Replace(right, "write", "append", 1)}, "chat")
+		claims := base64.StdEncoding.EncodeToString([]byte(`{"stream":"chat","permissions":["` + right + `"]}`))
+		mac := hmac.New(sha256.New, secret)
+		mac.Write([]byte(claims))
+		for token, authenticator := range map[string]*auth.Authenticator{
+			strings.TrimPrefix(key, "Bearer "):          keys,
+			fmt.Sprintf("%s--%x", claims, mac.Sum(nil)): {SignedURLs: signedURLs},
+			right: {ForwardAuth: forward},
+		} {
+			_, s, _ := newChat(t, httpapi.Config{Authenticator: authenticator})
+			for _, query := range []string{"offset=tail:1", "offset=checkpoint:answer", "before=index:2", "before=index:2&view=appends"} {
+				r := do(s, "GET", chatPath+"?token="+url.QueryEscape(token)+"&"+query, "")
+				if right != "read" {
+					r.want(t, http.StatusForbidden, "Location", "")
+					continue
+				}
+				r.want(t, http.StatusTemporaryRedirect)
+				do(s, "GET", chatPath+r.header.Get("Location"), "").want(t, http.StatusOK)
+			}
 		}
 	}
 }
@@ -175,4 +210,7 @@ func TestAPositionWaitsForTheCreationOfItsStream(t *testing.T) {
 	s := newNode(t).serve(withRules())
 	do(s, "GET", runPath+"?offset=checkpoint:answer&live=sse", "").want(t, http.StatusTemporaryRedirect, "Location", "?offset=-1&live=sse")
 	do(s, "GET", runPath+"?offset=index:1", "").want(t, http.StatusNotFound)
+	postText(s, runPath, "a", "Stream-Checkpoint", "answer").want(t, http.StatusNoContent, "Stream-Next-Index", "1")
+	do(s, "PATCH", runPath, "", "Stream-Earliest-Offset", postText(s, runPath, "b").header.Get("Stream-Next-Offset")).want(t, http.StatusNoContent)
+	do(s, "GET", runPath+"?offset=checkpoint:answer", "").want(t, http.StatusGone) // The first append has created it.
 }

@@ -108,7 +108,9 @@ func TestAConnectionChangesFromTheFastPathToSSE(t *testing.T) {
 	writer, reader := dialFastPath(t, n), dialFastPath(t, n)
 	reader.append(1)
 	events := bufio.NewScanner(reader.request("GET", "?offset=now&live=sse", "").Body)
-	writer.append(1)
+	if res := writer.request("POST", "", `{"text":"Hello"}`); res.Header.Get("Stream-Next-Index") == "" {
+		t.Errorf("the response of the fast path has no number: %v", res.Header)
+	}
 	for !strings.Contains(events.Text(), "Hello") {
 		if !events.Scan() {
 			t.Fatal("the message has not arrived:", events.Err())

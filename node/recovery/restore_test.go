@@ -63,7 +63,8 @@ func TestRestoredClusterHasTheDataOfTheBackup(t *testing.T) {
 			t.Fatalf("got %v, %v", r, err)
 		}
 		producer := sim.Headers{"Content-Type": "text/plain", "Producer-Id": "p", "Producer-Epoch": "3",
-			"Producer-Seq": "0"}
+			"Producer-Seq": "0", "Stream-Checkpoint": "last"}
+		checkpoint := ask(t, n, "GET", "kept?offset=now", "", 200)
 		if r, err := n.Request("POST", "kept", producer, "produced"); err != nil || r.Status != 200 {
 			t.Fatalf("got %v, %v", r, err)
 		}
@@ -125,6 +126,12 @@ func TestRestoredClusterHasTheDataOfTheBackup(t *testing.T) {
 			if got := ask(t, n, "GET", "closed?offset=-1", "", 200); got.Body != "end" ||
 				got.Header.Get("Stream-Closed") != "true" {
 				t.Fatalf("closed: got %v", got)
+			}
+			for _, position := range []string{"checkpoint:last", "tail:1", "index:" + checkpoint.Header.Get("Stream-Next-Index")} {
+				got := ask(t, n, "GET", "fork?offset="+position, "", 307).Header.Get("Location")
+				if want := "?offset=" + checkpoint.Next().String(); got != want {
+					t.Fatalf("%s: got %s, want %s", position, got, want)
+				}
 			}
 			ask(t, n, "GET", "after?offset=-1", "", 404)
 			if r, err := n.Request("POST", "kept", producer, "produced"); err != nil || r.Status != 204 {

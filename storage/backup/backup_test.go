@@ -30,6 +30,10 @@ func TestChainRestoresDatabaseOfEachBackup(t *testing.T) {
 	f.append("new", "three")
 	f.append("empty")
 	f.delete("s/2")
+	f.commit(func(b *storage.Batch) { // The numbers of an old record have a key before all records.
+		b.AddNumbers(f.states["s/1"].Incarnation, &stream.Record{Start: 1}, 7)
+		b.StageNumbers()
+	})
 	second, afterSecond := f.create(), f.pairs()
 	if second.Base == nil || second.Base.ID != first.ID {
 		t.Fatalf("got base %+v, want %s", second.Base, first.ID)

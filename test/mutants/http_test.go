@@ -32,8 +32,8 @@ var httpMutants = []mutant{
 	{
 		name:   "wrong offset in SSE events",
 		breaks: "a live reader that reconnects misses data",
-		edits: []edit{{"httpapi/sse_encoding.go", "return appendControlEvent(b, chunk.Next, cursor",
-			"return appendControlEvent(b, chunk.Tail, cursor"}},
+		edits: []edit{{"httpapi/sse_encoding.go", "return appendControlEvent(b, chunk.Next, ",
+			"return appendControlEvent(b, chunk.Tail, "}},
 		caught: []catcher{inUnit("httpapi", "TestSSECatchesUpInChunksAndGoesLive")},
 	},
 	{
