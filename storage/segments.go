@@ -28,6 +28,7 @@ import (
 //	reference.go      reads the bodies
 //	segmentsweep.go   clears everything in a segment that nothing needs any more
 //	segmentsend.go    sends the bodies of a snapshot to another node
+//	segmentverify.go  verifies the bodies
 //
 // These tables follow prefixSegments. They differ between replicas, so checksums and exports omit them:
 //
@@ -150,17 +151,21 @@ func linkSegments(disk vfs.FS, from, to string) error {
 	return durable.SyncDir(disk, to)
 }
 
-// segmentBytes returns the disk space of the kept segments that the log has released. It ignores files that
-// it cannot read.
-func (e *Engine) segmentBytes() (n int64) {
+// segmentBytes returns the disk space of the kept segments that the log has released.
+func (e *Engine) segmentBytes() int64 {
 	in := e.current.Load()
 	if in == nil || !in.segments.exist.Load() {
 		return 0
 	}
-	ids, _ := listSegments(e.cfg.FS, in.dir)
+	return segmentBytesIn(e.cfg.FS, in.dir, e.isInLog)
+}
+
+// segmentBytesIn returns the disk space of the segments in a directory, for a metric. It ignores files that it
+// cannot read. omit may be nil.
+func segmentBytesIn(disk vfs.FS, dir string, omit func(raftlog.SegmentID) bool) (n int64) {
+	ids, _ := listSegments(disk, dir)
 	for _, id := range ids {
-		info, err := e.cfg.FS.Stat(e.cfg.FS.PathJoin(in.dir, segmentName(id)))
-		if err == nil && !e.isInLog(id) {
+		if info, err := disk.Stat(disk.PathJoin(dir, segmentName(id))); err == nil && (omit == nil || !omit(id)) {
 			n += durable.AllocatedBytes(info)
 		}
 	}

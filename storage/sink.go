@@ -125,7 +125,7 @@ func (k *SnapshotSink) Close() error {
 		return errors.Join(fmt.Errorf("close snapshot %s: %w", k.meta.ID, err), k.store.cfg.FS.RemoveAll(k.dir))
 	}
 	k.store.add(snap)
-	k.store.cfg.Metrics.snapshotCompleted(k.start, k.meta.Size)
+	k.store.cfg.Metrics.snapshotCompleted(k.start, k.store.diskBytes(snap))
 	return nil
 }
 

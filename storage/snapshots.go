@@ -106,7 +106,7 @@ func (s *Snapshots) load() error {
 	slices.SortFunc(s.complete, newestFirst)
 	s.removeOld()
 	if len(s.complete) > 0 {
-		s.cfg.Metrics.snapshotLoaded(s.complete[0].meta.Size)
+		s.cfg.Metrics.snapshotLoaded(s.diskBytes(s.complete[0]))
 	}
 	return nil
 }
@@ -130,6 +130,11 @@ func readSnapshot(fs vfs.FS, dir, id string) (*snapshot, error) {
 			meta.ID, meta.Size, size)
 	}
 	return &snapshot{meta: meta, files: files}, nil
+}
+
+// diskBytes returns the size of a snapshot with its segments.
+func (s *Snapshots) diskBytes(snap *snapshot) int64 {
+	return snap.meta.Size + segmentBytesIn(s.cfg.FS, s.databaseDir(snap.meta.ID), nil)
 }
 
 // databaseDir returns the directory of the checkpoint of a snapshot.

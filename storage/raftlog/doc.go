@@ -9,5 +9,7 @@
 //	stable/raft.db    term, vote and a sequence number           stable.go
 //	stable/sequence   the sequence number of the last write      sequence.go
 //
+// keep.go lets the database keep segments as the data of large appends.
+//
 // The package does not depend on the Raft node, the content of log entries, or the database.
 package raftlog
