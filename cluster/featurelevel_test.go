@@ -67,6 +67,21 @@ func TestNoCommandAboveTheLowestLevelIsProposed(t *testing.T) {
 	})
 }
 
+func TestLargeAppendIsNotPackedDuringAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Of(t, 3, withLevels(map[string]byte{"n3": stream.BoundsFeatureLevel}))
+		body := strings.Repeat("x", stream.PackedBytesMin)
+		for _, id := range c.IDs() {
+			submit(t, c.Node(id), body)
+		}
+		log := c.WaitLeader().Machine.(*clustertest.Counter).Log()
+		isWrong := func(a clustertest.Applied) bool { return a.Level > stream.BoundsFeatureLevel || a.Data != body }
+		if len(log) != 3 || slices.ContainsFunc(log, isWrong) {
+			t.Fatalf("got %d appends, or one with a higher level or other data", len(log))
+		}
+	})
+}
+
 func TestEntriesContainTheLevelOfTheCluster(t *testing.T) {
 	const above = stream.FeatureLevel + 5
 	for name, tt := range map[string]struct{ others, third, want byte }{

@@ -1,7 +1,7 @@
 package consensus_test
 
 import (
-	"strings"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,7 +53,7 @@ func TestTheLogIsLimitedByBytes(t *testing.T) {
 		away := c.Follower().ID
 		c.Stop(away)
 		m := c.WaitLeader()
-		body := strings.Repeat("x", 100<<10)
+		body := incompressible(100 << 10)
 		const appends = 40
 		for range appends {
 			submit(t, m, body)
@@ -71,4 +71,11 @@ func TestTheLogIsLimitedByBytes(t *testing.T) {
 			t.Fatalf("the member that was away has %d commands, want %d", got, appends)
 		}
 	})
+}
+
+// incompressible returns a body that needs its whole size in the log.
+func incompressible(size int) string {
+	b := make([]byte, size)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(b)
+	return string(b)
 }

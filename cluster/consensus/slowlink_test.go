@@ -2,7 +2,6 @@ package consensus_test
 
 import (
 	"net"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,7 +71,7 @@ func TestAFollowerOnASlowLinkCatchesUp(t *testing.T) {
 				c.Net.Isolate("n3", "n1", "n2")
 				total := 0
 				for _, size := range missed {
-					submit(t, leader, strings.Repeat("x", size))
+					submit(t, leader, incompressible(size))
 					total += size
 				}
 				time.Sleep(10 * time.Second)

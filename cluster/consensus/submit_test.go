@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -39,7 +38,7 @@ func TestBatchLimits(t *testing.T) {
 				for i := range test.n {
 					wg.Go(func() {
 						if _, err := m.Submit(t.Context(),
-							command(fmt.Sprint(i)+strings.Repeat("x", test.size))); err != nil {
+							command(fmt.Sprint(i)+incompressible(test.size))); err != nil {
 							t.Error(err)
 						}
 					})
@@ -65,7 +64,7 @@ func TestLargeCommandPassesThroughFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		m := c.Follower()
-		body := strings.Repeat("0123456789abcdef", 2<<20) // 32 MiB
+		body := incompressible(32 << 20)
 		submit(t, m, body)
 		current(t, m)
 		if got := logOf(m); len(got) != 1 || got[0] != body {
