@@ -4,7 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Each project is a directory with a tsconfig.json. One that imports the package needs `npm --prefix sdk run build` first.
+# Each project is a directory with a tsconfig.json. A project that imports the package needs its types, which
+# `npm --prefix sdk run build` creates, or `paths` that lead to sdk/src.
 projects=(sdk)
 
 sdk/setup.sh

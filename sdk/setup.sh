@@ -9,11 +9,11 @@ cd "$(dirname "$0")"
 fail() { echo "sdk/setup.sh: $*" >&2; exit 1; }
 command -v npm >/dev/null || fail "npm is missing; install Node.js 20.19 or later"
 
-# npm writes this file last, so an interrupted installation is repeated.
-installed=node_modules/.package-lock.json
-if [ ! -e $installed ] || [ package-lock.json -nt $installed ] || [ package.json -nt $installed ]; then
+# The copy is written last, so an interrupted installation is repeated. The times of files change with each checkout.
+installed=node_modules/.installed-lock.json
+if ! cmp -s package-lock.json $installed; then
   npm ci --include=dev --ignore-scripts --no-dry-run --loglevel=error >&2
-  touch $installed
+  cp package-lock.json $installed
 fi
 [ "${1:-}" = node ] || exit 0
 

@@ -25,6 +25,8 @@ jobs:
           fi
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
+      - uses: actions/setup-node@v5
+        with: {node-version: "24"}
       - name: Run all tests as root, because they mount disks and create networks
         run: sudo env "PATH=$PATH" .ci/run
 

@@ -14,4 +14,4 @@ export {
 } from "./errors.ts"
 export { path } from "./names.ts"
 export { Reader } from "./reader.ts"
-export type { Batch, Page, Position, ReadOptions, StreamEntry, StreamInfo } from "./reader.ts"
+export type { Batch, Folder, ListOptions, Page, Position, ReadOptions, StreamEntry, StreamInfo } from "./reader.ts"

@@ -46,7 +46,8 @@ export class Connection {
 
   /** Sends a request for a stream, and throws unless it succeeds. */
   stream(name: string, init?: RequestOptions, query = ""): Promise<Response> {
-    return this.request(this.basePath + escapeName(name) + query, init, "Stream-Next-Offset")
+    const isStream = (response: Response) => response.headers.has("Stream-Next-Offset") || isEventStream(response)
+    return this.request(this.basePath + escapeName(name) + query, init, isStream)
   }
 
   /** Returns the JSON of a successful response. */
@@ -57,11 +58,15 @@ export class Connection {
     })) as T
   }
 
-  /** Throws unless the request succeeds. A response without the header `proof` comes from another kind of server. */
-  async request(path: string, init: RequestOptions = {}, proof?: string): Promise<Response> {
+  /** Throws unless the request succeeds. An unexpected response comes from another kind of server. */
+  async request(
+    path: string,
+    init: RequestOptions = {},
+    isExpected?: (response: Response) => boolean,
+  ): Promise<Response> {
     const response = await this.send(path, { cache: "no-store", ...init })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${this.#describe(path)}`)
-    if (proof && !response.headers.has(proof) && !isEventStream(response)) throw this.#foreign(path)
+    if (isExpected?.(response) === false) throw this.#foreign(path)
     return response
   }
 
@@ -72,7 +77,7 @@ export class Connection {
     // The server recognises a repeated append only by its producer headers or by the closed stream.
     const repeatable = init.method !== "POST" || headers.has("Producer-Id") || headers.has("Stream-Closed")
     const retryMs = repeatable ? (this.#options.retrySeconds ?? 60) * 1000 : 0
-    for (let failures = 0, firstFailure = 0, refreshed = false; ; ) {
+    for (let failures = 0, firstFailure = 0, refreshed = false; ;) {
       init.signal?.throwIfAborted()
       const token = await this.#authorize(headers)
       const node = this.#current
@@ -216,7 +221,7 @@ function addressOf(text: string | URL, basePath: string): string {
   return url.origin + folder.slice(0, folder.endsWith(basePath) ? -basePath.length : -1)
 }
 
-function isEventStream(response: Response): boolean {
+export function isEventStream(response: Response): boolean {
   return response.ok && !!response.headers.get("Content-Type")?.startsWith("text/event-stream")
 }
 

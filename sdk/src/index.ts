@@ -1,5 +1,5 @@
 export * from "./browser.ts"
-export { type AppendOptions, type CreateOptions, Mainstem } from "./mainstem.ts"
+export { type AppendOptions, type CreateOptions, type DeleteOptions, type Deletion, Mainstem } from "./mainstem.ts"
 export type { WriteOptions } from "./producer.ts"
 export { createToken, type Scope, type TokenOptions } from "./tokens.ts"
 export { type Wake, WebhookError, type WebhookRequest } from "./webhooks.ts"

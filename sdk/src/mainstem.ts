@@ -1,12 +1,12 @@
 import { ConflictError, ignore, NotFoundError } from "./errors.ts"
 import { escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
-import { infoOf, Reader, type StreamInfo } from "./reader.ts"
+import { type Abortable, infoOf, listPath, Reader, type StreamInfo } from "./reader.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
 export interface CreateOptions {
-  /** The server deletes the stream after this time without a read or write. By default, the rules of the server apply. */
+  /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
   ttlSeconds?: number | undefined
   /** Further headers of the PUT, such as `Stream-Retention-Age`. */
   headers?: Record<string, string>
@@ -15,6 +15,31 @@ export interface CreateOptions {
 export interface AppendOptions extends WriteOptions {
   /** Creates the stream if it does not exist. */
   create?: boolean | CreateOptions
+}
+
+export interface DeleteOptions extends Abortable {
+  /** Also removes the data that forks use, and the bytes on the disks and in the tier. */
+  erase?: boolean
+  /** Only counts the streams. */
+  dryRun?: boolean
+}
+
+/** The numbers omit the streams of a request whose response was lost. */
+export interface Deletion {
+  deleted: number
+  sizeBytes: number
+  /** The number of streams whose data forks use. Only `erase` removes this data. */
+  withForks: number
+  /** The argument of `isErased`, after an erase. */
+  eraseId: number | undefined
+}
+
+interface DeletionPage {
+  deleted: number
+  size_bytes: number
+  with_forks: number
+  erase_id?: number
+  next?: string
 }
 
 /** Reads, writes and deletes JSON streams. It is the client for servers. Create one and share it. */
@@ -27,16 +52,14 @@ export class Mainstem extends Reader {
   readonly #webhooks = new WebhookVerifier(this.connection)
 
   /** Creates a stream. It also succeeds if an open stream with this configuration exists. */
-  async create(name: string, { ttlSeconds, headers }: CreateOptions = {}): Promise<StreamInfo> {
-    const all: Record<string, string> = { "Content-Type": "application/json", ...headers }
-    if (ttlSeconds !== undefined) all["Stream-TTL"] = `${ttlSeconds}`
-    return infoOf(await this.connection.stream(name, { method: "PUT", headers: all }))
+  async create(name: string, options: CreateOptions = {}): Promise<StreamInfo> {
+    return infoOf(await this.#put(name, options))
   }
 
-  /** Creates a stream with a lease, and returns its writer. */
+  /** Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it. */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
-    await this.create(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
-    return new Writer(this.connection, name, options)
+    const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
+    return new Writer(this.connection, name, options, response.status === 201)
   }
 
   /**
@@ -74,11 +97,39 @@ export class Mainstem extends Reader {
   }
 
   /**
+   * Deletes all streams of a folder, such as path`users/${user}/`. The prefix must end with a slash. After a failure,
+   * call it again. Stop the writers first, because a stream that is created meanwhile can remain.
+   */
+  async deletePrefix(prefix: string, { erase, dryRun, signal }: DeleteOptions = {}): Promise<Deletion> {
+    const path = listPath(escapeName(prefix)) + (erase ? "&erase=true" : "") + (dryRun ? "&dry_run=true" : "")
+    const total: Deletion = { deleted: 0, sizeBytes: 0, withForks: 0, eraseId: undefined }
+    for (let after = ""; ;) {
+      const page = await this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
+      total.deleted += page.deleted
+      total.sizeBytes += page.size_bytes
+      total.withForks += page.with_forks
+      if (!page.next) return { ...total, eraseId: page.erase_id }
+      after = `&after=${encodeURIComponent(page.next)}`
+    }
+  }
+
+  /** Reports whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them. */
+  async isErased(eraseId: number): Promise<boolean> {
+    return (await this.connection.json<{ complete: boolean }>(`/v1/streams?erase_id=${eraseId}`)).complete
+  }
+
+  /**
    * Returns the wake in a request if this cluster has signed it in the last five minutes. Otherwise it throws a
    * `WebhookError`. A wake can arrive more than once, so ignore a `generation` that you have processed.
    */
   verifyWebhook(request: WebhookRequest): Promise<Wake> {
     return this.#webhooks.verify(request)
+  }
+
+  #put(name: string, options: CreateOptions): Promise<Response> {
+    const headers: Record<string, string> = { "Content-Type": "application/json", ...options.headers }
+    if (options.ttlSeconds !== undefined) headers["Stream-TTL"] = `${options.ttlSeconds}`
+    return this.connection.stream(name, { method: "PUT", headers })
   }
 }
 

@@ -11,8 +11,6 @@ export interface WriteOptions {
 export interface ProducerOptions {
   id: string
   epoch: number
-  /** Further headers of the first append. */
-  firstHeaders?: Record<string, string>
   /** Creates the stream if the first append does not find it. */
   create?: (() => Promise<unknown>) | undefined
   /** Is called when all appends are stored, or with the error after which the producer rejects all messages. */
@@ -46,6 +44,7 @@ export class Producer {
   readonly #waiting: Append[] = []
   #seq = 0
   #sending = false
+  #idle = Promise.resolve()
   #error: Error | undefined
 
   constructor(connection: Connection, name: string, options: ProducerOptions) {
@@ -73,9 +72,15 @@ export class Producer {
     append.length += length
     this.backlog += length
     Object.assign(append.headers, headers)
-    if (!this.#sending) void this.#sendAll()
+    if (!this.#sending) this.#idle = this.#sendAll()
     const nextIndex = await append.stored
     return nextIndex === undefined ? undefined : nextIndex - append.messages.length + position
+  }
+
+  /** Waits until all messages are stored. */
+  async stored(): Promise<void> {
+    await this.#idle
+    if (this.#error) throw this.#error
   }
 
   /** Rejects the waiting messages and all later ones. */
@@ -86,7 +91,7 @@ export class Producer {
 
   async #sendAll(): Promise<void> {
     this.#sending = true
-    for (let append; (append = this.#waiting.shift()); ) {
+    for (let append; (append = this.#waiting.shift());) {
       try {
         append.resolve(infoOf(await this.#send(append)).nextIndex)
         this.#seq++
@@ -101,8 +106,8 @@ export class Producer {
   }
 
   async #send(append: Append): Promise<Response> {
-    const { firstHeaders, create } = this.#seq === 0 ? this.#options : {}
-    const headers = { "Content-Type": "application/json", ...firstHeaders, ...append.headers, ...this.headers }
+    const create = this.#seq === 0 && this.#options.create
+    const headers = { "Content-Type": "application/json", ...append.headers, ...this.headers }
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body })

@@ -1,21 +1,15 @@
 import { BackoffDefaults, stream } from "@durable-streams/client"
-import { Connection, type ConnectionOptions } from "./connection.ts"
+import { Connection, type ConnectionOptions, isEventStream } from "./connection.ts"
 import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
 import { escapeName } from "./names.ts"
-import { childOf, noop, valuesOf } from "./streams.ts"
+import { childOf, noop, sleep, valuesOf } from "./streams.ts"
 
 /**
  * Where a read begins. `index` begins exactly at this message, and `offset` after the batch that returned it. `tail`
  * and `time` begin at the start of an append, so `tail` can return more messages.
  */
 export type Position =
-  | "start"
-  | "now"
-  | { offset: string }
-  | { index: number }
-  | { tail: number }
-  | { time: Date }
-  | { checkpoint: string }
+  "start" | "now" | { offset: string } | { index: number } | { tail: number } | { time: Date } | { checkpoint: string }
 
 export interface Abortable {
   signal?: AbortSignal | undefined
@@ -66,6 +60,24 @@ export interface StreamEntry {
   forked_from?: string
 }
 
+export interface Folder {
+  /** Sorted by name. An entry that has not changed remains the same object. */
+  streams: StreamEntry[]
+  /** The names of the folders directly below the prefix, with the option `shallow`. */
+  folders: string[]
+}
+
+export interface ListOptions extends Abortable {
+  /** Omits the streams whose name has a slash after the prefix. */
+  shallow?: boolean
+}
+
+interface Listing {
+  streams: StreamEntry[]
+  prefixes?: string[]
+  next?: string
+}
+
 /** Reads JSON streams. It is the client for browsers. */
 export class Reader {
   protected readonly connection: Connection
@@ -113,7 +125,7 @@ export class Reader {
     { before = "now", limit = 50, signal }: Abortable & { before?: string | undefined; limit?: number } = {},
   ): Promise<Page<T>> {
     const query = `?before=${encodeURIComponent(before)}&limit=${limit}`
-    const response = await this.connection.stream(name, { signal: signal ?? null }, query)
+    const response = await this.connection.stream(name, { signal }, query)
     const { messages, index, offset } = await batchOf<T>(response, name)
     const start = response.headers.get("Stream-Start-Offset") ?? undefined
     const isOldest = !messages.length || index === 0 || start === response.headers.get("Stream-Earliest-Offset")
@@ -123,30 +135,61 @@ export class Reader {
   /** Returns the end of a stream, or `undefined` if it does not exist. Like each read, it renews the TTL. */
   async info(name: string, { signal }: Abortable = {}): Promise<StreamInfo | undefined> {
     // The response to HEAD would not contain the reason of an error.
-    const request = this.connection.stream(name, { signal: signal ?? null }, "?offset=now")
+    const request = this.connection.stream(name, { signal }, "?offset=now")
     const response = await request.catch(ignore(NotFoundError))
     return response && infoOf(response)
   }
 
   /** Returns the streams that begin with `prefix` and that the token can read, sorted by name. */
-  async *list(prefix: string, { signal }: Abortable = {}): AsyncGenerator<StreamEntry, void> {
-    let after: string | undefined = ""
-    while (after !== undefined) {
-      const path: string = `${listPath(prefix)}&limit=1000${after && `&after=${encodeURIComponent(after)}`}`
-      const page = await this.connection.json<{ streams: StreamEntry[]; next?: string }>(path, { signal: signal ?? null })
-      yield* page.streams
-      after = page.next
+  async *list(prefix: string, options: ListOptions = {}): AsyncGenerator<StreamEntry, void> {
+    for await (const page of this.#listings(listPath(prefix, options), "", options.signal)) yield* page.streams
+  }
+
+  /** Returns the whole list at first and after each change, until the abort. It needs one connection. */
+  async *follow(prefix: string, options: ListOptions = {}): AsyncGenerator<Folder, void> {
+    const { signal } = options
+    const path = listPath(prefix, options)
+    const streams = new Map<string, StreamEntry>()
+    const folders = new Set<string>()
+    const add = (page: Listing) => {
+      for (const entry of page.streams) streams.set(entry.name, entry)
+      for (const name of page.prefixes ?? []) folders.add(name)
+    }
+    try {
+      for (;;) {
+        const response = await this.connection.request(`${path}&live=sse`, { signal }, isEventStream)
+        // Each chunk consists of whole events, and the data of an event has one line.
+        for await (const chunk of valuesOf(response.body!)) {
+          for (const [, type, text] of new TextDecoder().decode(chunk).matchAll(/^event: ?(\w+)\ndata:([^\n]*)/gm)) {
+            const data = JSON.parse(text!) as Listing & StreamEntry
+            if (type === "stream") streams.set(data.name, data)
+            if (type === "folder") folders.add(data.name)
+            if (type === "deleted" && !streams.delete(data.name)) folders.delete(data.name)
+            if (type !== "listing") continue
+            streams.clear()
+            folders.clear()
+            add(data)
+            for await (const page of this.#listings(path, data.next, signal)) add(page)
+          }
+          yield { streams: [...streams.keys()].sort().map((name) => streams.get(name)!), folders: [...folders].sort() }
+        }
+        await sleep(500 * Math.random(), signal)
+      }
+    } catch (error) {
+      if (!signal?.aborted) throw error
     }
   }
 
   /**
-   * Closes a stream, which aborts the signal of its writer. `last` becomes the last message, unless the stream is
-   * already closed. The token needs the scope `append`.
+   * Closes a stream with the message `last`, which aborts the signal of its writer. It returns `false` if the stream
+   * was already closed. The token needs the scope `append`.
    */
-  async stop(name: string, last?: unknown): Promise<void> {
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true" }
+  async stop(name: string, last?: unknown): Promise<boolean> {
+    // With producer headers, a repetition gets the same result. Pages without HTTPS have no crypto.randomUUID.
+    const producer = { "Producer-Id": `${Math.random()}`, "Producer-Epoch": "0", "Producer-Seq": "0" }
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...producer }
     const body = last === undefined ? null : JSON.stringify([last])
-    await this.connection.stream(name, { method: "POST", headers, body }).catch(ignore(ClosedError))
+    return !!(await this.connection.stream(name, { method: "POST", headers, body }).catch(ignore(ClosedError)))
   }
 
   /** Returns the URL of a stream at the first node. */
@@ -163,9 +206,19 @@ export class Reader {
     const node = this.connection.nodes.find((address) => request.url.startsWith(`${address}/`))
     if (!node) throw new WrongUrlError("This fetch accepts only URLs of its nodes. Use url(name).")
     const { method, headers } = request
-    const body = await request.arrayBuffer()
-    const signal = init?.signal ?? request.signal
-    return this.connection.send(request.url.slice(node.length), { method, headers, signal, body: body.byteLength ? body : null })
+    const bytes = await request.arrayBuffer()
+    const body = bytes.byteLength ? bytes : null
+    const signal = init?.signal ?? (input instanceof Request ? input.signal : null)
+    return this.connection.send(request.url.slice(node.length), { method, headers, signal, body })
+  }
+
+  async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {
+    while (after !== undefined) {
+      const query = `&limit=1000${after && `&after=${encodeURIComponent(after)}`}`
+      const page = await this.connection.json<Listing>(path + query, { signal })
+      yield page
+      after = page.next
+    }
   }
 
   async *#stored<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
@@ -221,8 +274,8 @@ export function infoOf({ headers }: Response): StreamInfo {
   }
 }
 
-export function listPath(prefix: string): string {
-  return `/v1/streams?prefix=${prefix && encodeURIComponent(escapeName(prefix))}`
+export function listPath(prefix: string, { shallow }: ListOptions = {}): string {
+  return `/v1/streams?prefix=${prefix && encodeURIComponent(escapeName(prefix))}${shallow ? "&delimiter=/" : ""}`
 }
 
 async function batchOf<T>(response: Response, name: string): Promise<Batch<T>> {

@@ -25,7 +25,7 @@ export function readableOf<T>(source: (signal: AbortSignal) => AsyncIterable<T>)
 export async function* valuesOf<T>(stream: ReadableStream<T>): AsyncGenerator<T, void> {
   const reader = stream.getReader()
   try {
-    for (let next; !(next = await reader.read()).done; ) yield next.value
+    for (let next; !(next = await reader.read()).done;) yield next.value
   } finally {
     reader.cancel().catch(noop)
   }

@@ -37,7 +37,10 @@ export async function createToken(options: TokenOptions): Promise<string> {
   }
   const { alg, algorithm, key } = await importKey(options.privateKey)
   const exp = Math.floor(Date.now() / 1000 + expiresInSeconds)
-  const text = [{ alg, typ: "JWT", kid }, { streams, scopes, exp, sub, iss, aud }]
+  const text = [
+    { alg, typ: "JWT", kid },
+    { streams, scopes, exp, sub, iss, aud },
+  ]
     .map((part) => toBase64Url(new TextEncoder().encode(JSON.stringify(part))))
     .join(".")
   const signature = await crypto.subtle.sign(algorithm, key, new TextEncoder().encode(text))

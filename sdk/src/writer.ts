@@ -1,5 +1,5 @@
 import type { Connection } from "./connection.ts"
-import { ClosedError, ConflictError, InvalidRequestError, UnavailableError } from "./errors.ts"
+import { ClosedError, ConflictError, InvalidRequestError } from "./errors.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { noop, sleep } from "./streams.ts"
 
@@ -20,7 +20,7 @@ const heartbeatMs = 1000
 // pipe reads its source only while fewer characters wait for the server.
 const backlogMax = 1024 * 1024
 
-/** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail` or `pipe`. */
+/** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
 export class Writer<T = unknown> {
   readonly name: string
   /**
@@ -33,23 +33,22 @@ export class Writer<T = unknown> {
   readonly #connection: Connection
   readonly #producer: Producer
   readonly #will: string[]
+  readonly #renewing: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #wasActive = false
 
-  constructor(connection: Connection, name: string, options: LeaseOptions) {
+  constructor(connection: Connection, name: string, options: LeaseOptions, isNew: boolean) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
     this.#will = options.will === undefined ? [] : [encode(options.will)]
-    // A PUT starts no lease if the stream exists, so the first append and the heartbeats have the headers too.
-    const lease = leaseHeaders(options)
     this.#producer = new Producer(connection, name, {
       id: crypto.randomUUID(),
       epoch: 0,
-      firstHeaders: lease,
       onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
     })
-    if (lease["Stream-Lease"]) void this.#renew(lease, Number(lease["Stream-Lease"]) * 1000)
+    const lease = leaseHeaders(options)
+    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, isNew)
   }
 
   /**
@@ -72,7 +71,7 @@ export class Writer<T = unknown> {
     }
   }
 
-  /** Stores the waiting messages and `last`, and closes the stream. It throws if the writer was stopped or has failed. */
+  /** Stores the waiting messages and `last`, and closes the stream. It throws after a stop or a failure. */
   close(last?: T): Promise<void> {
     return this.#close(last === undefined ? [] : [encode(last)])
   }
@@ -80,6 +79,18 @@ export class Writer<T = unknown> {
   /** Closes the stream with the will, without waiting for the lease. */
   fail(): Promise<void> {
     return this.#close(this.#will)
+  }
+
+  /** Stores the waiting messages, and ends the lease. The stream remains open for another writer. */
+  release(): Promise<void> {
+    const release = async () => {
+      await this.#producer.stored()
+      this.#heartbeats.abort()
+      await this.#renewing // A late heartbeat would start the lease again.
+      const headers = { "Stream-Lease": "0", ...this.#producer.headers }
+      await this.#connection.stream(this.name, { method: "POST", headers })
+    }
+    return (this.#closing ??= release())
   }
 
   /**
@@ -116,7 +127,7 @@ export class Writer<T = unknown> {
 
   #add(messages: string[], headers: Record<string, string>): Promise<number | undefined> {
     const stored = this.#closing
-      ? Promise.reject(new ClosedError(`The writer of ${this.name} is closed. Write before close.`))
+      ? Promise.reject(new ClosedError(`The writer of ${this.name} has ended. Write before close.`))
       : this.#producer.add(messages, headers)
     stored.catch(noop)
     return stored
@@ -138,11 +149,13 @@ export class Writer<T = unknown> {
     this.#connection.stream(this.name, { method: "POST", headers, body }).catch(noop)
   }
 
-  async #renew(lease: Record<string, string>, leaseMs: number): Promise<void> {
+  async #renew(lease: Record<string, string>, isNew: boolean): Promise<void> {
     const { signal } = this.#heartbeats
-    for (;;) {
-      await sleep(Math.min(heartbeatMs, leaseMs / 4), signal)
-      if (signal.aborted) return
+    const leaseMs = Number(lease["Stream-Lease"]) * 1000
+    const intervalMs = Math.min(heartbeatMs, leaseMs / 4)
+    // A PUT starts no lease if the stream exists. The first heartbeat then does.
+    if (isNew) await sleep(intervalMs, signal)
+    for (; !signal.aborted; await sleep(intervalMs, signal)) {
       if (this.#wasActive) {
         this.#wasActive = false
         continue
@@ -150,11 +163,11 @@ export class Writer<T = unknown> {
       try {
         // A node that hangs must leave time to reach another one.
         const headers = { ...lease, ...this.#producer.headers }
-        await this.#connection.stream(this.name, { method: "POST", headers, signal, silenceMs: leaseMs / 3 })
+        await this.#connection.stream(this.name, { method: "POST", headers, silenceMs: leaseMs / 3 })
       } catch (error) {
         // After close, a heartbeat can find the stream closed before the response to the last append arrives.
         if (this.#closing) return
-        if (!(error instanceof UnavailableError) || error.status !== 507) this.#abort(error as Error)
+        this.#abort(error as Error)
       }
     }
   }

@@ -67,7 +67,7 @@ const nodes = [0, 1, 2].map((i) => {
 process.on("exit", (code) => {
   for (const node of nodes) {
     node.child.kill("SIGKILL")
-    if (code) console.error(`The end of the log of ${node.id}:\n${readFileSync(node.log, "utf8").slice(-1500)}`)
+    if (code) console.error(readFileSync(node.log, "utf8").split("\n").slice(-8).join("\n"))
   }
   rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
 })

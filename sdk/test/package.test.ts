@@ -27,16 +27,16 @@ const write = (file: string, text: string) => writeFileSync(join(project, file),
 const firstBlock = (page: string, language: string) => read(page).split(`\`\`\`${language}\n`)[1]!.split("```")[0]!
 
 const model = `
-import { simulateReadableStream } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 const chunks = [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "Hello" }] as const
-const endless = () => simulateReadableStream({ chunks: [...chunks] }).pipeThrough(new TransformStream({ flush: () => new Promise(() => {}) }))
+const endless = () => new ReadableStream({ start: (queue) => chunks.forEach((chunk) => queue.enqueue(chunk)) })
 export const model = new MockLanguageModelV3({ doStream: async () => ({ stream: endless() }) })
 `
 const main = `
 import { DELETE, GET, POST } from "./route.js"
 const route = { params: Promise.resolve({ id: "packed" }) }
-const body = JSON.stringify({ id: "packed", messages: [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }] })
+const messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }]
+const body = JSON.stringify({ id: "packed", messages })
 const request = new Request("http://localhost/api/chat", { method: "POST", body })
 const first = (await POST(request)).body!.pipeThrough(new TextDecoderStream()).getReader()
 while (!(await first.read()).value!.includes("Hello"));

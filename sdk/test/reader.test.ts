@@ -51,7 +51,8 @@ describe("reader", { concurrency: true, timeout }, () => {
     await mainstem.append(name, "first", { create: true })
     let requests = 0
     const reader = connect({
-      fetch: async (url, init) => (++requests === 2 || requests > 7 ? fetch(url, init) : cut(await fetch(url, init), 3, true)),
+      fetch: async (url, init) =>
+        ++requests === 2 || requests > 7 ? fetch(url, init) : cut(await fetch(url, init), 3, true),
     })
     const read = collect(reader.messages(name))
     await until("the eighth request", () => requests > 7)
@@ -68,7 +69,10 @@ describe("reader", { concurrency: true, timeout }, () => {
     await until("the first batch", () => fromNow.values.length)
     await mainstem.stop(name, 3)
     await fromNow.ended
-    assert.deepEqual(fromNow.values.flatMap((batch) => batch.messages), [3])
+    assert.deepEqual(
+      fromNow.values.flatMap((batch) => batch.messages),
+      [3],
+    )
     assert.deepEqual(await all(mainstem.messages(name, { from: { offset } })), [2, 3])
   })
 

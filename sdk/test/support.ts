@@ -1,7 +1,10 @@
 import { setTimeout as sleep } from "node:timers/promises"
 
 /** Returns the first result of `check` that is truthy. */
-export async function until<T>(what: string, check: () => T | Promise<T>): Promise<Exclude<T, false | undefined | null>> {
+export async function until<T>(
+  what: string,
+  check: () => T | Promise<T>,
+): Promise<Exclude<T, false | undefined | null>> {
   for (const deadline = Date.now() + 90_000; Date.now() < deadline; await sleep(25)) {
     const result = await check()
     if (result) return result as Exclude<T, false | undefined | null>
@@ -51,4 +54,4 @@ export function losingFetch(): typeof fetch {
   }
 }
 
-export const timeout = 120_000
+export const timeout = 240_000

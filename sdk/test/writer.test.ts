@@ -46,8 +46,8 @@ describe("writer", { concurrency: true, timeout }, () => {
     const writer = await mainstem.writer(unique(), { will: "lost" })
     const cancelled = deferred<unknown>()
     const piped = writer.pipe(new ReadableStream({ cancel: cancelled.resolve }))
-    await mainstem.stop(writer.name, "stopped")
-    await mainstem.stop(writer.name, "again")
+    assert.equal(await connect({ fetch: losingFetch() }).stop(writer.name, "stopped"), true)
+    assert.equal(await mainstem.stop(writer.name, "again"), false)
     assert.equal(await piped, "stopped")
     assert.ok((await cancelled.promise) instanceof ClosedError)
     assert.ok(writer.signal.reason instanceof ClosedError)
@@ -84,7 +84,8 @@ describe("writer", { concurrency: true, timeout }, () => {
   it("keeps the lease during a pause, and loses it without a network", async () => {
     let heartbeats = 0
     let offline = false
-    const send: typeof fetch = (url, init) => (offline ? Promise.reject(new TypeError("offline")) : (heartbeats++, fetch(url, init)))
+    const send: typeof fetch = (url, init) =>
+      offline ? Promise.reject(new TypeError("offline")) : (heartbeats++, fetch(url, init))
     const writer = await connect({ fetch: send }).writer(unique(), { will: "verloren ✗", leaseSeconds: 5 })
     await until("more heartbeats than fit into the lease", () => heartbeats > 7)
     await writer.write("alive")
@@ -111,6 +112,18 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive"])
   })
 
+  it("passes the stream to another writer, which starts its own lease", async () => {
+    const leaseOf = async (name: string) => (await mainstem.fetch(mainstem.url(name), { method: "HEAD" })).headers
+    const first = await mainstem.writer(unique(), { will: "first" })
+    void first.write("a")
+    await first.release()
+    assert.equal((await leaseOf(first.name)).get("Stream-Lease"), null)
+    const second = await mainstem.writer(first.name, { leaseSeconds: 3600 })
+    await until("the lease", async () => (await leaseOf(first.name)).get("Stream-Lease") === "3600")
+    await second.close("b")
+    assert.deepEqual(await all(mainstem.messages(first.name)), ["a", "b"])
+  })
+
   it("elects one of several writers although responses are lost", async () => {
     const name = unique()
     const writers = await Promise.all(range(0, 4).map(() => connect({ fetch: losingFetch() }).writer(name)))
@@ -129,7 +142,10 @@ describe("append", { concurrency: true, timeout }, () => {
     await Promise.all(range(0, 10).map((i) => client.append(spellings[i % 2]!, i, { create: { ttlSeconds: 600 } })))
     await client.append(spellings[0]!, 10)
     assert.deepEqual(await all(mainstem.messages(spellings[1]!, { live: false })), range(0, 11))
-    assert.deepEqual((await all(mainstem.list(name))).map((entry) => entry.ttl_seconds), [600])
+    assert.deepEqual(
+      (await all(mainstem.list(name))).map((entry) => entry.ttl_seconds),
+      [600],
+    )
   })
 
   it("continues after a failure and after a new creation", async () => {

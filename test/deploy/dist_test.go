@@ -42,7 +42,7 @@ func TestMakeRelease(t *testing.T) {
 		"rpm":      {"rpm", "rpm --checksig $0.rpm; rpm -qlp $0.rpm", files},
 		"mode":     {"dpkg-deb", "dpkg-deb --contents $0.deb | grep etc/.*toml", []string{"-rw-r-----"}},
 		"restarts": {"dpkg-deb", "dpkg-deb -x $0.deb .; cat ." + files[1], []string{"StartLimitIntervalSec=0\n"}},
-		"runbooks": {"tar", "tar -tzf $0.tar.gz; tar -xzOf mainstem-*.tgz mainstem/values.yaml",
+		"runbooks": {"tar", "tar -tzf $0.tar.gz; tar -xzOf mainstem-[0-9]*.tgz mainstem/values.yaml",
 			[]string{"docs/runbooks/NoLeader.md", `docsURL: "https://docs.example/v1"`}},
 		"settings": {"dpkg-deb", "dpkg-deb -x $0.deb .; usr/bin/mainstem config check --config ." + files[2],
 			[]string{"ok"}},
@@ -51,6 +51,8 @@ func TestMakeRelease(t *testing.T) {
 			[]string{`"architecture": "` + runtime.GOARCH, `image.version": "` + version + `"`}},
 		"chart": {helm, "$1 template mainstem-" + version + ".tgz --kube-version " + kubeVersion,
 			[]string{"registry.example/team/mainstem:" + version}},
+		"npm package": {"tar", "tar -tzf mainstem-sdk-" + version + ".tgz",
+			[]string{"package/dist/index.js", "package/dist/index.d.ts", "package/dist/LICENSE", "package/README.md"}},
 		"version of the source chart": {helm, "$1 show chart " + filepath.Join(root, "deploy/helm/mainstem"),
 			[]string{"appVersion: " + version + "\n"}},
 	} {
@@ -86,7 +88,7 @@ func TestMakeRelease(t *testing.T) {
 func checkPackagedLinks(t *testing.T, name string) {
 	for what, command := range map[string]string{
 		"archive": `tar -xzf $0.tar.gz -C "$1"`,
-		"chart":   `tar -xzf mainstem-*.tgz -C "$1"`,
+		"chart":   `tar -xzf mainstem-[0-9]*.tgz -C "$1"`,
 		"deb":     `dpkg-deb -x $0.deb "$1"`,
 	} {
 		t.Run("links in the "+what, func(t *testing.T) {

@@ -5,7 +5,7 @@ import { path } from "../names.ts"
 import type { Reader } from "../reader.ts"
 import { readableOf } from "../streams.ts"
 import type { Source } from "../writer.ts"
-import { type AnswerOptions, type BackgroundOptions, inBackground, incompleteText, ttlOf } from "./options.ts"
+import { type AnswerOptions, type BackgroundOptions, inBackground, incompleteText, ttlOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
@@ -25,7 +25,7 @@ export interface Chats {
   answer: (chatId: string, generate: Generate) => Promise<Response>
   /** Like `answer`, but returns the name of the stream of the answer. */
   start: (chatId: string, generate: Generate) => Promise<string>
-  /** Returns the current answer from its start, or status 204. With `ended`, it also returns an answer that has ended. */
+  /** Returns the current answer from its start, or status 204. With `ended`, also one that has ended. */
   resume: (chatId: string, options?: { ended?: boolean }) => Promise<Response>
   /** Stops the current answer, on whichever server it runs, and returns status 204. */
   stop: (chatId: string) => Promise<Response>
@@ -48,28 +48,38 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     direct ? Response.json({ stream: name }, { headers: { "Content-Type": directType } }) : responseOf(mainstem, name)
 
   async function lastAnswer(chatId: string) {
-    let id: string | undefined
-    try {
-      for await (id of mainstem.messages<string>(listOf(chatId), { live: false }));
-    } catch (error) {
-      ignore(NotFoundError)(error)
-    }
+    const page = await mainstem.page<string>(listOf(chatId), { limit: 1 }).catch(ignore(NotFoundError))
+    const id = page?.messages.at(-1)
     return id && answerOf(chatId, id)
   }
 
-  async function stop(chatId: string) {
-    const name = await lastAnswer(chatId)
+  async function stop(name: string | undefined) {
     if (name) await mainstem.stop(name, { type: "abort" } satisfies UIMessageChunk).catch(ignore(NotFoundError))
     return noContent()
+  }
+
+  // Each answer stops the one before it in the list, so only the last one runs, also after concurrent requests.
+  async function replaceLast(chatId: string, id: string) {
+    const index = await mainstem.append(listOf(chatId), id, { create: ttlOf(options) })
+    if (!index) return
+    for await (const previous of mainstem.messages<string>(listOf(chatId), {
+      from: { index: index - 1 },
+      live: false,
+    })) {
+      return stop(answerOf(chatId, previous))
+    }
   }
 
   async function start(chatId: string, generate: Generate) {
     const id = crypto.randomUUID()
     const will: UIMessageChunk = { type: "error", errorText: incompleteText }
-    const writer = await mainstem.writer<UIMessageChunk>(answerOf(chatId, id), { ...ttlOf(options), leaseSeconds, will })
+    const writer = await mainstem.writer<UIMessageChunk>(answerOf(chatId, id), {
+      ...ttlOf(options),
+      leaseSeconds,
+      will,
+    })
     try {
-      await stop(chatId)
-      await mainstem.append(listOf(chatId), id, { create: ttlOf(options) })
+      await replaceLast(chatId, id)
       const answer = await generate(writer.signal)
       inBackground(writer.pipe("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer), options)
     } catch (error) {
@@ -81,8 +91,8 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
 
   return {
     start,
-    stop,
     lastAnswer,
+    stop: async (chatId) => stop(await lastAnswer(chatId)),
     answer: async (chatId, generate) => respond(await start(chatId, generate)),
     async resume(chatId, { ended } = {}) {
       const name = await lastAnswer(chatId)

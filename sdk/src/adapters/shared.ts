@@ -1,3 +1,7 @@
+import { ConflictError, ignore, UnavailableError } from "../errors.ts"
+import type { CreateOptions, Mainstem } from "../mainstem.ts"
+import type { LeaseOptions, Writer } from "../writer.ts"
+
 export interface StorageOptions {
   /** The beginning of the names of the streams, such as path`users/${user}/chats/`. Each adapter has a default. */
   prefix?: string
@@ -26,4 +30,29 @@ export function ttlOf({ ttlSeconds = 86_400 }: StorageOptions): { ttlSeconds: nu
 export function inBackground(work: Promise<unknown>, { waitUntil, onError = console.error }: BackgroundOptions): void {
   const handled = work.catch(onError)
   waitUntil?.(handled)
+}
+
+/** Returns a writer to the one caller whose `first` becomes the first message of the stream. */
+export async function elect<T>(
+  mainstem: Mainstem,
+  name: string,
+  first: T,
+  options: CreateOptions & LeaseOptions,
+): Promise<Writer<T> | undefined> {
+  const writer = await mainstem.writer<T>(name, options).catch(ignore(ConflictError))
+  return (await writer?.claim(first)) ? writer : undefined
+}
+
+export function numbered(index: number | undefined): number {
+  if (index !== undefined) return index
+  throw new UnavailableError("The stream has no numbers of messages yet. Upgrade all nodes, and try again.")
+}
+
+/** Returns the messages of a read with their numbers. */
+export async function* entriesOf<T>(
+  batches: AsyncIterable<{ messages: T[]; index: number | undefined }>,
+): AsyncGenerator<[number, T], void> {
+  for await (const { messages, index } of batches) {
+    for (const [i, message] of messages.entries()) yield [numbered(index) + i, message]
+  }
 }

@@ -1,0 +1,102 @@
+import type { Streamer } from "@workflow/world"
+import { fromBase64, toBase64 } from "../base64.ts"
+import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError } from "../errors.ts"
+import type { CreateOptions, Mainstem } from "../mainstem.ts"
+import { path } from "../names.ts"
+import type { ReadOptions } from "../reader.ts"
+import { readableOf, sleep } from "../streams.ts"
+import { leaseHeaders } from "../writer.ts"
+import { entriesOf, incompleteText, numbered, type StorageOptions } from "./shared.ts"
+
+export { Mainstem } from "../mainstem.ts"
+
+export interface StreamsOptions extends StorageOptions {
+  /** By default, the streams have no TTL, because a run can sleep for months. */
+  ttlSeconds?: number | null
+  /**
+   * The server ends a stream that gets no chunk for this time, and its readers get an error. By default, a stream waits
+   * for the retry of a step whose process has died.
+   */
+  idleSeconds?: number
+}
+
+// Each chunk is a message in Base64, so its index is the number of the message. The will is an object.
+type Message = string | { error: string }
+
+/** Returns the `streams` of a world of Vercel Workflow: `{ ...world, streams: createStreams(mainstem) }`. */
+export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}): Streamer["streams"] {
+  const folderOf = (runId: string) => (options.prefix ?? "workflow/") + path`${runId}/`
+  const nameOf = (runId: string, name: string) => folderOf(runId) + path`${name}`
+  const lease = leaseHeaders({ leaseSeconds: options.idleSeconds ?? 0, will: { error: incompleteText } })
+  const create: CreateOptions = { ttlSeconds: options.ttlSeconds ?? undefined, headers: lease }
+  const chunks = (stream: string, read: ReadOptions) => entriesOf(mainstem.read<Message>(stream, read))
+
+  async function writeMulti(runId: string, name: string, values: (string | Uint8Array)[]) {
+    const messages = values.map((value) =>
+      toBase64(typeof value === "string" ? new TextEncoder().encode(value) : value),
+    )
+    await mainstem.appendAll(nameOf(runId, name), messages, { create })
+  }
+
+  async function stateOf(stream: string, signal?: AbortSignal) {
+    const info = await mainstem.info(stream, { signal })
+    return { exists: !!info, length: info ? numbered(info.nextIndex) : 0, done: info?.closed ?? false }
+  }
+
+  return {
+    writeMulti,
+    write: (runId, name, value) => writeMulti(runId, name, [value]),
+    async close(runId, name) {
+      const stream = nameOf(runId, name)
+      if ((await mainstem.stop(stream).catch(ignore(NotFoundError))) !== undefined) return
+      await mainstem.create(stream, create).catch(ignore(ConflictError))
+      await mainstem.stop(stream)
+    },
+    async get(runId, name, startIndex = 0) {
+      const stream = nameOf(runId, name)
+      let state = await stateOf(stream)
+      const first = startIndex < 0 ? Math.max(0, state.length + startIndex) : startIndex
+      return readableOf(async function* (signal) {
+        // A reader can start before the writer. If it created the stream, idleSeconds would start too early.
+        for (let delayMs = 20; !state.exists; delayMs = Math.min(1.5 * delayMs, 500)) {
+          await sleep(delayMs, signal)
+          state = await stateOf(stream, signal)
+        }
+        const from = { index: Math.min(first, state.length) }
+        for await (const [index, message] of chunks(stream, { from, signal })) {
+          if (index >= first) yield bytesOf(message)
+        }
+      })
+    },
+    async list(runId) {
+      const names = []
+      for await (const { name } of mainstem.list(folderOf(runId))) {
+        names.push(decodeURIComponent(name.slice(name.lastIndexOf("/") + 1)))
+      }
+      return names
+    },
+    async getChunks(runId, name, { limit = 100, cursor = "0" } = {}) {
+      if (!/^\d+$/.test(cursor)) throw new InvalidRequestError("The cursor is invalid. Pass that of the last page.")
+      const stream = nameOf(runId, name)
+      const { length, done } = await stateOf(stream)
+      const first = Number(cursor)
+      const end = Math.min(length, first + Math.max(1, Math.min(limit, 1000)))
+      const data = []
+      for await (const [index, message] of first < end ? chunks(stream, { from: { index: first }, live: false }) : []) {
+        if (typeof message === "string") data.push({ index, data: bytesOf(message) })
+        if (index + 1 >= end) break
+      }
+      const hasMore = end < length
+      return { data, cursor: hasMore ? `${end}` : null, hasMore, done }
+    },
+    async getInfo(runId, name) {
+      const { length, done } = await stateOf(nameOf(runId, name))
+      return { tailIndex: length - 1, done }
+    },
+  }
+}
+
+function bytesOf(message: Message): Uint8Array {
+  if (typeof message !== "string") throw new MainstemError(message.error)
+  return fromBase64(message)
+}

@@ -1,0 +1,142 @@
+// The suite that each adapter must pass. Each scenario runs for all adapters at the same time.
+import assert from "node:assert/strict"
+import { type ChildProcess, fork } from "node:child_process"
+import { once } from "node:events"
+import { after, before, describe, it } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
+import { apiKey, connect, leader, urls } from "./cluster.ts"
+import { frameworks } from "./frameworks.ts"
+import type { Answer } from "./server.ts"
+import { collect, range, timeout, unique, until } from "./support.ts"
+
+const names = Object.keys(frameworks) as (keyof typeof frameworks)[]
+// No lease ends by accident on a slow machine.
+const settings = { leaseSeconds: 60 }
+
+/** A model that counts until `finish` is called. */
+function counter() {
+  const state = { count: 0, last: Infinity }
+  async function* model(signal: AbortSignal) {
+    while (state.count < state.last && !signal.aborted) {
+      yield `${state.count++} `
+      await sleep(50)
+    }
+  }
+  return { model, state, finish: () => (state.last = state.count + 3) }
+}
+
+function read(tokens: AsyncIterable<string>) {
+  const { values, ended } = collect(tokens)
+  let hasEnded: { error: Error | undefined } | undefined
+  void ended.then((error) => (hasEnded = { error }))
+  const numbers = () => values.join("").split(" ").slice(0, -1).map(Number)
+  const reach = (count: number) =>
+    until(
+      `${count} tokens`,
+      () => numbers().length >= count || (hasEnded && assert.fail(hasEnded.error ?? "early end")),
+    )
+  return { ended, numbers, reach }
+}
+
+/** Calls `action` once, when all adapters have arrived. */
+function barrier(action: () => Promise<unknown>): () => Promise<unknown> {
+  let arrived = 0
+  let done: Promise<unknown> | undefined
+  return async () => {
+    arrived++
+    await until("all adapters", () => arrived === names.length)
+    await (done ??= action())
+  }
+}
+
+function forEachAdapter(scenario: string, test: (name: keyof typeof frameworks) => Promise<void>) {
+  describe(scenario, { concurrency: true, timeout }, () => names.forEach((name) => void it(name, () => test(name))))
+}
+
+describe("adapters", () => {
+  const events = new Set<unknown>()
+  const env = { ...process.env, STREAMS_URL: urls.join(), STREAMS_KEY: apiKey }
+  let server: ChildProcess
+  before(() => {
+    server = fork(`${import.meta.dirname}/server.ts`, { env, execArgv: [] })
+    server.on("message", (event) => events.add(event))
+  })
+  after(() => server.kill("SIGKILL"))
+
+  /** Starts an answer in the other process, and returns two readers. */
+  async function askServer(framework: Answer["framework"], leaseSeconds: number) {
+    const id = unique()
+    server.send({ framework, id, leaseSeconds } satisfies Answer)
+    await until("the first token", () => events.has(`started ${id}`))
+    const readers = range(0, 2).map(() => read(frameworks[framework](connect(), settings).resume(id)))
+    await Promise.all(readers.map((reader) => reader.reach(3)))
+    return { id, readers }
+  }
+
+  function assertSameCount(readers: ReturnType<typeof read>[]) {
+    const length = readers[0]!.numbers().length
+    for (const reader of readers) assert.deepEqual(reader.numbers(), range(0, length))
+  }
+
+  forEachAdapter("a reload in the middle of an answer", async (name) => {
+    const id = unique()
+    const { model, state, finish } = counter()
+    let received = ""
+    for await (const token of frameworks[name](connect(), settings).ask(id, model)) {
+      if ((received += token).includes("3 ")) break
+    }
+    assert.match(received, /^0 1 2 3 /)
+    const count = state.count
+    await until("tokens without a reader", () => state.count > count + 3)
+    const reloaded = read(frameworks[name](connect(), settings).resume(id))
+    await reloaded.reach(state.count + 1)
+    finish()
+    assert.equal(await reloaded.ended, undefined)
+    assert.deepEqual(reloaded.numbers(), range(0, state.last))
+  })
+
+  forEachAdapter("a stop from another client", async (name) => {
+    const { id, readers } = await askServer(name, settings.leaseSeconds)
+    await frameworks[name](connect(), settings).stop(id)
+    await until("the abort of the model", () => events.has(`aborted ${id}`))
+    for (const reader of readers) assert.equal(await reader.ended, undefined)
+    assertSameCount(readers)
+  })
+
+  const killServer = barrier(() => (server.kill("SIGKILL"), once(server, "exit")))
+  forEachAdapter("a killed writer", async (name) => {
+    const { readers } = await askServer(name, 5)
+    await killServer()
+    // The runtime of Workflow reconnects after an error, and then reports its own.
+    const error = name === "Workflow" ? /exceeded maximum reconnection attempts/ : /The answer is incomplete/
+    for (const reader of readers) assert.match(String(await reader.ended), error)
+    assertSameCount(readers)
+  })
+
+  const killLeader = barrier(async () => {
+    const { child } = await leader()
+    child.ref()
+    child.kill("SIGKILL")
+    await once(child, "exit")
+  })
+  forEachAdapter("a killed leader", async (name) => {
+    const id = unique()
+    const { model, state, finish } = counter()
+    // The writer and one reader use the leader. The other reader uses a node that survives.
+    const { url } = await leader()
+    const others = urls.filter((other) => other !== url)
+    const application = (url: string[]) => frameworks[name](connect({ url }), settings)
+    const readers = [read(application([url, ...others]).ask(id, model))]
+    await readers[0]!.reach(3)
+    readers.push(read(application(others).resume(id)), read(application([url, ...others]).resume(id)))
+    await Promise.all(readers.map((reader) => reader.reach(5)))
+    await killLeader()
+    const count = state.count
+    await Promise.all(readers.map((reader) => reader.reach(count + 3)))
+    finish()
+    for (const reader of readers) {
+      assert.equal(await reader.ended, undefined)
+      assert.deepEqual(reader.numbers(), range(0, state.last))
+    }
+  })
+})
