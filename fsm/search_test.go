@@ -371,3 +371,14 @@ func TestASearchReadsFewRecords(t *testing.T) {
 		})
 	}
 }
+
+func TestASearchFindsTheStartOfALargeRecord(t *testing.T) {
+	n := newNode(t)
+	n.level = stream.FeatureLevel
+	want := n.must(create("s", "a")).Next
+	n.must(add("s", strings.Repeat("b", 400<<10)))
+	n.must(add("s", "c"))
+	if got, err := n.Resolve("s", stream.Position{Kind: stream.IndexPosition, Number: 1}); err != nil || got != want {
+		t.Fatalf("got %v, %v; want %v", got, err, want)
+	}
+}

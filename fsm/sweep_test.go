@@ -35,6 +35,7 @@ func (l *leader) submit(_ context.Context, c stream.Command) error {
 		l.asked = append(l.asked, c.Name)
 	case stream.Trim:
 		l.asked = append(l.asked, c.Name)
+	case stream.ContinueNumbering:
 	default:
 		return fmt.Errorf("sweep submits %T", c)
 	}
@@ -230,6 +231,19 @@ func TestSweepPausesAfterAnError(t *testing.T) {
 		synctest.Wait()
 		if l.alive("a") {
 			t.Fatal("the sweep did not continue after an error")
+		}
+	})
+}
+
+func TestAnIdleLeaderNumbersOldStreams(t *testing.T) {
+	sweeping(t, func(t *testing.T, l *leader) {
+		l.put(create("old", "a"))
+		for range 3000 {
+			l.put(add("old", "b"))
+		}
+		time.Sleep(2 * sweepEvery)
+		if info, _, err := l.Info("old"); err != nil || info.TailIndex != stream.IndexOf(3001) {
+			t.Fatalf("got the next index %q, %v; want 3001", info.TailIndex, err)
 		}
 	})
 }

@@ -25,10 +25,20 @@ func (e *Engine) ReadHeaders(fn func(Headers) error) error {
 	return fnErr
 }
 
+// nearRecordBytes is the distance within which Containing searches first. With narrow bounds, Pebble skips the
+// tables of all levels that have other parts of the stream.
+const nearRecordBytes = 128 << 10
+
 // Containing returns the record that contains the byte after pos.
 func (h Headers) Containing(incarnation, pos uint64) (r stream.Record, ok bool, err error) {
-	var key [dataKeyLen]byte
-	if !h.it.SeekLT(appendDataKey(key[:0], incarnation, pos+1)) || !h.isRecordOf(incarnation) {
+	var low, high [dataKeyLen]byte
+	upper := appendDataKey(high[:0], incarnation, pos+1)
+	h.it.SetBounds(appendDataKey(low[:0], incarnation, pos-min(pos, nearRecordBytes)), upper)
+	if ok = h.it.Last(); !ok && h.it.Error() == nil && pos > nearRecordBytes {
+		h.it.SetBounds(appendDataKey(low[:0], incarnation, 0), upper)
+		ok = h.it.Last()
+	}
+	if !ok {
 		return r, false, h.it.Error()
 	}
 	r, err = currentHeader(h.it)
@@ -37,18 +47,13 @@ func (h Headers) Containing(incarnation, pos uint64) (r stream.Record, ok bool, 
 
 // Each calls fn with the records that begin at or after pos, until fn returns false.
 func (h Headers) Each(incarnation, pos uint64, fn func(*stream.Record) bool) error {
-	var key [dataKeyLen]byte
-	for ok := h.it.SeekGE(appendDataKey(key[:0], incarnation, pos)); ok && h.isRecordOf(incarnation); ok = h.it.Next() {
+	h.it.SetBounds(appendDataKey(nil, incarnation, pos), appendIncarnationEnd(nil, prefixData, incarnation))
+	for ok := h.it.First(); ok; ok = h.it.Next() {
 		if r, err := currentHeader(h.it); err != nil || !fn(&r) {
 			return err
 		}
 	}
 	return h.it.Error()
-}
-
-func (h Headers) isRecordOf(incarnation uint64) bool {
-	found, _, ok := ParseRecordKey(h.it.Key())
-	return ok && found == incarnation
 }
 
 // currentHeader returns the record at the position of it, for a caller that does not use its data.
