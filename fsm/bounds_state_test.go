@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -36,7 +37,6 @@ type largeState struct {
 	*rand.Rand
 	serial   int
 	wideEnds []stream.Offset
-	deleted  uint64 // number of the subscription
 
 	mu   sync.Mutex // guards work
 	work storage.Work
@@ -126,7 +126,7 @@ func (w *largeState) addStreams() {
 
 func (w *largeState) addSubscriptions() {
 	w.subscribe("all", subs.Config{Kind: subs.PullWake, Pattern: "s/*", WakeStream: "wakes"})
-	w.deleted = w.subscribe("deleted", subs.Config{Kind: subs.PullWake, Pattern: "s/*", WakeStream: "wakes"})
+	w.subscribe("deleted", subs.Config{Kind: subs.PullWake, Pattern: "s/*", WakeStream: "wakes"})
 	commands := []stream.Command{subs.Wrap(subs.Delete{ID: "deleted"}), create("hooked", "x")}
 	for i := range many {
 		commands = append(commands, subscriptionTo(i, "popular"))
@@ -169,6 +169,27 @@ func (w *largeState) state(name stream.Name) *stream.State {
 		w.t.Fatal(err)
 	}
 	return s
+}
+
+// cachedLinks returns the number of links that the machine reads when it first uses one link of each stream.
+func (w *largeState) cachedLinks(streams firstStreams) (total int) {
+	var names []stream.Name
+	err := w.engine.EachName(streams.prefix, "", func(name stream.Name) bool {
+		names = append(names, name)
+		return len(names) <= streams.count
+	})
+	for _, name := range names[:streams.count] {
+		n := 0
+		err = errors.Join(err, w.engine.LinksOf(name, 0, func(uint64, []byte) (bool, error) {
+			n++
+			return n < subs.ImmediateUpdatesMax+2, nil
+		}))
+		total += n
+	}
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return total
 }
 
 // leased returns a new stream with a writer lease and a lifetime.

@@ -26,8 +26,16 @@ type bound struct {
 	reads, writes int // keys
 	records       int // reads of a whole record
 	copied        int // stored bytes that the command does not contain
+	// visits are the streams whose links the command reads in addition, because the machine caches them together.
+	visits firstStreams
 	// random prepares the state, and returns a stream.Command, a subs.Command or a stream.TierOperation.
 	random func(w *largeState) any
+}
+
+// firstStreams are the first streams whose names have a prefix.
+type firstStreams struct {
+	prefix string
+	count  int
 }
 
 const (
@@ -114,7 +122,8 @@ func streamBounds() map[string]bound {
 }
 
 func subscriptionBounds() map[string]bound {
-	const named, search = subs.StreamsMax * linkKeys, 4 * stepLinks * (linkKeys + 4) // Keys have old values.
+	const named, search = subs.StreamsMax * linkKeys, 4 * stepLinks * linkKeys
+	searched, linked := firstStreams{"s/", 4 * stepLinks}, firstStreams{"fork/", stepLinks}
 	one := func(random func(*largeState) any) bound { return bound{writes: 1, random: random} }
 	return map[string]bound{
 		"subs.Create": {reads: 4 * named, writes: named, random: func(w *largeState) any {
@@ -128,10 +137,7 @@ func subscriptionBounds() map[string]bound {
 		"subs.RemoveStream": {reads: stateKeys + updateKeys, writes: linkKeys, random: func(w *largeState) any {
 			return subs.RemoveStream{ID: subs.ID(fmt.Sprint("u", w.IntN(many))), Stream: "popular"}
 		}},
-		"subs.Continue": {reads: stateKeys + stepLinks*3*linkKeys, writes: stepLinks * linkKeys, random: func(w *largeState) any {
-			if s, ok := w.SubscriptionByNumber(w.deleted); ok {
-				return subs.Continue{Number: s.Number}
-			}
+		"subs.Continue": {reads: stepLinks * linkKeys, visits: linked, writes: stepLinks * linkKeys, random: func(w *largeState) any {
 			w.serial++
 			out, _ := w.decide(subs.Create{ID: subs.ID(fmt.Sprint("new", w.serial)), Config: subs.Config{Kind: subs.Webhook, Pattern: "fork/*"}})
 			return subs.Continue{Number: out.Number}
@@ -148,10 +154,10 @@ func subscriptionBounds() map[string]bound {
 			}
 			return c
 		}},
-		"subs.StartWake": {reads: search, writes: stateKeys, random: func(w *largeState) any {
+		"subs.StartWake": {reads: search, visits: searched, writes: stateKeys, random: func(w *largeState) any {
 			return subs.StartWake{Number: w.idle("all").Number, WakeID: "w"}
 		}},
-		"subs.Claim": {reads: search, writes: stateKeys, random: func(w *largeState) any {
+		"subs.Claim": {reads: search, visits: searched, writes: stateKeys, random: func(w *largeState) any {
 			return subs.Claim{ID: w.idle("all").ID, Worker: "worker", WakeID: "w"}
 		}},
 		"subs.Rewind": {reads: stateKeys + updateKeys, writes: linkKeys, records: 2, random: func(w *largeState) any {
@@ -240,6 +246,7 @@ func checkBounds(t *testing.T, w *largeState) {
 		for _, kind := range kinds {
 			b := bounds[kind]
 			c := asCommand(t, kind, b.random(w))
+			b.reads += w.cachedLinks(b.visits)
 			w.takeWork()
 			result := w.applyCounted(c)[0]
 			got := w.takeWork()

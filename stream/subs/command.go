@@ -91,7 +91,7 @@ type Release struct {
 // StartWake starts a wake if the subscription has pending links and no wake in flight.
 //
 // Bound: one subscription and the stream.Append of an event. It reads pendingSearchMax times
-// streamsPerCommand links with the states of their streams.
+// streamsPerCommand streams, each with its state and up to ImmediateUpdatesMax+2 links.
 type StartWake struct {
 	Number uint64
 	WakeID string
@@ -138,7 +138,8 @@ type ExpireLease struct {
 // Continue processes a limited number of streams of a subscription that is being created or
 // deleted.
 //
-// Bound: one subscription, and streamsPerCommand links with the states of their streams.
+// Bound: one subscription, and streamsPerCommand streams, each with its state and up to
+// ImmediateUpdatesMax+2 links.
 type Continue struct{ Number uint64 }
 
 // PutKey adds a signing key. If there is an active key, the command changes nothing unless Rotate
