@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"context"
 	"fmt"
 	"sync"
 
@@ -16,7 +17,8 @@ import (
 //
 // With Config.BackgroundCommits, another goroutine runs the second half for a group of many appends. Raft
 // then has the results before readers see the data. This is the same state as on a follower: the
-// entries are durable in the log, and a linearizable read waits for the applied index.
+// entries are durable in the log, and a linearizable read waits for the applied index. Any other
+// read that must see these results calls WaitDecided.
 //
 // At most one commit runs in the background. Each read of the transaction from the database waits for
 // it, so that no decision depends on its progress.
@@ -77,6 +79,7 @@ func (m *Machine) commitGroup() {
 		return
 	}
 	m.stage()
+	m.decided.Store(c.globals.Applied)
 	c.writing.Go(func() {
 		m.write()
 		m.applied.set(c.globals.Applied)
@@ -110,6 +113,12 @@ func (m *Machine) write() {
 		clear(r.appends) // They refer to the memory of log entries.
 	}
 	c.changed = nil
+}
+
+// WaitDecided blocks until readers see each entry whose results ApplyBatch has returned. Unlike
+// WaitCommitted, it does not wait for a running ApplyBatch or Restore.
+func (m *Machine) WaitDecided(ctx context.Context) error {
+	return m.applied.wait(ctx, m.decided.Load())
 }
 
 // WaitCommitted returns when the entries of all earlier calls of ApplyBatch are in the database. Call it

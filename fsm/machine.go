@@ -54,6 +54,7 @@ type Machine struct {
 	folders       namewatch.Registry
 
 	backgroundCommits bool
+	decided           atomic.Uint64 // last index of the newest commit in the background
 
 	mu     sync.Mutex // guards txn and staged, which ApplyBatch, snapshots and Restore use
 	txn    *transaction

@@ -27,6 +27,7 @@ func (i immediateBackend) SubmitTimed(ctx context.Context, c stream.Command, _ f
 	return i.Submit(ctx, c)
 }
 func (immediateBackend) WaitCurrent(context.Context) error { return nil }
+func (immediateBackend) WaitDecided(context.Context) error { return nil }
 func (immediateBackend) IsCurrent() bool                   { return true }
 func (i immediateBackend) Info(stream.Name) (stream.Info, bool, error) {
 	return i.chunk.Info, true, nil

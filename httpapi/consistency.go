@@ -54,10 +54,20 @@ func (c *requestContext) newReadSession() (readSession, error) {
 		return session, nil
 	case strings.EqualFold(level, "local"):
 		session.local = true
+		c.server.waitForOwnWrites(c.Request().Context())
 		session.setStaleness(c.Response().Header())
 		return session, nil
 	}
 	return session, malformed(headerConsistency, "is invalid", "use linearizable, which is the default, or local")
+}
+
+// waitForOwnWrites lets a local read see each append that this node has acknowledged as the leader. The
+// response to an append can precede its write to the database. If that write hangs, the read continues,
+// because a local read must work on a node with problems.
+func (s *Server) waitForOwnWrites(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.NoLeaderGrace)
+	defer cancel()
+	_ = s.database.WaitDecided(ctx)
 }
 
 // mustWait reports whether the session must wait before the response may depend on the newest

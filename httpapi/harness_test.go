@@ -159,6 +159,8 @@ func (n *testNode) database() *testMachine {
 	return n.log
 }
 
+func (n *testNode) WaitDecided(ctx context.Context) error { return n.database().WaitDecided(ctx) }
+
 func (n *testNode) Info(name stream.Name) (stream.Info, bool, error) { return n.database().Info(name) }
 
 func (n *testNode) ProducerEpoch(name stream.Name, id string) (uint64, error) {

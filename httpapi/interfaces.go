@@ -31,6 +31,10 @@ type Consensus interface {
 // *stream.Rejection describes the state of the replica. Any other error means that the database is
 // damaged.
 type Database interface {
+	// WaitDecided blocks until the other methods see each command whose result this node has determined.
+	// It needs no other node.
+	WaitDecided(ctx context.Context) error
+
 	// Info returns the state of a stream; ok is false if there is no such stream. Info.SoftDeleted
 	// is set for a deleted stream that forks still use.
 	Info(name stream.Name) (info stream.Info, ok bool, err error)
