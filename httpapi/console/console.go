@@ -1,12 +1,17 @@
 package console
 
 import (
+	"bytes"
+	"compress/gzip"
 	"crypto/rand"
 	"embed"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"path"
+	"regexp"
 	"strings"
+	"sync"
 
 	"mainstem/auth"
 	"mainstem/docs"
@@ -104,5 +109,30 @@ func serveFile(w http.ResponseWriter, r *http.Request, files embed.FS, name stri
 		return
 	}
 	w.Header().Set("Content-Type", contentTypes[path.Ext(name)]+"; charset=utf-8")
+	w.Header().Add("Vary", "Accept-Encoding")
+	if compressed, ok := compressedFiles()[name]; ok && acceptsGzip.MatchString(r.Header.Get("Accept-Encoding")) {
+		w.Header().Set("Content-Encoding", "gzip")
+		content = compressed
+	}
 	_, _ = w.Write(content) // an error means that the client has disconnected
 }
+
+// acceptsGzip matches the header of browsers. A client that gives gzip a weight gets the plain file.
+var acceptsGzip = regexp.MustCompile(`(^|,) *gzip *(,|$)`)
+
+// compressedFiles returns the static files with gzip, which have a third of the size.
+var compressedFiles = sync.OnceValue(func() map[string][]byte {
+	files, w := map[string][]byte{}, gzip.NewWriter(nil)
+	// Embedded files and a buffer do not fail.
+	_ = fs.WalkDir(static, ".", func(name string, _ fs.DirEntry, _ error) error {
+		if content, err := static.ReadFile(name); err == nil {
+			var b bytes.Buffer
+			w.Reset(&b)
+			_, _ = w.Write(content)
+			_ = w.Close()
+			files[name] = b.Bytes()
+		}
+		return nil
+	})
+	return files
+})

@@ -1,6 +1,9 @@
 package console
 
 import (
+	"bytes"
+	"compress/gzip"
+	"io"
 	"io/fs"
 	"net/http"
 	"net/http/httptest"
@@ -28,12 +31,29 @@ func serve(method, target, site string, headers ...string) *httptest.ResponseRec
 	return w
 }
 
-func TestAllFilesTogetherAreSmall(t *testing.T) {
+func TestBrowsersLoadFewBytes(t *testing.T) {
 	size := len(index)
 	err := fs.WalkDir(static, ".", func(name string, d fs.DirEntry, err error) error {
-		content, _ := static.ReadFile(name)
-		if size += len(content); !d.IsDir() && contentTypes[path.Ext(name)] == "" {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		if contentTypes[path.Ext(name)] == "" {
 			t.Errorf("%s has no content type", name)
+		}
+		want, _ := static.ReadFile(name)
+		target := Path + strings.TrimPrefix(name, "static/")
+		if got := serve("GET", target, "", "Accept-Encoding", "gzip;q=0").Body; !bytes.Equal(got.Bytes(), want) {
+			t.Errorf("%s differs for a client without gzip", name)
+		}
+		body := serve("GET", target, "", "Accept-Encoding", "gzip, deflate, br").Body
+		size += body.Len()
+		r, err := gzip.NewReader(body)
+		if err != nil {
+			return err
+		}
+		got, err := io.ReadAll(r)
+		if !bytes.Equal(got, want) {
+			t.Errorf("%s differs for a browser", name)
 		}
 		return err
 	})
