@@ -9,5 +9,6 @@ cd "$(dirname "$0")/.."
 projects=(sdk)
 
 sdk/setup.sh
-for project in "${projects[@]}"; do sdk/node_modules/.bin/tsc --project "$project"; done
+# Of the console, tsc checks the files that begin with @ts-check.
+for project in "${projects[@]}" httpapi/console; do sdk/node_modules/.bin/tsc --project "$project"; done
 sdk/node_modules/.bin/eslint --config sdk/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"

@@ -1,6 +1,8 @@
 package apps
 
 import (
+	"encoding/pem"
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
@@ -61,7 +63,7 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 	env := []string{"OPERATOR=http://" + operator}
 	var file []byte
 	for _, k := range [][3]string{
-		{"reader", "read", "chat/**"}, {"writer", "create,append", "**"}, {"app", "read,create,append", "chat/**"},
+		{"reader", "read", "chat/**"}, {"writer", "create,append,delete", "**"}, {"app", "read,create,append", "chat/**"},
 	} {
 		var key strings.Builder
 		cmd := exec.Command(harness.Binary(t), "auth", "new-key", "--name", k[0], "--scopes", k[1], "--streams", k[2])
@@ -77,6 +79,35 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 	}
 	c := harness.StartCluster(t, 1, "--auth-keys", path, "--admin-addr", operator)
 	startConsole(t, "access.mjs", c, env...).waitPassed(t)
+}
+
+func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
+	harness.Require(t)
+	c := harness.StartCluster(t, 1)
+	replica := harness.NewNode(t, harness.Dir(t), "read-0")
+	replica.Join, replica.Args = []string{c.Nodes[0].GossipAddr}, []string{"--read-replica"}
+	replica.Start()
+	startConsole(t, "browse.mjs", c).waitPassed(t)
+}
+
+func TestConsoleSeparatesUsers(t *testing.T) {
+	harness.Require(t)
+	const secret = "the secret of the login provider in this test"
+	key, config := filepath.Join(t.TempDir(), "key.pem"), filepath.Join(t.TempDir(), "grants.toml")
+	err := errors.Join(
+		os.WriteFile(key, pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: []byte(secret)}), 0o600),
+		os.WriteFile(config, []byte(`
+[auth.jwt]
+algorithms = ["HS256"]
+[[auth.jwt.grants]]
+streams = ["users/{sub}/**"]
+scopes = ["read", "create", "append", "delete"]
+`), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := harness.StartCluster(t, 1, "--auth-jwt-key", key, "--config", config)
+	startConsole(t, "users.mjs", c, "SECRET="+secret).waitPassed(t)
 }
 
 // With the flag -soak, the test has a million streams, follows 10,000 messages per second for one minute, and

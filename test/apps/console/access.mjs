@@ -40,7 +40,10 @@ await see("Where to find it")
 await open("streams", "This server requires a key")
 await enter("Key or admin token", env.APP)
 await see("chat/")
-await open("home", "chat/hello")
+await open("home", "chat/room")
+assert.deepEqual(await texts("td a"), ["chat/room"])
+await send("DELETE", "chat/room", undefined, { Authorization: `Bearer ${env.WRITER}` })
+await see("chat/hello") // The server is empty for this key.
 await click("Produce sample data")
 await see("1001", ".tail")
 

@@ -70,7 +70,7 @@ export async function send(method, name, body, headers, node = nodes[0]) {
 async function screenshot(name) {
   if (env.SCREENSHOTS !== "true") return
   const size = page.viewportSize(), height = await page.evaluate(() => document.documentElement.scrollHeight)
-  if (/^(cluster|health|settings)-|-phone/.test(name)) await page.setViewportSize({ ...size, height })
+  if (/^(home|backups|cluster|health|settings)-|-phone/.test(name)) await page.setViewportSize({ ...size, height })
   const { data } = await devtools.send("Page.captureScreenshot", { format: "webp", quality: 90 })
   await page.setViewportSize(size)
   writeFileSync(new URL(`../../../docs/console/${name}.webp`, import.meta.url), data, "base64")

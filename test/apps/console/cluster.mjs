@@ -22,7 +22,8 @@ await send("PUT", "__ds/subscriptions/billing",
   { type: "webhook", pattern: "shop/*", webhook: { url: `http://127.0.0.1:${webhook.address().port}/` } })
 await send("PUT", "__ds/subscriptions/search-index", { type: "pull-wake", pattern: "chat/*", wake_stream: "wakes" })
 const order = (i) => ({ order: 1001 + i, status: ["placed", "paid", "shipped"][i % 3],
-  city: ["Lisbon", "Osaka", "Nairobi", "Toronto"][i % 4], total: 19.5 + (i * 37) % 120 })
+  city: ["Lisbon", "Osaka", "Nairobi", "Toronto"][i % 4] })
+const sizeOf = (orders) => JSON.stringify(Array.from({ length: orders }, (_, i) => order(i))).length - 1
 await send("POST", "shop/orders", [0, 1, 2, 3, 4, 5, 6].map(order), producer(0))
 // A page can switch only to the members that its node knew when it served the page.
 while ((await get(`${nodes[0]}/ui/session`)).other_nodes?.length !== 2) await sleep(100)
@@ -61,15 +62,25 @@ await inspect("settings")
 await open("streams", "build.log")
 await seeRow(/^answer-42 application\/json \d+ B (now|.* ago) Open 1 d 1 h/)
 await seeRow(/^build.log text\/plain 26.4 KiB .* Closed/)
+await seeRow(new RegExp(`^shop/ 1 stream ${sizeOf(7)} B (now|.* ago)`))
 await inspect("streams")
 await open("backups", "Log index")
+await see("Archived data stays in the bucket")
 await inspect("backups")
-await open("home", "3 of 3 nodes are healthy; 1 may fail")
-await see(/^Streams7Stored[\d.]+ KiB.*second(?!0L)\d.*readers2Append.*p99[\d.,]+ m?sLast backup\d.* ago$/)
-for (const title of ["Appends per second", "Append latency", "Live readers"]) { // 12 is the height of a peak above 0.
-  const line = await page.getByRole("img", { name: title }).locator(".line").getAttribute("d")
-  assert.equal(Math.round(Math.min(...line.split(" ").map((point) => point.split(",")[1]))), 12, title)
+await open("home", "3 of 3 nodes are healthy. The cluster tolerates the loss of 1 node.")
+await see(/Subscription billing fails .*status 502/, ".problem")
+await page.locator("tbody tr:first-child", { hasText: "sensors/berlin" }).waitFor()
+// Home follows the streams, so it is the third live reader after a few seconds.
+await see(/^Streams7Stored[\d.]+ KiB.*second(?!0L)\d.*readers[23]Append.*p99[\d.,]+ m?sLast backup\d.* ago$/)
+// The highest point of each line, read from the axis, is the peak.
+for (const [line, axis, peak] of await page.$$eval(".plot", (plots) => plots.map((plot) => [
+  plot.querySelector(".line").getAttribute("d"), plot.querySelector("small").textContent, plot.querySelector("svg").ariaLabel,
+]))) {
+  const value = (text) => parseFloat(text.replace(/.* is |,/g, "")) * (text.endsWith("ms") ? 0.001 : 1)
+  const height = 1 - Math.min(...line.split(" ").map((point) => point.split(",")[1])) / 100
+  assert(height > 0 && Math.abs(height - value(peak) / value(axis)) < 0.05, `${peak}, at ${height} of ${axis}`)
 }
+assert.equal((await texts(".values small")).length, 9)
 await inspect("home")
 loaded = false
 await Promise.all(load)
@@ -77,9 +88,8 @@ await open("stream/shop/orders", "7 messages received")
 await send("POST", "shop/orders", [7, 8, 9].map(order), producer(1))
 await see("10 messages received")
 await page.locator(".message summary").nth(7).click()
-await see("Starts at offset")
 await click("Subscriptions")
-await see(/billing.*621 B/)
+await see(new RegExp(`billing.*${sizeOf(10)} B`))
 await click("Producers")
 await see("checkout")
 await page.locator("textarea").fill('{"order": 1011}')
@@ -120,7 +130,9 @@ assert.deepEqual((await texts(".message .literal")).map(Number), [...Array(61).k
 assert(!(await texts(".snippet pre"))[0].includes(nodes[0]))
 await see("Switched to", "#sidebar")
 await open("home", "do not include n1")
+await see("n1 is unreachable", ".problem")
 await open("cluster", "n1 became unreachable")
+await seeRow(/^n1 \S+ Unreachable last seen .* ago – – – –$/)
 assert.deepEqual(await texts("td button"), [])
 
 await open("health", "Open the console of another node")

@@ -23,11 +23,24 @@ export async function loadSession() {
   if (!session.other_nodes.includes(activeOrigin)) activeOrigin = location.origin
 }
 
+const patternsFor = (action) =>
+  session.callers.flatMap((c) => c.permissions).flatMap((p) => p.actions.includes(action) ? p.streams : [])
+
 // creatablePrefix returns a folder in which the caller may create streams, or "".
-export function creatablePrefix() {
-  const patterns = session.callers.flatMap((c) => c.permissions)
-    .flatMap((p) => p.actions.includes("create") ? p.streams : [])
-  return patterns.find((pattern) => /^[^*]*\*\*$/.test(pattern))?.slice(0, -2) ?? ""
+export const creatablePrefix = () => patternsFor("create").find((p) => /^[^*]*\*\*$/.test(p))?.slice(0, -2) ?? ""
+
+// readablePrefix returns the folder that contains all streams that the caller may read.
+export function readablePrefix() {
+  const starts = patternsFor("read").map((pattern) => pattern.split("*")[0])
+  let prefix = starts[0]?.replace(/[^/]*$/, "") ?? ""
+  while (starts.some((start) => !start.startsWith(prefix))) prefix = prefix.replace(/[^/]*.$/, "")
+  return prefix
+}
+
+export function mayDeleteFolder(prefix) {
+  const segments = (text) => text.split("/").slice(0, -1), folder = segments(prefix.replaceAll("*", "%2A"))
+  return !session.auth_required || patternsFor("delete").some((pattern) => /(^|\/)\*\*$/.test(pattern) &&
+    segments(pattern).every((segment, i) => i < folder.length && [folder[i], "*"].includes(segment)))
 }
 
 // signIn stores a valid credential. The admin token cannot read streams, so a tab can have a key as well.
@@ -49,8 +62,9 @@ function originsFor(path, isWrite, token) {
   return first < 0 ? all : [...all.slice(first), ...all.slice(0, first)]
 }
 
-// download returns a response and its body. It fails if nothing arrives for timeout, so a slow link has no limit.
-async function download(url, options, signal, timeout) {
+// download returns a response, and then the parts of its body. It fails if nothing arrives for timeout, so a slow
+// link has no limit.
+async function* download(url, options, signal, timeout) {
   const silence = new AbortController()
   let timer
   const progress = () => {
@@ -60,19 +74,24 @@ async function download(url, options, signal, timeout) {
   try {
     progress()
     const response = await fetch(url, { ...options, signal: AbortSignal.any([signal ?? [], silence.signal].flat()) })
-    const parts = [], reader = response.body?.getReader()
-    for (let part; (part = (await reader?.read())?.value); progress()) parts.push(part)
-    const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
-    parts.reduce((at, part) => (bytes.set(part, at), at + part.length), 0)
-    return [response, bytes]
+    const reader = response.body?.getReader()
+    yield response
+    for (let part; (part = (await reader?.read())?.value); progress()) yield part
   } finally {
     clearTimeout(timer)
   }
 }
 
+function join(parts) {
+  const bytes = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
+  parts.reduce((at, part) => (bytes.set(part, at), at + part.length), 0)
+  return bytes
+}
+
 // request returns {headers, status, bytes}, or throws an error with the status and the reason. It repeats a
-// failed read on the other nodes. It never repeats a write.
-export async function request(path, { admin, token, signal, timeout = 15_000, ...options } = {}) {
+// failed read on the other nodes. It never repeats a write. With live, the caller reads parts instead of bytes.
+/** @type {(path: string, options?: object) => Promise<any>} */
+export async function request(path, { admin, token, signal, live, timeout = 15_000, ...options } = {}) {
   if (/\/(\.|%2e){1,2}(\/|$)/i.test(path.split("?")[0])) throw new Error("A name cannot have the segment . or ..")
   token ??= (admin && sessionStorage.getItem("admin")) || sessionStorage.getItem("key")
   const headers = { ...options.headers, ...(token && { Authorization: `Bearer ${token}` }) }
@@ -80,9 +99,11 @@ export async function request(path, { admin, token, signal, timeout = 15_000, ..
   let failure = new Error(`The node does not respond.${isWrite ? " The change may have been made." : ""}`)
   failure.isUnreachable = true
   for (const origin of candidates) {
+    const parts = download(origin + path, { ...options, headers, cache: "no-store" }, signal, timeout)
     let response, bytes
     try {
-      [response, bytes] = await download(origin + path, { ...options, headers, cache: "no-store" }, signal, timeout)
+      response = (await parts.next()).value
+      if (!live || !response.ok) bytes = join(await Array.fromAsync(parts))
     } catch {
       signal?.throwIfAborted()
       continue
@@ -94,7 +115,7 @@ export async function request(path, { admin, token, signal, timeout = 15_000, ..
         dispatchEvent(new Event("nodechange"))
         toast(`The console now uses ${origin}.`)
       }
-      return { status, headers: response.headers, bytes }
+      return { status, headers: response.headers, bytes, parts }
     }
     const problem = await new Response(bytes).json().catch(() => ({}))
     failure = new Error(problem.detail ?? problem.error?.message ?? `The server responded with status ${status}.`)
@@ -109,7 +130,7 @@ export const getJSON = async (path, options) => JSON.parse(await getText(path, o
 export const getCluster = (name) => getJSON(`/v1/cluster/${name}`, { admin: true })
 export const getStatus = (name) => getJSON(`/v1/cluster/${name}`, { admin: session.auth_required })
 export const getStatusAndOverview = () => Promise.all([getStatus("status"), getStatus("overview")])
-export const getStreams = (query) => getJSON(`/v1/streams?${new URLSearchParams(query)}`)
+export const getStreams = (query, signal) => getJSON(`/v1/streams?${new URLSearchParams(query)}`, { signal })
 
 // escapeName escapes what a user has typed. It does not change a name from the server.
 export const escapeName = (name) => name.replace(/[^\w\-.~:@!$&'()*+,;=/%]|%(?![\da-f]{2})/giu, encodeURIComponent)

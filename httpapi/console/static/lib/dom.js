@@ -88,7 +88,7 @@ export function table(label, rows, columns) {
   return h("div.scroll", { tabindex: 0, role: "group", "aria-label": label }, h("table",
     h("thead", h("tr", shown.map(([title]) => h(title === "Actions" ? "th.end" : "th", title)))),
     h("tbody", rows.map((row) => h("tr", shown.map(([title, cell]) =>
-      h("td", { "data-title": title }, cell(row) ?? h("span.muted", "–"))))))))
+      h("td", { "data-title": title }, cell(row) ?? h("span.muted.missing", "–"))))))))
 }
 
 let toastTimer
@@ -129,21 +129,24 @@ export function form(fields, buttons, submit) {
   return h("form.stack", { onsubmit }, fields, alert, h("div.row", buttons))
 }
 
+// dialog closes after submit, unless that returns true.
 export function dialog(title, fields, action, submit, style = "primary") {
   const buttons = [button("Cancel", () => element.close()), h(`button.${style}`, action)]
   const element = h("dialog.card", { "aria-label": title, onclose: () => element.remove() },
-    form([h("h2", title), fields], buttons, (values) => submit(values).then(() => element.close())))
+    form([h("h2", title), fields], buttons, (values) => submit(values).then((stays) => stays === true || element.close())))
   document.body.append(element)
   element.showModal()
   return element
 }
 
 // confirmByName is the dialog for actions that cannot be undone.
-export function confirmByName(action, name, effect, submit, fields) {
+export function confirmByName(action, name, effect, submit, fields, status) {
   const oninput = ({ target }) => (confirm.disabled = target.value !== name)
-  const confirm = dialog(`${action} ${name}`, [h("p.muted", effect), fields,
-    field(`Type ${name} to confirm`, { oninput })], action, submit, "danger").querySelector(".danger")
+  const element = dialog(`${action} ${name}`, [h("p.muted", effect), fields,
+    field(`Type ${name} to confirm`, { oninput }), status], action, submit, "danger")
+  const confirm = element.querySelector(".danger")
   confirm.disabled = true
+  return element
 }
 
 // choice is a group of buttons of which one is selected.

@@ -28,6 +28,13 @@ export function relative(time) {
     seconds === 0 ? "now" : seconds > 0 ? `in ${text}` : `${text} ago`)
 }
 
+// clock omits the date of today.
+const timeOfDay = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" }), day = new Intl.DateTimeFormat("sv")
+export function clock(time) {
+  const date = new Date(time), itsDay = day.format(date)
+  return h("time", { datetime: time }, itsDay !== day.format() && `${itsDay} `, timeOfDay.format(date))
+}
+
 // quote returns one word for a shell. Names and content types can contain quotes.
 export const quote = (text) => /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`
 

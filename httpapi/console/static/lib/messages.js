@@ -1,14 +1,16 @@
 // Splits data into messages and shows them. JSON stays text, because JSON.parse rounds large numbers.
 import { h } from "./dom.js"
+import { clock } from "./format.js"
 
-const SLICE_BYTES = 128, PREVIEW_MAX = 200, VALUE_MAX = 20_000, MEMBERS_MAX = 500, HEX_BYTES_MAX = 512
+const SLICE_BYTES = 512, PREVIEW_MAX = 200, VALUE_MAX = 20_000, MEMBERS_MAX = 500, HEX_BYTES_MAX = 512
 // limitMarks shortens runs of combining marks, because browsers need seconds to lay out a long run.
 export const limitMarks = (text) => text.replace(/([\p{M}\p{Cf}]{16})[\p{M}\p{Cf}]+/gu, "$1…")
 const cut = (text, max) => limitMarks(text.length > max ? `${text.slice(0, max)}…` : text)
 export const isJSON = (type) => /^application\/json\s*(;|$)/i.test(type)
+export const isText = (type) => /^text\/|json|xml/i.test(type)
 
 // split returns the elements of an array, or the keys and values of an object in turn.
-function* split(json) {
+export function* split(json) {
   for (let i = 0, depth = 0, start = 1; i < json.length; i++) {
     const c = json[i]
     if (c === '"') {
@@ -25,25 +27,26 @@ function* split(json) {
   }
 }
 
-// A decoder converts consecutive chunks to messages. number and bytesBefore count from the start of the read.
-export function jsonDecoder() {
-  let number = 0
-  return function* (chunk) {
-    for (const text of split(new TextDecoder().decode(chunk))) yield { text, number: ++number }
+// slices divides other data than JSON into short parts. A part of a text ends with a line, if it can.
+export function* slices(data, utf8, hasLines) {
+  for (let bytesBefore = 0, bytes; bytesBefore < data.length; bytesBefore += bytes.length) {
+    bytes = data.subarray(bytesBefore, bytesBefore + SLICE_BYTES)
+    if (hasLines && bytesBefore + bytes.length < data.length) bytes = bytes.subarray(0, bytes.lastIndexOf(10) + 1 || SLICE_BYTES)
+    yield { bytes, text: utf8.decode(bytes, { stream: true }), bytesBefore }
   }
 }
 
-// Data other than JSON has no boundaries, so its messages are short slices.
-export function byteDecoder() {
-  const utf8 = new TextDecoder()
-  let bytesBefore = 0
-  return function* (chunk) {
-    for (let i = 0; i < chunk.length; i += SLICE_BYTES) {
-      const bytes = chunk.subarray(i, i + SLICE_BYTES)
-      yield { bytes, text: utf8.decode(bytes, { stream: true }), bytesBefore }
-      bytesBefore += bytes.length
-    }
+// row shows a message. Its number and time are a button that shows its offset.
+export function row(m, view) {
+  const { append } = m, onclick = ({ currentTarget: label }) => {
+    if (label.ariaExpanded === "true") element.lastChild.remove()
+    else element.append(h("small.offset", `Appended at ${append.time}, from offset ${append.offset}`))
+    label.ariaExpanded = label.ariaExpanded !== "true"
   }
+  const element = h("div.message", !append ? h("small", m.number >= 0 && m.number) : m.bytesBefore ? h("small")
+    : h("button", { onclick, "aria-expanded": "false" }, h("span.number", m.number), " ", clock(append.time)),
+  view === "JSON" ? tree(m.text) : view === "Hex" ? h("pre.hex", hex(m)) : h("pre", limitMarks(m.text)))
+  return element
 }
 
 const highlight = (json) => json.split(/("(?:[^"\\]|\\.)*"?:?|[\w.+-]+)/).map((part, i) => {
@@ -52,7 +55,7 @@ const highlight = (json) => json.split(/("(?:[^"\\]|\\.)*"?:?|[\w.+-]+)/).map((p
 })
 
 // tree creates the members of an object or array when the user opens it.
-export function tree(json, key) {
+function tree(json, key) {
   const label = key && h("span.key", `${cut(key, PREVIEW_MAX)}: `)
   const nested = "[{".includes(json[0])
   if (!nested && json.length <= PREVIEW_MAX) return h("div", label, highlight(json))
@@ -76,15 +79,15 @@ export function generatedText(json) {
     .find((value) => typeof value === "string") ?? ""
 }
 
-export function hex(message) {
+function hex(message) {
   const bytes = message.bytes ?? new TextEncoder().encode(message.text.slice(0, HEX_BYTES_MAX + 1))
   const digits = (n, width) => n.toString(16).padStart(width, "0")
   let lines = ""
   for (let i = 0; i < bytes.length; i += 16) {
-    if (i === HEX_BYTES_MAX) return `${lines}…\n\n`
-    const row = [...bytes.subarray(i, i + 16)], address = digits(i + (message.bytes ? message.bytesBefore : 0), 8)
+    if (i === HEX_BYTES_MAX) return `${lines}…`
+    const row = [...bytes.subarray(i, i + 16)], address = digits(i + message.bytesBefore, 8)
     const ascii = String.fromCharCode(...row).replace(/[^ -~]/g, ".")
     lines += `${address}  ${row.map((b) => digits(b, 2)).join(" ").padEnd(47)}  ${ascii}\n`
   }
-  return message.bytes ? lines : `${lines}\n`
+  return lines
 }

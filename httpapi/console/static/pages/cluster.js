@@ -1,26 +1,29 @@
 import { activeOrigin, getStatusAndOverview, isAdmin, request } from "../lib/api.js"
 import { badge, body, button, card, confirmByName, dialog, go, h, heading, refill, snippet, table } from "../lib/dom.js"
-import { bytes, count, duration, quote, relative } from "../lib/format.js"
+import { bytes, count, duration, quote, relative, wholeDuration } from "../lib/format.js"
 import { signInDialog } from "./access.js"
 import { tierCard } from "../lib/tier.js"
 
-export const summary = (status) => h("div", { role: "status" }, h(`div.banner.${status.summary.level}`,
-  h("strong", headline(status)),
-  !status.summary.accepts_writes && h("p", status.summary.text.replace(/ \(for .*/, ".")),
-  h("p", `Since ${new Date(status.summary.since).toLocaleString()}`),
-  status.summary.problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`))))
+export const summary = (status, problems = status.summary.problems) => h("div", { role: "status" },
+  h(`div.banner.${status.summary.level}`, h("strong", headline(status)),
+    !status.summary.accepts_writes && h("p", status.summary.text.replace(/ \(for .*/, ".")),
+    h("p", `Since ${new Date(status.summary.since).toLocaleString()}`),
+    problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`))))
 
 function headline({ summary, members, failure_tolerance: tolerance }) {
-  const voters = members.filter((m) => m.voter), healthy = members.filter((m) => m.reachable && !m.damage)
+  const voters = members.filter((m) => m.voter), replicas = members.filter((m) => m.read_replica)
   const hasQuorum = voters.filter((m) => m.reachable).length > voters.length / 2
   if (!summary.accepts_writes) return hasQuorum ? "Writes are refused." : "No quorum: writes are refused."
   if (members.length === 1) return "The node accepts writes. It has no replicas."
-  const ofVoters = members.some((m) => m.read_replica) ? " of the voters" : ""
-  return `${healthy.length} of ${members.length} nodes are healthy; ${tolerance || "none"}${ofVoters} may fail.`
+  const healthy = (all, noun) => `${all.filter((m) => m.reachable && !m.damage).length} of ${count(all.length, noun)}`
+  const noun = replicas.length ? "voter" : "node"
+  const groups = replicas.length ? `${healthy(voters, noun)} and ${healthy(replicas, "read replica")}` : healthy(members, noun)
+  return `${groups} are healthy. The cluster ${tolerance ? `tolerates the loss of ${count(tolerance, noun)}`
+    : `does not tolerate the loss of a ${noun}`}.`
 }
 
 export default async function cluster({ poll }) {
-  const nodes = h("div.stack"), more = h("div.columns")
+  const nodes = h("div.stack.current"), more = h("div.columns.current")
   await poll(async () => {
     const [status, overview] = await getStatusAndOverview()
     refill(nodes, summary(status), card("Nodes", members(status, overview)), tierCard(status))
@@ -37,19 +40,27 @@ const describe = (e) => [h("strong", e.node), " ", { started: "started", unreach
 
 const clockOffset = (s) => Math.abs(s) < 0.001 ? "Within 1 ms" : `${duration(Math.abs(s))} ${s < 0 ? "slow" : "fast"}`
 
+// The status has the last report of an unreachable member. Its values would look current.
+const current = (cell) => (m) => m.reachable ? cell(m) : undefined
+
 const members = (status, { clock_offsets_seconds: clocks }) => table("Nodes", status.members, {
   Node: (m) => [h("div", h("strong", m.node_id)), h("small", m.http_addr)],
-  Role: (m) => !m.reachable ? badge("Unreachable", "critical") : m.damage ? badge("Damaged", "critical")
-    : m.leader ? badge("Leader", "accent") : badge(m.voter ? "Follower" : m.read_replica ? "Read replica" : "Non-voter"),
-  Lag: (m) => count(m.lag, "entry", "entries"),
-  Disk: ({ disk }) => disk.total_bytes
-    ? [`${bytes(disk.free_bytes)} free `, disk.level !== "ok" && badge(disk.level, "warning")] : undefined,
-  Version: (m) => m.version,
-  Clock: ({ node_id: id }) => id === status.node_id ? h("span.muted", "Reference")
-    : Object.hasOwn(clocks, id) ? clockOffset(clocks[id]) : undefined,
-  Actions: isAdmin() && activeOrigin === location.origin && status.members.length > 1 && ((m) => h("div.row",
-    !m.leader && m.voter && m.reachable && button("Make leader", () => transfer(m.node_id), "plain", m.node_id),
-    button("Remove", () => remove(m.node_id, status.members.filter((o) => o !== m && !o.read_replica).length), "plain", m.node_id))),
+  Role: (m) => [m.read_replica && [badge("Read replica"), " "], !m.reachable ? badge("Unreachable", "critical")
+    : m.damage ? badge("Damaged", "critical") : m.leader ? badge("Leader", "accent")
+      : !m.read_replica && badge(m.voter ? "Follower" : "Non-voter"),
+  m.unreachable_seconds > 0 && h("div", h("small", `last seen ${wholeDuration(m.unreachable_seconds)} ago`))],
+  Lag: current((m) => count(m.lag, "entry", "entries")),
+  Disk: current(({ disk }) => disk.total_bytes
+    ? [`${bytes(disk.free_bytes)} free `, disk.level !== "ok" && badge(disk.level, "warning")] : undefined),
+  Version: current((m) => m.version),
+  Clock: current(({ node_id: id }) => id === status.node_id ? h("span.muted", "Reference")
+    : Object.hasOwn(clocks, id) ? clockOffset(clocks[id]) : undefined),
+  Actions: isAdmin() && activeOrigin === location.origin && status.members.length > 1 && ((m) => {
+    const otherVoters = status.members.filter((o) => o !== m && o.voter).length
+    return h("div.row",
+      !m.leader && m.voter && m.reachable && button("Make leader", () => transfer(m.node_id), "plain", m.node_id),
+      otherVoters > 0 && button("Remove", () => remove(m.node_id, m.voter && otherVoters < 3), "danger", m.node_id))
+  }),
 })
 
 const change = (method, path, body) =>
@@ -58,8 +69,8 @@ const change = (method, path, body) =>
 const transfer = (to) => dialog(`Make ${to} the leader`, h("p.muted", "Writes wait for a moment."), "Transfer",
   () => change("POST", "transfer-leader", JSON.stringify({ to })))
 
-const remove = (id, remaining) => confirmByName("Remove", id,
-  ["The node leaves the cluster and stops.", remaining < 3 && " The cluster then tolerates no failure."],
+const remove = (id, losesTolerance) => confirmByName("Remove", id,
+  ["The node leaves the cluster and stops.", losesTolerance && " The cluster then tolerates no failure."],
   () => change("DELETE", `members/${encodeURIComponent(id)}`))
 
 function addNode({ join_address: address, join_flags: access = [] }) {

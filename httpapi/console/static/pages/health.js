@@ -10,7 +10,7 @@ export default async function health() {
   return [
     heading("Health", `The doctor found ${count(problems.length, "problem")}.`, button("Check again", () => go())),
     passed.length === findings.length && h("p.banner.ok", h("strong", "All checks have passed.")),
-    problems.map(finding),
+    [...Map.groupBy(problems, (f) => [f.level, f.check, f.risk, f.fix].join()).values()].map(finding),
     unknown.length > 0 && card("Incomplete checks", table("Incomplete checks", unknown, {
       Reason: ([reason]) => h("p", reason), Checks: ([, list]) => h("p.muted", list.map((f) => f.check).join(", ")),
     })),
@@ -19,7 +19,8 @@ export default async function health() {
   ]
 }
 
-const finding = (f) => card([badge(f.level, f.level), " ", f.check], body(h("p", f.message),
+// finding shows the results of one check that differ only in their messages.
+const finding = ([f, ...same]) => card([badge(f.level, f.level), " ", f.check], body([f, ...same].map((s) => h("p", s.message)),
   h("dl.facts", h("dt", "Risk"), h("dd", inline(f.risk ?? "")), h("dt", "Fix"), h("dd", inline(f.fix ?? ""))),
   f.runbook && runbook(f.runbook)))
 

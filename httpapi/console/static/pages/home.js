@@ -1,40 +1,100 @@
 import {
-  activeOrigin, creatablePrefix, getStatusAndOverview, getStreams, may, maySeeStatus, session, streamPath, write,
+  activeOrigin, creatablePrefix, getCluster, getStatusAndOverview, getStreams, isAdmin, listStreams, may, maySeeStatus,
+  readablePrefix, session, streamPath, write,
 } from "../lib/api.js"
-import { body, button, card, choice, fill, go, h, heading, refill, sleep, snippet, toast } from "../lib/dom.js"
-import { bytes, curl, duration, number, quote, relative, wholeDuration } from "../lib/format.js"
+import { chart } from "../lib/chart.js"
+import {
+  body, button, card, choice, empty, fill, go, h, heading, refill, sleep, snippet, streamLink, table, toast,
+} from "../lib/dom.js"
+import { followFolder, writtenAt } from "../lib/folder.js"
+import { bytes, count, curl, duration, number, quote, relative } from "../lib/format.js"
 import { summary } from "./cluster.js"
-import streams, { createStream } from "./streams.js"
+import { createStream, stateBadge } from "./streams.js"
+
+const RECENT_SHOWN = 6, RECENT_KEPT = 50
 
 export default async function home({ poll, signal }) {
-  const totals = h("div.stack"), charts = h("div.columns"), start = h("div.stack")
-  const withStatus = session.serves.cluster && maySeeStatus()
-  if (!withStatus && may("read") && !may("create")) return streams({ argument: "", poll, signal })
-  let wasEmpty
+  const totals = h("div.stack.current"), charts = h("div.columns.current"), start = h("div.stack")
+  const withStatus = session.serves.cluster && maySeeStatus(), recent = may("read") && recentStreams(signal)
+  let wasEmpty, findings = [], doctorDue = 0
   await poll(async () => {
     let isEmpty = false
+    if (recent) recent.update()
+    if (withStatus && isAdmin() && Date.now() > doctorDue) { // The doctor is slow. The page Health shows its errors.
+      doctorDue = Date.now() + 15_000
+      getCluster("doctor").then((report) => (findings = report.findings), () => (findings = []))
+    }
     if (withStatus) {
       const [status, overview] = await getStatusAndOverview()
+      const plot = (title, key, ...axis) => chart(title, overview.history.map((p) => p[key] ?? 0), overview.step_seconds, ...axis)
       isEmpty = overview.streams === 0
-      refill(totals, summary(status), !(isEmpty && may("create")) && numbers(overview),
+      refill(totals, summary(status, []), problems(status, overview, findings), !(isEmpty && may("create")) && numbers(overview),
         overview.missing.length > 0 && h("p.muted", `Totals and charts do not include ${overview.missing.join(", ")}.`))
-      refill(charts, chart("Appends per second", overview, "appends_per_second", number),
-        chart("Append latency, p99", overview, "p99_seconds", duration),
-        chart("Live readers", overview, "live_readers", number))
-    } else if (may("read")) {
-      const page = await getStreams({ limit: 1 })
-      isEmpty = !page.streams.length && !page.next
+      refill(charts, plot("Appends per second", "appends_per_second", number),
+        plot("Append latency, p99", "p99_seconds", duration, 0.002), plot("Live readers", "live_readers", number))
+    } else if (recent) {
+      isEmpty = !(await listStreams({ prefix: readablePrefix(), limit: 1 }, signal)).streams.length
     }
-    charts.hidden = !withStatus || (isEmpty && may("create"))
-    if (isEmpty !== wasEmpty) fill(start, may("create") && firstSteps(isEmpty))
+    isEmpty &&= may("create")
+    charts.hidden = !withStatus || isEmpty
+    if (isEmpty !== wasEmpty) fill(start, isEmpty ? firstSteps() : recent && recent.element)
     wasEmpty = isEmpty
   })
   const needsKey = session.serves.streams && !may("read") &&
     h("p.muted", "To see streams, ", h("a", { href: "#/access" }, "add a key"), " that may read them.")
   const subtitle = withStatus ? "The state and the activity of all nodes."
     : `The state of the cluster ${session.serves.cluster ? "needs the admin token" : "is on the operator port"}.`
-  return [heading("Home", subtitle, may("read") && button("Browse streams", () => go("#/streams"))),
+  return [heading("Home", subtitle, may("read") && button("Browse streams", () => go(`#/streams/${readablePrefix()}`))),
     needsKey, totals, charts, start]
+}
+
+function problems(status, { failing_subscriptions: failing }, findings) {
+  const more = failing?.count - failing?.oldest.length
+  const checks = new Set(findings.filter((f) => /warning|critical/.test(f.level)).map((f) => f.check))
+  const rows = [...status.summary.problems.map((p) => [p.message, p.fix, "cluster"]),
+    status.tier?.failing && ["The tier fails", "run mainstem tier status for the reason", "cluster"],
+    ...(failing?.oldest ?? []).map((s) => [`Subscription ${s.id} fails`,
+      `${s.reason || "the next attempt gives the reason"} (${count(s.failures, "attempt")})`, "subscriptions"]),
+    more > 0 && [count(more, "further failing subscription"), "", "subscriptions"],
+    checks.size > 0 && ["The doctor has findings", [...checks].join(", "), "health"]].filter(Boolean)
+  return rows.length > 0 && card("Problems", rows.map(([what, detail, page]) => h("p.bar.problem",
+    page === "subscriptions" && !session.serves.streams ? h("strong", what) : h("a", { href: `#/${page}` }, what),
+    " ", h("span.muted", detail))))
+}
+
+// The server has no index by time, so recentStreams sorts one large listing, and then follows all changes.
+function recentStreams(signal) {
+  const list = h("div"), prefix = readablePrefix(), query = { prefix, limit: 10_000 }
+  let recent = [], isLive, isLoading, isPartial, timer
+  const draw = () => {
+    timer = clearTimeout(timer)
+    refill(list, recent.length ? table("Recently written", recent.slice(0, RECENT_SHOWN), { Stream: (s) => streamLink(s.name),
+      "Last write": (s) => relative(s.last_write_at), Size: (s) => bytes(s.size_bytes), State: stateBadge })
+      : empty("No streams", "New streams appear here."),
+    isPartial && h("p.bar.muted", "There are many streams, so the list can lack writes from before you opened this page."))
+  }
+  const receive = ({ kind, data }) => {
+    if (kind === "lost") return
+    if (kind === "listing") {
+      const last = data.streams.at(-1)?.name ?? ""
+      recent = [...data.streams, ...recent.filter((s) => data.next && s.name > last)]
+    } else recent = [...recent.filter((s) => s.name !== data.name), ...(kind === "stream" ? [data] : [])]
+    recent = recent.map((s) => [writtenAt(s), s]).sort(([a], [b]) => b - a).slice(0, RECENT_KEPT).map(([, s]) => s)
+    timer ??= setTimeout(draw, kind === "listing" ? 0 : 500)
+  }
+  followFolder(query, signal, (event) => {
+    isLive = event.kind !== "lost"
+    if (event.kind === "listing") isPartial ??= Boolean(event.data.next)
+    query.limit = 1000
+    receive(event)
+  })
+  // update reports errors in the card, because Home must show the state of a cluster without a quorum.
+  const update = () => {
+    if (isLive) return draw()
+    isLoading ||= getStreams({ prefix, limit: 1000 }).then((data) => isLive || receive({ kind: "listing", data }),
+      (error) => refill(list, empty("The streams are not available", error.message))).finally(() => (isLoading = false))
+  }
+  return { element: card("Recently written", list), update }
 }
 
 function numbers(overview) {
@@ -49,19 +109,7 @@ function numbers(overview) {
   }).map(([name, value]) => h("div", h("dt", name), h("dd", value ?? "–"))))
 }
 
-function chart(title, { history, step_seconds }, key, format) {
-  const values = history.map((point) => point[key] ?? 0), peak = Math.max(0, ...values)
-  const steps = Math.max(60 / step_seconds, values.length - 1), left = steps - values.length + 1
-  const line = values.map((value, i) => `${left + i},${100 - 88 * value / (peak || 1)}`).join(" ")
-  const span = wholeDuration(steps * step_seconds), label = `${title}: the peak of the last ${span} is ${format(peak)}`
-  return h("section.card", body(h("div.row", h("h2.grow", title), h("small", `Peak ${format(peak)}`)),
-    h("svg.chart", { viewBox: `0 0 ${steps} 100`, preserveAspectRatio: "none", role: "img", "aria-label": label },
-      h("path", { d: `M0 0H${steps}M0 50H${steps}M0 100H${steps}` }),
-      line && [h("path.area", { d: `M${line}V100H${left}z` }), h("path.line", { d: `M${line}` })]),
-    h("div.row", h("small.grow", `${span} ago`), h("small", "now"))))
-}
-
-function firstSteps(isEmpty) {
+function firstSteps() {
   const type = "-H 'Content-Type: application/json'", message = `'{"text":"Hello"}'`
   const name = `${creatablePrefix()}hello`, word = quote(name)
   const target = `--url ${activeOrigin}${session.base_path}${session.auth_required ? ' --token "$KEY"' : ""}`
@@ -81,8 +129,7 @@ function firstSteps(isEmpty) {
   show("curl")
   const languages = choice("Language", Object.keys(examples), show)
   const actions = [may("append") && button("Produce sample data", produceSamples),
-    button("Create stream", () => createStream(isEmpty ? name : creatablePrefix()), "primary")]
-  if (!isEmpty) return card("Write and read", body(h("div.row", h("div.grow", languages), actions), code))
+    button("Create stream", () => createStream(name), "primary")]
   return [h("section.card.empty", h("h2", "Create your first stream"),
     h("p", "A stream is a log with a URL. Writers append messages, and readers receive them live."),
     h("div.row", actions)), card("Or start with code", body(languages, code))]

@@ -22,7 +22,7 @@ export default async function stream({ argument, signal, poll }) {
     Subscriptions: s.subscriptions && (() => subscriptions(s)),
   }
   const show = (tab) => fill(details, tabs[(selected = tab)]())
-  const closeButton = button("Close", () => close(s)), appendCard = appendForm(s, signal)
+  const closeButton = button("Close", () => close(s), "danger"), appendCard = appendForm(s, signal)
   await poll(async () => {
     s = await getStreams({ name: s.name })
     fill(subtitle, `${s.content_type} · ${bytes(s.size_bytes)}`,
@@ -35,7 +35,7 @@ export default async function stream({ argument, signal, poll }) {
     heading(breadcrumbs(s.name), subtitle,
       button("Download", () => download(s, signal)),
       may("create") && button("Fork", () => fork(s)),
-      mayHere("delete") && !s.compact && button("Trim", () => trim(s)),
+      mayHere("delete") && !s.compact && button("Trim", () => trim(s), "danger"),
       mayHere("close") && !s.closed && closeButton,
       mayHere("delete") && button("Delete", () => deleteStream(s.name), "danger")),
     mayHere("append") && !s.closed ? h("div.split", tail.element, appendCard) : tail.element,
@@ -67,6 +67,7 @@ const settings = (s) => facts({
   "Earliest offset": s.earliest_offset && h("code", s.earliest_offset),
   "Forked from": s.forked_from && streamLink(s.forked_from),
   TTL: expiry(s) ?? "None",
+  "TTL after close": duration(s.ttl_after_close_seconds),
   "Writer lease": duration(s.lease_seconds) ?? "None",
   Retention: [bytes(s.retention_bytes), duration(s.retention_age_seconds)].filter(Boolean).join(", ") || "Unlimited",
   Compaction: s.compact,
@@ -113,7 +114,7 @@ const close = (s) => confirmByName("Close stream", s.name, "The stream never acc
 const trim = (s) => confirmByName("Trim", s.name, "All data before the offset is deleted.",
   ({ offset }) => write("PATCH", s.name, { "Stream-Earliest-Offset": offset }).then(() => go()),
   field("Offset", { name: "offset", required: true },
-    `Copy one from the live tail. The last offset, ${s.next_offset}, deletes all data.`))
+    `Select the time of a message to see its offset. The last offset, ${s.next_offset}, deletes all data.`))
 
 // download saves the data as one file. The arrays of a JSON stream become one array.
 async function download(s, signal) {

@@ -1,9 +1,11 @@
-import { escapeName, listStreams, may, write } from "../lib/api.js"
+import { creatablePrefix, escapeName, may, mayDeleteFolder, write } from "../lib/api.js"
+import { deleteFolder } from "../lib/deletion.js"
 import {
   badge, button, confirmByName, dialog, displayName, empty, field, go, h, heading, icon, refill, search, streamLink,
   table, toast,
 } from "../lib/dom.js"
-import { bytes, duration, expiry, relative } from "../lib/format.js"
+import { Listing, measure } from "../lib/folder.js"
+import { bytes, count, duration, expiry, relative } from "../lib/format.js"
 
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
 export const stateBadge = (stream) => stream.closed ? badge("Closed") : badge("Open", "ok")
@@ -17,55 +19,87 @@ export function breadcrumbs(name) {
 }
 
 export default async function streams({ argument: prefix, poll, signal }) {
-  const list = h("div"), title = h("span")
-  let positions = [""], next, loading // positions has the start of each page up to the current one
-  const load = async () => {
-    loading?.abort()
-    loading = new AbortController()
-    const wanted = AbortSignal.any([signal, loading.signal]), folder = folderOf(prefix)
-    const page = await listStreams({ prefix, delimiter: "/", after: positions.at(-1), actions: true }, wanted)
-    if (wanted.aborted) return
-    next = page.next
+  const list = h("div"), title = h("div", heading("Streams")), state = h("span", { role: "status" })
+  let starts = [{ after: "", name: "" }] // of each page up to the current one
+  let listing, opened, usage, countsAll, countDue, timer
+  const open = async () => {
+    opened?.abort()
+    opened = new AbortController()
+    const next = new Listing(prefix, starts.at(-1), AbortSignal.any([signal, opened.signal]))
+    await next.load()
+    if (next.signal.aborted) return
+    listing = next
+    listing.follow(drawSoon)
+    countDue = 0
+    recount()
+    draw()
+  }
+  // The events do not cover the streams in subfolders. A pause after each count limits its share of the server.
+  const recount = async () => {
+    if (Date.now() < countDue) return
+    const start = Date.now(), { signal } = listing
+    countDue = Infinity
+    const result = await measure(prefix, countsAll, signal).catch(() => {})
+    if (signal.aborted) return
+    usage = result
+    countDue = Date.now() + Math.min(60_000, 30 * (Date.now() - start))
+    draw()
+  }
+  const drawSoon = () => (timer ??= setTimeout(draw, 100))
+  const draw = () => {
+    timer = clearTimeout(timer)
+    if (listing.signal.aborted) return
+    const folder = folderOf(prefix), { total, isPartial } = usage ?? {}
     const turn = (text, to) => button(text, () => {
-      positions = to()
-      return load()
+      starts = to()
+      return open()
     })
-    refill(title, h("span", folder ? breadcrumbs(folder.slice(0, -1)) : "Streams"))
-    refill(list, entries(page, prefix), (page.next || positions.length > 1) &&
-      h("div.bar.row", h("small.grow", `Page ${positions.length}`),
-        positions.length > 1 && turn("Previous", () => positions.slice(0, -1)),
-        page.next && turn("Next", () => [...positions, next])))
+    refill(title, heading(folder ? breadcrumbs(folder.slice(0, -1)) : "Streams",
+      !total?.streams ? "A slash in a name creates a folder." : [isPartial && "At least ", count(total.streams, "stream"),
+        ` · ${bytes(total.size_bytes)}`, !isPartial && total.last_write_at && [" · last write ", relative(total.last_write_at)]],
+      isPartial && !countsAll && button("Count all", () => (countsAll = true, open())),
+      folder && folder === prefix && mayDeleteFolder(folder) && button("Delete folder", () => deleteFolder(prefix), "danger"),
+      may("create") && button("Create stream", () => createStream(folderOf(prefix) || creatablePrefix()), "primary")))
+    refill(state, listing.isLive ? badge("Live", "ok") : badge("Connecting"))
+    refill(list, entries([...listing.entries.values()], prefix, usage), (listing.next || starts.length > 1) &&
+      h("div.bar.row", h("small.grow", `Page ${starts.length}`),
+        starts.length > 1 && turn("Previous", () => starts.slice(0, -1)),
+        listing.next && turn("Next", () => listing.next ? [...starts, listing.next] : starts)))
   }
   const input = search("Search by prefix", () => {
     prefix = escapeName(input.value)
-    positions = [""]
+    starts = starts.slice(0, 1)
+    usage = countsAll = undefined
     history.replaceState(null, "", `#/streams/${prefix}`)
-    load().catch((error) => toast(error.message))
+    open().catch((error) => toast(error.message))
   }, prefix)
-  await poll(load, 5000)
-  return [
-    heading(title, "A slash in a name creates a folder.",
-      may("create") && button("Create stream", () => createStream(folderOf(prefix)), "primary")),
-    h("div.card", h("div.bar.row", input), list),
-  ]
+  await poll(async () => {
+    if (!listing || listing.signal.aborted) return open()
+    if (!listing.isLive) await listing.load()
+    recount()
+    draw()
+  }, 3000)
+  return [title, h("div.card", h("div.bar.row", state, input), list)]
 }
 
-function entries(page, prefix) {
-  const rows = [...(page.prefixes ?? []).map((name) => ({ name, folder: true })), ...page.streams]
+function entries(rows, prefix, usage) {
   if (!rows.length) return empty("No streams", prefix ? `No name begins with ${prefix}.` : "New streams appear here.")
-  const short = (s) => displayName(s.name.slice(folderOf(prefix).length) || s.name)
+  rows.sort((a, b) => !a.folder - !b.folder || (a.name < b.name ? -1 : 1))
+  const short = (s) => displayName(s.name.split("/").slice(prefix.split("/").length - 1).join("/") || s.name)
   const blankForFolders = (cell) => (s) => s.folder ? "" : cell(s)
+  const figures = (s) => (s.folder ? usage?.folders.get(s.name) : s) ?? {}
+  const isPartial = (s) => s.name === usage?.partialFolder, least = (s) => isPartial(s) ? "≥ " : ""
   return table("Streams", rows, {
     Name: (s) => s.folder ? h("a", { href: `#/streams/${s.name}` }, icon("folder"), short(s))
       : streamLink(s.name, [icon("streams"), short(s)]),
-    Type: (s) => h("p.muted", s.content_type ?? "Folder"),
-    Size: blankForFolders((s) => bytes(s.size_bytes)),
-    "Last write": blankForFolders((s) => relative(s.last_write_at)),
-    State: blankForFolders(stateBadge),
-    TTL: blankForFolders(expiry),
-    Lease: blankForFolders((s) => duration(s.lease_seconds)),
-    Actions: may("delete") && ((s) => h("div.row",
-      s.actions?.includes("delete") && button("Delete", () => deleteStream(s.name), "plain", s.name))),
+    Content: (s) => h("p.muted", s.content_type ?? (figures(s).streams ? least(s) + count(figures(s).streams, "stream") : "Folder")),
+    Size: (s) => figures(s).name && least(s) + bytes(figures(s).size_bytes),
+    "Last write": (s) => isPartial(s) ? undefined : relative(figures(s).last_write_at),
+    State: rows.some((s) => !s.folder) && blankForFolders(stateBadge),
+    TTL: rows.some(expiry) && blankForFolders(expiry),
+    Lease: rows.some((s) => s.lease_seconds) && blankForFolders((s) => duration(s.lease_seconds)),
+    Actions: may("delete") && ((s) => h("div.row", (s.folder ? mayDeleteFolder(s.name) : s.actions?.includes("delete")) &&
+      button("Delete", () => (s.folder ? deleteFolder : deleteStream)(s.name), "danger", s.name))),
   })
 }
 

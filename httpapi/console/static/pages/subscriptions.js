@@ -1,6 +1,6 @@
 import { getJSON, request, session } from "../lib/api.js"
 import { badge, button, confirmByName, empty, go, h, heading, refill, table, toast } from "../lib/dom.js"
-import { count, relative } from "../lib/format.js"
+import { count, duration, relative } from "../lib/format.js"
 
 export const subscriptionState = (s) => s.status === "failed" ? badge("Failed", "critical") : badge("Active", "ok")
 
@@ -14,14 +14,16 @@ export default async function subscriptions({ argument: after, poll }) {
   await poll(async () => {
     const page = await getJSON(`${root}?${new URLSearchParams({ after })}`, { admin: session.auth_required })
     refill(list, page.subscriptions.length ? table("Subscriptions", page.subscriptions, {
-      Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`))],
+      Subscription: (s) => [h("p", h("strong", s.id)), h("p", h("small", s.type, s.pattern && ` · ${s.pattern}`,
+        s.wake_on && ` · on ${s.wake_on.join(" and ")}`,
+        s.min_interval_ms && ` · at most every ${duration(s.min_interval_ms / 1000)}`))],
       State: (s) => [subscriptionState(s), s.holder && h("p", h("small", `claimed by ${s.holder}`))],
       Lag: (s) => s.pending_streams
         ? [h("div", count(s.pending_streams, "stream")), h("small", "began ", relative(s.pending_since))] : "None",
       "Last error": (s) => s.last_error && [h("p", s.last_error), h("small", count(s.retries, "attempt"))],
       "Next retry": (s) => relative(s.next_attempt_at),
       Actions: (s) => h("div.row", s.can_wake && button("Wake", () => wake(s), "plain", s.id),
-        button("Delete", () => remove(s), "plain", s.id)),
+        button("Delete", () => remove(s), "danger", s.id)),
     }) : empty("No subscriptions", "Applications create subscriptions with the HTTP API. They appear here."),
     page.next && h("p.bar", h("a", { href: `#/subscriptions/${page.next}` }, "Next page")))
   })

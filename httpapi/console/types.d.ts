@@ -1,0 +1,77 @@
+// Types for the files that begin with @ts-check. docs/http-api.md describes the responses.
+
+/** A stream of a listing, or a folder. */
+interface Entry {
+  name: string
+  folder?: boolean
+  closed?: boolean
+  size_bytes?: number
+  created_at?: string
+  last_write_at?: string
+}
+
+interface ListPage {
+  streams: Entry[]
+  prefixes?: string[]
+  next?: string
+}
+
+/** An event of a live listing. "lost" means that the connection has failed. */
+type FolderEvent =
+  | { kind: "listing"; data: ListPage }
+  | { kind: "stream" | "folder" | "deleted"; data: Entry }
+  | { kind: "lost"; data?: undefined }
+
+interface Usage {
+  name: string
+  streams: number
+  size_bytes: number
+  last_write_at?: string
+}
+
+/** The sum of the responses to DELETE of a folder. */
+interface Deletion {
+  deleted: number
+  size_bytes: number
+  with_forks: number
+  next?: string
+  erase_id?: number
+}
+
+interface EraseStatus {
+  complete: boolean
+  tier_complete: boolean
+  members: { node_id: string; reachable: boolean; complete: boolean }[]
+  holds: string[]
+}
+
+/** An element of view=appends. */
+interface Append {
+  offset: string
+  nextOffset: string
+  index: number
+  messages: number
+  bytes: number
+  time: string
+}
+
+/** A message of a JSON stream, or a slice of another stream. Only a stream with numbers has append. */
+interface Message {
+  text: string
+  bytes?: Uint8Array
+  /** The position of a slice in its append, or without numbers, in its response. */
+  bytesBefore: number
+  number: number
+  append?: Append
+}
+
+/** A response with data of a stream. */
+interface Chunk {
+  headers: Headers
+  bytes: Uint8Array
+}
+
+interface RequestError extends Error {
+  status?: number
+  reason?: string
+}
