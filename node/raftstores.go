@@ -36,6 +36,7 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 		return err
 	}
 	s.opened.Push("term and vote", stable.Close)
+	s.keptLog.Log = s.raftLog
 	s.sweepSegments()
 	stores.Log, stores.Stable = s.raftLog, stable
 	s.Stores = env.Interceptor.Stores(stores)

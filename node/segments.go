@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/storage/raftlog"
@@ -18,11 +17,10 @@ const (
 )
 
 // keptLog implements storage.RaftLog. The database is opened before the log, and writes only afterwards.
-type keptLog struct{ *Storage }
+type keptLog struct{ *raftlog.Log }
 
-func (l keptLog) Locate(entry *raft.Log) (raftlog.Place, error) { return l.raftLog.Locate(entry) }
-func (l keptLog) Link(id raftlog.SegmentID, path string) error  { return l.raftLog.Link(id, path) }
-func (l keptLog) Uses(id raftlog.SegmentID) bool                { return l.raftLog == nil || l.raftLog.Uses(id) }
+// Uses also works before the log is open, for the metrics of the database.
+func (l *keptLog) Uses(id raftlog.SegmentID) bool { return l.Log == nil || l.Log.Uses(id) }
 
 // sweepSegments removes unused data from the kept segments until the Storage is closed.
 func (s *Storage) sweepSegments() {

@@ -25,6 +25,7 @@ type Storage struct {
 	Space  *datadir.Space  // nil if free disk space is not monitored
 
 	cfg        Config
+	keptLog    keptLog
 	snapshots  *storage.Snapshots
 	raftLog    *raftlog.Log  // nil in memory
 	files      []scrub.Store // with checksums that the scrub verifies
@@ -76,7 +77,7 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 		c.MayCompact = s.Space.MayCompact
 	}
 	if !s.cfg.inMemory() {
-		c.RaftLog = keptLog{s}
+		c.RaftLog = &s.keptLog
 	}
 	if s.Engine, err = storage.Open(c); err != nil {
 		return err
