@@ -41,7 +41,7 @@ func (e *Engine) Checkpoint(dir string) error {
 	}
 	err = in.db.Checkpoint(dir)
 	if err == nil {
-		err = linkSegments(e.cfg.FS, in.dir, dir)
+		err = e.linkSegments(in, dir)
 	}
 	if err == nil { // The queue is read last, so it has each erase of the checkpoint.
 		err = in.purges.saveUnpurged(dir, &in.erased)

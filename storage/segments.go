@@ -134,21 +134,25 @@ func (e *Engine) link(in *instance, id raftlog.SegmentID) bool {
 
 // linkSegments adds the segments of an instance to its new checkpoint. A segment that a sweep removes
 // meanwhile has no body that the checkpoint needs.
-func linkSegments(disk vfs.FS, from, to string) error {
-	ids, err := listSegments(disk, from)
+func (e *Engine) linkSegments(in *instance, checkpoint string) error {
+	disk := e.cfg.FS
+	ids, err := listSegments(disk, in.dir)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
+	var unlinked []raftlog.SegmentID
 	for _, id := range ids {
-		source, target := disk.PathJoin(from, segmentName(id)), disk.PathJoin(to, segmentName(id))
-		if disk.Link(source, target) == nil {
-			continue
+		err := disk.Link(disk.PathJoin(in.dir, segmentName(id)), disk.PathJoin(checkpoint, segmentName(id)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			unlinked = append(unlinked, id)
 		}
-		if err := durable.CopyFile(disk, source, target); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	}
+	if len(unlinked) > 0 {
+		if err := e.copySegments(in, checkpoint, unlinked); err != nil {
 			return err
 		}
 	}
-	return durable.SyncDir(disk, to)
+	return durable.SyncDir(disk, checkpoint)
 }
 
 // segmentBytes returns the disk space of the kept segments that the log has released.

@@ -413,6 +413,27 @@ func TestAppendsAreCopiedWithoutLinks(t *testing.T) {
 	}
 }
 
+// A file system without hard links can have segments from a snapshot, or from a copy of the directory. No sweep
+// reaches their copies in a snapshot.
+func TestSnapshotWithoutLinksHasOnlyLiveBodies(t *testing.T) {
+	var linkErr error
+	k := openKeeper(t, faultfs.Hook(vfs.NewMem(), func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpLink {
+			return linkErr
+		}
+		return nil
+	}))
+	defer k.Close()
+	k.apply(scriptEnd)
+	linkErr = errors.ErrUnsupported
+	k.settle(scriptEnd)
+	wantNoGarbage(t, k.segments(), scriptEnd)
+	index, archive := k.send(listed(t, k.snapshots)[0])
+	other := receive(t, vfs.NewMem(), index, archive)
+	defer other.Close()
+	other.wantScript(scriptSums(t))
+}
+
 func TestDamagedBodyIsReportedAndNeverReturned(t *testing.T) {
 	for name, damage := range map[string]func(k *keeper, path string){
 		"changed byte": func(k *keeper, path string) {

@@ -21,11 +21,59 @@ import (
 // The receiver writes a file with holes.
 const sentBodyHeaderLen = 8
 
-// segmentSource reads the segments of a checkpoint for an archive.
+// segmentSource reads the live bodies of a checkpoint.
 type segmentSource struct {
 	db       *pebble.DB
 	live     liveBodies
 	resolver resolver
+}
+
+func openSegmentSource(checkpoint string, r resolver) (*segmentSource, error) {
+	db, err := pebble.Open(checkpoint, &pebble.Options{FS: readOnlyFS{r.fs}, ReadOnly: true, ErrorIfNotExists: true,
+		Logger: quietLogger{}, EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}})
+	if err != nil {
+		return nil, openError(checkpoint, err)
+	}
+	live, err := newLiveBodies(db)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	return &segmentSource{db: db, live: live, resolver: r}, nil
+}
+
+// copySegments adds segments to a new checkpoint without links. It copies only the live bodies, because no
+// sweep clears a copy.
+func (e *Engine) copySegments(in *instance, checkpoint string, ids []raftlog.SegmentID) error {
+	s, err := openSegmentSource(checkpoint, e.resolver(in))
+	for i := 0; err == nil && i < len(ids); i++ {
+		err = s.copyTo(e.cfg.FS.PathJoin(checkpoint, segmentName(ids[i])), ids[i])
+	}
+	if errors.Is(err, ErrCorrupt) {
+		in.damaged(err)
+	}
+	return errors.Join(err, s.close())
+}
+
+func (s *segmentSource) copyTo(path string, id raftlog.SegmentID) (err error) {
+	bodies, err := s.live.of(id)
+	if err != nil {
+		return err
+	}
+	f, err := s.resolver.fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	for _, b := range bodies {
+		packed, err := s.resolver.read(id, b.body)
+		if err == nil {
+			_, err = f.WriteAt(packed, int64(b.offset))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return f.Sync()
 }
 
 // addSegments adds the bodies of the checkpoint to the sizes of the files, and returns their sum. Call it
@@ -34,15 +82,10 @@ func (a *archiver) addSegments() (size int64, err error) {
 	if !slices.ContainsFunc(a.files, func(f archiveFile) bool { return isSegmentName(f.name) }) {
 		return 0, nil
 	}
-	db, err := pebble.Open(a.dir, &pebble.Options{FS: readOnlyFS{a.fs}, ReadOnly: true, ErrorIfNotExists: true,
-		Logger: quietLogger{}, EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}})
-	if err != nil {
-		return 0, openError(a.dir, err)
-	}
-	a.segments, a.files = &segmentSource{db: db, resolver: resolver{fs: a.fs, dir: a.dir}}, slices.Clone(a.files)
-	if a.segments.live, err = newLiveBodies(db); err != nil {
+	if a.segments, err = openSegmentSource(a.dir, resolver{fs: a.fs, dir: a.dir}); err != nil {
 		return 0, err
 	}
+	a.files = slices.Clone(a.files)
 	for i, file := range a.files {
 		id, ok := parseSegmentName(file.name)
 		if !ok {
