@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"mainstem/httpapi"
 	"mainstem/internal/loglimit"
 	"mainstem/stream"
@@ -16,44 +18,76 @@ const (
 	purgeInterval = time.Second
 	// purgeRetryPause follows a failed purge.
 	purgeRetryPause = 10 * time.Second
-	// purgePauseFactor multiplies the duration of a purge for the pause after it, up to purgePauseMax.
-	// Purges that arrive meanwhile share the next run, so clients cannot keep a node busy with them.
+	// The pause after a purge is purgePauseFactor times its duration. Purges that arrive meanwhile share the
+	// next run, so clients cannot keep a node busy with them. The time in which the node only waits, for example
+	// for a backup, extends the pause to at most purgePauseMax.
 	purgePauseFactor = 4
 	purgePauseMax    = 10 * time.Minute
+	// Even the shortest purge empties the caches and drops the log. After purgeBurst of them, a node therefore
+	// runs one in each purgeSpacing.
+	purgeBurst   = 8
+	purgeSpacing = 30 * time.Second
 )
+
+// purgeRun describes one attempt to purge.
+type purgeRun struct {
+	took      time.Duration
+	compacted time.Duration // the part of took in which the node has rewritten tables
+	failed    bool
+}
+
+// purgePacer determines the pauses between purges.
+type purgePacer struct{ runs *rate.Limiter }
+
+func newPurgePacer() purgePacer {
+	return purgePacer{rate.NewLimiter(rate.Every(purgeSpacing), purgeBurst)}
+}
+
+// pauseAfter returns the pause after a run that ends now.
+func (p purgePacer) pauseAfter(r purgeRun, now time.Time) time.Duration {
+	pause := max(purgeInterval, min(purgePauseFactor*r.took, purgePauseMax))
+	if r.failed {
+		pause = max(purgeRetryPause, r.took)
+	}
+	return max(pause, purgePauseFactor*r.compacted, p.runs.ReserveN(now, 1).DelayFrom(now))
+}
 
 // runPurges executes each stream.Purge on this node until ctx ends.
 func (n *Node) runPurges(ctx context.Context) {
-	warnings := loglimit.Limiter{Interval: time.Minute}
+	warnings, pacer := loglimit.Limiter{Interval: time.Minute}, newPurgePacer()
 	for pause := purgeInterval; ; {
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 			return
 		}
+		purges, err := n.Engine.Tier().Purges()
+		if pause = purgeInterval; err == nil && (len(purges) == 0 || purges[len(purges)-1].ID <= n.Engine.Purged()) {
+			continue
+		}
+		var run purgeRun
 		began := time.Now()
-		err := n.purgeIfRequested(ctx)
-		pause = min(max(purgeInterval, purgePauseFactor*time.Since(began)), purgePauseMax)
-		if err != nil && ctx.Err() == nil {
-			pause = max(purgeRetryPause, time.Since(began))
-			if warnings.Allow("") {
-				n.cfg.Log.Warn("erased data is still on the disk; the node tries again", "err", err)
-			}
+		if err == nil {
+			err = n.purge(ctx, purges[len(purges)-1].ID, &run)
+		}
+		run.took, run.failed = time.Since(began), err != nil
+		pause = pacer.pauseAfter(run, time.Now())
+		if err != nil && ctx.Err() == nil && warnings.Allow("") {
+			n.cfg.Log.Warn("erased data is still on the disk; the node tries again", "err", err)
 		}
 	}
 }
 
-// purgeIfRequested removes all data that was deleted before the last purge from this node. The other members
+// purge removes all data that was deleted before a purge from this node, and sets run.compacted. The other members
 // learn the result from Purged, so each place that keeps data of streams needs a step here.
-func (n *Node) purgeIfRequested(ctx context.Context) error {
-	purges, err := n.Engine.Tier().Purges()
-	if err != nil || len(purges) == 0 || purges[len(purges)-1].ID <= n.Engine.Purged() {
+func (n *Node) purge(ctx context.Context, id uint64, run *purgeRun) error {
+	committed := max(id, n.Engine.Globals().Applied) // The commit of the purge can have had later entries.
+	if err := n.Engine.WaitForViews(ctx); err != nil {
 		return err
 	}
-	id := purges[len(purges)-1].ID
-	committed := max(id, n.Engine.Globals().Applied) // The commit of the purge can have had later entries.
+	began := time.Now()
 	complete, err := n.Engine.PurgeAll(ctx)
-	if err != nil {
+	if run.compacted = time.Since(began); err != nil {
 		return err
 	}
 	// The snapshots that an erase has requested remove the copies in forks.

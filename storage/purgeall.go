@@ -55,12 +55,8 @@ func (e *Engine) loadPurged(in *instance) {
 // complete sets the result of Purged. It has no effect if a snapshot has replaced the database meanwhile.
 func (e *Engine) PurgeAll(ctx context.Context) (complete func(id uint64) error, err error) {
 	purged := e.current.Load()
-	viewsClosed := make(chan struct{})
-	e.afterOpenViews(func() { close(viewsClosed) })
-	select {
-	case <-viewsClosed:
-	case <-ctx.Done():
-		return nil, context.Cause(ctx)
+	if err := e.WaitForViews(ctx); err != nil {
+		return nil, err
 	}
 	complete = func(id uint64) error {
 		in, err := e.acquire()
@@ -86,6 +82,18 @@ func (e *Engine) PurgeAll(ctx context.Context) (complete func(id uint64) error, 
 		return nil, wrapError("purge deleted data", in.dir, err)
 	}
 	return complete, nil
+}
+
+// WaitForViews waits until the views that are open now have been closed.
+func (e *Engine) WaitForViews(ctx context.Context) error {
+	closed := make(chan struct{})
+	e.afterOpenViews(func() { close(closed) })
+	select {
+	case <-closed:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // compactDeleted compacts the range of each table with a tombstone. Pebble drops a tombstone only together
