@@ -114,7 +114,7 @@ step "npm package"
 (cd sdk && npm pack --silent --pack-destination "$DIST" >/dev/null)
 [ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/package.json is not $VERSION; correct it"
 
-cp deploy/install.sh "$DIST"
+cp deploy/install.sh docs/openapi.yaml "$DIST"
 (cd "$DIST" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi) >"$work/sums"
 mv "$work/sums" "$DIST/checksums.txt"
 

@@ -38,7 +38,7 @@ func TestAllRoutesRequirePermissions(t *testing.T) {
 	authenticator, key := authenticatorWith(t, []string{"read"}, "elsewhere")
 	n := newNode(t)
 	s := n.serve(httpapi.Config{Authenticator: authenticator})
-	public := []string{"/v1/stream/__ds/jwks.json",
+	public := []string{"/v1/stream/__ds/jwks.json", "/v1/openapi.json",
 		// These routes check the token of a wake.
 		"/v1/stream/__ds/subscriptions/:id/callback", "/v1/stream/__ds/subscriptions/:id/ack",
 		"/v1/stream/__ds/subscriptions/:id/release"}

@@ -27,7 +27,7 @@
 //	SSE fan-out    sse_fanout.go (idle connections), sse_fanout_conn.go
 //	subscriptions  subscriptions.go (routes), subscription_access.go, subscription_manage.go (create,
 //	               show, change, delete), subscription_wake.go (claim, ack, callback, release)
-//	operation      metrics.go, request_log.go (debug log and traces)
+//	operation      metrics.go, request_log.go (debug log and traces), openapi.go (description of the API)
 //
 // # A live read
 //

@@ -29,6 +29,7 @@ const pathStreams = "/v1/streams"
 //	listing, live  as usage for each round of events, and namewatch.NamesMax names; FolderReadersMax requests
 //	folder DELETE  listLimitMax states, and a deletion and an erase for each
 //	details        one state, two records, and detailEntriesMax producers and subscriptions
+//	OpenAPI        a constant size
 func (s *Server) registerRoutes() {
 	e := s.echo
 	streams := s.base + "*"
@@ -44,6 +45,10 @@ func (s *Server) registerRoutes() {
 	e.HEAD(pathStreams, s.handle(opList, needsListing, s.list))
 	e.DELETE(pathStreams, s.handle(opDelete, needsFolderDelete, s.deleteFolder))
 	e.OPTIONS(pathStreams, s.handle(opPreflight, public, preflight))
+	describe := s.handle(opList, public, s.openAPIHandler()) // opOther has no limits
+	e.GET(pathOpenAPI, describe)
+	e.HEAD(pathOpenAPI, describe)
+	e.OPTIONS(pathOpenAPI, s.handle(opPreflight, public, preflight))
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
 		noRoute := func(*requestContext) error { return s.routeError(err) }
 		_ = s.handle(opOther, public, noRoute)(c) // It writes the response and returns nil.

@@ -33,7 +33,8 @@ func TestMakeRelease(t *testing.T) {
 		needs, command string
 		want           []string
 	}{
-		"checksums": {"sha256sum", "sha256sum -c checksums.txt", []string{".deb: OK", ".rpm: OK", ".tgz: OK"}},
+		"checksums": {"sha256sum", "sha256sum -c checksums.txt", []string{".deb: OK", ".rpm: OK", ".tgz: OK",
+			"openapi.yaml: OK"}},
 		"archive":   {"tar", "tar -xzf $0.tar.gz; ./mainstem --version", []string{"mainstem " + version + " "}},
 		"licences": {"tar", "tar -xzOf $0.tar.gz NOTICE THIRD_PARTY_LICENSES",
 			[]string{"The Mainstem Authors", "hashicorp/raft@", "The Go Authors"}},

@@ -1,0 +1,2436 @@
+# Edit this file by hand. `go test ./test/openapi` compares it with the server.
+openapi: 3.1.0
+info:
+  title: Mainstem
+  version: '1'
+  summary: A clustered stream store that implements the Durable Streams protocol.
+  license: {name: Apache 2.0, identifier: Apache-2.0}
+  description: |
+    Every node accepts every request. docs/http-api.md explains the behaviour. Later releases add fields, headers and
+    reasons, so ignore those that you do not know.
+
+    **Slashes in names.** A stream name can have several segments, which a path parameter of OpenAPI cannot express.
+    `{name}` is marked with `x-multi-segment`. Generated clients escape its slashes, and `a%2Fb` is another stream than
+    `a/b`. Let the client replace `%2F` with `/` in the path, or use names without slashes.
+
+    **Streamed bodies.** `x-events` has the schema of the data of each server-sent event, and `x-lines` that of each line.
+
+    **Not listed.** Aliases of the base path, the files of the console, the preflight requests of browsers, and HEAD
+    for paths other than streams. All requests below the base path accept the headers `traceparent` and `tracestate`.
+servers:
+  - {url: 'http://127.0.0.1:4437'}
+security:
+  - {bearer: []}
+  - {queryToken: []}
+  - {}
+tags:
+  - {name: streams, description: The protocol and its extensions.}
+  - {name: folders, description: 'Many streams, selected by the start of their names.'}
+  - {name: subscriptions, description: Webhooks and pull-wake. See docs/guides/subscriptions.md.}
+  - {name: server, description: What a client can find out about the server and its own rights.}
+  - {name: monitoring, description: 'With `server.admin_address`, only that port serves the metrics.'}
+  - name: cluster
+    description: With `server.admin_address`, only that port serves these operations. An embedded node has only the
+      status.
+  - name: storage
+    description: Backups and the tier. They use the same port as the operations of the cluster.
+
+paths:
+  /v1/stream/{name}:
+    parameters:
+      - {$ref: '#/components/parameters/name'}
+    put:
+      operationId: createStream
+      tags: [streams]
+      summary: Create a stream or a fork
+      description: Content-Type becomes the type of the stream, also without a body. The body becomes its first content.
+        Needs the scope `create`.
+      parameters:
+        - name: Stream-TTL
+          in: header
+          description: The lifetime in seconds, which reads and writes renew. Excludes Stream-Expires-At.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Stream-Expires-At
+          in: header
+          description: The expiry time.
+          schema: {type: string, format: date-time}
+        - name: Stream-TTL-After-Close
+          in: header
+          description: The TTL in seconds that replaces the lifetime when the stream is closed.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: Stream-Retention-Bytes
+          in: header
+          description: Keeps this number of newest bytes.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: Stream-Retention-Age
+          in: header
+          description: Keeps an append for this number of seconds.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: Stream-Compact
+          in: header
+          description: Keeps only the last version of each row of the State Protocol.
+          schema: {type: string, enum: [state]}
+        - name: Stream-Forked-From
+          in: header
+          description: The path of the source, such as `/v1/stream/chat`.
+          schema: {type: string}
+        - name: Stream-Fork-Offset
+          in: header
+          description: The fork point. The default is the tail of the source.
+          schema: {$ref: '#/components/schemas/Offset'}
+        - name: Stream-Fork-Sub-Offset
+          in: header
+          description: The JSON messages or the bytes after Stream-Fork-Offset that the fork also inherits.
+          schema: {type: integer, format: int64, minimum: 0}
+        - {$ref: '#/components/parameters/Content-Encoding'}
+        - {$ref: '#/components/parameters/Stream-Closed'}
+        - {$ref: '#/components/parameters/Stream-Checkpoint'}
+        - {$ref: '#/components/parameters/Stream-Lease'}
+        - {$ref: '#/components/parameters/Stream-Will'}
+        - {$ref: '#/components/parameters/Stream-Rules'}
+      requestBody:
+        content:
+          application/json: {schema: {description: 'One message, or an array of messages.'}}
+          text/plain: {schema: {type: string}}
+          application/octet-stream: {schema: {type: string, format: binary}}
+          '*/*': {schema: {type: string, format: binary}}
+      responses:
+        '200':
+          description: The stream exists with the same configuration.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+        '201':
+          description: The stream is created.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: The source of the fork does not exist.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '409':
+          description: The stream exists with another configuration, forks still use a deleted stream with this name,
+            or the fork is not possible.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '410': {$ref: '#/components/responses/Gone'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: appendToStream
+      tags: [streams]
+      summary: Append to a stream, or close it
+      description: 'Content-Type must be the type of the stream. The body can be empty with Stream-Closed or Stream-Lease.
+        After 503 OUTCOME_UNKNOWN or a lost response, the append may be stored: repeat it only with the three producer
+        headers or a condition. Needs the scope `append`.'
+      parameters:
+        - name: Producer-Id
+          in: header
+          description: The name of the writer. Needs Producer-Epoch and Producer-Seq.
+          schema: {type: string}
+        - name: Producer-Epoch
+          in: header
+          description: A higher epoch fences all lower ones.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Producer-Seq
+          in: header
+          description: The number of the append, from 0 in each epoch.
+          schema: {type: integer, format: int64, minimum: 0}
+        - name: Stream-Seq
+          in: header
+          description: Must be greater than in the previous append, compared as text.
+          schema: {type: string}
+        - name: If-Match
+          in: header
+          description: The offset at which the stream must end, in quotes. `"-1"` means an empty stream.
+          schema: {type: string}
+        - name: Stream-Expected-Offset
+          in: header
+          description: The same condition as If-Match, without quotes.
+          schema: {type: string}
+        - name: Stream-Timing
+          in: header
+          description: Requests Server-Timing.
+          schema: {type: boolean}
+        - {$ref: '#/components/parameters/Content-Encoding'}
+        - {$ref: '#/components/parameters/Stream-Closed'}
+        - {$ref: '#/components/parameters/Stream-Checkpoint'}
+        - {$ref: '#/components/parameters/Stream-Lease'}
+        - {$ref: '#/components/parameters/Stream-Will'}
+        - {$ref: '#/components/parameters/Stream-Rules'}
+      requestBody:
+        content:
+          application/json: {schema: {description: 'One message, or an array of messages.'}}
+          text/plain: {schema: {type: string}}
+          application/octet-stream: {schema: {type: string, format: binary}}
+          '*/*': {schema: {type: string, format: binary}}
+      responses:
+        '200':
+          description: The append of a producer is stored.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        '204':
+          description: The append is stored, the stream is closed, or the producer has repeated an append.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Producer-Seq: {$ref: '#/components/headers/Producer-Seq'}
+            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403':
+          description: The request is not permitted, or a producer with a higher epoch has taken over (PRODUCER_FENCED).
+          headers:
+            Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
+            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: STREAM_CLOSED, CONTENT_TYPE_MISMATCH, SEQUENCE_CONFLICT, PRODUCER_GAP, or TAIL_MOVED for Stream-Expected-Offset.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Producer-Expected-Seq: {$ref: '#/components/headers/Producer-Expected-Seq'}
+            Producer-Received-Seq: {$ref: '#/components/headers/Producer-Received-Seq'}
+            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '410': {$ref: '#/components/responses/Gone'}
+        '412':
+          description: The stream does not end at the offset of If-Match (TAIL_MOVED).
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: readStream
+      tags: [streams]
+      summary: Read or follow a stream
+      description: Repeat the request with Stream-Next-Offset until the response has Stream-Up-To-Date. Needs the
+        scope `read`.
+      parameters:
+        - name: offset
+          in: query
+          description: 'An offset, `-1` for the start (the default), `now`, or a position: `tail:N`, `index:N`, `time:RFC3339`
+            or `checkpoint:NAME`. A live read needs it.'
+          schema: {type: string}
+        - name: live
+          in: query
+          description: Waits for new data once, or sends it as server-sent events.
+          schema: {type: string, enum: [long-poll, sse]}
+        - name: cursor
+          in: query
+          description: Stream-Cursor of the previous response.
+          schema: {type: string}
+        - name: before
+          in: query
+          description: Reads the page before an offset, `now` or a position. Excludes `offset` and `live`.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: The number of messages of a page; 100 by default, and at most 1,000 with `view`.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: view
+          in: query
+          description: Describes the appends of the page, without their data.
+          schema: {type: string, enum: [appends]}
+        - name: Last-Event-ID
+          in: header
+          description: Overrides `offset` with `live=sse`.
+          schema: {$ref: '#/components/schemas/Offset'}
+        - {$ref: '#/components/parameters/If-None-Match'}
+        - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+        - {$ref: '#/components/parameters/Stream-Rules'}
+      responses:
+        '200':
+          description: One chunk, with the content type of the stream, or events.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Index: {$ref: '#/components/headers/Stream-Index'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Stream-Start-Offset: {$ref: '#/components/headers/Stream-Start-Offset'}
+            Stream-SSE-Data-Encoding: {$ref: '#/components/headers/Stream-SSE-Data-Encoding'}
+            ETag: {$ref: '#/components/headers/ETag'}
+            Content-Encoding: {$ref: '#/components/headers/Content-Encoding'}
+          content:
+            application/json:
+              schema:
+                anyOf:
+                  - {description: The messages., type: array, items: {}}
+                  - description: With `view=appends`.
+                    type: array
+                    items: {$ref: '#/components/schemas/Append'}
+            text/plain: {schema: {type: string}}
+            application/octet-stream: {schema: {type: string, format: binary}}
+            text/event-stream:
+              schema: {type: string}
+              x-events:
+                data: {type: string}
+                control: {$ref: '#/components/schemas/ControlEvent'}
+            '*/*': {schema: {type: string, format: binary}}
+        '204':
+          description: A long-poll has found no data, or Last-Event-ID is the end of a closed stream.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Index: {$ref: '#/components/headers/Stream-Index'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        '304':
+          description: The chunk matches If-None-Match.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Index: {$ref: '#/components/headers/Stream-Index'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            ETag: {$ref: '#/components/headers/ETag'}
+        '307':
+          description: Location has the same request with the offset of the position.
+          headers:
+            Location: {$ref: '#/components/headers/Location'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '410': {$ref: '#/components/responses/Gone'}
+        default: {$ref: '#/components/responses/Error'}
+    head:
+      operationId: headStream
+      tags: [streams]
+      summary: Get the configuration and the end of a stream
+      description: Renews no TTL. Errors have no body. Needs the scope `read`.
+      parameters:
+        - {$ref: '#/components/parameters/If-None-Match'}
+        - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+      responses:
+        '200':
+          description: Content-Type is the type of the stream.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
+            Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
+            Stream-TTL-After-Close: {$ref: '#/components/headers/Stream-TTL-After-Close'}
+            Stream-Retention-Bytes: {$ref: '#/components/headers/Stream-Retention-Bytes'}
+            Stream-Retention-Age: {$ref: '#/components/headers/Stream-Retention-Age'}
+            Stream-Compact: {$ref: '#/components/headers/Stream-Compact'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+            Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            ETag: {$ref: '#/components/headers/ETag'}
+        '304':
+          description: The stream matches If-None-Match.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
+            Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
+            Stream-TTL-After-Close: {$ref: '#/components/headers/Stream-TTL-After-Close'}
+            Stream-Retention-Bytes: {$ref: '#/components/headers/Stream-Retention-Bytes'}
+            Stream-Retention-Age: {$ref: '#/components/headers/Stream-Retention-Age'}
+            Stream-Compact: {$ref: '#/components/headers/Stream-Compact'}
+            Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+            Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            ETag: {$ref: '#/components/headers/ETag'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '410': {$ref: '#/components/responses/Gone'}
+        default: {$ref: '#/components/responses/Error'}
+    patch:
+      operationId: updateStream
+      tags: [streams]
+      summary: Change the lifetime or the retention, trim, or erase
+      description: A request makes one of the three changes. The value `none` removes a limit. Needs the scope `delete`.
+      parameters:
+        - name: Stream-TTL
+          in: header
+          description: The new lifetime in seconds.
+          schema: {type: string, pattern: '^([0-9]+|none)$'}
+        - name: Stream-Expires-At
+          in: header
+          description: The new expiry time (RFC 3339).
+          schema: {type: string}
+        - name: Stream-TTL-After-Close
+          in: header
+          description: The new TTL in seconds after the close.
+          schema: {type: string, pattern: '^([0-9]+|none)$'}
+        - name: Stream-Retention-Bytes
+          in: header
+          description: The new retention in bytes.
+          schema: {type: string, pattern: '^([0-9]+|none)$'}
+        - name: Stream-Retention-Age
+          in: header
+          description: The new retention in seconds.
+          schema: {type: string, pattern: '^([0-9]+|none)$'}
+        - name: Stream-Earliest-Offset
+          in: header
+          description: Removes the data before this offset.
+          schema: {$ref: '#/components/schemas/Offset'}
+        - name: Stream-Retention-Horizon
+          in: header
+          description: Older name of Stream-Earliest-Offset.
+          deprecated: true
+          schema: {$ref: '#/components/schemas/Offset'}
+        - name: Stream-Erase
+          in: header
+          description: Removes the data of a deleted stream that forks still use.
+          schema: {type: boolean, const: true}
+      responses:
+        '204':
+          description: The change is made.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+            Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+            Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: Only a deleted stream can be erased (NOT_DELETED).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '410': {$ref: '#/components/responses/Gone'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteStream
+      tags: [streams]
+      summary: Delete a stream
+      description: Needs the scope `delete`.
+      responses:
+        '204':
+          description: The stream is deleted.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '410': {$ref: '#/components/responses/Gone'}
+        default: {$ref: '#/components/responses/Error'}
+    options:
+      operationId: getExtensions
+      tags: [streams]
+      summary: Get the extensions of the server
+      security: []
+      responses:
+        '204':
+          description: The stream need not exist.
+          headers:
+            Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+            Allow: {$ref: '#/components/headers/Allow'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/streams:
+    get:
+      operationId: listStreams
+      tags: [folders]
+      summary: List, follow or measure streams
+      description: 'The result has only streams that the client can read. Continue until there is no `next`: a page
+        can be empty before the end.'
+      parameters:
+        - name: prefix
+          in: query
+          description: The start of the names.
+          schema: {type: string}
+        - {$ref: '#/components/parameters/after'}
+        - name: limit
+          in: query
+          description: 'The number of entries: up to 1,000, with the default 100, or 1,000 for `usage`. With `live`,
+            the maximum and the default are 10,000.'
+          schema: {type: integer, format: int64, minimum: 1, maximum: 10000}
+        - name: delimiter
+          in: query
+          description: Lists the names with a slash after the prefix as folders.
+          schema: {type: string, enum: [/]}
+        - name: forked_from
+          in: query
+          description: Lists only the forks of this stream.
+          schema: {type: string}
+        - name: actions
+          in: query
+          description: Adds `actions` to each stream.
+          schema: {type: boolean, const: true}
+        - name: name
+          in: query
+          description: Returns the StreamDetails of one stream. Excludes `prefix`.
+          schema: {type: string}
+        - name: usage
+          in: query
+          description: Returns a UsagePage. Excludes `name`, `erase_id`, `delimiter` and `forked_from`.
+          schema: {type: boolean, const: true}
+        - name: erase_id
+          in: query
+          description: Returns the EraseStatus of an ID, or of `last`. Needs the scope `delete`.
+          schema: {type: string}
+        - name: live
+          in: query
+          description: Sends the listing and its changes as events. Excludes `after`, `name`, `usage`, `erase_id`
+            and `forked_from`.
+          schema: {type: string, enum: [sse]}
+        - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+      responses:
+        '200':
+          description: A StreamPage by default. `name`, `usage`, `erase_id` and `live` select the other forms.
+          headers:
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - {$ref: '#/components/schemas/StreamPage'}
+                  - {$ref: '#/components/schemas/StreamDetails'}
+                  - {$ref: '#/components/schemas/UsagePage'}
+                  - {$ref: '#/components/schemas/EraseStatus'}
+            text/event-stream:
+              schema: {type: string}
+              x-events:
+                listing: {$ref: '#/components/schemas/StreamPage'}
+                stream: {$ref: '#/components/schemas/Stream'}
+                deleted: {$ref: '#/components/schemas/NamedEntry'}
+                folder: {$ref: '#/components/schemas/NamedEntry'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: '`name` or `erase_id` does not exist.'
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteFolder
+      tags: [folders]
+      summary: Delete the streams of a folder
+      description: Repeat the request with `after` until there is no `next`. Needs the scope `delete` for the whole
+        folder.
+      parameters:
+        - name: prefix
+          in: query
+          required: true
+          description: The folder, with a final slash.
+          schema: {type: string}
+        - name: erase
+          in: query
+          description: Also removes the data that forks use, and the bytes on the disks and in the tier.
+          schema: {type: boolean, const: true}
+        - name: dry_run
+          in: query
+          description: Changes nothing.
+          schema: {type: boolean, const: true}
+        - name: limit
+          in: query
+          description: The number of streams; 1,000 by default.
+          schema: {type: integer, format: int64, minimum: 1, maximum: 1000}
+        - {$ref: '#/components/parameters/after'}
+      responses:
+        '200':
+          description: One page of the deletion.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/DeletionPage'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions:
+    get:
+      operationId: listSubscriptions
+      tags: [subscriptions]
+      summary: List the subscriptions
+      description: Needs the scope `admin`.
+      parameters:
+        - {$ref: '#/components/parameters/after'}
+        - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+      responses:
+        '200':
+          description: Up to 1,000 subscriptions.
+          headers:
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/SubscriptionPage'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    put:
+      operationId: createSubscription
+      tags: [subscriptions]
+      summary: Create a subscription
+      description: Needs the scope `subscribe` for its streams, and `append` for the wake stream.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/SubscriptionConfig'}}
+      responses:
+        '200':
+          description: The subscription exists with the same configuration.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
+        '201':
+          description: The subscription is created.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: The subscription exists with another configuration.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        default: {$ref: '#/components/responses/Error'}
+    get:
+      operationId: getSubscription
+      tags: [subscriptions]
+      summary: Get a subscription
+      parameters:
+        - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+      responses:
+        '200':
+          description: The subscription.
+          headers:
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+    delete:
+      operationId: deleteSubscription
+      tags: [subscriptions]
+      summary: Delete a subscription
+      responses:
+        '204': {description: The subscription does not exist any more.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/streams:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: addSubscriptionStreams
+      tags: [subscriptions]
+      summary: Add streams to a subscription
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/AddedStreams'}}
+      responses:
+        '204': {description: The streams are linked.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '413': {$ref: '#/components/responses/TooLarge'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/streams/{stream}:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    delete:
+      operationId: removeSubscriptionStream
+      tags: [subscriptions]
+      summary: Remove a stream from a subscription
+      parameters:
+        - name: stream
+          in: path
+          required: true
+          description: The name of the stream. Here, `%2F` is a slash.
+          schema: {type: string}
+      responses:
+        '204': {description: The explicit link is removed.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/claim:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: claimWake
+      tags: [subscriptions]
+      summary: Claim the work of a pull-wake subscription
+      description: Needs the scope `read` for the wake stream.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/ClaimRequest'}}
+      responses:
+        '200':
+          description: The worker has the lease.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Claim'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: ALREADY_CLAIMED or NO_PENDING_WORK.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/ack:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: acknowledgeClaim
+      tags: [subscriptions]
+      summary: Acknowledge data of a claim
+      security:
+        - {wakeToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/AckRequest'}}
+      responses:
+        '200':
+          description: The cursors have moved.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/AckResult'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The wake is over (FENCED), or an offset is invalid (INVALID_OFFSET).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/release:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: releaseClaim
+      tags: [subscriptions]
+      summary: Return a claim
+      security:
+        - {wakeToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/AckRequest'}}
+      responses:
+        '204': {description: Another worker can claim the work.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The wake is over (FENCED).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/callback:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: acknowledgeWebhook
+      tags: [subscriptions]
+      summary: Acknowledge data of a webhook
+      security:
+        - {wakeToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/AckRequest'}}
+      responses:
+        '200':
+          description: The cursors have moved.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/AckResult'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The wake is over (FENCED), or an offset is invalid (INVALID_OFFSET).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/wake:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: wakeSubscription
+      tags: [subscriptions]
+      summary: Repeat a waiting wake now
+      description: Needs the scope `admin`.
+      responses:
+        '204': {description: A new wake starts.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: No wake waits for a retry or a claim (NO_PENDING_WORK).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/subscriptions/{id}/rewind:
+    parameters:
+      - {$ref: '#/components/parameters/subscription'}
+    post:
+      operationId: rewindSubscription
+      tags: [subscriptions]
+      summary: Move the cursor of a stream back
+      description: Needs the scope `admin`.
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/Rewind'}}
+      responses:
+        '204': {description: The cursor has moved.}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409':
+          description: The stream is not linked, or the cursor cannot move to the offset (INVALID_OFFSET).
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/jwks.json:
+    get:
+      operationId: getSigningKeys
+      tags: [subscriptions]
+      summary: Get the public keys that verify webhooks
+      security: []
+      responses:
+        '200':
+          description: The keys.
+          content:
+            application/jwk-set+json: {schema: {$ref: '#/components/schemas/KeySet'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/stream/__ds/access:
+    get:
+      operationId: getAccess
+      tags: [server]
+      summary: Get the permissions of the credential
+      responses:
+        '200':
+          description: The permissions.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Access'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/openapi.json:
+    get:
+      operationId: getOpenAPI
+      tags: [server]
+      summary: Get this description
+      security: []
+      responses:
+        '200':
+          description: The description with the URL and the base path of the node.
+          content:
+            application/json: {schema: {type: object}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /ui/session:
+    get:
+      operationId: getConsoleSession
+      tags: [server]
+      summary: Get the session of the web console
+      description: Web pages of other origins cannot use it.
+      security:
+        - {bearer: []}
+        - {}
+      responses:
+        '200':
+          description: Without a valid credential, the response has `error` in place of `caller`.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Session'}}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /livez:
+    get:
+      operationId: checkLive
+      tags: [monitoring]
+      summary: Check that the process responds
+      security: []
+      responses:
+        '200':
+          description: The text `ok`.
+          content:
+            text/plain: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /startupz:
+    get:
+      operationId: checkStarted
+      tags: [monitoring]
+      summary: Check that the node has started
+      security: []
+      responses:
+        '200':
+          description: The text `ok`.
+          content:
+            text/plain: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /readyz:
+    get:
+      operationId: checkReady
+      tags: [monitoring]
+      summary: Check that clients can use the node
+      security: []
+      parameters:
+        - {$ref: '#/components/parameters/verbose'}
+      responses:
+        '200':
+          description: The text `ok`, after the checks if they were requested.
+          content:
+            text/plain: {schema: {type: string}}
+        '503':
+          description: The first failed check, or with `verbose`, all checks as text.
+          headers:
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+            text/plain: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /healthz:
+    get:
+      operationId: checkHealth
+      tags: [monitoring]
+      summary: Check the process or the cluster
+      security: []
+      parameters:
+        - name: cluster
+          in: query
+          description: Checks whether another node can be stopped without harm.
+          schema: {type: boolean, const: true}
+        - {$ref: '#/components/parameters/verbose'}
+      responses:
+        '200':
+          description: The text `ok`, after the checks if they were requested.
+          content:
+            text/plain: {schema: {type: string}}
+        '503':
+          description: The first failed check, or with `verbose`, all checks as text.
+          headers:
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+            text/plain: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /metrics:
+    get:
+      operationId: getMetrics
+      tags: [monitoring]
+      summary: Get the metrics
+      security: []
+      responses:
+        '200':
+          description: The metrics in the format of Prometheus.
+          content:
+            text/plain: {schema: {type: string}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /debug/pprof/{profile}:
+    get:
+      operationId: getProfile
+      tags: [monitoring]
+      summary: Get a profile of the Go runtime
+      description: Only the port of `server.admin_address` serves profiles. They are those of the Go package net/http/pprof.
+      security:
+        - {adminToken: []}
+      parameters:
+        - name: profile
+          in: path
+          required: true
+          description: Such as heap, goroutine, profile or trace.
+          schema: {type: string}
+        - name: seconds
+          in: query
+          description: The duration.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: debug
+          in: query
+          description: Above 0, the profile is text.
+          schema: {type: integer, format: int64, minimum: 0}
+      responses:
+        '200':
+          description: The profile.
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+            text/plain: {schema: {type: string}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '404':
+          description: The profile does not exist, or this is not the admin port.
+          content:
+            text/plain: {schema: {type: string}}
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/status:
+    get:
+      operationId: getClusterStatus
+      tags: [cluster]
+      summary: Get the status of the cluster
+      security:
+        - {adminToken: []}
+        - {}
+      responses:
+        '200':
+          description: The status as this node sees it.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members:
+    get:
+      operationId: listMembers
+      tags: [cluster]
+      summary: List the members
+      security:
+        - {adminToken: []}
+        - {}
+      responses:
+        '200':
+          description: The members.
+          content:
+            application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Member'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members/{node}:
+    parameters:
+      - {$ref: '#/components/parameters/node'}
+    delete:
+      operationId: removeMember
+      tags: [cluster]
+      summary: Remove a member
+      security:
+        - {adminToken: []}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members/{node}/status:
+    parameters:
+      - {$ref: '#/components/parameters/node'}
+    get:
+      operationId: getMemberStatus
+      tags: [cluster]
+      summary: Get the status from a member
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The status as the member sees it.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members/{node}/config:
+    parameters:
+      - {$ref: '#/components/parameters/node'}
+    get:
+      operationId: getMemberConfig
+      tags: [cluster]
+      summary: Get the settings of a member
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The settings.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/NodeConfig'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members/{node}/metrics:
+    parameters:
+      - {$ref: '#/components/parameters/node'}
+    get:
+      operationId: getMemberMetrics
+      tags: [cluster]
+      summary: Get the metrics of a member
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The metrics in the format of Prometheus.
+          content:
+            text/plain: {schema: {type: string}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/members/{node}/log:
+    parameters:
+      - {$ref: '#/components/parameters/node'}
+    get:
+      operationId: getMemberLog
+      tags: [cluster]
+      summary: Get the last lines of the log of a member
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: One JSON object for each line.
+          content:
+            application/x-ndjson: {schema: {type: string}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/overview:
+    get:
+      operationId: getOverview
+      tags: [cluster]
+      summary: Get the totals and the history of all members
+      security:
+        - {adminToken: []}
+        - {}
+      responses:
+        '200':
+          description: The overview.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Overview'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/doctor:
+    get:
+      operationId: runDoctor
+      tags: [cluster]
+      summary: Check the cluster
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The findings.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/DoctorReport'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/config:
+    get:
+      operationId: getConfig
+      tags: [cluster]
+      summary: Get the settings of this node
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The settings.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/NodeConfig'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/log:
+    get:
+      operationId: getLog
+      tags: [cluster]
+      summary: Get the last lines of the log of this node
+      security:
+        - {adminToken: []}
+      parameters:
+        - name: lines
+          in: query
+          description: The number of lines; 2,000 by default.
+          schema: {type: integer, format: int64, minimum: 1, maximum: 2000}
+      responses:
+        '200':
+          description: One JSON object for each line.
+          headers:
+            Log-Lines-Before: {$ref: '#/components/headers/Log-Lines-Before'}
+          content:
+            application/x-ndjson: {schema: {type: string}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/checksum:
+    get:
+      operationId: getChecksum
+      tags: [cluster]
+      summary: Get the checksum of the database
+      description: The node reads its whole database.
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The checksum.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/Checksum'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/join:
+    post:
+      operationId: joinCluster
+      tags: [cluster]
+      summary: Let this node join a cluster
+      security:
+        - {adminToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/JoinRequest'}}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/transfer-leader:
+    post:
+      operationId: transferLeader
+      tags: [cluster]
+      summary: Move the leadership
+      security:
+        - {adminToken: []}
+      requestBody:
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/TransferRequest'}}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409': {$ref: '#/components/responses/Refused'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/repair-time:
+    post:
+      operationId: repairTime
+      tags: [cluster]
+      summary: Set the time of the log back to the clocks of the members
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The size of the step, or 0.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RepairedTime'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/rotate-webhook-key:
+    post:
+      operationId: rotateWebhookKey
+      tags: [cluster]
+      summary: Replace the key that signs webhooks
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The ID of the new key.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/RotatedKey'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/keyring:
+    get:
+      operationId: listGossipKeys
+      tags: [cluster]
+      summary: List the gossip keys of older versions
+      deprecated: true
+      security:
+        - {adminToken: []}
+        - {}
+      responses:
+        '200':
+          description: An empty list.
+          content:
+            application/json: {schema: {type: array, items: {type: string}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+    post:
+      operationId: changeGossipKeys
+      tags: [cluster]
+      summary: Change the gossip keys of older versions
+      deprecated: true
+      security:
+        - {adminToken: []}
+      responses:
+        '400':
+          description: The request always fails. Replace the join token instead.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/backup:
+    post:
+      operationId: createBackup
+      tags: [storage]
+      summary: Read a backup
+      description: For an incremental backup, the body is the record list of its base.
+      security:
+        - {adminToken: []}
+      parameters:
+        - name: base_cluster
+          in: query
+          description: The cluster ID of the base.
+          schema: {type: string}
+        - name: base_index
+          in: query
+          description: The log index of the base.
+          schema: {type: integer, format: int64, minimum: 1}
+        - name: local
+          in: query
+          description: Backs up the replica as it is, also without a leader.
+          schema: {type: boolean}
+      requestBody:
+        content:
+          application/octet-stream: {schema: {type: string, format: binary}}
+      responses:
+        '200':
+          description: The backup, in the format that `mainstem backup` stores.
+          content:
+            application/octet-stream: {schema: {type: string, format: binary}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '409':
+          description: BACKUP_RUNNING or BASE_MISMATCH.
+          content:
+            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/backup/done:
+    post:
+      operationId: completeBackup
+      tags: [storage]
+      summary: Record that a backup is stored
+      security:
+        - {adminToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/CompletedBackup'}}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/tier:
+    get:
+      operationId: getTierStatus
+      tags: [storage]
+      summary: Get the status of the tier
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The status as this node sees it.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/TierStatus'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/tier/change:
+    post:
+      operationId: changeTier
+      tags: [storage]
+      summary: Set the mode of the tier, or release a hold
+      security:
+        - {adminToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/TierChange'}}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/tier/verify:
+    post:
+      operationId: verifyTier
+      tags: [storage]
+      summary: Read and check all objects of the tier
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: One TierVerified for each line. The result is complete only if the last line has `done`.
+          content:
+            application/x-ndjson:
+              schema: {type: string}
+              x-lines: {$ref: '#/components/schemas/TierVerified'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/cluster/tier/garbage:
+    get:
+      operationId: getTierGarbage
+      tags: [storage]
+      summary: List the objects that the leader removes next
+      security:
+        - {adminToken: []}
+      responses:
+        '200':
+          description: The objects.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/TierGarbage'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
+webhooks:
+  wake:
+    post:
+      operationId: receiveWake
+      tags: [subscriptions]
+      summary: Receive the wake of a webhook subscription
+      security: []
+      parameters:
+        - name: Webhook-Signature
+          in: header
+          required: true
+          description: '`t=SECONDS,kid=KEY,ed25519=SIGNATURE`, with the signature of `SECONDS.BODY`.'
+          schema: {type: string}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {$ref: '#/components/schemas/Wake'}}
+      responses:
+        2XX:
+          description: Without `done`, the receiver calls `callback_url` before the lease expires.
+          content:
+            application/json: {schema: {$ref: '#/components/schemas/WakeResponse'}}
+        default:
+          description: The server repeats the wake.
+          headers:
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
+
+components:
+  securitySchemes:
+    bearer:
+      type: http
+      scheme: bearer
+      description: An API key, a token for streams, or a JWT. A node without access control needs none. The settings
+        can also permit a cookie, a client certificate, or the credentials of an authorisation service.
+    queryToken:
+      type: apiKey
+      in: query
+      name: token
+      description: A token for clients that cannot set headers, such as an EventSource.
+    adminToken:
+      type: http
+      scheme: bearer
+      description: The admin token, or a credential with the scope `admin`. Where it is optional, a node with access
+        control still needs it.
+    wakeToken:
+      type: http
+      scheme: bearer
+      description: '`token` of a claim, or `callback_token` of a wake.'
+
+  parameters:
+    name:
+      name: name
+      in: path
+      required: true
+      x-multi-segment: true
+      description: 'The name of the stream, such as `users/42/chat`. Send its slashes unescaped: `a%2Fb` is another
+        stream than `a/b`.'
+      schema: {type: string}
+    subscription:
+      name: id
+      in: path
+      required: true
+      description: The ID of the subscription.
+      schema: {type: string}
+    node:
+      name: node
+      in: path
+      required: true
+      description: The ID of the member.
+      schema: {type: string}
+    Stream-Read-Consistency:
+      name: Stream-Read-Consistency
+      in: header
+      description: With `local`, the node responds with its own data, which can be a little behind.
+      schema: {type: string, enum: [linearizable, local]}
+    Stream-Rules:
+      name: Stream-Rules
+      in: header
+      description: Ignores the rules of the server.
+      schema: {type: string, enum: [none]}
+    If-None-Match:
+      name: If-None-Match
+      in: header
+      description: The ETag of an earlier response.
+      schema: {type: string}
+    Content-Encoding:
+      name: Content-Encoding
+      in: header
+      description: The node stores the decoded body.
+      schema: {type: string, enum: [gzip, identity]}
+    Stream-Closed:
+      name: Stream-Closed
+      in: header
+      description: Closes the stream after the body.
+      schema: {type: boolean}
+    Stream-Checkpoint:
+      name: Stream-Checkpoint
+      in: header
+      description: Names the offset at which the body begins.
+      schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,64}$'}
+    Stream-Lease:
+      name: Stream-Lease
+      in: header
+      description: Closes the stream if the writer sends nothing for this number of seconds. 0 ends the lease.
+      schema: {type: integer, format: int64, minimum: 0, maximum: 86400}
+    Stream-Will:
+      name: Stream-Will
+      in: header
+      description: The record that the server appends when the lease expires. See docs/guides/leases.md.
+      schema: {type: string}
+    after:
+      name: after
+      in: query
+      description: '`next` of the previous page.'
+      schema: {type: string}
+    verbose:
+      name: verbose
+      in: query
+      description: Lists all checks.
+      schema: {type: boolean, const: true}
+
+  headers:
+    Stream-Next-Offset:
+      description: The offset after the response or the append. With SSE, the offset before the first event.
+      schema: {$ref: '#/components/schemas/Offset'}
+    Stream-Next-Index:
+      description: The number of the message at Stream-Next-Offset.
+      schema: {type: integer, format: int64}
+    Stream-Index:
+      description: The number of the first message of the response.
+      schema: {type: integer, format: int64}
+    Stream-Start-Offset:
+      description: The `before` of the next page.
+      schema: {$ref: '#/components/schemas/Offset'}
+    Stream-Earliest-Offset:
+      description: The earliest retained offset, if data was removed.
+      schema: {$ref: '#/components/schemas/Offset'}
+    Stream-Retention-Horizon:
+      description: Older name of Stream-Earliest-Offset.
+      schema: {$ref: '#/components/schemas/Offset'}
+      deprecated: true
+    Stream-Up-To-Date:
+      description: The response reaches the end of the stream.
+      schema: {type: boolean, const: true}
+    Stream-Closed:
+      description: The stream is closed, and the response reaches its end.
+      schema: {type: boolean, const: true}
+    Stream-Cursor:
+      description: The parameter `cursor` of the next long-poll.
+      schema: {type: string}
+    Stream-Staleness:
+      description: The response can be outdated. Milliseconds since the last contact with a leader, or `unknown`.
+      schema: {type: string}
+    Stream-SSE-Data-Encoding:
+      description: The encoding of the data events of a binary stream.
+      schema: {type: string, enum: [base64]}
+    Stream-TTL:
+      description: The lifetime in seconds.
+      schema: {type: integer, format: int64}
+    Stream-Expires-At:
+      description: The expiry time.
+      schema: {type: string, format: date-time}
+    Stream-TTL-After-Close:
+      description: The lifetime in seconds after the close.
+      schema: {type: integer, format: int64}
+    Stream-Retention-Bytes:
+      description: The number of newest bytes that the stream keeps.
+      schema: {type: integer, format: int64}
+    Stream-Retention-Age:
+      description: The number of seconds for which the stream keeps an append.
+      schema: {type: integer, format: int64}
+    Stream-Compact:
+      description: The stream keeps only the last version of each row.
+      schema: {type: string, enum: [state]}
+    Stream-Lease:
+      description: The duration of the lease in seconds.
+      schema: {type: integer, format: int64}
+    Stream-Extensions:
+      description: The extensions of the protocol that the server supports, with commas.
+      schema: {type: string}
+    Producer-Epoch:
+      description: The current epoch of the producer.
+      schema: {type: integer, format: int64}
+    Producer-Seq:
+      description: The last stored number of the producer.
+      schema: {type: integer, format: int64}
+    Producer-Expected-Seq:
+      description: The number that the next append must have.
+      schema: {type: integer, format: int64}
+    Producer-Received-Seq:
+      description: The number of the rejected append.
+      schema: {type: integer, format: int64}
+    Server-Timing:
+      description: The duration of each stage, for Stream-Timing.
+      schema: {type: string}
+    ETag:
+      description: The value for If-None-Match.
+      schema: {type: string}
+    Content-Encoding:
+      description: The coding that Accept-Encoding has permitted.
+      schema: {type: string, enum: [gzip, zstd]}
+    Location:
+      description: A URL, which can be relative.
+      schema: {type: string}
+    Retry-After:
+      description: The number of seconds to wait.
+      schema: {type: integer, format: int64}
+    Allow:
+      description: The methods of the path.
+      schema: {type: string}
+    WWW-Authenticate:
+      description: The scheme of the credentials.
+      schema: {type: string}
+    Log-Lines-Before:
+      description: The number of older lines that the response does not contain.
+      schema: {type: integer, format: int64}
+
+  responses:
+    Error:
+      description: Any other error. Repeat a request with status 408, 429, 503 or 507 after Retry-After.
+      headers:
+        Retry-After: {$ref: '#/components/headers/Retry-After'}
+        Allow: {$ref: '#/components/headers/Allow'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Invalid:
+      description: The request is invalid. Do not repeat it.
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Unauthorized:
+      description: The credential is missing, invalid or expired.
+      headers:
+        WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Forbidden:
+      description: The credential, the origin or the host name does not permit the request.
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    NotFound:
+      description: The stream or the subscription does not exist.
+      headers:
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Gone:
+      description: The stream was deleted, the offset belongs to another stream, or its data was removed.
+      headers:
+        Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
+        Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    TooLarge:
+      description: A limit is reached. See docs/limits.md.
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Refused:
+      description: The cluster refuses the change (REFUSED).
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    Done:
+      description: The change is made.
+      content:
+        application/json: {schema: {$ref: '#/components/schemas/Done'}}
+
+  schemas:
+    Offset:
+      description: A place between two appends. Offsets are opaque, and those of one stream sort as text.
+      type: string
+      minLength: 1
+      examples: ['0000000000000001_0000000000000042']
+    Problem:
+      description: An error (RFC 9457). docs/errors.md lists all reasons.
+      type: object
+      required: [type, title, status, reason, detail]
+      properties:
+        type: {type: string}
+        title: {type: string}
+        status: {type: integer, format: int64}
+        code:
+          type: string
+          enum: [BAD_REQUEST, UNAUTHORIZED, FORBIDDEN, NOT_FOUND, CONFLICT, GONE, PAYLOAD_TOO_LARGE, RATE_LIMITED,
+            UNAVAILABLE, INTERNAL]
+          description: Missing for the reason SEQUENCE_CONFLICT.
+        reason: {type: string, description: 'The exact cause, such as STREAM_NOT_FOUND.'}
+        detail: {type: string, description: 'A sentence for people, which can change.'}
+        instance: {type: string, description: The path of the request.}
+        error: {$ref: '#/components/schemas/SubscriptionError'}
+        token_file: {type: string, description: 'The path of the admin token, for a client on the same machine.'}
+    SubscriptionError:
+      description: The error of a subscription in the form of the protocol.
+      type: object
+      required: [code, message]
+      properties:
+        code: {type: string}
+        message: {type: string}
+        current_holder: {type: string}
+        generation: {type: integer, format: int64}
+    ControlEvent:
+      description: The data of the event `control`.
+      type: object
+      required: [streamNextOffset]
+      properties:
+        streamNextOffset: {$ref: '#/components/schemas/Offset'}
+        streamNextIndex: {type: integer, format: int64, description: The number of the message at streamNextOffset.}
+        streamCursor: {type: string}
+        upToDate: {type: boolean}
+        streamClosed: {type: boolean}
+    Append:
+      description: An element of the response to `view=appends`.
+      type: object
+      required: [offset, nextOffset, index, messages, bytes, time]
+      properties:
+        offset: {$ref: '#/components/schemas/Offset'}
+        nextOffset: {$ref: '#/components/schemas/Offset'}
+        index: {type: integer, format: int64, description: The number of the first message.}
+        messages: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+        time: {type: string, format: date-time}
+    Stream:
+      description: The entry of a stream in a listing.
+      type: object
+      required: [name, content_type, next_offset, closed, created_at, size_bytes]
+      properties:
+        name: {type: string}
+        content_type: {type: string}
+        next_offset: {$ref: '#/components/schemas/Offset'}
+        closed: {type: boolean}
+        created_at: {type: string, format: date-time}
+        size_bytes: {type: integer, format: int64, description: From the earliest retained offset to the tail.}
+        last_write_at: {type: string, format: date-time}
+        ttl_seconds: {type: integer, format: int64}
+        expires_at: {type: string, format: date-time}
+        forked_from: {type: string}
+        ttl_after_close_seconds: {type: integer, format: int64}
+        lease_seconds: {type: integer, format: int64}
+        retention_bytes: {type: integer, format: int64}
+        retention_age_seconds: {type: integer, format: int64}
+        compact: {type: string, enum: [state]}
+        earliest_offset: {$ref: '#/components/schemas/Offset'}
+        horizon:
+          $ref: '#/components/schemas/Offset'
+          description: Older name of earliest_offset.
+          deprecated: true
+        actions:
+          type: array
+          items: {type: string}
+          description: Which of read, append, close and delete the client may do.
+    StreamPage:
+      type: object
+      required: [streams]
+      properties:
+        streams: {type: array, items: {$ref: '#/components/schemas/Stream'}}
+        prefixes: {type: array, items: {type: string}, description: 'The folders, with `delimiter=/`.'}
+        next: {type: string, description: The parameter `after` of the next page. The last page has none.}
+    StreamDetails:
+      allOf:
+        - {$ref: '#/components/schemas/Stream'}
+        - type: object
+          required: [recent_offset, has_forks, producers, subscriptions]
+          properties:
+            recent_offset: {type: string, description: 'An offset about 64 KiB before the tail, or -1.'}
+            has_forks: {type: boolean}
+            producers:
+              type: [array, 'null']
+              items: {$ref: '#/components/schemas/Producer'}
+              description: Null without the scope `append`.
+            more_producers: {type: boolean}
+            subscriptions:
+              type: [array, 'null']
+              items: {$ref: '#/components/schemas/StreamSubscription'}
+              description: Null without the scope `admin`.
+            more_subscriptions: {type: boolean}
+    Producer:
+      type: object
+      required: [id, epoch, last_seq]
+      properties:
+        id: {type: string}
+        epoch: {type: integer, format: int64}
+        last_seq: {type: integer, format: int64}
+    StreamSubscription:
+      type: object
+      required: [id, status, acked_offset, lag_bytes]
+      properties:
+        id: {type: string}
+        status: {type: string}
+        acked_offset: {$ref: '#/components/schemas/Offset'}
+        lag_bytes: {type: integer, format: int64}
+    NamedEntry:
+      description: The data of the events `deleted` and `folder`.
+      type: object
+      required: [name]
+      properties:
+        name: {type: string}
+    UsagePage:
+      description: Add up all pages.
+      type: object
+      required: [usage, folders]
+      properties:
+        usage: {$ref: '#/components/schemas/FolderUsage'}
+        folders: {type: array, items: {$ref: '#/components/schemas/FolderUsage'}}
+        next: {type: string, description: The parameter `after` of the next page. The last page has none.}
+    FolderUsage:
+      type: object
+      required: [name, streams, size_bytes]
+      properties:
+        name: {type: string}
+        streams: {type: integer, format: int64}
+        size_bytes: {type: integer, format: int64}
+        last_write_at: {type: string, format: date-time}
+    DeletionPage:
+      description: Add up all pages.
+      type: object
+      required: [deleted, size_bytes, with_forks, streams]
+      properties:
+        deleted: {type: integer, format: int64}
+        size_bytes: {type: integer, format: int64}
+        with_forks: {type: integer, format: int64, description: The number of streams whose data forks use.}
+        streams:
+          type: array
+          items: {$ref: '#/components/schemas/DeletedStream'}
+          description: Only those that the client can read.
+        next: {type: string, description: The parameter `after` of the next page. The last page has none.}
+        erase_id: {type: integer, format: int64, description: Only in the last page of an erase.}
+    DeletedStream:
+      type: object
+      required: [name, size_bytes]
+      properties:
+        name: {type: string}
+        size_bytes: {type: integer, format: int64}
+        deleted_before: {type: boolean}
+        has_forks: {type: boolean}
+    EraseStatus:
+      type: object
+      required: [erase_id, requested_at, complete, members, tier_complete, holds]
+      properties:
+        erase_id: {type: integer, format: int64}
+        requested_at: {type: string, format: date-time}
+        complete: {type: boolean, description: The bytes have left all members and the tier.}
+        members: {type: array, items: {$ref: '#/components/schemas/EraseMember'}}
+        tier_complete: {type: boolean}
+        holds:
+          type: array
+          items: {type: string}
+          description: The holds of backups that can keep such data in the tier.
+    EraseMember:
+      type: object
+      required: [node_id, reachable, complete]
+      properties:
+        node_id: {type: string}
+        reachable: {type: boolean}
+        complete: {type: boolean}
+    Access:
+      type: object
+      required: [access_control, permissions]
+      properties:
+        access_control: {type: boolean, description: False if the node ignores credentials.}
+        name: {type: string}
+        permissions: {type: array, items: {$ref: '#/components/schemas/Grant'}}
+        expires_at: {type: string, format: date-time}
+        per_request: {type: boolean, description: An authorisation service decides about each request.}
+    Grant:
+      type: object
+      required: [actions, streams]
+      properties:
+        actions: {type: array, items: {type: string}}
+        streams: {type: array, items: {type: string}, description: Patterns of names.}
+    SubscriptionConfig:
+      description: A subscription needs `pattern` or `streams`. A webhook needs `webhook`, and pull-wake needs `wake_stream`.
+      type: object
+      required: [type]
+      properties:
+        type: {type: string, enum: [webhook, pull-wake]}
+        pattern: {type: string, description: '`*` stands for one segment of a name, and `**` for any number.'}
+        streams: {type: array, items: {type: string}}
+        webhook: {$ref: '#/components/schemas/WebhookTarget'}
+        wake_stream: {type: string}
+        lease_ttl_ms: {type: integer, format: int64, minimum: 1000, maximum: 600000}
+        description: {type: string}
+        wake_on:
+          type: array
+          items: {type: string, enum: [append, close]}
+          description: The default is append.
+        min_interval_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 86400000
+          description: The time between the starts of two wakes.
+    WebhookTarget:
+      type: object
+      required: [url]
+      properties:
+        url: {type: string}
+    Subscription:
+      type: object
+      required: [id, subscription_id, type, pattern, streams, webhook, wake_stream, lease_ttl_ms, created_at, status,
+        description]
+      properties:
+        id: {type: string}
+        subscription_id: {type: string}
+        type: {type: string, enum: [webhook, pull-wake]}
+        pattern: {type: [string, 'null']}
+        streams: {type: array, items: {$ref: '#/components/schemas/Link'}}
+        webhook:
+          oneOf:
+            - {$ref: '#/components/schemas/Webhook'}
+            - {type: 'null'}
+        wake_stream: {type: [string, 'null']}
+        lease_ttl_ms: {type: integer, format: int64}
+        created_at: {type: string, format: date-time}
+        status: {type: string}
+        description: {type: [string, 'null']}
+        wake_on:
+          type: array
+          items: {type: string, enum: [append, close]}
+          description: The default is append.
+        min_interval_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 86400000
+          description: The time between the starts of two wakes.
+        last_error: {type: string}
+    Link:
+      type: object
+      required: [path, link_type, acked_offset]
+      properties:
+        path: {type: string}
+        link_type: {type: string, enum: [glob, explicit]}
+        acked_offset: {$ref: '#/components/schemas/Offset'}
+    Webhook:
+      type: object
+      required: [url, signing]
+      properties:
+        url: {type: string}
+        signing: {$ref: '#/components/schemas/WebhookSigning'}
+    WebhookSigning:
+      type: object
+      required: [alg, kid, jwks_url]
+      properties:
+        alg: {type: string}
+        kid: {type: string}
+        jwks_url: {type: string}
+    SubscriptionPage:
+      type: object
+      required: [subscriptions]
+      properties:
+        subscriptions: {type: array, items: {$ref: '#/components/schemas/SubscriptionEntry'}}
+        next: {type: string, description: The parameter `after` of the next page. The last page has none.}
+    SubscriptionEntry:
+      type: object
+      required: [id, type, pattern, wake_stream, webhook_url, status, pending_streams, generation, holder, retries,
+        next_attempt_at]
+      properties:
+        id: {type: string}
+        type: {type: string, enum: [webhook, pull-wake]}
+        pattern: {type: [string, 'null']}
+        wake_stream: {type: [string, 'null']}
+        webhook_url: {type: [string, 'null']}
+        status: {type: string}
+        pending_streams: {type: integer, format: int64}
+        generation: {type: integer, format: int64}
+        holder: {type: [string, 'null']}
+        retries: {type: integer, format: int64}
+        next_attempt_at: {type: [integer, 'null'], format: int64, description: In Unix milliseconds.}
+        pending_since: {type: integer, format: int64, description: In Unix milliseconds.}
+        last_error: {type: string}
+        can_wake: {type: boolean}
+        wake_on:
+          type: array
+          items: {type: string, enum: [append, close]}
+          description: The default is append.
+        min_interval_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 86400000
+          description: The time between the starts of two wakes.
+    AddedStreams:
+      type: object
+      required: [streams]
+      properties:
+        streams: {type: array, items: {type: string}}
+    ClaimRequest:
+      type: object
+      required: [worker]
+      properties:
+        worker: {type: string}
+    Claim:
+      type: object
+      required: [wake_id, generation, token, streams, lease_ttl_ms]
+      properties:
+        wake_id: {type: string}
+        generation: {type: integer, format: int64}
+        token: {type: string, description: The bearer token for ack and release.}
+        streams: {type: array, items: {$ref: '#/components/schemas/WakeStream'}}
+        lease_ttl_ms: {type: integer, format: int64}
+    Wake:
+      type: object
+      required: [subscription_id, wake_id, generation, streams, callback_url, callback_token]
+      properties:
+        subscription_id: {type: string}
+        wake_id: {type: string}
+        generation: {type: integer, format: int64}
+        streams: {type: array, items: {$ref: '#/components/schemas/WakeStream'}}
+        callback_url: {type: string}
+        callback_token: {type: string}
+    WakeStream:
+      type: object
+      required: [path, link_type, acked_offset, tail_offset, has_pending]
+      properties:
+        path: {type: string}
+        link_type: {type: string, enum: [glob, explicit]}
+        acked_offset: {$ref: '#/components/schemas/Offset'}
+        tail_offset: {$ref: '#/components/schemas/Offset'}
+        has_pending: {type: boolean}
+        closed: {type: boolean}
+    WakeResponse:
+      type: object
+      properties:
+        done: {type: boolean, description: Acknowledges everything that the wake lists.}
+    AckRequest:
+      type: object
+      required: [wake_id, generation]
+      properties:
+        wake_id: {type: string}
+        generation: {type: integer, format: int64}
+        acks: {type: array, items: {$ref: '#/components/schemas/Ack'}}
+        done: {type: boolean, description: 'Ends the wake. Otherwise, the request extends the lease.'}
+    Ack:
+      type: object
+      required: [offset]
+      properties:
+        stream: {type: string}
+        path: {type: string, description: Used if `stream` is missing.}
+        offset: {$ref: '#/components/schemas/Offset'}
+        closed: {type: boolean, description: The worker has seen the close.}
+    AckResult:
+      type: object
+      required: [ok, next_wake]
+      properties:
+        ok: {type: boolean}
+        next_wake: {type: boolean}
+    Rewind:
+      type: object
+      required: [stream, offset]
+      properties:
+        stream: {type: string}
+        offset: {type: string, description: 'An offset, or -1 for the start.'}
+    KeySet:
+      description: A JSON Web Key Set (RFC 7517).
+      type: object
+      required: [keys]
+      properties:
+        keys: {type: array, items: {$ref: '#/components/schemas/Key'}}
+    Key:
+      type: object
+      required: [kty, crv, kid, x]
+      properties:
+        kty: {type: string}
+        crv: {type: string}
+        kid: {type: string}
+        use: {type: string}
+        alg: {type: string}
+        x: {type: string}
+    ClusterStatus:
+      type: object
+      required: [summary, node_id, cluster_id, leader, term, commit_index, applied_index, last_index, failure_tolerance,
+        out_of_space, members, conflicts]
+      properties:
+        summary: {$ref: '#/components/schemas/Summary'}
+        node_id: {type: string}
+        cluster_id: {type: string}
+        leader: {type: string, description: Empty if no leader is known.}
+        term: {type: integer, format: int64}
+        commit_index: {type: integer, format: int64}
+        applied_index: {type: integer, format: int64}
+        last_index: {type: integer, format: int64}
+        failure_tolerance: {type: integer, format: int64}
+        out_of_space: {type: array, items: {type: string}}
+        members: {type: array, items: {$ref: '#/components/schemas/Member'}}
+        conflicts: {type: array, items: {$ref: '#/components/schemas/Conflict'}}
+        waiting: {$ref: '#/components/schemas/ClusterProblem'}
+        refuses_clients: {type: boolean}
+        tier: {$ref: '#/components/schemas/TierSummary'}
+    Summary:
+      type: object
+      required: [level, text, accepts_writes, since, problems]
+      properties:
+        level: {type: string, enum: [ok, warning, critical]}
+        text: {type: string}
+        accepts_writes: {type: boolean}
+        since: {type: string, format: date-time}
+        problems: {type: array, items: {$ref: '#/components/schemas/ClusterProblem'}}
+    ClusterProblem:
+      type: object
+      required: [message, fix]
+      properties:
+        message: {type: string}
+        fix: {type: string}
+    Member:
+      type: object
+      required: [node_id, peer_addr, http_addr, version, level, voter, leader, reachable, applied, lag, disk]
+      properties:
+        node_id: {type: string}
+        peer_addr: {type: string}
+        http_addr: {type: string}
+        version: {type: string}
+        level:
+          type: integer
+          format: int64
+          description: The highest feature level that the member supports.
+        voter: {type: boolean}
+        leader: {type: boolean}
+        reachable: {type: boolean}
+        applied: {type: integer, format: int64}
+        lag: {type: integer, format: int64, description: In log entries.}
+        disk: {$ref: '#/components/schemas/Disk'}
+        damage: {type: string}
+        read_replica: {type: boolean}
+        unreachable_seconds: {type: integer, format: int64}
+        other_join_token: {type: boolean}
+    Disk:
+      type: object
+      required: [level, free_bytes, total_bytes, ballast_bytes]
+      properties:
+        level: {type: string, description: Empty if the node does not check its disk.}
+        free_bytes: {type: integer, format: int64}
+        total_bytes: {type: integer, format: int64}
+        ballast_bytes: {type: integer, format: int64}
+        required_bytes: {type: integer, format: int64}
+    Conflict:
+      description: A node that is refused because of a mistake in the setup.
+      type: object
+      required: [kind, node_id, peer_addr]
+      properties:
+        kind: {type: string, enum: [duplicate_node_id, other_cluster]}
+        node_id: {type: string}
+        peer_addr: {type: string}
+        cluster_id: {type: string}
+    Overview:
+      type: object
+      required: [streams, stored_bytes, step_seconds, history, events, backups, clock_offsets_seconds, missing, failing_subscriptions]
+      properties:
+        streams: {type: [integer, 'null'], format: int64, description: Null during the first count.}
+        stored_bytes: {type: integer, format: int64}
+        step_seconds: {type: number}
+        history: {type: array, items: {$ref: '#/components/schemas/Point'}, description: Oldest first.}
+        events: {type: array, items: {$ref: '#/components/schemas/MemberEvent'}, description: Newest first.}
+        backups: {type: array, items: {$ref: '#/components/schemas/Backup'}}
+        clock_offsets_seconds:
+          type: object
+          additionalProperties: {type: number}
+        join_address: {type: string}
+        join_flags: {type: array, items: {type: string}}
+        missing: {type: array, items: {type: string}, description: Members that did not respond.}
+        failing_subscriptions:
+          oneOf:
+            - {$ref: '#/components/schemas/FailingSubscriptions'}
+            - {type: 'null'}
+    Point:
+      type: object
+      required: [appends_per_second, live_readers]
+      properties:
+        appends_per_second: {type: number}
+        live_readers: {type: number}
+        p99_seconds: {type: number}
+    MemberEvent:
+      type: object
+      required: [at, node, kind]
+      properties:
+        at: {type: string, format: date-time}
+        node: {type: string}
+        kind: {type: string, enum: [started, elected, unreachable, reachable]}
+        term: {type: integer, format: int64}
+    Backup:
+      type: object
+      required: [id, node, index, taken_at]
+      properties:
+        id: {type: string}
+        node: {type: string}
+        index: {type: integer, format: int64}
+        taken_at: {type: string, format: date-time}
+    FailingSubscriptions:
+      type: object
+      required: [count, oldest]
+      properties:
+        count: {type: integer, format: int64}
+        oldest: {type: array, items: {$ref: '#/components/schemas/FailingSubscription'}}
+    FailingSubscription:
+      type: object
+      required: [id, reason, failures]
+      properties:
+        id: {type: string}
+        reason: {type: string}
+        failures: {type: integer, format: int64}
+    DoctorReport:
+      type: object
+      required: [findings, level]
+      properties:
+        findings: {type: array, items: {$ref: '#/components/schemas/Finding'}}
+        level: {type: string, enum: [ok, unknown, warning, critical]}
+    Finding:
+      type: object
+      required: [level, check, message]
+      properties:
+        level: {type: string, enum: [ok, unknown, warning, critical]}
+        check: {type: string}
+        node: {type: string}
+        message: {type: string}
+        risk: {type: string}
+        fix: {type: string}
+        runbook: {type: string}
+    NodeConfig:
+      type: object
+      required: [node_id, version, profile, settings]
+      properties:
+        node_id: {type: string}
+        version: {type: string}
+        profile: {type: string}
+        settings: {type: array, items: {$ref: '#/components/schemas/Setting'}}
+        key_digests:
+          type: object
+          additionalProperties: {type: string}
+    Setting:
+      type: object
+      required: [key, value, source]
+      properties:
+        key: {type: string}
+        value: {type: string, description: Secrets are redacted.}
+        source: {type: string}
+    Checksum:
+      type: object
+      required: [applied, sum, keys, bytes]
+      properties:
+        applied: {type: integer, format: int64}
+        sum: {type: string}
+        keys: {type: integer, format: int64}
+        bytes: {type: integer, format: int64}
+    JoinRequest:
+      type: object
+      required: [address]
+      properties:
+        address: {type: string, description: 'The gossip address of a member, as HOST:PORT.'}
+    TransferRequest:
+      type: object
+      properties:
+        to: {type: string, description: 'The ID of the new leader. Without it, the leader chooses.'}
+    Done:
+      type: object
+      required: [done]
+      properties:
+        done: {type: boolean}
+    RotatedKey:
+      type: object
+      required: [done, kid]
+      properties:
+        done: {type: boolean}
+        kid: {type: string}
+    RepairedTime:
+      type: object
+      required: [done, set_back_seconds]
+      properties:
+        done: {type: boolean}
+        set_back_seconds: {type: number}
+    CompletedBackup:
+      type: object
+      required: [id, index, taken_at]
+      properties:
+        id: {type: string}
+        index: {type: integer, format: int64}
+        taken_at: {type: string, format: date-time}
+    TierSummary:
+      type: object
+      required: [mode, local_bytes, local_limit_bytes, archived_bytes, objects, object_bytes, failing]
+      properties:
+        mode: {type: string, enum: ['on', paused, 'off', resuming]}
+        local_bytes: {type: integer, format: int64}
+        local_limit_bytes: {type: integer, format: int64}
+        archived_bytes: {type: integer, format: int64}
+        objects: {type: integer, format: int64}
+        object_bytes: {type: integer, format: int64}
+        failing: {type: boolean}
+    TierStatus:
+      allOf:
+        - {$ref: '#/components/schemas/TierSummary'}
+        - type: object
+          required: [configured, owner, released_objects, held_objects, foreign_objects, holds, unconfirmed_members]
+          properties:
+            configured: {type: boolean}
+            owner: {type: string}
+            released_objects: {type: integer, format: int64}
+            held_objects: {type: integer, format: int64}
+            foreign_objects: {type: integer, format: int64}
+            holds: {type: array, items: {$ref: '#/components/schemas/TierHold'}}
+            unconfirmed_members: {type: array, items: {type: string}}
+            problem: {type: string}
+    TierHold:
+      type: object
+      required: [id, at, sealed]
+      properties:
+        id: {type: string}
+        at: {type: string, format: date-time}
+        sealed: {type: boolean}
+    TierVerified:
+      description: Each object has a line. The last line has `done` or `error`.
+      type: object
+      properties:
+        object: {type: string}
+        bytes: {type: integer, format: int64}
+        damage: {type: string}
+        done: {type: boolean}
+        error: {type: string}
+    TierGarbage:
+      type: object
+      required: [expired, orphans, rewrites]
+      properties:
+        expired: {$ref: '#/components/schemas/TierObjects'}
+        orphans: {$ref: '#/components/schemas/TierObjects'}
+        rewrites: {$ref: '#/components/schemas/TierObjects'}
+    TierObjects:
+      type: object
+      required: [count, names]
+      properties:
+        count: {type: integer, format: int64}
+        names: {type: array, items: {type: string}, description: 'The first 1,000.'}
+    TierChange:
+      description: Has either `mode` or `release`.
+      type: object
+      properties:
+        mode: {type: string, enum: ['on', paused, 'off']}
+        release: {type: string, description: The ID of a hold.}
+        cluster_id: {type: string, description: Another cluster rejects the change.}
+    Session:
+      type: object
+      required: [auth_required, serves, base_path]
+      properties:
+        auth_required: {type: boolean}
+        serves: {$ref: '#/components/schemas/ServedAPIs'}
+        base_path: {type: string}
+        other_nodes: {type: array, items: {type: string}}
+        node_id: {type: string}
+        version: {type: string}
+        caller: {$ref: '#/components/schemas/Caller'}
+        error: {type: string, description: Why there is no caller.}
+    ServedAPIs:
+      description: The APIs of this port.
+      type: object
+      required: [streams, cluster]
+      properties:
+        streams: {type: boolean}
+        cluster: {type: boolean}
+    Caller:
+      type: object
+      required: [name, permissions]
+      properties:
+        name: {type: string}
+        permissions: {type: array, items: {$ref: '#/components/schemas/Grant'}}
+        expires_at: {type: string, format: date-time}
+        per_request: {type: boolean}
