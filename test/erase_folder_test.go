@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -87,9 +88,17 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	store("users/4/new", marker())
 	large := make([]byte, 32<<10) // It stays in a segment of the log, next to the data of the other user.
 	rand.Read(large)
-	store("users/4/large", string(large[:20<<10])+marker())
 	a.want["users/42/large"] = string(large[12<<10:])
-	store("users/42/large", a.want["users/42/large"])
+	for name, data := range map[string]string{"users/4/large": string(large[:20<<10]) + marker(), "users/42/large": a.want["users/42/large"]} {
+		store(name, "") // The body of a PUT is always copied.
+		a.accepted(client.Append(name, plain, data))
+		a.stored += uint64(len(data))
+	}
+	_, err := client.ReadAll("users/4/large", "-1", nil) // The node has then applied both appends.
+	a.must(err)
+	if kept, _ := filepath.Glob(filepath.Join(a.Nodes[0].Dir, "database", "*", "*.seg")); len(kept) == 0 && runtime.GOOS == "linux" {
+		t.Fatal("the database keeps no segment of the log")
+	}
 	roots := []string{a.folder}
 	for _, n := range a.Nodes {
 		roots = append(roots, n.Dir)
