@@ -35,7 +35,7 @@ func TestMakeRelease(t *testing.T) {
 	}{
 		"checksums": {"sha256sum", "sha256sum -c checksums.txt", []string{".deb: OK", ".rpm: OK", ".tgz: OK",
 			"openapi.yaml: OK"}},
-		"archive":   {"tar", "tar -xzf $0.tar.gz; ./mainstem --version", []string{"mainstem " + version + " "}},
+		"archive": {"tar", "tar -xzf $0.tar.gz; ./mainstem --version", []string{"mainstem " + version + " "}},
 		"licences": {"tar", "tar -xzOf $0.tar.gz NOTICE THIRD_PARTY_LICENSES",
 			[]string{"The Mainstem Authors", "hashicorp/raft@", "The Go Authors"}},
 		"SBOM":     {"cat", "cat $0.cdx.json", []string{"CycloneDX", "pkg:golang/github.com/hashicorp/raft@"}},

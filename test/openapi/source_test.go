@@ -87,7 +87,7 @@ func stringLiterals(t *testing.T) (texts []string) {
 // compareRoutes finds routes that the description lacks. The node has several routers and switch statements, so
 // no list has all routes. The test therefore tries each string of the source as the end of each known path.
 func (n *node) compareRoutes() {
-	described, parents := map[string]bool{}, map[string]bool{"": true}
+	described, parents := map[string]bool{}, map[string]bool{"": true, "/ui": true}
 	for _, op := range n.operations {
 		example := variableForm.ReplaceAllString(op.path, "0")
 		described[op.method+" "+example] = true
