@@ -27,3 +27,6 @@ func (m *Machine) ApplyWithoutCommit(l *raft.Log) (batchBytes, copies int) {
 func (m *Machine) SweepOnce(ctx context.Context, now stream.Time, submit func(context.Context, stream.Command) error) error {
 	return m.sweep(ctx, now, submit)
 }
+
+// ForgetProbes makes the next search begin without the results of earlier ones.
+func (m *Machine) ForgetProbes() { m.cache.probes.clear() }

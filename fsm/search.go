@@ -11,6 +11,9 @@ const (
 	// estimatesMax is the number of records that a search selects by interpolation alone. After them, each
 	// second one halves the range, which bounds the search for any distribution of sizes and times.
 	estimatesMax = 8
+	// guessesMax is the number of records after which a search reads an end of the stream whose time it has
+	// only guessed. The guess is far off if the stream has been idle, trimmed or forked.
+	guessesMax = 3
 	// pageAttempts is how often a page is searched if trims remove its start before it is read.
 	pageAttempts = 4
 )
@@ -71,6 +74,7 @@ type search struct {
 	*stream.State
 	engine  *storage.Engine
 	headers storage.Headers
+	probes  *probeCache
 }
 
 type numberedAppend struct {
@@ -103,7 +107,7 @@ func (m *Machine) search(name stream.Name, fn func(*search) error) error {
 func (c *streamCache) searchInSlot(s *stream.State, fn func(*search) error) error {
 	c.slots.acquire()
 	defer c.slots.release()
-	return c.engine.ReadHeaders(func(h storage.Headers) error { return fn(&search{s, c.engine, h}) })
+	return c.engine.ReadHeaders(func(h storage.Headers) error { return fn(&search{s, c.engine, h, &c.probes}) })
 }
 
 func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err error) {
@@ -200,7 +204,7 @@ func (q *search) findNumber(number uint64, from, to boundary) (uint64, error) {
 	if number == to.index.Number() {
 		return to.pos, nil
 	}
-	low, high := searchBound{from.pos, int64(from.index.Number())}, searchBound{to.pos, int64(to.index.Number())}
+	low, high := searchBound{pos: from.pos, key: int64(from.index.Number())}, searchBound{pos: to.pos, key: int64(to.index.Number())}
 	return q.findFirst(int64(number)+1, low, high, func(a numberedAppend) (start, end int64) {
 		return int64(a.index.Number()), int64(a.index.Number() + a.messages)
 	})
@@ -208,14 +212,15 @@ func (q *search) findNumber(number uint64, from, to boundary) (uint64, error) {
 
 // findTime returns the start of the first append at or after a time, or the tail.
 func (q *search) findTime(at, now stream.Time) (uint64, error) {
-	low, high := searchBound{q.Earliest, int64(q.CreatedAt)}, searchBound{q.End, int64(now)}
+	low, high := searchBound{q.Earliest, int64(q.CreatedAt), true}, searchBound{q.End, int64(now), true}
 	return q.findFirst(int64(at), low, high, func(a numberedAppend) (start, end int64) { return int64(a.At), int64(a.At) })
 }
 
-// searchBound is an end of the range of a search. Its key only selects the next record, so it can be an estimate.
+// searchBound is an end of the range of a search. Its key only selects the next record, so it can be a guess.
 type searchBound struct {
-	pos uint64
-	key int64
+	pos     uint64
+	key     int64
+	isGuess bool // No append has given the key.
 }
 
 // findFirst returns the start of the first append between low and high whose end has at least the key
@@ -223,24 +228,38 @@ type searchBound struct {
 func (q *search) findFirst(
 	target int64, low, high searchBound, keys func(numberedAppend) (start, end int64),
 ) (pos uint64, err error) {
+	var last numberedAppend
+	narrow := func(a numberedAppend) (more bool) {
+		switch start, end := keys(a); {
+		case a.Start < low.pos || a.End > high.pos:
+		case end < target:
+			low = searchBound{pos: a.End, key: end}
+		case start < target:
+			low.pos, high.pos = a.Start, a.Start
+		default:
+			high = searchBound{pos: a.Start, key: start}
+		}
+		last = a
+		return low.pos < high.pos && a.End < high.pos
+	}
+	q.probes.visitAround(q.State, func(a numberedAppend) bool {
+		_, end := keys(a)
+		return end >= target
+	}, narrow)
 	for reads := 0; low.pos < high.pos && err == nil; reads++ {
 		share := 0.5
-		if high.key > low.key && (reads < estimatesMax || reads%2 == 1) {
+		switch {
+		case high.isGuess && reads >= guessesMax:
+			share = 1
+		case low.isGuess && reads >= guessesMax:
+			share = 0
+		case high.key > low.key && (reads < estimatesMax || reads%2 == 1):
 			share = min(max((float64(target-low.key)-0.5)/float64(high.key-low.key), 0), 1)
 		}
 		pos = min(low.pos+uint64(share*float64(high.pos-low.pos)), high.pos-1)
-		err = q.eachAppend(pos, func(a numberedAppend) bool {
-			switch start, end := keys(a); {
-			case a.Start < low.pos:
-			case end < target:
-				low = searchBound{a.End, end}
-			case start < target:
-				low.pos, high.pos = a.Start, a.Start
-			default:
-				high = searchBound{a.Start, start}
-			}
-			return low.pos < high.pos && a.End < high.pos
-		})
+		if err = q.eachAppend(pos, narrow); err == nil && low.pos == high.pos {
+			q.probes.add(q.State, last)
+		}
 	}
 	return low.pos, err
 }

@@ -356,6 +356,7 @@ func TestASearchReadsFewRecords(t *testing.T) {
 			for n := uint64(1); n < records; n += 1 + n/4 {
 				for _, p := range []stream.Position{{Kind: stream.TailPosition, Number: n}, {Kind: stream.IndexPosition, Number: n},
 					{Kind: stream.TimePosition, At: epoch + stream.Time(n)}} {
+					w.ForgetProbes()
 					w.takeWork()
 					_, err := w.Resolve("s", p)
 					got := w.takeWork().KeysRead
@@ -380,5 +381,38 @@ func TestASearchFindsTheStartOfALargeRecord(t *testing.T) {
 	n.must(add("s", "c"))
 	if got, err := n.Resolve("s", stream.Position{Kind: stream.IndexPosition, Number: 1}); err != nil || got != want {
 		t.Fatalf("got %v, %v; want %v", got, err, want)
+	}
+}
+
+// The rate of appends changes, and the stream has been idle for a day.
+func TestSearchesInALongStreamShareTheirWork(t *testing.T) {
+	const records, searches = 10_000, 600
+	w := &largeState{Rand: rand.New(rand.NewPCG(1, 1))}
+	w.node = openNodeWith(t, storage.Config{Dir: "copy", FS: vfs.NewMem(), CountWork: w.count}, fsm.Config{})
+	w.level = stream.FeatureLevel
+	w.must(create("s", ""))
+	var log []*raft.Log
+	times, starts := []stream.Time{epoch}, []uint64{0}
+	for i := range records {
+		size := 10 + w.IntN(20+i/100)
+		log = append(log, entry(uint64(2+i), times[i], add("s", strings.Repeat("x", size))))
+		times, starts = append(times, times[i]+stream.Time(1+w.IntN(4+i/700%3*10))), append(starts, starts[i]+uint64(size))
+	}
+	w.ApplyBatch(append(log, entry(2+records, epoch+24*3600_000, create("other", ""))))
+	for _, kind := range []stream.PositionKind{stream.TimePosition, stream.IndexPosition} {
+		var reads []int
+		for range searches {
+			i := w.IntN(records)
+			w.takeWork()
+			got, err := w.Resolve("s", stream.Position{Kind: kind, Number: uint64(i), At: times[i]})
+			if reads = append(reads, w.takeWork().KeysRead); err != nil || got.Pos != starts[i] {
+				t.Fatalf("%s of append %d: got %v, %v; want the position %d", kind, i, got, err, starts[i])
+			}
+		}
+		first := reads[0]
+		slices.Sort(reads)
+		if first > 24 || reads[searches/2] > 6 { // The database visits two keys for each record.
+			t.Errorf("%s: got %d reads for the first search and a median of %d, want at most 24 and 6", kind, first, reads[searches/2])
+		}
 	}
 }

@@ -20,6 +20,7 @@ type streamCache struct {
 	seed    maphash.Seed
 	watched atomic.Int64 // number of watched streams; if it is 0, a commit does no extra work
 	shards  [cacheShards]cacheShard
+	probes  probeCache
 }
 
 type cacheShard struct {

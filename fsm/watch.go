@@ -197,6 +197,7 @@ func (c *streamCache) publish(streams []committedStream, records []pendingRecord
 
 // reset removes all cached data after the database was replaced, and notifies all watchers.
 func (c *streamCache) reset() {
+	c.probes.clear()
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
