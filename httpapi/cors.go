@@ -70,7 +70,7 @@ func preflight(c *requestContext) error {
 		cors.Preflight(h, c.Request(), allowedMethods, corsRequestHeaders)
 		h["Access-Control-Max-Age"] = valOneDay
 	}
-	h[headerAllow], h[headerExtensions] = valAllowedMethods, valExtensions
+	h[headerAllow], h[headerExtensions] = valAllowedMethods, c.server.extensions
 	c.Response().WriteHeader(http.StatusNoContent)
 	return nil
 }

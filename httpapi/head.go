@@ -10,7 +10,7 @@ import (
 // head responds to HEAD of a stream (§5.5). It does not renew the TTL.
 func (s *Server) head(c *requestContext) error {
 	ctx, h := c.Request().Context(), c.Response().Header()
-	h[headerExtensions] = valExtensions
+	h[headerExtensions] = s.extensions
 	name, err := c.streamName()
 	if err != nil {
 		return err

@@ -24,16 +24,7 @@ const (
 	headerNextIndex   = "Stream-Next-Index"
 	headerStartOffset = "Stream-Start-Offset"
 	headerCheckpoint  = "Stream-Checkpoint"
-	headerExtensions  = "Stream-Extensions"
 )
-
-// valExtensions names what this server supports beyond the protocol. docs/http-api.md explains each name.
-var valExtensions = []string{strings.Join([]string{
-	"positions",
-	"numbers",
-	"pages",
-	"checkpoints",
-}, ", ")}
 
 var errAwaitsNumbers = unavailable("UPGRADE_UNFINISHED", "the messages of this stream have no numbers yet; the cluster "+
 	"counts them after all nodes were upgraded; try again later, or read from an offset or a time", nil)

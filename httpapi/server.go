@@ -25,6 +25,8 @@ type Server struct {
 	database  Database
 	cluster   Cluster
 
+	extensions []string // the value of Stream-Extensions
+
 	echo    *echo.Echo
 	metrics *metrics
 	limits  *limits
@@ -56,6 +58,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 	s := &Server{
 		cfg: cfg, base: cfg.BasePath + "/", aliases: aliasPrefixes(cfg), origins: cors.New(cfg.CORSOrigins),
 		consensus: consensus, database: checkedDatabase{database, cfg.Damaged}, cluster: cluster,
+		extensions:   extensionsOf(&cfg),
 		echo:         echo.New(),
 		metrics:      newMetrics(cfg.Metrics),
 		limits:       limits,

@@ -1,0 +1,25 @@
+package httpapi
+
+import "strings"
+
+const headerExtensions = "Stream-Extensions"
+
+// extensionsOf returns the value of Stream-Extensions, which names what a server supports beyond the protocol.
+// docs/http-api.md explains each name. Clients depend on the names, so none of them can change.
+func extensionsOf(cfg *Config) []string {
+	names := []string{
+		"positions", "numbers", "pages", "checkpoints", "gzip-requests", "last-event-id", "read-consistency",
+		"compare-and-append", "listing", "folders", "access", "rules", "ttl-after-close", "patch", "retention",
+		"compaction", "erase", "leases", "timing",
+	}
+	if !cfg.DisableCompression {
+		names = append(names, "compression")
+	}
+	if cfg.StateOffsets {
+		names = append(names, "state-offsets")
+	}
+	if cfg.Subscriptions != nil {
+		names = append(names, "wake-options")
+	}
+	return []string{strings.Join(names, ", ")}
+}
