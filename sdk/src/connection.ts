@@ -147,7 +147,7 @@ export class Connection {
     async function* chunks() {
       let timer = watch()
       try {
-        for await (const chunk of response.body ? valuesOf(response.body) : []) {
+        for await (const chunk of response.body ? valuesOf(response.body, attempt.signal) : []) {
           clearTimeout(timer)
           yield chunk
           timer = watch()

@@ -22,10 +22,13 @@ export function readableOf<T>(source: (signal: AbortSignal) => AsyncIterable<T>)
 }
 
 /** Iterates over a stream, and cancels it at the end. Not all browsers can do this themselves. */
-export async function* valuesOf<T>(stream: ReadableStream<T>): AsyncGenerator<T, void> {
+export async function* valuesOf<T>(stream: ReadableStream<T>, signal?: AbortSignal): AsyncGenerator<T, void> {
   const reader = stream.getReader()
+  // In Node.js 20, the read of a response can wait for ever after the abort of its request.
+  signal?.addEventListener("abort", () => void reader.cancel().catch(noop))
   try {
     for (let next; !(next = await reader.read()).done;) yield next.value
+    signal?.throwIfAborted()
   } finally {
     reader.cancel().catch(noop)
   }

@@ -46,6 +46,18 @@ describe("reader", { concurrency: true, timeout }, () => {
     await Promise.all(range(0, 90).map((i) => read(i * 3)))
   })
 
+  it("ends a response whose body does not react to the abort", async () => {
+    let [isRead, isCancelled] = [false, false]
+    const source = { pull: () => void (isRead = true), cancel: () => void (isCancelled = true) }
+    const reader = connect({ fetch: () => Promise.resolve(new Response(new ReadableStream(source, { highWaterMark: 0 }))) })
+    const abort = new AbortController()
+    const page = reader.page(unique(), { signal: abort.signal })
+    await until("the read of the body", () => isRead)
+    abort.abort()
+    await assert.rejects(page, { name: "AbortError" })
+    assert.ok(isCancelled)
+  })
+
   it("repeats a read whose body breaks, and continues after many short responses", async () => {
     const name = unique()
     await mainstem.append(name, "first", { create: true })
