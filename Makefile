@@ -16,7 +16,7 @@ export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=o
 # All packages except the end-to-end tests, which need the binary. Only targets that use the list compute it.
 PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
 
-.PHONY: help build dev cluster docs check test test-short test-sim test-sdk test-faults test-deploy battery promises chaos soak
+.PHONY: help build dev cluster chat docs check test test-short test-sim test-sdk test-faults test-deploy battery promises chaos soak
 .PHONY: chart-test monitor-test backup-test image release bench bench-compare bench-tier mutants fuzz rename-module clean
 
 help: ## list the targets
@@ -36,6 +36,10 @@ dev: build ## run one node on http://127.0.0.1:4437; its data is deleted at the 
 
 cluster: build ## run three nodes on http://127.0.0.1:4437, :4447 and :4457 with data in .data; Ctrl-C stops them
 	@exec deploy/cluster.sh
+
+chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a node; installs its npm packages
+	@examples/setup.sh
+	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec npm start --silent
 
 docs: ## generate docs/command-line.md, docs/configuration.md and the pages of the Helm chart
 	@for page in command-line configuration; do \

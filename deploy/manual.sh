@@ -7,7 +7,12 @@ set -euo pipefail
 target=${1:?usage: deploy/manual.sh DIRECTORY}
 
 mkdir -p "$target"
-tar -C "$(dirname "$0")/.." -cf - --exclude node_modules --exclude '*.go' --exclude __pycache__ \
+root=$(dirname "$0")/..
+# The examples install the npm package from ../sdk. release.sh builds it first.
+package=sdk/package.json
+[ ! -d "$root/sdk/dist" ] || package+=" sdk/dist"
+tar -C "$root" -cf - --exclude node_modules --exclude '*.go' --exclude __pycache__ \
   --exclude docs/ARCHITECTURE.md --exclude docs/design \
-  CHANGELOG.md docs examples deploy/grafana deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md |
+  --exclude examples/setup.sh --exclude examples/chat/dist --exclude .data \
+  CHANGELOG.md docs examples $package deploy/grafana deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md |
   tar -C "$target" -xf -

@@ -61,6 +61,11 @@ licences() {
 step "tools; the first run compiles nfpm and cyclonedx-gomod"
 for tool in $nfpm $cyclonedx; do GOBIN=$work go install -trimpath -ldflags '-s -w' "$tool"; done
 
+# This step also builds sdk/dist, which the manual contains for its examples.
+step "npm package"
+(cd sdk && npm pack --silent --pack-destination "$DIST" >/dev/null)
+[ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/package.json is not $VERSION; correct it"
+
 step "man pages"
 go run -trimpath -ldflags "-X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"
 gzip -9n "$work"/man1/*.1
@@ -76,7 +81,7 @@ for platform in $PLATFORMS; do
   cp -R "$work/man1" "$files"
   deploy/manual.sh "$files"
   pack "$DIST/$name.tar.gz" -C "$files" mainstem LICENSE NOTICE THIRD_PARTY_LICENSES man1 \
-    CHANGELOG.md docs examples deploy
+    CHANGELOG.md docs examples sdk deploy
   GOOS=$os GOARCH=$arch "$work/cyclonedx-gomod" bin -json -std -version "v$VERSION" -output "$DIST/$name.cdx.json" \
     "$files/mainstem"
   [ "$os" = linux ] || continue
@@ -109,10 +114,6 @@ for file in values.yaml README.md; do
     -e 's|\[\([^]]*\)](\.\./\.\./\.\./docs/\([^)]*\))|'"$link|g" $chart/$file >"$work/mainstem/$file"
 done
 pack "$DIST/mainstem-$VERSION.tgz" -C "$work" mainstem
-
-step "npm package"
-(cd sdk && npm pack --silent --pack-destination "$DIST" >/dev/null)
-[ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/package.json is not $VERSION; correct it"
 
 cp deploy/install.sh docs/openapi.yaml "$DIST"
 (cd "$DIST" && if command -v sha256sum >/dev/null; then sha256sum -- *; else shasum -a 256 -- *; fi) >"$work/sums"

@@ -1,11 +1,11 @@
 // The API of resumable-stream, without Redis. A reader stops during an answer and resumes it on another server.
 import assert from "node:assert/strict"
 import { text } from "node:stream/consumers"
+import { createResumableStreamContext, Mainstem } from "@mainstem/sdk/resumable-stream"
 import { fakeModel, origin, words } from "./lib/demo.mjs"
-import { createResumableStreamContext } from "./lib/resumable-stream.mjs"
 
-const options = { url: `${origin}/v1/stream`, waitUntil: null }
-const one = createResumableStreamContext(options), other = createResumableStreamContext(options)
+const startServer = () => createResumableStreamContext(new Mainstem({ url: origin }), { ttlSeconds: 3600 })
+const one = startServer(), other = startServer()
 const id = crypto.randomUUID()
 
 const first = (await one.createNewResumableStream(id, () => ReadableStream.from(fakeModel()))).getReader()

@@ -1,28 +1,26 @@
 // Two TanStack DB databases follow one stream while a writer inserts rows.
 import assert from "node:assert/strict"
-import { DurableStream, IdempotentProducer } from "@durable-streams/client"
 import { createStateSchema } from "@durable-streams/state"
 import { createStreamDB } from "@durable-streams/state/db"
+import { Mainstem } from "@mainstem/sdk"
 import { z } from "zod"
 import { fakeModel, origin, waitFor, words } from "./lib/demo.mjs"
-import { retryingFetch } from "./lib/writer.mjs"
 
 const schema = z.object({ id: z.string(), text: z.string() })
 const state = createStateSchema({ messages: { schema, type: "message", primaryKey: "id" } })
-const streamOptions = { url: `${origin}/v1/stream/state/${crypto.randomUUID()}`, contentType: "application/json" }
+const mainstem = new Mainstem({ url: origin }), name = `state/${crypto.randomUUID()}`
+const streamOptions = { url: mainstem.url(name), contentType: "application/json", fetch: mainstem.fetch }
 
 // preload fails with 404 if the stream does not exist.
-const stream = await DurableStream.create(streamOptions)
+await mainstem.create(name, { ttlSeconds: 3600 })
 const databases = [1, 2].map(() => createStreamDB({ streamOptions, state, live: "sse" }))
 await Promise.all(databases.map((db) => db.preload()))
 console.log("Both databases are connected.")
 
-const producer = new IdempotentProducer(stream, "writer", { fetch: retryingFetch, onError: console.error })
 let id = 0
 for await (const text of fakeModel()) {
-  producer.append(JSON.stringify(state.messages.insert({ value: { id: String(id++), text } })))
+  await mainstem.append(name, state.messages.insert({ value: { id: String(id++), text } }))
 }
-await producer.flush()
 
 for (const { collections } of databases) {
   await waitFor("all rows", () => collections.messages.size === words.length)

@@ -1,4 +1,4 @@
-"""Writes an answer with a lease and safe retries. Uses only the standard library."""
+"""Writes an answer with a TTL, a lease and safe retries. Uses only the standard library."""
 
 import json
 import os
@@ -27,7 +27,7 @@ def send(method, headers, body=b""):
 
 
 # Each append renews the lease. A model with longer pauses also needs heartbeats.
-send("PUT", {"Stream-Lease": "10", "Stream-Will": json.dumps("[incomplete]")})
+send("PUT", {"Stream-TTL": "3600", "Stream-Lease": "10", "Stream-Will": json.dumps("[incomplete]")})
 print(f"curl -N '{url}?offset=-1&live=sse'", flush=True)
 for seq in range(50):
     producer = {"Producer-Id": "writer", "Producer-Epoch": "0", "Producer-Seq": str(seq)}

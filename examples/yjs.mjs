@@ -6,7 +6,8 @@ import { fakeModel, origin, waitFor, words } from "./lib/demo.mjs"
 
 // The package adds /v1/stream to dsServerUrl.
 const port = Number(process.env.PORT ?? 3001)
-await new YjsServer({ host: "127.0.0.1", port, dsServerUrl: origin }).start()
+const dsServerHeaders = { "Stream-TTL": "3600" }
+await new YjsServer({ host: "127.0.0.1", port, dsServerUrl: origin, dsServerHeaders }).start()
 const docId = crypto.randomUUID()
 
 async function openEditor() {

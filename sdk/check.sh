@@ -4,11 +4,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Each project is a directory with a tsconfig.json. A project that imports the package needs its types, which
-# `npm --prefix sdk run build` creates, or `paths` that lead to sdk/src.
-projects=(sdk)
+# Each project is a directory with a tsconfig.json.
+projects=(sdk examples/chat)
 
 sdk/setup.sh
+examples/setup.sh
 # Of the console, tsc checks the files that begin with @ts-check.
 for project in "${projects[@]}" httpapi/console; do sdk/node_modules/.bin/tsc --project "$project"; done
 sdk/node_modules/.bin/eslint --config sdk/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"

@@ -103,6 +103,9 @@ func newDocRun(t *testing.T, page string) *docRun {
 func (r *docRun) prepare(ports map[string]string) {
 	bin := filepath.Join(r.dir, "bin")
 	modules := filepath.Join(harness.Root(r.t), "test", "conformance", "node_modules")
+	if strings.Contains(readDoc(r.t, r.page), `from "@mainstem/sdk`) {
+		modules = filepath.Join(harness.Root(r.t), "examples", "node_modules")
+	}
 	temporary := filepath.Join(r.dir, "tmp")
 	err := errors.Join(
 		os.Mkdir(bin, 0o755),

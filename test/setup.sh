@@ -5,14 +5,13 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-for dir in conformance ../examples; do
-  # npm writes this file last, so an interrupted installation is repeated.
-  installed=$dir/node_modules/.package-lock.json
-  if [ ! -e $installed ] || [ $dir/package-lock.json -nt $installed ] || [ $dir/package.json -nt $installed ]; then
-    (cd $dir && npm ci --no-audit --no-fund)
-    touch $installed
-  fi
-done
+# npm writes this file last, so an interrupted installation is repeated.
+installed=conformance/node_modules/.package-lock.json
+if [ ! -e $installed ] || [ conformance/package-lock.json -nt $installed ] || [ conformance/package.json -nt $installed ]; then
+  (cd conformance && npm ci --no-audit --no-fund)
+  touch $installed
+fi
+../examples/setup.sh
 ln -sfn ../../examples/node_modules apps/node_modules
 bench/rival/setup.sh # the source of a migration test
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2

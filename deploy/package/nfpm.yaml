@@ -18,6 +18,7 @@ contents:
   - {src: CHANGELOG.md, dst: /usr/share/doc/mainstem/CHANGELOG.md}
   - {src: docs, dst: /usr/share/doc/mainstem/docs, type: tree}
   - {src: examples, dst: /usr/share/doc/mainstem/examples, type: tree}
+  - {src: sdk, dst: /usr/share/doc/mainstem/sdk, type: tree}
   - {src: deploy, dst: /usr/share/doc/mainstem/deploy, type: tree}
 scripts:
   postinstall: postinstall.sh

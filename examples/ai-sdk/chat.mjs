@@ -1,33 +1,32 @@
-// This program starts server.mjs and reads one answer with the transport that useChat accepts. A second
-// tab resumes the answer. With --kill, the server is killed during the answer, and the lease ends the stream.
+// This program starts server.mjs twice. One tab asks a question with the transport of useChat, and a second tab
+// resumes the answer on the other server. With --stop, the second tab stops the answer. With --kill, the first
+// server is killed during the answer, and the lease ends the stream.
 import assert from "node:assert/strict"
-import { createDurableChatTransport } from "@durable-streams/aisdk-transport"
+import { DefaultChatTransport } from "ai"
 import { words } from "../lib/demo.mjs"
 import { startServer } from "../lib/http.mjs"
 
-const server = await startServer(new URL("server.mjs", import.meta.url))
-const transport = createDurableChatTransport({ api: server.api })
-const chatId = "demo", messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hello" }] }]
-let killedAt
+const file = new URL("server.mjs", import.meta.url)
+const [one, other] = await Promise.all([startServer(file), startServer(file)])
+const [first, second] = [one, other].map(({ api }) => new DefaultChatTransport({ api }))
+const chatId = crypto.randomUUID(), messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hello" }] }]
+const stop = process.argv.includes("--stop"), kill = process.argv.includes("--kill")
 
-async function tab(chunks) {
-  const received = []
-  let last
-  for await (last of chunks) {
-    if (last.type === "text-delta") received.push(last.delta)
-    if (process.argv.includes("--kill") && received.length === 3 && !killedAt) {
-      server.kill()
-      killedAt = Date.now()
-    }
+assert.equal(await second.reconnectToStream({ chatId }), null)
+await first.sendMessages({ trigger: "submit-message", chatId, messages })
+
+const received = []
+let last, killedAt
+for await (last of await second.reconnectToStream({ chatId })) {
+  if (last.type !== "text-delta" || received.push(last.delta) !== 3) continue
+  if (stop) await fetch(`${other.api}/${chatId}/stream`, { method: "DELETE" })
+  if (kill) {
+    one.kill()
+    killedAt = Date.now()
   }
-  console.log(received.join(""), last)
-  assert.equal(last.type, killedAt ? "error" : "finish")
-  assert.deepEqual(received, killedAt ? words.slice(0, received.length) : words)
 }
-
-assert.equal(await transport.reconnectToStream({ chatId }), null)
-const first = await transport.sendMessages({ trigger: "submit-message", chatId, messages })
-const second = await transport.reconnectToStream({ chatId })
-await Promise.all([tab(first), tab(second)])
-if (killedAt) console.log(`The stream ended ${Date.now() - killedAt} ms after the writer was killed.`)
+console.log(received.join(""), last)
+assert.equal(last.type, stop ? "abort" : kill ? "error" : "finish")
+assert.deepEqual(received, stop || kill ? words.slice(0, received.length) : words)
+if (kill) console.log(`The stream ended ${Date.now() - killedAt} ms after the writer was killed.`)
 process.exit()

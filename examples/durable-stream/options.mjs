@@ -1,5 +1,8 @@
+import { Mainstem } from "@mainstem/sdk"
 import { origin } from "../lib/demo.mjs"
 import { writerFetch } from "../lib/writer.mjs"
+
+const mainstem = new Mainstem({ url: origin })
 
 // The adapter numbers its records and skips low numbers, so the will has the highest possible number.
 const will = {
@@ -11,5 +14,5 @@ const will = {
 // runOptions returns the options of durableStream for one host of a run. The adapter creates a Producer-Id
 // for each instance, but an epoch fences only writers with the same ID. All hosts therefore use the run ID.
 export function runOptions(runId, epoch = 0) {
-  return { server: origin, streamPrefix: "chat-runs", fetch: writerFetch({ id: runId, epoch, will }) }
+  return { server: origin, streamPrefix: "chat-runs", fetch: writerFetch(mainstem, { id: runId, epoch, will }) }
 }

@@ -17,7 +17,7 @@ import (
 	"mainstem/test/harness"
 )
 
-var update = flag.Bool("update", false, "write the screenshots in docs/console")
+var update = flag.Bool("update", false, "write the screenshots in docs/console and docs/chat")
 
 // startConsole runs a script of the directory console against a cluster.
 func startConsole(t *testing.T, script string, c *harness.Cluster, env ...string) program {

@@ -29,15 +29,30 @@ func TestExamplesRun(t *testing.T) {
 	s := startBehindHAProxy(t, "--stream-aliases=/streams,/chat")
 	for _, p := range []program{
 		startScript(t, s.origin, "examples/ai-sdk/chat.mjs"),
-		// The example application of the transport has a URL without a path, which needs the alias /chat.
-		startScript(t, s.origin, "examples/ai-sdk/chat.mjs", "DURABLE_STREAMS_URL="+s.origin),
-		startScript(t, s.origin, "examples/tanstack-ai.mjs"),
+		startScript(t, s.origin, "examples/ai-sdk/chat.mjs --stop"),
+		startScript(t, s.origin, "test/apps/aisdk-transport.mjs"),
+		startScript(t, s.origin, "examples/tanstack-ai/chat.mjs"),
+		startScript(t, s.origin, "examples/tanstack-transport.mjs"),
 		startScript(t, s.origin, "examples/resumable.mjs"),
 		startScript(t, s.origin, "examples/streamdb.mjs"),
 		startScript(t, s.origin, "examples/yjs.mjs", portVariable(harness.FreeAddr(t))),
 		startScript(t, s.origin, "examples/writer.py"),
 	} {
 		outputAfterSuccess(t, p)
+	}
+
+	a, err := s.Leader().Client().Get("/v1/streams", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list struct{ Streams []map[string]any }
+	if err := json.Unmarshal(a.Body, &list); err != nil || len(list.Streams) == 0 {
+		t.Fatalf("got %s, want the streams of the examples", a)
+	}
+	for _, entry := range list.Streams {
+		if entry["ttl_seconds"] == nil {
+			t.Errorf("%s has no TTL", entry["name"])
+		}
 	}
 }
 
@@ -55,11 +70,12 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
-	const lease = 5 * time.Second // default of writerFetch
+	const lease = 5 * time.Second // of the examples
 	s := startBehindHAProxy(t)
 	for name, p := range map[string]program{
-		"AI SDK":      startScript(t, s.origin, "examples/ai-sdk/chat.mjs --kill"),
-		"TanStack AI": startScript(t, s.origin, "test/apps/replay-durable-stream.mjs kill"),
+		"AI SDK":        startScript(t, s.origin, "examples/ai-sdk/chat.mjs --kill"),
+		"TanStack AI":   startScript(t, s.origin, "examples/tanstack-ai/chat.mjs --kill"),
+		"durableStream": startScript(t, s.origin, "test/apps/replay-durable-stream.mjs kill"),
 	} {
 		took, err := time.ParseDuration(submatch(t, outputAfterSuccess(t, p), `ended (\d+) ms after`) + "ms")
 		if err != nil {
@@ -78,7 +94,7 @@ func TestLostResponsesDuplicateNoTokens(t *testing.T) {
 	python := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")
 	for _, p := range []program{
 		startScript(t, startLossyProxy(t, node.Addr), "examples/ai-sdk/chat.mjs"),
-		startScript(t, startLossyProxy(t, node.Addr), "examples/tanstack-ai.mjs"),
+		startScript(t, startLossyProxy(t, node.Addr), "examples/tanstack-transport.mjs"),
 		startScript(t, startLossyProxy(t, node.Addr), "examples/resumable.mjs"),
 		startScript(t, startLossyProxy(t, node.Addr), "test/apps/resumable-stream.mjs"),
 	} {

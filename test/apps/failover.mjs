@@ -4,9 +4,9 @@ import { DurableStream, IdempotentProducer, stream } from "@durable-streams/clie
 import { createStateSchema } from "@durable-streams/state"
 import { createStreamDB } from "@durable-streams/state/db"
 import { YjsProvider } from "@durable-streams/y-durable-streams"
+import { Reader } from "@mainstem/sdk/browser"
 import * as Y from "yjs"
 import { z } from "zod"
-import { retryingFetch } from "../../examples/lib/writer.mjs"
 import { expectNumbers, until } from "./expect.mjs"
 
 const writers = [] // Each function writes one number.
@@ -50,7 +50,8 @@ async function expectAll(count) {
 
 async function createStream(origin, message) {
   const options = { url: `${origin}/v1/stream/${crypto.randomUUID()}`, contentType: "application/json" }
-  const producer = new IdempotentProducer(await DurableStream.create(options), "p", { fetch: retryingFetch, onError })
+  const { fetch } = new Reader({ url: origin }) // It repeats failed appends.
+  const producer = new IdempotentProducer(await DurableStream.create(options), "p", { fetch, onError })
   writers.push((n) => producer.append(JSON.stringify(message(n))))
   return options
 }

@@ -1,19 +1,19 @@
 // Three readers use HTTP/2 to a node without a load balancer. docs/guides/ai.md lists the results.
 import { stream } from "@durable-streams/client"
-import { resumingFetch } from "../../examples/lib/reader.mjs"
-import { retryingFetch } from "../../examples/lib/writer.mjs"
+import { Reader } from "@mainstem/sdk/browser"
 import { expectNumbers, until } from "./expect.mjs"
 
 const json = { "Content-Type": "application/json" }
 const got = {}
 const errors = {}
-let url
+let url, reader
 let written = 0
 
 export async function start({ origin }) {
+  reader = new Reader({ url: origin })
   url = `${origin}/v1/stream/numbers`
-  await retryingFetch(url, { method: "PUT", headers: json })
-  const clients = { plain: { live: "sse" }, helper: { live: "sse", fetch: resumingFetch }, poll: { live: "long-poll" } }
+  await reader.fetch(url, { method: "PUT", headers: json })
+  const clients = { plain: { live: "sse" }, helper: { live: "sse", fetch: reader.fetch }, poll: { live: "long-poll" } }
   for (const [name, options] of Object.entries(clients)) {
     got[name] = []
     const response = await stream({ url, ...options })
@@ -25,7 +25,7 @@ export async function start({ origin }) {
 
 export async function progress() {
   const headers = { ...json, "Producer-Id": "p", "Producer-Epoch": "0", "Producer-Seq": String(written) }
-  await retryingFetch(url, { method: "POST", headers, body: String(written++) })
+  await reader.fetch(url, { method: "POST", headers, body: String(written++) })
   for (const name in got) await expectNumbers(name, () => got[name], written)
 }
 

@@ -35,7 +35,10 @@ async function startProxy() {
 const proxies = await Promise.all(Array.from({ length: 4 }, startProxy))
 const [web, tutorial, rails, react] = proxies.map((proxy) => proxy.origin)
 const follow = await build({
-  stdin: { contents: block("docs/guides/react.md", "```js file=follow.js"), resolveDir: process.cwd() },
+  stdin: {
+    contents: block("docs/guides/react.md", "```js file=follow.js").replace("http://127.0.0.1:4437", react),
+    resolveDir: process.cwd(),
+  },
   bundle: true, globalName: "guide", write: false,
 })
 const pages = {
@@ -43,7 +46,7 @@ const pages = {
   "/tutorial": block("docs/tutorial.md", "```html file=chat.html").replace("http://127.0.0.1:4437", tutorial),
   "/rails": block("docs/guides/rails.md", "show.html.erb %>").replace("<%= @stream_url %>", `${rails}/v1/stream/chat?a=b`),
   "/react": `<p id="messages"></p><script>${follow.outputFiles[0].text}
-    guide.follow("${react}/v1/stream/chat", (all) => messages.append(...all.map((m) => m.text)), new AbortController().signal)
+    guide.follow("chat", (all) => messages.append(...all.map((m) => m.text)), new AbortController().signal)
     </script>`,
   "/plain": `<p id="messages"></p><script>
     const events = new EventSource("${origin}/v1/stream/chat?offset=-1&live=sse", { withCredentials: true })

@@ -109,7 +109,7 @@ func TestHTTP2ReaderNeedsHelperOnlyAfterKill(t *testing.T) {
 	d.call(t, "progress")
 }
 
-func TestResumingFetchDeliversOnceAfterEveryByte(t *testing.T) {
+func TestFetchOfThePackageDeliversOnceAfterEveryByte(t *testing.T) {
 	harness.Require(t)
 	t.Parallel()
 	n := harness.StartCluster(t, 1).Nodes[0]

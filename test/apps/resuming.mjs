@@ -1,12 +1,11 @@
-// Tests resumingFetch with real responses that end or break after every byte. Usage:
+// Tests the fetch of the package for the official client with real responses that end or break after every byte. Usage:
 //   node resuming.mjs ORIGIN
 import assert from "node:assert/strict"
 import { stream } from "@durable-streams/client"
+import { Reader } from "@mainstem/sdk/browser"
 
-const realFetch = fetch
 const prepared = [] // The next requests get these responses.
-globalThis.fetch = async (...args) => prepared.shift() ?? realFetch(...args)
-const { resumingFetch } = await import("../../examples/lib/reader.mjs")
+const reader = new Reader({ url: process.argv[2], fetch: async (...args) => prepared.shift() ?? fetch(...args) })
 
 // cut returns a response with the first n bytes, in pieces that split lines and characters.
 function cut({ bytes, headers }, n, ending) {
@@ -25,7 +24,7 @@ async function record(url) {
 
 async function read(url, ...responses) {
   prepared.push(...responses)
-  const response = await stream({ url, live: "sse", fetch: resumingFetch, sseResilience: { minConnectionDuration: 0 } })
+  const response = await stream({ url, live: "sse", fetch: reader.fetch, sseResilience: { minConnectionDuration: 0 } })
   let got = ""
   for await (const text of response.textStream()) got += text
   assert.equal(prepared.length, 0)
@@ -49,18 +48,11 @@ for (const [type, body] of Object.entries(bodies)) {
 }
 
 const live = `${process.argv[2]}/v1/stream/open?offset=-1&live=sse`
-assert.equal((await resumingFetch(live)).status, 404)
+assert.equal((await reader.fetch(live)).status, 404)
 await fetch(live.split("?")[0], { method: "PUT" })
 const abort = new AbortController()
-const text = (await resumingFetch(live, { signal: abort.signal })).text()
+const text = (await reader.fetch(live, { signal: abort.signal })).text()
 abort.abort()
 await assert.rejects(text, { name: "AbortError" })
 
-const headers = { "Content-Type": "text/event-stream" }
-await new Promise((cancel) => {
-  prepared.push(new Response(new ReadableStream({ cancel }), { headers }))
-  resumingFetch(live).then((response) => response.body.cancel())
-})
-prepared.push(new Response("data: of a model\n\n", { headers }))
-assert.equal(await (await resumingFetch("/api/chat")).text(), "data: of a model\n\n")
 console.log("all checks passed")

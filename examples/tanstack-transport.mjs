@@ -4,10 +4,12 @@ import { once } from "node:events"
 import { createServer } from "node:http"
 import { json } from "node:stream/consumers"
 import { durableStreamConnection, toDurableChatSessionResponse } from "@durable-streams/tanstack-ai-transport"
+import { Mainstem } from "@mainstem/sdk"
 import { fakeModel, origin, words } from "./lib/demo.mjs"
 import { writerFetch } from "./lib/writer.mjs"
 
-const url = `${origin}/v1/stream/session/${crypto.randomUUID()}`
+const mainstem = new Mainstem({ url: origin })
+const url = mainstem.url(`session/${crypto.randomUUID()}`)
 
 // answer replaces chat() of @tanstack/ai, which needs an API key.
 async function* answer() {
@@ -22,12 +24,13 @@ async function* answer() {
 const server = createServer(async (request, response) => {
   const { messages } = await json(request)
   // writerFetch prevents duplicate tokens. It has no will here, because a lease would close the whole chat.
-  const stream = { writeUrl: url, fetchClient: writerFetch() }
+  const stream = { writeUrl: url, fetchClient: writerFetch(mainstem) }
   const options = { stream, newMessages: messages.slice(-1), responseStream: answer() }
   response.writeHead((await toDurableChatSessionResponse(options)).status).end()
 }).listen(0, "127.0.0.1")
 await once(server, "listening")
 
+// The transport creates the stream at the first question, with the TTL of writerFetch.
 // Pass such a connection to useChat.
 const connect = () => durableStreamConnection({ sendUrl: `http://127.0.0.1:${server.address().port}`, readUrl: url })
 

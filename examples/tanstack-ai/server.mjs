@@ -1,9 +1,10 @@
+import { Mainstem, mainstemStream } from "@mainstem/sdk/tanstack-ai"
 import { chat, chatParamsFromRequest, resumeServerSentEventsResponse, toServerSentEventsResponse } from "@tanstack/ai"
 import { BaseTextAdapter } from "@tanstack/ai/adapters"
-import { durableStream } from "@tanstack/ai-durable-stream"
-import { fakeModel } from "../lib/demo.mjs"
+import { fakeModel, origin } from "../lib/demo.mjs"
 import { serve } from "../lib/http.mjs"
-import { runOptions } from "./options.mjs"
+
+const mainstem = new Mainstem({ url: origin })
 
 // FakeAdapter needs no API key. Replace it with the adapter of your provider.
 class FakeAdapter extends BaseTextAdapter {
@@ -20,15 +21,13 @@ class FakeAdapter extends BaseTextAdapter {
 
 async function POST(request) {
   const { messages, threadId, runId } = await chatParamsFromRequest(request)
-  const answer = chat({ adapter: new FakeAdapter({}, "fake"), messages, threadId, runId })
-  const adapter = durableStream(request, runOptions(runId))
+  const run = mainstemStream(mainstem, request, { ttlSeconds: 3600, leaseSeconds: 5 })
+  const { abortController } = run
+  const answer = chat({ adapter: new FakeAdapter({}, "fake"), messages, threadId, runId, abortController })
   // Without batch: 1, TanStack AI collects tokens and sends them in bursts.
-  return toServerSentEventsResponse(answer, { durability: { adapter, batch: 1 } })
+  return toServerSentEventsResponse(answer, { abortController, durability: { adapter: run, batch: 1 } })
 }
 
-function GET(request) {
-  const runId = new URL(request.url).searchParams.get("runId")
-  return resumeServerSentEventsResponse({ adapter: durableStream(request, runOptions(runId)) })
-}
+const GET = (request) => resumeServerSentEventsResponse({ adapter: mainstemStream(mainstem, request) })
 
 serve({ POST, GET })

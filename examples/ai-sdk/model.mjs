@@ -1,8 +1,5 @@
 import { MockLanguageModelV3 } from "ai/test"
-import { fakeModel, origin } from "../lib/demo.mjs"
-
-// The example application of the transport has the same variable. The slash at the end is necessary.
-export const streamsUrl = process.env.DURABLE_STREAMS_URL ?? `${origin}/v1/stream/`
+import { fakeModel } from "../lib/demo.mjs"
 
 async function* chunks() {
   yield { type: "text-start", id: "1" }

@@ -1,0 +1,9 @@
+const paths = { menu: "M4 7h16M4 12h16M4 17h16", plus: "M12 5v14M5 12h14", send: "M12 19V5M6 11l6-6 6 6", stop: "M7 7h10v10H7z" }
+
+export function Icon({ name }: { name: keyof typeof paths }) {
+  return (
+    <svg class={`icon ${name}-icon`} viewBox="0 0 24 24" aria-hidden="true">
+      <path d={paths[name]} />
+    </svg>
+  )
+}
