@@ -128,10 +128,11 @@ mutants: build ## check that the tests detect deliberate bugs, and write the tab
 
 # The tests of the chart and of monitoring mostly wait, and each suite has its own network, so they run at the same
 # time. Their programs are installed first, because apt runs only once at a time. The release needs the real network.
-test-deploy: build backup-test ## test the release, the chart and monitoring; the first run builds Kubernetes
+# MEANWHILE names a further target for this time.
+test-deploy: build ## test the release, the chart, monitoring and a large backup; the first run builds Kubernetes
 	@test/deploy/monitor/setup.sh >/dev/null
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh)")
-	@$(MAKE) --no-print-directory -o build -j 2 --output-sync chart-test monitor-test
+	@$(MAKE) --no-print-directory -o build -j 3 --output-sync chart-test monitor-test backup-test $(MEANWHILE)
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
