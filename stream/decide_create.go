@@ -203,15 +203,16 @@ func (d *decision) fork(c Create, s *State) (partial StoredAppend, rej *Rejectio
 		s.ContentType = source.ContentType
 	}
 	inherits := c.Lifetime.IsNone() && !source.LifetimeFromRule // A rule applies only to its pattern.
+	inherited := source.policyForForks(d.now)
 	s.Origin = &Origin{
 		Source:            c.Fork.Source,
 		SourceIncarnation: source.Incarnation,
 		Offset:            source.OffsetAt(pos),
 		SubOffset:         c.Fork.SubOffset,
-		InheritsLifetime:  inherits && !source.Lifetime.IsNone(),
+		InheritsLifetime:  inherits && !inherited.Lifetime.IsNone(),
 	}
 	if inherits { // §4.2, table of lifetimes
-		s.Lifetime, s.TTLAfterClose = source.Lifetime, cmp.Or(c.TTLAfterClose, source.TTLAfterClose)
+		s.Lifetime, s.TTLAfterClose = inherited.Lifetime, cmp.Or(c.TTLAfterClose, inherited.TTLAfterClose)
 	}
 	if !s.Retention.IsNone() && pos > source.Earliest {
 		s.TrimAt = max(d.now, 1) // inherited data can exceed the retention of the fork

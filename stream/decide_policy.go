@@ -36,7 +36,7 @@ func (d *decision) setPolicy(c SetPolicy) (Outcome, *Rejection) {
 	next, requested, retention := *s, s.requested(), s.Retention
 	next.Requested = &requested
 	if c.Parts&PartLifetime != 0 {
-		next.Lifetime, next.LifetimeFromRule, next.HeldUntil = c.Policy.Lifetime, false, 0
+		next.Lifetime, next.LifetimeFromRule, next.HeldUntil, next.BeforeClose = c.Policy.Lifetime, false, 0, nil
 	}
 	if c.Parts&PartTTLAfterClose != 0 {
 		next.TTLAfterClose = c.Policy.TTLAfterClose

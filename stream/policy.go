@@ -80,9 +80,26 @@ func (c *Create) applyDefaults(s *State, now Time) {
 
 // applyTTLAfterClose replaces the lifetime of a closed stream. The caller then renews the deadline.
 func (s *State) applyTTLAfterClose() {
-	if s.Closed && s.TTLAfterClose != 0 {
-		s.Lifetime, s.TTLAfterClose, s.HeldUntil = Lifetime{kind: lifetimeTTL, ttl: s.TTLAfterClose}, 0, 0
+	if !s.Closed || s.TTLAfterClose == 0 {
+		return
 	}
+	if !s.LifetimeFromRule {
+		open := Policy{Lifetime: s.Lifetime, TTLAfterClose: s.TTLAfterClose}
+		if s.BeforeClose != nil {
+			open.Lifetime = s.BeforeClose.Lifetime
+		}
+		s.BeforeClose = &open
+	}
+	s.Lifetime, s.TTLAfterClose, s.HeldUntil = Lifetime{kind: lifetimeTTL, ttl: s.TTLAfterClose}, 0, 0
+}
+
+// policyForForks returns the lifetimes that a fork inherits. A fork begins open, so they are those before the
+// close. The exception is an expiry time that has passed, with which the fork would never exist.
+func (s *State) policyForForks(now Time) Policy {
+	if p := s.BeforeClose; p != nil && (p.Lifetime.kind != lifetimeExpiresAt || p.Lifetime.at > now) {
+		return *p
+	}
+	return s.policy()
 }
 
 // setRetention replaces the retention. The next trim applies it to the existing data.
@@ -129,6 +146,7 @@ const (
 	tagTTLAfterClose    = 14
 	tagRequested        = 15
 	tagLifetimeFromRule = 16
+	tagBeforeClose      = 17
 )
 
 func appendPolicyFields(b []byte, s *State) []byte {
@@ -140,6 +158,9 @@ func appendPolicyFields(b []byte, s *State) []byte {
 	}
 	if s.LifetimeFromRule {
 		b = append(b, tagLifetimeFromRule)
+	}
+	if s.BeforeClose != nil {
+		b = appendPolicy(append(b, tagBeforeClose), *s.BeforeClose)
 	}
 	return b
 }
@@ -153,4 +174,8 @@ func (d *decoder) policyFields(s *State) {
 		s.Requested = &requested
 	}
 	s.LifetimeFromRule = d.hasTag(tagLifetimeFromRule)
+	if d.hasTag(tagBeforeClose) {
+		open := d.policy()
+		s.BeforeClose = &open
+	}
 }

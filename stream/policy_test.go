@@ -110,6 +110,33 @@ func TestForksInheritOnlyLifetimesOfClients(t *testing.T) {
 	}
 }
 
+func TestForkOfAClosedStreamInheritsTheLifetimeBeforeTheClose(t *testing.T) {
+	for _, open := range []Lifetime{ttl(t, 3600), {}} {
+		r, source := newReplica(t), text("s", "x")
+		source.Lifetime, source.TTLAfterClose = open, 7
+		r.must(source)
+		r.must(Append{Name: "s", Close: true})
+		for range 2 {
+			r.must(fork("f", "s", nil, 0))
+			r.wantPolicy("f", Policy{Lifetime: open, TTLAfterClose: 7})
+		}
+		r.must(Append{Name: "f", Close: true})
+		r.wantPolicy("f", Policy{Lifetime: ttl(t, 7)})
+		r.must(SetPolicy{"f", PartTTLAfterClose, Policy{TTLAfterClose: 8}})
+		r.must(fork("g", "f", nil, 0))
+		r.wantPolicy("g", Policy{Lifetime: open, TTLAfterClose: 8})
+		r.must(SetPolicy{"f", PartLifetime, Policy{Lifetime: ttl(t, 9)}})
+		r.must(fork("h", "f", nil, 0))
+		r.wantPolicy("h", Policy{Lifetime: ttl(t, 9)})
+	}
+	r, source := newReplica(t), text("s", "x")
+	source.Lifetime, source.TTLAfterClose, source.Closed = expiresAt(t, r.now+1000), 7, true
+	r.must(source)
+	r.now += 1000
+	r.must(fork("late", "s", nil, 0))
+	r.wantPolicy("late", Policy{Lifetime: ttl(t, 7)})
+}
+
 func TestOnlyAFirstAppendCreates(t *testing.T) {
 	r := newReplica(t)
 	first := creating(by(add("s", "a"), "p", 3, 0))
@@ -204,10 +231,10 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 			t.Errorf("%+v was accepted", c)
 		}
 	}
-	s := State{Incarnation: 1, TTLAfterClose: 7, Requested: &ofRule, LifetimeFromRule: true}
+	s := State{Incarnation: 1, TTLAfterClose: 7, Requested: &ofRule, LifetimeFromRule: true, BeforeClose: &ofRule}
 	b := AppendState(nil, &s)
 	got, err := DecodeState(b)
-	if want := "0e070f" + policy + "10"; err != nil || !reflect.DeepEqual(got, s) || hex.EncodeToString(b[len(b)-11:]) != want {
+	if want := "0e070f" + policy + "1011" + policy; err != nil || !reflect.DeepEqual(got, s) || hex.EncodeToString(b[len(b)-19:]) != want {
 		t.Errorf("got %x, which is %+v, %v; want the end %s", b, got, err, want)
 	}
 }

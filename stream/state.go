@@ -40,6 +40,7 @@ type State struct {
 	TTLAfterClose    uint64  // see Policy; 0 once the stream is closed
 	LifetimeFromRule bool    // Lifetime and TTLAfterClose come from Create.Defaults
 	Requested        *Policy // of the request that created the stream; nil if the policy has not changed
+	BeforeClose      *Policy // the lifetimes of a client that the close has replaced, for forks; nil for none
 
 	// WrittenAt is the time of the last append. It is 0 until the stream has a large record. From then
 	// on, package fsm stores the state with each record, so that no reader loads a record for the tail.
@@ -71,7 +72,7 @@ func (s *State) EqualExceptEnd(o *State) bool {
 		s.NextIndex.IsSet() == o.NextIndex.IsSet() && s.Unnumbered == o.Unnumbered &&
 		slices.Equal(s.Checkpoints, o.Checkpoints) &&
 		s.TTLAfterClose == o.TTLAfterClose && s.LifetimeFromRule == o.LifetimeFromRule &&
-		equalPointees(s.Requested, o.Requested) &&
+		equalPointees(s.Requested, o.Requested) && equalPointees(s.BeforeClose, o.BeforeClose) &&
 		s.Closed == o.Closed && equalPointees(s.ClosedBy, o.ClosedBy) && s.Seq == o.Seq && s.Lease == o.Lease &&
 		s.SoftDeleted == o.SoftDeleted && s.ForkCount == o.ForkCount && s.OwnStart == o.OwnStart &&
 		equalPointees(s.Origin, o.Origin) && slices.Equal(s.Inherited, o.Inherited) && slices.Equal(s.Pins, o.Pins) &&

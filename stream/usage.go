@@ -39,6 +39,9 @@ func (s *State) Usage(name Name) Usage {
 	}
 	n := streamFixedBytes + len(name) + len(s.ContentType) + len(s.Lifetime.text) + len(s.Seq) + len(s.Lease.Will) +
 		spanFixedBytes*len(s.Inherited)
+	if s.BeforeClose != nil {
+		n += len(s.BeforeClose.Lifetime.text)
+	}
 	if s.Requested != nil {
 		n += len(s.Requested.Lifetime.text)
 	}
