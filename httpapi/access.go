@@ -72,6 +72,15 @@ func needsListing(c *requestContext) ([]requirement, error) {
 func needsRead(c *requestContext) ([]requirement, error)   { return c.requireOnStream(auth.Read) }
 func needsDelete(c *requestContext) ([]requirement, error) { return c.requireOnStream(auth.Delete) }
 
+// needsPatch also requires the permission to create for a change of the policy, which can keep data longer than
+// its creator has chosen. Trims and erases only remove data.
+func needsPatch(c *requestContext) ([]requirement, error) {
+	if changesPolicy(c.Request().Header) {
+		return c.requireOnStream(auth.Delete, auth.Create)
+	}
+	return needsDelete(c)
+}
+
 func needsAppend(c *requestContext) ([]requirement, error) {
 	closes, err := parseClosed(c.Request().Header)
 	if err != nil {
@@ -186,6 +195,20 @@ func (c *requestContext) serviceAccepts(other *http.Request) (bool, error) {
 		return false, &authError{rejection}
 	}
 	return rejection == nil, nil
+}
+
+// checkServiceAcceptsPut returns an error if an authorisation service refuses this request with the method PUT.
+// A request that has an effect of a PUT must not bypass the rules of the service for it.
+func (c *requestContext) checkServiceAcceptsPut(target string) error {
+	if c.principal == nil || !c.principal.RequestOnly() {
+		return nil
+	}
+	put := c.Request().Clone(c.Request().Context())
+	put.Method = http.MethodPut
+	if ok, err := c.serviceAccepts(put); ok || err != nil {
+		return err
+	}
+	return c.notAllowed(requirement{action: auth.Create, target: target})
 }
 
 // getRequest returns a GET of another stream with the credentials of this request.

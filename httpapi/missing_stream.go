@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"errors"
-	"net/http"
 	"time"
 
 	"mainstem/auth"
@@ -63,17 +62,10 @@ func (c *requestContext) submitAppend(cmd stream.Append) (stream.Outcome, error)
 	return out, err
 }
 
-// checkCreation returns an error if the client cannot create the stream of an append. An authorisation service
-// decides about a PUT, so that an append cannot bypass its rules.
+// checkCreation returns an error if the client cannot create the stream of an append.
 func (c *requestContext) checkCreation(name stream.Name) error {
-	if c.principal != nil && c.principal.RequestOnly() {
-		put := c.Request().Clone(c.Request().Context())
-		put.Method = http.MethodPut
-		if ok, err := c.serviceAccepts(put); err != nil {
-			return err
-		} else if !ok {
-			return c.notAllowed(requirement{action: auth.Create, target: "this missing stream"})
-		}
+	if err := c.checkServiceAcceptsPut("this missing stream"); err != nil {
+		return err
 	}
 	if c.principal != nil && !c.principal.Can(auth.Create, name) {
 		return c.notAllowed(requirement{action: auth.Create, target: "this missing stream"})

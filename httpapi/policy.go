@@ -23,6 +23,9 @@ func (s *Server) setPolicy(c *requestContext, name stream.Name) error {
 	if err != nil {
 		return err
 	}
+	if err := c.checkServiceAcceptsPut("this stream"); err != nil {
+		return err
+	}
 	cmd.Name = name
 	out, err := s.submit(c.Request().Context(), cmd)
 	if err != nil {

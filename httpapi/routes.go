@@ -38,7 +38,7 @@ func (s *Server) registerRoutes() {
 	e.GET(streams, s.handle(opRead, needsRead, s.read))
 	e.HEAD(streams, s.handle(opHead, needsRead, s.head))
 	e.DELETE(streams, s.handle(opDelete, needsDelete, s.delete))
-	e.PATCH(streams, s.handle(opPatch, needsDelete, s.patch))
+	e.PATCH(streams, s.handle(opPatch, needsPatch, s.patch))
 	e.OPTIONS(streams, s.handle(opPreflight, public, preflight))
 	s.registerSubscriptionRoutes()
 	e.GET(pathStreams, s.handle(opList, needsListing, s.list))

@@ -150,6 +150,24 @@ func TestAuthorisationServiceDecidesAboutTheCreation(t *testing.T) {
 	postText(s, "/v1/stream/runs/2", "x", "Cookie", "session=alice").want(t, 403)
 }
 
+func TestChangeOfThePolicyNeedsTheRightToCreate(t *testing.T) {
+	n := newNode(t)
+	n.apply(true, create("runs/1", text, ""), create("runs/2", text, ""))
+	for scopes, want := range map[string]int{"delete": 403, "create": 403, "create delete": 204} {
+		authenticator, key := authenticatorWith(t, strings.Fields(scopes), "**")
+		do(n.serve(httpapi.Config{Authenticator: authenticator}), "PATCH", base+"runs/1", "",
+			"Stream-TTL", "none", "Authorization", key).want(t, want)
+	}
+	forward, err := auth.NewForwardAuth(auth.ForwardAuthConfig{URL: "http://auth.example", Transport: &refusingPut{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := n.serve(httpapi.Config{Authenticator: &auth.Authenticator{ForwardAuth: forward}})
+	for name, want := range map[string]int{"runs/1": 204, "runs/2": 403} {
+		do(s, "PATCH", base+name, "", "Stream-TTL", "none", "Cookie", "session=alice").want(t, want)
+	}
+}
+
 func TestReadersWaitForTheCreation(t *testing.T) {
 	for _, query := range []string{"-1", "now", "-1&live=long-poll", "now&live=long-poll", "now&live=sse", zeroOffset + "&live=sse"} {
 		for _, async := range []bool{false, true} {
