@@ -52,6 +52,16 @@ func (p *Principal) CanSome(a Action) bool {
 	return p.can(a, func(stream.Pattern) bool { return true })
 }
 
+// Patterns returns the patterns of the streams on which the principal may perform an action.
+func (p *Principal) Patterns(a Action) (patterns []stream.Pattern) {
+	for _, granted := range p.permissions {
+		if granted.actions.has(a) {
+			patterns = append(patterns, granted.streams...)
+		}
+	}
+	return patterns
+}
+
 func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 	for _, granted := range p.permissions {
 		if !granted.actions.has(a) {

@@ -184,7 +184,7 @@ func (r *folderReader) changeEvents(names []string) (events []byte, relist bool,
 		name := stream.Name(text)
 		isFolder := strings.HasSuffix(text, "/") && r.query.folderOf(name) == name
 		var found []listedStream
-		err = r.server.database.List(text, "", func(first stream.Name, s *stream.State) bool {
+		err = r.server.listRanges(c.readableRanges(text), "", func(first stream.Name, s *stream.State) bool {
 			if scanned++; (isFolder || first == name) && r.query.selects(c, first, s) {
 				found = append(found, c.describeStream(first, s))
 			}

@@ -44,7 +44,7 @@ func (s *Server) showUsage(c *requestContext, q listQuery) error {
 	var streams []countedStream
 	scanned, last := 0, stream.Name("")
 	q.folders = true
-	err := s.database.List(q.prefix, q.after, func(name stream.Name, state *stream.State) bool {
+	err := s.listRanges(c.readableRanges(q.prefix), q.after, func(name stream.Name, state *stream.State) bool {
 		folder, n := string(q.folderOf(name)), len(page.Folders)
 		counts := q.selects(c, name, state)
 		isNew := counts && folder != "" && (n == 0 || page.Folders[n-1].Name != folder)

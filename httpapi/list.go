@@ -254,6 +254,7 @@ func (q *listQuery) parseMode(values url.Values) (err error) {
 	for _, excluded := range [][]string{
 		{"live", "usage", "erase_id", "name", "after", "forked_from"},
 		{"usage", "erase_id", "name", "delimiter", "forked_from"},
+		{"erase_id", "prefix", "name"}, // A proxy may have permitted the request because of them.
 	} {
 		if i := slices.IndexFunc(excluded[1:], values.Has); i >= 0 && values.Has(excluded[0]) {
 			return malformed("the parameter "+excluded[0], "is combined with "+excluded[1+i], "send only one of them")
@@ -350,9 +351,10 @@ func (q listQuery) scan(c *requestContext) (page listPage, err error) {
 		q.source = source.Incarnation
 	}
 	scanned, last, encryptLast := 0, stream.Name(""), true
+	ranges := c.readableRanges(q.prefix)
 	for from, restart := q.after, true; restart && err == nil; {
 		restart = false
-		err = c.server.database.List(q.prefix, from, func(name stream.Name, state *stream.State) bool {
+		err = c.server.listRanges(ranges, from, func(name stream.Name, state *stream.State) bool {
 			if len(page.Streams)+len(page.Prefixes) == q.limit || scanned == listScanMax {
 				if page.Next = string(last); encryptLast {
 					page.Next = encryptPosition(c.server.cfg.ListingSecret(), last)

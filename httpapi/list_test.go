@@ -133,14 +133,14 @@ func TestListingContainsOnlyReadableStreams(t *testing.T) {
 	}
 }
 
-// Streams that the client cannot read are scanned too, so a page may be empty.
+// Behind a wildcard, streams that the client cannot read are scanned too, so a page may be empty.
 func TestListingScansALimitedNumberOfStreams(t *testing.T) {
 	n := newNode(t)
 	for i := range 10_005 {
 		n.apply(true, create(stream.Name(fmt.Sprintf("a/%05d", i)), text, ""))
 	}
 	n.apply(true, create("b", text, ""))
-	authenticator, key := authenticatorWith(t, []string{"read"}, "b")
+	authenticator, key := authenticatorWith(t, []string{"read"}, "**/b")
 	s := n.serve(httpapi.Config{Authenticator: authenticator})
 	first := listed(t, s, "", "Authorization", key)
 	if len(first.Streams) != 0 || first.Next == "" || strings.Contains(first.Next, "a/") {

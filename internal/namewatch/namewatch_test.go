@@ -89,3 +89,18 @@ func TestWriterDoesNoWorkForEachReader(t *testing.T) {
 		t.Errorf("the reader of the prefix got %v", names)
 	}
 }
+
+// A writer that visits the group of another prefix panics, because it is missing.
+func TestWriterVisitsNoOtherPrefix(t *testing.T) {
+	var r Registry
+	own := r.Watch("users/42/", same)
+	tree := r.groups.Load()
+	for _, prefix := range []string{"a", "users/4/", "users/421/", "users/42/chat/", "users/42/other", "z"} {
+		tree, _, _ = tree.Insert([]byte(prefix), nil)
+	}
+	r.groups.Store(tree)
+	r.Changed("users/42/chat")
+	if names, _, _ := own.Take(); len(names) != 1 {
+		t.Errorf("the reader of the prefix got %v", names)
+	}
+}
