@@ -386,7 +386,8 @@ paths:
       operationId: updateStream
       tags: [streams]
       summary: Change the lifetime or the retention, trim, or erase
-      description: A request makes one of the three changes. The value `none` removes a limit. Needs the scope `delete`.
+      description: A request makes one of the three changes. The value `none` removes a limit. Needs the scope `delete`,
+        and for a lifetime or a retention also `create`.
       parameters:
         - name: Stream-TTL
           in: header
