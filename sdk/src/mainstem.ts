@@ -59,12 +59,12 @@ export class Mainstem extends Reader {
   /** Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it. */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
-    return new Writer(this.connection, name, options, response.status === 201)
+    return new Writer(this.connection, name, options, response)
   }
 
   /**
    * Appends a message exactly once, and returns its number. Concurrent calls for one stream keep their order and share
-   * requests. If one fails, those that wait behind it fail too.
+   * requests. If one fails, those that wait behind it fail too. After a lost response, the number is `undefined`.
    */
   append(name: string, message: unknown, options?: AppendOptions): Promise<number | undefined> {
     return this.appendAll(name, [message], options)
@@ -74,6 +74,7 @@ export class Mainstem extends Reader {
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     if (!messages.length) return undefined
     const texts = messages.map(encode)
+    const headers = headersOf(options)
     // Two spellings of one name must share the producer, or its epochs would fence each other.
     const key = escapeName(name).split("/").map(unescape).map(encodeURIComponent).join("/")
     let producer = this.#producers.get(key)
@@ -82,12 +83,13 @@ export class Mainstem extends Reader {
       producer = new Producer(this.connection, name, {
         id: (this.#producerId ??= crypto.randomUUID()),
         epoch: this.#epoch++,
+        isShared: true,
         create: settings ? () => this.create(name, settings).catch(ignore(ConflictError)) : undefined,
         onIdle: () => this.#producers.delete(key),
       })
       this.#producers.set(key, producer)
     }
-    return producer.add(texts, headersOf(options))
+    return producer.add(texts, headers)
   }
 
   /** Deletes a stream. It also succeeds if the stream does not exist. */

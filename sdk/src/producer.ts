@@ -11,6 +11,8 @@ export interface WriteOptions {
 export interface ProducerOptions {
   id: string
   epoch: number
+  /** Other clients append to the stream too. */
+  isShared?: boolean
   /** Creates the stream if the first append does not find it. */
   create?: (() => Promise<unknown>) | undefined
   /** Is called when all appends are stored, or with the error after which the producer rejects all messages. */
@@ -93,7 +95,9 @@ export class Producer {
     this.#sending = true
     for (let append; (append = this.#waiting.shift());) {
       try {
-        append.resolve(infoOf(await this.#send(append)).nextIndex)
+        const response = await this.#send(append)
+        // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
+        append.resolve(this.#options.isShared && response.status === 204 ? undefined : infoOf(response).nextIndex)
         this.#seq++
       } catch (error) {
         append.reject(error as Error)
@@ -126,7 +130,9 @@ export function encode(message: unknown): string {
 }
 
 export function headersOf({ checkpoint }: WriteOptions): Record<string, string> {
-  return checkpoint === undefined ? {} : { "Stream-Checkpoint": checkpoint }
+  if (checkpoint === undefined) return {}
+  if (/^[\w.-]{1,64}$/.test(checkpoint)) return { "Stream-Checkpoint": checkpoint }
+  throw new InvalidRequestError("The checkpoint is invalid. Use 1 to 64 letters, digits, dots, hyphens or underscores.")
 }
 
 function newAppend(): Append {

@@ -99,7 +99,7 @@ export class Reader {
   /** Returns the messages in batches, which can be empty. An abort ends the iteration without an error. */
   async *read<T = unknown>(name: string, options: ReadOptions = {}): AsyncGenerator<Batch<T>, void> {
     const { from = "start", live = true } = options
-    const first = typeof from === "object" && "index" in from ? from.index : 0
+    const first = (from as { index?: number } | null)?.index ?? 0
     const end = childOf(options.signal)
     try {
       const offset = offsetOf(from)
@@ -160,7 +160,9 @@ export class Reader {
         const response = await this.connection.request(`${path}&live=sse`, { signal }, isEventStream)
         // Each chunk consists of whole events, and the data of an event has one line.
         for await (const chunk of valuesOf(response.body!)) {
-          for (const [, type, text] of new TextDecoder().decode(chunk).matchAll(/^event: ?(\w+)\ndata:([^\n]*)/gm)) {
+          const events = [...new TextDecoder().decode(chunk).matchAll(/^event: ?(\w+)\ndata:([^\n]*)/gm)]
+          if (!events.length) continue
+          for (const [, type, text] of events) {
             const data = JSON.parse(text!) as Listing & StreamEntry
             if (type === "stream") streams.set(data.name, data)
             if (type === "folder") folders.add(data.name)
@@ -230,7 +232,26 @@ export class Reader {
     }
   }
 
+  // The official client hangs or fails if its tab is hidden while it connects, so each change starts a new session.
   async *#live<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
+    const page = (globalThis as { document?: Partial<EventTarget> }).document
+    while (!signal.aborted) {
+      const end = childOf(signal)
+      page?.addEventListener?.("visibilitychange", () => end.abort(), { signal: end.signal })
+      try {
+        for await (const batch of this.#session<T>(name, offset, end.signal)) {
+          offset = batch.offset
+          yield batch
+        }
+      } catch (error) {
+        if (!end.signal.aborted) throw error
+      } finally {
+        end.abort()
+      }
+    }
+  }
+
+  async *#session<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
     let index: number | undefined
     let isFirst = true
     const session = await stream<T>({
@@ -255,13 +276,17 @@ export class Reader {
     const fail = (error: unknown) => void queue.abort(error).catch(noop)
     signal.addEventListener("abort", fail)
     session.closed.catch(fail)
-    signal.throwIfAborted()
-    session.subscribeJson(({ items, offset, upToDate, streamClosed }) => {
-      const batch = { messages: [...items], index, offset, upToDate, closed: streamClosed }
-      if (index !== undefined) index += items.length
-      return queue.write(batch)
-    })
-    yield* valuesOf(readable)
+    try {
+      signal.throwIfAborted()
+      session.subscribeJson(({ items, offset, upToDate, streamClosed }) => {
+        const batch = { messages: [...items], index, offset, upToDate, closed: streamClosed }
+        if (index !== undefined) index += items.length
+        return queue.write(batch)
+      })
+      yield* valuesOf(readable)
+    } finally {
+      session.cancel()
+    }
   }
 }
 
@@ -296,8 +321,11 @@ function firstIndexOf(response: Response, name: string): number | undefined {
 function offsetOf(from: Position): string {
   if (from === "start") return "-1"
   if (typeof from === "string") return from
-  if ("offset" in from) return from.offset
-  if ("index" in from) return `index:${from.index}`
-  if ("tail" in from) return `tail:${from.tail}`
-  return "time" in from ? `time:${from.time.toISOString()}` : `checkpoint:${from.checkpoint}`
+  // The server checks the value.
+  for (const kind of ["offset", "index", "tail", "time", "checkpoint"]) {
+    const value = (from as Record<string, string | number | Date> | null)?.[kind]
+    if (value === undefined) continue
+    return (kind === "offset" ? "" : `${kind}:`) + (value instanceof Date ? value.toJSON() : value)
+  }
+  throw new InvalidRequestError('from is no position. Use "start", "now" or, for example, { index: 0 }.')
 }

@@ -1,6 +1,6 @@
 import { fromBase64 } from "./base64.ts"
 import type { Connection } from "./connection.ts"
-import { MainstemError } from "./errors.ts"
+import { InvalidRequestError, MainstemError } from "./errors.ts"
 
 /** The request is not a current webhook of this cluster. Respond with status 401. */
 export class WebhookError extends MainstemError {
@@ -43,6 +43,9 @@ export class WebhookVerifier {
   }
 
   async verify(request: WebhookRequest): Promise<Wake> {
+    if ("headers" in request && typeof request.headers.get !== "function") {
+      throw new InvalidRequestError("The request is not one of fetch. Pass { signature, body } with the unparsed body.")
+    }
     const header = "headers" in request ? request.headers.get("Webhook-Signature") : request.signature
     const [, seconds, kid, signature] = /^t=(\d+),kid=([^,]+),ed25519=([\w-]{86})$/.exec(header ?? "") ?? []
     if (!seconds || !signature) {

@@ -1,6 +1,7 @@
 import type { Connection } from "./connection.ts"
-import { ClosedError, ConflictError, InvalidRequestError } from "./errors.ts"
+import { ClosedError, ConflictError, InvalidRequestError, type MainstemError, PermissionError } from "./errors.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
+import { infoOf } from "./reader.ts"
 import { noop, sleep } from "./streams.ts"
 
 export interface LeaseOptions {
@@ -14,6 +15,11 @@ export interface LeaseOptions {
 }
 
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
+
+interface Puller<T> {
+  next: () => Promise<{ done?: false; value: T } | { done: true }>
+  cancel: (reason: unknown) => Promise<unknown>
+}
 
 // A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
 const heartbeatMs = 1000
@@ -35,12 +41,16 @@ export class Writer<T = unknown> {
   readonly #will: string[]
   readonly #renewing: Promise<void> | undefined
   #closing: Promise<void> | undefined
+  #claiming: Promise<unknown> | undefined
   #wasActive = false
+  // An offset of the stream that this writer has opened, unless the token cannot read.
+  #offset: string | undefined
 
-  constructor(connection: Connection, name: string, options: LeaseOptions, isNew: boolean) {
+  constructor(connection: Connection, name: string, options: LeaseOptions, put: Response) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
+    this.#offset = infoOf(put).offset
     this.#will = options.will === undefined ? [] : [encode(options.will)]
     this.#producer = new Producer(connection, name, {
       id: crypto.randomUUID(),
@@ -48,7 +58,7 @@ export class Writer<T = unknown> {
       onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
     })
     const lease = leaseHeaders(options)
-    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, isNew)
+    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, put.status === 201)
   }
 
   /**
@@ -63,7 +73,7 @@ export class Writer<T = unknown> {
   async claim(message: T): Promise<boolean> {
     try {
       // Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
-      await this.#add([encode(message)], { "If-Match": '"-1"' })
+      await (this.#claiming = this.#add([encode(message)], { "If-Match": '"-1"' }))
       return true
     } catch (error) {
       if (error instanceof ConflictError || error instanceof ClosedError) return false
@@ -98,11 +108,12 @@ export class Writer<T = unknown> {
    * source and returns `"stopped"`. If the source throws, it appends the will and throws the same error.
    */
   async pipe(source: Source<T>): Promise<"complete" | "stopped"> {
-    const { next, cancel } = pullerOf(source)
+    let puller: Puller<T> | undefined
     let interrupt: (error: unknown) => void = noop
     const onAbort = () => interrupt(this.signal.reason)
     this.signal.addEventListener("abort", onAbort)
     try {
+      const { next } = (puller = pullerOf(source))
       for (;;) {
         this.signal.throwIfAborted()
         const result = await new Promise<Awaited<ReturnType<typeof next>>>((resolve, reject) => {
@@ -116,7 +127,7 @@ export class Writer<T = unknown> {
       await this.close()
       return "complete"
     } catch (error) {
-      cancel(error).catch(noop)
+      puller?.cancel(error).catch(noop)
       if (this.signal.reason instanceof ClosedError) return "stopped"
       await this.fail().catch(noop)
       throw error
@@ -153,22 +164,39 @@ export class Writer<T = unknown> {
     const { signal } = this.#heartbeats
     const leaseMs = Number(lease["Stream-Lease"]) * 1000
     const intervalMs = Math.min(heartbeatMs, leaseMs / 4)
-    // A PUT starts no lease if the stream exists. The first heartbeat then does.
-    if (isNew) await sleep(intervalMs, signal)
-    for (; !signal.aborted; await sleep(intervalMs, signal)) {
-      if (this.#wasActive) {
+    // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
+    await sleep(isNew ? intervalMs : 0, signal)
+    if (!isNew) await this.#claiming?.catch(noop)
+    for (let hasLease = isNew; !signal.aborted; await sleep(intervalMs, signal)) {
+      if (this.#wasActive && hasLease) {
         this.#wasActive = false
         continue
       }
       try {
+        if (hasLease) await this.#checkStream(leaseMs / 10)
         // A node that hangs must leave time to reach another one.
         const headers = { ...lease, ...this.#producer.headers }
         await this.#connection.stream(this.name, { method: "POST", headers, silenceMs: leaseMs / 3 })
+        hasLease = true
       } catch (error) {
         // After close, a heartbeat can find the stream closed before the response to the last append arrives.
         if (this.#closing) return
         this.#abort(error as Error)
       }
+    }
+  }
+
+  // Throws if the stream was deleted and created again. A heartbeat has no condition, so it would give the lease and
+  // the will to the new stream. No other failure of this read may cost the lease.
+  async #checkStream(timeoutMs: number): Promise<void> {
+    if (!this.#offset) return
+    try {
+      const signal = AbortSignal.timeout(Math.ceil(timeoutMs))
+      await this.#connection.stream(this.name, { signal }, `?before=${this.#offset}&limit=1&view=appends`)
+    } catch (cause) {
+      if (cause instanceof PermissionError) this.#offset = undefined
+      if ((cause as MainstemError).reason !== "FOREIGN_OFFSET") return
+      throw new ConflictError(`${this.name} was deleted and created again. Use a new writer.`, { cause })
     }
   }
 }
@@ -182,10 +210,10 @@ export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<
 }
 
 // The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.
-function pullerOf<T>(source: Source<T>): {
-  next: () => Promise<{ done?: false; value: T } | { done: true }>
-  cancel: (reason: unknown) => Promise<unknown>
-} {
+function pullerOf<T>(source: Source<T>): Puller<T> {
+  if (!("getReader" in Object(source) || Symbol.asyncIterator in Object(source))) {
+    throw new InvalidRequestError("The source is no ReadableStream or async iterable. If it is a promise, await it.")
+  }
   if ("getReader" in source) {
     const reader = source.getReader()
     return { next: () => reader.read(), cancel: (reason) => reader.cancel(reason) }

@@ -117,6 +117,7 @@ describe("webhooks", { timeout }, () => {
     const request = new Request(url, { method: "POST", headers: { "Webhook-Signature": signature }, body })
     assert.equal((await mainstem.verifyWebhook(request)).streams[0]?.path, `${id}/a`)
     assert.equal((await mainstem.verifyWebhook({ signature, body: Buffer.from(body) })).subscription_id, id)
+    await assert.rejects(mainstem.verifyWebhook({ headers: {}, body } as never), /Pass { signature, body }/)
     const refused: [string | undefined, string, RegExp][] = [
       [undefined, body, /no valid header/],
       [signature, `${body} `, /does not match/],

@@ -18,7 +18,7 @@ import { InvalidRequestError } from "../src/index.ts"
 import { readableOf, valuesOf } from "../src/streams.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
 import { tanstackHandler, tanstackTokens } from "./frameworks.ts"
-import { all, collect, deferred, range, timeout, unique, until } from "./support.ts"
+import { all, collect, deferred, overtakenFetch, range, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)
@@ -47,6 +47,17 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     await chats.stop(id)
     assert.equal((await chats.resume(id)).status, 204)
     assert.match(await (await chats.resume(id, { ended: true })).text(), /^data: {"type":"abort"}/)
+  })
+
+  it("AI SDK: an answer stops its predecessor although the response to its entry is lost", async () => {
+    const id = unique()
+    const start = (client = mainstem) => createChats(client).start(id, () => new ReadableStream())
+    const names = [await start()]
+    const overtake = async () => names.push(await start())
+    names.unshift(await start(connect({ fetch: overtakenFetch(`${id}/answers`, overtake) })))
+    const closed = await Promise.all(names.map(async (name) => (await mainstem.info(name))?.closed))
+    await Promise.all(names.map((name) => mainstem.stop(name)))
+    assert.deepEqual(closed, [true, true, false])
   })
 
   it("AI SDK: a model that cannot start ends its answer, and waitUntil waits for the end", async () => {
@@ -224,6 +235,18 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
 
     await pubsub.clearTopic(topic)
     await until("an error for the observers", () => got.slice(0, 4).every((list) => list.at(-1)?.endsWith("error")))
+  })
+
+  it("Mastra: the observers get an error if the last event cannot be stored", async () => {
+    const runId = unique()
+    const topic = `agent.stream.${runId}`
+    const pubsub = new MainstemPubSub(mainstem, { leaseSeconds: 3600 })
+    await pubsub.publish(topic, { type: "step-start", runId, data: {} })
+    await assert.rejects(pubsub.publish(topic, { type: "finish", runId, data: { tokens: 1n } }), /BigInt/)
+    assert.deepEqual(
+      (await pubsub.getHistory(topic)).map((event) => event.type),
+      ["step-start", "error"],
+    )
   })
 
   it("Mastra: other topics stay out of the cluster", async () => {

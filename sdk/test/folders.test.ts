@@ -41,6 +41,16 @@ describe("folders", { concurrency: true, timeout }, () => {
     assert.equal(await follow.ended, undefined)
   })
 
+  it("returns no folder before the listing has arrived", async () => {
+    const chunks = ["retry: 500\n\n", 'event: listing\ndata: {"streams":[{"name":"a"}]}\n\n']
+    const start = (queue: ReadableStreamDefaultController) => chunks.forEach((text) => queue.enqueue(Buffer.from(text)))
+    const response = new Response(new ReadableStream({ start }), { headers: { "Content-Type": "text/event-stream" } })
+    const folders = connect({ fetch: () => Promise.resolve(response) }).follow("")
+    const { value } = await folders.next()
+    await folders.return()
+    assert.deepEqual(value?.streams, [{ name: "a" }])
+  })
+
   it("deletes all pages of a folder, and nothing else", async () => {
     const root = unique()
     await Promise.all(range(0, 5).map((i) => mainstem.append(`${root}/4/${i}`, i, { create: true })))

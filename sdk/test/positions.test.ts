@@ -35,7 +35,9 @@ describe("positions", { concurrency: true, timeout }, () => {
         assert.deepEqual(got, [first, range(first, 10)], JSON.stringify(from))
       }
     }
-    await assert.rejects(all(mainstem.read(name, { from: { index: 11 } })), InvalidRequestError)
+    for (const from of [{ index: 11 }, {}, 5, null, { offset: undefined }, { time: new Date(NaN) }]) {
+      await assert.rejects(all(mainstem.read(name, { from: from as Position })), InvalidRequestError)
+    }
   })
 
   it("pages backwards to the start", async () => {

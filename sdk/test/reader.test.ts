@@ -1,5 +1,5 @@
 import assert from "node:assert/strict"
-import { getEventListeners } from "node:events"
+import { getEventListeners, once } from "node:events"
 import { describe, it } from "node:test"
 import { DurableStream } from "@durable-streams/client"
 import { InvalidRequestError, NotFoundError, Reader, WrongUrlError } from "../src/browser.ts"
@@ -138,5 +138,40 @@ describe("reader", { concurrency: true, timeout }, () => {
     const reader = connect({ fetch: () => (requests++, Promise.resolve(new Response(null, { status: 503 }))) })
     assert.equal((await reader.fetch(reader.url("a"), { method: "POST", body: "1" })).status, 503)
     assert.equal(requests, 1)
+  })
+})
+
+// The document is global, so no other test runs at the same time.
+describe("reader in a page", { timeout }, () => {
+  it("continues after its tab was hidden while it connected", async (t) => {
+    const document = Object.assign(new EventTarget(), { hidden: false })
+    Object.assign(globalThis, { document })
+    t.after(() => Reflect.deleteProperty(globalThis, "document"))
+    const setHidden = async (hidden: boolean) => {
+      Object.assign(document, { hidden }).dispatchEvent(new Event("visibilitychange"))
+      await new Promise(setImmediate)
+    }
+    const name = unique()
+    await mainstem.append(name, 0, { create: true })
+    let connections = 0
+    const reader = connect({
+      async fetch(url, init) {
+        if (!(url as string).includes("live=")) return fetch(url, init)
+        // The first response ends at once, and the next two requests get none.
+        if (++connections === 1) return cut(await fetch(url, init), 0, true)
+        if (connections <= 3) await once(init!.signal!, "abort")
+        return fetch(url, init)
+      },
+    })
+    const read = collect(reader.messages(name))
+    for (const i of [1, 2]) {
+      assert.equal(await Promise.race([read.ended, until("a connection", () => connections > i)]), true)
+      await setHidden(true)
+      await mainstem.append(name, i)
+      await setHidden(false)
+    }
+    await mainstem.stop(name, 3)
+    assert.deepEqual([await read.ended, read.values], [undefined, range(0, 4)])
+    assert.equal(getEventListeners(document, "visibilitychange").length, 0)
   })
 })

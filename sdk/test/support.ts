@@ -54,4 +54,16 @@ export function losingFetch(): typeof fetch {
   }
 }
 
+/** A fetch that loses the response to the first append to a stream, and runs `other` before the repetition. */
+export function overtakenFetch(name: string, other: () => Promise<unknown>): typeof fetch {
+  let isLost = false
+  return async (url, init) => {
+    const response = await fetch(url, init)
+    if (isLost || init?.method !== "POST" || !response.ok || !(url as string).endsWith(name)) return response
+    isLost = true
+    await other()
+    throw new TypeError("fetch failed")
+  }
+}
+
 export const timeout = 240_000

@@ -1,11 +1,13 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { describe, it } from "node:test"
-import { ClosedError, InvalidRequestError, NotFoundError } from "../src/index.ts"
+import { ClosedError, ConflictError, InvalidRequestError, NotFoundError } from "../src/index.ts"
 import { connect, urls } from "./cluster.ts"
-import { all, deferred, losingFetch, range, timeout, unique, until } from "./support.ts"
+import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
+const leaseOf = async (name: string) =>
+  (await mainstem.fetch(mainstem.url(name), { method: "HEAD" })).headers.get("Stream-Lease")
 
 describe("writer", { concurrency: true, timeout }, () => {
   it("sends the first message at once, and joins those that arrive during the request", async () => {
@@ -70,6 +72,40 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["a", ["verloren ✗"]])
   })
 
+  it("appends the will at once if the source cannot be read", async () => {
+    const writer = await mainstem.writer(unique(), { will: "lost", leaseSeconds: 3600 })
+    await assert.rejects(writer.pipe(Promise.resolve(new ReadableStream()) as never), /await it/)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), ["lost"])
+  })
+
+  it("leaves a new stream with the name of its own alone", async () => {
+    const replaced = deferred()
+    const client = connect({
+      fetch: async (url, init) => (init?.method === "PUT" || (await replaced.promise), fetch(url, init)),
+    })
+    const writer = await client.writer(unique(), { will: "lost", leaseSeconds: 3600 })
+    await mainstem.delete(writer.name)
+    await mainstem.create(writer.name)
+    replaced.resolve()
+    await until("the abort or a heartbeat", async () => writer.signal.aborted || (await leaseOf(writer.name)))
+    await assert.rejects(writer.close("late"), ConflictError)
+    assert.deepEqual([await leaseOf(writer.name), (await mainstem.info(writer.name))?.nextIndex], [null, 0])
+  })
+
+  it("starts a lease after a claim only if it has won", async () => {
+    const name = unique()
+    await mainstem.create(name)
+    const winner = await mainstem.writer(name, { leaseSeconds: 3600 })
+    assert.equal(await winner.claim("a"), true)
+    await until("the lease", () => leaseOf(name))
+    await winner.release()
+    const requests: unknown[] = []
+    const client = connect({ fetch: (url, init) => (requests.push(init?.body ?? init?.method), fetch(url, init)) })
+    const loser = await client.writer(name)
+    assert.equal(await loser.claim("b"), false)
+    assert.deepEqual([[...new Set(requests)], await leaseOf(name)], [["PUT", '["b"]'], null])
+  })
+
   it("appends the will, and nothing after a message that the server rejects", async () => {
     const tooLarge = () => Promise.resolve(Response.json({ reason: "BODY_TOO_LARGE" }, { status: 413 }))
     const client = connect({ fetch: (url, init) => (init?.body === '["large"]' ? tooLarge() : fetch(url, init)) })
@@ -85,7 +121,7 @@ describe("writer", { concurrency: true, timeout }, () => {
     let heartbeats = 0
     let offline = false
     const send: typeof fetch = (url, init) =>
-      offline ? Promise.reject(new TypeError("offline")) : (heartbeats++, fetch(url, init))
+      offline ? Promise.reject(new TypeError("offline")) : (init?.method && heartbeats++, fetch(url, init))
     const writer = await connect({ fetch: send }).writer(unique(), { will: "verloren ✗", leaseSeconds: 5 })
     await until("more heartbeats than fit into the lease", () => heartbeats > 7)
     await writer.write("alive")
@@ -113,13 +149,12 @@ describe("writer", { concurrency: true, timeout }, () => {
   })
 
   it("passes the stream to another writer, which starts its own lease", async () => {
-    const leaseOf = async (name: string) => (await mainstem.fetch(mainstem.url(name), { method: "HEAD" })).headers
     const first = await mainstem.writer(unique(), { will: "first" })
     void first.write("a")
     await first.release()
-    assert.equal((await leaseOf(first.name)).get("Stream-Lease"), null)
+    assert.equal(await leaseOf(first.name), null)
     const second = await mainstem.writer(first.name, { leaseSeconds: 3600 })
-    await until("the lease", async () => (await leaseOf(first.name)).get("Stream-Lease") === "3600")
+    await until("the lease", async () => (await leaseOf(first.name)) === "3600")
     await second.close("b")
     assert.deepEqual(await all(mainstem.messages(first.name)), ["a", "b"])
   })
@@ -148,6 +183,14 @@ describe("append", { concurrency: true, timeout }, () => {
     )
   })
 
+  it("returns no wrong number if another client appends before a repetition", async () => {
+    const name = unique()
+    await mainstem.create(name)
+    const client = connect({ fetch: overtakenFetch(name, () => mainstem.append(name, "other")) })
+    assert.equal(await client.append(name, "mine"), undefined)
+    assert.deepEqual(await all(mainstem.messages(name, { live: false })), ["mine", "other"])
+  })
+
   it("continues after a failure and after a new creation", async () => {
     const name = unique()
     await assert.rejects(mainstem.append(name, 1), NotFoundError)
@@ -155,6 +198,7 @@ describe("append", { concurrency: true, timeout }, () => {
     await connect({ fetch: losingFetch() }).delete(name)
     await mainstem.append(name, 3, { create: true })
     await assert.rejects(mainstem.append(name, undefined), InvalidRequestError)
+    await assert.rejects(mainstem.append(name, 4, { checkpoint: "✗" }), InvalidRequestError)
     assert.deepEqual(await all(mainstem.messages(name, { live: false })), [3])
   })
 })

@@ -60,14 +60,18 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
 
   // Each answer stops the one before it in the list, so only the last one runs, also after concurrent requests.
   async function replaceLast(chatId: string, id: string) {
-    const index = await mainstem.append(listOf(chatId), id, { create: ttlOf(options) })
-    if (!index) return
-    for await (const previous of mainstem.messages<string>(listOf(chatId), {
-      from: { index: index - 1 },
-      live: false,
-    })) {
-      return stop(answerOf(chatId, previous))
-    }
+    if ((await mainstem.append(listOf(chatId), id, { create: ttlOf(options) })) === 0) return
+    // After a lost response, the number of the ID is unknown.
+    let before: string | undefined
+    let isFound = false
+    do {
+      const page = await mainstem.page<string>(listOf(chatId), { before, limit: 8 })
+      for (const other of page.messages.reverse()) {
+        if (isFound) return stop(answerOf(chatId, other))
+        isFound = other === id
+      }
+      before = page.before
+    } while (before)
   }
 
   async function start(chatId: string, generate: Generate) {

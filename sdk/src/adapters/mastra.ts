@@ -87,7 +87,7 @@ export class MainstemPubSub extends PubSub {
     const isRun = topic.startsWith(runTopic)
     const published = Promise.all([
       isRun && startTypes.has(event.type) && this.#acquire(topic).catch(this.#onError),
-      isRun && endTypes.has(event.type) ? stored.finally(() => this.#release(topic)) : stored,
+      isRun && endTypes.has(event.type) ? this.#end(topic, stored) : stored,
     ])
     this.#publishing.add(published)
     await published.finally(() => this.#publishing.delete(published))
@@ -164,6 +164,19 @@ export class MainstemPubSub extends PubSub {
     this.#leases.set(topic, lease)
     lease.then((writer) => writer.signal.addEventListener("abort", forget), forget)
     return lease
+  }
+
+  // Without the last event of a run, only the will can end its observers.
+  async #end(topic: string, stored: Promise<unknown>): Promise<void> {
+    try {
+      await stored
+    } catch (error) {
+      const lease = this.#leases.get(topic)
+      this.#leases.delete(topic)
+      await lease?.then((writer) => writer.fail()).catch(noop)
+      throw error
+    }
+    await this.#release(topic)
   }
 
   async #release(topic: string): Promise<void> {
