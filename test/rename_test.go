@@ -56,7 +56,7 @@ func TestRenameModule(t *testing.T) {
 func copySources(t *testing.T, dir string) {
 	t.Helper()
 	out, err := exec.Command("git", "-C", "..", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
-		"Makefile", "httpapi/console", "docs/runbooks", goGuide).Output()
+		"Makefile", "httpapi/console", "docs/runbooks", "docs/openapi.yaml", goGuide).Output()
 	if err != nil {
 		t.Skipf("git is necessary to list the sources: %v", err)
 	}

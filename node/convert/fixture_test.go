@@ -93,7 +93,9 @@ func (d *description) Pair(key, value []byte) error {
 		fmt.Fprintf(d, "globals %x\n", value[1:globalsLen])
 	case prefixSubscription:
 		s := must(subs.DecodeSubscription(value))
-		fmt.Fprintln(d, s.ID, s.Number, s.Config, s.Hash, s.BaseURL, s.Generation, s.WakeID, s.Phase, s.Holder, s.LeaseUntil,
+		// The recorded state has no later options, so they must have their defaults.
+		config := strings.Replace(fmt.Sprint(s.Config), " 0 0s}", "}", 1)
+		fmt.Fprintln(d, s.ID, s.Number, config, s.Hash, s.BaseURL, s.Generation, s.WakeID, s.Phase, s.Holder, s.LeaseUntil,
 			s.Retries, s.NextAttempt, s.Pending, s.PendingSince, s.Trigger, s.Linking, s.LinkedUpTo, s.Deleted)
 	default:
 		d.others = fmt.Appendf(d.others, "%q %q\n", key, value)
