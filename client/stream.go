@@ -46,7 +46,7 @@ func infoFromHeader(name string, h http.Header) Info {
 	}
 	info := Info{
 		NextIndex: indexFromHeader(h, "Stream-Next-Index"),
-		Name: name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
+		Name:      name, ContentType: h.Get("Content-Type"), Next: h.Get("Stream-Next-Offset"),
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),

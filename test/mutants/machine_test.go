@@ -94,7 +94,7 @@ var machineMutants = []mutant{
 	{
 		name:   "old cache after a snapshot",
 		breaks: "a replica that has installed a snapshot uses old data for decisions",
-		edits:  []edit{{"fsm/snapshot.go", "m.load(m.txn.streams.max); err != nil {",
+		edits: []edit{{"fsm/snapshot.go", "m.load(m.txn.streams.max); err != nil {",
 			"error(nil); func() bool { m.txn.globals = m.engine.Globals(); return err != nil }() {"}},
 		caught: []catcher{inUnit("fsm", "TestSnapshotRestoresAnotherNode")},
 	},
