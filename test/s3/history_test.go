@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"path/filepath"
 	"testing"
@@ -49,7 +48,9 @@ func TestLongHistory(t *testing.T) {
 	}
 	fourth, joined := c.join(size)
 	must(t, checkDisk(fourth, databaseMax))
-	t.Logf("the database of the new node has %d of %d MiB", diskBytes(fourth.Dir+"/database")>>20, size>>20)
+	stored, err := harness.DiskUse(fourth.Dir + "/database")
+	must(t, err)
+	t.Logf("the database of the new node has %d of %d MiB", stored>>20, size>>20)
 
 	s.throughput(t, s.download) // loads the objects into the page cache for all measurements
 	own, relayed := s.throughput(t, s.download), s.throughput(t, s.startRelay(t))
@@ -94,22 +95,13 @@ func (c *cluster) join(size int64) (*harness.Node, time.Duration) {
 func checkDisk(n *harness.Node, limit int64) error {
 	snapshots, err := filepath.Glob(n.Dir + "/snapshots/*")
 	for _, dir := range append(snapshots, n.Dir+"/database") {
-		if size := diskBytes(dir); size > limit {
+		if size, err := harness.DiskUse(dir); err != nil {
+			return err
+		} else if size > limit {
 			return fmt.Errorf("%s has %d MiB, want at most %d", dir, size>>20, limit>>20)
 		}
 	}
 	return err
-}
-
-// diskBytes ignores files that the node deletes meanwhile.
-func diskBytes(dir string) (size int64) {
-	_ = filepath.Walk(dir, func(_ string, info fs.FileInfo, err error) error {
-		if err == nil {
-			size += info.Size()
-		}
-		return nil
-	})
-	return size
 }
 
 // readThroughput reads streams and returns the bytes per second. Like store.throughput, it discards the data.
