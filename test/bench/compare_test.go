@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
 )
 
@@ -17,6 +18,10 @@ var (
 
 // coldMegabytes replaces the size of the row that reads from disk, because each round writes the data again.
 const coldMegabytes = 500
+
+var appendCPU = value{name: "CPU time of an append", unit: "µs", of: func(r *bench.Result) float64 {
+	return 1e6 * r.Server.CPUCores / r.Rates["appends/s"]
+}}
 
 // TestCompareWithBaseline measures each row with this version and with another one, and prints the
 // ratios of the medians. The versions alternate, and each run starts new servers.
@@ -47,6 +52,9 @@ func TestCompareWithBaseline(t *testing.T) {
 				before, after := compare(t, row, name, starter(name, baseline), starter(name, current))
 				for _, v := range row.values {
 					table += comparison(row, v, before, after)
+				}
+				if row.config.Scenario == "append" {
+					table += comparison(row, appendCPU, before, after)
 				}
 			})
 		}
