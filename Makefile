@@ -92,8 +92,14 @@ FAULTS := ^Test($(FAULTS)|TheTier|ARecoveredCluster|ARestoredCluster|ABackupKeep
 battery: build ## run the end-to-end tests with the binary; make test includes them
 	@test/setup.sh
 	@$(call suite,test,-e2e -timeout 40m -parallel 100 -skip '$(FAULTS)')
-	@$(call suite,test/apps,-e2e -timeout 20m)
 	@test/s3/setup.sh >/dev/null
+	@$(MAKE) --no-print-directory -j 2 --output-sync apps-suite s3-suite
+
+# Both suites wait for much of their time.
+.PHONY: apps-suite s3-suite
+apps-suite:
+	@$(call suite,test/apps,-e2e -timeout 20m)
+s3-suite:
 	@$(call suite,test/s3,-e2e -timeout 20m -parallel 8)
 
 # make test-faults includes this test.
