@@ -5,7 +5,7 @@ import assert from "node:assert/strict"
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
-import { createServer } from "node:http"
+import { createServer, request } from "node:http"
 import { json } from "node:stream/consumers"
 import { createToken, Mainstem, PermissionError, Reader } from "@mainstem/sdk"
 import axe from "axe-core"
@@ -19,8 +19,8 @@ const desktop = { width: 1120, height: 620 }, phone = { width: 375, height: 790 
 const problems = []
 
 const calls = []
-const mock = createServer(async (request, response) => {
-  const call = { request, response, body: await json(request), closed: false }
+const mock = createServer(async (incoming, response) => {
+  const call = { request: incoming, response, body: await json(incoming), closed: false }
   call.say = (content) => response.write(`: comment\r\n\r\ndata: ${JSON.stringify({ choices: [{ delta: { content } }] })}\r\n\r\n`)
   call.finish = () => response.end('data: {"choices":[]}\n\ndata: [DONE]\n\n')
   response.on("close", () => (call.closed = true))
@@ -225,6 +225,25 @@ assert.notEqual((await api(ada, "session")).user, user)
 await click(ada, "Sign out")
 await see(ada, "A new name creates an account.")
 assert.equal((await names(admin, "accounts/")).length, 3)
+
+// Requests that overlap with the deletion of an account leave no chat and no valid session.
+async function cookieOf(name, password) {
+  const init = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify({ name, password }) }
+  return (await fetch(`${first}/api/session`, init)).headers.get("Set-Cookie").split(";")[0]
+}
+const headers = { Cookie: await cookieOf("Eve", "password of Eve"), "Content-Type": "application/json" }
+const eve = await (await fetch(`${first}/api/session`, { headers })).json()
+const evesSession = (await names(admin, `accounts/${headers.Cookie.slice(-128, -64)}/sessions/`))[0]
+const body = JSON.stringify({ text: "Late" })
+const late = request(`${first}/api/chats/late`, { method: "POST", headers: { ...headers, "Content-Length": body.length } })
+const lateResponse = once(late, "response")
+await new Promise((resolve) => late.write(body[0], resolve))
+await fetch(`${first}/api/account`, { method: "DELETE", headers })
+late.end(body.slice(1))
+assert.deepEqual([(await lateResponse)[0].resume().statusCode, await names(admin, `users/${eve.user}/`)], [401, []])
+await admin.append(evesSession, { user: eve.user, name: eve.name }, { create: true }) // as a late sign-in does
+await cookieOf("Eve", "password of another Eve")
+assert.equal((await fetch(`${first}/api/account`, { method: "DELETE", headers })).status, 401)
 
 if (env.SOAK === "true") { // The lease takes ten seconds.
   server.kill("SIGKILL")

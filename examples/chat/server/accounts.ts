@@ -23,12 +23,13 @@ const loginTtlSeconds = 365 * 86_400
 const sha256 = (text: string) => createHash("sha256").update(text).digest("hex")
 const keyOf = (name: string) => sha256(name.toLowerCase())
 const accountOf = (key: string) => path`accounts/${key}/`
+const loginOf = (name: string) => `${accountOf(keyOf(name))}login`
 const sessionOf = (cookie: string) => accountOf(cookie.slice(0, 64)) + path`sessions/${sha256(cookie)}`
 const hashOf = (password: string, salt: string) => promisify<string, string, number, Buffer>(scrypt)(password, salt, 32)
 
 /** Returns the cookie of a new session, or `undefined` for a wrong password. A new name gets an account. */
 export async function signIn(mainstem: Mainstem, name: string, password: string): Promise<string | undefined> {
-  const stream = `${accountOf(keyOf(name))}login`
+  const stream = loginOf(name)
   if (!(await first(mainstem, stream))) {
     const salt = randomBytes(16).toString("hex")
     const hash = (await hashOf(password, salt)).toString("hex")
@@ -46,7 +47,9 @@ export async function signIn(mainstem: Mainstem, name: string, password: string)
 }
 
 export async function findAccount(mainstem: Mainstem, cookie: string): Promise<Account | undefined> {
-  return /^[\da-f]{128}$/.test(cookie) ? first<Account>(mainstem, sessionOf(cookie)) : undefined
+  const account = /^[\da-f]{128}$/.test(cookie) ? await first<Account>(mainstem, sessionOf(cookie)) : undefined
+  // A sign-in during a deletion can leave a session, and the name can have a new owner by now.
+  return account && (await exists(mainstem, account)) ? account : undefined
 }
 
 export function signOut(mainstem: Mainstem, cookie: string): Promise<void> {
@@ -59,6 +62,17 @@ export async function deleteAccount(mainstem: Mainstem, { user, name }: Account)
   await mainstem.deletePrefix(accountOf(keyOf(name)), { erase: true })
   // Another tab can have asked a question before its session ended.
   await mainstem.deletePrefix(folderOf(user), { erase: true })
+}
+
+/** Call this after a write that creates streams. A slow request can pass the login before a deletion, and write after it. */
+export async function eraseIfDeleted(mainstem: Mainstem, account: Account): Promise<boolean> {
+  if (await exists(mainstem, account)) return false
+  await mainstem.deletePrefix(folderOf(account.user), { erase: true })
+  return true
+}
+
+async function exists(mainstem: Mainstem, { user, name }: Account): Promise<boolean> {
+  return (await first<Login>(mainstem, loginOf(name)))?.user === user
 }
 
 async function first<T>(mainstem: Mainstem, name: string): Promise<T | undefined> {

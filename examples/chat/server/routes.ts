@@ -7,7 +7,7 @@ import { csrf } from "hono/csrf"
 import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
 import { folderOf, type Session } from "../streams.ts"
-import { type Account, deleteAccount, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
+import { type Account, deleteAccount, eraseIfDeleted, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
 import { ask, stop } from "./chats.ts"
 import type { Model } from "./model.ts"
 
@@ -57,6 +57,7 @@ export function createApp({ mainstem, model, url, privateKey }: Options) {
 
   app.post("/api/chats/:chat{[\\w-]{1,64}}", async (c) => {
     await ask(mainstem, model, c.var.account.user, c.req.param("chat"), await field(c, "text", 1, 20_000))
+    if (await eraseIfDeleted(mainstem, c.var.account)) return c.text("Sign in first.", 401)
     return c.body(null, 204)
   })
 
