@@ -91,11 +91,12 @@ func (c *cluster) join(size int64) (*harness.Node, time.Duration) {
 	return n, time.Since(began)
 }
 
-// checkDisk returns an error if the database or a snapshot of a node is too large.
+// checkDisk returns an error if the database or a snapshot of a node is too large. They link segments
+// of the Raft log, which count only after the log has released them.
 func checkDisk(n *harness.Node, limit int64) error {
 	snapshots, err := filepath.Glob(n.Dir + "/snapshots/*")
 	for _, dir := range append(snapshots, n.Dir+"/database") {
-		if size, err := harness.DiskUse(dir); err != nil {
+		if size, err := harness.DiskUseBeyond(dir, n.Dir+"/log"); err != nil {
 			return err
 		} else if size > limit {
 			return fmt.Errorf("%s has %d MiB, want at most %d", dir, size>>20, limit>>20)
