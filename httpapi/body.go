@@ -31,7 +31,8 @@ func (c *requestContext) readBody() ([]byte, error) {
 	if r.ContentLength > firstBufferMax && !c.requestMemory.fits(min(r.ContentLength, secondBufferMax)) {
 		return nil, errRequestMemory
 	}
-	if body, ok := r.Body.(*timedBody); ok {
+	body, canStall := r.Body.(*timedBody)
+	if canStall {
 		c.requestMemory.beginTransfer(body)
 	}
 	var data []byte
@@ -40,7 +41,7 @@ func (c *requestContext) readBody() ([]byte, error) {
 	} else {
 		data, err = c.copyBody(r.Body, r.ContentLength, s.cfg.BodyBytesMax)
 	}
-	if !c.requestMemory.endTransfer() {
+	if canStall && !c.requestMemory.endTransfer() {
 		err = errStalledBody
 	}
 	s.metrics.bytesIn.Add(float64(len(data)))

@@ -14,6 +14,8 @@ const (
 	startBytes = 4
 	// After partialRequestTimeout, the fast path returns a connection with an incomplete request to net/http.
 	partialRequestTimeout = 10 * time.Millisecond
+	// An idle connection can stay open for one in so many parts longer than the idle timeout.
+	idleMarginShare = 128
 )
 
 // conn is a connection that the fast path serves with one goroutine.
@@ -24,6 +26,9 @@ type conn struct {
 	template *http.Request // has the fields that are equal for all requests
 	request  request
 	response response
+
+	idleDeadline    time.Time
+	hasIdleDeadline bool // The socket has idleDeadline.
 }
 
 // newConn returns a conn. last is the last request that net/http has served on the socket.
@@ -57,12 +62,8 @@ func (c *conn) serve() {
 // waitForRequest returns false if the connection has ended or was idle for too long, or if the server stops.
 func (c *conn) waitForRequest() bool {
 	c.setState(http.StateIdle)
-	var deadline time.Time
-	if timeout := c.server.standard.IdleTimeout; timeout > 0 {
-		deadline = time.Now().Add(timeout)
-	}
 	// The check of stopping comes second, because the new deadline can overwrite the one that Shutdown has set.
-	if c.socket.SetReadDeadline(deadline) != nil || c.server.stopping.Load() {
+	if c.extendIdleDeadline() != nil || c.server.stopping.Load() {
 		return false
 	}
 	for len(c.input) < startBytes {
@@ -74,12 +75,26 @@ func (c *conn) waitForRequest() bool {
 	return true
 }
 
+// extendIdleDeadline lets the connection wait for at least the idle timeout. A new deadline has a margin,
+// so that most requests need none.
+func (c *conn) extendIdleDeadline() error {
+	timeout := c.server.standard.IdleTimeout
+	if c.hasIdleDeadline && (timeout <= 0 || time.Until(c.idleDeadline) >= timeout) {
+		return nil
+	}
+	if c.hasIdleDeadline = true; timeout > 0 {
+		c.idleDeadline = time.Now().Add(timeout + timeout/idleMarginShare)
+	}
+	return c.socket.SetReadDeadline(c.idleDeadline)
+}
+
 // readRequest reads the next request and reports whether the fast path can serve it.
 func (c *conn) readRequest() bool {
 	limit := cmp.Or(c.server.standard.MaxHeaderBytes, http.DefaultMaxHeaderBytes)
 	c.request.Request = *c.template // The handler can have changed any field.
 	result := c.request.parse(c.input, limit)
 	if result == incomplete && c.socket.SetReadDeadline(time.Now().Add(partialRequestTimeout)) == nil {
+		c.hasIdleDeadline = false
 		for result == incomplete && c.receive() {
 			result = c.request.parse(c.input, limit)
 		}
