@@ -1,13 +1,14 @@
 // What the interface of each framework requires beyond the shared suite.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import { once } from "node:events"
+import { EventEmitter, once } from "node:events"
 import { describe, it } from "node:test"
 import { promisify } from "node:util"
 import type { Event } from "@mastra/core/events"
 import { EventType, type StreamChunk } from "@tanstack/ai"
 import { fetchServerSentEvents } from "@tanstack/ai-client"
 import type { UIMessageChunk } from "ai"
+import * as original from "resumable-stream/generic"
 import { createChats } from "../src/adapters/ai-sdk.ts"
 import { createResumableStreamStore } from "../src/adapters/assistant-ui.ts"
 import { MainstemPubSub } from "../src/adapters/mastra.ts"
@@ -22,6 +23,31 @@ import { all, collect, deferred, overtakenFetch, range, timeout, unique, until }
 
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)
+
+/** Returns the commands of Redis that the package resumable-stream uses. */
+function redisInMemory(): { publisher: original.Publisher; subscriber: original.Subscriber } {
+  const [values, channels] = [new Map<string, string>(), new EventEmitter()]
+  const connect = () => Promise.resolve()
+  return {
+    publisher: {
+      connect,
+      publish: (channel, message) => Promise.resolve(setImmediate(() => channels.emit(channel, message))),
+      set: (key, value) => Promise.resolve(values.set(key, value)),
+      get: (key) => Promise.resolve(values.get(key) ?? null),
+      incr(key) {
+        const next = Number(values.get(key) ?? 0) + 1
+        if (Number.isNaN(next)) return Promise.reject(new Error("ERR value is not an integer or out of range"))
+        values.set(key, String(next))
+        return Promise.resolve(next)
+      },
+    },
+    subscriber: {
+      connect,
+      subscribe: (channel, receive) => Promise.resolve(channels.on(channel, receive).listenerCount(channel)),
+      unsubscribe: (channel) => Promise.resolve(channels.removeAllListeners(channel)),
+    },
+  }
+}
 
 /** Returns a stream of the values. It waits for each promise, and omits its result if there is none. */
 function streamOf<T>(...values: (T | Promise<void>)[]): ReadableStream<T> {
@@ -117,22 +143,30 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     for (const offset of [offsets[0]!, "%:1", "1"]) await assert.rejects(all(other.read(offset)), InvalidRequestError)
   })
 
-  it("resumable-stream: one caller produces, readers can skip, and a new stream replaces the old one", async () => {
+  async function checkResumableStreams(context: original.ResumableStreamContext, skip: number) {
     const id = unique()
-    const context = createResumableStreamContext(mainstem)
     const text = async (stream?: ReadableStream<string> | null) => (await all(valuesOf(stream!))).join("")
     assert.deepEqual([await context.hasExistingStream(id), await context.resumeExistingStream(id)], [null, undefined])
     const gate = deferred()
     let made = 0
     const make = () => (made++, streamOf("abc", gate.promise, "def"))
     const streams = await Promise.all(range(0, 3).map(() => context.resumableStream(id, make)))
-    const skipping = await context.resumeExistingStream(id, 4)
+    const skipping = await context.resumeExistingStream(id, skip)
     assert.deepEqual([made, await context.hasExistingStream(id)], [1, true])
     gate.resolve()
-    assert.deepEqual(await Promise.all([...streams, skipping].map(text)), ["abcdef", "abcdef", "abcdef", "ef"])
+    const texts = await Promise.all([...streams, skipping].map(text))
+    assert.deepEqual(texts, ["abcdef", "abcdef", "abcdef", "abcdef".slice(skip)])
     assert.deepEqual([await context.hasExistingStream(id), await context.resumableStream(id, make)], ["DONE", null])
     assert.equal(await text(await context.createNewResumableStream(id, () => streamOf("new"))), "new")
+  }
+
+  it("resumable-stream: one caller produces, readers can skip, and a new stream replaces the old one", async () => {
+    for (const skip of [2, 4]) await checkResumableStreams(createResumableStreamContext(mainstem), skip)
   })
+
+  // The original can skip only what has been written.
+  it("resumable-stream: the original package gives the same results", () =>
+    checkResumableStreams(original.createResumableStreamContext({ waitUntil: null, ...redisInMemory() }), 2))
 
   it("assistant-ui: a deletion ends the readers, and the old producer cannot write to a new stream", async () => {
     const id = unique()
