@@ -83,13 +83,17 @@ func TestEncodingsAreGolden(t *testing.T) {
 		}
 		line(b)
 	}
-	b := AppendSubscription(nil, sampleSubscription())
-	if got, err := DecodeSubscription(b); err != nil || !reflect.DeepEqual(got, sampleSubscription()) {
-		t.Fatalf("got %+v, %v", got, err)
+	released := sampleSubscription() // as 0.1.0 stores it
+	released.NotBefore = 0
+	for _, s := range []*Subscription{released, sampleSubscription()} {
+		b := AppendSubscription(nil, s)
+		if got, err := DecodeSubscription(b); err != nil || !reflect.DeepEqual(got, s) {
+			t.Fatalf("got %+v, %v", got, err)
+		}
+		line(b)
 	}
-	line(b)
 	keys := []Key{{Kid: "a", Public: []byte{1}, CreatedAt: 5, RetiredAt: 6}, {Kid: "b", Public: []byte{1}, Secret: []byte{9}}}
-	b = AppendKeys(nil, keys)
+	b := AppendKeys(nil, keys)
 	if got, err := DecodeKeys(b); err != nil || !reflect.DeepEqual(got, keys) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
