@@ -19,13 +19,18 @@ func (s *Server) delete(c *requestContext) error {
 	if err != nil {
 		return err
 	}
+	c.writeTail(&out)
+	return nil
+}
+
+// writeTail responds with 204 and the end of the stream after a command.
+func (c *requestContext) writeTail(out *stream.Outcome) {
 	h := c.Response().Header()
 	h[headerNextOffset] = []string{out.Next.String()}
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
 	c.Response().WriteHeader(http.StatusNoContent)
-	return nil
 }
 
 // eraseStepsMax limits the commands of one request.
@@ -120,12 +125,7 @@ func (s *Server) trim(c *requestContext, name stream.Name) error {
 	if err != nil {
 		return err
 	}
-	h := c.Response().Header()
-	h[headerNextOffset] = []string{out.Next.String()}
-	setEarliestOffset(h, out.Earliest)
-	if out.Closed {
-		h[headerClosed] = valTrue
-	}
-	c.Response().WriteHeader(http.StatusNoContent)
+	setEarliestOffset(c.Response().Header(), out.Earliest)
+	c.writeTail(&out)
 	return nil
 }

@@ -31,12 +31,7 @@ func (s *Server) setPolicy(c *requestContext, name stream.Name) error {
 	if err != nil {
 		return err
 	}
-	h := c.Response().Header()
-	h[headerNextOffset] = []string{out.Next.String()}
-	if out.Closed {
-		h[headerClosed] = valTrue
-	}
-	c.Response().WriteHeader(http.StatusNoContent)
+	c.writeTail(&out)
 	return nil
 }
 
