@@ -20,14 +20,7 @@ func TestALeaderWithABlockedDiskIsReplaced(t *testing.T) {
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				disks := map[string]*block{"n1": {}, "n2": {}, "n3": {}}
-				o := options()
-				o.Stores = func(id string) cluster.Stores {
-					s := clustertest.NewStores()
-					s.Log = slowLog{s.Log, disks[id], 0}
-					return s
-				}
-				c := clustertest.Of(t, 3, o)
+				c, disks := clusterWithBlockableDisks(t)
 				old, follower := c.WaitLeader(), c.Follower()
 				term := old.Group().Term()
 				disks[old.ID].close()

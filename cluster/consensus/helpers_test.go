@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 )
 
@@ -64,6 +65,18 @@ func (b *block) wait() {
 	if closed != nil {
 		<-closed
 	}
+}
+
+// clusterWithBlockableDisks starts three nodes, and returns the blocks of their logs by node ID.
+func clusterWithBlockableDisks(t *testing.T) (*clustertest.Cluster, map[string]*block) {
+	disks := map[string]*block{"n1": {}, "n2": {}, "n3": {}}
+	o := options()
+	o.Stores = func(id string) cluster.Stores {
+		s := clustertest.NewStores()
+		s.Log = slowLog{s.Log, disks[id], 0}
+		return s
+	}
+	return clustertest.Of(t, 3, o), disks
 }
 
 // metric returns the value of a gauge or counter without labels.

@@ -5,22 +5,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"mainstem/cluster"
-	"mainstem/cluster/clustertest"
 )
 
 // A node that is told of its removal leaves for good. The next leader can discard an uncommitted removal.
 func TestANodeLeavesOnlyAfterItsRemovalIsCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disks := map[string]*block{"n1": {}, "n2": {}, "n3": {}}
-		o := options()
-		o.Stores = func(id string) cluster.Stores {
-			s := clustertest.NewStores()
-			s.Log = slowLog{s.Log, disks[id], 0}
-			return s
-		}
-		c := clustertest.Of(t, 3, o)
+		c, disks := clusterWithBlockableDisks(t)
 		leader, leaving := c.WaitLeader(), c.Follower()
 		for id, disk := range disks {
 			if id != leader.ID {
