@@ -181,6 +181,7 @@ func TestTheSlowestReaderIsEndedToFreeMemory(t *testing.T) {
 						t.Errorf("slow reader %d got all data: %v", i, got)
 					}
 				}
+				synctest.Wait() // A handler releases its memory after the client has the last byte.
 				wantMetric(t, s, `mainstem_slow_readers_disconnected_total{reason="backlog"} 1`)
 				wantMetric(t, s, "mainstem_outgoing_bytes 0")
 			})
