@@ -60,13 +60,21 @@ func (g *Group) PutMember(m Member) error {
 	if err := g.releaseAddress(m); err != nil {
 		return err
 	}
-	return g.changeMembers(func(r *instance) raft.IndexFuture {
-		change := r.AddNonvoter
-		if m.Voter {
-			change = r.AddVoter
+	return g.putServer(raft.ServerID(m.ID), m.raftAddress(), m.Voter)
+}
+
+// putServer adds or changes a server of Raft. It never takes the vote from a voter.
+func (g *Group) putServer(id raft.ServerID, address raft.ServerAddress, voter bool) error {
+	put := func(r *instance) raft.IndexFuture {
+		if voter {
+			return r.AddVoter(id, address, 0, changeTimeout)
 		}
-		return change(raft.ServerID(m.ID), m.raftAddress(), 0, changeTimeout)
-	})
+		return r.AddNonvoter(id, address, 0, changeTimeout)
+	}
+	if old, ok := findServer(g.node.servers(), id); !ok || old.Address == address {
+		return g.changeMembers(put)
+	}
+	return g.changeMembers(func(r *instance) raft.IndexFuture { return r.transport.moves.move(r, put) })
 }
 
 // releaseAddress makes the address of m available. Raft rejects two members with the same address. The
@@ -77,11 +85,7 @@ func (g *Group) releaseAddress(m Member) error {
 		if string(s.Address) != m.Address || string(s.ID) == m.ID {
 			continue
 		}
-		err := g.changeMembers(func(r *instance) raft.IndexFuture {
-			// AddNonvoter does not take the vote from a voter.
-			return r.AddNonvoter(s.ID, withID(string(s.ID), m.Address), 0, changeTimeout)
-		})
-		if err != nil {
+		if err := g.putServer(s.ID, withID(string(s.ID), m.Address), false); err != nil {
 			return fmt.Errorf("release the address %s of member %q: %w", m.Address, s.ID, err)
 		}
 	}

@@ -34,6 +34,7 @@ type transport struct {
 	disk       *timedLog
 	transfers  *snapshotTransfers
 	heartbeats *heartbeatGuard
+	moves      moveGuard
 	takeOvers  sync.WaitGroup // requests of TimeoutNow that are still running
 }
 
@@ -46,6 +47,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 	t.waitForDisk(id, q.Term)
 	q.Entries = q.Entries[:entriesPerRequest(q.Entries)] // Raft continues after the last of them
 	limitCommit(q)
+	if len(q.Entries) > 0 {
+		defer t.moves.waitForMove()
+	}
 	for {
 		err := t.NetworkTransport.AppendEntries(id, target, q, a)
 		var unreachable *dialError
@@ -166,6 +170,7 @@ type pipelineOwner struct {
 
 func (o pipelineOwner) lastIndex() uint64          { return o.node.lastIndex() }
 func (o pipelineOwner) waitForDisk(term uint64)    { o.transport.waitForDisk(o.follower, term) }
+func (o pipelineOwner) waitForMove()               { o.moves.waitForMove() }
 func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
 
 // requestBytesMax limits the entries in one AppendEntries request. Raft limits only their number, and
