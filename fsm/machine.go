@@ -214,7 +214,7 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 	results = make([]stream.Result, 0, stream.CommandCount(envelope))
 	for len(rest) > 0 {
 		var c stream.Command
-		if c, rest, err = stream.NextCommand(rest); err != nil {
+		if c, rest, err = stream.NextCheckedCommand(rest); err != nil {
 			return nil, err
 		}
 		if status == stream.BatchUnknown {

@@ -81,7 +81,7 @@ type pendingRecord struct {
 
 func (r *pendingRecord) bytes() (n int) {
 	for _, a := range r.appends {
-		n += len(a.Data)
+		n += int(a.Len())
 	}
 	return n
 }
@@ -377,8 +377,9 @@ func (t *transaction) finishEntry() {
 			continue
 		}
 		t.parts = append(t.parts[:0], t.buf)
-		for _, a := range r.appends {
-			t.parts = append(t.parts, a.Data)
+		for j := range r.appends {
+			r.appends[j].Unpack()
+			t.parts = append(t.parts, r.appends[j].Data)
 		}
 		t.putRecord(r)
 	}

@@ -84,12 +84,14 @@ func (t *transaction) Prefix(incarnation, pos, count uint64) stream.StoredAppend
 func (t *transaction) uncommittedAppend(incarnation, pos uint64) (stream.StoredAppend, bool) {
 	for r := range t.uncommitted(incarnation) {
 		at := r.start
-		for _, a := range r.appends {
+		for i := range r.appends {
 			if at == pos {
+				r.appends[i].Unpack() // once for all forks
+				a := r.appends[i]
 				a.At = t.adjust(a.At)
 				return a, true
 			}
-			at += uint64(len(a.Data))
+			at += r.appends[i].Len()
 		}
 	}
 	return stream.StoredAppend{}, false
@@ -106,7 +108,7 @@ func (t *transaction) AppendContaining(incarnation, pos uint64) (bounds stream.A
 	for r := range t.uncommitted(incarnation) {
 		start := r.start
 		for _, a := range r.appends {
-			end := start + uint64(len(a.Data))
+			end := start + a.Len()
 			if start <= pos && pos < end {
 				return stream.AppendBounds{Start: start, End: end, At: t.adjust(a.At)}, true
 			}

@@ -20,7 +20,7 @@ func (t *transaction) IsAppendEnd(incarnation, pos uint64) bool {
 	for r := range t.uncommitted(incarnation) {
 		end := r.start
 		for _, a := range r.appends {
-			if end += uint64(len(a.Data)); r.start < pos && pos <= end {
+			if end += a.Len(); r.start < pos && pos <= end {
 				return pos == end
 			}
 		}
@@ -49,6 +49,7 @@ func (t *transaction) endsAround(incarnation, pos uint64) (ends []uint64) {
 	return ends
 }
 
+// AppendsFrom serves only compacted streams, whose appends are never only packed.
 func (t *transaction) AppendsFrom(incarnation, pos uint64) (appends []stream.StoredAppend) {
 	for r := range t.uncommitted(incarnation) {
 		at := r.start
@@ -60,7 +61,7 @@ func (t *transaction) AppendsFrom(incarnation, pos uint64) (appends []stream.Sto
 				}
 				return appends
 			}
-			at += uint64(len(a.Data))
+			at += a.Len()
 		}
 	}
 	t.readStored(incarnation, pos, func(r *stream.Record) {

@@ -42,11 +42,11 @@ type block struct {
 func newBlock(incarnation, start uint64, appends []stream.StoredAppend) (*block, error) {
 	n := 0
 	for _, a := range appends {
-		n += len(a.Data)
+		n += int(a.Len())
 	}
 	value := stream.AppendRecordHeader(make([]byte, 0, n+n/16+64), appends)
 	for _, a := range appends {
-		value = append(value, a.Data...)
+		value = a.AppendData(value)
 	}
 	r, err := stream.ParseRecord(start, value)
 	if err != nil {

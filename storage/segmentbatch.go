@@ -44,14 +44,14 @@ func (b *Batch) PutReferences(entry *raft.Log, incarnation, pos uint64, header [
 	for _, a := range appends {
 		at, ok := offsetIn(entry.Data, a.Packed)
 		if !ok {
-			value = append(binary.AppendUvarint(append(value, 0), uint64(len(a.Data))), a.Data...)
+			value = a.AppendData(binary.AppendUvarint(append(value, 0), a.Len()))
 			continue
 		}
 		kept := body{r.place.Offset + at, uint32(len(a.Packed)), durable.CRC32C(0, a.Packed)}
 		value = binary.AppendUvarint(binary.AppendUvarint(value, uint64(kept.offset)), uint64(kept.length))
 		value = binary.BigEndian.AppendUint32(value, kept.crc)
 		r.bodies = append(r.bodies, keptBody{body: kept, record: recordKey{incarnation, pos}})
-		r.bytes += len(a.Data)
+		r.bytes += int(a.Len())
 	}
 	b.PutRecord(incarnation, pos, value)
 	b.end = value

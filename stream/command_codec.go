@@ -66,8 +66,9 @@ func AppendCommand(b []byte, c Command) []byte {
 }
 
 // DecodeCommand decodes a command. Its payload refers to the memory of b.
-func DecodeCommand(b []byte) (Command, error) {
-	d := decoder{b: b}
+func DecodeCommand(b []byte) (Command, error) { return decodeCommand(decoder{b: b}) }
+
+func decodeCommand(d decoder) (Command, error) {
 	k, name := commandKind(d.byte()), Name(d.string())
 	var c Command
 	switch k {
@@ -98,7 +99,7 @@ func DecodeCommand(b []byte) (Command, error) {
 	case kindCompact:
 		c = Compact{name, Time(d.varint()), Time(d.varint())}
 	case kindTier, kindRecall:
-		if c = (TierCommand{d.tierOperation()}); c.kind() != commandKind(b[0]) {
+		if c = (TierCommand{d.tierOperation()}); c.kind() != k {
 			d.fail()
 		}
 	case kindContinueErase:

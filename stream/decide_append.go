@@ -20,6 +20,9 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if !c.Body.Empty() && !c.ContentType.SameMediaType(s.ContentType) {
 		return Outcome{}, &Rejection{Code: ContentTypeMismatch}
 	}
+	if s.IsCompacted() { // Only its rules read the messages.
+		c.Body = c.Body.unpacked()
+	}
 	if rej := s.checkMessages(c.Body); rej != nil {
 		return Outcome{}, rej
 	}
@@ -60,7 +63,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 // checkSize rejects an append for which the stream or the store has no room. lease is the lease after the
 // append.
 func (d *decision) checkSize(c *Append, s *State, lease Lease, isNewProducer bool) *Rejection {
-	n := uint64(len(c.Body.Data))
+	n := c.Body.Len()
 	if s.End+n > offsetMax {
 		return &Rejection{Code: StreamTooLong}
 	}
@@ -132,6 +135,6 @@ func (d *decision) write(s *State, a StoredAppend) {
 	if s.IsCompacted() && s.Earliest == s.End { // No earlier append waits for compaction.
 		d.scheduleCompact(s.editCompaction(), d.now)
 	}
-	s.End += uint64(len(a.Data))
+	s.End += a.Len()
 	s.scheduleTrim(d.now)
 }

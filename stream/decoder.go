@@ -23,8 +23,9 @@ func unknownVersion(what string, v, supported byte) error {
 // values. The caller checks for errors once, with done. Byte slices refer to the memory of the
 // input.
 type decoder struct {
-	b      []byte
-	failed bool
+	b           []byte
+	failed      bool
+	keepsPacked bool // see NextCheckedCommand
 }
 
 func (d *decoder) fail() { d.b, d.failed = nil, true }
@@ -181,7 +182,7 @@ func (d *decoder) payload(isPacked bool) Payload {
 	for _, n := range p.Messages {
 		sum += uint64(n)
 	}
-	if p.Messages != nil && sum != uint64(len(p.Data)) {
+	if p.Messages != nil && sum != p.Len() {
 		d.fail()
 	}
 	return p

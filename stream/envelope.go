@@ -200,6 +200,17 @@ func NextCommand(commands []byte) (c Command, rest []byte, err error) {
 	return c, rest, err
 }
 
+// NextCheckedCommand is NextCommand for commands that have passed CheckEnvelope. It does not decompress a
+// packed body, because a replica rarely needs the bytes.
+func NextCheckedCommand(commands []byte) (c Command, rest []byte, err error) {
+	first, rest, err := cutCommand(commands)
+	if err != nil {
+		return nil, nil, err
+	}
+	c, err = decodeCommand(decoder{b: first, keepsPacked: true})
+	return c, rest, err
+}
+
 // cutCommand returns the encoding of the first command, and the rest.
 func cutCommand(commands []byte) (first, rest []byte, err error) {
 	if len(commands) < 4 {

@@ -80,9 +80,9 @@ func (d *decision) checkNewStream(name Name, s *State, n uint64) *Rejection {
 // after the append. State.ClosedBy needs no room, so that a known producer can close a stream in a full store.
 func (d *decision) checkGrowth(c *Append, s *State, lease Lease, isNewProducer bool) *Rejection {
 	if !d.isBounded() {
-		return d.checkTotal(uint64(len(c.Body.Data)), 0)
+		return d.checkTotal(c.Body.Len(), 0)
 	}
-	added, removed := uint64(len(c.Body.Data)), uint64(len(s.Lease.Will))
+	added, removed := c.Body.Len(), uint64(len(s.Lease.Will))
 	if !c.Close {
 		added += uint64(len(lease.Will))
 	}

@@ -3,6 +3,7 @@ package stream
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/klauspost/compress/s2"
@@ -40,6 +41,42 @@ func AppendUnpacked(b, packed []byte) ([]byte, error) {
 	return b[:len(b)+n], nil
 }
 
+// unpackedLen returns the length of data, which can exist only in the packed form.
+func unpackedLen(data, packed []byte) uint64 {
+	if data != nil || packed == nil {
+		return uint64(len(data))
+	}
+	n, _ := s2.DecodedLen(packed) // The decoder has checked it.
+	return uint64(n)
+}
+
+// unpacked returns the payload with its Data.
+func (p Payload) unpacked() Payload {
+	a := StoredAppend{Data: p.Data, Packed: p.Packed}
+	a.Unpack()
+	p.Data = a.Data
+	return p
+}
+
+// Unpack sets Data if the append has only its packed form.
+func (a *StoredAppend) Unpack() {
+	if a.Data == nil {
+		a.Data = a.AppendData(nil)
+	}
+}
+
+// AppendData appends the data to b. It panics if the packed form is invalid, which CheckEnvelope excludes.
+func (a *StoredAppend) AppendData(b []byte) []byte {
+	if a.Data != nil || a.Packed == nil {
+		return append(b, a.Data...)
+	}
+	b, err := AppendUnpacked(b, a.Packed)
+	if err != nil {
+		panic(fmt.Sprintf("stream: unpack a checked body: %v", err))
+	}
+	return b
+}
+
 // ArchivedHeader returns the archived form of the record that begins with a result of AppendRecordHeader.
 func ArchivedHeader(header []byte) []byte {
 	b := bytes.Clone(header)
@@ -50,7 +87,7 @@ func ArchivedHeader(header []byte) []byte {
 func paddingBytes(data, packed int) int { return max(data/packRatioMax-packed, 0) }
 
 func appendPackedPayload(b []byte, p Payload) []byte {
-	n := paddingBytes(len(p.Data), len(p.Packed))
+	n := paddingBytes(int(p.Len()), len(p.Packed))
 	b = binary.AppendUvarint(appendMessageLengths(b, p.Messages), uint64(n))
 	return appendBytes(append(b, make([]byte, n)...), p.Packed)
 }
@@ -61,6 +98,9 @@ func (d *decoder) unpack() (data, packed []byte) {
 	n, err := s2.DecodedLen(packed)
 	if err == nil && n > 0 && len(padding) == paddingBytes(n, len(packed)) &&
 		bytes.Count(padding, []byte{0}) == len(padding) {
+		if d.keepsPacked {
+			return nil, packed
+		}
 		if data, err = s2.Decode(nil, packed); err == nil {
 			return data, packed
 		}

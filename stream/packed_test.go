@@ -33,6 +33,11 @@ func TestPackedAppendIsDecodedWithItsData(t *testing.T) {
 		if err != nil || !reflect.DeepEqual(got, c) {
 			t.Fatalf("%s: got another command, or %v", name, err)
 		}
+		got, _, err = NextCheckedCommand(envelope[envelopeHeaderLen:])
+		if body := got.(Append).Body; err != nil || body.Data != nil || body.Len() != c.Body.Len() ||
+			!reflect.DeepEqual(body.unpacked(), c.Body) {
+			t.Fatalf("%s: got another body without decompression, or %v", name, err)
+		}
 		if envelope[0] = BoundsFeatureLevel; CheckEnvelope(envelope, nil) == nil {
 			t.Fatalf("%s: accepted at level %d", name, envelope[0])
 		}

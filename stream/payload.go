@@ -12,11 +12,15 @@ type Payload struct {
 	// type: a fork can inherit it from its source.
 	Raw bool
 	// Packed is the compressed form of Data that the log contains, or nil. Only an Append can have it.
+	// NextCheckedCommand then leaves Data nil. Use Len, and unpacked if the bytes are needed.
 	Packed []byte
 }
 
+// Len returns the number of bytes that the payload appends.
+func (p *Payload) Len() uint64 { return unpackedLen(p.Data, p.Packed) }
+
 // Empty reports whether the payload appends nothing.
-func (p Payload) Empty() bool { return len(p.Data) == 0 }
+func (p Payload) Empty() bool { return len(p.Data) == 0 && p.Packed == nil }
 
 // Frame converts a request body to a payload. The payload may refer to the memory of body. An empty
 // JSON array returns an empty payload; the caller decides whether the request allows it (§9.1.3).

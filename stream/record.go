@@ -13,18 +13,21 @@ const (
 
 // StoredAppend is the data of one append in a record.
 type StoredAppend struct {
-	Data     []byte
+	Data     []byte   // With Packed, it can be nil until Unpack.
 	Messages []uint32 // lengths of the JSON messages; nil for other content types
 	At       Time
 	Index    Index  // of the first message; set only in a Write
 	Packed   []byte // see Payload.Packed
 }
 
+// Len returns the length of the data.
+func (a *StoredAppend) Len() uint64 { return unpackedLen(a.Data, a.Packed) }
+
 // MessageCount returns the number of messages. Data without JSON is one message.
 func (a *StoredAppend) MessageCount() uint64 { return uint64(max(len(a.Messages), 1)) }
 
 // Prefix returns the first count messages, or the first count bytes if a has no messages. ok is false
-// if a is shorter.
+// if a is shorter. a must have its Data.
 func (a StoredAppend) Prefix(count uint64) (prefix StoredAppend, ok bool) {
 	n := count
 	if len(a.Messages) > 0 {
@@ -69,7 +72,7 @@ func AppendRecordHeader(b []byte, appends []StoredAppend) []byte {
 	before := appends[0].At
 	b = binary.AppendVarint(b, int64(before))
 	for _, a := range appends {
-		b = binary.AppendUvarint(b, uint64(len(a.Data)))
+		b = binary.AppendUvarint(b, a.Len())
 		b = binary.AppendVarint(b, int64(a.At-before))
 		b = binary.AppendUvarint(b, uint64(lengthsSize(a.Messages)))
 		before = a.At
