@@ -25,7 +25,7 @@ type row struct {
 	cold    bool    // The server is restarted without cached files before the reads.
 	once    bool    // The load is slow, so the page has only one round of it.
 
-	// run replaces bench.Run. A comparison with another version omits such a row.
+	// run replaces bench.Run. Such a row is compared with another version only if servers names it.
 	run func(*testing.T, running, bench.Config) (*bench.Result, error)
 }
 
@@ -70,7 +70,7 @@ func appendRows() []row {
 			servers: []string{oneNode, rust}},
 		{name: "64 KiB, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: measured},
-			servers: []string{oneNode, threeNodes, baselineThree, rust}},
+			servers: []string{oneNode, threeNodes, rust}},
 		{name: "64 KiB for 25 s, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: 25 * time.Second},
 			servers: []string{oneNode, rust}},

@@ -56,7 +56,7 @@ type running struct {
 // url returns the address of the first node without a path.
 func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
 
-// baselineCommit is the release with which some rows compare this version.
+// baselineCommit is the release with which the page compares this version.
 const baselineCommit = "51a6fae"
 
 // The names of the servers. The introduction of the page describes them.
@@ -74,6 +74,9 @@ const (
 	nats            = "NATS JetStream"
 	httpLimit       = "HTTP limit"
 )
+
+// baselines has the form of the release for each form of Mainstem.
+var baselines = map[string]string{oneNode: baselineOne, threeNodes: baselineThree}
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
 
