@@ -6,6 +6,7 @@ import assert from "node:assert/strict"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { createServer } from "node:http"
+import { setTimeout as sleep } from "node:timers/promises"
 import { build } from "esbuild"
 import { openPage } from "./chromium.mjs"
 
@@ -49,8 +50,10 @@ const site = `http://localhost:${/** @type {import("node:net").AddressInfo} */ (
 
 await send("PUT", [0, 1])
 await send("POST", [2, 3], { "Stream-Checkpoint": "answer" })
+await sleep(5) // Times have a resolution of one millisecond.
 await send("POST", [4])
-const firstMessages = { "tail:1": 4, "index:3": 2, "time:2020-01-01T01:00:00+01:00": 0, "checkpoint:answer": 2 }
+const [{ time }] = await (await fetch(`${url}?before=now&limit=1&view=appends&token=${token}`)).json()
+const firstMessages = { "tail:1": 4, "index:3": 2, [`time:${time.replace("Z", "+00:00")}`]: 4, "checkpoint:answer": 2 }
 let next = 5
 for (const [offset, first] of Object.entries(firstMessages)) { // A page has at most six connections to the node.
   const page = await openPage(site)

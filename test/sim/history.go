@@ -46,6 +46,7 @@ type Op struct {
 	Producer string `json:",omitempty"`
 	Seq      int    `json:",omitempty"` // of the producer, from 0
 	Source   string `json:",omitempty"` // of a fork
+	Position string `json:",omitempty"` // that the request resolves or sets
 	From     stream.Offset
 
 	Status     int

@@ -30,10 +30,37 @@ func (c *client) openAnywhere() {
 			c.History.Errorf("a page before %v is empty or ends elsewhere: %v", before, page)
 		}
 		c.wantPosition(name, "index:"+page.Index, page.From, true)
-		c.wantPosition(name, []string{"tail:0", "time:9999-01-01T00:00:00Z"}[n%2], newest, false)
+		switch n % 3 {
+		case 0:
+			c.wantPosition(name, "time:9999-01-01T00:00:00Z", newest, false)
+		case 1:
+			c.wantPosition(name, "time:1999-01-01T00:00:00Z", stream.Offset{Incarnation: page.From.Incarnation}, true)
+		default:
+			c.checkTail(name, limit)
+		}
 		if c.nextNode() && !isJSON(name) {
 			c.appendWithCheckpoint(name, fmt.Sprint("c", n%16))
 		}
+	}
+}
+
+// checkTail checks that the last messages begin between the last pages before and after the request.
+func (c *client) checkTail(name string, messages int) {
+	lastPage := func() (from stream.Offset, ok bool) {
+		if !c.nextNode() {
+			return from, false
+		}
+		o := c.do(&Op{Kind: Page, Stream: name}, "GET", fmt.Sprint("?before=now&limit=", messages), nil, "")
+		c.checkRejection(o)
+		if o.Status != 200 || strings.Count(o.Body, ";") < messages { // The limit for chunks can shorten a page.
+			return from, false
+		}
+		return o.From, true
+	}
+	first, _ := lastPage()
+	at := c.wantPosition(name, fmt.Sprint("tail:", messages), first, false)
+	if last, ok := lastPage(); ok && at.Pos > last.Pos {
+		c.History.Errorf("%s: tail:%d is at %v, and a later page with as many messages begins at %v", name, messages, at, last)
 	}
 }
 
@@ -42,22 +69,24 @@ func (c *client) openAnywhere() {
 func (c *client) appendWithCheckpoint(name, checkpoint string) {
 	data, h := c.payload(), headersOf(name)
 	h["Stream-Checkpoint"] = checkpoint
-	o := c.saveOffset(c.do(&Op{Kind: Append, Stream: name, Data: data}, "POST", "", h, data))
+	o := c.saveOffset(c.do(&Op{Kind: Append, Stream: name, Data: data, Position: "checkpoint:" + checkpoint}, "POST", "", h, data))
 	if o.Outcome() == Succeeded {
 		c.wantPosition(name, "checkpoint:"+checkpoint, stream.Offset{Pos: o.Next.Pos - uint64(len(data))}, false)
 	}
 }
 
-// wantPosition checks that a position is at an offset, or after it unless exact is true.
-func (c *client) wantPosition(name, position string, want stream.Offset, exact bool) {
+// wantPosition checks that a position is at an offset, or after it unless exact is true. It returns the
+// offset of the redirect, or the zero value.
+func (c *client) wantPosition(name, position string, want stream.Offset, exact bool) stream.Offset {
 	if !c.nextNode() {
-		return
+		return stream.Offset{}
 	}
-	o := c.do(&Op{Kind: Resolve, Stream: name}, "GET", "?offset="+position, nil, "")
+	o := c.do(&Op{Kind: Resolve, Stream: name, Position: position}, "GET", "?offset="+position, nil, "")
 	c.checkRejection(o)
 	if o.Status == 200 || o.Status == 307 && (o.From.Pos < want.Pos || exact && o.From != want) {
 		c.History.Errorf("the position %s is not at %v: %v", position, want, o)
 	}
+	return o.From
 }
 
 // recordPosition records the numbers in a response, and the offset of a page or a redirect as From.
@@ -69,7 +98,7 @@ func (o *Op) recordPosition(r Reply) {
 	}
 }
 
-// checkNumbers checks the numbers in all responses against the content of the stream.
+// checkNumbers checks the numbers and the checkpoints in all responses against the content of the stream.
 func (r *Report) checkNumbers(ops []*Op, final Final) {
 	isAt := func(number string, o stream.Offset) bool {
 		return number == "" || o.Pos <= uint64(len(final.Body)) && number == strconv.Itoa(strings.Count(final.Body[:o.Pos], ";"))
@@ -77,6 +106,13 @@ func (r *Report) checkNumbers(ops []*Op, final Final) {
 	for _, o := range ops {
 		if !isAt(o.Index, o.From) || !isAt(o.NextIndex, o.Next) {
 			r.errorf("has the wrong numbers %s to %s: %v", o.Index, o.NextIndex, o)
+		}
+		isNamed := func(a *Op) bool {
+			return a.Kind == Append && a.Position == o.Position &&
+				strings.HasPrefix(final.Body[min(o.From.Pos, uint64(len(final.Body))):], a.Data)
+		}
+		if o.Status == 307 && strings.HasPrefix(o.Position, "checkpoint:") && !slices.ContainsFunc(ops, isNamed) {
+			r.errorf("leads to no append with this checkpoint: %v", o)
 		}
 		if o.Kind == Page && o.Status == 200 || o.Kind == Resolve && o.Status == 307 {
 			r.Counts[string(o.Kind)+"s"]++
