@@ -52,6 +52,9 @@ func runProfiled(t *testing.T, s running, c bench.Config) (*bench.Result, error)
 	appends := r.Rates["messages sent/s"] * c.Duration.Seconds()
 	r.Rates["applying"] = cumulative(string(table), "raft.(*Raft).runFSM") / appends
 	r.Rates["background"] = cumulative(string(table), "fsm.(*Machine).commitGroup.func1") / appends
+	if r.Rates["applying"] == 0 {
+		return nil, fmt.Errorf("the profile does not have the goroutine that applies:\n%.2000s", table)
+	}
 	return r, nil
 }
 
@@ -100,13 +103,14 @@ type positionStream struct {
 	from, to time.Time // of its appends
 }
 
-const positionMessage = `"0123456",`
+// positionBytes is the mean size of a message in such a stream.
+const positionBytes = 10
 
 // runPositions compares the times of the redirects for positions in a long and in a short stream.
 func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
 	const requests = 300
 	client := harness.NewClient(s.url())
-	long := fillStream(t, client, "long", c.Megabytes*1e6/len(positionMessage), 1000)
+	long := fillStream(t, client, "long", c.Megabytes*1e6/positionBytes, 500)
 	short := fillStream(t, client, "short", 100, 1)
 	harness.Eventually(t, 2*time.Minute, "the end of the uploads", func() error {
 		before := metricSum(t, s, "mainstem_tier_archived_bytes")
@@ -119,8 +123,9 @@ func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error
 	r := &bench.Result{OK: true, Rates: map[string]float64{}}
 	before := metricSum(t, s, "mainstem_tier_requests_total")
 	for kind, position := range map[string]func(positionStream) string{
-		"tail":  func(positionStream) string { return "100" },
-		"index": func(p positionStream) string { return strconv.Itoa(rand.IntN(p.messages)) },
+		"tail":       func(p positionStream) string { return strconv.Itoa(rand.IntN(min(p.messages, 100_000))) },
+		"checkpoint": func(positionStream) string { return "last" },
+		"index":      func(p positionStream) string { return strconv.Itoa(rand.IntN(p.messages)) },
 		"time": func(p positionStream) string {
 			return p.from.Add(rand.N(p.to.Sub(p.from))).UTC().Format(time.RFC3339Nano)
 		},
@@ -138,13 +143,16 @@ func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error
 	return r, nil
 }
 
+// fillStream appends messages in groups of up to perAppend. Their length grows with the stream, so that a
+// search cannot calculate the offset of a number.
 func fillStream(t *testing.T, c *harness.Client, name string, messages, perAppend int) positionStream {
-	header := harness.Headers("Content-Type", "application/json")
-	body := "[" + strings.TrimSuffix(strings.Repeat(positionMessage, perAppend), ",") + "]"
 	p := positionStream{name: name, messages: messages, from: time.Now()}
-	a, err := c.Create(name, header, "")
-	for sent := 0; err == nil && a.Status < 300 && sent < messages; sent += perAppend {
-		a, err = c.Append(name, header, body)
+	a, err := c.Create(name, harness.Headers("Content-Type", "application/json"), "")
+	header := harness.Headers("Content-Type", "application/json", "Stream-Checkpoint", "last")
+	for sent, n := 0, 0; err == nil && a.Status < 300 && sent < messages; sent += n {
+		n = min(1+rand.IntN(perAppend), messages-sent)
+		message := `"` + strings.Repeat("x", rand.IntN(1+4*(positionBytes-len(`"",`))*sent/messages)) + `",`
+		a, err = c.Append(name, header, "["+strings.TrimSuffix(strings.Repeat(message, n), ",")+"]")
 	}
 	if err != nil || a.Status >= 300 {
 		t.Fatal(a, err)
@@ -195,18 +203,14 @@ func download(t *testing.T, s running, path string) []byte {
 	return a.Body
 }
 
-// runForDiskSpace adds the growth of the data directory for each appended byte.
+// runForDiskSpace adds the size of the database for each appended byte. It omits the log, whose size has a limit.
 func runForDiskSpace(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
-	empty, err := harness.DiskUse(s.dir)
-	if err != nil {
-		return nil, err
-	}
 	r, err := bench.Run(t.Context(), c)
 	if err != nil {
 		return nil, err
 	}
 	s.stop()
-	used, err := harness.DiskUse(s.dir)
-	r.Rates["bytes on disk per byte"] = float64(used-empty) / float64(r.Check.Expected) / float64(c.Size)
+	used, err := harness.DiskUse(filepath.Join(s.dir, "database"))
+	r.Rates["bytes on disk per byte"] = float64(used) / float64(r.Check.Expected) / float64(c.Size)
 	return r, err
 }

@@ -86,7 +86,7 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	}
 	if err != nil {
 		s.problem = problem
-		if t.Log(err); isMainstem(s.server) {
+		if t.Log(err); isMainstem(s.server) || isBaseline(s.server) {
 			t.Fail()
 		}
 		return

@@ -154,11 +154,25 @@ func (r row) lines(all []series) (lines [][]string) {
 			at := slices.IndexFunc(all, func(ours series) bool { return ours.server == counterpart(s.server) })
 			if at >= 0 && all[at].problem == "" {
 				ratio = all[at].ratio(r.values[0], s)
+				if isBaseline(s.server) {
+					ratio += r.costRatios(all[at], s)
+				}
 			}
 		}
 		lines, load = append(lines, []string{load, s.server, result, ratio, cpu, written}), ""
 	}
 	return lines
+}
+
+// costRatios compares the CPU time and the memory with those of the release, if the row has them.
+func (r row) costRatios(ours, released series) (text string) {
+	if r.config.Scenario == "append" {
+		text += fmt.Sprintf("; CPU time %.2f", ours.median(appendCPU)/released.median(appendCPU))
+	}
+	if m := memory(); slices.ContainsFunc(r.values[1:], func(v value) bool { return v.name == m.name }) {
+		text += fmt.Sprintf("; memory %.2f", ours.median(m)/released.median(m))
+	}
+	return text
 }
 
 // counterpart returns the form of Mainstem with which the page compares a server, or "" for Mainstem.

@@ -50,7 +50,7 @@ func sections() []section {
 		{title: "Capacity", rows: capacityRows(), text: "Each stream of an answer has a producer, a TTL and a lease, and " +
 			"1,000 of the streams have a reader. The CPU\ntimes come from a profile with 100 samples per second: *applying* is the " +
 			"goroutine that applies the log,\nand *background* is the goroutine that writes large groups of appends. The figures " +
-			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space includes the log."},
+			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space is that of the database."},
 		{title: "Creates and memory", rows: streamRows(), text: "The memory is the highest resident size of the server."},
 	}
 }
@@ -103,11 +103,12 @@ func capacityRows() []row {
 	}
 	return []row{
 		answers("1,000 answers", 1000), answers("100,000 answers", 100_000),
-		{name: "expiry of 10,000 streams", run: runExpiries, servers: []string{oneNode},
+		{name: "expiry of 20,000 streams, 256 creates at a time", run: runExpiries, servers: []string{oneNode},
 			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
-			config: bench.Config{Scenario: "create", Streams: 10_000}},
+			config: bench.Config{Scenario: "create", Streams: 20_000, Connections: 256}},
 		{name: "positions in 10 million messages, mostly archived", run: runPositions, once: true, servers: []string{withTier},
-			values: []value{figure("tail", "times"), figure("index", "times"), figure("time", "times"), rate("requests to the store")},
+			values: []value{figure("tail", "times"), figure("index", "times"), figure("time", "times"),
+				figure("checkpoint", "times"), rate("requests to the store")},
 			config: bench.Config{Megabytes: 100}},
 		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace, once: true,
 			servers: []string{oneNode, baselineOne}, values: []value{rate("bytes on disk per byte")},

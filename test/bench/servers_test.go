@@ -80,6 +80,8 @@ var baselines = map[string]string{oneNode: baselineOne, threeNodes: baselineThre
 
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
 
+func isBaseline(server string) bool { return server == baselineOne || server == baselineThree }
+
 // servers returns the functions that start the servers. The first use of another program builds it in dir.
 func servers(dir string) map[string]startFunc {
 	baseline, slow := *baselinePath, ""
