@@ -122,7 +122,7 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 		}
 		return pos, nil
 	case stream.TimePosition:
-		if pos, err = q.findTime(p.At, now); pos == q.Earliest {
+		if pos, err = q.findTime(p.At, now); pos == q.Earliest && p.At <= now {
 			pos = q.EarliestOffset().Pos // Rows have no times, so each of them can be new enough.
 		}
 		return pos, err

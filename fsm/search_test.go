@@ -416,3 +416,16 @@ func TestSearchesInALongStreamShareTheirWork(t *testing.T) {
 		}
 	}
 }
+
+func TestFutureTimeSelectsTheTailOfCompactedStream(t *testing.T) {
+	n := newNode(t)
+	n.must(createCompacted)
+	tail := n.must(appendChanges(setRow(1, 1))).Next
+	n.now += 1000
+	n.must(stream.Compact{Name: "s"})
+	for at, want := range map[stream.Time]uint64{epoch: 0, n.now + 1: tail.Pos} {
+		if got, err := n.Resolve("s", stream.Position{Kind: stream.TimePosition, At: at}); err != nil || got.Pos != want {
+			t.Errorf("time %d: got %v, %v, want the position %d", at, got, err, want)
+		}
+	}
+}

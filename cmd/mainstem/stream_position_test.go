@@ -27,6 +27,7 @@ func TestStreamCommandsBeginAtPositions(t *testing.T) {
 	}
 	for flags, want := range map[string]string{
 		"-n x": "such as 10", "--since yesterday": "such as 1h", "--checkpoint a/b": "--checkpoint: ", "-n 1 --since 1h": "since",
+		"--last=": "such as 10", "--since=": "such as 1h", "--checkpoint=": "is empty",
 	} {
 		if _, notes, code := ofStreams(t, base, "", append([]string{"tail", "chat"}, strings.Fields(flags)...)...); code == 0 ||
 			!strings.Contains(notes, want) {

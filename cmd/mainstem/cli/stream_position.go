@@ -21,11 +21,14 @@ import (
 type readStart struct {
 	offset, last, since, checkpoint string
 
+	isSet func(flag string) bool // An empty value often comes from a missing shell variable, and is an error.
+
 	firstIndex uint64 // of the first message to print; its append can begin earlier
 }
 
 func (r *readStart) addFlags(cmd *cobra.Command, from string) {
 	f := cmd.Flags()
+	r.isSet = f.Changed
 	f.StringVar(&r.offset, "offset", from, "first `OFFSET`: -1 for the start of the stream, now for its tail, "+
 		"an offset from the server, or a position such as index:4200")
 	f.StringVarP(&r.last, "last", "n", "", "begin with the last `N` messages; without JSON, each append is a message")
@@ -37,13 +40,13 @@ func (r *readStart) addFlags(cmd *cobra.Command, from string) {
 // position returns the offset or the position that the flags select.
 func (r *readStart) position(ctx context.Context, c *client.Client, name string) (string, error) {
 	switch {
-	case r.last != "":
+	case r.isSet("last"):
 		n, err := strconv.ParseUint(r.last, 10, 53)
 		if err != nil {
 			return "", errors.New("--last: use a number of messages, such as 10")
 		}
 		return r.lastMessages(ctx, c, name, n)
-	case r.since != "":
+	case r.isSet("since"):
 		if at, err := time.Parse(time.RFC3339, r.since); err == nil {
 			return client.Since(at), nil
 		}
@@ -51,6 +54,8 @@ func (r *readStart) position(ctx context.Context, c *client.Client, name string)
 			return client.Since(time.Now().Add(-age)), nil
 		}
 		return "", errors.New("--since: use a duration such as 1h, or a time with its zone such as 2026-12-26T10:00:00Z")
+	case r.isSet("checkpoint") && r.checkpoint == "":
+		return "", errors.New("--checkpoint: the name is empty; use a name such as answer")
 	case r.checkpoint != "":
 		return client.AtCheckpoint(r.checkpoint), checkCheckpointFlag(r.checkpoint)
 	}
