@@ -54,6 +54,9 @@ var levelsMax = map[string]slog.Level{
 	"failed to send snapshot to":                slog.LevelWarn,
 	"peer has newer term, stopping replication": slog.LevelInfo,
 
+	// A read replica never starts an election.
+	"heartbeat timeout reached, not part of a stable configuration or a non-voter, not triggering a leader election": slog.LevelInfo,
+
 	// These are normal when the leadership changes.
 	"rejecting vote request since our last term is greater":      slog.LevelInfo,
 	"rejecting vote request since our last index is greater":     slog.LevelInfo,

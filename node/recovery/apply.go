@@ -96,7 +96,7 @@ func (p Plan) Apply(ctx context.Context, dir datadir.Dir, o Options) (done Done,
 }
 
 func quarantined(j datadir.Journal) string {
-	return fmt.Sprintf("its data was moved into %s; when it is started with --join, it re-syncs and becomes a voter",
+	return fmt.Sprintf("its data was moved into %s; when it is started with --join, it re-syncs and gets its role back",
 		j.Quarantine)
 }
 
