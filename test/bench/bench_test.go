@@ -73,7 +73,7 @@ func measureRow(t *testing.T, row row, rounds int, starts map[string]startFunc) 
 	var list []server
 	for _, name := range row.servers {
 		list = append(list, server{name, starts[name]})
-		if released, ok := baselines[name]; ok && row.run == nil {
+		if released, ok := baselines[name]; ok && row.run == nil && !row.long {
 			list = append(list, server{released, starts[released]})
 		}
 	}

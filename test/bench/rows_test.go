@@ -23,6 +23,7 @@ type row struct {
 	values  []value // Ratios compare the first one.
 	follow  bool    // The clients of a cluster use only its followers.
 	cold    bool    // The server is restarted without cached files before the reads.
+	long    bool    // The load is slow, so the page omits the release.
 	once    bool    // The load is slow, so the page has only one round of it.
 
 	// run replaces bench.Run. Such a row is compared with another version only if servers names it.
@@ -71,7 +72,7 @@ func appendRows() []row {
 		{name: "64 KiB, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: measured},
 			servers: []string{oneNode, threeNodes, rust}},
-		{name: "64 KiB for 25 s, 8 writers", values: []value{rate("MB/s"), memory()},
+		{name: "64 KiB for 25 s, 8 writers", long: true, values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: 25 * time.Second},
 			servers: []string{oneNode, rust}},
 	}
@@ -90,7 +91,7 @@ func readRows() []row {
 }
 
 func firstReads(name string, size, streams, megabytes int) row {
-	return row{name: "first reads from disk, appends of " + name, cold: true, values: []value{rate("MB/s")},
+	return row{name: "first reads from disk, appends of " + name, cold: true, long: true, values: []value{rate("MB/s")},
 		servers: []string{oneNode, rust},
 		config:  bench.Config{Scenario: "firstread", Size: size, Streams: streams, Connections: streams, Megabytes: megabytes}}
 }
