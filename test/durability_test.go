@@ -21,11 +21,12 @@ const (
 
 func TestKillSingleNode(t *testing.T) {
 	harness.Require(t)
+	// With frequent snapshots, a restart finds a part of the state on disk, and the rest in the log.
 	testKills(t, 1, singleNodeKills, func(c *harness.Cluster) {
 		c.Kill()
 		c.Start()
 		c.WaitReady()
-	})
+	}, "--raft-snapshot-interval", "200ms", "--raft-snapshot-threshold", "64")
 }
 
 func TestKillAllNodes(t *testing.T) {
@@ -52,8 +53,8 @@ func TestKillLeader(t *testing.T) {
 
 // testKills calls fault several times while producers, live readers and fixtures use the cluster.
 // Then it checks all acknowledged data on every node.
-func testKills(t *testing.T, nodes, rounds int, fault func(*harness.Cluster)) {
-	c := harness.StartCluster(t, nodes, "--long-poll-timeout", "2s")
+func testKills(t *testing.T, nodes, rounds int, fault func(*harness.Cluster), args ...string) {
+	c := harness.StartCluster(t, nodes, append(args, "--long-poll-timeout", "2s")...)
 	l := startLoad(t, c.URLs())
 	tails := startLiveReaders(t, c, l)
 	f := startFixtures(t, c.URLs())

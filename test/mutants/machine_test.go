@@ -89,7 +89,8 @@ var machineMutants = []mutant{
 		name:   "replayed entries applied again",
 		breaks: "after a restart, appends are stored twice",
 		edits:  []edit{{"fsm/machine.go", "if l.Index <= m.txn.globals.Applied {", "if l.Index == 0 {"}},
-		caught: []catcher{inUnit("fsm", "TestReplayedEntriesAreNotAppliedTwice"), inChaos("TestKillsAndFreezesLoseNothing", "1")},
+		caught: []catcher{inUnit("fsm", "TestReplayedEntriesAreNotAppliedTwice"),
+			inChaos("TestKillsAndFreezesLoseNothing", "1").within(3)},
 	},
 	{
 		name:   "old cache after a snapshot",
