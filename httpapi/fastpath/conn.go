@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"runtime"
 	"runtime/debug"
 	"time"
 )
@@ -16,6 +17,9 @@ const (
 	partialRequestTimeout = 10 * time.Millisecond
 	// An idle connection can stay open for one in so many parts longer than the idle timeout.
 	idleMarginShare = 128
+	// yieldRequestsMin is the number of other requests whose responses take about as long as a client needs
+	// for its next request.
+	yieldRequestsMin = 4
 )
 
 // conn is a connection that the fast path serves with one goroutine.
@@ -66,6 +70,11 @@ func (c *conn) waitForRequest() bool {
 	if c.extendIdleDeadline() != nil || c.server.stopping.Load() {
 		return false
 	}
+	// A read directly after a response finds nothing, and needs a second system call. Under load, the other
+	// connections therefore respond first.
+	if c.server.active.Load() >= yieldRequestsMin {
+		runtime.Gosched()
+	}
 	for len(c.input) < startBytes {
 		if !c.receive() {
 			return false
@@ -104,7 +113,9 @@ func (c *conn) readRequest() bool {
 
 // respond calls the handler and sends its response. It returns false if the connection must be closed.
 func (c *conn) respond() (keepAlive bool) {
+	c.server.active.Add(1)
 	defer func() {
+		c.server.active.Add(-1)
 		if p := recover(); p != nil && p != http.ErrAbortHandler {
 			c.server.cfg.Log.Error("handler panicked", "panic", p, "stack", string(debug.Stack()))
 		}

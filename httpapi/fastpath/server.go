@@ -30,6 +30,7 @@ type Server struct {
 	cfg      Config
 	standard *http.Server
 	requests atomic.Uint64
+	active   atomic.Int64   // requests without a response
 	running  sync.WaitGroup // goroutines of connections
 
 	mu       sync.Mutex // guards conns and changes of stopping
