@@ -87,7 +87,7 @@ type Log struct {
 	codec *recordCodec
 	tail  tailWriter
 
-	mu     sync.Mutex // held during writes; guards codec.first and failed
+	mu     sync.Mutex // held during writes; guards the codec and failed
 	failed error      // of the first failed write, or errClosed after Close
 }
 
@@ -251,7 +251,7 @@ func (l *Log) StoreLogs(entries []*raft.Log) error {
 		return l.failed
 	}
 	first, last := entries[0].Index, entries[len(entries)-1].Index
-	l.codec.first = first
+	l.codec.beginWrite(first)
 	if err := l.wal.StoreLogs(entries); err != nil {
 		return l.fail(fmt.Errorf("store entries %d to %d of the raft log in %s: %w", first, last, l.cfg.Dir, err))
 	}

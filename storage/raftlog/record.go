@@ -1,10 +1,12 @@
 package raftlog
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -136,8 +138,30 @@ func fromUnixNano(n int64) time.Time {
 
 // recordCodec implements wal.Codec.
 type recordCodec struct {
-	id    recordID
-	first uint64 // of the current write; guarded by Log.mu, and not used by Decode
+	id recordID
+
+	// Log.mu guards the following fields. Decode does not use them.
+	first   uint64 // of the current write
+	encoded []byte // the records of the current write that fit into its capacity
+}
+
+// encodedBytesMax is the size of the memory that all writes use for their records.
+const encodedBytesMax = 1 << 20
+
+// beginWrite is called before the entries of a write are encoded. raft-wal has copied those of the last write.
+func (c *recordCodec) beginWrite(first uint64) {
+	c.first, c.encoded = first, slices.Grow(c.encoded[:0], encodedBytesMax)
+}
+
+// reserve gives an empty buffer of raft-wal room for n bytes.
+func (c *recordCodec) reserve(b *bytes.Buffer, n int) {
+	used := len(c.encoded)
+	if n > cap(c.encoded)-used {
+		b.Grow(n)
+		return
+	}
+	c.encoded = c.encoded[:used+n]
+	*b = *bytes.NewBuffer(c.encoded[used : used : used+n])
 }
 
 // codecID identifies this encoding in the headers of the segments. Versions before 0.1.0 use 0x16d73.
@@ -148,8 +172,8 @@ func (c *recordCodec) ID() uint64 { return codecID }
 
 // Encode implements wal.Codec.
 func (c *recordCodec) Encode(l *raft.Log, w io.Writer) error {
-	if b, ok := w.(interface{ Grow(int) }); ok {
-		b.Grow(recordLen(l)) // one allocation for each entry
+	if b, ok := w.(*bytes.Buffer); ok && b.Len() == 0 {
+		c.reserve(b, recordLen(l))
 	}
 	var header [recordHeaderLen]byte
 	for _, part := range [...][]byte{appendRecordHeader(header[:0], c.id, c.first, l), l.Data, l.Extensions} {
