@@ -1,8 +1,10 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -13,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"mainstem/cmd/mainstem/bench"
 	"mainstem/test/harness"
@@ -209,8 +213,31 @@ func runForDiskSpace(t *testing.T, s running, c bench.Config) (*bench.Result, er
 	if err != nil {
 		return nil, err
 	}
+	takeSnapshot(t, s)
 	s.stop()
-	used, err := harness.DiskUse(filepath.Join(s.dir, "database"))
+	used, err := bytesInFiles(filepath.Join(s.dir, "database"))
 	r.Rates["bytes on disk per byte"] = float64(used) / float64(r.Check.Expected) / float64(c.Size)
 	return r, err
+}
+
+// bytesInFiles returns the size of the files below dir without their holes. The part of the newest segment
+// that the log has only allocated is a hole too.
+func bytesInFiles(dir string) (n int64, err error) {
+	err = filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		f, err := os.Open(path)
+		for start, end := int64(0), int64(0); err == nil; {
+			if start, err = f.Seek(end, unix.SEEK_DATA); err == nil {
+				end, err = f.Seek(start, unix.SEEK_HOLE)
+				n += end - start
+			}
+		}
+		if errors.Is(err, unix.ENXIO) { // There is no more data.
+			err = nil
+		}
+		return errors.Join(err, f.Close())
+	})
+	return n, err
 }
