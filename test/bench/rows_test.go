@@ -97,13 +97,13 @@ func firstReads(name string, size, streams, megabytes int) row {
 }
 
 func capacityRows() []row {
-	answers := func(name string, streams int) row {
-		return row{name: name, run: runProfiled, servers: []string{oneNode, baselineOne},
+	answers := func(name string, streams int, servers ...string) row {
+		return row{name: name, run: runProfiled, servers: servers,
 			values: []value{figure("applying", "µs"), figure("background", "µs"), rate("messages sent/s"), memory()},
 			config: bench.Config{Scenario: "answers", Streams: streams, Duration: 6 * time.Second}}
 	}
 	return []row{
-		answers("1,000 answers", 1000), answers("100,000 answers", 100_000),
+		answers("1,000 answers", 1000, oneNode, baselineOne), answers("100,000 answers", 100_000, oneNode),
 		{name: "expiry of 20,000 streams, 256 creates at a time", run: runExpiries, servers: []string{oneNode},
 			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
 			config: bench.Config{Scenario: "create", Streams: 20_000, Connections: 256}},
