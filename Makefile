@@ -159,7 +159,7 @@ image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=hos
 release: ## build programs, packages, image, chart and npm package in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
-# ROUNDS replaces the number of rounds. Each round of make bench takes about three minutes.
+# ROUNDS replaces the number of rounds. Each round of make bench takes about seven minutes.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
 bench: build ## install other servers, measure for half an hour, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
