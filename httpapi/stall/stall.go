@@ -83,11 +83,24 @@ type Writer struct {
 	hasSocket bool         // the Meter sees progress within a write
 	written   atomic.Int64 // since the last check
 
-	mu       sync.Mutex // guards the rest
-	meter    Meter
-	timer    *time.Timer
-	watching bool
-	stalled  bool
+	mu      sync.Mutex // guards the rest
+	meter   Meter
+	alarm   *alarm // nil before the first Begin
+	stalled bool
+}
+
+// alarm starts the checks of a Writer. The runtime keeps a stopped timer for a while, with everything that its
+// function refers to. An alarm therefore refers to the Writer, and so to the buffers of the connection, only
+// between Begin and End.
+type alarm struct {
+	timer   *time.Timer
+	watched atomic.Pointer[Writer]
+}
+
+func (a *alarm) ring() {
+	if w := a.watched.Load(); w != nil {
+		w.check()
+	}
 }
 
 // NewWriter returns a Writer to w, and removes the write deadline of its connection conn. report may be nil.
@@ -101,20 +114,23 @@ func NewWriter(w io.Writer, conn *http.ResponseController, m Meter, report func(
 func (w *Writer) Begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.watching = true
-	if next := w.meter.Start(time.Now()); w.timer == nil {
-		w.timer = time.AfterFunc(next, w.check)
-	} else {
-		w.timer.Reset(next)
+	next := w.meter.Start(time.Now())
+	if w.alarm != nil {
+		w.alarm.watched.Store(w)
+		w.alarm.timer.Reset(next)
+		return
 	}
+	w.alarm = new(alarm)
+	w.alarm.watched.Store(w)
+	w.alarm.timer = time.AfterFunc(next, w.alarm.ring)
 }
 
 // End must follow Begin before the handler returns. It reports whether the client has stalled.
 func (w *Writer) End() (stalled bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.watching = false
-	w.timer.Stop()
+	w.alarm.watched.Store(nil)
+	w.alarm.timer.Stop()
 	return w.stalled
 }
 
@@ -144,7 +160,7 @@ func (w *Writer) Abort() {
 func (w *Writer) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.watching {
+	if w.alarm.watched.Load() == nil { // End has come first.
 		return
 	}
 	received, next, ok := w.meter.Check(time.Now(), int(w.written.Swap(0)))
@@ -156,5 +172,5 @@ func (w *Writer) check() {
 	if w.report != nil {
 		w.report(received)
 	}
-	w.timer.Reset(next)
+	w.alarm.timer.Reset(next)
 }

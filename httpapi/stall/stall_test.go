@@ -4,10 +4,12 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"mainstem/httpapi/stall"
 )
@@ -59,5 +61,22 @@ func TestAcknowledgedBytesKeepABlockedWriteAlive(t *testing.T) {
 			}
 			time.Sleep(time.Hour) // for the goroutine
 		})
+	}
+}
+
+func TestEndedWriterDoesNotKeepItsResponseInMemory(t *testing.T) {
+	// The runtime removes stopped timers when they come first, or when they are a quarter of all timers.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // Each processor has its own timers.
+	for range 1000 {
+		defer time.AfterFunc(200*time.Millisecond, func() {}).Stop()
+	}
+	response := httptest.NewRecorder()
+	kept := weak.Make(response)
+	meter := stall.NewMeter(httptest.NewRequest("GET", "/", nil), time.Minute)
+	w := stall.NewWriter(response, http.NewResponseController(response), meter, nil)
+	w.Begin()
+	w.End()
+	if runtime.GC(); kept.Value() != nil {
+		t.Error("the response is still in memory")
 	}
 }
