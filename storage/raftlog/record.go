@@ -143,19 +143,22 @@ type recordCodec struct {
 	// Log.mu guards the following fields. Decode does not use them.
 	first   uint64 // of the current write
 	encoded []byte // the records of the current write that fit into its capacity
+	needed  int    // the size of all records of the current write
 }
 
-// encodedBytesMax is the size of the memory that all writes use for their records.
+// encodedBytesMax limits the memory that writes reuse for their records. It grows with the largest write.
 const encodedBytesMax = 1 << 20
 
 // beginWrite is called before the entries of a write are encoded. raft-wal has copied those of the last write.
 func (c *recordCodec) beginWrite(first uint64) {
-	c.first, c.encoded = first, slices.Grow(c.encoded[:0], encodedBytesMax)
+	c.first, c.encoded = first, slices.Grow(c.encoded[:0], min(c.needed, encodedBytesMax))
+	c.needed = 0
 }
 
 // reserve gives an empty buffer of raft-wal room for n bytes.
 func (c *recordCodec) reserve(b *bytes.Buffer, n int) {
 	used := len(c.encoded)
+	c.needed += n
 	if n > cap(c.encoded)-used {
 		b.Grow(n)
 		return
