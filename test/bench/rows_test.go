@@ -41,7 +41,7 @@ type value struct {
 func sections() []section {
 	return []section{
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
-			"the response before its next append. The writers of a cluster\nuse all nodes."},
+			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower."},
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
 			"A read from disk follows a restart with an empty page\ncache. For first reads, all streams are written at the " +
 			"same time, and one reader reads every fourth stream once."},

@@ -213,8 +213,12 @@ func runningCluster(c *harness.Cluster) running {
 	for _, n := range c.Followers() {
 		r.reads = append(r.reads, n.URL()+base)
 	}
+	// The leader comes last. The election would otherwise decide whether a single writer needs forwarding.
+	r.writes = slices.Clone(r.reads)
 	for _, n := range c.Nodes {
-		r.writes = append(r.writes, n.URL()+base)
+		if url := n.URL() + base; !slices.Contains(r.reads, url) {
+			r.writes = append(r.writes, url)
+		}
 		r.pids = append(r.pids, n.Pid())
 	}
 	return r
