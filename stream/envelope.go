@@ -192,22 +192,21 @@ func CommandCount(envelope []byte) (n int) {
 // NextCommand decodes the first command and returns the rest. Payloads refer to the memory of
 // commands.
 func NextCommand(commands []byte) (c Command, rest []byte, err error) {
-	first, rest, err := cutCommand(commands)
-	if err != nil {
-		return nil, nil, err
-	}
-	c, err = DecodeCommand(first)
-	return c, rest, err
+	return nextCommand(commands, false)
 }
 
 // NextCheckedCommand is NextCommand for commands that have passed CheckEnvelope. It does not decompress a
 // packed body, because a replica rarely needs the bytes.
 func NextCheckedCommand(commands []byte) (c Command, rest []byte, err error) {
+	return nextCommand(commands, true)
+}
+
+func nextCommand(commands []byte, keepsPacked bool) (c Command, rest []byte, err error) {
 	first, rest, err := cutCommand(commands)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err = decodeCommand(decoder{b: first, keepsPacked: true})
+	c, err = decodeCommand(decoder{b: first, keepsPacked: keepsPacked})
 	return c, rest, err
 }
 
