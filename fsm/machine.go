@@ -212,30 +212,35 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 		return results, nil
 	}
 	results = make([]stream.Result, 0, stream.CommandCount(envelope))
-	for len(rest) > 0 {
-		var c stream.Command
-		if c, rest, err = stream.NextCheckedCommand(rest); err != nil {
+	for commands := make([]stream.Command, 0, prefetchMax); len(rest) > 0; {
+		if commands, rest, err = nextCommands(commands[:0], rest); err != nil {
 			return nil, err
 		}
-		if status == stream.BatchUnknown {
-			rej := &stream.Rejection{Code: stream.OutcomeUnknown}
-			results = append(results, stream.Result{Rejection: rej})
-			continue
+		t.streams.prefetch(commands)
+		for _, c := range commands {
+			var result stream.Result
+			if status == stream.BatchUnknown {
+				result.Rejection = &stream.Rejection{Code: stream.OutcomeUnknown}
+			} else if result, err = m.applyCommand(c); err != nil {
+				return nil, err
+			}
+			results = append(results, result)
 		}
-		t.group.add(c)
-		result, err := t.execute(c)
-		if err != nil {
-			return nil, err
-		}
-		if _, ok := c.(stream.ExpireLease); ok && result.Outcome.Closed && len(t.change.Streams) > 0 {
-			m.leases.expiries.Add(1)
-		}
-		results = append(results, result)
 	}
 	if status == stream.BatchNew {
 		t.sessions.store(header, t.globals.Now, results, t.batch)
 	}
 	return results, nil
+}
+
+func (m *Machine) applyCommand(c stream.Command) (stream.Result, error) {
+	t := m.txn
+	t.group.add(c)
+	result, err := t.execute(c)
+	if _, ok := c.(stream.ExpireLease); ok && result.Outcome.Closed && len(t.change.Streams) > 0 {
+		m.leases.expiries.Add(1)
+	}
+	return result, err
 }
 
 // CheckEnvelope returns an error unless every replica can apply the envelope. It reads no state, so
