@@ -65,6 +65,9 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	c := row.config
 	c.Label, c.Pids, c.Blind, c.Targets = s.server, server.pids, server.blind, server.writes
 	c.Keep = true // After a deletion, a server may never write its data.
+	if s.server == fewStreams {
+		c.Streams = min(c.Streams, 1000)
+	}
 	if row.follow {
 		c.Targets = server.reads
 	}

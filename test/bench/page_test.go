@@ -180,7 +180,7 @@ func counterpart(server string) string {
 	switch {
 	case server == baselineThree:
 		return threeNodes
-	case isMainstem(server):
+	case isMainstem(server) && server != fewStreams:
 		return ""
 	case server == etcd || server == nats || server == httpLimit:
 		return threeNodes

@@ -72,7 +72,7 @@ func appendRows() []row {
 		{name: "64 KiB, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: measured},
 			servers: []string{oneNode, threeNodes, rust}},
-		{name: "64 KiB for 25 s, 8 writers", long: true, values: []value{rate("MB/s"), memory()},
+		{name: "64 KiB for 25 s, 8 writers", values: []value{rate("MB/s"), memory()},
 			config:  bench.Config{Scenario: "append", Connections: 8, Streams: 8, Size: 64 << 10, Duration: 25 * time.Second},
 			servers: []string{oneNode, rust}},
 	}
@@ -100,10 +100,10 @@ func capacityRows() []row {
 	answers := func(name string, streams int, servers ...string) row {
 		return row{name: name, run: runProfiled, servers: servers,
 			values: []value{figure("applying", "µs"), figure("background", "µs"), rate("messages sent/s"), memory()},
-			config: bench.Config{Scenario: "answers", Streams: streams, Duration: 6 * time.Second}}
+			config: bench.Config{Scenario: "answers", Streams: streams, Readers: 1000, Duration: 6 * time.Second}}
 	}
 	return []row{
-		answers("1,000 answers", 1000, oneNode, baselineOne), answers("100,000 answers", 100_000, oneNode),
+		answers("1,000 answers", 1000, oneNode, baselineOne), answers("100,000 answers", 100_000, oneNode, fewStreams),
 		{name: "expiry of 20,000 streams, 256 creates at a time", run: runExpiries, servers: []string{oneNode},
 			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
 			config: bench.Config{Scenario: "create", Streams: 20_000, Connections: 256}},
@@ -111,7 +111,7 @@ func capacityRows() []row {
 			values: []value{figure("tail", "times"), figure("index", "times"), figure("time", "times"),
 				figure("checkpoint", "times"), rate("requests to the store")},
 			config: bench.Config{Megabytes: 100}},
-		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace, once: true,
+		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace,
 			servers: []string{oneNode, baselineOne}, values: []value{rate("bytes on disk per byte")},
 			config: bench.Config{Scenario: "firstread", Size: 64 << 10, Streams: 8, Megabytes: 1000}},
 	}
@@ -148,7 +148,7 @@ func streamRows() []row {
 		{name: "10,000 idle SSE readers of one stream", config: tails(bench.ModeSSE, 10_000, 1),
 			values: []value{memory()}, servers: []string{oneNode}},
 		{name: "100,000 idle streams", config: bench.Config{Scenario: "create", Streams: 100_000, Connections: 64},
-			values: []value{memory()}, once: true, servers: []string{oneNode}},
+			values: []value{memory()}, servers: []string{oneNode}},
 	}
 }
 

@@ -65,6 +65,7 @@ const (
 	threeNodes      = "Mainstem, three nodes"
 	slowDisks       = "Mainstem, three nodes with slow disks"
 	withTier        = "Mainstem, one node with a tier"
+	fewStreams      = "Mainstem, one node with 1,000 streams" // the reference for a load with more streams
 	baselineOne     = baselineCommit + ", one node"
 	baselineThree   = baselineCommit + ", three nodes"
 	rust            = "Rust server"
@@ -104,6 +105,7 @@ func servers(dir string) map[string]startFunc {
 	}
 	return map[string]startFunc{
 		oneNode:       starter(oneNode, ""),
+		fewStreams:    starter(oneNode, ""),
 		threeNodes:    starter(threeNodes, ""),
 		slowDisks:     startSlow,
 		baselineOne:   startBaseline(oneNode),
