@@ -16,7 +16,7 @@ import (
 
 const (
 	scrubFillStreams = 8
-	scrubFillBody    = 32 << 10 // Pebble searches a damaged block for a flipped bit, which is slow in large blocks
+	scrubFillBody    = 15 << 10 // A body of 16 KiB would stay in a segment of the log, and not enter a table.
 	scrubFills       = 64       // appends to each stream
 	tableBytesMin    = 256 << 10
 	scrubTimeout     = 60 * time.Second
