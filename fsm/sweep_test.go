@@ -191,6 +191,24 @@ func TestOneSweepRemovesAllStreamsThatAreDue(t *testing.T) {
 	}
 }
 
+func TestOneSweepTrimsAllStreamsThatAreDue(t *testing.T) {
+	l := &leader{node: newNode(t)}
+	const streams = 600
+	for i := range streams {
+		c := create(stream.Name(fmt.Sprint(i)), "x")
+		c.Retention.Age = 1
+		l.must(c)
+	}
+	if err := l.SweepOnce(t.Context(), epoch+60_000, l.submit); err != nil || l.count() != streams {
+		t.Fatalf("got %d commands, %v, want %d", l.count(), err, streams)
+	}
+	for i := range streams {
+		if info, _, err := l.Info(stream.Name(fmt.Sprint(i))); err != nil || !info.Trimmed {
+			t.Fatalf("stream %d: got %+v, %v, want it trimmed", i, info, err)
+		}
+	}
+}
+
 func TestSweepRemovesChainsOfForks(t *testing.T) {
 	sweeping(t, func(t *testing.T, l *leader) {
 		l.put(withTTL(t, "src", "1"))

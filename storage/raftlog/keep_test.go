@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 )
 
 func TestPlacesStayValidAfterTheLogHasChanged(t *testing.T) {
@@ -63,5 +64,38 @@ func TestPlacesStayValidAfterTheLogHasChanged(t *testing.T) {
 		if got, want := l.Uses(p.Segment), e.Term == 2; got != want {
 			t.Fatalf("entry %d of term %d: got used %v, want %v", e.Index, e.Term, got, want)
 		}
+	}
+}
+
+// A process that is killed before its fsync leaves an entry that only the page cache has.
+func TestLinkWritesTheSegmentToDisk(t *testing.T) {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	l, err := Open(Config{Dir: t.TempDir(), SegmentBytes: 1 << 20})
+	check(err)
+	defer func() { check(l.Close()) }()
+	entry := &raft.Log{Index: 1, Term: 1, Data: []byte("data")}
+	check(l.StoreLog(entry))
+	p, err := l.Locate(entry)
+	check(err)
+	f, err := os.OpenFile(l.segmentPath(p.Segment), os.O_RDWR, 0)
+	check(err)
+	defer func() { check(f.Close()) }()
+	_, err = f.WriteAt(entry.Data, int64(p.Offset))
+	check(err)
+	var pages unix.Cachestat_t
+	count := func() error {
+		return unix.Cachestat(uint(f.Fd()), &unix.CachestatRange{Off: uint64(p.Offset), Len: 1}, &pages, 0)
+	}
+	if err := count(); err != nil || pages.Dirty == 0 {
+		t.Skipf("the system reports no unwritten page; this needs Linux 6.5 and a disk: %v", err)
+	}
+	check(l.Link(p.Segment, filepath.Join(t.TempDir(), "kept")))
+	if check(count()); pages.Dirty+pages.Writeback > 0 {
+		t.Errorf("the entry is not on disk: %+v", pages)
 	}
 }
