@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// transferSnapshots limits the log that is kept for a member if the free disk space is unknown, as a
-	// multiple of SnapshotBytes.
+	// transferSnapshots limits the log that is kept for a member if the free disk space is low or unknown, as a
+	// multiple of SnapshotBytes. transferBytesMax reduces it with the free space.
 	transferSnapshots = 8
 	// transferStallMax is the time for which the log is kept for a member that makes no progress.
 	transferStallMax = 10 * time.Minute
