@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"mainstem/cluster"
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
@@ -27,20 +29,40 @@ func (d settableDisk) Disk() cluster.Disk {
 	return cluster.Disk{Level: diskspace.OK}
 }
 
+// countedSnapshots counts the snapshots that a node begins to store.
+type countedSnapshots struct {
+	consensus.SnapshotStore
+	count *atomic.Int64
+}
+
+func (s countedSnapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
+	configurationIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	s.count.Add(1)
+	return s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, t)
+}
+
 // slowJoin is a leader with 2 MiB of data, and a new node that needs 8 s for its snapshot. The leader
 // takes a snapshot after each 4 KiB of entries.
 type slowJoin struct {
 	*clustertest.Cluster
-	t       *testing.T
-	log     consensus.LogStore // of the leader
-	diskLow atomic.Bool
+	t         *testing.T
+	log       consensus.LogStore // of the leader
+	diskLow   atomic.Bool
+	snapshots atomic.Int64 // of the new node
 }
 
 func startSlowJoin(t *testing.T) *slowJoin {
 	j := &slowJoin{t: t}
-	stores := map[string]cluster.Stores{"n1": clustertest.NewStores(), "new": clustertest.NewStores()}
 	o := options()
-	o.Stores = func(id string) cluster.Stores { return stores[id] }
+	o.Stores = func(id string) cluster.Stores { // Each start has a new disk.
+		stores := clustertest.NewStores()
+		if id == "new" {
+			stores.Snapshots = countedSnapshots{stores.Snapshots, &j.snapshots}
+		} else {
+			j.log = stores.Log
+		}
+		return stores
+	}
 	o.Config = func(_ string, c *cluster.Config) {
 		c.SnapshotBytes, c.TrailingBytes, c.Local = 4<<10, 1<<10, settableDisk{low: &j.diskLow}
 		c.StabilizationTime = time.Hour // Writes must not wait for the slow link.
@@ -51,7 +73,7 @@ func startSlowJoin(t *testing.T) *slowJoin {
 		}
 		return n
 	}
-	j.Cluster, j.log = clustertest.Of(t, 1, o), stores["n1"].Log
+	j.Cluster = clustertest.Of(t, 1, o)
 	submit(t, j.Node("n1"), strings.Repeat("x", 2<<20))
 	j.write(2 * time.Second)
 	j.Start("new", 1, "n1")
@@ -109,4 +131,25 @@ func TestTheLogIsNotKeptForANodeThatHasGone(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		j.wantLog(false)
 	})
+}
+
+// A node that restarts without a log is removed and added again. The goroutine of Raft for the removed member
+// repeats its snapshot after a pause, which grows with the time that the node was down.
+func TestANodeThatRestartsDuringItsSnapshotReceivesOneMore(t *testing.T) {
+	for _, down := range []time.Duration{13 * time.Second, 25 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			j := startSlowJoin(t)
+			time.Sleep(3 * time.Second)
+			j.Stop("new")
+			time.Sleep(down)
+			j.Start("new", 1, "n1")
+			time.Sleep(time.Minute)
+			if got, all := len(logOf(j.Node("new"))), len(logOf(j.Node("n1"))); got != all {
+				t.Fatalf("down for %v: the new node has %d of %d appends", down, got, all)
+			}
+			if got := j.snapshots.Load(); got != 2 {
+				t.Errorf("down for %v: got %d snapshots, want the interrupted one and one more", down, got)
+			}
+		})
+	}
 }

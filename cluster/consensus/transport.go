@@ -124,11 +124,30 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		return errSnapshotNotLeads // the member would reject the snapshot only after it has read it
 	}
 	t.transfers.begin(string(id), q.LastLogIndex)
-	err := t.NetworkTransport.InstallSnapshot(id, target, q, a, sentSnapshot{data, t.transfers, string(id)})
+	err := t.installIfNeeded(id, target, q, a, sentSnapshot{data, t.transfers, string(id)})
 	if err != nil || !a.Success {
 		t.transfers.end(string(id))
 	}
 	return err
+}
+
+// installIfNeeded sends a snapshot, unless the member has its last entry, and therefore all earlier ones. The
+// goroutine of Raft for a removed member makes some last attempts. If the member was added again, a snapshot
+// would make it delete the entries that it has acknowledged since.
+func (t *transport) installIfNeeded(id raft.ServerID, target raft.ServerAddress, q *raft.InstallSnapshotRequest,
+	a *raft.InstallSnapshotResponse, data io.Reader) error {
+	probe := raft.AppendEntriesRequest{
+		RPCHeader: q.RPCHeader, Term: q.Term, PrevLogEntry: q.LastLogIndex, PrevLogTerm: q.LastLogTerm,
+	}
+	var has raft.AppendEntriesResponse
+	if err := t.NetworkTransport.AppendEntries(id, target, &probe, &has); err != nil {
+		return err
+	}
+	if has.Success || has.Term > q.Term {
+		*a = raft.InstallSnapshotResponse{RPCHeader: has.RPCHeader, Term: has.Term, Success: has.Success}
+		return nil
+	}
+	return t.NetworkTransport.InstallSnapshot(id, target, q, a, data)
 }
 
 // EncodePeer implements raft.Transport. Raft stores a vote with the encoded address of the candidate, and
