@@ -85,7 +85,7 @@ type Writer struct {
 
 	mu      sync.Mutex // guards the rest
 	meter   Meter
-	alarm   *alarm // nil before the first Begin
+	alarm   *alarm
 	stalled bool
 }
 
@@ -107,22 +107,19 @@ func (a *alarm) ring() {
 // Another goroutine calls it between Begin and End with the bytes that the client has received.
 func NewWriter(w io.Writer, conn *http.ResponseController, m Meter, report func(received int)) *Writer {
 	_ = conn.SetWriteDeadline(time.Time{}) // Without support for deadlines, a write cannot be ended.
-	return &Writer{w: w, conn: conn, report: report, hasSocket: m.socket != nil, meter: m}
+	return &Writer{w: w, conn: conn, report: report, hasSocket: m.socket != nil, meter: m, alarm: new(alarm)}
 }
 
 // Begin begins to wait for the client.
 func (w *Writer) Begin() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	next := w.meter.Start(time.Now())
-	if w.alarm != nil {
-		w.alarm.watched.Store(w)
-		w.alarm.timer.Reset(next)
-		return
-	}
-	w.alarm = new(alarm)
 	w.alarm.watched.Store(w)
-	w.alarm.timer = time.AfterFunc(next, w.alarm.ring)
+	if next := w.meter.Start(time.Now()); w.alarm.timer == nil {
+		w.alarm.timer = time.AfterFunc(next, w.alarm.ring)
+	} else {
+		w.alarm.timer.Reset(next)
+	}
 }
 
 // End must follow Begin before the handler returns. It reports whether the client has stalled.
