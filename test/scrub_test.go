@@ -16,13 +16,15 @@ import (
 
 const (
 	scrubFillStreams = 8
-	scrubFillBody    = 15 << 10 // A body of 16 KiB would stay in a segment of the log, and not enter a table.
-	scrubFills       = 64       // appends to each stream
-	tableBytesMin    = 256 << 10
-	scrubTimeout     = 60 * time.Second
-	flipInterval     = 3 * time.Second
-	reportTimeout    = 10 * time.Second
-	flippedBytes     = 16 // bytes
+	// A body of 16 KiB would stay in a segment of the log, and not enter a table. Pebble also searches a damaged
+	// block for a flipped bit, which is slow in large blocks.
+	scrubFillBody = 15 << 10
+	scrubFills    = 64 // appends to each stream
+	tableBytesMin = 256 << 10
+	scrubTimeout  = 60 * time.Second
+	flipInterval  = 3 * time.Second
+	reportTimeout = 10 * time.Second
+	flippedBytes  = 16 // bytes
 )
 
 // scrubArgs make scrub fast, and write data to tables early. The small cache prevents that a
