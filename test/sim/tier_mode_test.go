@@ -22,21 +22,37 @@ func TestTheModeOfTheTierChangesUnderLoadAndCrashes(t *testing.T) {
 	inBubble(t, func(t *testing.T, dir string) {
 		b := newBucket(1)
 		c, h := New(t, Options{Dir: dir, Tier: b.configure}), NewHistory()
-		(&Load{Cluster: c, History: h, Seed: 1}).Run(func() {
-			for _, mode := range []stream.TierMode{stream.TierOff, stream.TierOn, stream.TierPaused, stream.TierOff} {
-				time.Sleep(6 * time.Second)
-				setTierMode(t, c, mode)
-				time.Sleep(time.Second)
-				id := c.WaitLeader().ID
-				c.Crash(id)
-				c.Start(id)
-				c.WaitReady()
+		var s stream.TierState
+		waitFor := func(event string, happened func() bool) {
+			if !c.Eventually(func() bool { s, _ = c.WaitLeader().Engine.Tier().State(); return happened() }) {
+				t.Errorf("got %+v and %d objects, want %s", s, len(b.content()), event)
 			}
-		})
-		time.Sleep(30 * time.Second)
-		if s, _ := c.WaitLeader().Engine.Tier().State(); s.RecalledIndex == 0 || s.Owner != "" || len(b.content()) > 0 {
-			t.Fatalf("got %+v and %d objects", s, len(b.content()))
 		}
+		// The first objects can contain only streams that the load deletes.
+		hasUploaded := func() bool { return s.Mode == stream.TierOn && s.Last.Sequence > 0 && s.ArchivedBytes > 8<<10 }
+		changeAndCrash := func(mode stream.TierMode) {
+			setTierMode(t, c, mode)
+			time.Sleep(time.Second)
+			id := c.WaitLeader().ID
+			c.Crash(id)
+			c.Start(id)
+			c.WaitReady()
+		}
+		var firstRecall uint64
+		(&Load{Cluster: c, History: h, Seed: 1}).Run(func() {
+			waitFor("uploads", hasUploaded)
+			changeAndCrash(stream.TierOff)
+			waitFor("a recall", func() bool { return s.RecalledIndex > 0 })
+			changeAndCrash(stream.TierOn)
+			waitFor("uploads after the recall", hasUploaded)
+			firstRecall = s.RecalledIndex
+			changeAndCrash(stream.TierPaused)
+			time.Sleep(3 * time.Second)
+			changeAndCrash(stream.TierOff)
+		})
+		waitFor("a second recall and an empty store", func() bool {
+			return s.RecalledIndex > firstRecall && s.Owner == "" && len(b.content()) == 0
+		})
 		if err := c.CompareDatabases(); err != nil {
 			t.Fatal(err)
 		}
