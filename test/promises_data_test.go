@@ -135,7 +135,8 @@ func (r *release) checkBackups(t *testing.T) {
 // checkRollingUpgrade upgrades three nodes under load. While the versions are mixed, each of them is the
 // leader for one dataset, and the other one must store the same bytes.
 func (r *release) checkRollingUpgrade(t *testing.T) {
-	c := startProgram(t, r.program, 3, r.serveArgs(t))
+	// The writers need the default time to learn of a stop. Otherwise, a request can meet the close of its connection.
+	c := startProgram(t, r.program, 3, append(r.serveArgs(t), "--drain-spread=1s"))
 	sets := []*dataset{r.store(t, c.Nodes[0], "before")}
 	r.archive(t, sets[0])
 	want := observe(t, c.Nodes[0], sets...)
