@@ -50,9 +50,11 @@ func TestTheModeOfTheTierChangesUnderLoadAndCrashes(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			changeAndCrash(stream.TierOff)
 		})
-		waitFor("a second recall and an empty store", func() bool {
-			return s.RecalledIndex > firstRecall && s.Owner == "" && len(b.content()) == 0
-		})
+		time.Sleep(30 * time.Second)
+		s, _ = c.WaitLeader().Engine.Tier().State()
+		if s.RecalledIndex <= firstRecall || s.Owner != "" || len(b.content()) > 0 {
+			t.Fatalf("got %+v and %d objects", s, len(b.content()))
+		}
 		if err := c.CompareDatabases(); err != nil {
 			t.Fatal(err)
 		}
