@@ -18,6 +18,9 @@ const (
 	suiteTimeout = 3 * time.Minute
 )
 
+// clientPackages has the conformance suite and the official JavaScript client.
+const clientPackages = "test/conformance/node_modules"
+
 // suiteArgs are flags that the conformance tests need: a long-poll must end after half a second,
 // and the receiver of webhooks listens on 127.0.0.1.
 var suiteArgs = []string{"--long-poll-timeout", "500ms", "--sse-reconnect-interval", "60s", "--webhooks-allow-insecure"}
@@ -116,12 +119,13 @@ type nodeOutput struct {
 // and its child processes.
 func runNode(t *testing.T, within time.Duration, env []string, args ...string) nodeOutput {
 	t.Helper()
+	harness.Need(t, clientPackages)
 	var text bytes.Buffer
-	cmd := exec.Command("node", args...)
+	cmd := exec.Command(harness.Need(t, "node"), args...)
 	cmd.Dir = filepath.Join(harness.Root(t), "test", "conformance")
 	cmd.Env = append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = &text, &text
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.OwnGroup()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

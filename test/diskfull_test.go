@@ -8,14 +8,11 @@ import (
 	"hash"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"sync"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"mainstem/test/harness"
 )
@@ -29,7 +26,6 @@ const (
 	fullTime                  = 4 * time.Second // time in which no node accepts an append
 	recoveryTimeout           = 90 * time.Second
 	fullTimeout               = 5 * time.Second
-	freeBytesLeft             = 256 << 10
 	watermarkFull             = 2
 	typeBinary                = "application/octet-stream"
 	keptMessages              = 20
@@ -46,9 +42,6 @@ var smallDiskArgs = []string{"--mem-table-bytes", "4MiB", "--raft-snapshot-bytes
 func startOnSmallDisks(t *testing.T) (*harness.Cluster, map[*harness.Node]*harness.Disk) {
 	t.Helper()
 	harness.Require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		harness.Skip(t, "this machine does not support small disks: %v", err)
-	}
 	dir := harness.Dir(t)
 	var made []*harness.Disk // created before the nodes, because the test cleans up in reverse order
 	for i := range 3 {
@@ -355,10 +348,7 @@ func TestOneFullDisk(t *testing.T) {
 	for round, victim := range []*harness.Node{c.Leader(), c.Followers()[0]} {
 		leased := fmt.Sprint("leased-", round)
 		heartbeatsEnded := holdLease(t, victim, leased)
-		hog := disks[victim].Mount + "/hog"
-		if err := allocateSpace(hog); err != nil {
-			t.Fatal(err)
-		}
+		disks[victim].Fill()
 		for _, n := range c.Nodes {
 			harness.Eventually(t, fullTimeout, n.ID+" rejects appends", func() error {
 				if out, err := metric(n, "mainstem_cluster_out_of_space"); err != nil || out != 1 {
@@ -375,9 +365,7 @@ func TestOneFullDisk(t *testing.T) {
 			t.Fatalf("ballast of %s: got %v bytes, error %v, want 0", victim.ID, ballast, err)
 		}
 		checkLeaseRemains(t, c, leased, heartbeatsEnded)
-		if err := os.Remove(hog); err != nil {
-			t.Fatal(err)
-		}
+		disks[victim].Free()
 		if round == 1 {
 			checkAcceptsAppends(t, c, were, follow)
 		}
@@ -395,33 +383,10 @@ func TestOneFullDisk(t *testing.T) {
 	c.WaitEqual()
 }
 
-// allocateSpace creates a file that uses almost all free space, including the space that is
-// reserved for root.
-func allocateSpace(path string) error {
-	f, err := os.Create(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close() // ignores the error: only the size of the file matters
-	var s unix.Statfs_t
-	if err := unix.Fstatfs(int(f.Fd()), &s); err != nil {
-		return err
-	}
-	for size := int64(s.Bfree)*s.Bsize - freeBytesLeft; size > 0; size -= 1 << 20 {
-		if err = unix.Fallocate(int(f.Fd()), 0, 0, size); err == nil {
-			return nil
-		}
-	}
-	return fmt.Errorf("allocate %s: %w", path, err)
-}
-
 // startOnSmallDisk starts a single node with a small disk.
 func startOnSmallDisk(t *testing.T, args ...string) (*harness.Node, *harness.Disk) {
 	t.Helper()
 	harness.Require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		harness.Skip(t, "this machine does not support small disks: %v", err)
-	}
 	dir := harness.Dir(t)
 	disk := harness.NewDisk(t, dir, "disk", diskMegabytes)
 	c := harness.NewCluster(t, 1, append(args, smallDiskArgs...)...)
@@ -441,10 +406,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		t.Fatalf("%s, %v", a, err)
 	}
 	n.Kill()
-	hog := disk.Mount + "/hog"
-	if err := allocateSpace(hog); err != nil {
-		t.Fatal(err)
-	}
+	disk.Fill()
 	n.Start()
 	harness.Eventually(t, recoveryTimeout, "the node serves a read", func() error {
 		_, err := n.Client().ReadAll("kept", "-1", nil)
@@ -457,9 +419,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	if a, err := n.Client().Delete("deleted"); err != nil || a.Status != 204 {
 		t.Fatalf("delete: %s, %v", a, err)
 	}
-	if err := os.Remove(hog); err != nil {
-		t.Fatal(err)
-	}
+	disk.Free()
 	n.WaitReady()
 	if a, err := n.Client().Append("kept", harness.Headers("Content-Type", text), "again"); err != nil || a.Status != 204 {
 		t.Fatalf("append: %s, %v", a, err)
@@ -470,9 +430,8 @@ func TestStartOnFullDisk(t *testing.T) {
 // faster than the node can notice. The node must exit with the reason, and must have all
 // acknowledged data after a restart.
 func TestLogWithoutSpace(t *testing.T) {
-	if _, err := exec.LookPath("strace"); err != nil {
-		harness.Skip(t, "strace is not installed: %v", err)
-	}
+	harness.NeedLinux(t)
+	harness.Need(t, "strace")
 	n, _ := startOnSmallDisk(t, "--raft-segment-bytes", "1MiB")
 	tracer, err := harness.StartProcess(n.LogPath, nil, "strace", "-f", "-qqq", "-e", "signal=none", "-e",
 		"trace=fallocate",

@@ -102,16 +102,16 @@ func newDocRun(t *testing.T, page string) *docRun {
 // bin, and its default ports are free ones.
 func (r *docRun) prepare(ports map[string]string) {
 	bin := filepath.Join(r.dir, "bin")
-	modules := filepath.Join(harness.Root(r.t), "test", "conformance", "node_modules")
+	modules := clientPackages
 	if strings.Contains(readDoc(r.t, r.page), `from "@mainstem/sdk`) {
-		modules = filepath.Join(harness.Root(r.t), "examples", "node_modules")
+		modules = "examples/node_modules"
 	}
 	temporary := filepath.Join(r.dir, "tmp")
 	err := errors.Join(
 		os.Mkdir(bin, 0o755),
 		os.Mkdir(temporary, 0o755),
 		os.Symlink(harness.Binary(r.t), filepath.Join(bin, "mainstem")),
-		os.Symlink(modules, filepath.Join(r.dir, "node_modules")),
+		os.Symlink(harness.Need(r.t, modules), filepath.Join(r.dir, "node_modules")),
 		os.WriteFile(filepath.Join(r.dir, "package.json"), []byte(`{"type":"module"}`), 0o644),
 		os.WriteFile(filepath.Join(r.dir, ".curlrc"), []byte("silent\nshow-error\n"), 0o644), // as in a terminal
 	)
@@ -138,7 +138,7 @@ func (r *docRun) prepare(ports map[string]string) {
 func (r *docRun) openTerminal() {
 	shell := exec.Command("bash", "--noprofile", "--norc")
 	shell.Dir, shell.Env = r.dir, r.env
-	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	shell.SysProcAttr = harness.OwnGroup()
 	input, err := shell.StdinPipe()
 	if err != nil {
 		r.t.Fatal(err)
@@ -211,8 +211,8 @@ func (r *docRun) execute(c docCommand) string {
 			}
 			code, ended := strings.CutPrefix(line, docOutputEnd+" ")
 			if ended && code == notFound {
-				if program := missingProgram(c.text); program != "" {
-					harness.Skip(r.t, "%s:%d: %s is not installed", r.page, c.line, program)
+				for _, program := range optionalProgramsIn(c.text) {
+					harness.Need(r.t, program)
 				}
 				r.t.Fatalf("%s:%d: %s: no such program\n%s", r.page, c.line, c.text, strings.Join(lines, "\n"))
 			}
@@ -228,21 +228,13 @@ func (r *docRun) execute(c docCommand) string {
 	}
 }
 
-// missingProgram returns the first optional program in a command that is not installed, or "".
-func missingProgram(command string) string {
-	for _, word := range regexp.MustCompile(`[\w.-]+`).FindAllString(command, -1) {
-		if !slices.Contains(optionalPrograms, word) {
-			continue
-		}
-		if _, err := exec.LookPath(word); err != nil {
-			return word
-		}
-	}
-	return ""
+// optionalProgramsIn returns the optional programs that a command names.
+func optionalProgramsIn(command string) []string {
+	words := regexp.MustCompile(`[\w.-]+`).FindAllString(command, -1)
+	return slices.DeleteFunc(words, func(word string) bool { return !slices.Contains(optionalPrograms, word) })
 }
 
 func TestOnlyOptionalProgramsMayBeMissing(t *testing.T) {
-	t.Setenv("PATH", t.TempDir())
 	for command, want := range map[string]string{
 		"ruby try.rb":                  "ruby",
 		"token=$(node -e 'import()')":  "node",
@@ -250,7 +242,7 @@ func TestOnlyOptionalProgramsMayBeMissing(t *testing.T) {
 		"mainstme dev":                 "",
 		"crul -i http://127.0.0.1:443": "",
 	} {
-		if got := missingProgram(command); got != want {
+		if got := strings.Join(optionalProgramsIn(command), " "); got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
 	}

@@ -28,7 +28,8 @@ func newRelease(t *testing.T, program string) string {
 	t.Helper()
 	dir := t.TempDir()
 	cmd := exec.Command("sh", "-ec", `cp "$1" mainstem; cp "$2/deploy/install.sh" .
-		tar -cf - mainstem | gzip -1 > "$3"; sha256sum "$3" > checksums.txt`, "sh", program, harness.Root(t), hostArchive)
+		tar -cf - mainstem | gzip -1 > "$3"
+		{ sha256sum "$3" || shasum -a 256 "$3"; } > checksums.txt`, "sh", program, harness.Root(t), hostArchive)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -42,9 +43,8 @@ func TestReadmeTourInTheDocumentation(t *testing.T) {
 	defer server.Close()
 	for _, shell := range []string{"bash", "zsh"} {
 		t.Run(shell, func(t *testing.T) {
-			if _, err := exec.LookPath(shell); err != nil {
-				harness.Skip(t, "%v", err)
-			}
+			harness.Need(t, shell)
+			harness.Need(t, clientPackages)
 			out, err := exec.Command("./tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
 			if err != nil || strings.Contains(string(out), "Skipped") {
 				t.Fatalf("%v\n%s", err, out)
@@ -161,6 +161,7 @@ func TestMakeCluster(t *testing.T) {
 // volume.
 func TestNodeKeepsItsIDWithANewHostName(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
+	harness.NeedRoot(t)
 	if out, err := exec.Command("unshare", "--uts", "hostname", "test").CombinedOutput(); err != nil {
 		harness.Skip(t, "this user cannot set a host name: %v: %s", err, out)
 	}

@@ -3,7 +3,6 @@ package test
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -84,9 +83,8 @@ func checkFsync(t *testing.T, count, quorum int) {
 // order of cause and effect, also between nodes.
 func startTraced(t *testing.T, c *harness.Cluster, trace string) *harness.Process {
 	t.Helper()
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Fatalf("%v; test/setup.sh installs it", err)
-	}
+	harness.NeedLinux(t)
+	harness.Need(t, "strace")
 	var script strings.Builder
 	for _, n := range c.Nodes {
 		fmt.Fprintf(&script, "%s %s >>%s 2>&1 &\n", harness.Binary(t), strings.Join(n.ServeArgs(), " "), n.LogPath)

@@ -41,6 +41,7 @@ var installArgs = []string{"--raft-snapshot-bytes", "32MiB", "--raft-trailing-by
 // receiver, kills the sender, or pauses the sender.
 func TestInstallSnapshot(t *testing.T) {
 	harness.Require(t)
+	harness.NeedLinux(t) // for the peak of the memory
 	size := int64(installBytes)
 	if harness.Soak() {
 		size = installBytesLarge

@@ -25,6 +25,7 @@ func TestMigrationFromMainstem(t *testing.T) {
 
 func TestMigrationFromTheReferenceServer(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
+	harness.Need(t, "test/bench/rival/node_modules")
 	addr, log := harness.FreeAddr(t), filepath.Join(t.TempDir(), "log")
 	_, port, _ := net.SplitHostPort(addr)
 	server, err := harness.StartProcess(log, os.Environ(), "node",
@@ -35,7 +36,7 @@ func TestMigrationFromTheReferenceServer(t *testing.T) {
 	defer server.Kill()
 	harness.Eventually(t, time.Minute, "the reference server responds", func() error {
 		if !server.Running() {
-			t.Fatalf("the reference server has ended; run test/setup.sh\n%s", harness.LogTail(log, 20))
+			t.Fatalf("the reference server has ended\n%s", harness.LogTail(log, 20))
 		}
 		_, err := harness.NewClient("http://"+addr).Head("any", nil)
 		return err

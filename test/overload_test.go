@@ -33,6 +33,7 @@ const (
 // once.
 func TestOverload(t *testing.T) {
 	harness.Require(t)
+	harness.NeedLinux(t) // for the peak of the memory
 	c := harness.StartCluster(t, 3, "--max-in-flight-bytes", "16MiB", "--max-body-bytes", "2MiB", "--memory-bytes", "64MiB")
 	leader := c.Leader()
 	through := c.Nodes[0]

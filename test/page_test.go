@@ -54,10 +54,7 @@ func TestTypeScriptClientWithAPIKey(t *testing.T) {
 	}
 	t.Logf("Node.js: %q", got.Checks)
 
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		harness.Skip(t, "the checks passed in Node.js, but chromium is not installed, and test/setup.sh could not install it")
-	}
+	chromium := harness.Need(t, "chromium")
 	query := url.Values{"base": {follower.URL()}, "key": {key}}
 	got = pages.open(t, chromium, pages.URL+"/?"+query.Encode())
 	if got.Error != "" || len(got.Checks) != bearerChecks || got.Origin != pages.URL {
@@ -126,7 +123,7 @@ func (p *pageServer) open(t *testing.T, chromium, address string) pageResult {
 		"--remote-debugging-port=0", address)
 	cmd.Env = append(os.Environ(), "HOME="+profile)
 	cmd.Stdout, cmd.Stderr = &text, &text
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.OwnGroup()
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -58,7 +58,7 @@ func copySources(t *testing.T, dir string) {
 	out, err := exec.Command("git", "-C", "..", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
 		"Makefile", "httpapi/console", "docs/runbooks", "docs/openapi.yaml", goGuide).Output()
 	if err != nil {
-		t.Skipf("git is necessary to list the sources: %v", err)
+		harness.Skip(t, "the source is not in a git repository: %v", err)
 	}
 	for name := range strings.Lines(string(out)) {
 		name = strings.TrimSpace(name)

@@ -27,16 +27,14 @@ const (
 // gem to a follower. Meanwhile, the test kills the leader.
 func TestRubyClient(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	if _, err := exec.LookPath("ruby"); err != nil {
-		harness.Skip(t, "ruby is not installed, and test/setup.sh could not install it")
-	}
+	harness.Need(t, "ruby")
 	c, key := startWithAPIKey(t, 3, "create,append,read,delete,admin")
 	follower := c.Followers()[0]
 	var errors bytes.Buffer
 	cmd := exec.Command("ruby", filepath.Join(harness.Root(t), "test", "ruby", "rails.rb"), follower.URL(),
 		strings.Join(c.URLs(), ","), key, hex.EncodeToString([]byte(railsSecret)))
 	cmd.Stderr = &errors
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.OwnGroup()
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)

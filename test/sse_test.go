@@ -25,6 +25,7 @@ func TestSSEClientResumesAfterEveryByte(t *testing.T) {
 func TestSSEClientResumesAfterItsNodeIsKilled(t *testing.T) {
 	harness.Require(t)
 	n := harness.StartCluster(t, 1).Nodes[0]
+	harness.Need(t, clientPackages)
 	log := filepath.Join(t.TempDir(), "client.log")
 	script := filepath.Join(harness.Root(t), "test", "conformance", "restart.mjs")
 	client, err := harness.StartProcess(log, nil, "node", script, n.URL()+"/v1/stream/s", strconv.Itoa(n.Pid()))

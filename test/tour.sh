@@ -18,7 +18,7 @@ cd "$work/home"
 user=(env -i "HOME=$PWD" "PATH=$PWD/.local/bin:$PATH" "TMPDIR=$work/tmp")
 
 fail() { echo "tour: $*" >&2; exit 1; }
-milliseconds() { perl -MTime::HiRes=time -e 'printf "%d", time * 1000'; }
+milliseconds() { node -p 'String(Date.now())'; }
 
 block() {
   awk -v name="$1" '/^```/ { found = $2 == name; next } found' "$root/README.md" |

@@ -3,7 +3,6 @@ package apps
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -18,17 +17,14 @@ func TestChat(t *testing.T) {
 	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "mainstem")); err != nil {
 		t.Fatal(err)
 	}
-	npm, err := exec.LookPath("npm")
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.Need(t, "examples/chat/node_modules")
 	first, second, node := harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)
 	startProgram(t, []string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "DATA_DIR=" + data, "HOST=127.0.0.1", portVariable(first),
 		"STREAMS_URL=", "OPENAI_MODEL=", "npm_config_update_notifier=false",
 		"DS_SERVER__BIND_ADDRESS=" + node, "DS_HTTP__CORS_ORIGINS=http://" + first + ",http://" + second,
 		"DS_CLUSTER__PEER_ADDRESS=" + harness.FreeAddr(t), "DS_CLUSTER__GOSSIP_ADDRESS=" + harness.FreeAddr(t),
-	}, npm, "start", "--prefix", filepath.Join(harness.Root(t), "examples", "chat")).waitOutput(t, "Open http://"+first)
+	}, "npm", "start", "--prefix", filepath.Join(harness.Root(t), "examples", "chat")).waitOutput(t, "Open http://"+first)
 
 	env := []string{"DATA_DIR=" + data, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak())}
 	p := startWithChromium(t, env, "chat.mjs", "http://"+first, "http://"+second, "http://"+node)

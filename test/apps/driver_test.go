@@ -3,7 +3,6 @@ package apps
 import (
 	"io"
 	"net/http"
-	"os/exec"
 	"syscall"
 	"testing"
 
@@ -38,10 +37,7 @@ func (d driver) call(t *testing.T, function string) {
 // startWithChromium runs a script that imports chromium.mjs.
 func startWithChromium(t *testing.T, env []string, args ...string) program {
 	t.Helper()
-	chromium, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Fatal("chromium is not in PATH; install it, or run test/setup.sh")
-	}
+	chromium := harness.Need(t, "chromium")
 	p := startProgram(t, append(env, "CHROMIUM="+chromium), "node", args...)
 	t.Cleanup(func() { // The script closes the browser and removes its profile.
 		p.Signal(syscall.SIGTERM)

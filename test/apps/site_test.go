@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -24,7 +23,7 @@ type site struct {
 }
 
 // startBehindHAProxy starts three nodes with additional arguments, and HAProxy with the
-// configuration of the examples. It skips the test outside of `make battery`.
+// configuration of the examples.
 func startBehindHAProxy(t *testing.T, args ...string) site {
 	t.Helper()
 	return startSite(t, args, "haproxy.cfg", "bind 127.0.0.1:8080",
@@ -45,6 +44,7 @@ func startBehindNginx(t *testing.T, args ...string) site {
 func startSite(t *testing.T, args []string, file, listen, listenFormat string, command ...string) site {
 	t.Helper()
 	harness.Require(t)
+	binary := harness.Need(t, command[0])
 	config, err := os.ReadFile(filepath.Join(harness.Root(t), "examples", "load-balancer", file))
 	if err != nil {
 		t.Fatal(err)
@@ -55,10 +55,6 @@ func startSite(t *testing.T, args []string, file, listen, listenFormat string, c
 	path := filepath.Join(t.TempDir(), file)
 	if err := os.WriteFile(path, []byte(addresses.Replace(string(config))), 0o600); err != nil {
 		t.Fatal(err)
-	}
-	binary, err := exec.LookPath(command[0])
-	if err != nil {
-		binary = filepath.Join("/usr/sbin", command[0]) // On Debian, only root has this directory in PATH.
 	}
 	startProgram(t, nil, binary, append(command[1:], path)...)
 	s := site{Cluster: c, origin: "http://" + addr, http2Origin: "https://" + tlsAddr}
@@ -93,9 +89,12 @@ type program struct {
 func startProgram(t *testing.T, env []string, name string, args ...string) program {
 	t.Helper()
 	logPath := filepath.Join(t.TempDir(), "output")
-	p, err := harness.StartProcess(logPath, env, name, args...)
+	if name == "node" {
+		harness.Need(t, "test/apps/node_modules")
+	}
+	p, err := harness.StartProcess(logPath, env, harness.Need(t, name), args...)
 	if err != nil {
-		t.Fatalf("%v; run test/setup.sh", err)
+		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		p.Kill()

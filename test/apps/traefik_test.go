@@ -21,10 +21,7 @@ func startBehindTraefik(t *testing.T) (n *harness.Node, origin string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	traefik, err := exec.LookPath(strings.TrimSpace(string(out)))
-	if err != nil {
-		harness.Skip(t, "Traefik is not installed; install micromamba and run test/setup.sh")
-	}
+	traefik := harness.Need(t, strings.TrimSpace(string(out)))
 	n, addr, dir := harness.StartCluster(t, 1, keepConnections).Nodes[0], harness.FreeAddr(t), t.TempDir()
 	addresses := strings.NewReplacer("127.0.0.1:8082", addr, "127.0.0.1:4437", harness.FreeAddr(t),
 		"127.0.0.1:4447", n.Addr, "127.0.0.1:4457", harness.FreeAddr(t), "filename: ", "filename: "+dir+"/")

@@ -46,6 +46,7 @@ var attacks = map[string]attack{
 // the attack.
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
 	harness.Require(t)
+	harness.NeedLinux(t) // for the peak of the memory
 	s := newTarget(t, 3)
 	s.started = time.Now()
 	others := newOtherClients(t, s)

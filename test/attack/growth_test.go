@@ -38,6 +38,7 @@ type cost struct {
 // times that size.
 func TestLoadsFitIntoAContainerAndGrowLinearly(t *testing.T) {
 	harness.Require(t)
+	harness.NeedLinux(t) // for the peak of the memory
 	if !harness.Soak() {
 		t.Skip("takes minutes; run make soak")
 	}

@@ -3,7 +3,6 @@ package chaos
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -28,12 +27,8 @@ var failedIn = regexp.MustCompile(`<[^>]*/data/(database|snapshots|log|stable|no
 // must therefore exit after the first failure, and must not acknowledge what waited for it.
 func TestFailedFsyncStopsNode(t *testing.T) {
 	p := require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		skipUnsupported(t, err)
-	}
-	if _, err := exec.LookPath("strace"); err != nil {
-		skipUnsupported(t, err)
-	}
+	harness.NeedLinux(t)
+	harness.Need(t, "strace")
 	for _, call := range []string{"fsync", "fdatasync"} {
 		for _, nodes := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s with %d nodes", call, nodes), func(t *testing.T) {

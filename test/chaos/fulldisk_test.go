@@ -3,19 +3,15 @@ package chaos
 import (
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"mainstem/test/harness"
 )
 
 const (
 	smallMegabytes = 512
-	freeBytes      = 256 << 10 // that remain on a full disk
 	fullWithin     = 20 * time.Second
 	appendBytes    = 256 << 10 // of an append to a full disk
 )
@@ -26,9 +22,6 @@ const (
 // With free space, all nodes must recover.
 func TestFullDiskLosesNothing(t *testing.T) {
 	p := require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		skipUnsupported(t, err)
-	}
 	rig := newPowerRig(t, p, 3, smallMegabytes)
 	for n := range p.pick(1, 3) {
 		rig.suite.round(n, func(c *clients) {
@@ -47,9 +40,7 @@ func (r *powerRig) fill(c *clients, nodes int) {
 	s.fault(fmt.Sprintf("full disk of %d", nodes))
 	affected := s.any(nodes)
 	for _, n := range affected {
-		if err := r.fillDisk(n); err != nil {
-			s.t.Fatal(err)
-		}
+		r.disks[n].Fill()
 	}
 	responses, rejected := r.appendToFull(c, affected)
 	s.t.Logf("disks of %d nodes full: %s", nodes, responses)
@@ -62,9 +53,7 @@ func (r *powerRig) fill(c *clients, nodes int) {
 		s.t.Fatalf("%s runs with a full disk, and the cluster accepts appends: %s", affected[0].ID, responses)
 	}
 	for _, n := range affected {
-		if err := os.Remove(r.fillerPath(n)); err != nil {
-			s.t.Fatal(err)
-		}
+		r.disks[n].Free()
 	}
 	// A node can still exit because of an earlier write.
 	harness.Eventually(s.t, recoverWithin, "ready with space again", func() error {
@@ -89,27 +78,6 @@ func (s *suite) restartFull(n *harness.Node) {
 	}
 	s.fault("exit of a node with a full disk")
 	n.Start()
-}
-
-func (r *powerRig) fillerPath(n *harness.Node) string { return r.disks[n].Mount + "/filler" }
-
-// fillDisk allocates nearly all free space of the disk of a node.
-func (r *powerRig) fillDisk(n *harness.Node) error {
-	f, err := os.Create(r.fillerPath(n))
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	var s unix.Statfs_t
-	if err := unix.Fstatfs(int(f.Fd()), &s); err != nil {
-		return err
-	}
-	for size := int64(s.Bfree) * s.Bsize; size > freeBytes; size -= 1 << 20 { // includes the space that is reserved for root
-		if err = unix.Fallocate(int(f.Fd()), 0, 0, size-freeBytes); err == nil {
-			return nil
-		}
-	}
-	return fmt.Errorf("fill the disk of %s: %w", n.ID, err)
 }
 
 // appendToFull sends large appends until a node has exited or the cluster rejects them. It returns

@@ -58,12 +58,6 @@ var total = struct {
 	longest    time.Duration
 }{faults: map[string]int{}}
 
-// skipUnsupported skips a test whose faults this machine does not support.
-func skipUnsupported(t *testing.T, why error) {
-	t.Helper()
-	harness.Skip(t, "this machine does not support the fault: %v", why)
-}
-
 func TestMain(m *testing.M) {
 	code := m.Run()
 	if harness.EndToEnd() && (code != 0 || testing.Verbose()) {

@@ -1,10 +1,11 @@
+//go:build linux
+
 package chaos
 
 import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"runtime"
 	"strings"
@@ -35,16 +36,19 @@ type namespace struct {
 	holder *exec.Cmd // the process that keeps the namespace
 }
 
-// networkSupport returns an error if this machine does not support network namespaces.
-func networkSupport() error {
-	if os.Geteuid() != 0 {
-		return fmt.Errorf("only root can create network namespaces, and this is uid %d", os.Geteuid())
-	}
+// needNamespaces skips the test if this machine does not support network namespaces.
+func needNamespaces(t *testing.T) {
+	t.Helper()
+	harness.NeedRoot(t)
 	for _, program := range []string{"ip", "nft", "nsenter"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return err
-		}
+		harness.Need(t, program)
 	}
+	if err := tryNamespace(); err != nil {
+		harness.Skip(t, "this machine does not support network namespaces: %v", err)
+	}
+}
+
+func tryNamespace() error {
 	n, err := newNamespace("")
 	if err != nil {
 		return err

@@ -1,3 +1,5 @@
+//go:build linux
+
 package chaos
 
 import (
@@ -18,9 +20,7 @@ const (
 // nodes and clients, or only packets to and from one node.
 func TestUnreliableNetworkLosesNothing(t *testing.T) {
 	p := require(t)
-	if err := switchSupport(); err != nil {
-		skipUnsupported(t, err)
-	}
+	needSwitch(t)
 	cluster := newCluster(t)
 	w := newSwitch(t, cluster)
 	cluster.Start()

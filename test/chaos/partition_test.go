@@ -1,3 +1,5 @@
+//go:build linux
+
 package chaos
 
 import (
@@ -20,9 +22,7 @@ const (
 // all nodes. A node in a minority must not return stale data as current.
 func TestPartitionsLoseNothing(t *testing.T) {
 	p := require(t)
-	if err := networkSupport(); err != nil {
-		skipUnsupported(t, err)
-	}
+	needNamespaces(t)
 	cluster := newCluster(t)
 	w := &partitioned{net: newNetwork(t, cluster)}
 	cluster.Start()

@@ -22,9 +22,6 @@ const (
 // acknowledged append.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	p := require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		skipUnsupported(t, err)
-	}
 	rig := newPowerRig(t, p, 3, diskMegabytes)
 	rig.suite.alwaysChecksArchive = true
 	kinds := rig.schedule()

@@ -3,7 +3,6 @@ package chaos
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strconv"
 	"syscall"
 	"testing"
@@ -27,12 +26,8 @@ const (
 // latest when the disk works again.
 func TestSlowAndHungDisksLoseNothing(t *testing.T) {
 	p := require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		skipUnsupported(t, err)
-	}
-	if _, err := exec.LookPath("strace"); err != nil {
-		skipUnsupported(t, err)
-	}
+	harness.NeedLinux(t)
+	harness.Need(t, "strace")
 	rig := newPowerRig(t, p, 3, diskMegabytes)
 	actions := []func(*powerRig){(*powerRig).hangLeader, (*powerRig).hangFollower, (*powerRig).slowLeader,
 		(*powerRig).slowFollower}

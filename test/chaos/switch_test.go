@@ -1,9 +1,10 @@
+//go:build linux
+
 package chaos
 
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"math/rand/v2"
 	"net/netip"
 	"os"
@@ -42,19 +43,15 @@ type packetSwitch struct {
 	counts map[string]int
 }
 
-// switchSupport returns an error if this machine does not support packetSwitch.
-func switchSupport() error {
-	if err := networkSupport(); err != nil {
-		return err
-	}
+// needSwitch skips the test if this machine does not support packetSwitch.
+func needSwitch(t *testing.T) {
+	t.Helper()
+	needNamespaces(t)
 	f, err := os.OpenFile("/dev/net/tun", os.O_RDWR, 0)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("there are no TUN devices: %w", err)
-	}
 	if err != nil {
-		return err
+		harness.Skip(t, "this machine has no TUN devices: %v", err)
 	}
-	return f.Close()
+	f.Close()
 }
 
 // newSwitch connects the nodes of a cluster with a switch. Call it before the nodes start.

@@ -21,6 +21,8 @@ const (
 	ioctlFreeze = 0xc0045877
 	ioctlThaw   = 0xc0045878
 
+	fullDiskFreeBytes = 256 << 10
+
 	unmountTries = 100
 	unmountPause = 20 * time.Millisecond
 )
@@ -34,26 +36,15 @@ type Disk struct {
 	mounted bool
 }
 
-// DiskRefusal returns an error if this machine does not support Disk.
-func DiskRefusal() error {
-	if os.Geteuid() != 0 {
-		return fmt.Errorf("only root can mount a disk, and this is uid %d", os.Geteuid())
-	}
-	for _, program := range []string{"mkfs.ext4", "mount", "umount"} {
-		if _, err := exec.LookPath(program); err != nil {
-			return err
-		}
-	}
-	if _, err := os.Stat("/dev/loop-control"); err != nil {
-		return fmt.Errorf("there are no loop devices: %w", err)
-	}
-	return nil
-}
-
 // NewDisk creates a filesystem of the given size below dir and mounts it. It is unmounted when the
-// test ends.
+// test ends. NewDisk skips the test if this user cannot mount a file.
 func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 	t.Helper()
+	NeedRoot(t)
+	if _, err := os.Stat("/dev/loop-control"); err != nil {
+		Skip(t, "this machine has no loop devices: %v", err)
+	}
+	mkfs := Need(t, "mkfs.ext4")
 	d := &Disk{t: t, image: dir + "/" + name + ".img", Mount: dir + "/" + name + ".disk"}
 	f, err := os.Create(d.image)
 	if err == nil {
@@ -68,7 +59,7 @@ func NewDisk(t testing.TB, dir, name string, megabytes int64) *Disk {
 	if err := os.Mkdir(d.Mount, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := run("mkfs.ext4", "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
+	if err := run(mkfs, "-q", "-F", "-E", "lazy_itable_init=1,lazy_journal_init=1", d.image); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -111,8 +102,38 @@ func (d *Disk) Used() (int64, error) {
 	if err := unix.Statfs(d.Mount, &s); err != nil {
 		return 0, fmt.Errorf("read usage of %s: %w", d.Mount, err)
 	}
-	return int64(s.Blocks-s.Bfree) * s.Bsize, nil
+	return int64(s.Blocks-s.Bfree) * int64(s.Bsize), nil
 }
+
+// Fill creates a file that uses almost all free space, including the space that is reserved for root.
+func (d *Disk) Fill() {
+	d.t.Helper()
+	f, err := os.Create(d.filler())
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	defer f.Close() // Only the size of the file matters.
+	var s unix.Statfs_t
+	if err := unix.Statfs(d.Mount, &s); err != nil {
+		d.t.Fatal(err)
+	}
+	for size := int64(s.Bfree)*int64(s.Bsize) - fullDiskFreeBytes; size > 0; size -= 1 << 20 {
+		if err = allocate(f, size); err == nil {
+			return
+		}
+	}
+	d.t.Fatalf("fill %s: %v", d.Mount, err)
+}
+
+// Free removes the file of Fill.
+func (d *Disk) Free() {
+	d.t.Helper()
+	if err := os.Remove(d.filler()); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d *Disk) filler() string { return d.Mount + "/filler" }
 
 // Unmount unmounts the disk. No process may use it.
 func (d *Disk) Unmount() {

@@ -2,14 +2,12 @@ package harness
 
 import (
 	"flag"
-	"fmt"
-	"sync"
 	"testing"
 )
 
 // The flags that all end-to-end tests share.
 var (
-	endToEnd = flag.Bool("e2e", false, "run the end-to-end tests; they need make build and test/setup.sh")
+	endToEnd = flag.Bool("e2e", false, "run the end-to-end tests; they need make build and make test-tools")
 	soak     = flag.Bool("soak", false, "with -e2e: run the long form of each test, and check speeds")
 	keep     = flag.Bool("keep", false, "keep the data directories and logs of failed tests")
 	binary   = flag.String("program", "", "absolute path of the program under test (default bin/mainstem)")
@@ -27,18 +25,4 @@ func Require(t testing.TB) {
 	if !EndToEnd() {
 		t.Skip("this test runs with the flag -e2e")
 	}
-}
-
-// skipReasons has the reasons that Skip has printed.
-var skipReasons sync.Map
-
-// Skip skips a test that this machine cannot run. Unlike t.Skip, it prints a line also without -v, once
-// for each reason.
-func Skip(t testing.TB, format string, args ...any) {
-	t.Helper()
-	reason := fmt.Sprintf(format, args...)
-	if _, printed := skipReasons.LoadOrStore(reason, true); !printed {
-		fmt.Printf("skip\t%s: %s\n", t.Name(), reason)
-	}
-	t.Skip(reason)
 }

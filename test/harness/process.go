@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// Process is a running program with its own process group. The kernel kills it when the test
-// process ends.
+// Process is a running program with its own process group.
 type Process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has ended
@@ -29,7 +28,7 @@ func StartProcess(logPath string, env []string, program string, args ...string) 
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.Env = append(os.Environ(), env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = OwnGroup()
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", program, err)
 	}

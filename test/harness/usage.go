@@ -12,7 +12,7 @@ import (
 )
 
 // PeakMemory returns the largest resident memory of the process in bytes since its start or since
-// ForgetPeak.
+// ForgetPeak. Both need Linux.
 func (n *Node) PeakMemory() (int64, error) {
 	path := fmt.Sprintf("/proc/%d/status", n.Pid())
 	data, err := os.ReadFile(path)

@@ -286,9 +286,6 @@ func TestDownloadsAreInterrupted(t *testing.T) {
 // TestDiskFillsWhileTheStoreFails checks that the cluster recovers automatically when the store works again.
 func TestDiskFillsWhileTheStoreFails(t *testing.T) {
 	harness.Require(t)
-	if err := harness.DiskRefusal(); err != nil {
-		harness.Skip(t, "this machine does not support small disks: %v", err)
-	}
 	t.Parallel()
 	disk := harness.NewDisk(t, harness.Dir(t), "disk", 256)
 	c := newFaultyCluster(t, "--mem-table-bytes", "4MiB", "--raft-snapshot-bytes", "16MiB",

@@ -22,13 +22,7 @@ import (
 func startSeaweedFS(t *testing.T) *store {
 	t.Helper()
 	harness.Require(t)
-	var reason strings.Builder
-	setup := exec.Command("./setup.sh", "seaweedfs")
-	setup.Stderr = &reason
-	program, err := setup.Output()
-	if must(t, err); len(program) == 0 {
-		harness.Skip(t, "%s", strings.TrimSpace(reason.String()))
-	}
+	program := serverProgram(t, "seaweedfs")
 	s, dir := &store{addr: harness.FreeAddr(t)}, t.TempDir()
 	config := filepath.Join(dir, "s3.json")
 	must(t, os.WriteFile(config, fmt.Appendf(nil, `{"identities": [{"name": "test", "actions": ["Admin"],
@@ -44,7 +38,7 @@ func startSeaweedFS(t *testing.T) *store {
 		args, ports = append(args, "-"+flag+"="+port), append(ports, port)
 	}
 	t.Cleanup(func() { removeSockets(t, ports) })
-	p, err := harness.StartProcess(filepath.Join(t.TempDir(), "log"), nil, strings.TrimSpace(string(program)), args...)
+	p, err := harness.StartProcess(filepath.Join(t.TempDir(), "log"), nil, program, args...)
 	must(t, err)
 	t.Cleanup(p.Kill)
 	s.connect(t)

@@ -1,18 +1,18 @@
 #!/usr/bin/env bash
 # Installs the S3 servers for the tests, unless they exist, and prints their paths. The programs are outside of the
-# repository. The argument versitygw or seaweedfs selects one server.
+# repository. With the argument versitygw or seaweedfs, it installs nothing and prints the path of this server.
 #
 # SeaweedFS needs micromamba. If the script cannot install it, it prints the reason to the standard error and no path.
 set -euo pipefail
 
 tools=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/s3-tools
-work=
+work= only=${1:-}
 trap 'rm -rf "$work"' EXIT
 
 versitygw() {
   local version=v1.8.0
   local dir=$tools/versitygw-$version
-  if [ ! -x "$dir/versitygw" ]; then
+  if [ -z "$only" ] && [ ! -x "$dir/versitygw" ]; then
     mkdir -p "$dir"
     work=$(mktemp -d "$dir/.build.XXXXXX")
     GOBIN=$work CGO_ENABLED=0 go install -ldflags '-s -w' "github.com/versity/versitygw/cmd/versitygw@$version" >&2
@@ -25,7 +25,7 @@ versitygw() {
 seaweedfs() {
   local version=4.18
   local dir=$tools/seaweedfs-$version
-  if [ ! -x "$dir/weed" ]; then
+  if [ -z "$only" ] && [ ! -x "$dir/weed" ]; then
     if ! command -v micromamba >/dev/null; then
       echo "SeaweedFS is not installed: install micromamba, or copy the program weed $version to $dir" >&2
       return

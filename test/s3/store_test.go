@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,11 +27,13 @@ const (
 	within               = 3 * time.Minute
 )
 
-var serverProgram = sync.OnceValues(func() ([]byte, error) {
-	cmd := exec.Command("./setup.sh", "versitygw")
-	cmd.Stderr = os.Stderr
-	return cmd.Output()
-})
+// serverProgram returns the path of an S3 server that setup.sh installs.
+func serverProgram(t *testing.T, name string) string {
+	t.Helper()
+	path, err := exec.Command("./setup.sh", name).Output()
+	must(t, err)
+	return harness.Need(t, strings.TrimSpace(string(path)))
+}
 
 // fault handles a request in place of the store.
 type fault func(w http.ResponseWriter, r *http.Request, store http.Handler)
@@ -48,14 +49,13 @@ type store struct {
 func startStore(t *testing.T) *store {
 	t.Helper()
 	harness.Require(t)
-	program, err := serverProgram()
-	must(t, err)
+	program := serverProgram(t, "versitygw")
 	root := t.TempDir()
 	s := &store{addr: harness.FreeAddr(t), dir: filepath.Join(root, bucket)}
 	must(t, os.Mkdir(s.dir, 0o755))
 	p, err := harness.StartProcess(filepath.Join(t.TempDir(), "log"),
 		[]string{"ROOT_ACCESS_KEY=" + accessKey, "ROOT_SECRET_KEY=" + secretKey},
-		strings.TrimSpace(string(program)), "--port", s.addr, "--quiet", "posix", root)
+		program, "--port", s.addr, "--quiet", "posix", root)
 	must(t, err)
 	t.Cleanup(p.Kill)
 	s.connect(t)
