@@ -12,9 +12,15 @@ const handshakesMax = 256
 
 // handshakes holds the connections whose handshake, including that of TLS, is unfinished.
 type handshakes struct {
-	mu     sync.Mutex // guards the fields below
-	conns  []net.Conn // the oldest first
+	mu     sync.Mutex   // guards the fields below
+	conns  []remoteConn // the oldest first
 	closed bool
+}
+
+// remoteConn is a connection with the host of its other end.
+type remoteConn struct {
+	net.Conn
+	host string
 }
 
 // begin adds a connection, or returns false after close. If there are too many connections, begin
@@ -26,7 +32,7 @@ func (h *handshakes) begin(c net.Conn) bool {
 	if h.closed {
 		return false
 	}
-	h.conns = append(h.conns, c)
+	h.conns = append(h.conns, remoteConn{c, hostOf(c)})
 	if len(h.conns) > handshakesMax {
 		i := h.displaced()
 		h.conns[i].Close()
@@ -39,12 +45,12 @@ func (h *handshakes) begin(c net.Conn) bool {
 func (h *handshakes) displaced() int {
 	count, most := map[string]int{}, ""
 	for _, c := range h.conns {
-		host := hostOf(c)
-		if count[host]++; count[host] > count[most] {
-			most = host
+		count[c.host]++
+		if count[c.host] > count[most] {
+			most = c.host
 		}
 	}
-	return slices.IndexFunc(h.conns, func(c net.Conn) bool { return hostOf(c) == most })
+	return slices.IndexFunc(h.conns, func(c remoteConn) bool { return c.host == most })
 }
 
 func hostOf(c net.Conn) string {
@@ -59,7 +65,7 @@ func hostOf(c net.Conn) string {
 func (h *handshakes) end(c net.Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.conns = slices.DeleteFunc(h.conns, func(other net.Conn) bool { return other == c })
+	h.conns = slices.DeleteFunc(h.conns, func(other remoteConn) bool { return other.Conn == c })
 }
 
 // unfinished returns the number of connections.
