@@ -112,9 +112,7 @@ func waitReal(t *testing.T, nodes ...*realNode) *realNode {
 // Three nodes with real gossip, TCP, raft-wal and bolt create a cluster. The leader is stopped and
 // started again.
 func TestRealNodesOnLoopback(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes several seconds")
-	}
+	t.Parallel()
 	before := runtime.NumGoroutine()
 	base := t.TempDir()
 	var peers, gossips, ids []string

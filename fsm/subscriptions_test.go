@@ -489,19 +489,6 @@ func TestSubscriptionsOfOtherStreamsDoNotSlowAppends(t *testing.T) {
 	if b > a+50 { // the database allocates concurrently
 		t.Fatalf("100 appends make %v allocations, and %v with 10,000 unrelated subscriptions", a, b)
 	}
-	least := func(apply func(), before time.Duration) time.Duration {
-		begin := time.Now()
-		for range 10 {
-			apply()
-		}
-		return min(time.Since(begin), before)
-	}
-	fast, slow := time.Hour, time.Hour
-	for range 100 {
-		fast, slow = least(without, fast), least(with, slow)
-	}
-	t.Logf("1000 appends take %v, and %v with 10,000 unrelated subscriptions: %+.1f %%; %v and %v allocations per 100",
-		fast, slow, 100*(float64(slow)/float64(fast)-1), a, b)
 }
 
 func BenchmarkAppendsBesideSubscriptions(b *testing.B) {

@@ -133,9 +133,7 @@ func TestUnreadableGossipIsLoggedOnceWithASolution(t *testing.T) {
 }
 
 func TestGossipRefusesOtherCluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes several seconds")
-	}
+	t.Parallel()
 	addrs := map[string]string{}
 	for _, id := range []string{"a1", "a2", "b1", "fresh"} {
 		addrs[id] = harness.FreeAddr(t)

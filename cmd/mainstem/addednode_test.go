@@ -12,9 +12,7 @@ import (
 )
 
 func TestAnAddedNodeWithoutAccessControlRefusesClients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("two nodes take seconds")
-	}
+	t.Parallel()
 	dir, ports := t.TempDir(), freeAddresses(t, 6)
 	keys, joinToken := filepath.Join(dir, "keys.toml"), filepath.Join(dir, "join-token")
 	key := addKey(t, keys, "--name", "app", "--scopes", "admin")

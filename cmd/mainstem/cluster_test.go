@@ -2,25 +2,20 @@ package main
 
 import (
 	"encoding/json"
-	"net"
 	"net/http"
 	"strings"
 	"testing"
 
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/test/harness"
 )
 
 // freeAddresses returns addresses of ports that were free a moment ago.
 func freeAddresses(t *testing.T, n int) (addrs []string) {
 	t.Helper()
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close()
-		addrs = append(addrs, l.Addr().String())
+		addrs = append(addrs, harness.FreeAddr(t))
 	}
 	return addrs
 }
@@ -39,9 +34,7 @@ func statusOf(t *testing.T, addr string) (st cluster.Status) {
 
 // TestThreeNodesFormACluster runs three nodes in this process, with real ports and files.
 func TestThreeNodesFormACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three nodes take seconds")
-	}
+	t.Parallel()
 	ports := freeAddresses(t, 9)
 	clients, peers, gossip := ports[:3], ports[3:6], ports[6:]
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
@@ -100,9 +93,7 @@ func stopTheLeader(t *testing.T, nodes []*process, clients []string) {
 }
 
 func TestReadsEndWithoutAQuorum(t *testing.T) {
-	if testing.Short() {
-		t.Skip("two nodes take seconds")
-	}
+	t.Parallel()
 	ports := freeAddresses(t, 6)
 	clients, peers, gossip := ports[:2], ports[2:4], ports[4:]
 	var nodes []*process

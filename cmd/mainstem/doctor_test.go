@@ -57,9 +57,7 @@ const (
 // TestDoctorAndDebugBundleOfThreeNodes uses a cluster in which one node has another bootstrap-expect. It
 // examines all nodes first, and then stops one.
 func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three nodes take seconds")
-	}
+	t.Parallel()
 	ports := freeAddresses(t, 12)
 	clients, peers, gossip, admins := ports[:3], ports[3:6], ports[6:9], ports[9:]
 	environ := []string{wire.TokenVariable + "=" + diagToken, "DS_AUTH__SIGNED_URL__SECRET=" + diagSecret}

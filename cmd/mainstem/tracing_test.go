@@ -106,9 +106,6 @@ func (s received) attribute(key string) string {
 // TestTraceOfAForwardedAppend checks that the request of a client, the batch of the node that received it,
 // and the proposal of the leader form one trace.
 func TestTraceOfAForwardedAppend(t *testing.T) {
-	if testing.Short() {
-		t.Skip("three nodes take seconds")
-	}
 	spans := newReceiver(t)
 	spans.reject = 1
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "100")
