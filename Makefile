@@ -13,14 +13,11 @@ FLAGS :=
 export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
 
-# All packages except the end-to-end tests, which need the binary. Only targets that use the list compute it.
-PRODUCT = $(shell $(GO) list -e -find ./... | grep -vE '/test(/harness)?$$')
-
-.PHONY: help build dev cluster chat docs check test test-short test-sim test-sdk test-faults test-deploy battery promises chaos soak
-.PHONY: chart-test monitor-test backup-test image release bench bench-compare bench-tier mutants fuzz rename-module clean
+.PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
+.PHONY: image release bench bench-compare bench-tier rename-module clean
 
 help: ## list the targets
-	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -53,12 +50,16 @@ check: ## check the format of the code, run the linters, and search for known vu
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(GO) run $(GOLANGCI_LINT) run --timeout 20m ./...
+	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	sdk/check.sh
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
 
 TEST := test/quiet.sh $(GO) test
+
+# The tests of packages have small heaps. With the default of Go, some spend a third of their time in the garbage collector.
+PACKAGE_TEST := GOGC=300 $(TEST)
 
 # Runs the end-to-end tests in a directory: $(call suite,DIRECTORY,FLAGS). Without a list of packages, go test does not
 # hide what a passing package prints, so the lines of harness.Skip are visible.
@@ -67,91 +68,102 @@ suite = $(TEST) -C $(1) $(2) $(FLAGS)
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
-# The slowest packages start first. Many tests wait, so one more package runs than there are processors. Other targets
-# run all tests of the omitted packages.
-SIMULATION := ./test/sim
-test: build ## run the tests of all packages and the end-to-end tests; installs the programs that they need
-	@$(TEST) -timeout 20m -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) ./cmd/mainstem $(SIMULATION) \
-	  $(filter-out %/test/sim %/test/apps %/test/s3 %/test/attack,$(PRODUCT)) $(FLAGS)
-	@$(MAKE) --no-print-directory -o build battery
-	@printf 'skip\t%s\n' "faults, attacks and deployment: make test-faults and make test-deploy run these suites"
-	@printf 'skip\t%s\n' "the npm package: make test-sdk runs its suite"
+# Many tests wait, so one more package runs than there are processors.
+PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
+MANY       := -p $(shell echo $$(($(PROCESSORS) + 1)))
 
-test-sim: ## run the simulation of whole clusters; make test includes it
-	@$(TEST) -timeout 30m ./test/sim $(FLAGS)
+# The slowest packages start first. The flag -short selects the part of the simulation and of the end-to-end tests that
+# belongs to this target; test-sim and test-e2e run the rest.
+test: build ## run the tests that need only Go and Node.js (at most five minutes)
+	@test/conformance/setup.sh
+	@echo "Testing all packages, and a short simulation"
+	@$(PACKAGE_TEST) -short -timeout 20m $(MANY) ./cmd/mainstem ./test/sim ./fsm ./cluster ./httpapi ./... $(FLAGS)
+	@echo "Testing real nodes: the conformance suite, a killed leader, and the commands of the README"
+	@$(call suite,test,-e2e -short -timeout 20m -parallel 100)
+	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
+STARTED := $(shell date +%s)
 
-test-sdk: build ## test the npm package and its adapters against three nodes; installs Node.js 24 if necessary
+test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
+	@test/tools.sh
+
+# Suites that compute alternate with suites that wait, and the longest come first. No test depends on the speed of
+# the machine, so JOBS suites run at the same time.
+SUITES := test-e2e check test-chart test-race test-apps test-sim test-s3 test-sdk test-chaos test-attack
+SUITES += test-monitor test-release test-backup
+JOBS   ?= 3
+.PHONY: $(filter test-%,$(SUITES)) npm-packages
+test-all: build npm-packages ## run make check and all suites that make test omits; some need root
+	@$(MAKE) --no-print-directory -o build -o npm-packages --keep-going -j $(JOBS) \
+	  $(if $(filter output-sync,$(.FEATURES)),--output-sync=recurse) $(SUITES:%=timed-%)
+
+timed-%:
+	@$(MAKE) --no-print-directory -o build -o npm-packages $*; status=$$?; echo "make $* took $$SECONDS s"; exit $$status
+
+npm-packages:
+	@test/setup.sh
+
+test-e2e: build npm-packages ## suite: the program with kills, full disks and upgrades, and the manual
+	@$(call suite,test,-e2e -timeout 40m -parallel 100)
+
+test-sim: ## suite: the whole simulation
+	@$(PACKAGE_TEST) -timeout 30m ./test/sim $(FLAGS)
+
+# The packages whose code or tests start goroutines or synchronise them.
+CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude-dir={test,testdata,node_modules} \
+  '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
+test-race: ## suite: the packages with goroutines under the race detector; needs a C compiler
+	@CGO_ENABLED=1 $(PACKAGE_TEST) -race -timeout 40m $(CONCURRENT) $(FLAGS)
+
+test-apps: build npm-packages ## suite: the examples and the console, in Node.js and Chromium
+	@$(call suite,test/apps,-e2e -timeout 20m)
+
+test-sdk: build ## suite: the npm package and its adapters against three nodes
 	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec $(FLAGS) sdk/test/all.ts
 
-# make test-faults runs these slow end-to-end tests of failures, restarts and the tier.
-FAULTS := InstallSnapshot|ScrubFindsDamage|FullDisks|OneFullDisk|Kill(SingleNode|AllNodes|Leader)|FailoverTime|Overload
-FAULTS := $(FAULTS)|FrozenLeader|Rolling|Promises|Stop(AllNodes|WaitsForQuorum)|ShutdownLeader|RecoverLost|Resync
-FAULTS := ^Test($(FAULTS)|TheTier|ARecoveredCluster|ARestoredCluster|ABackupKeeps)
-
-# harness.Parallel limits how many tests run at the same time.
-battery: build ## run the end-to-end tests with the binary; make test includes them
-	@test/setup.sh
-	@$(call suite,test,-e2e -timeout 40m -parallel 100 -skip '$(FAULTS)')
-	@test/s3/setup.sh >/dev/null
-	@$(MAKE) --no-print-directory -j 2 --output-sync apps-suite s3-suite
-
-# Both suites wait for much of their time.
-.PHONY: apps-suite s3-suite
-apps-suite:
-	@$(call suite,test/apps,-e2e -timeout 20m)
-s3-suite:
+test-s3: build ## suite: tiered storage and backups with real S3 servers
 	@$(call suite,test/s3,-e2e -timeout 20m -parallel 8)
 
-# make test-faults includes this test.
-promises: build ## test that programs and data of all releases work; FLAGS=-update records a new release
-	@$(call suite,test,-e2e -timeout 20m -parallel 100 -run '^TestPromises$$')
+test-attack: build ## suite: attacks by clients with few rights, each for a short time
+	@$(call suite,test/attack,-e2e -timeout 20m)
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
+test-chaos: build ## suite: faults of disks, networks and machines, each for a short time
+	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 20m)
 
-test-faults: build ## run attacks, and faults of disks, networks and machines, each for a short time
-	@test/setup.sh && test/chaos/setup.sh
-	@$(call suite,test,-e2e -timeout 40m -parallel 100 -run '$(FAULTS)')
-	@$(call suite,test/attack,-e2e -timeout 20m)
-	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 10m)
+test-backup: build ## suite: a backup of one gigabyte
+	@$(call suite,test,-e2e -timeout 20m -run '^TestBackupAndRestore$$' -backup-mb 1024)
+
+# The tests with Kubernetes need fixed ports and addresses.
+ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
+test-chart: build ## suite: the Helm chart with the controllers of Kubernetes
+	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
+	  -skip TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
+
+OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
+test-monitor: build ## suite: alerts, dashboard and metrics with Prometheus, the compose file and the image
+	@$(call suite,test/deploy/monitor,$(OWN_NETWORK) -timeout 20m -tools "$$(test/deploy/monitor/setup.sh path)")
+
+# The release downloads its tools, so it needs the real network.
+test-release: build ## suite: the files of a release
+	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
+
+promises: build npm-packages ## test that programs and data of all releases work; FLAGS=-update records a new release
+	@$(call suite,test,-e2e -timeout 20m -parallel 100 -run '^TestPromises$$')
 
 chaos: build ## run the fault tests (25 minutes); FLAGS=-seed=NUMBER repeats a run
-	@test/chaos/setup.sh
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
 SEEDS ?= 1000
-soak: build ## run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
-	test/setup.sh
+soak: build npm-packages ## run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	$(GO) test -count=1 -timeout 60m -v -run '^TestExpiredRunsLeaveNothing$$' ./test -e2e -soak
 	$(GO) test -count=1 -timeout 0 -v -run '^Test(GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults$$' \
 	  ./test/sim -seeds $(SEEDS)
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
-mutants: build ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md
-	@test/setup.sh && test/chaos/setup.sh
+mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md
 	@$(call suite,test/mutants,$(OWN_MOUNTS) -timeout 60m -tags mutants -v -run '^TestMutants$$')
-
-# The tests of the chart and of monitoring mostly wait, and each suite has its own network, so they run at the same
-# time. Their programs are installed first, because apt runs only once at a time. The release needs the real network.
-# MEANWHILE names a further target for this time.
-test-deploy: build ## test the release, the chart, monitoring and a large backup; the first run builds Kubernetes
-	@test/deploy/monitor/setup.sh >/dev/null
-	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh)")
-	@$(MAKE) --no-print-directory -o build -j 3 --output-sync chart-test monitor-test backup-test $(MEANWHILE)
-
-# The tests with Kubernetes need fixed ports and addresses.
-ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
-chart-test: build ## test the Helm chart with the controllers of Kubernetes
-	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
-	  -skip TestMakeRelease -tools "$$(test/deploy/setup.sh)")
-
-OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
-monitor-test: build ## test alerts, dashboard and metrics with Prometheus, the compose file and the image
-	@$(call suite,test/deploy/monitor,$(OWN_NETWORK) -timeout 15m -tools "$$(test/deploy/monitor/setup.sh)")
-
-backup-test: build ## test a backup of one gigabyte
-	@$(call suite,test,-e2e -timeout 20m -run '^TestBackupAndRestore$$' -backup-mb 1024)
 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image
 	VERSION=$(VERSION) deploy/image.sh
@@ -172,12 +184,9 @@ bench-compare: build ## compare the speed with another version (30 minutes): mak
 bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	@$(call benchmark,-e2e -run '^TestCompareWithTier$$/$(ROWS)')
 
-test-short: ## run the tests of all packages without the slow ones
-	@$(TEST) -short $(PRODUCT) $(FLAGS)
-
 fuzz: ## run each fuzz test for FUZZTIME (5s)
 	@set -euo pipefail; \
-	for package in $(PRODUCT); do \
+	for package in $$($(GO) list ./...); do \
 	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 	    echo "== $$package $$target"; \
 	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \

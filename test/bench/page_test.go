@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"mainstem/cmd/mainstem/bench"
 )
 
@@ -232,7 +230,7 @@ func number(v float64, unit string) string {
 
 // machine describes the machine and the program, as rows of a table.
 func machine() string {
-	model, memory := "unknown processor", uint64(0)
+	model := "unknown processor"
 	if data, err := os.ReadFile("/proc/cpuinfo"); err == nil {
 		for l := range strings.Lines(string(data)) {
 			if name, value, ok := strings.Cut(l, ":"); ok && strings.TrimSpace(name) == "model name" {
@@ -241,10 +239,13 @@ func machine() string {
 			}
 		}
 	}
-	var info unix.Sysinfo_t
-	if unix.Sysinfo(&info) == nil {
-		memory = uint64(info.Totalram) * uint64(info.Unit)
-	}
+	// Both values stay 0 on a system without these files.
+	var memoryKiB uint64
+	var load float64
+	data, _ := os.ReadFile("/proc/meminfo")
+	_, _ = fmt.Sscanf(string(data), "MemTotal: %d", &memoryKiB)
+	data, _ = os.ReadFile("/proc/loadavg")
+	_, _ = fmt.Sscan(string(data), &load)
 	commit := "unknown"
 	if out, err := exec.Command("git", "describe", "--always", "--dirty").Output(); err == nil {
 		commit = strings.TrimSpace(string(out))
@@ -253,10 +254,9 @@ func machine() string {
 	if out, err := exec.Command("findmnt", "-n", "-o", "FSTYPE,SOURCE", "-T", os.TempDir()).Output(); err == nil {
 		disk = strings.Join(strings.Fields(string(out)), " on ")
 	}
-	const loadScale = 1 << 16
 	return fmt.Sprintf("| machine | %s, %d processors, %d GiB, %s/%s; load average %.1f at the start |\n"+
-		"| disk | %s |\n| program | commit %s, %s |\n", model, runtime.NumCPU(), memory>>30, runtime.GOOS, runtime.GOARCH,
-		float64(info.Loads[0])/loadScale, disk, commit, runtime.Version())
+		"| disk | %s |\n| program | commit %s, %s |\n", model, runtime.NumCPU(), memoryKiB>>20, runtime.GOOS, runtime.GOARCH,
+		load, disk, commit, runtime.Version())
 }
 
 func TestPageShowsMediansAndRatios(t *testing.T) {

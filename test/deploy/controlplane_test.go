@@ -15,7 +15,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -46,8 +45,10 @@ func startControlPlane(t *testing.T) *controlPlane {
 	etcd, server, manager := tool(t, "etcd"), tool(t, "kube-apiserver"), tool(t, "kube-controller-manager")
 	tool(t, "kubectl")
 	if !*isolated {
-		harness.Skip(t, "this test needs its own network namespace; run make test-deploy as root")
+		harness.Skip(t, "this test needs its own network namespace; run make test-chart as root")
 	}
+	harness.Need(t, "ip")
+	harness.Need(t, "nsenter")
 	if err := ip("link", "set", "lo", "up"); err != nil {
 		harness.Skip(t, "%v", err)
 	}
@@ -110,7 +111,7 @@ func (c *controlPlane) start(name, path string, args ...string) {
 	}
 	cmd := exec.Command(path, args...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = c.dir, log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.SysProcAttr = harness.OwnGroup()
 	if err := cmd.Start(); err != nil {
 		c.t.Fatalf("start %s: %v", name, err)
 	}

@@ -3,7 +3,6 @@ package deploy
 import (
 	"debug/elf"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -13,9 +12,10 @@ import (
 )
 
 // TestMakeRelease builds a release for this machine and reads each file with the program for its format.
-// make test-deploy runs it with access to the network, because the release downloads its tools.
+// make test-all runs it with access to the network, because the release downloads its tools.
 func TestMakeRelease(t *testing.T) {
 	helm, root, dist := tool(t, "helm"), harness.Root(t), t.TempDir()
+	harness.NeedLinux(t)
 	content, err := os.ReadFile(filepath.Join(root, "VERSION"))
 	if err != nil {
 		t.Fatal(err)
@@ -58,9 +58,7 @@ func TestMakeRelease(t *testing.T) {
 			[]string{"appVersion: " + version + "\n"}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			if _, err := exec.LookPath(c.needs); err != nil {
-				harness.Skip(t, "%v", err)
-			}
+			harness.Need(t, c.needs)
 			got, err := run("", "sh", "-ec", c.command, name, helm)
 			for _, want := range c.want {
 				if err != nil || !strings.Contains(got, want) {
@@ -93,9 +91,7 @@ func checkPackagedLinks(t *testing.T, name string) {
 		"deb":     `dpkg-deb -x $0.deb "$1"`,
 	} {
 		t.Run("links in the "+what, func(t *testing.T) {
-			if _, err := exec.LookPath(strings.Fields(command)[0]); err != nil {
-				harness.Skip(t, "%v", err)
-			}
+			harness.Need(t, strings.Fields(command)[0])
 			dir := t.TempDir()
 			if _, err := run("", "sh", "-ec", command, name, dir); err != nil {
 				t.Fatal(err)

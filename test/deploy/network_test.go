@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"mainstem/test/harness"
@@ -125,7 +124,7 @@ func (n *network) newSandbox() (*sandbox, error) {
 	number := n.lastNumber
 	n.mu.Unlock()
 	s := &sandbox{address: fmt.Sprintf("10.77.%d.%d", number/250, number%250+2), holder: exec.Command("sleep", "infinity")}
-	s.holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	s.holder.SysProcAttr = ownNetwork()
 	if err := s.holder.Start(); err != nil {
 		return nil, err
 	}

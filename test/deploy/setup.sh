@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds the programs that test the chart, and prints their directory. It is outside of the repository, and
-# existing programs are not built again. If a program cannot be built, the tests that need it are skipped.
+# Builds the programs that test the chart, unless they exist. Their directory is outside of the repository. With the
+# argument path, the script only prints this directory.
 set -uo pipefail
 cd "$(dirname "$0")/tools"
 
-key=$(cat go.mod ../setup.sh | sha256sum | cut -c1-12)
+key=$(cat go.mod ../setup.sh | cksum | tr ' ' -)
 dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/deploy-tools/$key
+[ "${1:-}" != path ] || exec echo "$dir"
 mkdir -p "$dir"
 
 # Runs COMMAND, which writes a program to the directory $OUT, and moves the program to $dir/NAME.
@@ -31,16 +32,3 @@ build kube-apiserver from_module k8s.io/kubernetes/cmd/kube-apiserver
 build kube-controller-manager from_module k8s.io/kubernetes/cmd/kube-controller-manager
 build kubectl from_module k8s.io/kubernetes/cmd/kubectl
 build etcd from_module go.etcd.io/etcd/server/v3
-
-need=()
-PATH=$PATH:/usr/sbin:/sbin
-command -v ip >/dev/null || need+=(iproute2)
-command -v nsenter >/dev/null || need+=(util-linux)
-if [ ${#need[@]} != 0 ]; then
-  as_root=()
-  if [ "$(id -u)" != 0 ]; then as_root=(sudo -n); fi
-  { "${as_root[@]}" apt-get update -qq &&
-    DEBIAN_FRONTEND=noninteractive "${as_root[@]}" apt-get install -y -qq --no-install-recommends "${need[@]}"; } >&2 ||
-    echo "could not install ${need[*]}: tests that need them are skipped" >&2
-fi
-echo "$dir"

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -20,19 +19,15 @@ const (
 	kubeVersion = "1.36.3"
 )
 
-var tools = flag.String("tools", "", "directory of the programs, which setup.sh prints")
+var tools = flag.String("tools", "", "directory of the programs, which setup.sh path prints")
 
 // tool returns the path of a program, or skips the test.
 func tool(t *testing.T, name string) string {
 	t.Helper()
 	if *tools == "" {
-		t.Skip("this test runs with the flag -tools; run make test-deploy")
+		t.Skip("this test runs with the flag -tools; run make test-all")
 	}
-	path := filepath.Join(*tools, name)
-	if _, err := os.Stat(path); err != nil {
-		harness.Skip(t, "setup.sh did not build %s: %v", name, err)
-	}
-	return path
+	return harness.Need(t, filepath.Join(*tools, name))
 }
 
 // run runs a program and returns its standard output. The error contains its standard error.

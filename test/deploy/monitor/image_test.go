@@ -40,6 +40,7 @@ func findEngine(t *testing.T) engine {
 	if exec.Command("docker", "info").Run() == nil {
 		return engine{t: t, command: []string{"docker"}}
 	}
+	harness.Need(t, "podman")
 	dir, err := os.MkdirTemp("", "podman-") // podman does not support long paths
 	if err != nil {
 		t.Fatal(err)

@@ -11,13 +11,13 @@ import (
 	"mainstem/test/harness"
 )
 
-var tools = flag.String("tools", "", "directory of the programs, which setup.sh prints")
+var tools = flag.String("tools", "", "directory of the programs, which setup.sh path prints")
 
 // toolsDir returns the directory of the programs. It skips the test if the flag -tools is not set.
 func toolsDir(t *testing.T) string {
 	t.Helper()
 	if *tools == "" {
-		t.Skip("this test runs with the flag -tools; run make test-deploy")
+		t.Skip("this test runs with the flag -tools; run make test-all")
 	}
 	return *tools
 }
@@ -25,11 +25,7 @@ func toolsDir(t *testing.T) string {
 // tool returns the path of a program, or skips the test.
 func tool(t *testing.T, name string) string {
 	t.Helper()
-	path := filepath.Join(toolsDir(t), name)
-	if _, err := os.Stat(path); err != nil {
-		harness.Skip(t, "setup.sh did not install %s: %v", name, err)
-	}
-	return path
+	return harness.Need(t, filepath.Join(toolsDir(t), name))
 }
 
 // run runs a program and returns its output. It fails the test if the program fails.
