@@ -66,7 +66,7 @@ func TestInvalidPositionsAndPagesGetAnExample(t *testing.T) {
 	_, s, offsets := newChat(t, httpapi.Config{})
 	for query, example := range map[string]string{
 		"offset=tail:": "tail:100", "offset=tail:-1": "tail:100", "offset=index:1e3": "index:100", "offset=index:7": "index:6",
-		"offset=index:99999999999999999999": "index:100", "offset=time:2026-12-26": "time:2026-12-26T10:00:00Z",
+		"offset=index:99999999999999999999": "index:100", "offset=time:2026-12": "time:2026-12-26T10:00:00Z",
 		"offset=checkpoint:a%20b": "checkpoint:last-answer", "offset=last:5": "tail:100, index:4200",
 		"before=now&offset=-1": "before=now&limit=50", "before=now&live=sse": "before=now&limit=50", "before=now&limit=0": "limit=50",
 		"before=now&limit=1&limit=1": "once", "before=now&view=x": "view=appends", "before=now&view=appends&limit=1001": "1000",

@@ -60,6 +60,8 @@ var rejectionTypes = [...]problemType{
 	stream.InvalidSubOffset:     {http.StatusBadRequest, codeBadRequest, "INVALID_SUB_OFFSET"},
 	stream.StreamTooLong:        {http.StatusRequestEntityTooLarge, codeTooLarge, "STREAM_TOO_LONG"},
 	stream.TailMoved:            {http.StatusPreconditionFailed, codeConflict, "TAIL_MOVED"},
+	stream.ConditionFailed:      {http.StatusPreconditionFailed, codeConflict, "CONDITION_FAILED"},
+	stream.Replaced:             {http.StatusPreconditionFailed, codeConflict, "STREAM_REPLACED"},
 	stream.Trimmed:              {http.StatusGone, codeGone, "TRIMMED"},
 	stream.Erased:               {http.StatusGone, codeGone, "ERASED"},
 	stream.Compacted:            {http.StatusGone, codeGone, "COMPACTED"},

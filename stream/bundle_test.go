@@ -71,7 +71,7 @@ func TestTruncatedBundlesAreRejected(t *testing.T) {
 }
 
 func TestCountLimitsNeedTheirFeatureLevel(t *testing.T) {
-	envelope := AppendToEnvelope(NewEnvelope(nil), Delete{"a"})
+	envelope := AppendToEnvelope(NewEnvelope(nil), Delete{Name: "a"})
 	limits := CountLimits{Streams: 1, Forks: 2, Producers: 3}
 	old := BundleWithLimits([][]byte{envelope}, limits, BoundsFeatureLevel-1)
 	if !bytes.Equal(old, envelope) || EntryCountLimits(old) != (CountLimits{}) {
@@ -96,7 +96,7 @@ func TestCountLimitsNeedTheirFeatureLevel(t *testing.T) {
 }
 
 func TestOnlyCreatesAndProducersNeedCountLimits(t *testing.T) {
-	plain := AppendToEnvelope(AppendToEnvelope(NewEnvelope(nil), add("a", "x")), Delete{"a"})
+	plain := AppendToEnvelope(AppendToEnvelope(NewEnvelope(nil), add("a", "x")), Delete{Name: "a"})
 	if NeedsCountLimits(plain) {
 		t.Fatal("an append without a producer needs the limits")
 	}

@@ -48,7 +48,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"create-retention", "trim", "trim-to", "erase",
 		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe",
 		"fork-loaded", "claim", "confirm", "begin-uploads", "record-object", "reclaim", "forget",
-		"hold", "seal", "release", "mode", "recall", "unclaim", "branch"}
+		"hold", "seal", "release", "mode", "recall", "unclaim", "branch",
+		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
@@ -79,6 +80,13 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"probe":          Probe{},
 		"rewind time":    RewindTime{},
 
+		"create-if":     Create{Name: "a", If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
+		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Condition{Incarnation: 7}},
+		"delete-if":     Delete{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag, Tail: sampleOffset}}},
+		"trim-if":       Trim{Name: "a", To: &sampleOffset, If: &Condition{Match: Tag{EntityTag, sampleOffset, 5, true}}},
+		"erase-if":      Erase{Name: "a", If: &Condition{Incarnation: 300}},
+		"set-policy-if": SetPolicy{Name: "a", Parts: PartLifetime, If: &Condition{Match: Tag{Kind: AnyTag}}},
+
 		"create-bare": Create{Name: "a"},
 		"create-full": Create{Name: "a/b", ContentType: "text/plain", Lifetime: ttl(t, 3600), Closed: true,
 			Body: Payload{Data: []byte("hi")}},
@@ -97,7 +105,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"append-if-match": Append{Name: "a", ContentType: "text/plain", Body: Payload{Data: []byte("x")}, Seq: "1",
 			Producer: &Producer{"p", 1, 2}, IfMatch: &sampleOffset},
 		"close":                Append{Name: "a", Close: true},
-		"delete":               Delete{"a%2Fb"},
+		"delete":               Delete{Name: "a%2Fb"},
 		"touch":                Touch{"a"},
 		"expire":               Expire{"a"},
 		"open-session":         OpenSession{},
@@ -175,7 +183,7 @@ func TestEnvelopeBytesAreGolden(t *testing.T) {
 }
 
 func TestNewerEnvelopesAreRejected(t *testing.T) {
-	e := AppendToEnvelope(NewEnvelope(nil), Delete{"a"})
+	e := AppendToEnvelope(NewEnvelope(nil), Delete{Name: "a"})
 	e[0] = FeatureLevel + 1
 	if _, _, err := ParseHeader(e); err == nil || !strings.Contains(err.Error(), "upgrade") {
 		t.Fatalf("newer feature level: %v; want an explanation", err)
@@ -326,7 +334,8 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 				t.Fatalf("%s %x: an additional byte was accepted", name, b)
 			}
 			for n := range b {
-				if err := decode(b[:n:n]); err == nil {
+				isOptional := name == "command" && b[n] == tagCondition // The envelope has the length of a command.
+				if err := decode(b[:n:n]); err == nil && !isOptional {
 					t.Fatalf("%s %x: accepted with %d bytes", name, b, n)
 				}
 				for _, c := range []byte{0x00, 0x7f, 0x80, 0xff} {
@@ -410,8 +419,8 @@ func FuzzCommandRoundTrip(f *testing.F) {
 			create.Lifetime = Lifetime{kind: lifetimeExpiresAt, at: Time(b), text: seq}
 		}
 		commands := []Command{
-			appended, create, Delete{Name(name)}, Touch{Name(name)}, Expire{Name(name)},
-			ChecksumRange{name, b}, Trim{Name(name), create.forkOffset()},
+			appended, create, Delete{Name: Name(name)}, Touch{Name(name)}, Expire{Name(name)},
+			ChecksumRange{name, b}, Trim{Name: Name(name), To: create.forkOffset()},
 		}
 		for _, c := range commands {
 			prefix := []byte("before")
@@ -473,7 +482,7 @@ func FuzzDecodeState(f *testing.F) {
 }
 
 func FuzzEnvelope(f *testing.F) {
-	f.Add(AppendToEnvelope(AppendToEnvelope(NewEnvelope(nil), Delete{"a"}), Touch{"b"}))
+	f.Add(AppendToEnvelope(AppendToEnvelope(NewEnvelope(nil), Delete{Name: "a"}), Touch{"b"}))
 	f.Add(binary.BigEndian.AppendUint32(NewEnvelope(nil), 1<<31))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		_, rest, err := ParseHeader(b)

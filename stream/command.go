@@ -38,6 +38,8 @@ type Create struct {
 
 	TTLAfterClose uint64 // see Policy
 	Defaults      Policy // of the rule for the name; a new stream gets the values that it lacks
+
+	If *Condition // nil for none
 }
 
 // Fork names the source of a fork and the fork point (§4.2).
@@ -69,12 +71,16 @@ type Append struct {
 	Lease       *LeaseRequest // nil for none; without Body and Close, the command is a heartbeat
 	Checkpoint  string        // name for the start of Body; "" for none
 	Create      *Policy       // If it is set, a first append creates a missing stream with these Defaults.
+	If          *Condition    // nil for none; unlike IfMatch, it needs ConditionsFeatureLevel
 }
 
 // Delete deletes a stream (§5.4).
 //
 // Bound: one removal.
-type Delete struct{ Name Name }
+type Delete struct {
+	Name Name
+	If   *Condition // nil for none
+}
 
 // Touch renews the TTL of a stream after a read (§5.1).
 //
@@ -115,13 +121,17 @@ type SubscriptionCommand struct{ Encoded []byte }
 // keys for each freed range.
 type Trim struct {
 	Name Name
-	To   *Offset // nil to apply the retention only
+	To   *Offset    // nil to apply the retention only
+	If   *Condition // nil for none
 }
 
 // Erase removes the data of a soft-deleted stream although forks inherit it.
 //
 // Bound: one state, as many keys as the removal of one stream, and one ContinueErase.
-type Erase struct{ Name Name }
+type Erase struct {
+	Name Name
+	If   *Condition // of the deleted stream; nil for none
+}
 
 // RenewLease renews the writer lease of a stream for an append that a node has rejected because of a
 // limit.

@@ -28,6 +28,14 @@ const (
 // AppendCommand appends the encoding of c to b. Nodes forward a command and store it in the log in
 // the same encoding.
 func AppendCommand(b []byte, c Command) []byte {
+	b = appendFields(b, c)
+	if condition := ConditionOf(c); condition != nil {
+		b = appendCondition(b, condition)
+	}
+	return b
+}
+
+func appendFields(b []byte, c Command) []byte {
 	b = append(b, byte(c.kind()))
 	b = appendBytes(b, c.streamName())
 	switch c := c.(type) {
@@ -77,7 +85,7 @@ func decodeCommand(d decoder) (Command, error) {
 	case kindAppend:
 		c = d.append(name)
 	case kindDelete:
-		c = Delete{name}
+		c = Delete{Name: name}
 	case kindTouch:
 		c = Touch{name}
 	case kindExpire:
@@ -91,7 +99,7 @@ func decodeCommand(d decoder) (Command, error) {
 	case kindTrim:
 		c = d.trim(name)
 	case kindErase:
-		c = Erase{name}
+		c = Erase{Name: name}
 	case kindRenewLease:
 		c = RenewLease{name}
 	case kindExpireLease:
@@ -113,7 +121,7 @@ func decodeCommand(d decoder) (Command, error) {
 	case kindBranch:
 		c = Branch{Skip: d.uvarint()}
 	case kindSetPolicy:
-		c = SetPolicy{name, PolicyParts(d.flags(allPolicyParts)), d.policy()}
+		c = SetPolicy{Name: name, Parts: PolicyParts(d.flags(allPolicyParts)), Policy: d.policy()}
 	case kindProbe:
 		c = Probe{}
 	case kindRewindTime:
@@ -121,6 +129,12 @@ func decodeCommand(d decoder) (Command, error) {
 	default:
 		return nil, fmt.Errorf("stream: this version of mainstem does not support command kind %d; "+
 			"start the version that wrote it, or upgrade this node", k)
+	}
+	if d.hasTag(tagCondition) {
+		condition := d.condition()
+		if c = WithCondition(c, &condition); c == nil {
+			d.fail()
+		}
 	}
 	return c, d.done()
 }

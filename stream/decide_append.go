@@ -1,12 +1,15 @@
 package stream
 
-// append implements §5.2, §5.2.1 and §5.3. It checks in this order: closed, content type, messages,
-// producer, If-Match, Stream-Seq, lease, checkpoint, limits. A repeated append of a producer succeeds
-// although the tail has moved, because If-Match was true when the append was accepted.
+// append implements §5.2, §5.2.1 and §5.3. It checks in this order: incarnation, closed, content type,
+// messages, producer, tags, Stream-Seq, lease, checkpoint, limits. A repeated append of a producer succeeds
+// although the tail has moved, because its tags were true when the append was accepted.
 func (d *decision) append(c Append) (Outcome, *Rejection) {
 	s, rej := d.existing(c.Name)
 	if rej != nil {
 		return Outcome{}, rej
+	}
+	if c.If != nil && c.If.Incarnation != 0 && c.If.Incarnation != s.Incarnation {
+		return Outcome{}, &Rejection{Code: Replaced}
 	}
 	if c.Checkpoint != "" && c.Body.Empty() {
 		return Outcome{}, checkpointWithoutData()
@@ -39,6 +42,9 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 			return Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Duplicate: true, Producer: &last}, nil
 		}
 		isNewProducer = !known
+	}
+	if rej := c.If.checkState(s); rej != nil {
+		return Outcome{}, rej
 	}
 	if c.IfMatch != nil && !s.isTail(*c.IfMatch) {
 		return Outcome{}, &Rejection{Code: TailMoved, Next: s.Tail()}

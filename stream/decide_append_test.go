@@ -20,7 +20,7 @@ func TestAppendAddsAtTheTail(t *testing.T) {
 
 func TestMissingStreamsAreNotFound(t *testing.T) {
 	r := newReplica(t)
-	for _, c := range []Command{add("a", "x"), Append{Name: "a", Close: true}, Delete{"a"}, Touch{"a"}, Expire{"a"}} {
+	for _, c := range []Command{add("a", "x"), Append{Name: "a", Close: true}, Delete{Name: "a"}, Touch{"a"}, Expire{"a"}} {
 		r.rejected(NotFound, c)
 	}
 	if len(r.streams) != 0 {
@@ -110,7 +110,7 @@ func TestProducerStateBelongsToOneIncarnation(t *testing.T) {
 	r.must(text("b", ""))
 	r.must(by(add("a", "x"), "p", 5, 0))
 	r.must(by(add("b", "x"), "p", 0, 0))
-	r.must(Delete{"a"})
+	r.must(Delete{Name: "a"})
 	r.must(text("a", ""))
 	r.rejected(ProducerGap, by(add("a", "y"), "p", 5, 1))
 	r.must(by(add("a", "x"), "p", 0, 0))

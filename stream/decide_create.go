@@ -12,6 +12,9 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	if s := d.unexpired(c.Name); s != nil {
 		return d.recreate(c, s)
 	}
+	if rej := c.If.checkState(nil); rej != nil {
+		return Outcome{}, rej
+	}
 	s := State{
 		Incarnation: d.view.LastAllocated() + 1,
 		ContentType: c.ContentType,
@@ -76,7 +79,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 	}
 	s.renewDeadline(d.now)
 	d.put(c.Name, s)
-	return createOutcome(&s, true), nil
+	return d.createOutcome(&s, true), nil
 }
 
 // firstAppend returns the checked body for the new stream s.
@@ -107,15 +110,22 @@ func (c *Create) enableCompaction(s *State) *Rejection {
 	return nil
 }
 
-func createOutcome(s *State, isNew bool) Outcome {
-	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed, Created: isNew, ContentType: s.ContentType}
+func (d *decision) createOutcome(s *State, isNew bool) Outcome {
+	out := Outcome{Next: s.Tail(), NextIndex: s.NextIndex, Closed: s.Closed, Created: isNew, ContentType: s.ContentType}
+	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
+		out.Incarnation = s.Incarnation
+	}
+	return out
 }
 
 // recreate handles the creation of a stream that exists. It succeeds if the configuration is the
 // same (§5.1).
 func (d *decision) recreate(c Create, s *State) (Outcome, *Rejection) {
 	if s.SoftDeleted {
-		return Outcome{}, &Rejection{Code: PathSoftDeleted}
+		return Outcome{}, cmp.Or(c.If.checkState(nil), &Rejection{Code: PathSoftDeleted})
+	}
+	if rej := c.If.checkState(s); rej != nil {
+		return Outcome{}, rej
 	}
 	difference := c.mismatch(s)
 	if difference == "" && s.Origin != nil && s.Origin.SourceName(d.stream).IsRetired() {
@@ -127,7 +137,7 @@ func (d *decision) recreate(c Create, s *State) (Outcome, *Rejection) {
 				"; send the same configuration, which HEAD returns, or use another path"}
 	}
 	d.renewTTL(c.Name, s)
-	return createOutcome(s, false), nil
+	return d.createOutcome(s, false), nil
 }
 
 // mismatch returns the name of the first part of the configuration that differs, or "". Each value of

@@ -97,8 +97,8 @@ func TestRecreatedStreamSharesNothing(t *testing.T) {
 	s := add("a", "seq")
 	s.Seq = "9"
 	r.must(s)
-	r.must(Delete{"a"})
-	for _, c := range []Command{add("a", "x"), Delete{"a"}, Touch{"a"}} {
+	r.must(Delete{Name: "a"})
+	for _, c := range []Command{add("a", "x"), Delete{Name: "a"}, Touch{"a"}} {
 		r.rejected(NotFound, c)
 	}
 	out := r.must(Create{Name: "a", ContentType: "text/plain"})
@@ -196,7 +196,7 @@ func TestEveryCommandRemovesAnExpiredStream(t *testing.T) {
 	}{
 		"append": {add("a", "x"), NotFound}, "close": {Append{Name: "a", Close: true}, NotFound},
 		"duplicate": {by(add("a", "x"), "p", 0, 0), NotFound},
-		"delete":    {Delete{"a"}, NotFound}, "touch": {Touch{"a"}, NotFound}, "expire": {Expire{"a"}, NotFound},
+		"delete":    {Delete{Name: "a"}, NotFound}, "touch": {Touch{"a"}, NotFound}, "expire": {Expire{"a"}, NotFound},
 		"fork": {fork("f", "a", nil, 0), ForkSourceNotFound}, "self-fork": {fork("a", "a", nil, 0), ForkSourceNotFound},
 		"rejected creation": {Create{Name: "a", ContentType: "application/json",
 			Body: Payload{Data: []byte("{"), Raw: true}}, InvalidJSON},

@@ -7,7 +7,7 @@ import (
 
 // delete removes a stream and at most ForkSourcesMax of its sources.
 func (d *decision) delete(c Delete) (Outcome, *Rejection) {
-	s, rej := d.existing(c.Name)
+	s, rej := d.matching(c.Name, c.If)
 	if rej != nil {
 		return Outcome{}, rej
 	}

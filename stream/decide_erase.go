@@ -48,6 +48,9 @@ func (d *decision) erase(c Erase) (Outcome, *Rejection) {
 	case !s.SoftDeleted:
 		return Outcome{}, &Rejection{Code: NotDeleted}
 	}
+	if rej := c.If.checkState(s); rej != nil {
+		return Outcome{}, rej
+	}
 	next := *s
 	next.Earliest, next.FreedTo, next.RetainedForForks, next.Pins = s.End, s.End, Range{}, nil
 	next.Compaction = nil

@@ -4,14 +4,14 @@ import "testing"
 
 func TestEraseRequiresADeletedStream(t *testing.T) {
 	r := newReplica(t)
-	r.rejected(NotFound, Erase{"a"})
+	r.rejected(NotFound, Erase{Name: "a"})
 	r.must(text("a", "abc"))
-	r.rejected(NotDeleted, Erase{"a"})
+	r.rejected(NotDeleted, Erase{Name: "a"})
 	r.must(fork("f", "a", nil, 0))
 	r.must(add("f", "own"))
-	r.must(Delete{"a"})
+	r.must(Delete{Name: "a"})
 	for range 2 {
-		r.must(Erase{"a"})
+		r.must(Erase{Name: "a"})
 		if got := r.text("f"); got != "own" {
 			t.Fatalf("the fork has %q", got)
 		}
@@ -21,12 +21,12 @@ func TestEraseRequiresADeletedStream(t *testing.T) {
 	}
 	r.rejected(Erased, fork("g", "f", at(1, 0), 0))
 	r.must(fork("g", "f", nil, 0))
-	r.must(Delete{"f"})
-	r.must(Erase{"f"}) // g inherits data from f and from a
+	r.must(Delete{Name: "f"})
+	r.must(Erase{Name: "f"}) // g inherits data from f and from a
 	if got := r.text("g"); got != "" {
 		t.Fatalf("the fork of the fork has %q", got)
 	}
-	r.must(Delete{"g"})
+	r.must(Delete{Name: "g"})
 	if len(r.streams) != 0 {
 		t.Fatalf("remaining: %v", r.streams)
 	}

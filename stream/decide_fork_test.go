@@ -62,7 +62,7 @@ func TestForkPoint(t *testing.T) {
 
 func TestForkAtAnOffsetOfAnOlderIncarnationIsRejected(t *testing.T) {
 	r := threeAppends(t)
-	r.must(Delete{"src"})
+	r.must(Delete{Name: "src"})
 	r.must(text("src", "aa"))
 	r.rejected(InvalidOffset, fork("f", "src", at(1, 2), 0))
 	r.rejected(ForkOffsetBeyondTail, fork("f", "src", at(3, 0), 0))
@@ -82,7 +82,7 @@ func TestForkErrors(t *testing.T) {
 	r.rejected(ConfigMismatch, fork("other", "src", nil, 0))
 	r.rejected(ConfigMismatch, fork("other", "nothing", nil, 0))
 	r.rejected(ConfigMismatch, text("f", "")) // f is a fork
-	r.must(Delete{"src"})
+	r.must(Delete{Name: "src"})
 	r.rejected(ForkSourceDeleted, fork("g", "src", nil, 0))
 	if r.streams["src"].ForkCount != 1 {
 		t.Fatalf("%d references, want 1", r.streams["src"].ForkCount)
@@ -100,7 +100,7 @@ func TestRejectedForkLeavesNoReference(t *testing.T) {
 	typed := fork("f", "j", nil, 0)
 	typed.ContentType = "text/plain"
 	r.rejected(ForkTypeMismatch, typed)
-	r.must(Delete{"j"})
+	r.must(Delete{Name: "j"})
 	if r.streams["j"] != nil {
 		t.Fatalf("a reference remained: %+v", r.streams["j"])
 	}
@@ -297,7 +297,7 @@ func TestRepeatedForkComparesTheForkPoint(t *testing.T) {
 				}
 				if !r.streams["src"].SoftDeleted {
 					r.must(add("src", "more"))
-					r.must(Delete{"src"})
+					r.must(Delete{Name: "src"})
 				}
 			}
 		})
@@ -356,10 +356,10 @@ func TestSoftDelete(t *testing.T) {
 	r := threeAppends(t)
 	r.must(fork("f", "src", at(1, 5), 0))
 	r.must(by(add("src", "z"), "p", 0, 0))
-	r.must(Delete{"src"})
+	r.must(Delete{Name: "src"})
 	for _, c := range []Command{
 		add("src", "x"), Append{Name: "src", Close: true}, by(add("src", "z"), "p", 0, 0),
-		Delete{"src"}, Touch{"src"}, Expire{"src"},
+		Delete{Name: "src"}, Touch{"src"}, Expire{"src"},
 	} {
 		r.rejected(Gone, c)
 	}
@@ -369,11 +369,11 @@ func TestSoftDelete(t *testing.T) {
 	if r.text("f") != "aabbb" {
 		t.Fatalf("the fork reads %q", r.text("f"))
 	}
-	r.must(Delete{"f"})
+	r.must(Delete{Name: "f"})
 	if len(r.streams)+len(r.data)+len(r.producers) != 0 {
 		t.Fatalf("remaining: %v, %v, %v", r.streams, r.data, r.producers)
 	}
-	r.rejected(NotFound, Delete{"src"})
+	r.rejected(NotFound, Delete{Name: "src"})
 	if out := r.must(text("src", "")); !out.Created {
 		t.Fatalf("%+v", out)
 	}
@@ -386,15 +386,15 @@ func TestDeletingTheLastForkRemovesItsSources(t *testing.T) {
 		r.must(add(pair[0], "+"))
 	}
 	for _, name := range []Name{"c", "src", "b"} {
-		r.must(Delete{name})
-		r.rejected(Gone, Delete{name})
+		r.must(Delete{Name: name})
+		r.rejected(Gone, Delete{Name: name})
 	}
-	r.must(Delete{"d"}) // also removes c; side still needs b
+	r.must(Delete{Name: "d"}) // also removes c; side still needs b
 	if r.streams["c"] != nil || r.streams["b"] == nil || r.text("side") != "aabbbcccc++" {
 		t.Fatalf("remaining: %v", r.streams)
 	}
 	r.now += 1000
-	r.must(Delete{"side"}) // also removes b, then src
+	r.must(Delete{Name: "side"}) // also removes b, then src
 	if len(r.streams)+len(r.data) != 0 {
 		t.Fatalf("remaining: %v", r.streams)
 	}
@@ -405,7 +405,7 @@ func TestExpiryOfTheLastForkRemovesItsSources(t *testing.T) {
 	c := fork("b", "src", nil, 0)
 	c.Lifetime = ttl(t, 1)
 	r.must(c)
-	r.must(Delete{"src"})
+	r.must(Delete{Name: "src"})
 	r.now += 1000
 	r.rejected(NotFound, Touch{"b"})
 	if len(r.streams)+len(r.data) != 0 {
@@ -414,7 +414,7 @@ func TestExpiryOfTheLastForkRemovesItsSources(t *testing.T) {
 	// A request to create a fork finds the fork expired. Its removal also removes the source.
 	r.must(text("src", "x"))
 	r.must(c)
-	r.must(Delete{"src"})
+	r.must(Delete{Name: "src"})
 	r.now += 1000
 	r.rejected(ForkSourceNotFound, c)
 	if len(r.streams)+len(r.data) != 0 {
@@ -426,7 +426,7 @@ func TestOffsetsGrowAfterRecreation(t *testing.T) {
 	r := newReplica(t)
 	var last Offset
 	for range 5 {
-		for _, c := range []Command{text("a", "xyz"), add("a", "1"), fork("f", "a", nil, 0), add("f", "2"), Delete{"f"}, Delete{"a"}} {
+		for _, c := range []Command{text("a", "xyz"), add("a", "1"), fork("f", "a", nil, 0), add("f", "2"), Delete{Name: "f"}, Delete{Name: "a"}} {
 			next := r.must(c).Next
 			if _, deleted := c.(Delete); !deleted && c.streamName() == "a" {
 				if next.String() <= last.String() {

@@ -43,6 +43,9 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	if rej != nil {
 		return out, rej
 	}
+	if rej := d.checkHeartbeatTags(&c, &s, lease); rej != nil {
+		return out, rej
+	}
 	if rej := d.checkGrowth(&Append{}, &s, lease, false); rej != nil {
 		d.renewLease(c.Name) // The writer is alive.
 		return out, rej
@@ -52,6 +55,17 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	d.put(c.Name, s)
 	d.renewLease(c.Name)
 	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex}, nil
+}
+
+// checkHeartbeatTags rejects a heartbeat with a false condition. lease is the lease after the heartbeat. A heartbeat
+// that only renews the lease may name an earlier offset of the stream, because appends of its writer can overtake it.
+func (d *decision) checkHeartbeatTags(c *Append, s *State, lease Lease) *Rejection {
+	if c.IfMatch != nil && !s.isTail(*c.IfMatch) && d.view.FeatureLevel() >= ConditionsFeatureLevel {
+		if _, at := s.Locate(*c.IfMatch); at != InStream || lease != s.Lease {
+			return &Rejection{Code: TailMoved, Next: s.Tail()}
+		}
+	}
+	return c.If.checkState(s)
 }
 
 // checkEpoch rejects a producer that another instance has replaced. p can be nil.

@@ -63,7 +63,7 @@ func TestAnExpiryDoesNotApplyToALaterLease(t *testing.T) {
 	again.Lease = start.Lease
 	for name, commands := range map[string][]Command{
 		"same stream": {heartbeat(LeaseRequest{}), start},
-		"new stream":  {Delete{"a"}, again},
+		"new stream":  {Delete{Name: "a"}, again},
 	} {
 		r, expire := leased(t)
 		for _, c := range commands {
@@ -89,7 +89,7 @@ func TestTheWillIsAppendedOnceIfItFits(t *testing.T) {
 }
 
 func TestClosedAndDeletedStreamsAndForksHaveNoLease(t *testing.T) {
-	for _, end := range []Command{Append{Name: "a", Close: true}, Delete{"a"}} {
+	for _, end := range []Command{Append{Name: "a", Close: true}, Delete{Name: "a"}} {
 		r, _ := leased(t)
 		r.must(fork("f", "a", nil, 0))
 		r.must(end)

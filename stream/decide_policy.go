@@ -10,6 +10,7 @@ type SetPolicy struct {
 	Name   Name
 	Parts  PolicyParts // The other parts of Policy are ignored.
 	Policy Policy
+	If     *Condition // nil for none
 }
 
 // PolicyParts is a set of parts of a Policy.
@@ -29,7 +30,7 @@ func (SetPolicy) kind() commandKind  { return kindSetPolicy }
 func (c SetPolicy) streamName() Name { return c.Name }
 
 func (d *decision) setPolicy(c SetPolicy) (Outcome, *Rejection) {
-	s, rej := d.existing(c.Name)
+	s, rej := d.matching(c.Name, c.If)
 	if rej != nil {
 		return Outcome{}, rej
 	}
@@ -68,7 +69,8 @@ func (d *decision) setPolicy(c SetPolicy) (Outcome, *Rejection) {
 // CanBeFirst reports whether an append can be the first one of a stream. Any other append continues a stream
 // that has expired or was deleted, and must not create it again.
 func (c *Append) CanBeFirst() bool {
-	return !c.Body.Empty() && (c.Producer == nil || c.Producer.Seq == 0) && (c.IfMatch == nil || c.IfMatch.IsZero())
+	return !c.Body.Empty() && (c.Producer == nil || c.Producer.Seq == 0) && (c.IfMatch == nil || c.IfMatch.IsZero()) &&
+		!c.If.needsStream()
 }
 
 // createAndAppend executes an append that may create its stream. A rejected append creates nothing.
@@ -84,6 +86,7 @@ func (d *decision) createAndAppend(c Append) (Outcome, *Rejection) {
 	if _, rej := d.create(Create{Name: c.Name, ContentType: c.ContentType, Defaults: *c.Create}); rej != nil {
 		return Outcome{}, rej
 	}
+	c.If = nil // It was true for the missing stream.
 	out, rej := d.append(c)
 	if rej != nil {
 		d.change.Streams, d.change.Allocated = append(d.change.Streams[:0], removals...), 0

@@ -6,7 +6,7 @@ import "fmt"
 // not depend on the amount of removed data: a binary search finds the new start, and storage
 // deletes the data before it as one range.
 func (d *decision) trim(c Trim) (Outcome, *Rejection) {
-	s, rej := d.existing(c.Name)
+	s, rej := d.matching(c.Name, c.If)
 	if rej != nil {
 		return Outcome{}, rej
 	}

@@ -107,10 +107,15 @@ func checkAppend(b []byte, level byte) error {
 		inRange = false
 	}
 	framed := d.checkPayload(contentType, flags&flagPacked != 0)
+	required := appendFeatureLevel(flags)
+	if d.hasTag(tagCondition) {
+		d.condition()
+		required = max(required, ConditionsFeatureLevel)
+	}
 	if err := d.done(); err != nil {
 		return err
 	}
-	switch required := appendFeatureLevel(flags); {
+	switch {
 	case required > level:
 		return levelError(required, level)
 	case !inRange:

@@ -11,7 +11,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 6
+	FeatureLevel = 7
 
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so
@@ -27,6 +27,8 @@ const (
 	BoundsFeatureLevel = 5
 	// PositionsFeatureLevel added numbers of messages, checkpoints, packed bodies and rules for new streams.
 	PositionsFeatureLevel = 6
+	// ConditionsFeatureLevel added the conditions of commands and heartbeats.
+	ConditionsFeatureLevel = 7
 )
 
 // ExtendedSubscriptionVersion is the first byte of each SubscriptionCommand that needs
@@ -35,6 +37,9 @@ const ExtendedSubscriptionVersion = 2
 
 // RequiredFeatureLevel returns the feature level that a node needs to apply a command.
 func RequiredFeatureLevel(c Command) byte {
+	if ConditionOf(c) != nil {
+		return ConditionsFeatureLevel
+	}
 	switch c := c.(type) {
 	case ContinueErase, Branch:
 		return BoundsFeatureLevel

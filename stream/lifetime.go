@@ -25,7 +25,7 @@ type Lifetime struct {
 	kind lifetimeKind
 	ttl  uint64 // seconds
 	at   Time
-	text string // Stream-Expires-At as the client sent it
+	text string // Stream-Expires-At as the client sent it, or in rfc3339Format
 }
 
 type lifetimeKind uint8
@@ -55,19 +55,21 @@ func ParseLifetime(ttl, expiresAt *string) (Lifetime, error) {
 		}
 		return Lifetime{kind: lifetimeTTL, ttl: n}, nil
 	case expiresAt != nil:
-		at, err := time.Parse(time.RFC3339, *expiresAt)
-		if err != nil || !rfc3339Format.MatchString(*expiresAt) {
-			return Lifetime{}, malformed("Stream-Expires-At", "is not an RFC 3339 time",
-				"send a time like 2030-01-31T12:00:00Z")
+		text := *expiresAt
+		at, ok := ParseTime(text)
+		if !ok {
+			return Lifetime{}, malformed("Stream-Expires-At", "is not a time", "send "+TimeExamples)
 		}
-		return Lifetime{kind: lifetimeExpiresAt, at: TimeOf(at), text: *expiresAt}, nil
+		if !rfc3339Format.MatchString(text) {
+			text = at.Format(time.RFC3339Nano)
+		}
+		return Lifetime{kind: lifetimeExpiresAt, at: TimeOf(at), text: text}, nil
 	}
 	return Lifetime{}, nil
 }
 
-// rfc3339Format is the grammar of RFC 3339. time.Parse checks the ranges of days and hours, but
-// also accepts hours with one digit, a comma as decimal point, and offsets of 24 hours and more.
-var rfc3339Format = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]([01]\d|2[0-3]):[0-5]\d)$`)
+// rfc3339Format is the form of a time that all clients can parse. Responses repeat only such a text unchanged.
+var rfc3339Format = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:[0-5]\d(\.\d+)?(Z|[+-]\d\d:\d\d)$`)
 
 // parseCount parses ^(0|[1-9][0-9]*)$ up to IntegerMax.
 func parseCount(s string) (uint64, bool) {
@@ -95,7 +97,7 @@ func (l Lifetime) TTLText() string {
 	return strconv.FormatUint(l.ttl, 10)
 }
 
-// ExpiresAtText returns the value of Stream-Expires-At as the client sent it, or "".
+// ExpiresAtText returns the value of Stream-Expires-At, or "".
 func (l Lifetime) ExpiresAtText() string { return l.text }
 
 // Equal reports whether two lifetimes are equal. It compares expiry times by value, not by their

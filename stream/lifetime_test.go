@@ -70,18 +70,18 @@ func TestExpiresAtIsRFC3339(t *testing.T) {
 		"year 9999":              {"9999-12-31T23:59:59Z", 253402300799000, true},
 		"leap day":               {"2028-02-29T00:00:00Z", 1835395200000, true},
 		"no zone":                {"2030-01-31T12:00:00", 0, false},
-		"date only":              {"2030-01-31", 0, false},
-		"space":                  {"2030-01-31 12:00:00Z", 0, false},
+		"date only":              {"2030-01-31", 1896048000000, true},
+		"space":                  {"2030-01-31 12:00:00Z", 1896091200000, true},
 		"empty":                  {"", 0, false},
 		"seconds":                {"1896091200", 0, false},
 		"no such day":            {"2030-02-30T12:00:00Z", 0, false},
 		"no such month":          {"2030-13-01T12:00:00Z", 0, false},
 		"no such hour":           {"2030-01-31T24:00:00Z", 0, false},
 		"hour of one digit":      {"2030-01-31T1:00:00Z", 0, false},
-		"comma fraction":         {"2030-01-31T12:00:00,5Z", 0, false},
+		"comma fraction":         {"2030-01-31T12:00:00,5Z", 1896091200500, true},
 		"offset beyond a day":    {"2030-01-31T12:00:00+24:00", 0, false},
 		"offset minutes":         {"2030-01-31T12:00:00+01:60", 0, false},
-		"offset without colon":   {"2030-01-31T12:00:00+0100", 0, false},
+		"offset without colon":   {"2030-01-31T12:00:00+0100", 1896087600000, true},
 		"year of five digits":    {"12030-01-31T12:00:00Z", 0, false},
 		"mail date":              {"Thu, 31 Jan 2030 12:00:00 GMT", 0, false},
 		"trailing white space":   {"2030-01-31T12:00:00Z ", 0, false},
@@ -96,8 +96,9 @@ func TestExpiresAtIsRFC3339(t *testing.T) {
 				}
 				return
 			}
-			if err != nil || l.at != tt.want || l.ExpiresAtText() != tt.in || l.TTLText() != "" || l.IsNone() {
-				t.Fatalf("Expires-At %q gives %v, %v; want %d, and the original text", tt.in, l, err, tt.want)
+			isRewritten := l.ExpiresAtText() != tt.in
+			if err != nil || l.at != tt.want || isRewritten == rfc3339Format.MatchString(tt.in) || l.TTLText() != "" || l.IsNone() {
+				t.Fatalf("Expires-At %q gives %v, %v; want %d, and the original text if it is strict", tt.in, l, err, tt.want)
 			}
 		})
 	}

@@ -34,7 +34,7 @@ func TestStreamLimitCountsOwnBytes(t *testing.T) {
 	r.must(add("b", "x"))
 	r.limits.StreamBytes = 5 // less than the existing data
 	r.rejected(StreamFull, add("b", "x"))
-	r.must(Delete{"b"})
+	r.must(Delete{Name: "b"})
 }
 
 // The data of deleted and expired streams does not count. If a command removes an expired stream,
@@ -49,12 +49,12 @@ func TestTotalLimitCountsStoredBytesOnce(t *testing.T) {
 	r.must(text("b", ""))
 	r.must(add("b", "12345"))
 	r.rejected(StoreFull, add("a", "x"))
-	r.must(Delete{"a"}) // its data is kept for the fork
+	r.must(Delete{Name: "a"}) // its data is kept for the fork
 	r.rejected(StoreFull, add("b", "x"))
-	r.must(Delete{"f"})
+	r.must(Delete{Name: "f"})
 	r.must(add("b", "123456789012345"))
 	r.rejected(StoreFull, add("b", "x"))
-	r.must(Delete{"b"})
+	r.must(Delete{Name: "b"})
 
 	ttl := text("c", "12345678901234567890")
 	seconds := "10"
@@ -90,7 +90,7 @@ func TestTrimmedDataDoesNotCountForLimits(t *testing.T) {
 	r.must(fork("f", "a", &whole, 0)) // retains the data after the earliest offset
 	r.must(Trim{Name: "a", To: &whole})
 	r.rejected(StreamFull, add("a", "x"))
-	r.must(Delete{"f"})
+	r.must(Delete{Name: "f"})
 	r.must(Trim{Name: "a"})
 	r.must(add("a", "x"))
 }
@@ -132,9 +132,9 @@ func TestNumberOfStreamsIsLimited(t *testing.T) {
 	r.must(text("b", "")) // exists
 	r.now = r.now.Add(11_000_000_000)
 	r.must(fork("a", "b", nil, 0)) // replaces the expired stream
-	r.must(Delete{"b"})            // is kept for its fork
+	r.must(Delete{Name: "b"})      // is kept for its fork
 	r.rejected(TooManyStreams, text("c", ""))
-	r.must(Delete{"a"})
+	r.must(Delete{Name: "a"})
 	r.must(text("c", ""))
 	r.must(text("d", ""))
 }
@@ -148,7 +148,7 @@ func TestForksAndProducersOfOneStreamAreLimited(t *testing.T) {
 	r.rejected(TooManyForks, fork("h", "a", nil, 0))
 	r.must(fork("g", "a", nil, 0)) // exists
 	r.must(fork("h", "f", nil, 0))
-	r.must(Delete{"g"})
+	r.must(Delete{Name: "g"})
 	r.must(fork("i", "a", nil, 0))
 
 	r.must(by(add("a", "1"), "p", 0, 0))
@@ -210,5 +210,5 @@ func TestFullStoreAcceptsCommandsThatAddNothing(t *testing.T) {
 		t.Fatalf("the stream contains %q, want the will, which has its room already", got)
 	}
 	r.must(by(closing(Append{Name: "b"}), "p", 0, 1))
-	r.must(Delete{"b"})
+	r.must(Delete{Name: "b"})
 }

@@ -447,7 +447,7 @@ func (g *generator) command() Command {
 	case n < 84:
 		return g.append()
 	case n < 90:
-		return Delete{g.name()}
+		return Delete{Name: g.name()}
 	case n < 92:
 		return Touch{g.name()}
 	case n < 98:

@@ -3,6 +3,7 @@ package stream
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -203,14 +204,13 @@ func (p Pattern) Match(name Name) bool {
 	return at == len(pattern)
 }
 
-// Covers reports whether p matches every name that q matches. A false result can be wrong if the
-// number of segments that ** stands for matters: `**/*` covers `*/**`, but Covers returns false. A
-// true result is always right.
+// Covers reports whether p matches every name that q matches. A true result is always right. A false
+// result can be wrong if it matters that a name has a segment: `*/**` covers `**`, but Covers returns false.
 func (p Pattern) Covers(q Pattern) bool {
 	// row[j] reports whether the segments of p so far cover the first j segments of q.
 	row := make([]bool, len(q.segments)+1)
 	row[0] = true
-	for _, s := range p.segments {
+	for _, s := range p.withOpenStars() {
 		next := make([]bool, len(row))
 		next[0] = s.Kind == AnyMany && row[0]
 		for j, o := range q.segments {
@@ -228,4 +228,29 @@ func (p Pattern) Covers(q Pattern) bool {
 		row = next
 	}
 	return len(p.segments) > 0 && len(q.segments) > 0 && row[len(q.segments)]
+}
+
+// withOpenStars returns equivalent segments in which a * next to a ** has ** on both sides. The order of such
+// wildcards then has no effect on Covers.
+func (p Pattern) withOpenStars() (segments []Segment) {
+	many := Segment{Kind: AnyMany}
+	for rest := p.segments; len(rest) > 0; {
+		n := 0 // of the wildcards at the start of rest
+		for n < len(rest) && (rest[n].Kind == AnyOne || rest[n].Kind == AnyMany) {
+			n++
+		}
+		run := rest[:max(n, 1)]
+		rest = rest[len(run):]
+		if !slices.Contains(run, many) {
+			segments = append(segments, run...)
+			continue
+		}
+		segments = append(segments, many)
+		for _, s := range run {
+			if s.Kind == AnyOne {
+				segments = append(segments, s, many)
+			}
+		}
+	}
+	return segments
 }

@@ -53,6 +53,7 @@ func TestPatternCovers(t *testing.T) {
 		{"a/b", "a/*", false}, {"*", "*", true}, {"*", "**", false}, {"a/**", "a", true}, {"a/**/z", "a/**", false},
 		{"a/**/z", "a/x/**/z", true},
 		{"a/%2A", "a/*", false}, {"a/*", "a/%2A", true}, {"a/%2A", "a/%2a", true},
+		{"a/**/*", "a/*/**", true}, {"a/*/**", "a/**/*", true}, {"a/*/**", "a/**", false}, {"*/**/*", "**/a/**", false},
 	} {
 		p, err := ParsePattern(c.wide)
 		if err != nil {

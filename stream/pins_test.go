@@ -47,7 +47,7 @@ func TestADeletedForkReleasesItsDataWhileOthersRemain(t *testing.T) {
 			r.must(fork("short", "source", nil, 0))
 			r.must(add("source", thirtyBytes))
 			r.must(Trim{Name: "source"})
-			r.must(Delete{"short"})
+			r.must(Delete{Name: "short"})
 		}
 		// The test replica keeps the record before the earliest position, because it could still grow.
 		if counted, stored := r.StoredBytes(), r.ownBytes("source"); counted != stored || stored > 90 {
@@ -73,7 +73,7 @@ func TestPinsKeepWhatRandomForksInherit(t *testing.T) {
 		}
 		if i >= 120 || i%5 == 0 {
 			j := random.IntN(len(forks))
-			r.must(Delete{forks[j]})
+			r.must(Delete{Name: forks[j]})
 			forks = append(forks[:j], forks[j+1:]...)
 		}
 		s := r.streams["source"]
@@ -113,10 +113,10 @@ func TestAnOldChainOfForksIsDeletedInSteps(t *testing.T) {
 		r.must(text(chainName(0), "x"))
 		for i := 1; i <= length; i++ {
 			r.must(fork(chainName(i), chainName(i-1), nil, 0))
-			r.must(Delete{chainName(i - 1)})
+			r.must(Delete{Name: chainName(i - 1)})
 		}
 		r.level = level
-		r.must(Delete{chainName(length)})
+		r.must(Delete{Name: chainName(length)})
 		if len(r.streams) != want {
 			t.Fatalf("level %d: got %d streams, want %d", level, len(r.streams), want)
 		}
@@ -137,10 +137,10 @@ func TestTheNameOfAnErasedStreamCanBeUsedAgain(t *testing.T) {
 	r.must(add("feed", "secret"))
 	r.must(fork("early", "feed", &first, 0))
 	r.must(fork("late", "feed", nil, 0))
-	r.must(Delete{"root"})
-	r.must(Delete{"feed"})
+	r.must(Delete{Name: "root"})
+	r.must(Delete{Name: "feed"})
 	r.rejected(PathSoftDeleted, text("feed", "new"))
-	r.must(Erase{"feed"})
+	r.must(Erase{Name: "feed"})
 	r.level = BoundsFeatureLevel - 1
 	r.rejected(PathSoftDeleted, text("feed", "new"))
 	r.level = BoundsFeatureLevel
@@ -149,8 +149,8 @@ func TestTheNameOfAnErasedStreamCanBeUsedAgain(t *testing.T) {
 	if got := r.text("early") + "," + r.text("late") + "," + r.text("other"); got != "r,,new" {
 		t.Fatalf("got %q, want %q", got, "r,,new")
 	}
-	r.must(Delete{"late"})
-	r.must(Delete{"early"})
+	r.must(Delete{Name: "late"})
+	r.must(Delete{Name: "early"})
 	if len(r.streams) != 2 || r.streams["feed"].ForkCount != 1 {
 		t.Fatalf("got %d streams, want only the new stream and its fork", len(r.streams))
 	}

@@ -122,10 +122,10 @@ func TestForkOfAClosedStreamInheritsTheLifetimeBeforeTheClose(t *testing.T) {
 		}
 		r.must(Append{Name: "f", Close: true})
 		r.wantPolicy("f", Policy{Lifetime: ttl(t, 7)})
-		r.must(SetPolicy{"f", PartTTLAfterClose, Policy{TTLAfterClose: 8}})
+		r.must(SetPolicy{Name: "f", Parts: PartTTLAfterClose, Policy: Policy{TTLAfterClose: 8}})
 		r.must(fork("g", "f", nil, 0))
 		r.wantPolicy("g", Policy{Lifetime: open, TTLAfterClose: 8})
-		r.must(SetPolicy{"f", PartLifetime, Policy{Lifetime: ttl(t, 9)}})
+		r.must(SetPolicy{Name: "f", Parts: PartLifetime, Policy: Policy{Lifetime: ttl(t, 9)}})
 		r.must(fork("h", "f", nil, 0))
 		r.wantPolicy("h", Policy{Lifetime: ttl(t, 9)})
 	}
@@ -161,7 +161,7 @@ func TestOnlyAFirstAppendCreates(t *testing.T) {
 		t.Fatalf("got %q, want only the data after the expiry", got)
 	}
 	r.must(fork("f", "s", nil, 0))
-	r.must(Delete{"s"})
+	r.must(Delete{Name: "s"})
 	r.rejected(Gone, creating(add("s", "x")))
 }
 
@@ -188,23 +188,23 @@ func TestSetPolicyChangesOnlyItsParts(t *testing.T) {
 	r.must(c)
 	r.must(add("s", "b"))
 	r.now += 1000
-	r.must(SetPolicy{"s", PartRetentionBytes, Policy{Retention: Retention{Bytes: 1}}})
+	r.must(SetPolicy{Name: "s", Parts: PartRetentionBytes, Policy: Policy{Retention: Retention{Bytes: 1}}})
 	r.wantPolicy("s", Policy{ttl(t, 60), 0, Retention{1, 600}})
 	if r.streams["s"].TrimAt != r.now || r.must(Trim{Name: "s"}).Earliest.Pos != 1 {
 		t.Fatalf("the new retention is not applied: %+v", r.streams["s"])
 	}
-	r.must(SetPolicy{"s", PartLifetime, ofRule})
+	r.must(SetPolicy{Name: "s", Parts: PartLifetime, Policy: ofRule})
 	r.must(Touch{"s"})
 	r.must(SetPolicy{Name: "s", Parts: allPolicyParts})
 	r.must(c)
 	r.wantPolicy("s", Policy{})
 	r.must(Append{Name: "s", Close: true})
-	r.must(SetPolicy{"s", PartTTLAfterClose, ofRule})
+	r.must(SetPolicy{Name: "s", Parts: PartTTLAfterClose, Policy: ofRule})
 	r.wantPolicy("s", Policy{Lifetime: ttl(t, 60)})
 	r.now += 60_000
 	r.rejected(NotFound, SetPolicy{Name: "s", Parts: PartLifetime})
 	r.must(Create{Name: "rows", ContentType: "application/json", Compact: true})
-	r.rejected(Malformed, SetPolicy{"rows", PartRetentionAge, ofRule})
+	r.rejected(Malformed, SetPolicy{Name: "rows", Parts: PartRetentionAge, Policy: ofRule})
 }
 
 func TestPolicyBytesAreGolden(t *testing.T) {
@@ -213,7 +213,7 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 		"010173000000000004" + policy:                                       ruled(Create{Name: "s"}),
 		"0101730000000000" + "0507":                                         Create{Name: "s", TTLAfterClose: 7},
 		"020173080000" + policy + "0000":                                    creating(Append{Name: "s"}),
-		hex.EncodeToString([]byte{byte(kindSetPolicy)}) + "017303" + policy: SetPolicy{"s", 3, ofRule},
+		hex.EncodeToString([]byte{byte(kindSetPolicy)}) + "017303" + policy: SetPolicy{Name: "s", Parts: 3, Policy: ofRule},
 	} {
 		b := AppendCommand(nil, c)
 		got, err := DecodeCommand(b)
@@ -226,7 +226,7 @@ func TestPolicyBytesAreGolden(t *testing.T) {
 		}
 	}
 	long := Policy{TTLAfterClose: TTLSecondsMax + 1}
-	for _, c := range []Command{Create{Name: "s", Defaults: long}, Append{Name: "s", Create: &long}, SetPolicy{"s", 2, long}} {
+	for _, c := range []Command{Create{Name: "s", Defaults: long}, Append{Name: "s", Create: &long}, SetPolicy{Name: "s", Parts: 2, Policy: long}} {
 		if checkCommand(AppendCommand(nil, c), FeatureLevel, nil) == nil {
 			t.Errorf("%+v was accepted", c)
 		}

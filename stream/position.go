@@ -1,9 +1,6 @@
 package stream
 
-import (
-	"strings"
-	"time"
-)
+import "strings"
 
 // PositionKind is the text before the colon of a Position.
 type PositionKind string
@@ -39,10 +36,8 @@ func ParsePosition(s string) (*Position, error) {
 		p.Number, ok = ParseInteger(value)
 		example = "a whole number from 0, for example " + kind + ":100"
 	case TimePosition:
-		// A query turns the plus sign of a time zone into a space.
-		at, err := time.Parse(time.RFC3339, strings.ToUpper(strings.ReplaceAll(value, " ", "+")))
-		p.At, ok = Time(at.UnixMilli()), err == nil
-		example = "a time of RFC 3339 with its zone, for example time:2026-12-26T10:00:00Z"
+		p.At, ok = parseQueryTime(value)
+		example = "a time with its zone or a date, for example time:2026-12-26T10:00:00Z"
 	case CheckpointPosition:
 		p.Checkpoint, ok = value, isCheckpointName(value)
 		example = "1 to 64 letters, digits, dots, hyphens or underscores, for example checkpoint:last-answer"
@@ -51,6 +46,15 @@ func ParsePosition(s string) (*Position, error) {
 		return nil, &Rejection{Code: InvalidOffset, Detail: "the position is malformed; use " + example}
 	}
 	return p, nil
+}
+
+// parseQueryTime is ParseTime for a query, which turns the plus sign of a zone into a space.
+func parseQueryTime(text string) (Time, bool) {
+	at, ok := ParseTime(text)
+	if i := strings.LastIndexByte(text, ' '); !ok && i >= 0 {
+		at, ok = ParseTime(text[:i] + "+" + text[i+1:])
+	}
+	return TimeOf(at), ok
 }
 
 // Page selects the appends that contain the last messages before an offset.

@@ -50,6 +50,8 @@ const (
 	EraseUnfinished    // copies of the erased data remain; see ContinueErase
 	TooManyCheckpoints // see checkpointsMax
 	NoNumbers          // see State.Unnumbered
+	ConditionFailed    // see Condition
+	Replaced           // the stream is not the one in Condition.Incarnation
 	codeEnd
 )
 
@@ -89,6 +91,10 @@ var defaultMessages = [codeEnd]string{
 		"read the stream before you repeat it",
 	TailMoved: "the tail of the stream is not the offset in If-Match; " +
 		"read up to Stream-Next-Offset, then try again with this offset",
+	ConditionFailed: "the stream exists and matches If-None-Match; nothing was written; " +
+		"use another path, or omit the header",
+	Replaced: "the stream in Stream-Incarnation was deleted or has expired; nothing was written; " +
+		"a stream with the same name belongs to another writer",
 	Trimmed: "the data after this offset was removed; " +
 		"read from Stream-Earliest-Offset, the earliest retained offset, or from -1",
 	StreamFull: "the stream has reached the maximum size of a stream (limits.max_stream_bytes); " +

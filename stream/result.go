@@ -6,6 +6,7 @@ import "encoding/binary"
 type Outcome struct {
 	Next               Offset // tail after the command
 	NextIndex          Index  // after Create and Append: the number of the next message
+	Incarnation        uint64 // after Create, from ConditionsFeatureLevel on
 	Closed             bool
 	Created            bool // the command created the stream
 	Duplicate          bool // the command was executed before
@@ -33,6 +34,8 @@ const (
 	resultEarliest
 	// resultIndex and Outcome.NextIndex precede the flags of an outcome. A rejection has no other flag.
 	resultIndex = resultRejected | resultClosed
+	// resultIncarnation and Outcome.Incarnation precede both.
+	resultIncarnation = resultRejected | resultCreated
 )
 
 // AppendResult appends the encoding of r to b. Results are stored in sessions and returned to the
@@ -47,6 +50,9 @@ func AppendResult(b []byte, r Result) []byte {
 		return binary.AppendUvarint(b, rej.Received)
 	}
 	o := r.Outcome
+	if o.Incarnation != 0 {
+		b = binary.AppendUvarint(append(b, resultIncarnation), o.Incarnation)
+	}
 	if o.NextIndex.IsSet() {
 		b = binary.AppendUvarint(append(b, resultIndex), o.NextIndex.Number())
 	}
@@ -117,7 +123,11 @@ func (d *decoder) results() []Result {
 
 func (d *decoder) result() Result {
 	var next Index
+	var incarnation uint64
 	flags := d.byte()
+	if flags == resultIncarnation {
+		incarnation, flags = d.uvarint(), d.byte()
+	}
 	if flags == resultIndex {
 		next, flags = d.index(), d.byte()
 	}
@@ -133,6 +143,8 @@ func (d *decoder) result() Result {
 		Duplicate: flags&resultDuplicate != 0,
 		Next:      d.offset(),
 		NextIndex: next,
+
+		Incarnation: incarnation,
 	}
 	o.ContentType = d.contentType()
 	if flags&resultProducer != 0 {

@@ -55,7 +55,7 @@ func badCreates() map[string]invalidRequest {
 			headers: []string{"Stream-Retention-Age", n}, status: 400}
 	}
 	for _, at := range []string{"", "tomorrow", "2100-13-01T00:00:00Z", "2100-02-30T00:00:00Z", "2100-01-01T00:00:00",
-		"2100-01-01", "2100-01-01 00:00:00Z", "4102444800", "2100-01-01T25:00:00Z"} {
+		"2100-01", "2100-01-01 00:00:00", "4102444800", "2100-01-01T25:00:00Z"} {
 		cases["create: Stream-Expires-At "+at] = invalidRequest{method: "PUT", target: "bad/new",
 			headers: []string{"Stream-Expires-At", at}, status: 400}
 	}

@@ -1,0 +1,160 @@
+package stream
+
+import "encoding/binary"
+
+// Condition is what a request requires of its stream (RFC 9110 §13.1). A command with a false condition
+// changes nothing.
+type Condition struct {
+	Incarnation uint64 // Stream-Incarnation; 0 for any
+	Match       Tag    // If-Match
+	NoneMatch   Tag    // If-None-Match
+}
+
+// Tag describes the state of a stream that a client has seen. The zero value means that there is no tag.
+type Tag struct {
+	Kind   TagKind
+	Tail   Offset // the zero offset means an empty stream; an EntityTag has the newest number of the stream
+	Start  uint64 // EntityTag: the position of the first data
+	Closed bool   // EntityTag
+}
+
+// TagKind is the form of a Tag.
+type TagKind uint8
+
+// The forms of a Tag.
+const (
+	NoTag     TagKind = iota
+	AnyTag            // *
+	OffsetTag         // an offset in quotes
+	EntityTag         // the ETag of a response
+)
+
+// Check returns a rejection if the condition is false. i is nil if the stream does not exist.
+func (c *Condition) Check(i *Info) *Rejection {
+	switch {
+	case c.Incarnation != 0 && (i == nil || i.Incarnation != c.Incarnation):
+		return &Rejection{Code: Replaced}
+	case i == nil && c.Match.Kind != NoTag:
+		return &Rejection{Code: ConditionFailed,
+			Detail: "the stream does not exist, and If-Match requires it; nothing was written; omit the header to create it"}
+	case i == nil:
+		return nil
+	case c.Match.Kind != NoTag && !c.Match.matches(i):
+		return &Rejection{Code: TailMoved, Next: i.Tail}
+	case c.NoneMatch.matches(i):
+		return &Rejection{Code: ConditionFailed}
+	}
+	return nil
+}
+
+func (t Tag) matches(i *Info) bool {
+	switch t.Kind {
+	case OffsetTag:
+		return t.Tail.Pos == i.Tail.Pos && (t.Tail.IsZero() || t.Tail.Incarnation == i.Tail.Incarnation)
+	case EntityTag:
+		return t.Tail.Pos == i.Tail.Pos && t.Tail.Incarnation == max(i.Incarnation, i.Tail.Incarnation) &&
+			t.Closed == i.Closed && t.Start >= i.Earliest.Pos
+	}
+	return t.Kind == AnyTag
+}
+
+// checkState is Check for a state. c and s can be nil.
+func (c *Condition) checkState(s *State) *Rejection {
+	switch {
+	case c == nil:
+		return nil
+	case s == nil:
+		return c.Check(nil)
+	}
+	info := s.Info()
+	return c.Check(&info)
+}
+
+// needsStream reports whether the condition is false for a missing stream. c can be nil.
+func (c *Condition) needsStream() bool { return c.checkState(nil) != nil }
+
+// matching is like existing, but also checks a condition. The rejection of a missing stream comes first
+// (RFC 9110 §13.2.1).
+func (d *decision) matching(name Name, c *Condition) (*State, *Rejection) {
+	s, rej := d.existing(name)
+	if rej != nil {
+		return nil, rej
+	}
+	return s, c.checkState(s)
+}
+
+// ConditionOf returns the condition of a command, or nil.
+func ConditionOf(cmd Command) *Condition {
+	switch c := cmd.(type) {
+	case Create:
+		return c.If
+	case Append:
+		return c.If
+	case Delete:
+		return c.If
+	case Trim:
+		return c.If
+	case Erase:
+		return c.If
+	case SetPolicy:
+		return c.If
+	}
+	return nil
+}
+
+// WithCondition returns a command with another condition, or nil if the command cannot have one.
+func WithCondition(cmd Command, condition *Condition) Command {
+	switch c := cmd.(type) {
+	case Create:
+		c.If = condition
+		return c
+	case Append:
+		c.If = condition
+		return c
+	case Delete:
+		c.If = condition
+		return c
+	case Trim:
+		c.If = condition
+		return c
+	case Erase:
+		c.If = condition
+		return c
+	case SetPolicy:
+		c.If = condition
+		return c
+	}
+	return nil
+}
+
+// tagCondition begins the Condition, which is the last optional field of a command.
+const tagCondition = 32
+
+func appendCondition(b []byte, c *Condition) []byte {
+	b = binary.AppendUvarint(append(b, tagCondition), c.Incarnation)
+	for _, t := range [...]Tag{c.Match, c.NoneMatch} {
+		b = append(b, byte(t.Kind))
+		if t.Kind < OffsetTag {
+			continue
+		}
+		b = binary.AppendUvarint(appendOffset(b, t.Tail), t.Start)
+		if t.Closed {
+			b = append(b, 1)
+		} else {
+			b = append(b, 0)
+		}
+	}
+	return b
+}
+
+func (d *decoder) condition() Condition {
+	return Condition{Incarnation: d.uvarint(), Match: d.tag(), NoneMatch: d.tag()}
+}
+
+func (d *decoder) tag() Tag {
+	t := Tag{Kind: TagKind(d.flags(byte(EntityTag)))}
+	if t.Kind >= OffsetTag {
+		t.Tail, t.Start, t.Closed = d.offset(), d.uvarint(), d.flags(1) != 0
+	}
+	return t
+}
