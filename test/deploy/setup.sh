@@ -21,9 +21,11 @@ build() { # NAME COMMAND…
 # The API server reports this version, and charts check it.
 version=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
 stamp="-X k8s.io/component-base/version.gitVersion=$version -X k8s.io/component-base/version.gitMajor=1 -X k8s.io/component-base/version.gitMinor=${version:3:2}"
+# The compiler is faster with fewer garbage collections, and without the debug information that the linker omits.
+export GOGC=400 CGO_ENABLED=0 GOFLAGS='-trimpath -gcflags=all=-dwarf=false'
 from_module() { go build -ldflags "-s -w $stamp" -o "$OUT/" "$1"; }
 # These programs need other versions of the Kubernetes packages than the module.
-alone() { GOBIN=$OUT GOFLAGS= go install -ldflags '-s -w' "$1"; }
+alone() { GOBIN=$OUT go install -ldflags '-s -w' "$1"; }
 
 build helm from_module helm.sh/helm/v3/cmd/helm
 build kube-score alone github.com/zegl/kube-score/cmd/kube-score@v1.20.0

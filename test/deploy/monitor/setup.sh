@@ -21,7 +21,7 @@ if [ ! -x "$dir/promtool" ] || [ ! -x "$dir/prometheus" ]; then
 fi
 
 if [ ! -x "$dir/docker-compose" ]; then
-  if (cd compose && CGO_ENABLED=0 go build -ldflags '-s -w' -o "$work/docker-compose" github.com/docker/compose/v2/cmd) >&2; then
+  if (cd compose && GOGC=400 CGO_ENABLED=0 go build -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' -o "$work/docker-compose" github.com/docker/compose/v2/cmd) >&2; then
     mv "$work/docker-compose" "$dir/"
   else
     echo "could not build docker-compose: tests that need it are skipped" >&2
