@@ -6,7 +6,6 @@ import (
 	"go/types"
 	"io"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,13 +27,16 @@ var (
 
 func isGoName(name string) bool { return strings.HasPrefix(name, "go ") }
 
-// checkGoAPI compares the Go API of the release with today's.
-func (r *release) checkGoAPI(t *testing.T) {
-	root, module := harness.Root(t), harness.Module(t)
-	if strings.TrimSpace(mustOutput(t, r.source, "go", "list", "-m")) != module {
-		mustOutput(t, r.source, "make", "-f", filepath.Join(root, "Makefile"), "rename-module", "MODULE="+module)
+// checkGoAPI compares the Go API of each release with today's.
+func checkGoAPI(t *testing.T, releases []*release) {
+	today := loadPackages(t, harness.Root(t))
+	for _, r := range releases {
+		r.checkNothingMissing(t, brokenGoNames(t, loadPackages(t, r.source), today), isGoName)
 	}
-	released, today := loadPackages(t, r.source), loadPackages(t, root)
+}
+
+func brokenGoNames(t *testing.T, released, today func(path string) *types.Package) []string {
+	module := harness.Module(t)
 	e := exposure{module: module, names: map[string]map[string]bool{}}
 	for _, name := range publicPackages {
 		scope := released(module + "/" + name).Scope()
@@ -63,19 +65,20 @@ func (r *release) checkGoAPI(t *testing.T) {
 		}
 	}
 	slices.Sort(broken)
-	r.checkNothingMissing(t, broken, isGoName)
+	return broken
 }
 
 // loadPackages compiles the public packages in a directory. The result returns the types of one of them or
 // of a dependency, or nil if there is no such package.
 func loadPackages(t *testing.T, dir string) func(path string) *types.Package {
 	t.Helper()
-	args := []string{"list", "-trimpath", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
+	// With the settings of harness.BuildProgram, the go tool finds the packages in its cache.
+	args := []string{"CGO_ENABLED=0", "go", "list", "-trimpath", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
 	for _, name := range publicPackages {
 		args = append(args, "./"+name)
 	}
 	exports := map[string]string{}
-	for line := range strings.Lines(mustOutput(t, dir, "go", args...)) {
+	for line := range strings.Lines(mustOutput(t, dir, "env", args...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
 	}

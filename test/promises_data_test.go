@@ -17,115 +17,199 @@ import (
 )
 
 const (
-	snapshotEntries = 200 // more than the log entries of one dataset
-	settleTimeout   = 30 * time.Second
+	snapshotEntries = 300             // more than the log entries of one dataset
+	settleTimeout   = 2 * time.Minute // only a failure waits that long
 )
 
-// stopScenario says how a release runs and ends before today's program opens its directories.
-type stopScenario struct {
-	nodes     int
-	kill      bool
+// patientRaft keeps the leader of several nodes on a busy machine.
+var patientRaft = []string{"--raft-heartbeat-timeout=2s", "--raft-election-timeout=2s", "--raft-leader-lease-timeout=2s"}
+
+// layout describes a cluster whose directories today's program opens.
+type layout struct {
+	name      string
+	voters    int
+	replica   bool     // adds a read replica
 	logStores []string // of each node; nil for a release without this setting
+	backups   bool     // also checks the backups and the export of this cluster
 }
 
-func (s stopScenario) String() string {
-	end := map[bool]string{false: "stop", true: "kill"}[s.kill]
-	return strings.Join(append([]string{end, fmt.Sprint(s.nodes)}, s.logStores...), "-")
-}
-
-func (r *release) stopScenarios(t *testing.T) (all []stopScenario) {
-	for _, kill := range []bool{true, false} {
-		if r.since(t, "51a6fae") {
-			all = append(all, stopScenario{3, kill, nil}, stopScenario{1, kill, nil})
-			continue
-		}
-		for _, stores := range [][]string{{"wal", "boltdb", "wal"}, {"wal"}, {"boltdb"}} {
-			all = append(all, stopScenario{len(stores), kill, stores})
+func (r *release) layouts(t *testing.T) []layout {
+	if r.since(t, "51a6fae") {
+		return []layout{
+			{name: "cluster", voters: 3, replica: r.since(t, "d9fb790")},
+			{name: "single", voters: 1, backups: true},
 		}
 	}
-	return all
+	return []layout{
+		{name: "cluster", voters: 3, logStores: []string{"wal", "boltdb", "wal"}},
+		{name: "single", voters: 1, logStores: []string{"wal"}, backups: true},
+		{name: "single-boltdb", voters: 1, logStores: []string{"boltdb"}},
+	}
 }
 
-// checkDirectories starts today's program with the directories and the arguments of the release. One
-// dataset is in a snapshot, and the log no longer has it. After a kill, the other one is only in the log.
-func (r *release) checkDirectories(t *testing.T, s stopScenario) {
-	args := append(r.serveArgs(t), "--raft-snapshot-interval=100ms", "--raft-trailing-logs=16",
-		fmt.Sprint("--raft-snapshot-threshold=", snapshotEntries))
-	c := harness.NewCluster(t, s.nodes, args...)
-	for i, store := range s.logStores {
-		c.Nodes[i].Args = append(slices.Clone(args), "--raft-log-store="+store)
+func (l layout) newCluster(t *testing.T, args []string) *harness.Cluster {
+	nodes := l.voters
+	if l.replica {
+		nodes++
 	}
-	startWith(c, r.program)
-	first := r.store(t, c.Nodes[0], "first")
-	r.archive(t, first)
+	if nodes > 1 {
+		args = slices.Concat(args, patientRaft)
+	}
+	c := harness.NewCluster(t, nodes, args...)
+	for i, n := range c.Nodes {
+		n.Expect = l.voters
+		if i >= l.voters {
+			n.Expect, n.Args = 1, append(slices.Clone(args), "--read-replica")
+		}
+		if l.logStores != nil {
+			n.Args = append(slices.Clone(args), "--raft-log-store="+l.logStores[i])
+		}
+	}
+	return c
+}
+
+// stored is what one run of a release has stored.
+type stored struct {
+	t             *testing.T
+	first, second *dataset
+	want          observation
+}
+
+// checkStoredData runs the release once, and opens everything that it leaves with today's program: the directories
+// after a stop and after a kill, the backups and the export. The first dataset is in a snapshot, and the log no longer
+// has it. After the kill, the second one is only in the log.
+func (r *release) checkStoredData(t *testing.T, l layout) {
+	tier, backups := harness.Dir(t), t.TempDir()
+	args := r.serveArgs(t, tier)
+	c := startWith(l.newCluster(t, append(slices.Clone(args), "--raft-snapshot-interval=100ms", "--raft-trailing-logs=16",
+		fmt.Sprint("--raft-snapshot-threshold=", snapshotEntries))), r.program)
+	old := c.Nodes[0]
+	s := stored{t: t, first: r.store(t, old, "first")}
+	r.age(t, s.first)
 	waitForSnapshots(t, c)
-	second := r.store(t, c.Nodes[s.nodes-1], "second")
-	want := observe(t, c.Nodes[0], first, second)
-	if s.kill {
-		c.Kill()
-	} else {
-		stopTogether(t, c)
+	if l.backups {
+		r.backUp(t, old, backups, "chain")
 	}
+	s.second = r.store(t, c.Nodes[len(c.Nodes)-1], "second")
+	s.want = observe(t, old, s.first, s.second)
+	r.eraseFolder(t, s.second) // Today's program must finish this erase.
+	restoreKilled := saveAsKilled(t, c, tier)
+	if l.backups {
+		if r.backUp(t, old, backups, "chain").Base == nil {
+			t.Fatal("the second backup is not incremental")
+		}
+		r.backUp(t, old, backups, "all.tar")
+		mustOutput(t, backups, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
+	}
+	stopTogether(t, c)
+	restoreTier := save(t, tier)
 
+	t.Log("after a stop")
+	s.checkDirectories(c, l)
+	t.Log("after a kill")
+	restoreKilled()
+	s.checkDirectories(c, l)
+	if l.backups {
+		for _, location := range []string{"chain", "all.tar"} {
+			t.Log("from the backup", location)
+			restoreTier()
+			s.checkBackup(filepath.Join(backups, location), args)
+		}
+		s.checkExport(filepath.Join(backups, "export.json"))
+	}
+}
+
+func (r *release) backUp(t *testing.T, n *harness.Node, dir, location string) (b backupInfo) {
+	t.Helper()
+	out := mustOutput(t, dir, r.program, "backup", "create", "--json", "--url", n.URL(), location)
+	if err := json.Unmarshal([]byte(out), &b); err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// saveAsKilled is save for the directories of running nodes and their tier. The files of a frozen process are those
+// that a kill leaves.
+func saveAsKilled(t *testing.T, c *harness.Cluster, tier string) (restore func()) {
+	t.Helper()
+	dirs := []string{tier}
+	for _, n := range c.Nodes {
+		n.Freeze()
+		defer n.Resume()
+		dirs = append(dirs, n.Dir)
+	}
+	return save(t, dirs...)
+}
+
+// save copies directories with their holes and hard links. The result replaces them with these copies.
+func save(t *testing.T, dirs ...string) (restore func()) {
+	t.Helper()
+	copies := t.TempDir()
+	for i, dir := range dirs {
+		mustOutput(t, copies, "cp", "-a", dir, fmt.Sprint(i))
+	}
+	return func() {
+		t.Helper()
+		for i, dir := range dirs {
+			if err := os.RemoveAll(dir); err != nil {
+				t.Fatal(err)
+			}
+			mustOutput(t, copies, "cp", "-a", fmt.Sprint(i), dir)
+		}
+	}
+}
+
+// checkDirectories starts today's program with the directories and the arguments of the release.
+func (s stored) checkDirectories(c *harness.Cluster, l layout) {
+	t, last := s.t, c.Nodes[len(c.Nodes)-1]
 	startWith(c, harness.Binary(t))
 	for _, n := range c.Nodes {
-		want.check(t, n)
+		s.want.check(t, n)
 	}
 	c.WaitEqual()
-	first.resume(c.Nodes[s.nodes-1])
-	second.resume(c.Nodes[0])
+	s.first.resume(last)
+	s.second.resume(c.Nodes[0])
+	status, err := last.Status()
+	if voters := slices.DeleteFunc(slices.Clone(status.Members), func(m harness.Member) bool { return !m.Voter }); err != nil ||
+		len(status.Members) != len(c.Nodes) || len(voters) != l.voters {
+		t.Fatalf("got the members %+v, %v, want %d with %d voters", status.Members, err, len(c.Nodes), l.voters)
+	}
 
 	// The directories now contain data of both versions.
-	want = observe(t, c.Nodes[0], first, second)
+	want := observe(t, c.Nodes[0], s.first, s.second)
 	c.Kill()
 	c.Start()
 	c.WaitReady()
-	want.check(t, c.Nodes[s.nodes-1])
+	want.check(t, last)
 	c.WaitEqual()
+	c.Kill()
 }
 
-// checkBackups restores an incremental backup and an archive of the release, and imports its export.
-func (r *release) checkBackups(t *testing.T) {
-	args, dir := r.serveArgs(t), t.TempDir()
-	old := startProgram(t, r.program, 1, args).Nodes[0]
-	backUp := func(location string) (b backupInfo) {
-		out := mustOutput(t, dir, r.program, "backup", "create", "--json", "--url", old.URL(), location)
-		if err := json.Unmarshal([]byte(out), &b); err != nil {
-			t.Fatal(err)
-		}
-		return b
-	}
-	first := r.store(t, old, "first")
-	r.archive(t, first)
-	backUp("chain")
-	second := r.store(t, old, "second")
-	want := observe(t, old, first, second)
-	if backUp("chain").Base == nil {
-		t.Fatal("the second backup is not incremental")
-	}
-	backUp("all.tar")
-	mustOutput(t, dir, r.program, "export", "--url", old.URL()+"/v1/stream", "--output", "export.json")
-	old.Kill()
-
+// checkBackup verifies and restores a backup, and starts a node with the arguments of the release.
+func (s stored) checkBackup(location string, args []string) {
+	t := s.t
+	n := harness.NewCluster(t, 1, args...).Nodes[0]
 	tier := slices.DeleteFunc(slices.Clone(args), func(arg string) bool { return !strings.HasPrefix(arg, "--tier-url") })
-	for _, location := range []string{"chain", "all.tar"} {
-		n := harness.NewCluster(t, 1, args...).Nodes[0]
-		mustOutput(t, dir, harness.Binary(t), append([]string{"backup", "verify", location}, tier...)...)
-		mustOutput(t, dir, harness.Binary(t), "backup", "restore", location, "--data-dir", n.Dir, "--node-id", n.ID,
-			"--peer-addr", n.PeerAddr)
-		n.Start()
-		n.WaitReady()
-		want.check(t, n)
-		first.resume(n)
-		second.resume(n)
-		n.Kill()
-	}
+	mustOutput(t, "", harness.Binary(t), append([]string{"backup", "verify", location}, tier...)...)
+	mustOutput(t, "", harness.Binary(t), "backup", "restore", location, "--data-dir", n.Dir, "--node-id", n.ID,
+		"--peer-addr", n.PeerAddr)
+	n.Start()
+	n.WaitReady()
+	s.want.check(t, n)
+	s.first.resume(n)
+	s.second.resume(n)
+	n.Kill()
+}
 
-	n := harness.StartCluster(t, 1).Nodes[0]
-	mustOutput(t, dir, harness.Binary(t), "import", "--url", n.URL()+"/v1/stream", "--input", "export.json")
-	for q, facts := range want {
+func (s stored) checkExport(file string) {
+	t := s.t
+	n := harness.StartCluster(t, 1, "--ballast-bytes=0", "--raft-segment-bytes=4MiB").Nodes[0]
+	mustOutput(t, "", harness.Binary(t), "import", "--url", n.URL()+"/v1/stream", "--input", file)
+	c := n.Client()
+	defer c.CloseIdle()
+	for q, facts := range s.want {
 		if data, readable := facts["data"]; readable && q.offset == "-1" { // An import assigns new offsets.
-			if got := q.ask(t, n.Client())["data"]; got != data {
+			if got := q.ask(t, c)["data"]; got != data {
 				t.Errorf("%s after the import: got %.200q, want %.200q", q.path, got, data)
 			}
 		}
@@ -135,10 +219,10 @@ func (r *release) checkBackups(t *testing.T) {
 // checkRollingUpgrade upgrades three nodes under load. While the versions are mixed, each of them is the
 // leader for one dataset, and the other one must store the same bytes.
 func (r *release) checkRollingUpgrade(t *testing.T) {
-	// The writers need the default time to learn of a stop. Otherwise, a request can meet the close of its connection.
-	c := startProgram(t, r.program, 3, append(r.serveArgs(t), "--drain-spread=1s"))
+	// The writers need time to learn of a stop. Otherwise, a request can meet the close of its connection.
+	c := startProgram(t, r.program, 3, slices.Concat(r.serveArgs(t, harness.Dir(t)), patientRaft, []string{"--drain-spread=3s"}))
 	sets := []*dataset{r.store(t, c.Nodes[0], "before")}
-	r.archive(t, sets[0])
+	r.age(t, sets[0])
 	want := observe(t, c.Nodes[0], sets...)
 	upgraded, old := c.Nodes[0], c.Nodes[2]
 	rollingUpgrade(t, c, harness.Binary(t), func(done int, l *plainLoad) {
@@ -155,7 +239,7 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 		l.waitAcks(appendsPerStep)
 		l.paused(func() {
 			d := r.store(t, follower, fmt.Sprint("mixed", done))
-			r.archive(t, d)
+			r.age(t, d)
 			sets = append(sets, d)
 			maps.Copy(want, observe(t, old, d))
 			want.check(t, upgraded)
@@ -171,13 +255,15 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 	c.WaitEqual()
 }
 
-// serveArgs returns the arguments for the nodes of one cluster of the release.
-func (r *release) serveArgs(t *testing.T) []string {
-	args := []string{"--webhooks-allow-insecure", "--drain-spread=1ms", "--shutdown-timeout=5s", "--ballast-bytes=0",
-		"--raft-segment-bytes=4MiB"}
+// serveArgs returns the arguments for the nodes of one cluster of the release, with the directory of its tier.
+func (r *release) serveArgs(t *testing.T, tier string) []string {
+	args := []string{"--webhooks-allow-insecure", "--drain-spread=1ms", "--ballast-bytes=0", "--raft-segment-bytes=4MiB"}
 	if r.since(t, "51a6fae") {
-		args = append(args, "--compaction-min-age=0", "--tier-url=file://"+harness.Dir(t),
+		args = append(args, "--compaction-min-age=0", "--tier-url=file://"+tier,
 			fmt.Sprint("--tier-local-bytes=", tierLocalBytes))
+	}
+	if r.since(t, "d9fb790") {
+		args = append(args, "--config="+filepath.Join(harness.Root(t), "test", "releases", "rules.toml"))
 	}
 	return args
 }
@@ -275,16 +361,21 @@ func (q question) ask(t *testing.T, c *harness.Client) map[string]string {
 	if q.offset != "" {
 		target += "?offset=" + q.offset
 	}
-	a, err := c.Do(t.Context(), q.method, target, harness.Headers(strings.Fields(q.headers)...), strings.NewReader(q.body))
+	var a harness.Answer
+	var err error
+	harness.Eventually(t, settleTimeout, "a response of a node with a leader", func() error {
+		a, err = c.Do(t.Context(), q.method, target, harness.Headers(strings.Fields(q.headers)...), strings.NewReader(q.body))
+		// The response to HEAD has no reason.
+		if a.Header.Get("Stream-Staleness") != "" || a.Status == http.StatusServiceUnavailable &&
+			(q.method == http.MethodHead || jsonFields(a.Body)[".reason"] == `"NO_LEADER"`) {
+			return fmt.Errorf("%+v: %s", q, a)
+		}
+		return nil
+	})
 	if err != nil || a.Status >= 500 {
 		t.Fatalf("%+v: %s, %v", q, a, err)
 	}
-	facts := map[string]string{"status": fmt.Sprint(a.Status)}
-	for name := range a.Header {
-		if name == "Content-Type" || strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") {
-			facts[name] = a.Header.Get(name)
-		}
-	}
+	facts := headerFacts(a)
 	if a.Status != http.StatusOK {
 		// The releases have different reasons for an offset of an earlier stream with the same name.
 		facts["reason"] = strings.Replace(jsonFields(a.Body)[".reason"], "FOREIGN_OFFSET", "STREAM_GONE", 1)
@@ -306,6 +397,24 @@ func (q question) ask(t *testing.T, c *harness.Client) map[string]string {
 	facts["Stream-Next-Offset"], facts["Stream-Closed"], facts["data"] = all.Next, fmt.Sprint(all.Closed), string(all.Bytes())
 	if facts["Content-Type"] == jsonType {
 		facts["data"] = string(all.JSON())
+	}
+	return facts
+}
+
+// headerFacts returns the status of a response and the headers of the protocol.
+func headerFacts(a harness.Answer) map[string]string {
+	facts := map[string]string{"status": fmt.Sprint(a.Status)}
+	for name := range a.Header {
+		value := a.Header.Get(name)
+		switch {
+		case name == "Stream-Extensions": // A later version can have more.
+			for extension := range strings.SplitSeq(value, ",") {
+				facts["extension "+strings.TrimSpace(extension)] = "listed"
+			}
+		case name == "Content-Type" || name == "Location" || strings.HasPrefix(name, "Stream-") ||
+			strings.HasPrefix(name, "Producer-"):
+			facts[name] = value
+		}
 	}
 	return facts
 }

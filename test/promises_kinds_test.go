@@ -1,11 +1,14 @@
 package test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -18,10 +21,13 @@ const (
 	jsonType       = "application/json"
 	asText         = "Content-Type " + text + " "
 	asJSON         = "Content-Type " + jsonType + " "
+	asBinary       = "Content-Type application/octet-stream "
 	tierLocalBytes = 512 << 10 // more than one dataset
+	packedBytes    = 20 << 10  // An append of this size stays in a kept segment.
 )
 
-// dataKinds lists everything that a release can store, with the first release that supports it.
+// dataKinds lists what a release can store, with the first release that supports it. The functions store and age add
+// erased and archived data.
 var dataKinds = []struct {
 	since string
 	store func(*dataset)
@@ -34,9 +40,14 @@ var dataKinds = []struct {
 	{"effc3ce", storePullWake},
 	{"effc3ce", storeWebhook},
 	{"51a6fae", storeSubOffsetForks},
-	{"51a6fae", storeErased},
 	{"51a6fae", storeLease},
 	{"51a6fae", storeCompacted},
+	{"d9fb790", storeNumbers},
+	{"d9fb790", storeCheckpoints},
+	{"d9fb790", storeKeptSegments},
+	{"d9fb790", storeRuled},
+	{"d9fb790", storeChangedPolicies},
+	{"d9fb790", storeWakeOptions},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -47,6 +58,7 @@ type dataset struct {
 	node       *harness.Node // receives the requests
 	client     *harness.Client
 	questions  []question // Their responses describe the data.
+	resumed    int        // number of questions before the first sequel; 0 until then
 	sequels    []func()   // They continue the work with today's program, and check what no response shows.
 }
 
@@ -63,16 +75,62 @@ func (r *release) store(t *testing.T, n *harness.Node, prefix string) *dataset {
 			kind.store(d)
 		}
 	}
+	if r.since(t, "51a6fae") && !r.since(t, "d9fb790") { // Later releases take a snapshot after an erase; see age.
+		storeErased(d)
+	}
 	d.add(question{method: "GET", path: "/v1/streams?prefix=" + prefix + "/"})
 	return d
 }
 
-// archive appends data until the release has moved a dataset to its tier, if it supports one.
-func (r *release) archive(t *testing.T, d *dataset) {
+// age moves a dataset to where the release keeps old data. The tier gets all that the dataset has so far. A kept
+// segment gets further data, and an erase then drops the log and leaves holes in this segment.
+func (r *release) age(t *testing.T, d *dataset) {
 	t.Helper()
-	if !r.since(t, "51a6fae") {
+	if r.since(t, "d9fb790") {
+		storeErased(d)
+	}
+	if r.since(t, "51a6fae") {
+		d.archive()
+	}
+	if !r.since(t, "d9fb790") {
 		return
 	}
+	d.storeLargeAppends("swept")
+	r.eraseFolder(t, d)()
+	kept, _ := filepath.Glob(filepath.Join(d.node.Dir, "database", "*", "*.seg"))
+	if len(kept) == 0 && runtime.GOOS == "linux" { // Other systems copy the bodies.
+		t.Fatalf("%s has no kept segment; its file system needs hard links and holes", d.node.Dir)
+	}
+}
+
+// eraseFolder stores and erases a folder beside a dataset, if the release can do that. The result waits until the
+// bytes have left the nodes.
+func (r *release) eraseFolder(t *testing.T, d *dataset) (wait func()) {
+	t.Helper()
+	if !r.since(t, "d9fb790") {
+		return func() {}
+	}
+	defer d.client.CloseIdle()
+	folder := d.prefix + "-user/"
+	d.request(201, "PUT", harness.StreamPath(folder+"chat"), asBinary, noise(packedBytes, 1))
+	id := jsonFields(d.request(200, "DELETE", "/v1/streams?erase=true&prefix="+folder, "", "").Body)[".erase_id"]
+	wait = func() {
+		status, err := d.node.Status()
+		if err != nil {
+			d.t.Fatal(err)
+		}
+		for i := range status.Members { // The tier can take a minute longer.
+			d.awaitFact(question{method: "GET", path: "/v1/streams?erase_id=" + id}, fmt.Sprintf(".members[%d].complete", i), "true")
+		}
+		d.request(404, "HEAD", harness.StreamPath(folder+"chat"), "", "")
+	}
+	d.later(wait)
+	return wait
+}
+
+// archive appends data until the release has moved the dataset to its tier.
+func (d *dataset) archive() {
+	d.t.Helper()
 	defer d.client.CloseIdle()
 	const archived = "mainstem_tier_archived_bytes"
 	before, _ := metric(d.node, archived)
@@ -80,7 +138,7 @@ func (r *release) archive(t *testing.T, d *dataset) {
 	for i := range 3 {
 		d.send(204, "POST", "large", asText, strings.Repeat(fmt.Sprint(i), tierLocalBytes))
 	}
-	harness.Eventually(t, settleTimeout, "archived data", func() error {
+	harness.Eventually(d.t, settleTimeout, "archived data", func() error {
 		if got, err := metric(d.node, archived); got < before+tierLocalBytes {
 			return fmt.Errorf("got %v bytes, %v", got, err)
 		}
@@ -88,8 +146,11 @@ func (r *release) archive(t *testing.T, d *dataset) {
 	})
 }
 
-// resume continues the work of the release through a node of today's program.
+// resume continues the work of the release through a node of today's program. It can do so once for each copy of
+// the data, and drops the questions about the previous copy.
 func (d *dataset) resume(n *harness.Node) {
+	d.resumed = cmp.Or(d.resumed, len(d.questions))
+	d.questions = d.questions[:d.resumed]
 	d.node, d.client = n, n.Client()
 	defer d.client.CloseIdle()
 	for _, sequel := range d.sequels {
@@ -139,22 +200,49 @@ func (d *dataset) repeat(status int, path, headers, body string) {
 // await waits until a read from an offset returns want.
 func (d *dataset) await(stream, offset, want string) {
 	d.t.Helper()
-	harness.Eventually(d.t, settleTimeout, "the data of "+d.name(stream), func() error {
-		if got := (question{method: "GET", path: d.path(stream), offset: offset}).ask(d.t, d.client); got["data"] != want {
-			return fmt.Errorf("got %.200q, want %q", got, want)
+	d.awaitFact(question{method: "GET", path: d.path(stream), offset: offset}, "data", want)
+}
+
+func (d *dataset) awaitFact(q question, name, want string) {
+	d.t.Helper()
+	harness.Eventually(d.t, settleTimeout, fmt.Sprintf("%s of %+v", name, q), func() error {
+		if got := q.ask(d.t, d.client); got[name] != want {
+			return fmt.Errorf("got %.200q, want %.200q", got, want)
 		}
 		return nil
 	})
+}
+
+// expect checks one fact of the response to a request for a stream, and adds the request as a question. The stream
+// can have a query.
+func (d *dataset) expect(method, stream, name, want string) {
+	d.t.Helper()
+	q := question{method: method, path: d.path(stream)}
+	if got := q.ask(d.t, d.client); got[name] != want {
+		d.t.Fatalf("%s of %+v at %s: got %.200q, want %q", name, q, d.node.ID, got, want)
+	}
+	d.add(q)
+}
+
+// expectPosition checks the offset to which a position redirects.
+func (d *dataset) expectPosition(stream, position, offset string) {
+	d.t.Helper()
+	d.expect("GET", stream+"?offset="+position, "Location", "?offset="+offset)
 }
 
 func (d *dataset) later(sequel func()) { d.sequels = append(d.sequels, sequel) }
 
 func (d *dataset) forkOf(stream string) string { return "Stream-Forked-From " + d.path(stream) + " " }
 
+// noise returns bytes that cannot be compressed.
+func noise(size int, seed byte) string {
+	b := make([]byte, size)
+	rand.NewChaCha8([32]byte{seed}).Read(b)
+	return string(b)
+}
+
 func storeContents(d *dataset) {
-	noise := make([]byte, 70_000)
-	rand.NewChaCha8([32]byte{}).Read(noise)
-	d.send(201, "PUT", "binary", "Content-Type application/octet-stream", string(noise))
+	d.send(201, "PUT", "binary", asBinary, noise(70_000, 0))
 	d.send(201, "PUT", "empty", asText, "")
 	d.send(201, "PUT", "a%20b/%C3%A4", asText, "escaped name")
 	d.send(201, "PUT", "text", asText, "one")
@@ -175,6 +263,8 @@ func storeContents(d *dataset) {
 		d.await("text", tail, "four")
 		d.send(201, "PUT", "deleted", asText, "new")
 		d.await("deleted", "-1", "new")
+		// The messages of a release without numbers are counted in the background.
+		d.awaitFact(question{method: "HEAD", path: d.path("json")}, "Stream-Next-Index", "4")
 	})
 }
 
@@ -252,46 +342,56 @@ func (d *dataset) subscribe(folder, fields string) string {
 	return path
 }
 
+// claim claims a subscription. The result acknowledges an offset of a stream.
+func (d *dataset) claim(path, stream string) (ack func(offset string, done bool)) {
+	var c struct {
+		WakeID     string `json:"wake_id"`
+		Generation int
+		Token      string
+	}
+	if err := json.Unmarshal(d.request(200, "POST", path+"/claim", asJSON, `{"worker":"w"}`).Body, &c); err != nil {
+		d.t.Fatal(err)
+	}
+	return func(offset string, done bool) {
+		body := fmt.Sprintf(`{"wake_id":%q,"generation":%d,"done":%t,"acks":[{"stream":%q,"offset":%q}]}`,
+			c.WakeID, c.Generation, done, d.name(stream), offset)
+		h := harness.Headers("Content-Type", jsonType, "Authorization", "Bearer "+c.Token)
+		if a, err := d.client.Do(d.t.Context(), "POST", path+"/ack", h, strings.NewReader(body)); err != nil || a.Status != 200 {
+			d.t.Fatalf("acknowledge %s: %s, %v", body, a, err)
+		}
+	}
+}
+
 // storePullWake leaves a subscription with an acknowledged offset, further data and a claim.
 func storePullWake(d *dataset) {
 	d.send(201, "PUT", "wakes", asJSON, "")
 	path := d.subscribe("jobs", fmt.Sprintf(`"type":"pull-wake","wake_stream":%q`, d.name("wakes")))
-	claim := func() (ack func(offset string, done bool)) {
-		var c struct {
-			WakeID     string `json:"wake_id"`
-			Generation int
-			Token      string
-		}
-		if err := json.Unmarshal(d.request(200, "POST", path+"/claim", asJSON, `{"worker":"w"}`).Body, &c); err != nil {
-			d.t.Fatal(err)
-		}
-		return func(offset string, done bool) {
-			body := fmt.Sprintf(`{"wake_id":%q,"generation":%d,"done":%t,"acks":[{"stream":%q,"offset":%q}]}`,
-				c.WakeID, c.Generation, done, d.name("jobs/1"), offset)
-			h := harness.Headers("Content-Type", jsonType, "Authorization", "Bearer "+c.Token)
-			if a, err := d.client.Do(d.t.Context(), "POST", path+"/ack", h, strings.NewReader(body)); err != nil || a.Status != 200 {
-				d.t.Fatalf("acknowledge %s: %s, %v", body, a, err)
-			}
-		}
-	}
 	first := d.send(201, "PUT", "jobs/1", asText, "first")
 	second := d.send(204, "POST", "jobs/1", asText, "second")
-	d.awaitWake("-1")
-	ack := claim()
+	d.awaitWake("wakes", "-1")
+	ack := d.claim(path, "jobs/1")
 	ack(first, false)
 	d.repeat(409, path+"/claim", asJSON, `{"worker":"other"}`)
 	d.later(func() {
 		ack(second, true)
 		tail := d.request(200, "HEAD", d.path("wakes"), "", "").Next()
 		third := d.send(204, "POST", "jobs/1", asText, "third")
-		d.awaitWake(tail)
-		claim()(third, false)
+		d.awaitWake("wakes", tail)
+		d.claim(path, "jobs/1")(third, false)
 	})
 }
 
-func (d *dataset) awaitWake(offset string) {
+// awaitWake waits for an event after an offset of a wake stream, and returns the tail.
+func (d *dataset) awaitWake(stream, offset string) (tail string) {
 	d.t.Helper()
-	d.request(200, "GET", d.path("wakes")+"?live=long-poll&offset="+offset, "", "")
+	harness.Eventually(d.t, settleTimeout, "an event in "+d.name(stream), func() error {
+		got := question{method: "GET", path: d.path(stream), offset: offset}.ask(d.t, d.client)
+		if tail = got["Stream-Next-Offset"]; !strings.HasPrefix(got["data"], "[{") {
+			return fmt.Errorf("got %.200q", got)
+		}
+		return nil
+	})
+	return tail
 }
 
 func storeWebhook(d *dataset) {
@@ -366,5 +466,115 @@ func storeCompacted(d *dataset) {
 	d.later(func() {
 		d.send(204, "POST", "state", asJSON, row("b", 2))
 		d.await("state", "-1", "["+row("a", 2)+","+row("b", 2)+"]")
+	})
+}
+
+// storeNumbers leaves the numbers and the times of messages in a trimmed stream and in its fork. The questions of
+// all other kinds have numbers too.
+func storeNumbers(d *dataset) {
+	second := d.send(201, "PUT", "counted", asJSON, "[0,1,2]")
+	third := d.send(204, "POST", "counted", asJSON, "[3,4]")
+	tail := d.send(204, "POST", "counted", asJSON, "5")
+	d.send(201, "PUT", "counted-fork", d.forkOf("counted")+"Stream-Fork-Offset "+third, "")
+	d.send(204, "POST", "counted-fork", asJSON, "[50,60]")
+	d.send(204, "PATCH", "counted", d.trimHeader+" "+second, "")
+	d.expectPosition("counted", "index:4", second)
+	d.expectPosition("counted", "index:5", third)
+	d.expect("GET", "counted?offset=index:2", "status", "410")
+	d.expectPosition("counted-fork", "tail:3", second)
+	d.expect("GET", "counted-fork?before=now&limit=4", "Stream-Index", "3")
+	d.expect("GET", "counted-fork?before=now&view=appends", "[2].messages", "2")
+	d.add(question{method: "GET", path: "/v1/streams?usage=true&prefix=" + d.prefix + "/"})
+	d.later(func() {
+		d.send(204, "POST", "counted", asJSON, "[6,7]")
+		d.expect("HEAD", "counted", "Stream-Next-Index", "8")
+		d.expectPosition("counted", "index:7", tail)
+		d.expectPosition("counted", "time:2000-01-01T00:00:00Z", second)
+	})
+}
+
+func storeCheckpoints(d *dataset) {
+	second := d.send(201, "PUT", "marked", asText+"Stream-Checkpoint moved", "a")
+	third := d.send(204, "POST", "marked", asText+"Stream-Checkpoint fixed", "b")
+	d.send(201, "PUT", "marked-fork", d.forkOf("marked"), "")
+	tail := d.send(204, "POST", "marked", asText+"Stream-Checkpoint moved", "c")
+	d.expectPosition("marked", "checkpoint:fixed", second)
+	d.expectPosition("marked", "checkpoint:moved", third)
+	d.expectPosition("marked-fork", "checkpoint:fixed", second)
+	d.later(func() {
+		d.send(201, "PUT", "marked-later", d.forkOf("marked"), "")
+		d.send(204, "POST", "marked", asText+"Stream-Checkpoint moved", "d")
+		d.expectPosition("marked", "checkpoint:moved", tail)
+		d.expectPosition("marked-later", "checkpoint:moved", third)
+	})
+}
+
+func storeKeptSegments(d *dataset) { d.storeLargeAppends("kept") }
+
+// storeLargeAppends leaves packed bodies in a segment of the log, between a trimmed one and a small append. A fork
+// begins within one of them.
+func (d *dataset) storeLargeAppends(stream string) {
+	random, plain := noise(packedBytes, 2), strings.Repeat("0123456789", packedBytes/10)
+	d.send(201, "PUT", stream, asBinary, "")
+	second := d.send(204, "POST", stream, asBinary, noise(packedBytes, 3))
+	third := d.send(204, "POST", stream, asBinary, random)
+	d.send(204, "POST", stream, asBinary, "small")
+	d.send(204, "POST", stream, asBinary, plain)
+	d.send(204, "PATCH", stream, d.trimHeader+" "+second, "")
+	d.send(201, "PUT", stream+"-part", d.forkOf(stream)+"Stream-Fork-Sub-Offset 100 Stream-Fork-Offset "+second, "")
+	d.await(stream, "-1", random+"small"+plain)
+	d.later(func() { // The sweep of today's program must spare the remaining body.
+		d.send(204, "DELETE", stream+"-part", "", "")
+		d.send(204, "PATCH", stream, d.trimHeader+" "+third, "")
+		d.send(204, "POST", stream, asBinary, random)
+		d.await(stream, "-1", "small"+plain+random)
+	})
+}
+
+// storeRuled leaves a stream with the values of releases/rules.toml.
+func storeRuled(d *dataset) {
+	d.send(204, "POST", "ruled/run", asText, "created by an append")
+	d.expect("HEAD", "ruled/run", "Stream-Ttl", "86400")
+	d.send(201, "PUT", "ruled/exempt", asText+"Stream-Rules none", "")
+	d.later(func() {
+		d.send(200, "PUT", "ruled/run", asText, "")
+		d.send(201, "PUT", "unruled", d.forkOf("ruled/run"), "")
+		d.expect("HEAD", "unruled", "Stream-Ttl", "") // A fork inherits no lifetime from a rule.
+		d.send(204, "POST", "ruled/run", "Stream-Closed true", "")
+		d.expect("HEAD", "ruled/run", "Stream-Ttl", "7200")
+	})
+}
+
+func storeChangedPolicies(d *dataset) {
+	const first, changed = "Stream-TTL 86400 ", "Stream-TTL 90000 Stream-TTL-After-Close 7000 Stream-Retention-Bytes 4096 "
+	d.send(201, "PUT", "changed", asText+first, "data")
+	d.send(204, "PATCH", "changed", changed, "")
+	d.later(func() {
+		d.send(200, "PUT", "changed", asText+first, "") // No response shows the first values.
+		d.send(200, "PUT", "changed", asText+changed, "")
+		d.send(204, "POST", "changed", "Stream-Closed true", "")
+		d.expect("HEAD", "changed", "Stream-Ttl", "7000")
+	})
+}
+
+// storeWakeOptions leaves a subscription that wakes only for a close, with a close that was acknowledged and rewound.
+func storeWakeOptions(d *dataset) {
+	d.send(201, "PUT", "closes", asJSON, "")
+	path := d.subscribe("answers", fmt.Sprintf(`"type":"pull-wake","wake_stream":%q,"wake_on":["close"],"min_interval_ms":1`,
+		d.name("closes")))
+	d.send(201, "PUT", "answers/open", asText, "unfinished")
+	end := d.send(201, "PUT", "answers/done", asText+"Stream-Closed true", "finished")
+	seen := d.awaitWake("closes", "-1")
+	d.claim(path, "answers/done")(end, true)
+	d.request(204, "POST", path+"/rewind", asJSON, fmt.Sprintf(`{"stream":%q,"offset":"-1"}`, d.name("answers/done")))
+	seen = d.awaitWake("closes", seen)
+	ack := d.claim(path, "answers/done")
+	d.later(func() {
+		ack(end, true)
+		last := d.send(204, "POST", "answers/open", asText, "more")
+		d.request(409, "POST", path+"/claim", asJSON, `{"worker":"w"}`)
+		d.send(204, "POST", "answers/open", "Stream-Closed true", "")
+		d.awaitWake("closes", seen)
+		d.claim(path, "answers/open")(last, true)
 	})
 }

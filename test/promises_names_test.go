@@ -1,7 +1,6 @@
 package test
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"net/http"
@@ -23,34 +22,36 @@ var (
 	labelForm     = regexp.MustCompile(`(\w+)="`)
 )
 
-var update = flag.Bool("update", false, "record the names of a new release in test/releases")
-
 // inventedNames exist in no version. They show that each check can fail.
 var inventedNames = []string{
 	"admin-route GET /debug/pprof/invented", "command invented", "command stream invented",
 	"field GET /v1/cluster/status .invented", "flag serve --invented=1", "flag stream read --invented",
 	"metric mainstem_build_info gauge invented", "metric mainstem_invented gauge", "route GET /invented",
 	"route GET /v1/cluster/invented", "route POST /v1/stream/__ds/subscriptions/x/invented", "route PUT /metrics",
-	"setting server.invented", "variable DS_SERVER__INVENTED",
+	"setting server.invented", "table-key streams.invented ttl", "table-key streams.rules invented",
+	"variable DS_SERVER__INVENTED",
 }
 
-// checkNames checks that today's program has the recorded names of the release, and accepts the file with
-// its settings.
-func (r *release) checkNames(t *testing.T) {
-	file := r.commit + ".txt"
-	if path := filepath.Join(harness.Root(t), "test", "releases", file); !fileExists(path) {
-		if !*update {
-			t.Fatalf("%s does not exist; run make promises FLAGS=-update", path)
-		}
-		r.recordNames(t, path)
+func isProgramName(name string) bool { return !isGoName(name) && !isJavaScriptName(name) }
+
+// checkNames checks that today's program has the recorded names of the releases, and accepts their files with
+// settings. It checks a name once, however many releases have it.
+func checkNames(t *testing.T, releases []*release) {
+	today := releases[len(releases)-1].inspect(t, harness.Binary(t), harness.Root(t))
+	var all []string
+	for _, r := range releases {
+		all = append(all, r.names(t, isProgramName)...)
 	}
-	today := r.inspect(t, harness.Binary(t), harness.Root(t))
-	r.checkNothingMissing(t, today.missing(readList(t, file)), func(name string) bool { return !isGoName(name) })
+	slices.Sort(all)
+	missing := today.missing(slices.Compact(all))
+	for _, r := range releases {
+		r.checkNothingMissing(t, r.names(t, func(name string) bool { return slices.Contains(missing, name) }), isProgramName)
+		settings := mustOutput(t, today.dir, r.program, "config", "show", "--data-dir", "data")
+		mustOutput(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
+	}
 	if got := today.missing(inventedNames); !slices.Equal(got, inventedNames) {
 		t.Errorf("of the invented names, only these are missing: %q", got)
 	}
-	settings := mustOutput(t, today.dir, r.program, "config", "show", "--data-dir", "data")
-	mustOutput(t, today.dir, today.program, "config", "check", "--config", today.write(settings))
 }
 
 func fileExists(path string) bool {
@@ -75,10 +76,10 @@ func (r *release) inspect(t *testing.T, program, source string) *inspector {
 	i := &inspector{t: t, program: program, source: source, dir: t.TempDir(),
 		helps: map[string]string{}, fields: map[string][]string{}}
 	// Some fields of the doctor exist only in a warning, such as that of a disk that is nearly full.
-	i.node = startProgram(t, program, 1, append(r.serveArgs(t), "--disk-soft-free=99%")).Nodes[0]
-	r.store(t, i.node, "names")
+	i.node = startProgram(t, program, 1, append(r.serveArgs(t, harness.Dir(t)), "--disk-soft-free=99%")).Nodes[0]
+	r.eraseFolder(t, r.store(t, i.node, "names"))()
 	address := harness.FreeAddr(t)
-	i.admin = *startProgram(t, program, 1, append(r.serveArgs(t), "--admin-addr="+address)).Nodes[0]
+	i.admin = *startProgram(t, program, 1, append(r.serveArgs(t, harness.Dir(t)), "--admin-addr="+address)).Nodes[0]
 	i.admin.Addr = address
 	// The history is empty during the first seconds of a node, and an empty list shows no fields.
 	harness.Eventually(t, settleTimeout, "the first point of the history", func() error {
@@ -104,6 +105,7 @@ func (i *inspector) missing(names []string) (missing []string) {
 		"metric":      i.missingMetrics,
 		"route":       each(func(route string) bool { return hasRoute(i.t, i.node, route) }),
 		"setting":     i.missingSettings,
+		"table-key":   each(i.hasTableKey),
 		"variable":    i.missingVariables,
 	}
 	byKind := map[string][]string{}
@@ -139,8 +141,7 @@ func (i *inspector) hasCommand(command string) bool {
 	return i.helps[command] != "" && i.helps[command] != i.helps[parent]
 }
 
-// missingFlags checks names such as "stream read --offset=1". A process for each flag would take too
-// long, so it first tries all flags of a command together.
+// missingFlags checks names such as "stream read --offset=1".
 func (i *inspector) missingFlags(names []string) (missing []string) {
 	byCommand := map[string][]string{}
 	for _, name := range names {
@@ -149,20 +150,35 @@ func (i *inspector) missingFlags(names []string) (missing []string) {
 		byCommand[command] = append(byCommand[command], name[at+1:])
 	}
 	for command, flags := range byCommand {
-		if _, err := i.help(command, flags...); err == nil {
-			continue
-		}
-		for _, flag := range flags {
-			if _, err := i.help(command, flag); err != nil {
-				missing = append(missing, strings.TrimSpace(command+" "+flag))
-			}
+		for _, flag := range i.rejectedFlags(command, flags) {
+			missing = append(missing, strings.TrimSpace(command+" "+flag))
 		}
 	}
 	return missing
 }
 
+// rejectedFlags returns the flags that a command rejects. A process for each flag would take too long, so it tries
+// all of them together, and then each half.
+func (i *inspector) rejectedFlags(command string, flags []string) []string {
+	if _, err := i.help(command, flags...); err == nil {
+		return nil
+	}
+	if len(flags) <= 1 {
+		return flags
+	}
+	half := len(flags) / 2
+	return slices.Concat(i.rejectedFlags(command, flags[:half]), i.rejectedFlags(command, flags[half:]))
+}
+
 func (i *inspector) missingSettings(keys []string) []string {
 	return i.unknown(keys, nil, "--config", i.write(strings.Join(keys, " = \"\"\n")+" = \"\"\n"))
+}
+
+// hasTableKey checks a name such as "streams.rules ttl": a setting that is a list of tables, and a key of a table.
+func (i *inspector) hasTableKey(name string) bool {
+	setting, key, _ := strings.Cut(name, " ")
+	_, err := output(i.dir, i.program, "config", "check", "--config", i.write(fmt.Sprintf("%s = [{%s = \"\"}]", setting, key)))
+	return err == nil || !strings.Contains(err.Error(), ": unknown")
 }
 
 func (i *inspector) missingVariables(names []string) []string {

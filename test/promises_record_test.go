@@ -1,19 +1,28 @@
 package test
 
 import (
+	"flag"
 	"io/fs"
+	"maps"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"mainstem/test/harness"
 )
+
+var update = flag.Bool("update", false, "record the names of a new release in test/releases")
 
 var (
 	aliasesForm    = regexp.MustCompile(`Aliases: +\[\]string\{"([^}]*)"\}`)
 	parentForm     = regexp.MustCompile(`(?m)^  mainstem.* (COMMAND|\[command\])`)
 	pathForm       = regexp.MustCompile(`"(/(?:v1/cluster/)?[a-z][a-z/-]*)"`)
 	settingRowForm = regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|.*?`(DS_[A-Z_]+)`")
+	flagRowForm    = regexp.MustCompile(`(?m)^(?:  | {6})((?:-\w, )?--[a-z0-9-]+)( \S+)?(?:  |$)`)
+	tableRowForm   = regexp.MustCompile("(?m)^\\| `([a-z_.]+)\\[\\]\\.([a-z_]+)` \\|")
 )
 
 // composedPaths are the paths that the source code does not contain as one string.
@@ -25,6 +34,15 @@ var composedPaths = []string{
 	"/v1/stream/__ds/subscriptions/x/claim", "/v1/stream/__ds/subscriptions/x/release",
 	"/v1/stream/__ds/subscriptions/x/streams", "/v1/stream/__ds/subscriptions/x/streams/y",
 	"/v1/cluster/members/x", "/v1/cluster/members/n1/config", "/v1/cluster/members/n1/log", "/debug/pprof/heap",
+	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
+	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
+}
+
+// jsonQueries select other forms of a response. A release need not have all of them.
+var jsonQueries = []string{
+	"/v1/streams?name=names/produced", "/v1/streams?name=names/jobs/1", "/v1/streams?name=names/ruled/run",
+	"/v1/streams?prefix=names/&delimiter=/", "/v1/streams?prefix=names/&usage=true", "/v1/streams?erase_id=last",
+	"/v1/stream/names/json?before=now&view=appends",
 }
 
 // jsonCommands print JSON. A release need not have all of them.
@@ -32,6 +50,20 @@ var jsonCommands = []string{
 	"backup create --json --url NODE backups", "backup list --json backups", "backup verify --json backups",
 	"cluster status --json --url NODE", "config show --json --data-dir data", "doctor --json --url NODE",
 	"stream head names/trimmed --output-json --url NODE/v1/stream", "stream show names/trimmed --json --url NODE",
+	"auth check --json --url NODE", "stream erase-status --json --url NODE",
+	"stream producers names/produced --json --url NODE", "subscription list --json --url NODE",
+	"subscription show names-answers --json --url NODE", "tier status --json --url NODE", "version --json",
+}
+
+// recordIfNew records the names of the release if they have no file yet and the flag -update is set.
+func (r *release) recordIfNew(t *testing.T) {
+	path := filepath.Join(harness.Root(t), "test", "releases", r.commit+".txt")
+	if !*update || fileExists(path) {
+		return
+	}
+	if !t.Run(r.commit+"/record", func(t *testing.T) { r.recordNames(t, path) }) || !fileExists(path) {
+		t.Fatalf("the names of %s are not recorded", r.commit)
+	}
 }
 
 // recordNames writes the names of the release to a file. It collects candidates in the help, the
@@ -47,13 +79,17 @@ func (r *release) recordNames(t *testing.T, path string) {
 	for _, m := range settingRowForm.FindAllStringSubmatch(i.read("docs/configuration.md"), -1) {
 		names = append(names, "setting "+m[1], "variable "+m[2])
 	}
+	for _, m := range tableRowForm.FindAllStringSubmatch(i.read("docs/configuration.md"), -1) {
+		names = append(names, "table-key "+m[1]+" "+m[2])
+	}
 	for _, metric := range i.documentedMetrics() {
 		names = append(names, "metric "+metric)
 	}
 	paths, origins := slices.Clone(composedPaths), slices.Clone(jsonCommands)
-	if r.since(t, "51a6fae") {
-		origins = append(origins, "GET /v1/streams?name=names/produced", "GET /v1/streams?name=names/jobs/1")
+	for _, query := range jsonQueries {
+		origins = append(origins, "GET "+query)
 	}
+	names = append(names, "route GET /v1/openapi.json") // Its fields are those of OpenAPI.
 	for _, m := range pathForm.FindAllStringSubmatch(code, -1) {
 		paths = append(paths, m[1])
 	}
@@ -73,6 +109,10 @@ func (r *release) recordNames(t *testing.T, path string) {
 	names = slices.Compact(names)
 	missing := i.missing(names)
 	names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(missing, name) })
+	names = append(names, r.javaScriptNames(t)...)
+	if t.Failed() {
+		return
+	}
 	content := "# The names of " + r.commit + ", recorded by make promises. Do not edit.\n" + strings.Join(names, "\n") + "\n"
 	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
@@ -106,14 +146,31 @@ func (i *inspector) commandsAndFlags(command string, aliases []string) (names []
 		flags = append(flags, "--"+m[1])
 	}
 	slices.Sort(flags)
+	// A process for each flag would take minutes, so the flags that the help lists are first tried together.
+	samples := map[string]string{}
+	for _, m := range flagRowForm.FindAllStringSubmatch(help, -1) {
+		for _, flag := range strings.Split(m[1], ", ") {
+			samples[flag] = flag
+			if m[2] != "" {
+				samples[flag] += "=1"
+			}
+		}
+	}
+	for _, rejected := range i.rejectedFlags(command, slices.Sorted(maps.Values(samples))) {
+		delete(samples, strings.TrimSuffix(rejected, "=1"))
+	}
 	for _, flag := range slices.Compact(flags) {
 		if flag == "-h" || flag == "--help" {
 			continue
 		}
-		if sample, ok := i.sample(command, flag); ok {
+		sample, ok := samples[flag]
+		if !ok {
+			sample, ok = i.sample(command, flag)
+		}
+		if ok {
 			names = append(names, strings.Join(strings.Fields("flag "+command+" "+sample), " "))
 		} else if slices.Contains(offered, flag) {
-			i.t.Fatalf("%s %s accepts none of the values of inspector.sample; add one", command, flag)
+			i.t.Errorf("%s %s accepts none of the values of inspector.sample; add one", command, flag)
 		}
 	}
 	if !parentForm.MatchString(help) {
@@ -131,9 +188,10 @@ func (i *inspector) commandsAndFlags(command string, aliases []string) (names []
 
 // sample returns a flag with a value that the command accepts, or without a value if it needs none.
 func (i *inspector) sample(command, flag string) (string, bool) {
-	for _, value := range []string{"", "=1", "=1s", "=skip", "=warn", "=warning"} {
-		if _, err := i.help(command, flag+value); err == nil {
-			return flag + value, true
+	for _, value := range []string{"", "=1", "=1s", "=skip", "=warn", "=warning", "=none", "=close"} {
+		_, err := i.help(command, flag+value)
+		if err == nil || strings.Contains(err.Error(), "unknown flag") {
+			return flag + value, err == nil
 		}
 	}
 	return "", false

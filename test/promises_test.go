@@ -1,7 +1,9 @@
 package test
 
 import (
+	"crypto/rand"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,50 +14,49 @@ import (
 	"mainstem/test/harness"
 )
 
-// scenariosMax is the number of subtests of TestPromises that run at the same time. Most of them wait
-// for elections and timers. The time that go test prints includes the wait for other subtests.
-const scenariosMax = 4
-
-// TestPromises checks for each commit in releases/commits.txt that today's program keeps the two
-// promises of CONTRIBUTING.md.
+// TestPromises checks that today's program keeps the two promises of CONTRIBUTING.md for each commit in
+// releases/commits.txt. Most of its subtests wait for elections and timers, so they run at the same time.
 //
-//	promises_data_test.go    what a release has stored opens, and a cluster upgrades under load
-//	promises_kinds_test.go   the kinds of data that a release stores
-//	promises_names_test.go   the recorded names of a release exist
-//	promises_record_test.go  records the names of a new release
-//	promises_api_test.go     Go programs that use a release compile
+//	promises_data_test.go        what a release has stored opens, and a cluster upgrades under load
+//	promises_kinds_test.go       the kinds of data that a release stores
+//	promises_names_test.go       the recorded names of the releases exist
+//	promises_record_test.go      records the names of a new release
+//	promises_api_test.go         Go programs that use a release compile
+//	promises_javascript_test.go  so do TypeScript programs
 func TestPromises(t *testing.T) {
 	harness.Require(t)
-	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
+	if !fileExists(filepath.Join(harness.Root(t), ".git")) {
 		harness.Skip(t, "the source is not in a git repository")
 	}
-	commits, slots := readList(t, "commits.txt"), make(chan struct{}, scenariosMax)
-	if len(commits) == 0 {
+	t.Parallel()
+	var releases []*release
+	commits := readList(t, "commits.txt")
+	for _, commit := range commits {
+		r := &release{commit: commit, commits: commits}
+		r.build(t)
+		r.recordIfNew(t)
+		releases = append(releases, r)
+	}
+	if len(releases) == 0 {
 		t.Fatal("releases/commits.txt lists no commit")
 	}
-	for _, commit := range commits {
-		t.Run(commit, func(t *testing.T) {
-			r := buildRelease(t, commit, commits)
-			t.Run("go", r.checkGoAPI)
-			t.Parallel() // No node runs until all releases are built, so the compiler cannot delay a heartbeat.
-			run := func(name string, test func(*testing.T)) {
-				t.Run(name, func(t *testing.T) {
-					t.Parallel()
-					slots <- struct{}{}
-					t.Cleanup(func() { <-slots })
-					test(t)
-				})
-			}
-			if r.since(t, "51a6fae") {
-				run("rolling", r.checkRollingUpgrade)
-			}
-			run("names", r.checkNames)
-			for _, s := range r.stopScenarios(t) {
-				run(s.String(), func(t *testing.T) { r.checkDirectories(t, s) })
-			}
-			run("backups", r.checkBackups)
+	run := func(name string, test func(*testing.T)) {
+		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t, harness.Waiting)
+			test(t)
 		})
 	}
+	for _, r := range releases {
+		if r.since(t, "51a6fae") {
+			run(r.commit+"/rolling", r.checkRollingUpgrade)
+		}
+		for _, l := range r.layouts(t) {
+			run(r.commit+"/"+l.name, func(t *testing.T) { r.checkStoredData(t, l) })
+		}
+	}
+	run("go", func(t *testing.T) { checkGoAPI(t, releases) })
+	run("names", func(t *testing.T) { checkNames(t, releases) })
+	run("javascript", func(t *testing.T) { checkJavaScript(t, releases) })
 }
 
 // release is a released commit with its source code and its program.
@@ -66,11 +67,42 @@ type release struct {
 	program string
 }
 
-func buildRelease(t *testing.T, commit string, commits []string) *release {
+// build sets the source code and the program. A commit never changes, so both stay in the cache directory of the
+// user. The source code gets today's module path, which makes its types comparable with today's.
+func (r *release) build(t *testing.T) {
 	t.Helper()
-	r := &release{commit: commit, commits: commits, source: t.TempDir()}
-	r.program = harness.BuildCommit(t, commit, r.source, filepath.Join(t.TempDir(), "mainstem"))
-	return r
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	module := harness.Module(t)
+	dir := filepath.Join(cache, "mainstem", "releases", r.commit+"-"+url.PathEscape(module))
+	r.source, r.program = dir, filepath.Join(dir, "bin", "mainstem")
+	if fileExists(r.program) {
+		return
+	}
+	// Another run can build at the same time, so the directory appears only when it is complete.
+	staged := fmt.Sprint(dir, ".", rand.Text())
+	if err := os.MkdirAll(staged, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(staged)
+	harness.BuildCommit(t, r.commit, staged, filepath.Join(staged, "bin", "mainstem"))
+	if strings.TrimSpace(mustOutput(t, staged, "go", "list", "-m")) != module {
+		mustOutput(t, staged, "make", "-f", filepath.Join(harness.Root(t), "Makefile"), "rename-module", "MODULE="+module)
+	}
+	if err := os.Rename(staged, dir); err != nil && !fileExists(r.program) {
+		t.Fatalf("%v; delete %s", err, dir)
+	}
+}
+
+// names returns the recorded names of the release for which applies returns true.
+func (r *release) names(t *testing.T, applies func(name string) bool) []string {
+	t.Helper()
+	if !fileExists(filepath.Join(harness.Root(t), "test", "releases", r.commit+".txt")) {
+		t.Fatalf("the names of %s are not recorded; run make promises FLAGS=-update", r.commit)
+	}
+	return slices.DeleteFunc(readList(t, r.commit+".txt"), func(name string) bool { return !applies(name) })
 }
 
 // since reports whether r is the release first or a later one.
