@@ -40,6 +40,7 @@ var pureImports = strings.Fields(`bytes cmp crypto/sha256 encoding/binary encodi
 var clockFunctions = []string{"Now", "Since", "Until"}
 
 func TestArchitecture(t *testing.T) {
+	harness.Plain(t)
 	root, module := harness.Root(t), harness.Module(t)
 	listed := mustOutput(t, root, "go", "list", "-f", `{{.ImportPath}};{{join .Imports " "}};{{join .GoFiles " "}}`, "./...")
 	folders := map[string]bool{}

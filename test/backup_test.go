@@ -124,7 +124,7 @@ func createBackup(t *testing.T, n *harness.Node, where string) (m backupInfo) {
 // TestBackupAndRestore creates two backups under load, restores a stream into the running cluster,
 // and restores everything into a new one.
 func TestBackupAndRestore(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	follower, where := c.Followers()[0], filepath.Join(harness.Dir(t), "backups")
 	l, b, size := startLoad(t, c.URLs()), newBulk(), *backupMegabytes

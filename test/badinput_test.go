@@ -18,7 +18,7 @@ import (
 const (
 	bodyLimit  = 10 << 20 // default of limits.max_body_bytes
 	nameLimit  = 1024
-	rawTimeout = 5 * time.Second
+	rawTimeout = time.Minute
 	// badExpiresAt is a fixed time. Each read would change the end of a stream with a TTL.
 	badExpiresAt = "2100-01-01T00:00:00Z"
 )
@@ -42,7 +42,7 @@ var errorCodes = map[int][]string{
 // TestInvalidRequests sends many invalid requests to a follower. Each must get the right status,
 // and none can change a stream.
 func TestInvalidRequests(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	node := c.Followers()[0]
 	incarnation := createBadStreams(t, node.Client())

@@ -18,10 +18,12 @@ const (
 )
 
 func TestBootstrapThreeNodes(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Require(t)
+	t.Parallel()
 	orders := map[string][]int{"last first": {2, 0, 1}, "middle first": {1, 2, 0}}
 	for name, order := range orders {
 		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t, harness.Waiting)
 			c := harness.NewCluster(t, 3)
 			for i, at := range order {
 				if i > 0 {
@@ -72,7 +74,7 @@ func TestJoinThroughFollower(t *testing.T) {
 }
 
 func TestStartSingleNode(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	cases := map[string]func(n *harness.Node){
 		"empty join list":        func(*harness.Node) {},
 		"its own address":        func(n *harness.Node) { n.Join = []string{n.GossipAddr} },
@@ -86,7 +88,7 @@ func TestStartSingleNode(t *testing.T) {
 			n.WaitReadyWithin(singleNodeReadyTimeout)
 			checkOneCluster(t, []*harness.Node{n}, 1)
 			n.Stop()
-			n.Join = []string{"127.0.0.1:1"} // ignored, because the node is a member of a cluster
+			n.Join = []string{harness.FreeAddr(t)} // ignored, because the node is a member of a cluster
 			n.Start()
 			n.WaitReadyWithin(singleNodeReadyTimeout)
 		})
@@ -104,7 +106,7 @@ func TestJoiningNodeCreatesNoCluster(t *testing.T) {
 }
 
 func TestChangedNodeIDIsRejected(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "first")
 	n.Start()
 	n.WaitReady()
@@ -181,10 +183,13 @@ func TestNodeOfOtherClusterIsRejected(t *testing.T) {
 // checkNotReady checks that a node responds but is not ready.
 func checkNotReady(t *testing.T, n *harness.Node) {
 	t.Helper()
-	a, err := n.Client().Get("/readyz", nil)
-	if err != nil || a.Status != 503 {
-		t.Fatalf("/readyz of %s: got %s, %v, want 503", n.ID, a, err)
-	}
+	harness.Eventually(t, joinTimeout, n.ID+" responds", func() error {
+		a, err := n.Client().Get("/readyz", nil)
+		if err == nil && a.Status != 503 {
+			t.Fatalf("/readyz of %s: got %s, want 503", n.ID, a)
+		}
+		return err
+	})
 }
 
 // checkOneCluster checks that all nodes have the same cluster ID, leader and number of members.

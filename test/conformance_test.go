@@ -3,6 +3,7 @@ package test
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +16,8 @@ import (
 
 const (
 	suiteTests   = 338 // in @durable-streams/server-conformance-tests 0.3.6: 332 core tests, 6 for subscriptions
-	suiteTimeout = 3 * time.Minute
+	suiteTimeout = 10 * time.Minute
+	caseTimeout  = 5 * time.Second // the default of vitest
 )
 
 // clientPackages has the conformance suite and the official JavaScript client.
@@ -41,13 +43,13 @@ type conformanceReport struct {
 }
 
 func TestConformanceSingleNode(t *testing.T) {
-	harness.Parallel(t, harness.Conformance)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 1, suiteArgs...)
 	runConformanceTests(t, c.Nodes[0].URL())
 }
 
 func TestConformanceFollower(t *testing.T) {
-	harness.Parallel(t, harness.Conformance)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, append(longElectionTimeouts, suiteArgs...)...)
 	follower := c.Followers()[0]
 	runConformanceTests(t, follower.URL())
@@ -58,7 +60,7 @@ func TestConformanceFollower(t *testing.T) {
 }
 
 func TestConformanceRoundRobin(t *testing.T) {
-	harness.Parallel(t, harness.Conformance)
+	harness.Basic(t, harness.Busy)
 	c := harness.StartCluster(t, 3, suiteArgs...)
 	proxy := harness.StartProxy(t, c.URLs())
 	runConformanceTests(t, proxy.URL)
@@ -75,8 +77,9 @@ func TestConformanceRoundRobin(t *testing.T) {
 func runConformanceTests(t *testing.T, url string) {
 	t.Helper()
 	report := filepath.Join(t.TempDir(), "report.json")
-	out := runNode(t, suiteTimeout, []string{"CONFORMANCE_TEST_URL=" + url, "CONFORMANCE_REPORT=" + report},
-		"node_modules/vitest/vitest.mjs", "run")
+	env := []string{"CONFORMANCE_TEST_URL=" + url, "CONFORMANCE_REPORT=" + report,
+		fmt.Sprint("CONFORMANCE_TIMEOUT_MS=", harness.Limit(caseTimeout).Milliseconds())}
+	out := runNode(t, suiteTimeout, env, "node_modules/vitest/vitest.mjs", "run")
 	data, err := os.ReadFile(report)
 	if err != nil {
 		t.Fatalf("read the report of the conformance tests: %v\n%s", err, out.text)
@@ -129,6 +132,7 @@ func runNode(t *testing.T, within time.Duration, env []string, args ...string) n
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
+	within = harness.Limit(within)
 	timer := time.AfterFunc(within, func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	err := cmd.Wait()
 	if !timer.Stop() {

@@ -8,13 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"mainstem/test/harness"
 )
 
 const (
-	raceTime      = 5 * time.Second
+	raceAppends   = 200 // of each worker
 	raceWorkers   = 12
 	createNames   = 20
 	createCallers = 30
@@ -23,7 +22,7 @@ const (
 // TestReadYourWrites writes through one node and immediately reads through another one, with each
 // kind of read.
 func TestReadYourWrites(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	var reads atomic.Int64
 	var wait sync.WaitGroup
@@ -34,7 +33,7 @@ func TestReadYourWrites(t *testing.T) {
 			for _, n := range c.Nodes {
 				r.clients = append(r.clients, n.Client())
 			}
-			if err := r.run(raceTime); err != nil {
+			if err := r.run(); err != nil {
 				t.Errorf("%s: %v", r.name, err)
 			}
 		})
@@ -56,14 +55,14 @@ type readYourWritesClient struct {
 	content strings.Builder
 }
 
-func (r *readYourWritesClient) run(duration time.Duration) error {
+func (r *readYourWritesClient) run() error {
 	plain := harness.Headers("Content-Type", text)
 	a, err := r.randomClient().Create(r.name, plain, "")
 	if err != nil || a.Status != http.StatusCreated {
 		return fmt.Errorf("create: %s, %v", a, err)
 	}
 	r.tail = a.Next()
-	for end, i := time.Now().Add(duration), 0; time.Now().Before(end); i++ {
+	for i := range raceAppends {
 		body := fmt.Sprintf("%d,", i)
 		a, err := r.randomClient().Append(r.name, plain, body)
 		if err != nil || a.Status != http.StatusNoContent {
@@ -135,7 +134,7 @@ func (r *readYourWritesClient) recreate(plain http.Header) error {
 // TestConcurrentCreates creates the same stream with many clients at the same time. Exactly one
 // must get status 201.
 func TestConcurrentCreates(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	for i := range createNames {
 		name := fmt.Sprintf("gid://app/Room/%d/messages", i)

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"mainstem/httpapi/fastpath"
 	"mainstem/test/harness"
@@ -27,7 +28,7 @@ const (
 func TestCostsOfAnAppend(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	n, admin := harness.NewNode(t, harness.Dir(t), "a"), harness.FreeAddr(t)
-	n.Args = []string{"--admin-addr", admin}
+	n.Args = []string{"--admin-addr", admin, "--idle-timeout", "1h"} // The go tool may have to build its command trace.
 	n.Start()
 	n.WaitReady()
 	token, err := os.ReadFile(filepath.Join(n.Dir, "admin-token"))
@@ -57,8 +58,8 @@ func TestCostsOfAnAppend(t *testing.T) {
 	perAppend := (allocations() - before) / appends
 
 	var switches []int
-	for attempt := 0; len(switches) < 100; attempt++ {
-		if attempt == 30 {
+	for end := time.Now().Add(harness.Limit(time.Minute)); len(switches) < 100; {
+		if time.Now().After(end) {
 			t.Fatal("the traces contain too few appends")
 		}
 		trace := make(chan []byte, 1)

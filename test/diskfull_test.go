@@ -41,7 +41,6 @@ var smallDiskArgs = []string{"--mem-table-bytes", "4MiB", "--raft-snapshot-bytes
 // startOnSmallDisks starts three nodes, each with its own small disk.
 func startOnSmallDisks(t *testing.T) (*harness.Cluster, map[*harness.Node]*harness.Disk) {
 	t.Helper()
-	harness.Require(t)
 	dir := harness.Dir(t)
 	var made []*harness.Disk // created before the nodes, because the test cleans up in reverse order
 	for i := range 3 {
@@ -129,7 +128,7 @@ func fillDisks(t *testing.T, c *harness.Cluster) (streams []*filledStream) {
 		defer mu.Unlock()
 		if a.Status == statusInsufficientStorage {
 			rejections[n.ID]++
-			time.Sleep(time.Millisecond) // rejections are fast
+			time.Sleep(20 * time.Millisecond) // rejections are fast
 		} else {
 			clear(rejections)
 			accepted = time.Now()
@@ -267,7 +266,7 @@ func checkAcceptsAppends(t *testing.T, c *harness.Cluster, pids []int, follow ma
 			t.Fatalf("%s was restarted", n.ID)
 		}
 		seen := ""
-		for deadline := time.After(fullTimeout); !strings.Contains(seen, "again through n3"); {
+		for deadline := time.After(harness.Limit(fullTimeout)); !strings.Contains(seen, "again through n3"); {
 			select {
 			case data, ok := <-follow[n]:
 				if !ok {
@@ -294,6 +293,7 @@ func pids(c *harness.Cluster) (all []int) {
 // TestFullDisks fills the disks of all nodes with data. The nodes must continue to run and keep the
 // acknowledged data. After some streams are deleted, they must accept appends again.
 func TestFullDisks(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
 	c, _ := startOnSmallDisks(t)
 	createKept(t, c)
 	follow, were := followStream(t, c, "kept"), pids(c)
@@ -342,6 +342,7 @@ func TestFullDisks(t *testing.T) {
 // TestOneFullDisk fills the disk of one node at once. All nodes must reject appends until there is
 // space again. A writer lease must not expire in that time.
 func TestOneFullDisk(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	c, disks := startOnSmallDisks(t)
 	createKept(t, c)
 	follow, were := followStream(t, c, "kept"), pids(c)
@@ -386,7 +387,6 @@ func TestOneFullDisk(t *testing.T) {
 // startOnSmallDisk starts a single node with a small disk.
 func startOnSmallDisk(t *testing.T, args ...string) (*harness.Node, *harness.Disk) {
 	t.Helper()
-	harness.Require(t)
 	dir := harness.Dir(t)
 	disk := harness.NewDisk(t, dir, "disk", diskMegabytes)
 	c := harness.NewCluster(t, 1, append(args, smallDiskArgs...)...)
@@ -401,6 +401,7 @@ func startOnSmallDisk(t *testing.T, args ...string) (*harness.Node, *harness.Dis
 // TestStartOnFullDisk fills the disk of a stopped node. The node must start, because it can delete
 // its ballast file, and must serve reads and deletes.
 func TestStartOnFullDisk(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	n, disk := startOnSmallDisk(t)
 	if a, err := n.Client().Create("deleted", harness.Headers("Content-Type", text), "x"); err != nil || a.Status != 201 {
 		t.Fatalf("%s, %v", a, err)
@@ -430,6 +431,7 @@ func TestStartOnFullDisk(t *testing.T) {
 // faster than the node can notice. The node must exit with the reason, and must have all
 // acknowledged data after a restart.
 func TestLogWithoutSpace(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	harness.NeedLinux(t)
 	harness.Need(t, "strace")
 	n, _ := startOnSmallDisk(t, "--raft-segment-bytes", "1MiB")

@@ -36,7 +36,7 @@ var (
 // TestNamesInTheDocumentationExist checks the commands, flags, variables, settings, metrics and reasons on
 // all pages, also those in examples that no test can run.
 func TestNamesInTheDocumentationExist(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	settings, metrics := readDoc(t, "docs/configuration.md"), readDoc(t, "docs/metrics.md")
 	sources := readSources(t)
 	program := &helpTexts{t: t, texts: map[string]string{}}
@@ -165,7 +165,7 @@ func (h *helpTexts) check(call string) string {
 
 // TestPagesNamedInSourcesExist checks the pages that errors, help texts and comments name.
 func TestPagesNamedInSourcesExist(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	for _, page := range regexp.MustCompile(`\bdocs/[\w/.-]+\.md\b`).FindAllString(readSources(t), -1) {
 		if _, err := os.Stat(filepath.Join(harness.Root(t), filepath.FromSlash(page))); err != nil {
 			t.Errorf("a source names %s: %v", page, err)
@@ -246,7 +246,7 @@ func readSources(t *testing.T) string {
 
 // TestErrorsAreDocumented checks that docs/errors.md lists every code and reason of the HTTP API.
 func TestErrorsAreDocumented(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	page := readDoc(t, "docs/errors.md")
 	found := 0
 	for _, pattern := range []string{"httpapi/*.go", "stream/subs/*.go"} {

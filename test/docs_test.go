@@ -41,7 +41,8 @@ var guidesThatCannotRun = []string{
 // TestExamplesInTheDocumentation runs the commands of all pages, and compares their output with the page.
 // The comment of example describes how pages mark their commands.
 func TestExamplesInTheDocumentation(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Require(t)
+	t.Parallel()
 	for _, page := range docPages(t) {
 		examples := readExamples(t, page)
 		runnable := false
@@ -55,6 +56,7 @@ func TestExamplesInTheDocumentation(t *testing.T) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
+			harness.Parallel(t, harness.Waiting)
 			r := newDocRun(t, page)
 			for _, e := range examples {
 				r.run(e)
@@ -275,7 +277,7 @@ func (r *docRun) start(c docCommand) (output func() string) {
 // await waits until an output matches the page.
 func (r *docRun) await(c docCommand, output func() string) {
 	r.t.Helper()
-	for late := time.Now().Add(docOutputWithin); ; time.Sleep(100 * time.Millisecond) {
+	for late := time.Now().Add(harness.Limit(docOutputWithin)); ; time.Sleep(100 * time.Millisecond) {
 		got := output()
 		if matchesOutput(c.output, got) {
 			return

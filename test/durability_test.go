@@ -20,7 +20,7 @@ const (
 // fsync_test.go show that.
 
 func TestKillSingleNode(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	// With frequent snapshots, a restart finds a part of the state on disk, and the rest in the log.
 	testKills(t, 1, singleNodeKills, func(c *harness.Cluster) {
 		c.Kill()
@@ -30,7 +30,7 @@ func TestKillSingleNode(t *testing.T) {
 }
 
 func TestKillAllNodes(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	testKills(t, 3, allNodesKills, func(c *harness.Cluster) {
 		c.Kill()
 		c.Start()
@@ -39,7 +39,7 @@ func TestKillAllNodes(t *testing.T) {
 }
 
 func TestKillLeader(t *testing.T) {
-	harness.Require(t)
+	harness.Basic(t, harness.Waiting)
 	testKills(t, 3, leaderKills, func(c *harness.Cluster) {
 		killed := c.Leader()
 		killed.Kill()
@@ -59,8 +59,9 @@ func testKills(t *testing.T, nodes, rounds int, fault func(*harness.Cluster), ar
 	tails := startLiveReaders(t, c, l)
 	f := startFixtures(t, c.URLs())
 	for range rounds {
-		l.waitAcks(appendsPerStep)
 		time.Sleep(loadTime)
+		f.waitForSet()
+		l.waitAcks(appendsPerStep)
 		fault(c)
 	}
 	l.waitAcks(appendsPerStep)

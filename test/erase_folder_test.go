@@ -43,7 +43,6 @@ func placesOf(t *testing.T, markers []string, roots ...string) map[string]bool {
 }
 
 func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
-	harness.Require(t)
 	harness.Parallel(t, harness.Waiting)
 	a := &tieredCluster{t: t, folder: t.TempDir(), want: map[string]string{}}
 	a.Cluster = harness.StartCluster(t, 3, archiveArgs(a.folder)...)

@@ -69,17 +69,15 @@ func answerOf(bytes int) string {
 }
 
 func TestExpiredRunsLeaveNothing(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	runs, writers, answerBytes := 300, 8, 32<<10
 	args := []string{"--raft-segment-bytes", "1MiB", "--mem-table-bytes", "1MiB"}
 	ttl, afterClose := "2s", "1s"
 	// The sessions of the nodes have keys. Pebble keeps two tables in memory, which have grown to their full size.
 	allowed := footprint{keys: 64, disk: 4 << 20, heap: 8 << 20, resident: 32 << 20}
 	if harness.Soak() {
-		harness.Require(t)
 		runs, writers, answerBytes, args, ttl, afterClose = 1_000_000, 256, 1<<10, nil, "60s", "10s"
 		allowed = footprint{keys: 64, disk: 8 << 20, heap: 48 << 20, resident: 96 << 20}
-	} else {
-		harness.Parallel(t, harness.Waiting)
 	}
 	file := filepath.Join(t.TempDir(), "rules.toml")
 	rules := fmt.Sprintf("[[streams.rules]]\npattern = 'runs/**'\nttl = %q\nttl_after_close = %q\n", ttl, afterClose)

@@ -20,16 +20,16 @@ const (
 var failovers = flag.Int("failovers", 3, "how often TestFailoverTime kills the leader")
 
 // TestFailoverTime kills the leader several times under load and logs the longest time without an
-// acknowledgement. It accepts a longer time than the documentation promises, because other programs
-// can use the machine.
+// acknowledgement. Only a run with -soak checks this time. It accepts a longer one than the
+// documentation promises, because other programs can use the machine.
 func TestFailoverTime(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startLoad(t, c.URLs())
 	var gaps []time.Duration
 	for range *failovers {
-		l.waitAcks(appendsPerStep)
 		time.Sleep(loadTime)
+		l.waitAcks(appendsPerStep)
 		killed := c.Leader()
 		l.gap.Reset()
 		killed.Kill()
@@ -45,7 +45,7 @@ func TestFailoverTime(t *testing.T) {
 	slices.Sort(gaps)
 	t.Logf("longest times without an acknowledgement after %d kills of the leader: median %v, max %v, all %v",
 		*failovers, gaps[len(gaps)/2], gaps[len(gaps)-1], gaps)
-	if longest := gaps[len(gaps)-1]; longest > failoverGapMax {
+	if longest := gaps[len(gaps)-1]; longest > harness.Limit(failoverGapMax) {
 		t.Errorf("the longest time without an acknowledgement is %v, want at most %v", longest, failoverGapMax)
 	}
 }
@@ -54,11 +54,10 @@ func TestFailoverTime(t *testing.T) {
 // and resumes it. No append can be lost or duplicated, and a linearizable read from the old leader
 // must return all data that was acknowledged before the read.
 func TestFrozenLeaderReturnsNoOldData(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startLoad(t, c.URLs())
 	for range freezes {
-		l.waitAcks(appendsPerStep)
 		frozen := c.Leader()
 		name := fmt.Sprintf("frozen/%d", time.Now().UnixNano())
 		if a, err := frozen.Client().Create(name, harness.Headers("Content-Type", text), "first"); err != nil ||
@@ -67,6 +66,7 @@ func TestFrozenLeaderReturnsNoOldData(t *testing.T) {
 		}
 		reads := startReads(c, frozen, name)
 		time.Sleep(loadTime)
+		l.waitAcks(appendsPerStep)
 		frozen.Pause()
 		time.Sleep(freezeTime)
 		l.waitAcks(appendsPerStep)

@@ -38,18 +38,23 @@ func newRelease(t *testing.T, program string) string {
 }
 
 func TestReadmeTourInTheDocumentation(t *testing.T) {
+	harness.Basic(t, harness.Waiting)
+	runTour(t, "bash")
+}
+
+func TestReadmeTourInTheDocumentationWithZsh(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
+	runTour(t, "zsh")
+}
+
+func runTour(t *testing.T, shell string) {
+	harness.Need(t, shell)
+	harness.Need(t, clientPackages)
 	server := httptest.NewServer(http.FileServer(http.Dir(newRelease(t, harness.Binary(t)))))
 	defer server.Close()
-	for _, shell := range []string{"bash", "zsh"} {
-		t.Run(shell, func(t *testing.T) {
-			harness.Need(t, shell)
-			harness.Need(t, clientPackages)
-			out, err := exec.Command("./tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
-			if err != nil || strings.Contains(string(out), "Skipped") {
-				t.Fatalf("%v\n%s", err, out)
-			}
-		})
+	out, err := exec.Command("./tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
+	if err != nil || strings.Contains(string(out), "Skipped") {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }
 
@@ -111,7 +116,7 @@ func (s terminal) await(t *testing.T, want string) (output string) {
 // TestMakeCluster starts the script of make cluster while one port is in use. Then it starts the script
 // again, and runs the commands that the script prints.
 func TestMakeCluster(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Basic(t, harness.Waiting)
 	var addrs []string
 	for range 9 {
 		addrs = append(addrs, harness.FreeAddr(t))

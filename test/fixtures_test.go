@@ -13,7 +13,7 @@ import (
 const (
 	shortTTL        = 3 * time.Second
 	expiryDelayMax  = 2 * time.Second // maximum time after which an expired stream is deleted
-	fixtureInterval = 30 * time.Millisecond
+	fixtureInterval = 100 * time.Millisecond
 )
 
 // fixtures creates sets of streams while nodes fail, to check more than the content: closed
@@ -24,9 +24,10 @@ type fixtures struct {
 	clients    []*harness.Client
 	stop       chan struct{}
 	wait       sync.WaitGroup
-	complete   []fixture // used by run until it returns
-	incomplete int       // number of sets with a failed request
-	err        error     // unexpected response to a valid request
+	complete   []fixture     // used by run until it returns
+	incomplete int           // number of sets with a failed request
+	err        error         // unexpected response to a valid request
+	completed  chan struct{} // closed after the first complete set, or after an error
 }
 
 // fixture is a set of streams.
@@ -39,7 +40,7 @@ type fixture struct {
 func (f fixture) name(kind string) string { return fmt.Sprintf("fixture/%s-%d", kind, f.id) }
 
 func startFixtures(t *testing.T, urls []string) *fixtures {
-	f := &fixtures{t: t, stop: make(chan struct{})}
+	f := &fixtures{t: t, stop: make(chan struct{}), completed: make(chan struct{})}
 	for _, u := range urls {
 		f.clients = append(f.clients, harness.NewClient(u))
 	}
@@ -48,18 +49,33 @@ func startFixtures(t *testing.T, urls []string) *fixtures {
 }
 
 func (f *fixtures) run() {
+	signal := sync.OnceFunc(func() { close(f.completed) })
+	defer signal()
 	for id := 0; f.err == nil; id++ {
 		select {
 		case <-f.stop:
+			return
+		case <-f.t.Context().Done():
 			return
 		case <-time.After(fixtureInterval):
 		}
 		m := fixtureBuilder{f: f, set: fixture{id: id}}
 		if m.build() {
 			f.complete = append(f.complete, m.set)
+			signal()
 		} else {
 			f.incomplete++
 		}
+	}
+}
+
+// waitForSet waits until there is a complete set.
+func (f *fixtures) waitForSet() {
+	f.t.Helper()
+	select {
+	case <-f.completed:
+	case <-time.After(harness.Limit(ackTimeout)):
+		f.t.Fatal("there is no complete set to check")
 	}
 }
 
@@ -70,9 +86,6 @@ func (f *fixtures) finish() {
 	f.wait.Wait()
 	if f.err != nil {
 		f.t.Fatalf("unexpected response: %v", f.err)
-	}
-	if len(f.complete) == 0 {
-		f.t.Fatal("there is no complete set to check")
 	}
 }
 

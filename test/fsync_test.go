@@ -23,12 +23,12 @@ const (
 )
 
 func TestFsyncBeforeResponseSingleNode(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	checkFsync(t, 1, 1)
 }
 
 func TestFsyncBeforeResponseThreeNodes(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	checkFsync(t, 3, 2)
 }
 
@@ -36,7 +36,8 @@ func TestFsyncBeforeResponseThreeNodes(t *testing.T) {
 // append, a quorum of nodes must have written it to the Raft log and synced the file and its
 // directories.
 func checkFsync(t *testing.T, count, quorum int) {
-	c := harness.NewCluster(t, count, longElectionTimeouts...)
+	// One process traces all system calls. On a busy machine, the messages of idle nodes would keep it occupied.
+	c := harness.NewCluster(t, count, append(longElectionTimeouts, "--raft-commit-timeout", "2s")...)
 	trace := filepath.Join(t.TempDir(), "trace")
 	p := startTraced(t, c, trace)
 	c.WaitReady()

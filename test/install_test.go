@@ -3,10 +3,12 @@ package test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -22,7 +24,8 @@ const (
 	installFillers    = 8
 	installFillBody   = 1 << 20
 	installWriters    = 16
-	installBody       = 4 << 10
+	installBody       = 12 << 10
+	installAppends    = 3000 // at full speed during a transfer; they cause a snapshot and shorten the log
 
 	// The documented limits, which do not depend on the size of the data.
 	installMemoryMax = 512 << 20
@@ -38,48 +41,36 @@ var installArgs = []string{"--raft-snapshot-bytes", "32MiB", "--raft-trailing-by
 
 // TestInstallSnapshot adds a new member to a cluster with much data under load, and checks its
 // limits. Then it repeats this with faults during the transfer of the snapshot: it kills the
-// receiver, kills the sender, or pauses the sender.
+// sender, pauses the sender, or kills the receiver.
 func TestInstallSnapshot(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	size := int64(installBytes)
 	if harness.Soak() {
 		size = installBytesLarge
 	}
-	in := &snapshotTest{t: t, c: harness.StartCluster(t, 3, installArgs...), size: size}
+	in := &snapshotTest{progress: newProgress(t, installWriters), c: harness.StartCluster(t, 3, installArgs...), size: size}
 	in.fill()
-	in.newNode = harness.NewNode(t, harness.Dir(t), "n4")
-	in.newNode.Args = installArgs
-	for _, n := range in.c.Nodes {
-		in.newNode.Join = append(in.newNode.Join, n.GossipAddr)
-	}
 	in.load()
 	in.installWithoutFault()
-	for _, fault := range []struct {
-		name   string
-		strike func(leader *harness.Node)
-		heal   func(leader *harness.Node)
-	}{
-		{"receiver killed", func(*harness.Node) { in.newNode.Kill() }, func(*harness.Node) { in.newNode.Start() }},
-		{"sender killed", (*harness.Node).Kill, nil},
-		{"sender frozen", (*harness.Node).Pause, nil},
-	} {
-		in.installWithFault(fault.name, fault.strike, fault.heal)
-	}
+	in.installWithFault("sender killed", (*harness.Node).Kill, 0)
+	in.installWithFault("sender frozen", (*harness.Node).Pause, 0)
+	in.installWithRestart()
 	in.finish()
 }
 
 // snapshotTest is the state of the test.
 type snapshotTest struct {
-	t       *testing.T
+	*progress
 	c       *harness.Cluster
 	newNode *harness.Node
+	added   int // number of new nodes so far
 	size    int64
 
-	stop  chan struct{}
-	wait  sync.WaitGroup
-	gap   harness.Gap
-	acked []int // acknowledged appends of each writer
+	gate sync.RWMutex // locked for writing while the writers are paused
+	stop chan struct{}
+	wait sync.WaitGroup
+	acks []int // acknowledged appends of each writer
 }
 
 func (in *snapshotTest) timeout() time.Duration {
@@ -107,7 +98,7 @@ func (in *snapshotTest) fill() {
 				Clients: []*harness.Client{client}}
 			for range each {
 				random.Read(body)
-				ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
+				ctx, cancel := context.WithTimeout(in.t.Context(), harness.Limit(ackTimeout))
 				_, err := p.Append(ctx, string(body))
 				cancel()
 				if err != nil {
@@ -131,7 +122,7 @@ func (in *snapshotTest) fill() {
 // load starts the writers, which append until finish.
 func (in *snapshotTest) load() {
 	in.t.Helper()
-	in.stop, in.acked = make(chan struct{}), make([]int, installWriters)
+	in.stop, in.acks = make(chan struct{}), make([]int, installWriters)
 	urls := in.c.URLs()
 	in.gap.Start()
 	for i := range installWriters {
@@ -154,18 +145,47 @@ func (in *snapshotTest) write(i int, p *harness.Producer) {
 		select {
 		case <-in.stop:
 			return
+		case <-in.t.Context().Done():
+			return
 		default:
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), ackTimeout)
-		_, err := p.Append(ctx, padding+fmt.Sprintf(messageFormat, i, in.acked[i]))
+		in.gate.RLock()
+		ctx, cancel := context.WithTimeout(in.t.Context(), harness.Limit(ackTimeout))
+		_, err := p.Append(ctx, padding+fmt.Sprintf(messageFormat, i, in.acks[i]))
+		in.gate.RUnlock()
 		cancel()
 		if err != nil {
-			in.t.Errorf("writer %d: %v", i, err)
+			in.failed.CompareAndSwap(nil, &err)
 			return
 		}
-		in.acked[i]++
-		in.gap.Tick()
+		in.acks[i]++
+		in.acknowledged()
 	}
+}
+
+// addNode replaces the new member by another one, and returns the term before its start. Each one
+// has another ID, for the reason that installWithRestart gives.
+func (in *snapshotTest) addNode() (term uint64) {
+	t := in.t
+	t.Helper()
+	if old := in.newNode; old != nil {
+		harness.Eventually(t, removalTimeout, old.ID+" is removed", func() error {
+			_, errs, _ := tryCommand(t, "cluster", "--url", in.c.Leader().URL(), "remove", old.ID)
+			if slices.Contains(members(t, in.c.Leader()), old.ID) {
+				return errors.New(errs)
+			}
+			return nil
+		})
+		old.End()
+		wipe(t, old)
+	}
+	in.added++
+	in.newNode = harness.NewNode(t, harness.Dir(t), fmt.Sprint("new", in.added))
+	in.newNode.Args, in.newNode.Join = installArgs, in.c.Nodes[0].Join
+	term = status(t, in.c.Leader()).Term
+	in.newNode.Start()
+	in.hurry(installAppends)
+	return term
 }
 
 // installWithoutFault starts the new member and checks the memory and the delays of all nodes.
@@ -181,11 +201,11 @@ func (in *snapshotTest) installWithoutFault() {
 	}
 	in.gap.Reset()
 	start := time.Now()
-	in.newNode.Start()
+	term := in.addNode()
 	in.newNode.WaitReadyWithin(in.timeout())
 	took := time.Since(start)
 	gap := in.gap.Longest()
-	in.checkInstalledSnapshots("undisturbed", 0)
+	in.checkInstalledSnapshots("undisturbed", term, 0)
 	t.Logf("the new member was ready after %v; longest time without an acknowledgement %v",
 		took.Round(time.Millisecond), gap)
 	for _, n := range append([]*harness.Node{in.newNode}, in.c.Nodes...) {
@@ -204,7 +224,7 @@ func (in *snapshotTest) installWithoutFault() {
 		if peak > installMemoryMax {
 			t.Errorf("%s used %d MiB of memory, want at most %d", n.ID, peak>>20, installMemoryMax>>20)
 		}
-		if slow > 0 {
+		if harness.Soak() && slow > 0 {
 			t.Errorf("%s: %.0f applies took longer than 250 ms", n.ID, slow)
 		}
 	}
@@ -241,28 +261,31 @@ func readApplyStats(t *testing.T, n *harness.Node) applyStats {
 	return applyStats{count: count, slow: count - within, longest: read("mainstem_apply_longest_seconds")}
 }
 
-// installWithFault deletes the data of the new member and causes a fault while it receives the
-// snapshot.
-func (in *snapshotTest) installWithFault(name string, strike, heal func(leader *harness.Node)) {
+// installWithRestart kills the receiver. The leader removes a member that returns without a log, and adds it
+// again. Two goroutines of Raft then send it a snapshot each. While the log grows, each snapshot can make
+// another one necessary, so only an idle cluster has a limit; see docs/design/raft.md.
+func (in *snapshotTest) installWithRestart() {
+	in.gate.Lock()
+	defer in.gate.Unlock()
+	in.installWithFault("receiver killed", func(*harness.Node) {
+		in.newNode.Kill()
+		in.newNode.Start()
+	}, 1)
+}
+
+// installWithFault causes a fault while a new member receives the snapshot.
+func (in *snapshotTest) installWithFault(name string, strike func(leader *harness.Node), extraSnapshots int) {
 	t := in.t
 	t.Helper()
-	in.newNode.End()
-	if err := os.RemoveAll(in.newNode.Dir); err != nil {
-		t.Fatal(err)
-	}
-	installed := in.installedSnapshots()
+	term := in.addNode()
 	leader := in.c.Leader()
-	in.newNode.Start()
 	part := in.waitForPartialSnapshot(name)
 	strike(leader)
 	struck := time.Now()
-	if heal != nil {
-		heal(leader)
-	}
 	in.newNode.WaitReadyWithin(in.timeout())
 	t.Logf("%s after %d MiB of the snapshot: the member was ready after %v", name, part>>20,
 		time.Since(struck).Round(time.Millisecond))
-	in.checkInstalledSnapshots(name, installed)
+	in.checkInstalledSnapshots(name, term, extraSnapshots)
 	switch {
 	case !leader.Running():
 		leader.Start()
@@ -292,25 +315,19 @@ func (in *snapshotTest) waitForPartialSnapshot(name string) (bytes int64) {
 	return 0
 }
 
-// installedSnapshots returns the number of snapshots in the log of the member.
-func (in *snapshotTest) installedSnapshots() int {
-	data, err := os.ReadFile(in.newNode.LogPath)
+// checkInstalledSnapshots checks that the member has caught up with a snapshot, and not with the log. A
+// leader keeps the entries after the snapshot that it sends, so only the leader of a later term may need
+// to send another one.
+func (in *snapshotTest) checkInstalledSnapshots(name string, firstTerm uint64, extra int) {
+	t := in.t
+	t.Helper()
+	log, err := os.ReadFile(in.newNode.LogPath)
 	if err != nil {
-		in.t.Fatal(err)
+		t.Fatal(err)
 	}
-	return bytes.Count(data, []byte("Installed remote snapshot"))
-}
-
-// snapshotsMax is the maximum number of snapshots that a member needs to catch up.
-const snapshotsMax = 2
-
-// checkInstalledSnapshots checks that the member has caught up with a snapshot, and not with the
-// log. On a slow machine, the leader can remove entries before the member has them, so that it
-// needs a second snapshot. More than that would mean that the member never catches up.
-func (in *snapshotTest) checkInstalledSnapshots(name string, before int) {
-	in.t.Helper()
-	if got := in.installedSnapshots() - before; got < 1 || got > snapshotsMax {
-		in.t.Errorf("%s: got %d snapshots, want 1 to %d", name, got, snapshotsMax)
+	terms := 1 + int(status(t, in.newNode).Term-firstTerm)
+	if got := bytes.Count(log, []byte("Installed remote snapshot")); got < 1 || got > terms+extra {
+		t.Errorf("%s: got %d snapshots in %d terms, want 1 to %d", name, got, terms, terms+extra)
 	}
 }
 
@@ -318,10 +335,14 @@ func (in *snapshotTest) checkInstalledSnapshots(name string, before int) {
 func (in *snapshotTest) finish() {
 	t := in.t
 	t.Helper()
+	in.waitAcks(appendsPerStep)
 	close(in.stop)
 	in.wait.Wait()
+	if err := in.failed.Load(); err != nil {
+		t.Fatalf("a writer failed: %v", *err)
+	}
 	total := 0
-	for i, n := range in.acked {
+	for i, n := range in.acks {
 		total += n
 		if n == 0 {
 			t.Errorf("writer %d got no acknowledgement", i)
@@ -346,7 +367,7 @@ func (in *snapshotTest) finish() {
 // order.
 func (in *snapshotTest) checkContents() {
 	in.t.Helper()
-	for i, acked := range in.acked {
+	for i, acked := range in.acks {
 		name := fmt.Sprintf("during/%02d", i)
 		got, err := in.newNode.Client().ReadAll(name, "-1", nil)
 		if err != nil {

@@ -62,7 +62,7 @@ func TestNodeWithoutJoinTokenIsRejected(t *testing.T) {
 // TestReplaceJoinToken replaces the join token under load with the steps in
 // docs/guides/rotate-secrets.md.
 func TestReplaceJoinToken(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c, shared := newClusterWithToken(t)
 	next := harness.JoinTokenIn(t, harness.Dir(t))
 	read := func(path string) string {

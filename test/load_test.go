@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,14 +24,11 @@ const (
 // load is 64 idempotent producers, four for each stream. Each sends one append after the other
 // until finish.
 type load struct {
-	t       *testing.T
+	*progress
 	streams []*loadStream
 	writers []*writer
 	stop    chan struct{}
 	wait    sync.WaitGroup
-	acked   atomic.Int64
-	failed  atomic.Pointer[error] // first error of a writer
-	gap     harness.Gap
 }
 
 type loadStream struct {
@@ -56,7 +52,7 @@ func startLoad(t *testing.T, urls []string) *load {
 	for _, u := range urls {
 		clients = append(clients, harness.NewClient(u))
 	}
-	l := &load{t: t, stop: make(chan struct{})}
+	l := &load{progress: newProgress(t, loadWriters), stop: make(chan struct{})}
 	for i := range loadStreams {
 		s := &loadStream{name: fmt.Sprintf("load/%02d", i), json: i%loadJSONEvery == loadJSONEvery-1}
 		a, err := clients[i%len(clients)].Create(s.name, harness.Headers("Content-Type", s.contentType()), "")
@@ -74,7 +70,6 @@ func startLoad(t *testing.T, urls []string) *load {
 		s.writers = append(s.writers, w)
 		l.writers = append(l.writers, w)
 	}
-	l.gap.Start()
 	for i, w := range l.writers {
 		l.wait.Go(func() { l.write(w, l.streams[i%len(l.streams)]) })
 	}
@@ -101,9 +96,11 @@ func (l *load) write(w *writer, s *loadStream) {
 		select {
 		case <-l.stop:
 			return
+		case <-l.t.Context().Done():
+			return
 		default:
 		}
-		ctx, cancel := context.WithTimeoutCause(context.Background(), ackTimeout,
+		ctx, cancel := context.WithTimeoutCause(l.t.Context(), harness.Limit(ackTimeout),
 			errors.New("the append was not acknowledged in time"))
 		ack, err := w.producer.Append(ctx, s.body(w.number, w.producer.Seq))
 		cancel()
@@ -113,8 +110,7 @@ func (l *load) write(w *writer, s *loadStream) {
 			return
 		}
 		w.acks = append(w.acks, ack)
-		l.acked.Add(1)
-		l.gap.Tick()
+		l.acknowledged()
 	}
 }
 
@@ -135,22 +131,6 @@ func (l *load) finish() {
 	if l.t.Failed() {
 		l.t.FailNow()
 	}
-}
-
-// waitAcks waits until more appends are acknowledged, so that the next step of a test happens under
-// load.
-func (l *load) waitAcks(more int64) {
-	l.t.Helper()
-	want := l.acked.Load() + more
-	harness.Eventually(l.t, ackTimeout, fmt.Sprintf("%d more acknowledgements", more), func() error {
-		if err := l.failed.Load(); err != nil {
-			l.t.Fatalf("writer failed: %v", *err)
-		}
-		if n := l.acked.Load(); n < want {
-			return fmt.Errorf("%d of %d", n, want)
-		}
-		return nil
-	})
 }
 
 // logSummary logs the numbers of appends, retries and kills.

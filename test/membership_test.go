@@ -21,7 +21,7 @@ const (
 // TestAddAndRemoveMembers adds two members to a cluster and removes them under load, with the
 // commands for operators. No append can fail. A removed node cannot start with its old data.
 func TestAddAndRemoveMembers(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startPlainLoad(t, c.URLs())
 	l.waitAcks(appendsPerStep)
@@ -66,7 +66,7 @@ func TestAddAndRemoveMembers(t *testing.T) {
 }
 
 func TestRemovalThatBreaksQuorumIsRejected(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	c.Followers()[0].Kill()
 	leader := c.Leader()
@@ -83,7 +83,7 @@ func TestRemovalThatBreaksQuorumIsRejected(t *testing.T) {
 // TestWipedNodeReturnsAsNonVoter deletes the data of a node. The node must return as a non-voter
 // and vote only after it has caught up.
 func TestWipedNodeReturnsAsNonVoter(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startPlainLoad(t, c.URLs()[:2])
 	l.waitAcks(appendsPerStep)
@@ -116,7 +116,8 @@ func TestWipedNodeReturnsAsNonVoter(t *testing.T) {
 // TestDamagedStableStorePreventsStart removes or damages the file with the term and the vote of a
 // node. The node could otherwise vote twice in a term, so it must not start.
 func TestDamagedStableStorePreventsStart(t *testing.T) {
-	harness.Parallel(t, harness.Waiting)
+	harness.Require(t)
+	t.Parallel()
 	damages := map[string]func(dir string) error{
 		"lost":      os.RemoveAll,
 		"emptied":   func(dir string) error { return os.Truncate(filepath.Join(dir, stableFile), 0) },
@@ -124,6 +125,7 @@ func TestDamagedStableStorePreventsStart(t *testing.T) {
 	}
 	for name, damage := range damages {
 		t.Run(name, func(t *testing.T) {
+			harness.Parallel(t, harness.Waiting)
 			c := harness.StartCluster(t, 3)
 			n := c.Followers()[0]
 			n.Kill()

@@ -139,7 +139,7 @@ func (p *pageServer) open(t *testing.T, chromium, address string) pageResult {
 	case err := <-exited:
 		exited <- err
 		t.Fatalf("chromium exited: %v\n%s", err, text.Bytes())
-	case <-time.After(pageTimeout):
+	case <-time.After(harness.Limit(pageTimeout)):
 		t.Fatalf("got no result from the page within %v", pageTimeout)
 	}
 	return pageResult{}

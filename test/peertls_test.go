@@ -16,7 +16,7 @@ import (
 // TestChangePeerTLS changes TLS between nodes on a running cluster, from off to required and back,
 // with a restart of each node for each step. No append can fail.
 func TestChangePeerTLS(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c, token := newClusterWithToken(t)
 	c.Start()
 	c.WaitReady()
@@ -117,7 +117,7 @@ func checkLog(n *harness.Node, text string) error {
 // TestNodeWithoutCertificateIsRejected checks that a node that requires TLS rejects a node without
 // it, and that the logs of both nodes contain the reason.
 func TestNodeWithoutCertificateIsRejected(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.NewCluster(t, 2)
 	ca := harness.NewAuthority(t)
 	dir := harness.Dir(t)

@@ -13,7 +13,7 @@ import (
 // join and stop.
 func TestNormalOperationLogsNoWarnings(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	c := harness.StartCluster(t, 3, longElectionTimeouts...)
+	c := harness.StartCluster(t, 3, append(longElectionTimeouts, waitForQuorum)...)
 	if a, err := c.Nodes[0].Client().Create("quiet", harness.Headers("Content-Type", text), "x"); err != nil ||
 		a.Status != 201 {
 		t.Fatalf("create: %s, %v", a, err)

@@ -17,7 +17,6 @@ const (
 	lineWriterCount   = 8
 	appendsBeforeKill = 400
 	appendsDuringKill = 200
-	settleTime        = 2 * time.Second
 )
 
 // lineWriters append numbered lines, each to its own stream, until an append fails. They do not
@@ -104,11 +103,13 @@ func (l *lineWriters) read(t *testing.T, n *harness.Node) (counts [lineWriterCou
 // TestRecoverLostMajority kills two of three nodes under load and creates a new cluster from the
 // third one. The old nodes cannot return with their data.
 func TestRecoverLostMajority(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startLineWriters(t, c.URLs())
 	mark := l.waitAcks(t, appendsBeforeKill)
-	time.Sleep(settleTime) // the lines in mark reach all nodes
+	for _, n := range c.Nodes {
+		l.read(t, n) // A read waits until the node has the lines in mark.
+	}
 	l.waitAcks(t, appendsDuringKill)
 	base := c.Followers()[0]
 	lost := c.Leader()
@@ -208,7 +209,7 @@ func growToThreeNodes(t *testing.T, c *harness.Cluster, base, lost *harness.Node
 // TestResyncDamagedNode damages the Raft log of a node and repairs the node with `mainstem recover
 // resync`. Package recovery tests the other kinds of damage.
 func TestResyncDamagedNode(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3)
 	l := startPlainLoad(t, c.URLs()[:2])
 	l.waitAcks(appendsPerStep)

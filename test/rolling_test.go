@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,15 +21,16 @@ const (
 	rollingRounds = 2                      // number of restarts of each node
 	switchTime    = 2 * time.Second        // time in which a client does not use a node that closed its connection
 	gapGoal       = 500 * time.Millisecond // on a machine without other load
-	gapMax        = 2 * time.Second        // on any
+	gapMax        = 2 * time.Second        // with -soak
 	stopTimeout   = 20 * time.Second
+	drainSpread   = time.Second // the default
 )
 
 // TestRollingRestart restarts all nodes one after the other under load. The clients behave like a
 // load balancer: they use another node if a node closes or refuses the connection. They do not
 // repeat appends, so any other error fails the test.
 func TestRollingRestart(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	l := startPlainLoad(t, c.URLs())
 	for round := range rollingRounds {
@@ -37,7 +39,9 @@ func TestRollingRestart(t *testing.T) {
 			leader := c.Leader() == n
 			l.gap.Reset()
 			start := time.Now()
+			l.hurry(1 << 40) // during the whole drain
 			n.Stop()
+			l.hurry(0)
 			stopped := time.Since(start)
 			n.Start()
 			n.WaitReady()
@@ -46,10 +50,10 @@ func TestRollingRestart(t *testing.T) {
 			gap := l.gap.Longest()
 			t.Logf("round %d, %s (leader %v): stopped in %v, ready after %v, longest time without an acknowledgement %v (goal %v)",
 				round+1, n.ID, leader, stopped.Round(time.Millisecond), ready.Round(time.Millisecond), gap, gapGoal)
-			if gap > gapMax {
+			if harness.Soak() && gap > gapMax {
 				t.Errorf("the longest time without an acknowledgement is %v, want at most %v", gap, gapMax)
 			}
-			if stopped > stopTimeout {
+			if stopped > harness.Limit(stopTimeout) {
 				t.Errorf("%s took %v to stop", n.ID, stopped)
 			}
 		}
@@ -60,8 +64,8 @@ func TestRollingRestart(t *testing.T) {
 
 // TestStopAllNodes stops all nodes at the same time. They cannot wait for each other.
 func TestStopAllNodes(t *testing.T) {
-	harness.Require(t)
-	c := harness.StartCluster(t, 3)
+	harness.Parallel(t, harness.Waiting)
+	c := harness.StartCluster(t, 3, waitForQuorum)
 	start := time.Now()
 	for _, n := range c.Nodes {
 		n.Terminate()
@@ -78,11 +82,14 @@ func TestStopAllNodes(t *testing.T) {
 
 const stopAllTimeout = 5 * time.Second
 
+// waitForQuorum lets a stopping node wait for a quorum for longer than a test waits for the node.
+const waitForQuorum = "--shutdown-timeout=1h"
+
 // TestStopWaitsForQuorum stops a second node while the first one is stopped. The second node must
 // continue to serve until the first one is back.
 func TestStopWaitsForQuorum(t *testing.T) {
-	harness.Require(t)
-	c := harness.StartCluster(t, 3)
+	harness.Parallel(t, harness.Waiting)
+	c := harness.StartCluster(t, 3, waitForQuorum)
 	l := startPlainLoad(t, c.URLs())
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Stop()
@@ -112,8 +119,8 @@ func TestStopWaitsForQuorum(t *testing.T) {
 const failureDetectionTime = 4 * time.Second
 
 func TestSecondSignalStopsImmediately(t *testing.T) {
-	harness.Require(t)
-	c := harness.StartCluster(t, 3)
+	harness.Parallel(t, harness.Waiting)
+	c := harness.StartCluster(t, 3, waitForQuorum)
 	c.Nodes[0].Kill()
 	c.Nodes[1].Terminate()
 	time.Sleep(observationTime)
@@ -124,18 +131,15 @@ func TestSecondSignalStopsImmediately(t *testing.T) {
 	c.Nodes[1].Exit(time.Second)
 }
 
-// plainLoad is 64 writers that append without producer headers. Therefore the cluster cannot hide
+// plainLoad is writers that append without producer headers. Therefore the cluster cannot hide
 // lost or repeated appends.
 type plainLoad struct {
-	t       *testing.T
+	*progress
 	streams []string
 	writers []*plainWriter
 	stop    chan struct{}
 	wait    sync.WaitGroup
 	gate    sync.RWMutex // locked for writing while the writers are paused
-	acked   atomic.Int64
-	failed  atomic.Pointer[error]
-	gap     harness.Gap
 }
 
 type plainWriter struct {
@@ -143,6 +147,7 @@ type plainWriter struct {
 	stream     string
 	clients    []*harness.Client
 	avoidUntil []time.Time // when each node can be used again; zero if it can be used now
+	lastSent   []time.Time // start of the last successful append to each node
 	first      int
 	acks       int
 	switches   int
@@ -151,7 +156,12 @@ type plainWriter struct {
 
 func startPlainLoad(t *testing.T, urls []string) *plainLoad {
 	t.Helper()
-	l := &plainLoad{t: t, stop: make(chan struct{})}
+	// A stopping node closes idle connections at the end of its drain, so the pauses of a writer must be short.
+	writers := loadStreams
+	if harness.Soak() {
+		writers = loadWriters
+	}
+	l := &plainLoad{progress: newProgress(t, writers), stop: make(chan struct{})}
 	for i := range loadStreams {
 		name := fmt.Sprintf("plain/%02d", i)
 		a, err := harness.NewClient(urls[i%len(urls)]).Create(name, harness.Headers("Content-Type", text), "")
@@ -160,15 +170,14 @@ func startPlainLoad(t *testing.T, urls []string) *plainLoad {
 		}
 		l.streams = append(l.streams, name)
 	}
-	for i := range loadWriters {
+	for i := range writers {
 		w := &plainWriter{number: i, stream: l.streams[i%loadStreams], first: i % len(urls),
-			avoidUntil: make([]time.Time, len(urls))}
+			avoidUntil: make([]time.Time, len(urls)), lastSent: make([]time.Time, len(urls))}
 		for _, u := range urls {
 			w.clients = append(w.clients, harness.NewClient(u))
 		}
 		l.writers = append(l.writers, w)
 	}
-	l.gap.Start()
 	for _, w := range l.writers {
 		l.wait.Go(func() { l.write(w) })
 	}
@@ -191,13 +200,12 @@ func (l *plainLoad) write(w *plainWriter) {
 			return
 		}
 		w.acks++
-		l.acked.Add(1)
-		l.gap.Tick()
+		l.acknowledged()
 	}
 }
 
 // append sends an append to the first available node. It tries another node only if the connection
-// is refused, because then nothing was sent.
+// is refused, or if the writer has missed the drain. The node has then read nothing.
 func (w *plainWriter) append() error {
 	body := fmt.Sprintf(messageFormat, w.number, w.acks)
 	for try := range 3 * len(w.clients) {
@@ -207,9 +215,8 @@ func (w *plainWriter) append() error {
 			continue
 		}
 		start := time.Now()
-		a, err := c.Do(context.Background(), http.MethodPost, harness.StreamPath(w.stream),
-			harness.Headers("Content-Type", text), strings.NewReader(body))
-		if connectionRefused(err) {
+		a, missedDrain, err := w.send(at, body)
+		if connectionRefused(err) || missedDrain {
 			w.switches++
 			w.avoidUntil[at] = time.Now().Add(switchTime)
 			continue
@@ -225,6 +232,24 @@ func (w *plainWriter) append() error {
 		return nil
 	}
 	return errors.New("all nodes refused the connection")
+}
+
+// send sends an append to a node. A stopping node asks its clients to leave during drainSpread, and then
+// closes the idle connections. missedDrain reports that the connection broke after a longer pause of the
+// writer, which a busy machine can cause.
+func (w *plainWriter) send(at int, body string) (a harness.Answer, missedDrain bool, err error) {
+	start, previous := time.Now(), w.lastSent[at]
+	var inTime atomic.Bool
+	ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{
+		WroteRequest: func(httptrace.WroteRequestInfo) { inTime.Store(time.Since(previous) < drainSpread) },
+	})
+	a, err = w.clients[at].Do(ctx, http.MethodPost, harness.StreamPath(w.stream),
+		harness.Headers("Content-Type", text), strings.NewReader(body))
+	if err == nil {
+		w.lastSent[at] = start
+		return a, false, nil
+	}
+	return a, !errors.Is(err, context.DeadlineExceeded) && !inTime.Load() && time.Since(previous) >= drainSpread, err
 }
 
 // available reports whether a node can be used again: the waiting time is over, and the node is
@@ -245,20 +270,6 @@ func (w *plainWriter) available(at int) bool {
 func connectionRefused(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial" && errors.Is(err, syscall.ECONNREFUSED)
-}
-
-func (l *plainLoad) waitAcks(more int64) {
-	l.t.Helper()
-	want := l.acked.Load() + more
-	harness.Eventually(l.t, ackTimeout, fmt.Sprintf("%d more acknowledgements", more), func() error {
-		if err := l.failed.Load(); err != nil {
-			l.t.Fatalf("request failed: %v", *err)
-		}
-		if n := l.acked.Load(); n < want {
-			return fmt.Errorf("%d of %d", n, want)
-		}
-		return nil
-	})
 }
 
 // paused calls fn while the writers are paused.

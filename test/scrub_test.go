@@ -36,7 +36,7 @@ var scrubArgs = []string{"--scrub-interval", "4s", "--scrub-bytes-per-second", "
 // report it and stop serving reads, while the other nodes continue. After a re-sync, the node must
 // work again.
 func TestScrubFindsDamage(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3, scrubArgs...)
 	fillForScrub(t, c)
 	l := startLoad(t, c.URLs())

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,21 +22,21 @@ const (
 )
 
 func TestShutdownSingleNode(t *testing.T) {
-	harness.Require(t)
-	testShutdown(t, harness.StartCluster(t, 1, "--long-poll-timeout", "20s"),
+	harness.Parallel(t, harness.Waiting)
+	testShutdown(t, harness.StartCluster(t, 1, "--long-poll-timeout", "10m"),
 		func(c *harness.Cluster) *harness.Node { return c.Nodes[0] })
 }
 
 func TestShutdownLeader(t *testing.T) {
-	harness.Require(t)
-	c := harness.StartCluster(t, 3, "--long-poll-timeout", "20s", "--shutdown-timeout", shutdownTimeoutArg)
+	harness.Parallel(t, harness.Waiting)
+	c := harness.StartCluster(t, 3, "--long-poll-timeout", "10m", "--shutdown-timeout", shutdownTimeoutArg)
 	testShutdown(t, c, (*harness.Cluster).Leader)
 	for _, n := range c.Nodes { // the last nodes stop without a quorum
 		start := time.Now()
 		n.Stop()
 		took := time.Since(start).Round(time.Millisecond)
 		t.Logf("%s stopped in %v", n.ID, took)
-		if took > stopWithoutQuorumMax {
+		if took > harness.Limit(stopWithoutQuorumMax) {
 			t.Errorf("%s took longer than %v to stop", n.ID, stopWithoutQuorumMax)
 		}
 	}
@@ -53,13 +55,18 @@ func testShutdown(t *testing.T, c *harness.Cluster, pick func(*harness.Cluster) 
 			t.Fatalf("create: %s, %v", a, err)
 		}
 	}
-	l.waitAcks(appendsPerStep)
 
 	poll := async(func() error { return checkLongPollEnds(client, a.Next()) })
 	tail := async(func() error { return checkSSEEnds(client) })
 	half := newSlowAppend()
 	inFlight := async(func() error { return half.send(n.Client()) })
-	time.Sleep(loadTime) // until the node has received all three requests
+	harness.Eventually(t, shutdownTimeout, "the node has received all three requests", func() error {
+		if readers, err := metric(n, "mainstem_live_readers"); err != nil || readers != 2 || !half.begun.Load() {
+			return fmt.Errorf("got %v live readers, %v; the append has begun: %v", readers, err, half.begun.Load())
+		}
+		return nil
+	})
+	l.waitAcks(appendsPerStep)
 
 	start := time.Now()
 	n.Terminate()
@@ -97,22 +104,19 @@ func async(f func() error) func() error {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(shutdownTimeout):
+		case <-time.After(harness.Limit(shutdownTimeout)):
 			return errors.New("the request did not end")
 		}
 	}
 }
 
 func checkLongPollEnds(c *harness.Client, at string) error {
-	start := time.Now()
 	a, err := c.LongPoll("quiet", at)
 	switch {
 	case err != nil:
 		return err
 	case a.Status != http.StatusNoContent || a.Next() != at || !a.UpToDate() || a.Header.Get("Stream-Cursor") == "":
 		return fmt.Errorf("want 204 with offset %s and all headers, got %s", at, a)
-	case time.Since(start) < loadTime/2:
-		return fmt.Errorf("got a response after %v: the long-poll did not wait", time.Since(start))
 	}
 	return nil
 }
@@ -146,6 +150,7 @@ type slowAppend struct {
 	whole string
 	body  *io.PipeReader
 	feed  *io.PipeWriter
+	begun atomic.Bool // The node reads the body.
 }
 
 func newSlowAppend() *slowAppend {
@@ -157,8 +162,9 @@ func newSlowAppend() *slowAppend {
 // send sends the request with the first part. The append must succeed.
 func (h *slowAppend) send(c *harness.Client) error {
 	go h.feed.Write([]byte(h.whole[:len(h.whole)/2])) // returns when the client has read it
-	a, err := c.Do(context.Background(), http.MethodPost, harness.StreamPath("in-flight"),
-		harness.Headers("Content-Type", text), h.body)
+	trace := &httptrace.ClientTrace{Got100Continue: func() { h.begun.Store(true) }}
+	a, err := c.Do(httptrace.WithClientTrace(context.Background(), trace), http.MethodPost, harness.StreamPath("in-flight"),
+		harness.Headers("Content-Type", text, "Expect", "100-continue"), h.body)
 	if err != nil || a.Status != http.StatusNoContent {
 		return fmt.Errorf("want 204, got %s, %v", a, err)
 	}

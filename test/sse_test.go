@@ -15,7 +15,7 @@ import (
 )
 
 func TestSSEClientResumesAfterEveryByte(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	if out := runNode(t, clientTimeout, nil, "cut.mjs", n.URL()); out.err != nil {
 		t.Fatalf("%v\n%s", out.err, out.text)
@@ -23,7 +23,7 @@ func TestSSEClientResumesAfterEveryByte(t *testing.T) {
 }
 
 func TestSSEClientResumesAfterItsNodeIsKilled(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1).Nodes[0]
 	harness.Need(t, clientPackages)
 	log := filepath.Join(t.TempDir(), "client.log")
@@ -35,13 +35,13 @@ func TestSSEClientResumesAfterItsNodeIsKilled(t *testing.T) {
 	defer client.Kill()
 	n.Exit(clientTimeout)
 	n.Start()
-	if code, err := client.Wait(clientTimeout); code != 0 || err != nil {
+	if code, err := client.Wait(harness.Limit(clientTimeout)); code != 0 || err != nil {
 		t.Fatalf("exit code %d, %v\n%s", code, err, harness.LogTail(log, 40))
 	}
 }
 
 func TestSSEConnectionIsResetWithinAnEvent(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.StartCluster(t, 1, "--slow-reader-timeout=1s").Nodes[0]
 	send := func(method, path, body string) io.Reader {
 		req, _ := http.NewRequestWithContext(t.Context(), method, n.URL()+path, strings.NewReader(body))

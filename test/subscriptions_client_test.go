@@ -91,7 +91,7 @@ func (c subscriptionClient) do(ctx context.Context, method, path, token string, 
 // must sends a request and fails the test if the response has another status.
 func (c subscriptionClient) must(t *testing.T, want int, method, path string, body any) subscriptionResponse {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.Limit(20*time.Second))
 	defer cancel()
 	status, answer, err := c.do(ctx, method, path, "", body)
 	if err != nil || status != want {

@@ -17,7 +17,7 @@ import (
 // TestEncryptedSigningKey starts a node with, without and again with the key that encrypts the
 // signing key of webhooks. Without it, the node cannot sign deliveries and delivers nothing.
 func TestEncryptedSigningKey(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	kek := bytes.Repeat([]byte{0x5a, 0xc3}, 16)
 	file := filepath.Join(t.TempDir(), "kek")
 	if err := os.WriteFile(file, []byte(base64.StdEncoding.EncodeToString(kek)+"\n"), 0o600); err != nil {

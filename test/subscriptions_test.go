@@ -30,7 +30,7 @@ const (
 // subscriptions must be at the tails. Only one worker can claim each generation, and all signatures
 // must be valid.
 func TestSubscriptionsWhileLeadersFail(t *testing.T) {
-	harness.Parallel(t, harness.Busy)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 3, "--webhooks-allow-insecure")
 	calls := subscriptionClient{c.Nodes}
 	receiver := startReceiver(t, calls, nil)
@@ -205,7 +205,7 @@ func TestWebhookRetriesAfterRestart(t *testing.T) {
 // TestRejectedWebhookURLs checks that webhooks cannot send requests to internal addresses, neither
 // directly nor with a redirect.
 func TestRejectedWebhookURLs(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1, "--webhooks-allow-insecure")
 	calls := subscriptionClient{c.Nodes}
 	for i, target := range []string{

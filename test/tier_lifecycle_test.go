@@ -29,7 +29,6 @@ func archiveArgs(folder string) []string {
 
 // startArchive returns when the streams a and b and a fork of a are archived.
 func startArchive(t *testing.T, nodes int) *tieredCluster {
-	harness.Require(t)
 	harness.Parallel(t, harness.Waiting)
 	a := &tieredCluster{t: t, folder: t.TempDir(), want: map[string]string{"a": "", "b": ""}}
 	a.Cluster = harness.StartCluster(t, nodes, archiveArgs(a.folder)...)

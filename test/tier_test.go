@@ -11,7 +11,6 @@ import (
 )
 
 func TestArchivedDataIsReadThroughEveryNode(t *testing.T) {
-	harness.Require(t)
 	harness.Parallel(t, harness.Waiting)
 	folder := t.TempDir()
 	c := harness.StartCluster(t, 3, "--tier-url", "file://"+folder, "--tier-local-bytes", "1",

@@ -11,8 +11,7 @@ import (
 
 // TestChat starts examples/chat as its README says, and uses it in Chromium. With -update, it writes the screenshots.
 func TestChat(t *testing.T) {
-	harness.Require(t)
-	t.Parallel()
+	harness.Parallel(t, harness.Busy)
 	bin, data := t.TempDir(), t.TempDir()
 	if err := os.Symlink(harness.Binary(t), filepath.Join(bin, "mainstem")); err != nil {
 		t.Fatal(err)

@@ -19,7 +19,6 @@ var compactHeaders = harness.Headers("Content-Type", "application/json", "Stream
 
 // startCompacting starts a cluster with the compacted stream "rows".
 func startCompacting(t *testing.T, args ...string) *harness.Cluster {
-	harness.Require(t)
 	c := harness.StartCluster(t, 3, append(args, "--compaction-min-age", "0", "--compaction-delete-retention", "1ms")...)
 	harness.Eventually(t, stepTimeout, "the members have agreed on a feature level", func() error {
 		if a, err := c.Nodes[0].Client().Create("rows", compactHeaders, ""); err != nil || a.Status >= 300 {
@@ -31,6 +30,7 @@ func startCompacting(t *testing.T, args ...string) *harness.Cluster {
 }
 
 func TestStreamDBAfterALongSleep(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	c := startCompacting(t)
 	startProgram(t, nil, "node", "compaction.mjs", c.Nodes[0].URL()).waitOutput(t, "all checks passed")
 }
@@ -74,6 +74,7 @@ func expectRows(t *testing.T, client *harness.Client, name string, version int) 
 
 // The soak test has a million updates with 135 MB.
 func TestACompactedStreamStaysSmall(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
 	const databaseBytesMax = 16 << 20
 	versions := 20
 	if harness.Soak() {

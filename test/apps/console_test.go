@@ -39,15 +39,20 @@ func (p program) waitPassed(t *testing.T) {
 }
 
 func TestConsoleCreatesAndTailsStreams(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	startConsole(t, "streams.mjs", harness.StartCluster(t, 1)).waitPassed(t)
 }
 
 func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
-	harness.Require(t)
-	t.Setenv("DS_CLUSTER__ADMIN_TOKEN", "the-admin-token-of-this-test")
-	c := harness.StartCluster(t, 3, "--webhooks-allow", "127.0.0.0/8")
-	p := startConsole(t, "cluster.mjs", c)
+	harness.Parallel(t, harness.Busy)
+	const token = "DS_CLUSTER__ADMIN_TOKEN=the-admin-token-of-this-test"
+	c := harness.NewCluster(t, 3, "--webhooks-allow", "127.0.0.0/8")
+	for _, n := range c.Nodes {
+		n.Wrap = []string{"env", token}
+	}
+	c.Start()
+	c.WaitReady()
+	p := startConsole(t, "cluster.mjs", c, token)
 	for _, step := range []string{"the history is recorded", "the pages are checked", "kill the first node"} {
 		p.waitOutput(t, step)
 	}
@@ -58,7 +63,7 @@ func TestConsoleShowsAllPagesAndSurvivesItsNode(t *testing.T) {
 }
 
 func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	operator, path := harness.FreeAddr(t), filepath.Join(t.TempDir(), "keys.toml")
 	env := []string{"OPERATOR=http://" + operator}
 	var file []byte
@@ -82,7 +87,7 @@ func TestConsoleShowsOnlyWhatIsPermitted(t *testing.T) {
 }
 
 func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 1)
 	replica := harness.NewNode(t, harness.Dir(t), "read-0")
 	replica.Join, replica.Args = []string{c.Nodes[0].GossipAddr}, []string{"--read-replica"}
@@ -91,7 +96,7 @@ func TestConsoleBrowsesLongStreamsAndFolders(t *testing.T) {
 }
 
 func TestConsoleSeparatesUsers(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	const secret = "the secret of the login provider in this test"
 	key, config := filepath.Join(t.TempDir(), "key.pem"), filepath.Join(t.TempDir(), "grants.toml")
 	err := errors.Join(
@@ -113,7 +118,7 @@ scopes = ["read", "create", "append", "delete"]
 // With the flag -soak, the test has a million streams, follows 10,000 messages per second for one minute, and
 // checks times.
 func TestConsoleUnderLoad(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	const folders, writers = 10, 200
 	streams, seconds := 2000, 2
 	if harness.Soak() {
@@ -141,7 +146,7 @@ func TestConsoleUnderLoad(t *testing.T) {
 }
 
 func TestConsoleIsOptionalAndHostsAreChecked(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	operator := harness.FreeAddr(t)
 	clients := harness.StartCluster(t, 1, "--console=false", "--allowed-hosts", "a.example", "--admin-addr", operator,
 		"--public-url", "https://b.example").Nodes[0].Addr

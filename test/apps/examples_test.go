@@ -26,6 +26,7 @@ import (
 // because they mostly wait for the fake model.
 
 func TestExamplesRun(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
 	s := startBehindHAProxy(t, "--stream-aliases=/streams,/chat")
 	for _, p := range []program{
 		startScript(t, s.origin, "examples/ai-sdk/chat.mjs"),
@@ -57,7 +58,7 @@ func TestExamplesRun(t *testing.T) {
 }
 
 func TestRecordedFrameworksWork(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	agents := harness.FreeAddr(t)
 	s := startBehindHAProxy(t, "--webhooks-allow="+agents)
 	for _, p := range []program{
@@ -70,6 +71,7 @@ func TestRecordedFrameworksWork(t *testing.T) {
 }
 
 func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
 	const lease = 5 * time.Second // of the examples
 	s := startBehindHAProxy(t)
 	for name, p := range map[string]program{
@@ -89,7 +91,7 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 }
 
 func TestLostResponsesDuplicateNoTokens(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 3).Followers()[0]
 	python := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")
 	for _, p := range []program{

@@ -15,8 +15,7 @@ import (
 )
 
 func TestPagesSurviveARestartAndA502(t *testing.T) {
-	harness.Require(t)
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	addr := harness.FreeAddr(t)
 	keyPath, token := newServerToken(t)
 	c := harness.StartCluster(t, 3, "--auth-jwt-key", keyPath, "--auth-jwt-cookie", "session",

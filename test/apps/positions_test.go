@@ -7,8 +7,7 @@ import (
 )
 
 func TestPagesOfOtherOriginsFollowPositions(t *testing.T) {
-	harness.Require(t)
-	t.Parallel()
+	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	c := harness.StartCluster(t, 1, "--auth-jwt-key", keyPath)
 	startWithChromium(t, nil, "positions.mjs", c.Nodes[0].URL(), token).waitOutput(t, "all checks passed")

@@ -7,7 +7,7 @@ import (
 )
 
 func TestOfficialClientStartsBeforeItsStream(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Waiting)
 	n := harness.NewNode(t, harness.Dir(t), "n1")
 	n.Args = []string{"--long-poll-timeout", "200ms"}
 	n.Wrap = []string{"env", `DS_STREAMS__RULES=[{pattern = "runs/**", create_on_append = true, wait_for_creation = true}]`}

@@ -13,7 +13,7 @@ import (
 )
 
 // stepTimeout limits each wait. It is long enough for a loaded machine.
-const stepTimeout = 2 * time.Minute
+const stepTimeout = 5 * time.Minute
 
 // site is a cluster of three nodes behind a load balancer.
 type site struct {
@@ -43,7 +43,6 @@ func startBehindNginx(t *testing.T, args ...string) site {
 // listenFormat replaces the line listen. Its arguments are both addresses and the certificate.
 func startSite(t *testing.T, args []string, file, listen, listenFormat string, command ...string) site {
 	t.Helper()
-	harness.Require(t)
 	binary := harness.Need(t, command[0])
 	config, err := os.ReadFile(filepath.Join(harness.Root(t), "examples", "load-balancer", file))
 	if err != nil {

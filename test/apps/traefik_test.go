@@ -36,8 +36,7 @@ func startBehindTraefik(t *testing.T) (n *harness.Node, origin string) {
 }
 
 func TestTraefikPassesNamesAndEventsUnchanged(t *testing.T) {
-	harness.Require(t)
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	n, origin := startBehindTraefik(t)
 	client, direct, text := harness.NewClient(origin), n.Client(), harness.Headers("Content-Type", "text/plain")
 	// A health check can fail on a loaded machine, so each request through Traefik is repeated.

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	shortAttack  = 3 * time.Second  // in make test-faults
+	shortAttack  = 3 * time.Second  // in CI
 	soakAttack   = time.Minute      // in make soak
 	soakBaseline = 20 * time.Second // without an attack, for comparison
 	// soakSlowdown is how much the p99 latency of other clients may grow during an attack.
@@ -45,7 +45,7 @@ var attacks = map[string]attack{
 // attack takes a minute, and the test compares the latency of other clients with the time before
 // the attack.
 func TestOtherClientsWorkDuringAttacks(t *testing.T) {
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	harness.NeedLinux(t) // for the peak of the memory
 	s := newTarget(t, 3)
 	s.started = time.Now()

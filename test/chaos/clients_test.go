@@ -35,6 +35,9 @@ const (
 	writerPause   = 4 * time.Millisecond // the longest pause between two appends of a writer
 	catchUpPause  = 8 * time.Millisecond
 	ownerPause    = 40 * time.Millisecond
+
+	// sharedSlowdown lengthens the pauses without -soak, when other tests run at the same time.
+	sharedSlowdown = 4
 )
 
 // endpoint is a node with a client for it.
@@ -160,6 +163,9 @@ func (c *clients) stopped() bool {
 
 // pause waits for a time, or until the clients must stop.
 func (c *clients) pause(d time.Duration) {
+	if !harness.Soak() {
+		d *= sharedSlowdown
+	}
 	select {
 	case <-c.stop:
 	case <-time.After(d):
@@ -174,7 +180,7 @@ func (c *clients) acknowledged() {
 
 // create sends requests until a node has created a stream.
 func (c *clients) create(name string, r *rand.Rand) error {
-	for end := time.Now().Add(ackWithin); ; time.Sleep(pauseOnError) {
+	for end := time.Now().Add(harness.Limit(ackWithin)); ; time.Sleep(pauseOnError) {
 		n := c.any(r)
 		o := op{Client: "creator", Kind: opCreate, Stream: name, Node: n.id, Call: c.history.now()}
 		a, err := n.client.Create(name, harness.Headers("Content-Type", contentType(name)), "")

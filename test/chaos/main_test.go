@@ -27,7 +27,7 @@ type plan struct {
 // require skips the test unless the flag -e2e is set. A slice of the faults then runs, or all with -soak.
 func require(t *testing.T) plan {
 	t.Helper()
-	harness.Require(t)
+	harness.Parallel(t, harness.Busy)
 	p := plan{all: harness.Soak(), seed: *seed}
 	stream := uint64(0)
 	for _, b := range []byte(t.Name()) {

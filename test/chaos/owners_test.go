@@ -134,7 +134,7 @@ func (o *owner) remove(name string, forked bool) error {
 func (o *owner) repeat(record op, want, wantRepeated []int,
 	send func(*harness.Client) (harness.Answer, error)) (harness.Answer, error) {
 	unknown := false
-	for end := time.Now().Add(ackWithin); ; time.Sleep(pauseOnError) {
+	for end := time.Now().Add(harness.Limit(ackWithin)); ; time.Sleep(pauseOnError) {
 		n := o.clients.any(o.rand)
 		r := record
 		r.Client, r.Node, r.Call = o.id, n.id, o.clients.history.now()

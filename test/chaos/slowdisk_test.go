@@ -92,7 +92,7 @@ func (r *powerRig) slow(kind string, n *harness.Node) {
 	if err := tracer.Signal(syscall.SIGTERM); err != nil {
 		s.t.Fatal(fmt.Errorf("stop tracing %s: %w", n.ID, err))
 	}
-	if _, err := tracer.Wait(tracerTimeout); err != nil {
+	if _, err := tracer.Wait(harness.Limit(tracerTimeout)); err != nil {
 		s.t.Fatal(err)
 	}
 	n.WaitReady()

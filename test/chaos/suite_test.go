@@ -180,7 +180,7 @@ type finalContent struct {
 // readFinal reads a stream from its start. For a deleted stream, it returns the status without
 // content.
 func readFinal(client *harness.Client, name string, h http.Header) (c finalContent, status int, err error) {
-	for end := time.Now().Add(recoverWithin); ; time.Sleep(collectPause) {
+	for end := time.Now().Add(harness.Limit(recoverWithin)); ; time.Sleep(collectPause) {
 		a, err := client.Read(name, "-1", h)
 		switch {
 		case err == nil && (a.Status == http.StatusNotFound || a.Status == http.StatusGone):

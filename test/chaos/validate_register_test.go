@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+
+	"mainstem/test/harness"
 )
 
 // porcupineTimeout limits the search in one history. A history without a result in this time is
@@ -123,7 +125,7 @@ func (v *validation) register(name string, ops []op) {
 		history = append(history, porcupine.Operation{ClientId: clients[id], Input: o, Call: o.Call, Return: end})
 	}
 	v.registers++
-	switch porcupine.CheckOperationsTimeout(registerModel, history, porcupineTimeout) {
+	switch porcupine.CheckOperationsTimeout(registerModel, history, harness.Limit(porcupineTimeout)) {
 	case porcupine.Illegal:
 		v.fail(faultLinear, "%s: no order of its %d operations explains the responses", name, len(history))
 	case porcupine.Unknown:

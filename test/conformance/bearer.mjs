@@ -3,7 +3,7 @@
 // The test also bundles this file for page.mjs, which calls run in a browser. A failed check throws an error.
 import { DurableStream, IdempotentProducer, stream } from "@durable-streams/client"
 
-const timeout = 15_000 // ms
+const timeout = 120_000 // ms; only ends a check that hangs
 
 function equal(got, want, what) {
   const [a, b] = [JSON.stringify(got), JSON.stringify(want)]

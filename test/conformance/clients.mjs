@@ -8,7 +8,7 @@ import { MaterializedState, createStateSchema } from "@durable-streams/state"
 const base = process.argv[2]
 const unique = Date.now().toString(36)
 const url = (name) => `${base}/v1/stream/clients/${unique}/${name}`
-const timeout = 10_000 // ms
+const timeout = 120_000 // ms; only ends a check that hangs
 
 const checks = {
   async "create, append, read, close, delete"() {

@@ -4,7 +4,7 @@ import { defineConfig } from "vitest/config"
 export default defineConfig({
   test: {
     include: ["conformance.test.mjs"],
-    testTimeout: 5000,
+    testTimeout: Number(process.env.CONFORMANCE_TIMEOUT_MS ?? 5000),
     fileParallelism: false,
     retry: 0,
     reporters: ["./tally.mjs"],

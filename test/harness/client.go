@@ -33,7 +33,7 @@ func NewClient(base string) *Client { return NewClientVia(base, nil) }
 // NewClientVia returns a client that connects with dial. If dial is nil, it connects directly.
 func NewClientVia(base string, dial Dial) *Client {
 	if dial == nil {
-		dial = (&net.Dialer{Timeout: 2 * time.Second}).DialContext
+		dial = (&net.Dialer{Timeout: requestTimeout}).DialContext
 	}
 	return &Client{Base: base, http: &http.Client{
 		Transport: &http.Transport{
@@ -91,7 +91,7 @@ func Headers(pairs ...string) http.Header {
 
 // Do sends a request. The target has the escaped path and the query, and Do sends it unchanged.
 func (c *Client) Do(ctx context.Context, method, target string, h http.Header, body io.Reader) (Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, Limit(requestTimeout))
 	defer cancel()
 	res, err := c.open(ctx, method, target, h, body)
 	if err != nil {

@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	readyWithin = 30 * time.Second
-	stopWithin  = 30 * time.Second // the default of --shutdown-timeout
-	pollEvery   = 20 * time.Millisecond
+	readyWithin  = 30 * time.Second
+	stopWithin   = 30 * time.Second // the default of --shutdown-timeout
+	pollPauseMin = 20 * time.Millisecond
+	pollPauseMax = 250 * time.Millisecond
 )
 
 // Node is a Mainstem node: a data directory, three addresses and a process.
@@ -132,10 +133,10 @@ func (n *Node) Terminate() {
 	}
 }
 
-// Exit waits until the process ends and returns its exit code.
+// Exit waits until the process ends and returns its exit code. See Limit for the time.
 func (n *Node) Exit(within time.Duration) int {
 	n.t.Helper()
-	code, err := n.proc.Wait(within)
+	code, err := n.proc.Wait(Limit(within))
 	if err != nil {
 		n.t.Fatalf("node %s: %v", n.ID, err)
 	}
@@ -180,19 +181,19 @@ func (n *Node) URL() string { return "http://" + n.Addr }
 // Client returns a new client for this node.
 func (n *Node) Client() *Client { return NewClientVia(n.URL(), n.Dial) }
 
-// Eventually waits until condition returns nil. After the time limit, it fails the test with the
+// Eventually waits until condition returns nil. After Limit(within), it fails the test with the
 // last error.
 func Eventually(t testing.TB, within time.Duration, what string, condition func() error) {
 	t.Helper()
-	deadline := time.Now().Add(within)
+	start, within := time.Now(), Limit(within)
 	for {
 		err := condition()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(start) > within {
 			t.Fatalf("%s: not within %v: %v", what, within, err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(min(max(time.Since(start)/10, pollPauseMin), pollPauseMax))
 	}
 }

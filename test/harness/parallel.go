@@ -1,59 +1,100 @@
 package harness
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 )
 
-// Group is a kind of end-to-end tests that may run at the same time. Tests of different groups never
-// do.
+// Group is a kind of end-to-end tests. Each group has slots, and a running test occupies one.
 type Group int
 
 const (
 	// Waiting tests send few requests, and spend most of their time waiting for timers of the nodes.
 	Waiting Group = iota
-	// Busy tests use all processors, but do not depend on how fast the nodes are.
+	// Busy tests use a processor for half of their time or more.
 	Busy
-	// Conformance tests mostly wait, but each case of the npm suite has a limit of five seconds. One case
-	// needs half of this time for its own computation, so each test needs a processor.
-	Conformance
 )
 
-// runningMax is the number of tests of a group that run at the same time. It suits two processors.
-func (g Group) runningMax() int {
+// slots returns how many tests of the group run at the same time. The memory and the disk of a large
+// machine are often no larger than those of one with four processors.
+func (g Group) slots() int {
+	processors := min(runtime.NumCPU(), 4)
 	if g == Waiting {
-		return 4
+		return 4 * processors
 	}
-	return 2
+	return 2 * processors
 }
 
-// running counts the parallel tests that have started and not ended.
-var running = struct {
-	*sync.Cond
-	group Group
-	tests int
-}{Cond: sync.NewCond(new(sync.Mutex))}
+// searching is held by the test of each group that gets the next slot of this process.
+var searching [Busy + 1]sync.Mutex
 
-// Parallel is Require for a test that may run together with other tests of its group. The time that go
-// test prints includes the wait for other tests. Subtests must not be parallel.
+// Parallel is Require for a test that runs beside other tests, except with -soak. It waits for a slot of
+// the group. All suites of a checkout share the slots, so they can run at the same time without overloading
+// the machine. A test with parallel subtests calls Parallel only in the subtests.
 //
-// A test must call Require instead, and so run alone, if it measures time, has a limit of a few seconds,
-// mounts a disk, writes hundreds of megabytes, or uses a port that is not from FreeAddr.
+// The time that go test prints includes the wait. The last message of the test has the time without it.
 func Parallel(t *testing.T, g Group) {
 	t.Helper()
 	Require(t)
-	t.Parallel()
-	running.L.Lock()
-	defer running.L.Unlock()
-	for running.tests > 0 && (running.group != g || running.tests == g.runningMax()) {
-		running.Wait()
+	g.enter(t)
+}
+
+// Basic is Parallel for a test of make test: it runs with -short, and not with -e2e=rest. It must work for each
+// user on Linux and macOS, with bash, git, curl, Node.js and the packages of test/conformance.
+func Basic(t *testing.T, g Group) {
+	t.Helper()
+	if !EndToEnd() || onlyRest {
+		t.Skip("this test runs with the flag -e2e")
 	}
-	running.group = g
-	running.tests++
-	t.Cleanup(func() { // the first cleanup runs last, after the nodes have ended
-		running.L.Lock()
-		defer running.L.Unlock()
-		running.tests--
-		running.Broadcast()
+	g.enter(t)
+}
+
+func (g Group) enter(t *testing.T) {
+	t.Helper()
+	if Soak() {
+		return
+	}
+	t.Parallel()
+	slot, err := g.lockSlot(filepath.Join(Root(t), "bin", ".slots"))
+	if err != nil {
+		t.Fatalf("wait for other tests: %v", err)
+	}
+	start := time.Now()
+	t.Cleanup(func() { // The first cleanup runs last, after the nodes have ended.
+		slot.Close()
+		t.Logf("%s ran for %.1f s", t.Name(), time.Since(start).Seconds())
 	})
+}
+
+// lockSlot waits until it can lock one of the files of the group in dir. The lock ends when the file is
+// closed, or with the process.
+func (g Group) lockSlot(dir string) (*os.File, error) {
+	searching[g].Lock()
+	defer searching[g].Unlock()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	for ; ; time.Sleep(100 * time.Millisecond) {
+		for i := range g.slots() {
+			f, err := os.OpenFile(filepath.Join(dir, fmt.Sprint(g, "-", i)), os.O_CREATE|os.O_RDONLY, 0o644)
+			if err != nil {
+				return nil, err
+			}
+			err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+			if err == nil {
+				return f, nil
+			}
+			f.Close()
+			if !errors.Is(err, syscall.EWOULDBLOCK) {
+				return nil, err
+			}
+		}
+	}
 }

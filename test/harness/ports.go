@@ -9,36 +9,39 @@ import (
 	"testing"
 )
 
-// Ports below the range for outgoing connections. The kernel therefore never uses them between
+// The ports are above those of sdk/test, and below those of outgoing connections. The kernel never uses them between
 // FreeAddr and the start of the node, or between two processes of a node.
 const (
 	portFirst = 20000
-	portLast  = 32000
+	portCount = 6300
 	portTries = 200
 )
 
-// used has the ports that FreeAddr has returned.
-var used = struct {
+// reservations has a UDP socket for each port that FreeAddr has returned, on that port plus portCount. The
+// sockets stay open, so no other test process takes the port of a node that is not running.
+var reservations struct {
 	sync.Mutex
-	ports map[int]bool
-}{ports: map[int]bool{}}
+	sockets []net.PacketConn
+}
 
 // FreeAddr returns a loopback address with a port that is free for TCP and UDP. Each call returns
-// another port.
+// another port, also in another process.
 func FreeAddr(t testing.TB) string {
 	t.Helper()
-	used.Lock()
-	defer used.Unlock()
+	reservations.Lock()
+	defer reservations.Unlock()
 	for range portTries {
-		port := portFirst + rand.IntN(portLast-portFirst)
-		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		if used.ports[port] || !isFree(addr) {
+		port := portFirst + rand.IntN(portCount)
+		socket, err := net.ListenPacket("udp", fmt.Sprint("127.0.0.1:", port+portCount))
+		if err != nil {
 			continue
 		}
-		used.ports[port] = true
-		return addr
+		reservations.sockets = append(reservations.sockets, socket)
+		if addr := fmt.Sprint("127.0.0.1:", port); isFree(addr) {
+			return addr
+		}
 	}
-	t.Fatalf("found no free port between %d and %d in %d attempts", portFirst, portLast, portTries)
+	t.Fatalf("found no free port between %d and %d in %d attempts", portFirst, portFirst+portCount, portTries)
 	return ""
 }
 

@@ -119,7 +119,7 @@ func (c *cluster) killWhen(step string, reached <-chan struct{}) {
 }
 
 func TestUploaderIsKilled(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	write := func() { c.write(1, appendBytes) }
 	c.killAt("half of an upload", http.MethodPut, executeHalf, write)
@@ -132,7 +132,7 @@ func TestUploaderIsKilled(t *testing.T) {
 }
 
 func TestUploaderIsKilledAroundRecordObject(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	// The uploader reads the marker between the comparison and the proposal. Each node also reads it regularly.
 	var compared atomic.Bool
@@ -155,7 +155,7 @@ func TestUploaderIsKilledAroundRecordObject(t *testing.T) {
 
 // TestOneNodeCannotReachTheStore disconnects the leader, which then becomes a follower.
 func TestOneNodeCannotReachTheStore(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c, proxies := newFaultyCluster(t), map[*harness.Node]*store{}
 	for _, n := range c.Nodes {
 		proxies[n] = c.store.withProxy(t)
@@ -196,7 +196,7 @@ func TestStoreFails(t *testing.T) {
 		"unreachable": disconnect, "timeouts": hang, "errors": respond(http.StatusInternalServerError),
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t, harness.Waiting)
 			c := newFaultyCluster(t).start()
 			old := c.write(1, appendBytes)[0]
 			c.waitArchived(0)
@@ -214,7 +214,7 @@ func TestStoreFails(t *testing.T) {
 }
 
 func TestUploadHasAWrongResponse(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	for name, f := range map[string]fault{
 		"success for half of the object": executeHalf,
@@ -232,7 +232,7 @@ func TestUploadHasAWrongResponse(t *testing.T) {
 }
 
 func TestFlippedByteIsNeverServed(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	s := c.write(1, appendBytes)[0]
 	c.waitArchived(0)
@@ -262,7 +262,7 @@ func (w *cutWriter) Write(b []byte) (int, error) {
 
 // TestDownloadsAreInterrupted checks that clients notice nothing if the store closes each long response early.
 func TestDownloadsAreInterrupted(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	s := startStore(t)
 	c := newCluster(t, s, 1, faultyArgs(s)...).start()
 	s.inject(respond(http.StatusForbidden)) // All data then enters one object.
@@ -283,11 +283,12 @@ func TestDownloadsAreInterrupted(t *testing.T) {
 	}
 }
 
+const smallDiskMegabytes = 256
+
 // TestDiskFillsWhileTheStoreFails checks that the cluster recovers automatically when the store works again.
 func TestDiskFillsWhileTheStoreFails(t *testing.T) {
-	harness.Require(t)
-	t.Parallel()
-	disk := harness.NewDisk(t, harness.Dir(t), "disk", 256)
+	harness.Parallel(t, harness.Busy)
+	disk := harness.NewDisk(t, harness.Dir(t), "disk", smallDiskMegabytes)
 	c := newFaultyCluster(t, "--mem-table-bytes", "4MiB", "--raft-snapshot-bytes", "16MiB",
 		"--raft-trailing-bytes", "4MiB")
 	c.Nodes[0].Dir = disk.Mount + "/data"
@@ -307,17 +308,21 @@ func (c *cluster) fillDisk() {
 	s, client, data := c.write(1, 0)[0], c.Leader().Client(), make([]byte, 4*appendBytes)
 	_, _ = rand.Read(data) // never fails
 	harness.Eventually(c.t, within, "the disk is full", func() error {
-		seq := fmt.Sprint(s.bytes / int64(len(data)))
-		copy(data, seq)
-		a, err := client.Append(s.name, harness.Headers("Content-Type", binaryType,
-			"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", seq), string(data))
-		if a.Status == http.StatusInsufficientStorage {
-			return nil
+		for {
+			seq := fmt.Sprint(s.bytes / int64(len(data)))
+			copy(data, seq)
+			a, err := client.Append(s.name, harness.Headers("Content-Type", binaryType,
+				"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", seq), string(data))
+			if a.Status == http.StatusInsufficientStorage {
+				return nil
+			}
+			if err := succeeded(a, err); err != nil {
+				return err
+			}
+			s.add(data)
+			if s.bytes > 2*smallDiskMegabytes<<20 {
+				c.t.Fatalf("the cluster has accepted %d MiB", s.bytes>>20)
+			}
 		}
-		if err := succeeded(a, err); err != nil {
-			return err
-		}
-		s.add(data)
-		return fmt.Errorf("the cluster has accepted %d MiB", s.bytes>>20)
 	})
 }

@@ -17,14 +17,13 @@ const smallStreamBytes = 16 << 10
 
 var historyMegabytes = flag.Int64("tier-mb", 0, "megabytes of TestLongHistory (default 200, or 10240 with -soak)")
 
-// TestLongHistory stores twenty times as much as stays local. Only a soak run checks the measured speeds.
+// TestLongHistory stores twenty times as much as stays local. Only a soak run measures speeds.
 func TestLongHistory(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
 	s := startStore(t)
 	soak, megabytes := harness.Soak(), int64(200)
 	if soak {
 		megabytes = 10240
-	} else {
-		t.Parallel()
 	}
 	size := cmp.Or(*historyMegabytes, megabytes) << 20
 	local := size / 20
@@ -33,11 +32,13 @@ func TestLongHistory(t *testing.T) {
 		"--tier-cache-bytes", fmt.Sprint(max(2*local, 64<<20)), "--tier-local-bytes", fmt.Sprint(local)}
 
 	var fullCopy time.Duration
-	t.Run("full copy", func(t *testing.T) { // from one node, to save disk space
-		c := newCluster(t, nil, 1, args...).start()
-		c.writeHistory(size)
-		_, fullCopy = c.join(size)
-	})
+	if soak {
+		t.Run("full copy", func(t *testing.T) { // from one node, to save disk space
+			c := newCluster(t, nil, 1, args...).start()
+			c.writeHistory(size)
+			_, fullCopy = c.join(size)
+		})
+	}
 
 	c := newCluster(t, s, 3, append(args, tierArgs(s.addr)...)...).start()
 	large := c.writeHistory(size)
@@ -52,20 +53,25 @@ func TestLongHistory(t *testing.T) {
 	must(t, err)
 	t.Logf("the database of the new node has %d of %d MiB", stored>>20, size>>20)
 
-	s.throughput(t, s.download) // loads the objects into the page cache for all measurements
-	own, relayed := s.throughput(t, s.download), s.throughput(t, s.startRelay(t))
-	catchUp := readThroughput(t, fourth, large) // The cache of the node is empty.
-	t.Logf("minimal relay: %.0f MB/s, ratio to the store %.2f", relayed/1e6, relayed/own)
-	t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
-	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 	if soak {
+		c.logCatchUp(fourth, large)
 		c.checkCatchUpOverALink(large)
+		t.Logf("join: %v, full copy: %v, ratio %.2f", joined, fullCopy, joined.Seconds()/fullCopy.Seconds())
+		if joined >= fullCopy/10 {
+			t.Error("the join took a tenth of the time of a full copy, or more")
+		}
 	}
 	c.checkIntact(local)
+}
 
-	if soak && joined >= fullCopy/10 {
-		t.Error("the join took a tenth of the time of a full copy, or more")
-	}
+// logCatchUp compares the speed of reads through a node, whose cache must be empty, with that of the store.
+func (c *cluster) logCatchUp(n *harness.Node, streams []*written) {
+	t, s := c.t, c.store
+	s.throughput(t, s.download) // loads the objects into the page cache for all measurements
+	own, relayed := s.throughput(t, s.download), s.throughput(t, s.startRelay(t))
+	catchUp := readThroughput(t, n, streams)
+	t.Logf("minimal relay: %.0f MB/s, ratio to the store %.2f", relayed/1e6, relayed/own)
+	t.Logf("catch-up: %.0f MB/s, store: %.0f MB/s, ratio %.2f", catchUp/1e6, own/1e6, catchUp/own)
 }
 
 // writeHistory writes small streams, large ones, and then the 5 % that can stay local. It returns the large ones.

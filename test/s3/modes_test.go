@@ -13,7 +13,7 @@ import (
 const modeIsSet = "the mode is set"
 
 func TestLeaderIsKilledWhileTheTierTurnsOff(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	c := newFaultyCluster(t).start()
 	c.write(2, appendBytes)
 	c.waitArchived(0)
@@ -47,7 +47,7 @@ func (c *cluster) copyTo(target *store) (string, error) {
 }
 
 func TestTierMovesToAnotherServerAfterAFailedCopy(t *testing.T) {
-	t.Parallel()
+	harness.Parallel(t, harness.Waiting)
 	target := startStore(t)
 	c := newFaultyCluster(t).start()
 	c.write(2, appendBytes)

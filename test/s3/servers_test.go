@@ -21,7 +21,6 @@ import (
 // startSeaweedFS starts all parts of SeaweedFS in one process. Its objects are no files, so store.dir is empty.
 func startSeaweedFS(t *testing.T) *store {
 	t.Helper()
-	harness.Require(t)
 	program := serverProgram(t, "seaweedfs")
 	s, dir := &store{addr: harness.FreeAddr(t)}, t.TempDir()
 	config := filepath.Join(dir, "s3.json")
@@ -93,7 +92,7 @@ func TestEachServerStoresTheTierAndBackups(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) *store{"versitygw": startStore, "SeaweedFS": startSeaweedFS} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			harness.Parallel(t, harness.Waiting)
 			s := start(t)
 			c := newCluster(t, s, 1, faultyArgs(s)...).start()
 			c.write(2, 6*appendBytes)

@@ -48,7 +48,6 @@ type store struct {
 
 func startStore(t *testing.T) *store {
 	t.Helper()
-	harness.Require(t)
 	program := serverProgram(t, "versitygw")
 	root := t.TempDir()
 	s := &store{addr: harness.FreeAddr(t), dir: filepath.Join(root, bucket)}
