@@ -79,87 +79,79 @@ test: build ## run the tests that need only Go and Node.js (at most five minutes
 	@echo "Testing all packages, and a short simulation"
 	@$(PACKAGE_TEST) -short -timeout 20m $(MANY) ./cmd/mainstem ./test/sim ./fsm ./cluster ./httpapi ./... $(FLAGS)
 	@echo "Testing real nodes: the conformance suite, a killed leader, and the commands of the README"
-	@$(call suite,test,-e2e -short -timeout 20m -parallel 100)
+	@$(call suite,test,-e2e -short -timeout 20m)
 	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
 STARTED := $(shell date +%s)
 
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
 
-# Suites that compute alternate with suites that wait, and the longest come first. No test depends on the speed of
-# the machine, so JOBS suites run at the same time.
-SUITES := test-e2e check test-chart test-race test-apps test-sim test-s3 test-sdk test-chaos test-attack
-SUITES += test-monitor test-release test-backup
-JOBS   ?= 3
-.PHONY: $(filter test-%,$(SUITES)) npm-packages
-test-all: build npm-packages ## run make check and all suites that make test omits; some need root
-	@$(MAKE) --no-print-directory -o build -o npm-packages --keep-going -j $(JOBS) \
-	  $(if $(filter output-sync,$(.FEATURES)),--output-sync=recurse) $(SUITES:%=timed-%)
-
-timed-%:
-	@$(MAKE) --no-print-directory -o build -o npm-packages $*; status=$$?; echo "make $* took $$SECONDS s"; exit $$status
+.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-s3 test-attack test-chaos test-backup
+.PHONY: test-chart test-monitor test-release
+test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
+	@test/all.sh
 
 npm-packages:
 	@test/setup.sh
 
-test-e2e: build npm-packages ## suite: the program with kills, full disks and upgrades, and the manual
-	@$(call suite,test,-e2e -timeout 40m -parallel 100)
+test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
+	@$(call suite,test,-e2e=rest -timeout 40m)
 
-test-sim: ## suite: the whole simulation
-	@$(PACKAGE_TEST) -timeout 30m ./test/sim $(FLAGS)
+SEEDED := (GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults
+test-sim: ##   the simulation with further seeds, and with bugs that its checks must detect
+	@$(PACKAGE_TEST) -timeout 40m -run '^Test($(SEEDED)|MutantsAreDetected)$$' ./test/sim $(FLAGS)
 
 # The packages whose code or tests start goroutines or synchronise them.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude-dir={test,testdata,node_modules} \
   '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
-test-race: ## suite: the packages with goroutines under the race detector; needs a C compiler
+test-race: ##   the packages with goroutines under the race detector; needs a C compiler
 	@CGO_ENABLED=1 $(PACKAGE_TEST) -race -timeout 40m $(CONCURRENT) $(FLAGS)
 
-test-apps: build npm-packages ## suite: the examples and the console, in Node.js and Chromium
-	@$(call suite,test/apps,-e2e -timeout 20m)
+test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
+	@$(call suite,test/apps,-e2e -timeout 40m)
 
-test-sdk: build ## suite: the npm package and its adapters against three nodes
+test-sdk: build ##   the npm package and its adapters against three nodes
 	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec $(FLAGS) sdk/test/all.ts
 
-test-s3: build ## suite: tiered storage and backups with real S3 servers
-	@$(call suite,test/s3,-e2e -timeout 20m -parallel 8)
+test-s3: build ##   tiered storage and backups with real S3 servers
+	@$(call suite,test/s3,-e2e -timeout 40m)
 
-test-attack: build ## suite: attacks by clients with few rights, each for a short time
-	@$(call suite,test/attack,-e2e -timeout 20m)
+test-attack: build ##   attacks by clients with few rights, each for a short time
+	@$(call suite,test/attack,-e2e -timeout 40m)
 
 # In a new mount namespace, the disks of the tests disappear even if the run is killed.
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
-test-chaos: build ## suite: faults of disks, networks and machines, each for a short time
-	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 20m)
+test-chaos: build ##   faults of disks, networks and machines, each for a short time
+	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 40m)
 
-test-backup: build ## suite: a backup of one gigabyte
+test-backup: build ##   a backup of one gigabyte
 	@$(call suite,test,-e2e -timeout 20m -run '^TestBackupAndRestore$$' -backup-mb 1024)
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)
-test-chart: build ## suite: the Helm chart with the controllers of Kubernetes
+test-chart: build ##   the Helm chart with the controllers of Kubernetes
 	@$(call suite,test/deploy,-exec '$(ISOLATED)' -isolated=$(if $(ISOLATED),true,false) -timeout 30m \
 	  -skip TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
 OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
-test-monitor: build ## suite: alerts, dashboard and metrics with Prometheus, the compose file and the image
+test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the compose file and the image
 	@$(call suite,test/deploy/monitor,$(OWN_NETWORK) -timeout 20m -tools "$$(test/deploy/monitor/setup.sh path)")
 
 # The release downloads its tools, so it needs the real network.
-test-release: build ## suite: the files of a release
+test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
 promises: build npm-packages ## test that programs and data of all releases work; FLAGS=-update records a new release
-	@$(call suite,test,-e2e -timeout 20m -parallel 100 -run '^TestPromises$$')
+	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises$$')
 
 chaos: build ## run the fault tests (25 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
 SEEDS ?= 1000
-soak: build npm-packages ## run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
+soak: build npm-packages ## check time limits; run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
-	$(GO) test -count=1 -timeout 60m -v -run '^TestExpiredRunsLeaveNothing$$' ./test -e2e -soak
-	$(GO) test -count=1 -timeout 0 -v -run '^Test(GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults$$' \
-	  ./test/sim -seeds $(SEEDS)
+	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
+	$(GO) test -count=1 -timeout 0 -v -run '^Test$(SEEDED)$$' ./test/sim -seeds $(SEEDS)
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md

@@ -253,7 +253,7 @@ func (i *inspector) fieldsOf(origin string) []string {
 }
 
 // missingMetrics checks names of the form "NAME TYPE" and "NAME TYPE LABEL". One node does not show all
-// metrics, so those in docs/metrics.md count too. `make monitor-test` compares that page with a cluster.
+// metrics, so those in docs/metrics.md count too. `make test-monitor` compares that page with a cluster.
 func (i *inspector) missingMetrics(names []string) []string {
 	a, err := i.node.Operate(http.MethodGet, "/metrics")
 	if err != nil {

@@ -93,16 +93,17 @@ var (
 	seedCount = flag.Uint("seeds", 1, "the number of consecutive seeds")
 )
 
-// seeds returns the seeds that the flags -seed and -seeds select. Without both flags, one seed is random.
+// seeds returns the seeds that the flags -seed and -seeds select. Without them, -short selects
+// the first seed, and other runs select two further seeds and a random one.
 func seeds() []uint64 {
 	selected := false
 	flag.Visit(func(f *flag.Flag) { selected = selected || f.Name == "seed" || f.Name == "seeds" })
 	switch {
 	case selected:
 	case testing.Short():
-		return []uint64{rand.Uint64N(1 << 32)}
+		return []uint64{1}
 	default:
-		return []uint64{1, 2, 3, rand.Uint64N(1 << 32)}
+		return []uint64{2, 3, rand.Uint64N(1 << 32)}
 	}
 	list := make([]uint64, *seedCount)
 	for i := range list {

@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Runs the suites of make test-all, several at a time. Prints the output of each suite when it ends, and continues
+# after a failure.
+set -u
+cd "$(dirname "$0")/.."
+logs=$(mktemp -d)
+trap 'rm -rf "$logs"' EXIT
+
+# Runs targets one after another. The last line of each has its elapsed time and its CPU time.
+lane() { # NICENESS TARGET…
+  local niceness=$1 target TIMEFORMAT
+  shift
+  for target; do
+    echo "make $target starts after $SECONDS s"
+    TIMEFORMAT="make $target took %0R s, with %0U + %0S s of CPU time"
+    { time nice -n "$niceness" make --no-print-directory -o build -o npm-packages "$target"; } >"$logs/$target" 2>&1 ||
+      echo "$target" >>"$logs/failed"
+    cat "$logs/$target"
+  done
+}
+
+# In parentheses, wait waits only for the lanes of this stage.
+(
+  # These suites share the slots of harness.Parallel.
+  (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)
+  lane 0 test-chart &
+  lane 0 test-sdk test-monitor test-release test-backup &
+  lane 0 test-race &
+  wait
+) &
+# These suites only compute, so they use the time in which the others wait.
+lane 10 test-sim check &
+# Background jobs ignore Ctrl-C.
+trap 'trap - INT; kill 0' INT
+wait
+
+[ -e "$logs/failed" ] || exit 0
+echo "These targets have failed:" $(cat "$logs/failed")
+exit 1
