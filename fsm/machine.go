@@ -212,20 +212,18 @@ func (m *Machine) applyEnvelope(envelope []byte) ([]stream.Result, error) {
 		return results, nil
 	}
 	results = make([]stream.Result, 0, stream.CommandCount(envelope))
-	for commands := make([]stream.Command, 0, prefetchMax); len(rest) > 0; {
-		if commands, rest, err = nextCommands(commands[:0], rest); err != nil {
+	for len(rest) > 0 {
+		var c stream.Command
+		if c, rest, err = stream.NextCheckedCommand(rest); err != nil {
 			return nil, err
 		}
-		t.streams.prefetch(commands)
-		for _, c := range commands {
-			var result stream.Result
-			if status == stream.BatchUnknown {
-				result.Rejection = &stream.Rejection{Code: stream.OutcomeUnknown}
-			} else if result, err = m.applyCommand(c); err != nil {
-				return nil, err
-			}
-			results = append(results, result)
+		var result stream.Result
+		if status == stream.BatchUnknown {
+			result.Rejection = &stream.Rejection{Code: stream.OutcomeUnknown}
+		} else if result, err = m.applyCommand(c); err != nil {
+			return nil, err
 		}
+		results = append(results, result)
 	}
 	if status == stream.BatchNew {
 		t.sessions.store(header, t.globals.Now, results, t.batch)

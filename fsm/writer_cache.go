@@ -81,7 +81,6 @@ type writerCache struct {
 	idle, active []*cachedStream // oldest first
 	last         *cachedStream   // result of the last get; nil after evict
 	erases       uint64          // number of erases since the cache was created
-	prefetched   uint64          // only written, so that the compiler keeps the reads of prefetch
 }
 
 func newWriterCache(engine *storage.Engine, max int) *writerCache {

@@ -12,9 +12,9 @@ import (
 	"mainstem/stream"
 )
 
-// Only the replica with the large cache prefetches. The commands of a step can change each other's streams.
-func TestPrefetchChangesNoResult(t *testing.T) {
-	const streams, used = 5000, 20
+// The commands of an entry can change each other's streams.
+func TestTheCacheOfTheWriterChangesNoResult(t *testing.T) {
+	const streams = 20
 	large, small := newNode(t), openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: 1})
 	apply := func(commands []stream.Command) (accepted int) {
 		t.Helper()
@@ -41,7 +41,7 @@ func TestPrefetchChangesNoResult(t *testing.T) {
 	for size := 1; size < 100; size++ {
 		var commands []stream.Command
 		for range size {
-			switch c := add(name(g.IntN(used)), "x"); g.IntN(8) {
+			switch c := add(name(g.IntN(streams)), "x"); g.IntN(8) {
 			case 0:
 				commands = append(commands, stream.Delete{Name: c.Name})
 			case 1:
