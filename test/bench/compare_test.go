@@ -19,9 +19,21 @@ var (
 // coldMegabytes replaces the size of the row that reads from disk, because each round writes the data again.
 const coldMegabytes = 500
 
-var appendCPU = value{name: "CPU time of an append", unit: "µs", of: func(r *bench.Result) float64 {
-	return 1e6 * r.Server.CPUCores / r.Rates["appends/s"]
-}}
+var (
+	appendCPU   = cpuTime("an append", "appends/s")
+	deliveryCPU = cpuTime("a delivery", "messages delivered/s")
+	// cpuTimes has the value that a comparison adds to the rows of a scenario.
+	cpuTimes = map[string]value{
+		"append": appendCPU, "answers": cpuTime("an append", "messages sent/s"), "fanout": deliveryCPU, "mixed": deliveryCPU,
+	}
+)
+
+// cpuTime returns the CPU time that the server needs for each operation of a rate.
+func cpuTime(operation, rate string) value {
+	return value{name: "CPU time of " + operation, unit: "µs", of: func(r *bench.Result) float64 {
+		return 1e6 * r.Server.CPUCores / r.Rates[rate]
+	}}
+}
 
 // TestCompareWithBaseline measures each row with this version and with another one, and prints the
 // ratios of the medians. The versions alternate, and each run starts new servers.
@@ -35,13 +47,10 @@ func TestCompareWithBaseline(t *testing.T) {
 	}
 	table := "| load | server | baseline | this version | ratio (range of the rounds) |\n|---|---|---|---|---|\n"
 	for _, row := range allRows() {
-		if row.run != nil {
-			continue
-		}
 		if row.cold && row.once {
 			row.name, row.config.Megabytes = fmt.Sprintf("%d MB from disk, 1 reader", coldMegabytes), coldMegabytes
 		}
-		for _, name := range slices.DeleteFunc(row.servers, func(name string) bool { return !isMainstem(name) }) {
+		for _, name := range slices.DeleteFunc(row.servers, func(name string) bool { return !isMainstem(name) || name == fewStreams }) {
 			t.Run(testName(row)+", "+name, func(t *testing.T) {
 				baseline, current := *baselinePath, harness.Binary(t)
 				if name == slowDisks {
@@ -53,8 +62,8 @@ func TestCompareWithBaseline(t *testing.T) {
 				for _, v := range row.values {
 					table += comparison(row, v, before, after)
 				}
-				if row.config.Scenario == "append" {
-					table += comparison(row, appendCPU, before, after)
+				if cpu, ok := cpuTimes[row.config.Scenario]; ok {
+					table += comparison(row, cpu, before, after)
 				}
 			})
 		}

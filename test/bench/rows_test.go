@@ -26,7 +26,7 @@ type row struct {
 	long    bool    // The load is slow, so the page omits the release.
 	once    bool    // The load is slow, so the page has only one round of it.
 
-	// run replaces bench.Run. Such a row is compared with another version only if servers names it.
+	// run replaces bench.Run. The page compares such a row with the release only if servers names it.
 	run func(*testing.T, running, bench.Config) (*bench.Result, error)
 }
 

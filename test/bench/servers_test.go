@@ -30,8 +30,13 @@ type startFunc func(t *testing.T) running
 // starter returns a function that starts a program of Mainstem with the nodes of a server. An empty
 // program means harness.Binary.
 func starter(server, program string, args ...string) startFunc {
-	if server == oneNode {
+	switch server {
+	case oneNode:
 		return func(t *testing.T) running { return startOne(t, program, args...) }
+	case withTier:
+		return func(t *testing.T) running {
+			return startOne(t, program, "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
+		}
 	}
 	return func(t *testing.T) running { return startThree(t, program, args...) }
 }
@@ -104,15 +109,13 @@ func servers(dir string) map[string]startFunc {
 		return startThree(t, slow)
 	}
 	return map[string]startFunc{
-		oneNode:       starter(oneNode, ""),
-		fewStreams:    starter(oneNode, ""),
-		threeNodes:    starter(threeNodes, ""),
-		slowDisks:     startSlow,
-		baselineOne:   startBaseline(oneNode),
-		baselineThree: startBaseline(threeNodes),
-		withTier: func(t *testing.T) running {
-			return startOne(t, "", "--tier-url", "file://"+tierFolder(t), "--tier-local-bytes", "1MiB")
-		},
+		oneNode:         starter(oneNode, ""),
+		fewStreams:      starter(oneNode, ""),
+		threeNodes:      starter(threeNodes, ""),
+		slowDisks:       startSlow,
+		baselineOne:     startBaseline(oneNode),
+		baselineThree:   startBaseline(threeNodes),
+		withTier:        starter(withTier, ""),
 		rust:            startRust,
 		referenceFiles:  func(t *testing.T) running { return startReference(t, true) },
 		referenceMemory: func(t *testing.T) running { return startReference(t, false) },
