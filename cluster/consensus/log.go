@@ -80,6 +80,18 @@ func (l *earlyLog) remove(p *pipeline) {
 	l.pipelines = slices.DeleteFunc(l.pipelines, func(other *pipeline) bool { return other == p })
 }
 
+// shutPipelines makes Raft leave its pipelines to a follower.
+func (l *earlyLog) shutPipelines(follower raft.ServerID) {
+	l.mu.Lock()
+	pipelines := slices.Clone(l.pipelines)
+	l.mu.Unlock()
+	for _, p := range pipelines {
+		if p.owner.follower() == follower {
+			_ = p.shut() // Raft gets an error for its next request
+		}
+	}
+}
+
 // logCache keeps the newest entries in memory for followers and for the machine. The cache of
 // hashicorp/raft limits the number of entries and not their size.
 type logCache struct {

@@ -65,7 +65,7 @@ func (g *Group) PutMember(m Member) error {
 
 // putServer adds or changes a server of Raft. It never takes the vote from a voter.
 func (g *Group) putServer(id raft.ServerID, address raft.ServerAddress, voter bool) error {
-	put := func(r *instance) raft.IndexFuture {
+	put := func(r *instance) raft.Future {
 		if voter {
 			return r.AddVoter(id, address, 0, changeTimeout)
 		}
@@ -74,7 +74,7 @@ func (g *Group) putServer(id raft.ServerID, address raft.ServerAddress, voter bo
 	if old, ok := findServer(g.node.servers(), id); !ok || old.Address == address {
 		return g.changeMembers(put)
 	}
-	return g.changeMembers(func(r *instance) raft.IndexFuture { return r.transport.moves.move(r, put) })
+	return g.changeMembers(func(r *instance) raft.Future { return r.move(id, put) })
 }
 
 // releaseAddress makes the address of m available. Raft rejects two members with the same address. The
@@ -94,10 +94,10 @@ func (g *Group) releaseAddress(m Member) error {
 
 // RemoveMember removes a member. The conditions of PutMember apply.
 func (g *Group) RemoveMember(id string) error {
-	return g.changeMembers(func(r *instance) raft.IndexFuture { return r.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
+	return g.changeMembers(func(r *instance) raft.Future { return r.RemoveServer(raft.ServerID(id), 0, changeTimeout) })
 }
 
-func (g *Group) changeMembers(change func(*instance) raft.IndexFuture) error {
+func (g *Group) changeMembers(change func(*instance) raft.Future) error {
 	r := g.node.current.Load()
 	if r == nil {
 		return peer.NoEffect(errNotStarted)

@@ -1,37 +1,97 @@
 package consensus
 
 import (
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 )
 
-// movePause is the time for Raft to finish with the results that it has already received. No call shows this.
-const movePause = 5 * time.Millisecond
-
-// moveGuard avoids a data race in Raft. After a response or an error, the leader reads the ID and the address of
-// the follower without a lock. The guard delays these results while the leader stores a new address.
+// moveGuard avoids a data race in Raft. The leader stores the new address of a follower under a lock. The
+// goroutines that replicate to this follower read the same struct without the lock:
+//
+//   - after a request or a snapshot that has succeeded, or whose response has a newer term;
+//   - at any time while they use a pipeline.
+//
+// Both begin a turn. A turn ends when Raft sends the next request or snapshot without a pipeline, because Raft has
+// then finished with all earlier results. A move waits for the end of the turn, and no turn begins during it.
 type moveGuard struct {
-	stored atomic.Pointer[chan struct{}] // nil unless an address is being changed
+	mu     sync.Mutex                      // guards the fields below
+	turns  map[raft.ServerID]chan struct{} // closed and removed at the end of the turn
+	moving map[raft.ServerID]chan struct{} // closed and removed at the end of the move
 }
 
-// waitForMove returns when no address is being changed.
-func (g *moveGuard) waitForMove() {
-	if stored := g.stored.Load(); stored != nil {
-		<-*stored
+func newMoveGuard() *moveGuard {
+	return &moveGuard{turns: map[raft.ServerID]chan struct{}{}, moving: map[raft.ServerID]chan struct{}{}}
+}
+
+// tryTurn begins a turn and returns nil. During a move, it only returns a channel that the end of the move closes.
+func (g *moveGuard) tryTurn(id raft.ServerID) (moved <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.moving[id] == nil && g.turns[id] == nil {
+		g.turns[id] = make(chan struct{})
+	}
+	return g.moving[id]
+}
+
+// beginTurn waits until the follower does not move, and begins a turn.
+func (g *moveGuard) beginTurn(id raft.ServerID) {
+	for moved := g.tryTurn(id); moved != nil; moved = g.tryTurn(id) {
+		<-moved
 	}
 }
 
-// move runs a change of an address. It does not wait for the commit, which needs the delayed responses.
-// The caller makes one change at a time.
-func (g *moveGuard) move(r *instance, change func(*instance) raft.IndexFuture) raft.IndexFuture {
-	stored := make(chan struct{})
-	g.stored.Store(&stored)
-	defer g.stored.Store(nil)
-	defer close(stored)
-	time.Sleep(movePause)
+func (g *moveGuard) endTurn(id raft.ServerID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if turn := g.turns[id]; turn != nil {
+		close(turn)
+		delete(g.turns, id)
+	}
+}
+
+// beginMove prevents new turns. It returns the channel of the current turn, or nil if there is none.
+func (g *moveGuard) beginMove(id raft.ServerID) (turn <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.moving[id] = make(chan struct{})
+	return g.turns[id]
+}
+
+func (g *moveGuard) endMove(id raft.ServerID) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	close(g.moving[id])
+	delete(g.moving, id)
+}
+
+// move runs a change of the address of a member between two turns. It does not wait for the commit, which
+// can need the responses of this member. The caller makes one change at a time.
+func (r *instance) move(id raft.ServerID, change func(*instance) raft.Future) raft.Future {
+	t := r.transport
+	turn := t.moves.beginMove(id)
+	defer t.moves.endMove(id)
+	t.early.shutPipelines(id)
+	for deadline := time.Now().Add(changeTimeout); turn != nil; {
+		select {
+		case <-turn:
+			turn = nil
+		case <-time.After(redialPause): // The last turn of a term never ends.
+			if r.State() != raft.Leader {
+				return failedFuture{raft.ErrNotLeader}
+			}
+			if time.Now().After(deadline) {
+				return failedFuture{raft.ErrEnqueueTimeout}
+			}
+		}
+	}
 	future := change(r)
 	_ = r.VerifyLeader().Error() // Raft handles this request after the change, and needs only heartbeats for it.
 	return future
 }
+
+// failedFuture is the result of a change that Raft has not received.
+type failedFuture struct{ err error }
+
+func (f failedFuture) Error() error { return f.err }

@@ -46,7 +46,7 @@ type leaderLog interface {
 	// waitForDisk returns when the disk of the leader responds, or when the node is not the leader
 	// of the term any more.
 	waitForDisk(term uint64)
-	waitForMove() // see moveGuard
+	follower() raft.ServerID
 	removePipeline(p *pipeline)
 }
 
@@ -89,7 +89,6 @@ func newPipeline(inner raft.AppendPipeline, owner leaderLog) *pipeline {
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	defer p.owner.waitForMove()
 	if q.PrevLogEntry+pipelineLagMax < p.owner.lastIndex() {
 		return nil, errFarBehind
 	}
@@ -253,7 +252,6 @@ func (p *pipeline) receive() {
 			return
 		}
 		for f := p.nextReady(); f != nil; f = p.nextReady() {
-			p.owner.waitForMove()
 			select {
 			case p.responses <- f:
 			case <-p.done:

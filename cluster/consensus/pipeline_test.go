@@ -93,7 +93,7 @@ type noLeaderLog struct{}
 
 func (noLeaderLog) lastIndex() uint64        { return 0 }
 func (noLeaderLog) waitForDisk(uint64)       {}
-func (noLeaderLog) waitForMove()             {}
+func (noLeaderLog) follower() raft.ServerID  { return "" }
 func (noLeaderLog) removePipeline(*pipeline) {}
 
 func newFollower(t *testing.T) *testFollower {

@@ -62,7 +62,7 @@ func (n *raftNode) start(machine raft.FSM, stores Stores, reports *reports) erro
 	rc.HeartbeatTimeout += time.Millisecond
 	rc.ElectionTimeout += time.Millisecond
 
-	t := &transport{node: n, early: early, disk: disk, transfers: transfers, heartbeats: guard}
+	t := &transport{node: n, early: early, disk: disk, transfers: transfers, heartbeats: guard, moves: newMoveGuard()}
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.streams, ServerAddressProvider: n.streams, MaxPool: raftConnsMax, Timeout: raftTimeout, Logger: rc.Logger,
 	})

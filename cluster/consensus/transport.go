@@ -34,22 +34,33 @@ type transport struct {
 	disk       *timedLog
 	transfers  *snapshotTransfers
 	heartbeats *heartbeatGuard
-	moves      moveGuard
+	moves      *moveGuard
 	takeOvers  sync.WaitGroup // requests of TimeoutNow that are still running
 }
 
-// AppendEntries implements raft.Transport. After each failure, Raft waits longer before the next
-// attempt, up to ten seconds, also if the member is available again. So this method waits until an
-// unavailable member can be reached. Heartbeats return the error at once: they detect unavailable
-// members.
+// AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest,
+	a *raft.AppendEntriesResponse) error {
+	// Heartbeats and the requests of earlier terms come from other goroutines than the turns of moveGuard.
+	replicates := (q.PrevLogEntry > 0 || len(q.Entries) > 0) && q.Term == t.node.term()
+	if replicates {
+		t.moves.endTurn(id)
+	}
+	err := t.appendWhenReachable(id, target, q, a)
+	if replicates && err == nil && (a.Success || a.Term > q.Term) {
+		t.moves.beginTurn(id)
+	}
+	return err
+}
+
+// appendWhenReachable waits until an unavailable member can be reached. After each failure, Raft would wait
+// longer before the next attempt, up to ten seconds, also if the member is available again. Heartbeats return
+// the error at once: they detect unavailable members.
+func (t *transport) appendWhenReachable(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest,
 	a *raft.AppendEntriesResponse) error {
 	t.waitForDisk(id, q.Term)
 	q.Entries = q.Entries[:entriesPerRequest(q.Entries)] // Raft continues after the last of them
 	limitCommit(q)
-	if len(q.Entries) > 0 {
-		defer t.moves.waitForMove()
-	}
 	for {
 		err := t.NetworkTransport.AppendEntries(id, target, q, a)
 		var unreachable *dialError
@@ -71,7 +82,11 @@ func (t *transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 		return nil, err
 	}
 	p := newPipeline(inner, pipelineOwner{t, id})
-	t.early.add(p)
+	t.early.add(p) // A move that begins after the turn finds the pipeline there.
+	if t.moves.tryTurn(id) != nil {
+		_ = p.Close() // It has sent nothing.
+		return nil, raft.ErrPipelineReplicationNotSupported
+	}
 	return p, nil
 }
 
@@ -123,10 +138,14 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	if !t.node.leadsMember(id, q.Term) {
 		return errSnapshotNotLeads // the member would reject the snapshot only after it has read it
 	}
+	t.moves.endTurn(id)
 	t.transfers.begin(string(id), q.LastLogIndex)
 	err := t.installIfNeeded(id, target, q, a, sentSnapshot{data, t.transfers, string(id)})
 	if err != nil || !a.Success {
 		t.transfers.end(string(id))
+	}
+	if err == nil && (a.Success || a.Term > q.Term) {
+		t.moves.beginTurn(id)
 	}
 	return err
 }
@@ -184,12 +203,12 @@ func (t *transport) waitForDisk(id raft.ServerID, term uint64) {
 // pipelineOwner is the owner of the pipeline to one follower.
 type pipelineOwner struct {
 	*transport
-	follower raft.ServerID
+	id raft.ServerID
 }
 
 func (o pipelineOwner) lastIndex() uint64          { return o.node.lastIndex() }
-func (o pipelineOwner) waitForDisk(term uint64)    { o.transport.waitForDisk(o.follower, term) }
-func (o pipelineOwner) waitForMove()               { o.moves.waitForMove() }
+func (o pipelineOwner) waitForDisk(term uint64)    { o.transport.waitForDisk(o.id, term) }
+func (o pipelineOwner) follower() raft.ServerID    { return o.id }
 func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
 
 // requestBytesMax limits the entries in one AppendEntries request. Raft limits only their number, and
