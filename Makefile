@@ -169,7 +169,7 @@ bench: build ## install other servers, measure for half an hour, and write docs/
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))')
 
-bench-compare: build ## compare the speed with another version (30 minutes): make bench-compare BASELINE=path/to/mainstem
+bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=path/to/mainstem
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
 	@$(call benchmark,-run '^TestCompareWithBaseline$$/($(ROWS))' -baseline "$(abspath $(BASELINE))")
 
