@@ -36,8 +36,7 @@ func TestFsyncBeforeResponseThreeNodes(t *testing.T) {
 // append, a quorum of nodes must have written it to the Raft log and synced the file and its
 // directories.
 func checkFsync(t *testing.T, count, quorum int) {
-	// One process traces all system calls. On a busy machine, the messages of idle nodes would keep it occupied.
-	c := harness.NewCluster(t, count, append(longElectionTimeouts, "--raft-commit-timeout", "2s")...)
+	c := harness.NewCluster(t, count, longElectionTimeouts...)
 	trace := filepath.Join(t.TempDir(), "trace")
 	p := startTraced(t, c, trace)
 	c.WaitReady()

@@ -50,6 +50,7 @@ func migrateWithKills(t *testing.T, from string) {
 	node, source, dir := harness.StartCluster(t, 1).Leader(), harness.NewClient(from), t.TempDir()
 	ok := func(a harness.Answer, err error) harness.Answer {
 		t.Helper()
+		source.CloseIdle() // The reference server closes a connection after five idle seconds.
 		if err != nil || a.Status >= 300 {
 			t.Fatalf("got %v, %v", a, err)
 		}
