@@ -34,34 +34,39 @@ func TestANewLeaderFirstAppliesAcknowledgedEntries(t *testing.T) {
 			c.Start(id, 3, "n1", "n2", "n3")
 		}
 		old := c.WaitLeader()
-		submit(t, old, "acknowledged")
-
+		// The followers apply the first entry when they receive the second one. Without it, their commit index
+		// could be that of an entry of Raft, for which each read waits.
+		submit(t, old, "earlier")
+		time.Sleep(10 * time.Millisecond)
+		// The next leader must be in the quorum. Otherwise it can receive the entry with its commit index.
 		next := c.Follower()
-		if len(logOf(next)) > 0 {
-			t.Fatal("the follower has already applied the entry, so this test checks nothing")
-		}
-		// The other nodes can vote, which uses another store, but not store entries. So the first
-		// entry of the next leader is not committed.
-		for _, id := range c.IDs() {
-			if id != next.ID {
-				disks[id].close()
-				t.Cleanup(disks[id].open)
+		for id, disk := range disks {
+			t.Cleanup(disk.open)
+			if id != next.ID && id != old.ID {
+				disk.close()
 			}
 		}
+		submit(t, old, "acknowledged")
+		if len(logOf(next)) > 1 {
+			t.Fatal("the follower has already applied the entry, so this test checks nothing")
+		}
+		// The old leader can vote, which uses another store, but not store entries. So the first
+		// entry of the next leader is not committed.
+		disks[old.ID].close()
 		if err := old.Transfer(t.Context(), next.ID); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(100 * time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if err := next.WaitCurrent(ctx); err == nil && len(logOf(next)) == 0 {
+		if err := next.WaitCurrent(ctx); err == nil && len(logOf(next)) < 2 {
 			t.Error("the new leader allowed a read without the acknowledged entry")
 		}
 		for _, disk := range disks {
 			disk.open()
 		}
 		current(t, next)
-		if got := logOf(next); len(got) != 1 {
+		if got := logOf(next); len(got) != 2 {
 			t.Fatalf("the new leader has applied %v", got)
 		}
 	})

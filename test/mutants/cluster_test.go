@@ -58,7 +58,7 @@ var clusterMutants = []mutant{
 		name:   "no first entry of a new leader",
 		breaks: "reads from a new leader miss acknowledged appends",
 		edits:  []edit{{"cluster/consensus/leader.go", "err := g.entries.writeEmpty()", "err := error(nil)"}},
-		caught: []catcher{inUnit("cluster/consensus", "TestANewLeaderFirstAppliesAcknowledgedEntries").within(5)},
+		caught: []catcher{inUnit("cluster/consensus", "TestANewLeaderFirstAppliesAcknowledgedEntries")},
 	},
 	{
 		name:   "commit notification with the current term",

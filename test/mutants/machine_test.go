@@ -18,8 +18,7 @@ var machineMutants = []mutant{
 		breaks: "an append that was repeated after a failover gets a wrong offset",
 		edits: []edit{{"fsm/machine.go", "return results, nil\n\t}\n\tresults = make(",
 			"return make([]stream.Result, len(results)), nil\n\t}\n\tresults = make("}},
-		caught: []catcher{inUnit("fsm", "TestRepeatedBatchReturnsTheFirstResults"),
-			inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("1").within(3)},
+		caught: []catcher{inUnit("fsm", "TestRepeatedBatchReturnsTheFirstResults")},
 	},
 	{
 		name:   "results of batches not stored",
@@ -63,7 +62,7 @@ var machineMutants = []mutant{
 		edits: []edit{{"fsm/stream_cache.go", "\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)",
 			"\ts.mu.RUnlock()\n\ts.mu.RLock()\n\tif w := s.watched[name]; w != nil {\n\t\tv.changed = " +
 				"w.changed\n\t}\n\ts.mu.RUnlock()\n\tif !found {\n\t\tv.state, err = c.load(s, name, publications)"}},
-		caught: []catcher{inUnit("fsm", "TestWatchMissesNoChange").within(3)},
+		caught: []catcher{inUnit("fsm", "TestAChangeDuringALookupIsNotMissed")},
 	},
 	{
 		name:   "live readers skip data",
@@ -83,14 +82,13 @@ var machineMutants = []mutant{
 			{"fsm/commit.go", "\tc.batch.Reset()\n", "\tc.batch.Reset()\n\tm.applied.set(c.globals.Applied)\n"},
 			{"fsm/commit.go", "\tm.applied.set(m.staged.globals.Applied)\n", ""},
 		},
-		caught: []catcher{inUnit("fsm", "TestAppliedEntriesAreVisible").within(3)},
+		caught: []catcher{inUnit("fsm", "TestAnEntryIsAppliedOnlyAfterItsPublication")},
 	},
 	{
 		name:   "replayed entries applied again",
 		breaks: "after a restart, appends are stored twice",
 		edits:  []edit{{"fsm/machine.go", "if l.Index <= m.txn.globals.Applied {", "if l.Index == 0 {"}},
-		caught: []catcher{inUnit("fsm", "TestReplayedEntriesAreNotAppliedTwice"),
-			inChaos("TestKillsAndFreezesLoseNothing", "1").within(3)},
+		caught: []catcher{inUnit("fsm", "TestReplayedEntriesAreNotAppliedTwice")},
 	},
 	{
 		name:   "old cache after a snapshot",

@@ -22,11 +22,10 @@ type edit struct{ file, before, after string }
 
 // catcher is a test that detects a mutant.
 type catcher struct {
-	kind    kind
-	pkg     string // directory of the package
-	run     string // pattern for -run
-	seed    string // seed of a test with random faults
-	repeats int    // maximum number of runs, for tests that do not always fail; 0 means 1
+	kind kind
+	pkg  string // directory of the package
+	run  string // pattern for -run
+	seed string // seed of a test with random faults
 }
 
 // kind is the kind of a test.
@@ -51,7 +50,6 @@ func inBattery(run string) catcher   { return catcher{kind: battery, pkg: "test"
 func inChaos(run, seed string) catcher {
 	return catcher{kind: faults, pkg: "test/chaos", run: "^" + run + "$", seed: seed}
 }
-func (c catcher) within(n int) catcher    { c.repeats = n; return c }
 func (c catcher) seeded(s string) catcher { c.seed = s; return c }
 
 // allMutants returns all mutants in the order of the table.

@@ -8,11 +8,25 @@ import (
 	"strings"
 )
 
-// row is a row of the table: a mutant, a test that detects it, and the duration of the test.
-type row struct {
-	mutant mutant
-	by     catcher
-	took   string
+// result is what the tests have found out about a mutant.
+type result struct {
+	mutant
+	took       []string // by each test in caught, without the build
+	byMakeTest bool     // One of these tests detects it in the form in which make test runs it.
+}
+
+func summary(results []result) string {
+	var others []string
+	for _, r := range results {
+		if !r.byMakeTest {
+			others = append(others, r.name)
+		}
+	}
+	text := fmt.Sprintf("`make test` alone detects at least %d of these %d mutants.", len(results)-len(others), len(results))
+	if len(others) > 0 {
+		text += "\nIts tests in the table do not detect: " + strings.Join(others, "; ") + "."
+	}
+	return text
 }
 
 // The table is between these lines.
@@ -22,7 +36,7 @@ const (
 )
 
 // publish replaces the table in a page.
-func publish(page string, rows []row) error {
+func publish(page string, results []result) error {
 	b, err := os.ReadFile(page)
 	if err != nil {
 		return err
@@ -32,20 +46,17 @@ func publish(page string, rows []row) error {
 	if !ok || !closed {
 		return fmt.Errorf("%s does not contain the lines %q and %q", page, tableStart, tableEnd)
 	}
-	return os.WriteFile(page, []byte(before+tableStart+table(rows)+tableEnd+after), 0o644)
+	return os.WriteFile(page, []byte(before+tableStart+table(results)+tableEnd+after), 0o644)
 }
 
-func table(rows []row) string {
+func table(results []result) string {
 	var b strings.Builder
 	b.WriteString("| # | mutant | effect | detected by | time |\n|---|---|---|---|---|\n")
-	number, last := 0, ""
-	for _, r := range rows {
-		if r.mutant.name == last {
-			fmt.Fprintf(&b, "| | | | %s | %s |\n", r.by, r.took)
-			continue
+	for i, r := range results {
+		fmt.Fprintf(&b, "| %d | %s | %s | %s | %s |\n", i+1, r.name, r.breaks, r.caught[0], r.took[0])
+		for j, c := range r.caught[1:] {
+			fmt.Fprintf(&b, "| | | | %s | %s |\n", c, r.took[j+1])
 		}
-		number, last = number+1, r.mutant.name
-		fmt.Fprintf(&b, "| %d | %s | %s | %s | %s |\n", number, r.mutant.name, r.mutant.breaks, r.by, r.took)
 	}
-	return b.String()
+	return b.String() + "\n" + summary(results) + "\n"
 }

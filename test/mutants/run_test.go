@@ -7,45 +7,40 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"mainstem/test/harness"
 )
 
-const (
-	unitTimeout    = "4m"
-	processTimeout = "12m"
-)
+const timeout = "12m"
 
 // TestMutants runs the tests of each mutant without and with it. They must pass without the mutant
 // and fail with it. The table is not written if the flag -run selects only some mutants.
 func TestMutants(t *testing.T) {
-	r := &runner{top: root(t), unchanged: map[catcher]outcome{}}
-	var rows []row
-	complete, start := true, time.Now()
-	for _, m := range allMutants() {
-		selected := false
-		t.Run(m.name, func(t *testing.T) {
-			selected = true
-			dir := t.TempDir()
-			overlay, err := m.overlay(r.top, dir)
-			if err != nil {
-				t.Fatal(err)
-			}
-			for _, c := range m.caught {
-				rows = append(rows, row{m, c, r.runWithMutant(t, c, overlay, dir)})
-			}
+	r := &runner{top: root(t), dir: t.TempDir()}
+	mutants := allMutants()
+	results, slots := make([]result, len(mutants)), make(chan struct{}, runtime.NumCPU())
+	var all sync.WaitGroup
+	for i, m := range mutants {
+		slots <- struct{}{}
+		all.Go(func() {
+			defer func() { <-slots }()
+			t.Run(m.name, func(t *testing.T) { results[i] = r.check(t, m) })
 		})
-		complete = complete && selected && !t.Failed()
 	}
-	t.Logf("%d mutants in %v", len(rows), time.Since(start).Round(time.Second))
-	if !complete {
+	all.Wait()
+	results = slices.DeleteFunc(results, func(r result) bool { return len(r.took) == 0 })
+	fmt.Println(summary(results))
+	if t.Failed() || len(results) < len(mutants) {
 		t.Log("the table was not written, because not all mutants were run and caught")
 		return
 	}
-	if err := publish(filepath.Join(r.top, "docs", "design", "testing.md"), rows); err != nil {
+	if err := publish(filepath.Join(r.top, "docs", "design", "testing.md"), results); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -66,101 +61,139 @@ type outcome struct {
 	output          string
 }
 
-// runner runs tests. It runs each of them only once without a mutant.
+// runner runs tests. It builds and runs each of them only once without a mutant.
 type runner struct {
-	top       string
-	unchanged map[catcher]outcome // results without a mutant
+	top, dir  string
+	programs  sync.Map // func() (string, error) by package: builds its tests without a mutant
+	unchanged sync.Map // func() outcome by catcher: runs it without a mutant
 }
 
-// runWithMutant runs a test without and with a mutant. It returns the duration for the table.
-func (r *runner) runWithMutant(t *testing.T, c catcher, overlay, dir string) string {
-	t.Helper()
-	unchanged, known := r.unchanged[c]
-	if !known {
-		unchanged = r.run(t, c, "", "")
-		r.unchanged[c] = unchanged
-	}
-	switch {
-	case unchanged.skipped:
-		t.Logf("SKIPPED: this machine cannot run %s", c)
-		return "not run"
-	case !unchanged.passed:
-		t.Errorf("%s fails without the mutant:\n%s", c, unchanged.output)
-		return ""
-	}
-	program := ""
-	if c.kind != unit {
-		program = filepath.Join(dir, "mainstem")
-		if out, err := r.command("go", "build", "-overlay", overlay, "-o", program,
-			"./cmd/mainstem").CombinedOutput(); err != nil {
-			t.Fatalf("build the program: %v\n%s", err, out)
-		}
-	}
-	var took time.Duration
-	for range max(1, c.repeats) {
-		o := r.run(t, c, overlay, program)
-		took += o.took
-		if !o.passed {
-			message, ok := failureMessage(o.output)
-			if !ok {
-				t.Errorf("%s did not fail because of the mutant:\n%s", c, o.output)
-			}
-			t.Logf("caught by %s in %v: %s", c, took.Round(100*time.Millisecond), message)
-			return fmt.Sprintf("%.1f s", took.Seconds())
-		}
-	}
-	t.Errorf("%s does not detect the mutant", c)
-	return ""
+// mutated is a mutant with its programs.
+type mutated struct {
+	*runner
+	t            *testing.T
+	dir, overlay string
+	built        map[string]string // path of the program by package
 }
 
-// run runs a test. With an overlay, it compiles the package with the mutant. With a program, the
-// test runs this program.
-func (r *runner) run(t *testing.T, c catcher, overlay, program string) outcome {
-	t.Helper()
-	args := []string{"test", "-count=1", "-v", "-run", c.run}
-	switch c.kind {
-	case unit:
-		args = append(args, "-timeout", unitTimeout)
-		if overlay != "" {
-			args = append(args, "-overlay", overlay)
-		}
-	default:
-		args = append(args, "-timeout", processTimeout)
+// check runs the tests of a mutant.
+func (r *runner) check(t *testing.T, m mutant) result {
+	dir := t.TempDir()
+	overlay, err := m.overlay(r.top, dir)
+	if err != nil {
+		t.Fatal(err)
 	}
-	args = append(args, "./"+c.pkg)
+	with, res := &mutated{r, t, dir, overlay, map[string]string{}}, result{mutant: m}
+	for _, c := range m.caught {
+		unchanged := r.runUnchanged(c)
+		switch {
+		case !unchanged.passed:
+			t.Fatalf("%s fails without the mutant:\n%s", c, unchanged.output)
+		case unchanged.skipped:
+			t.Logf("SKIPPED: this machine cannot run %s", c)
+			res.took = append(res.took, "not run")
+			continue
+		}
+		// make test runs all tests with -short and without a seed. If such a run detects the mutant, it suffices.
+		var o outcome
+		if c.kind != faults && c.seed == "" {
+			o = with.run(c, "-test.short")
+			res.byMakeTest = res.byMakeTest || !o.passed
+		}
+		if o.passed || o.output == "" {
+			o = with.run(c)
+		}
+		message, ok := failureMessage(o.output)
+		if o.passed || !ok {
+			t.Fatalf("%s does not detect the mutant:\n%s", c, o.output)
+		}
+		t.Logf("caught by %s in %v: %s", c, o.took.Round(100*time.Millisecond), message)
+		res.took = append(res.took, fmt.Sprintf("%.1f s", o.took.Seconds()))
+	}
+	return res
+}
+
+// run runs a test with the mutant. A unit test contains it, and the other tests run a program that does.
+func (m *mutated) run(c catcher, args ...string) outcome {
+	if c.kind == unit {
+		return m.runTest(m.build(c.pkg, "test", "-c"), c, args...)
+	}
+	tests, err := m.testsOf(c.pkg)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	return m.runTest(tests, c, append(args, "-program", m.build("cmd/mainstem", "build"))...)
+}
+
+func (m *mutated) build(pkg string, command ...string) string {
+	if m.built[pkg] == "" {
+		path, err := m.compile(m.dir, pkg, append(command, "-overlay", m.overlay)...)
+		if err != nil {
+			m.t.Fatal(err)
+		}
+		m.built[pkg] = path
+	}
+	return m.built[pkg]
+}
+
+func (r *runner) runUnchanged(c catcher) outcome {
+	run, _ := r.unchanged.LoadOrStore(c, sync.OnceValue(func() outcome {
+		tests, err := r.testsOf(c.pkg)
+		if err != nil {
+			return outcome{output: err.Error()}
+		}
+		return r.runTest(tests, c)
+	}))
+	return run.(func() outcome)()
+}
+
+// testsOf returns the path of the tests of a package without a mutant.
+func (r *runner) testsOf(pkg string) (string, error) {
+	build, _ := r.programs.LoadOrStore(pkg, sync.OnceValues(func() (string, error) {
+		return r.compile(r.dir, pkg, "test", "-c")
+	}))
+	return build.(func() (string, error))()
+}
+
+// compile runs a command of the go tool that writes a program to dir, and returns its path.
+func (r *runner) compile(dir, pkg string, command ...string) (string, error) {
+	path := filepath.Join(dir, strings.ReplaceAll(pkg, "/", "-")+"."+command[0])
+	cmd := exec.Command("go", append(command, "-ldflags=-s -w", "-o", path, "./"+pkg)...)
+	cmd.Dir = r.top
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build %s: %w\n%s", pkg, err, out)
+	}
+	return path, nil
+}
+
+// runTest runs one test of a program with tests.
+func (r *runner) runTest(tests string, c catcher, args ...string) outcome {
+	args = append(args, "-test.v", "-test.failfast", "-test.timeout", timeout, "-test.run", c.run)
 	if c.kind != unit {
-		args = append(args, "-e2e", "-program="+program)
+		args = append(args, "-e2e")
 	}
 	if c.seed != "" {
 		args = append(args, "-seed", c.seed)
 	}
-	cmd := r.command("go", args...)
+	cmd := exec.Command(tests, args...)
+	cmd.Dir = filepath.Join(r.top, c.pkg)
 	start := time.Now()
 	out, err := cmd.CombinedOutput()
 	text := string(out)
-	if err == nil && !strings.Contains(text, "--- PASS") && !strings.Contains(text, "--- SKIP") {
-		t.Errorf("%s does not exist", c)
-	}
 	return outcome{err == nil, strings.Contains(text, "--- SKIP"), time.Since(start), text}
 }
 
-func (r *runner) command(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(program, args...)
-	cmd.Dir = r.top
-	return cmd
-}
-
 var (
-	failedTest  = regexp.MustCompile(`(?m)^\s*--- FAIL: .*$`)
-	logLine     = regexp.MustCompile(`(?m)^\s+[a-z_]+\.go:\d+: .*$`)
-	historyPath = regexp.MustCompile(`(?m)^\s+history_test\.go:.*$`)
-	panicLine   = regexp.MustCompile(`(?m)^panic: .*$`)
+	failedTest   = regexp.MustCompile(`(?m)^\s*--- FAIL: .*$`)
+	logLine      = regexp.MustCompile(`(?m)^\s+[a-z_]+\.go:\d+: .*$`)
+	afterFailure = regexp.MustCompile(`(?m)^\s+(history_test|parallel)\.go:.*$`)
+	panicLine    = regexp.MustCompile(`(?m)^panic: .*$`)
 )
 
-// failureMessage returns the message with which a test failed. ok is false if the build failed or
-// the test timed out, because the mutant is then not the cause.
+// failureMessage returns the message with which a test failed. ok is false if the test
+// timed out, because the mutant is then not the cause.
 func failureMessage(output string) (message string, ok bool) {
-	if strings.Contains(output, "[build failed]") || strings.Contains(output, "panic: test timed out") {
+	if strings.Contains(output, "panic: test timed out") {
 		return "", false
 	}
 	if p := panicLine.FindString(output); p != "" {
@@ -170,7 +203,7 @@ func failureMessage(output string) (message string, ok bool) {
 	if at == nil {
 		return "", false
 	}
-	output = historyPath.ReplaceAllString(output, "")
+	output = afterFailure.ReplaceAllString(output, "")
 	// The last message before the result of the test is the one that ended it.
 	all := logLine.FindAllString(output, -1)
 	if len(all) == 0 {

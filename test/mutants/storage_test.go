@@ -6,7 +6,8 @@ var storageMutants = []mutant{
 		breaks: "a power failure of a majority loses acknowledged appends",
 		edits: []edit{{"storage/raftlog/segmentfiles.go", "if err := f.WritableFile.Sync(); err != nil {",
 			"if err := error(nil); err != nil {"}},
-		caught: []catcher{inBattery("TestFsyncBeforeResponseThreeNodes"), inChaos("TestPowerCutsLoseNothing", "1")},
+		caught: []catcher{inUnit("storage/raftlog", "TestEachStoreIsSynced"),
+			inBattery("TestFsyncBeforeResponseThreeNodes"), inChaos("TestPowerCutsLoseNothing", "1")},
 	},
 	{
 		name:   "failed fsync ignored",
