@@ -174,34 +174,58 @@ func (p Pattern) Prefix() string {
 	return b.String()
 }
 
-// Match reports whether the pattern matches the whole name. If a comparison fails, it returns to
-// the last ** only: whatever an earlier ** could match, the last one can match too.
+// Match reports whether the pattern matches the whole name. It compares the segments before the first **
+// and after the last one at the ends of the name, so only a pattern with several ** reads the whole name.
 func (p Pattern) Match(name Name) bool {
-	pattern, parts := p.segments, strings.Split(string(name), "/")
-	if len(pattern) == 0 {
-		return false
-	}
-	at, n := 0, 0
-	back, from := -1, 0
-	for n < len(parts) {
-		switch {
-		case at < len(pattern) && pattern[at].Kind == AnyMany:
-			back, from = at, n
-			at++
-		case at < len(pattern) && pattern[at].match(parts[n]):
-			at++
-			n++
-		case back >= 0:
-			from++
-			at, n = back+1, from
-		default:
+	pattern, rest, more := p.segments, string(name), true // more: rest has a segment, which can be empty
+	for ; len(pattern) > 0 && pattern[0].Kind != AnyMany; pattern = pattern[1:] {
+		if !more {
+			return false
+		}
+		var part string
+		part, rest, more = strings.Cut(rest, "/")
+		if !pattern[0].match(part) {
 			return false
 		}
 	}
-	for at < len(pattern) && pattern[at].Kind == AnyMany {
-		at++
+	if len(pattern) == 0 {
+		return !more
 	}
-	return at == len(pattern)
+	for ; pattern[len(pattern)-1].Kind != AnyMany; pattern = pattern[:len(pattern)-1] {
+		slash := strings.LastIndexByte(rest, '/')
+		if !more || !pattern[len(pattern)-1].match(rest[slash+1:]) {
+			return false
+		}
+		rest, more = rest[:max(slash, 0)], slash >= 0
+	}
+	return matchInside(pattern, rest, more)
+}
+
+// matchInside matches a pattern that begins and ends with **. If a comparison fails, it returns to the
+// last ** only: whatever an earlier ** could match, the last one can match too.
+func matchInside(pattern []Segment, rest string, more bool) bool {
+	back, from := 0, rest // the last **, and where the segments after it are compared
+	for at := 0; at < len(pattern)-1; at++ {
+		if !more {
+			return false
+		}
+		if pattern[at].Kind == AnyMany {
+			found := strings.Index(rest, pattern[at+1].Text) // No earlier segment can match.
+			if found < 0 {
+				return false
+			}
+			rest = rest[strings.LastIndexByte(rest[:found], '/')+1:]
+			back, from = at, rest
+			continue
+		}
+		var part string
+		part, rest, more = strings.Cut(rest, "/")
+		if !pattern[at].match(part) {
+			_, rest, more = strings.Cut(from, "/")
+			at = back - 1
+		}
+	}
+	return true
 }
 
 // Covers reports whether p matches every name that q matches. A true result is always right. A false
