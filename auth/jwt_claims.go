@@ -102,6 +102,7 @@ func (c jwtClaims) principal(grants []grant) (p *Principal, err error) {
 	if err != nil {
 		return nil, err
 	}
+	p.isUser = subject != "" && !p.Can(Admin, "")
 	return p, nil
 }
 

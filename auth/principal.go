@@ -16,6 +16,7 @@ type Principal struct {
 	permissions []permission
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
+	isUser      bool
 	expires     time.Time   // of the credential; zero for never
 	keyValid    func() bool // reports whether the key of the credential is still accepted; nil for always
 }
@@ -80,6 +81,10 @@ func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 // authenticated request. To check another stream, authenticate a request with the URL of that
 // stream.
 func (p *Principal) RequestOnly() bool { return p.requestOnly }
+
+// IsUser reports whether the client is one of the signed-in users of an application: its credential is a JWT
+// with a subject and without the permission admin.
+func (p *Principal) IsUser() bool { return p.isUser }
 
 // Expires returns the time when the credential expires, or the zero time.
 func (p *Principal) Expires() time.Time { return p.expires }

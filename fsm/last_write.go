@@ -53,8 +53,6 @@ func (m *Machine) appendBefore(o stream.Offset, found func(start, end uint64, at
 	if o.Pos == 0 {
 		return nil
 	}
-	m.listSlots.acquire()
-	defer m.listSlots.release()
 	var parseErr error
 	err := m.engine.RecordHeaders(o.Incarnation, o.Pos-1, func(first uint64, value []byte) bool {
 		var r stream.Record

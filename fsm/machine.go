@@ -50,7 +50,6 @@ type Machine struct {
 	leases        leaseDeadlines
 	log           *slog.Logger
 	removedBytes  atomic.Uint64
-	listSlots     slots
 	folders       namewatch.Registry
 
 	backgroundCommits bool
@@ -87,7 +86,6 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 			cache:  newStreamCache(engine, cfg.CachedStreams/idleShare, cfg.StreamCacheBytes),
 			chunks: newChunkCache(max(cfg.ChunkCacheBytes, 0)),
 		},
-		listSlots:   make(slots, listSlotsMax),
 		applied:     newAppliedIndex(engine.Globals().Applied),
 		observer:    cfg.Observer,
 		ranges:      cfg.Ranges,

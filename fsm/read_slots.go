@@ -2,15 +2,12 @@ package fsm
 
 // Pebble loads a whole block to return one value, and a block can contain the largest append. The
 // size is unknown before the load. Readers therefore take a slot, which limits this memory to a few
-// blocks. Listings have their own slots, because they keep a slot for thousands of streams. The
-// goroutine of Raft takes no slot.
-const (
-	readSlotsMax = 8
-	listSlotsMax = 2
-)
+// blocks. The goroutine of Raft takes no slot. Neither do List, LastWrite and AppendStart: one listing
+// calls them thousands of times, so the caller limits the listings as a whole.
+const readSlotsMax = 8
 
 // slots limits concurrent reads of the database. A reader must not wait for a client or for a
-// second slot of the same kind while it has one.
+// second slot while it has one.
 type slots chan struct{}
 
 func (s slots) acquire() { s <- struct{}{} }

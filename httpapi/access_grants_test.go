@@ -15,11 +15,15 @@ import (
 	"mainstem/httpapi"
 )
 
+func loginSecret() []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: make([]byte, 32)})
+}
+
 // loginProvider returns an Authenticator that gives each user the streams below users/{sub}, and a function that
 // returns the header Authorization of a user.
 func loginProvider(t *testing.T) (*auth.Authenticator, func(subject string) string) {
 	t.Helper()
-	secret, path := pem.EncodeToMemory(&pem.Block{Type: "SECRET", Bytes: make([]byte, 32)}), filepath.Join(t.TempDir(), "key.pem")
+	secret, path := loginSecret(), filepath.Join(t.TempDir(), "key.pem")
 	if err := os.WriteFile(path, secret, 0o600); err != nil {
 		t.Fatal(err)
 	}

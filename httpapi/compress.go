@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -116,22 +115,47 @@ func (c *requestContext) compressChunk(k coding, chunk *stream.Chunk) (coding, [
 	if k == uncoded || chunk.Len() < compressedBytesMin || !seemsCompressible(chunk) {
 		return uncoded, nil, nil
 	}
-	out := claimedBuffer{memory: &c.responseMemory, bytesMax: chunk.Len() - chunk.Len()/8}
-	switch err := c.server.pools.compressors.compress(c.Request().Context(), k, &out, chunk); {
-	case errors.Is(err, errBufferFull):
+	s, key := c.server, compressionKeyOf(k, chunk)
+	body, found := s.compressed.get(key)
+	if !found {
+		err := s.limits.compressions.use(c.Request().Context(), c.client, func() (err error) {
+			body, err = s.compressOnce(key, chunk, &c.responseMemory)
+			return err
+		})
+		if err != nil {
+			return uncoded, nil, err
+		}
+	}
+	if body == nil {
 		return uncoded, nil, nil
-	case err != nil:
-		return uncoded, nil, err
 	}
 	if chunk.Release != nil {
 		chunk.Release()
 	}
 	chunk.Body, chunk.Release = nil, nil
-	c.responseMemory.release()
-	if !c.holdBody(out.b) {
+	if !c.responseMemory.share(body, cap(body)) {
 		return uncoded, nil, errResponseMemory
 	}
-	return k, out.b, nil
+	return k, body, nil
+}
+
+// compressOnce returns the compressed body of a chunk, or nil. Another reader can have compressed it while this
+// one has waited for a compressor.
+func (s *Server) compressOnce(key compressionKey, chunk *stream.Chunk, memory *memoryClaim) ([]byte, error) {
+	if body, found := s.compressed.get(key); found {
+		return body, nil
+	}
+	out := claimedBuffer{memory: memory, bytesMax: chunk.Len() - chunk.Len()/8}
+	switch err := s.pools.compressors.compress(key.coding, &out, chunk); {
+	case errors.Is(err, stream.ErrNoMemory):
+		return nil, nil
+	case errors.Is(err, errBufferFull):
+		out.b = nil
+	case err != nil:
+		return nil, err
+	}
+	s.compressed.add(key, out.b)
+	return out.b, nil
 }
 
 func seemsCompressible(chunk *stream.Chunk) bool {
@@ -160,8 +184,11 @@ type claimedBuffer struct {
 func (w *claimedBuffer) Write(p []byte) (int, error) {
 	if n := len(w.b) + len(p); n > cap(w.b) {
 		size := min(max(n, 2*cap(w.b)), w.bytesMax)
-		if n > size || !w.memory.Reserve(size-cap(w.b)) {
+		if n > size {
 			return 0, errBufferFull
+		}
+		if !w.memory.Reserve(size - cap(w.b)) {
+			return 0, stream.ErrNoMemory
 		}
 		w.b = append(make([]byte, 0, size), w.b...)
 	}
@@ -178,8 +205,10 @@ type compressor interface {
 	Reset(io.Writer)
 }
 
+func compressorCount() int { return min(runtime.GOMAXPROCS(0), compressorsMax) }
+
 func newCompressors() compressors {
-	p := make(compressors, min(runtime.GOMAXPROCS(0), compressorsMax))
+	p := make(compressors, compressorCount())
 	for range cap(p) {
 		p <- map[coding]compressor{}
 	}
@@ -194,15 +223,11 @@ func newCompressor(k coding) (compressor, error) {
 		zstd.WithWindowSize(zstdWindowBytes))
 }
 
-// compress waits for a free compressor, and writes the compressed body of a chunk to out.
-func (p compressors) compress(ctx context.Context, k coding, out io.Writer, chunk *stream.Chunk) error {
-	var byCoding map[coding]compressor
-	select {
-	case byCoding = <-p:
-		defer func() { p <- byCoding }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+// compress writes the compressed body of a chunk to out. The caller holds a unit of limits.compressions, so a
+// compressor is free.
+func (p compressors) compress(k coding, out io.Writer, chunk *stream.Chunk) error {
+	byCoding := <-p
+	defer func() { p <- byCoding }()
 	w := byCoding[k]
 	if w == nil {
 		var err error

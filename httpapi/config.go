@@ -65,6 +65,11 @@ type Config struct {
 	ClientBytesPerSecond    int64 // bytes of request and response bodies, except SSE; no limit
 	ClientSubscriptionsMax  int   // subscriptions of the client; no limit
 	StreamSubscriptionsMax  int   // subscriptions to one stream, or with the same pattern; no limit
+	// UserRequestsMax limits the live readers of one signed-in user, and separately the other unfinished requests. A
+	// tenth of it may follow folders. The default is 1000, and at most a quarter of LiveReadersMax, of
+	// FolderReadersMax and of ConnectionsMax.
+	UserRequestsMax int
+	ConnectionsMax  int // that the listener accepts, if it has a limit; only for the default of UserRequestsMax
 
 	// Rules apply to streams by their names. Only the first rule that matches a name applies.
 	Rules []StreamRule
@@ -142,6 +147,8 @@ func (c Config) Validate() error {
 		{"NameSegmentsMax", int64(c.NameSegmentsMax)},
 		{"LiveReadersMax", int64(c.LiveReadersMax)},
 		{"FolderReadersMax", int64(c.FolderReadersMax)},
+		{"UserRequestsMax", int64(c.UserRequestsMax)},
+		{"ConnectionsMax", int64(c.ConnectionsMax)},
 		{"InFlightBytesMax", c.InFlightBytesMax},
 		{"OutgoingBytesMax", c.OutgoingBytesMax},
 		{"ClientRequestsPerSecond", int64(c.ClientRequestsPerSecond)},

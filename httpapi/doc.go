@@ -14,11 +14,12 @@
 //	               submit.go (errors of writes)
 //	permissions    access.go (what each route requires), access_revocation.go (live reads)
 //	limits         limits.go (overview, and what counts as one client), limit_memory.go,
-//	               limit_rate.go, body.go (size of bodies), body_timeout.go
+//	               limit_rate.go, limit_share.go (parts of clients), limit_turn.go (signed-in users),
+//	               body.go (size of bodies), body_timeout.go
 //	writes         create.go, fork.go, append.go, delete.go (delete, trim and erase), lease.go
 //	reads          read.go (GET), read_query.go, consistency.go (when a read waits for the leader),
 //	               etag.go, head.go, state_offsets.go, ttl_renewal.go, tier.go (archived data),
-//	               damage.go (damaged database)
+//	               damage.go (damaged database), compress.go, compress_shared.go (once for all readers)
 //	listing        list.go, list_details.go (one stream)
 //	folders        folder_follow.go (live listing), folder_usage.go, folder_delete.go, folder_erase_status.go
 //	long-polls     long_poll.go, live_reader.go (waits for changes; cursors)

@@ -156,7 +156,7 @@ func (d folderDeletion) scan(c *requestContext) (streams []deletedStream, next s
 		return nil, "", noLeaderError(err)
 	}
 	size, isPermitted := 0, true
-	err = c.server.database.List(d.prefix, d.after, func(name stream.Name, s *stream.State) bool {
+	visit := func(name stream.Name, s *stream.State) bool {
 		if len(streams) == d.limit {
 			next = c.positionAfter(streams[len(streams)-1].Name)
 			return false
@@ -166,7 +166,8 @@ func (d folderDeletion) scan(c *requestContext) (streams []deletedStream, next s
 		// After %2F, the pattern of the folder does not cover the names with a further slash.
 		isPermitted = c.principal == nil || c.principal.Can(auth.Delete, name)
 		return isPermitted
-	})
+	}
+	err = c.scanNames(func() error { return c.server.database.List(d.prefix, d.after, visit) })
 	switch {
 	case err == nil && !isPermitted:
 		err = &problem{problemType: problemType{http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},

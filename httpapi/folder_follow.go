@@ -48,16 +48,16 @@ type folderReader struct {
 
 // follow responds to GET /v1/streams?live=sse.
 func (s *Server) follow(c *requestContext, q listQuery) error {
-	defer s.limits.folderReaders.Add(-1)
-	if s.limits.folderReaders.Add(1) > int64(s.cfg.FolderReadersMax) {
-		return errFolderReaders
+	if err := addReader(s.limits.folderReaders, c.client, errFolderReaders); err != nil {
+		return err
 	}
-	if !s.limits.addLiveReader() {
-		return errLiveReaders
+	defer s.limits.folderReaders.release(c.client, 1)
+	live, err := c.addLiveReader(s.metrics.sseConns)
+	if err != nil {
+		return err
 	}
-	s.metrics.sseConns.Inc()
 	// The watch begins before the listing, so that no change is between them.
-	watch := s.database.WatchFolder(q.prefix, func(name string) string {
+	watch := s.database.WatchFolder(commonPrefix(c.readableRanges(q.prefix)), func(name string) string {
 		if n := stream.Name(name); n.IsRetired() || !c.canRead(n) {
 			return ""
 		} else if folder := q.folderOf(n); folder != "" {
@@ -65,18 +65,17 @@ func (s *Server) follow(c *requestContext, q listQuery) error {
 		}
 		return name
 	})
-	r := &folderReader{
-		liveReader: &liveReader{server: s, access: c.accessCheck(), gauge: s.metrics.sseConns, draining: s.drain.started,
-			memory: &c.responseMemory, stop: watch.Close},
-		request: c, query: q, watch: watch, seed: maphash.MakeSeed(),
-	}
+	live.stop = watch.Close
+	r := &folderReader{liveReader: live, request: c, query: q, watch: watch, seed: maphash.MakeSeed()}
 	defer r.close()
 	_, _, changed := watch.Take()
 	listing, err := r.appendListing(append([]byte(nil), retryField...))
 	if err != nil {
 		return err
 	}
-	if r.begin(); c.Request().Method == http.MethodHead {
+	c.user.endTurn() // The later rounds wait for a scan instead.
+	r.begin()
+	if c.Request().Method == http.MethodHead {
 		return nil
 	}
 	ctx := c.Request().Context()
@@ -114,8 +113,11 @@ func (r *folderReader) run(ctx context.Context, events []byte, changed <-chan st
 		names, all, next := r.watch.Take()
 		changed, events, pause = next, nil, mergeInterval
 		var err error
-		if !all {
-			events, all, err = r.changeEvents(names)
+		if !all && len(names) > 0 {
+			err = r.request.scanNames(func() (err error) {
+				events, all, err = r.changeEvents(names)
+				return err
+			})
 		}
 		if all {
 			events, err = r.appendListing(nil)

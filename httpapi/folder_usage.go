@@ -1,10 +1,6 @@
 package httpapi
 
-import (
-	"net/http"
-
-	"mainstem/stream"
-)
+import "mainstem/stream"
 
 // usagePage is the body of GET /v1/streams?usage=true. A client adds up the pages.
 type usagePage struct {
@@ -30,7 +26,7 @@ func (u *folderUsage) add(size uint64, lastWrite stream.Time) {
 	}
 }
 
-// countedStream is what showUsage keeps of a stream until it may read the database again.
+// countedStream is what usageOf keeps of a stream until it may read the database again.
 type countedStream struct {
 	folder    int // index in usagePage.Folders; -1 for a stream directly below the prefix
 	size      uint64
@@ -38,8 +34,8 @@ type countedStream struct {
 	ownTail   stream.Offset
 }
 
-// showUsage adds up the next listScanMax streams that the client may read, in at most q.limit folders.
-func (s *Server) showUsage(c *requestContext, q listQuery) error {
+// usageOf adds up the next listScanMax streams that the client may read, in at most q.limit folders.
+func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 	page := usagePage{Usage: folderUsage{Name: q.prefix}, Folders: []folderUsage{}}
 	var streams []countedStream
 	scanned, last := 0, stream.Name("")
@@ -65,19 +61,19 @@ func (s *Server) showUsage(c *requestContext, q listQuery) error {
 		return true
 	})
 	if err != nil {
-		return err
+		return page, err
 	}
 	for _, counted := range streams {
 		at, err := s.database.LastWrite(counted.ownTail)
 		if err != nil {
-			return err
+			return page, err
 		}
 		at = max(at, counted.writtenAt)
 		if page.Usage.add(counted.size, at); counted.folder >= 0 {
 			page.Folders[counted.folder].add(counted.size, at)
 		}
 	}
-	return c.writeJSON(http.StatusOK, page)
+	return page, nil
 }
 
 // positionAfter returns the value of the parameter after that continues behind a stream.

@@ -1,21 +1,36 @@
 package httpapi
 
 import (
+	"cmp"
+	"math"
 	"net/http"
 	"net/netip"
-	"sync/atomic"
 )
 
-// limits holds the limits of one node for its clients. A request that exceeds a limit is rejected
-// and never waits, because a waiting request uses memory too.
+const (
+	// userRequestsStd is the default of Config.UserRequestsMax. A browser needs a few for each tab.
+	userRequestsStd = 1000
+	// folderReaderWeight is how much smaller the share of folder readers is than that of live readers.
+	folderReaderWeight = 10
+	// scansMax limits the requests that scan the names of streams. Each can load a block with the largest append.
+	scansMax = 2
+)
+
+// limits holds the limits of one node for its clients. docs/design/http.md has a table of them.
 type limits struct {
 	requestMemory  *memoryLimit // of write requests, until the response
 	responseMemory *memoryLimit // of response data that clients have not received yet
 	rates          *rateLimits  // nil if disabled
 
-	liveReadersMax int64
-	liveReaders    atomic.Int64 // long-polls and SSE connections
-	folderReaders  atomic.Int64
+	// A request without a unit of these shares is rejected.
+	openRequests  *share // of users, except their live readers
+	liveReaders   *share // long-polls and SSE connections
+	folderReaders *share
+
+	// A request waits for a unit of these shares.
+	turns        *share // see limit_turn.go
+	scans        *share
+	compressions *share
 }
 
 func newLimits(cfg Config) (*limits, error) {
@@ -23,9 +38,23 @@ func newLimits(cfg Config) (*limits, error) {
 	if err != nil {
 		return nil, err
 	}
+	requests, live, folders := cfg.UserRequestsMax, cfg.UserRequestsMax, cfg.UserRequestsMax/folderReaderWeight
+	if requests == 0 {
+		requests = min(userRequestsStd, max(1, cmp.Or(cfg.ConnectionsMax, math.MaxInt)/4))
+		live, folders = min(requests, cfg.LiveReadersMax/4), min(userRequestsStd/folderReaderWeight, cfg.FolderReadersMax/4)
+	}
+	compressors := compressorCount()
 	l := &limits{
 		requestMemory: newMemoryLimit(cfg.InFlightBytesMax), responseMemory: newMemoryLimit(cfg.OutgoingBytesMax),
-		rates: rates, liveReadersMax: int64(cfg.LiveReadersMax),
+		rates: rates,
+
+		openRequests:  newShare(0, requests, 0),
+		liveReaders:   newShare(cfg.LiveReadersMax, max(1, live), 0),
+		folderReaders: newShare(cfg.FolderReadersMax, max(1, folders), 0),
+
+		turns:        newShare(0, userTurnUnits(), 0),
+		scans:        newShare(scansMax, scansMax/2, scansMax),
+		compressions: newShare(compressors, max(1, compressors/2), compressors),
 	}
 	cfg.Metrics.MustRegister(
 		l.requestMemory.gauge("mainstem_in_flight_bytes", "Memory of write requests without a response."),
@@ -38,12 +67,17 @@ func (l *limits) admit(c *requestContext) error {
 	if c.operation.isAuxiliary() {
 		return nil
 	}
-	client := clientOf(c)
-	if err := l.rates.admit(c, client); err != nil {
+	c.client = clientOf(c)
+	if err := l.rates.admit(c, c.client); err != nil {
 		return err
 	}
-	c.requestMemory.limit, c.requestMemory.client = l.requestMemory, client
-	c.responseMemory.limit, c.responseMemory.client = l.responseMemory, client
+	c.requestMemory.limit, c.requestMemory.client = l.requestMemory, c.client
+	c.responseMemory.limit, c.responseMemory.client = l.responseMemory, c.client
+	if c.client.isUser {
+		if err := c.user.admit(l, c.client, c.operation, c.Request()); err != nil {
+			return err
+		}
+	}
 	if c.operation.isWrite() && !c.requestMemory.claim(memoryOf(c.Request())) {
 		return errRequestMemory
 	}
@@ -65,16 +99,16 @@ func memoryOf(r *http.Request) int64 {
 	return max(requestMemoryMin, requestMemoryMin/2+int64(headers))
 }
 
-// addLiveReader counts a live read. It returns false if the limit is reached.
-func (l *limits) addLiveReader() bool {
-	if l.liveReaders.Add(1) > l.liveReadersMax {
-		l.liveReaders.Add(-1)
-		return false
+// addReader takes a place among the live readers or the folder readers. full is the error if the node has none left.
+func addReader(readers *share, who client, full error) error {
+	switch readers.try(who) {
+	case partExhausted:
+		return errUserReaders
+	case totalExhausted:
+		return full
 	}
-	return true
+	return nil
 }
-
-func (l *limits) removeLiveReader() { l.liveReaders.Add(-1) }
 
 // ipv6NetworkLen is the length of the IPv6 networks that count as one client. A customer of a
 // provider usually controls a whole /64 network.
@@ -85,6 +119,7 @@ const ipv6NetworkLen = 64
 type client struct {
 	credential string
 	addr       netip.Addr // see ClientAddr
+	isUser     bool       // see auth.Principal.IsUser
 }
 
 // String returns the name under which subscriptions of the client are stored.
@@ -100,7 +135,7 @@ func (c client) String() string {
 
 func clientOf(c *requestContext) client {
 	if c.principal != nil && c.principal.ClientID != "" {
-		return client{credential: c.principal.ClientID}
+		return client{credential: c.principal.ClientID, isUser: c.principal.IsUser()}
 	}
 	return clientAt(c.Request())
 }

@@ -107,9 +107,9 @@ func (s *Server) list(c *requestContext) error {
 	case q.eraseID != nil:
 		return s.showEraseStatus(c, *q.eraseID)
 	case q.name != "":
-		return s.showDetails(c, q.name)
+		return showScan(c, func() (streamDetails, error) { return s.detailsOf(c, q.name) })
 	case q.usage:
-		return s.showUsage(c, q)
+		return showScan(c, func() (usagePage, error) { return s.usageOf(c, q) })
 	case q.live:
 		return s.follow(c, q)
 	}
@@ -131,16 +131,31 @@ func (s *Server) list(c *requestContext) error {
 	return nil
 }
 
-// page returns a complete page, and reserves its memory.
-func (q listQuery) page(c *requestContext) (listPage, error) {
-	page, err := q.scan(c)
+// showScan responds with the result of a scan.
+func showScan[T any](c *requestContext, scan func() (T, error)) error {
+	var result T
+	err := c.scanNames(func() (err error) {
+		result, err = scan()
+		return err
+	})
 	if err != nil {
-		return page, err
+		return err
 	}
-	if !c.responseMemory.Reserve(page.memory()) {
-		return page, errResponseMemory
-	}
-	return page, q.complete(c, page.Streams)
+	return c.writeJSON(http.StatusOK, result)
+}
+
+// page returns a complete page, and reserves its memory.
+func (q listQuery) page(c *requestContext) (page listPage, err error) {
+	err = c.scanNames(func() (err error) {
+		if page, err = q.scan(c); err != nil {
+			return err
+		}
+		if !c.responseMemory.Reserve(page.memory()) {
+			return errResponseMemory
+		}
+		return q.complete(c, page.Streams)
+	})
+	return page, err
 }
 
 // complete adds the fields that describeStream leaves out.

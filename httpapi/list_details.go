@@ -1,8 +1,6 @@
 package httpapi
 
 import (
-	"net/http"
-
 	"mainstem/auth"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -37,29 +35,29 @@ type linkedSubscription struct {
 	LagBytes    uint64  `json:"lag_bytes"`
 }
 
-// showDetails responds to GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
+// detailsOf returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
 // read as missing.
-func (s *Server) showDetails(c *requestContext, name stream.Name) error {
+func (s *Server) detailsOf(c *requestContext, name stream.Name) (d streamDetails, err error) {
 	var state stream.State
 	found := false
-	err := s.database.List(string(name), "", func(first stream.Name, stored *stream.State) bool {
+	err = s.database.List(string(name), "", func(first stream.Name, stored *stream.State) bool {
 		state, found = *stored, first == name && !stored.SoftDeleted
 		return false
 	})
 	if err != nil {
-		return err
+		return d, err
 	}
 	if !found || !c.canRead(name) {
-		return &stream.Rejection{Code: stream.NotFound}
+		return d, &stream.Rejection{Code: stream.NotFound}
 	}
 	listed, p := []listedStream{c.describeStream(name, &state)}, c.principal
 	if err := s.addLastWrites(listed); err != nil {
-		return err
+		return d, err
 	}
-	d := streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}
+	d = streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}
 	d.Actions = permittedActions(p, name)
 	if d.RecentOffset, err = recentOffset(s.database, &state); err != nil {
-		return err
+		return d, err
 	}
 	isAdmin := p == nil || p.Can(auth.Admin, "")
 	// A writer that has the ID of a producer can block this producer. The IDs are only for clients that could also
@@ -67,15 +65,15 @@ func (s *Server) showDetails(c *requestContext, name stream.Name) error {
 	// permitted only this request, so the permission to close is unknown.
 	if isAdmin || !p.RequestOnly() && p.Can(auth.Close, name) {
 		if err := d.addProducers(s.database, &state); err != nil {
-			return err
+			return d, err
 		}
 	}
 	if isAdmin && s.cfg.Subscriptions != nil {
 		if err := d.addSubscriptions(s.cfg.Subscriptions, &state); err != nil {
-			return err
+			return d, err
 		}
 	}
-	return c.writeJSON(http.StatusOK, d)
+	return d, nil
 }
 
 // recentOffset returns an offset shortly before the tail. Clients cannot compute one, because offsets are opaque.

@@ -57,6 +57,24 @@ func (c *requestContext) readableRanges(prefix string) (ranges []nameRange) {
 	return ranges
 }
 
+// commonPrefix returns the longest prefix of all names in the result of readableRanges. If there are none, it
+// returns a prefix that no name has.
+func commonPrefix(ranges []nameRange) string {
+	if len(ranges) == 0 {
+		return afterAllNames
+	}
+	first, last, n := ranges[0].prefix, ranges[len(ranges)-1].prefix, 0
+	for n < min(len(first), len(last)) && first[n] == last[n] {
+		n++
+	}
+	return first[:n]
+}
+
+// scanNames runs all reads of one listing while the client holds a unit of limits.scans.
+func (c *requestContext) scanNames(scan func() error) error {
+	return c.server.limits.scans.use(c.Request().Context(), c.client, scan)
+}
+
 // listRanges is Database.List for the result of readableRanges. The streams of other users thus neither fill the
 // pages of a client, nor show through their number and their positions.
 func (s *Server) listRanges(ranges []nameRange, after stream.Name, visit func(stream.Name, *stream.State) bool) error {

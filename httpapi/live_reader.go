@@ -42,17 +42,24 @@ type liveReader struct {
 
 // newLiveReader returns an error if there are too many live readers. close must be called.
 func (c *requestContext) newLiveReader(name stream.Name, info *stream.Info, gauge prometheus.Gauge) (*liveReader, error) {
-	s := c.server
-	if !s.limits.addLiveReader() {
-		return nil, errLiveReaders
+	r, err := c.addLiveReader(gauge)
+	if err != nil {
+		return nil, err
 	}
-	gauge.Inc()
-	r := &liveReader{
-		server: s, renewal: s.newLiveRenewal(name, info), access: c.accessCheck(), gauge: gauge, draining: s.drain.started,
-		memory: &c.responseMemory,
-	}
-	r.readStream, r.stop = s.database.Watch(name)
+	r.renewal = c.server.newLiveRenewal(name, info)
+	r.readStream, r.stop = c.server.database.Watch(name)
 	return r, nil
+}
+
+// addLiveReader counts the request as a live reader. The caller sets stop, and calls close.
+func (c *requestContext) addLiveReader(gauge prometheus.Gauge) (*liveReader, error) {
+	s := c.server
+	if err := addReader(s.limits.liveReaders, c.client, errLiveReaders); err != nil {
+		return nil, err
+	}
+	c.user.leavePlace()
+	gauge.Inc()
+	return &liveReader{server: s, access: c.accessCheck(), gauge: gauge, draining: s.drain.started, memory: &c.responseMemory}, nil
 }
 
 func (r *liveReader) close() {
@@ -72,7 +79,7 @@ func (r *liveReader) stopWaiting() {
 
 func (r *liveReader) uncount() {
 	r.gauge.Dec()
-	r.server.limits.removeLiveReader()
+	r.server.limits.liveReaders.release(r.memory.client, 1)
 }
 
 // read returns the data after an offset. It takes the channel of the next change first, so that it

@@ -44,6 +44,7 @@ func (s *Server) waitForChunk(
 		return chunk, err
 	}
 	defer reader.close()
+	c.user.endTurn()
 	ctx := c.Request().Context()
 	timeout := s.cfg.LongPollTimeout
 	if q.mode == catchUp {

@@ -79,6 +79,16 @@ var (
 		problemType: problemType{http.StatusTooManyRequests, codeRateLimited, "TOO_MANY_LIVE_READERS"},
 		detail:      "this node has reached its limit for live readers; try again later, or use another node",
 	}
+	errUserReaders = &problem{
+		problemType: errLiveReaders.problemType,
+		detail: "this user has too many live reads or live lists on this node (limits.max_user_requests); " +
+			"end some of them, and try again",
+	}
+	errUserRequests = &problem{
+		problemType: problemType{http.StatusTooManyRequests, codeRateLimited, "TOO_MANY_REQUESTS"},
+		detail: "this user has too many unfinished requests on this node (limits.max_user_requests); " +
+			"nothing was read or written; try again when some of them have ended",
+	}
 	errCancelled = unavailable("CANCELLED", "the client cancelled the request", nil)
 	errInternal  = &problem{
 		problemType: problemType{http.StatusInternalServerError, codeInternal, "INTERNAL"},

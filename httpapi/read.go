@@ -38,7 +38,7 @@ func (s *Server) read(c *requestContext) error {
 			conn.close()
 		}
 	}()
-	detached, err = conn.run(c.Request().Context(), func() bool { return s.fanOut.takeOver(conn) })
+	detached, err = conn.run(c.Request().Context(), &c.user, func() bool { return s.fanOut.takeOver(conn) })
 	c.detached = detached
 	return err
 }

@@ -22,6 +22,8 @@ type requestContext struct {
 	principal *auth.Principal // nil if the route or the server needs no authentication
 	log       *requestLog     // nil if nothing is logged or traced
 
+	client         client // zero for an operation without limits
+	user           userRequest
 	rates          *clientRates // nil if the client has no limits
 	requestMemory  memoryClaim
 	responseMemory memoryClaim
@@ -67,6 +69,8 @@ func (c *requestContext) serve(needs requirements, h handler) error {
 // finish ends a request. panicked is the value of a panic in the handler, or nil. c must not be
 // used afterwards.
 func (c *requestContext) finish(begin time.Time, panicked any) {
+	c.user.endTurn()
+	c.user.leavePlace()
 	c.requestMemory.release()
 	c.responseMemory.release()
 	if panicked != nil {

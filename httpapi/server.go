@@ -39,7 +39,8 @@ type Server struct {
 	drain        *drain
 	keysReplaced *broadcast // notifies live reads after a change of the accepted credentials
 
-	memoLocks memoLocks
+	memoLocks  memoLocks
+	compressed compressedBodies
 }
 
 // New returns a Server. Run must be called for the time in which it serves requests.

@@ -40,16 +40,20 @@ var (
 
 // run serves the connection until it ends, or until takeOver returns true. It calls takeOver when
 // the client has caught up. An error closes the connection. The client then reconnects with the
-// offset of the last event.
-func (c *sseConn) run(ctx context.Context, takeOver func() bool) (takenOver bool, err error) {
+// offset of the last event. While a user catches up, each step needs a turn.
+func (c *sseConn) run(ctx context.Context, user *userRequest, takeOver func() bool) (takenOver bool, err error) {
 	for {
 		until, err := c.step(ctx)
+		user.endTurn()
 		switch {
 		case err != nil:
 			return false, c.unexpected(err)
 		case ctx.Err() != nil:
 			return false, nil
 		case until.IsZero():
+			if user.beginTurn(ctx) != nil {
+				return false, nil
+			}
 			continue
 		case takeOver():
 			return true, nil

@@ -68,7 +68,7 @@ func (c *requestContext) subscriptionQuota() (owner string, quota subs.Quota) {
 		return "", subs.Quota{}
 	}
 	cfg := &c.server.cfg
-	return clientOf(c).String(), subs.Quota{PerClient: cfg.ClientSubscriptionsMax, PerStream: cfg.StreamSubscriptionsMax}
+	return c.client.String(), subs.Quota{PerClient: cfg.ClientSubscriptionsMax, PerStream: cfg.StreamSubscriptionsMax}
 }
 
 // configOf returns the configuration in the body of a PUT.

@@ -130,13 +130,16 @@ func adviseOtherPort(err error, flag, addr string) error {
 		err, flag, net.JoinHostPort(host, strconv.Itoa(port%64000+1000)))
 }
 
-func (s *server) clientConnConfig() connlimit.Config {
-	limit := s.cfg.Server.ConnectionsMax
-	if limit == 0 {
-		limit = resources.Available().ConnectionsMax(s.cfg.Server.HeaderBytesMax)
+func (s *server) connectionsMax() int {
+	if limit := s.cfg.Server.ConnectionsMax; limit != 0 {
+		return limit
 	}
+	return resources.Available().ConnectionsMax(s.cfg.Server.HeaderBytesMax)
+}
+
+func (s *server) clientConnConfig() connlimit.Config {
 	protocols := s.cfg.TLS.Protocols()
-	return connlimit.Config{Max: limit, UnackedTimeout: s.cfg.Server.IdleTimeout, TLS: s.credentials.clientTLS != nil,
+	return connlimit.Config{Max: s.connectionsMax(), UnackedTimeout: s.cfg.Server.IdleTimeout, TLS: s.credentials.clientTLS != nil,
 		HTTP2: protocols.HTTP2() || protocols.UnencryptedHTTP2(), Origins: s.startup.origins,
 		MetricsPrefix: "mainstem_connections", Metrics: s.metrics}
 }

@@ -318,6 +318,11 @@ func loadLimitSettings(c *Config) []setting {
 			value: size(&c.HTTP.ClientBytesPerSecond, 0, 1<<40),
 			usage: "Maximum number of bytes per second in the request and response bodies of one client, without SSE " +
 				"events. Further requests get status 429. 0 means no limit."},
+		{key: "limits.max_user_requests", flag: "max-user-requests", def: "0",
+			value: count(&c.HTTP.UserRequestsMax, 0, 100_000_000),
+			usage: "Maximum number of live readers of one [signed-in user](limits.md#signed-in-users) on one node, and " +
+				"of the other unfinished requests of this user. A tenth of it may follow folders. Further ones get status " +
+				"429. 0 selects 1000, but at most a quarter of the readers and connections that the node accepts."},
 		{key: "limits.max_client_subscriptions", flag: "max-client-subscriptions", def: "100",
 			value: count(&c.HTTP.ClientSubscriptionsMax, 0, 100_000),
 			usage: "Maximum number of subscriptions of one client. Further ones get status 403. 0 means no limit. " +

@@ -1,0 +1,116 @@
+package httpapi
+
+import (
+	"context"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// share divides the units of one resource among clients. A client first takes units from its own part, and
+// then from the total. Its further requests thus wait in a queue of their own, and the common queue has at
+// most one part of each client.
+type share struct {
+	total *semaphore.Weighted // nil if only the parts are limited
+	// ofUser and ofOther are the part of a signed-in user and of any other client. 0 is no limit.
+	ofUser, ofOther int64
+
+	mu    sync.Mutex // guards parts and their requests
+	parts map[client]*part
+}
+
+// part is the part of a client that holds units or waits for them.
+type part struct {
+	*semaphore.Weighted
+	requests int
+}
+
+// newShare returns a share. A zero argument means no limit.
+func newShare(total, ofUser, ofOther int) *share {
+	s := &share{ofUser: int64(ofUser), ofOther: int64(ofOther), parts: map[client]*part{}}
+	if total > 0 {
+		s.total = semaphore.NewWeighted(int64(total))
+	}
+	return s
+}
+
+// shortage names the limit that has refused a unit.
+type shortage uint8
+
+const (
+	noShortage shortage = iota
+	partExhausted
+	totalExhausted
+)
+
+// try takes one unit without waiting. After noShortage, the caller must call release.
+func (s *share) try(who client) shortage {
+	p := s.partOf(who, +1)
+	if p != nil && !p.TryAcquire(1) {
+		s.partOf(who, -1)
+		return partExhausted
+	}
+	if s.total != nil && !s.total.TryAcquire(1) {
+		s.releasePart(who, 1)
+		return totalExhausted
+	}
+	return noShortage
+}
+
+// acquire waits for n units until ctx ends. Unless it fails, the caller must call release.
+func (s *share) acquire(ctx context.Context, who client, n int64) error {
+	if p := s.partOf(who, +1); p != nil && p.Acquire(ctx, n) != nil {
+		s.partOf(who, -1)
+		return context.Cause(ctx)
+	}
+	if s.total != nil && s.total.Acquire(ctx, n) != nil {
+		s.releasePart(who, n)
+		return context.Cause(ctx)
+	}
+	return nil
+}
+
+func (s *share) release(who client, n int64) {
+	if s.total != nil {
+		s.total.Release(n)
+	}
+	s.releasePart(who, n)
+}
+
+// use runs work while the client holds one unit. work must not wait for the client.
+func (s *share) use(ctx context.Context, who client, work func() error) error {
+	if err := s.acquire(ctx, who, 1); err != nil {
+		return err
+	}
+	defer s.release(who, 1)
+	return work()
+}
+
+func (s *share) releasePart(who client, n int64) {
+	if p := s.partOf(who, -1); p != nil {
+		p.Release(n)
+	}
+}
+
+// partOf returns the part of a client, or nil if it has no limit. It adds change to the requests that use
+// the part, and forgets a part without requests.
+func (s *share) partOf(who client, change int) *part {
+	size := s.ofOther
+	if who.isUser {
+		size = s.ofUser
+	}
+	if size == 0 {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	p := s.parts[who]
+	if p == nil {
+		p = &part{Weighted: semaphore.NewWeighted(size)}
+		s.parts[who] = p
+	}
+	if p.requests += change; p.requests == 0 {
+		delete(s.parts, who)
+	}
+	return p
+}

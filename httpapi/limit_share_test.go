@@ -1,0 +1,244 @@
+package httpapi_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/auth"
+	"mainstem/httpapi"
+	"mainstem/internal/namewatch"
+	"mainstem/stream"
+)
+
+// startMany starts n equal requests, and waits until they have ended or are blocked.
+func startMany(t *testing.T, s http.Handler, n int, target string, headers ...string) (all []*response, cancel func()) {
+	t.Helper()
+	var cancels []func()
+	for range n {
+		r, cancel := start(s, "GET", target, headers...)
+		all, cancels = append(all, r), append(cancels, cancel)
+		synctest.Wait()
+	}
+	cancel = func() {
+		for _, cancel := range slices.Backward(cancels) {
+			cancel()
+		}
+		synctest.Wait()
+	}
+	t.Cleanup(cancel)
+	return all, cancel
+}
+
+func countUnfinished(all []*response) (n int) {
+	for _, r := range all {
+		if !r.ended() {
+			n++
+		}
+	}
+	return n
+}
+
+func TestEachUserHasAShareOfTheLiveReaders(t *testing.T) {
+	for name, c := range map[string]struct {
+		target       string
+		setting      int
+		share, whole int
+	}{
+		"SSE":                     {"/v1/stream/users/%s/chat?offset=now&live=sse", 0, 4, 16},
+		"long-polls":              {"/v1/stream/users/%s/chat?offset=now&live=long-poll", 0, 4, 16},
+		"readers that wait":       {"/v1/stream/users/%s/missing?offset=-1", 0, 4, 16},
+		"live lists":              {"/v1/streams?prefix=users/%s/&live=sse", 0, 2, 8},
+		"SSE with setting":        {"/v1/stream/users/%s/chat?offset=now&live=sse", 10, 10, 16},
+		"live lists with setting": {"/v1/streams?prefix=users/%s/&live=sse", 30, 3, 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				authenticator, login := loginProvider(t)
+				n := newNode(t)
+				n.apply(true, create("users/ann/chat", text, ""), create("users/bob/chat", text, ""))
+				cfg := httpapi.Config{Authenticator: authenticator, LiveReadersMax: 16, FolderReadersMax: 8,
+					UserRequestsMax: c.setting, Rules: []httpapi.StreamRule{{Pattern: "**", WaitForCreation: true}}}
+				s := n.serve(cfg)
+				for range 2 { // The places return.
+					bob, endBob := startMany(t, s, 20, fmt.Sprintf(c.target, "bob"), "Authorization", login("bob"))
+					ann, endAnn := startMany(t, s, 1, fmt.Sprintf(c.target, "ann"), "Authorization", login("ann"))
+					if countUnfinished(bob) != c.share || countUnfinished(ann) != 1 {
+						t.Fatalf("got %d and %d readers, want %d and 1", countUnfinished(bob), countUnfinished(ann), c.share)
+					}
+					bob[19].want(t, 429)
+					do(s, "GET", "/v1/stream/users/bob/chat", "", "Authorization", login("bob")).want(t, 200)
+					endBob()
+					endAnn()
+				}
+				backend, end := startMany(t, s, 20, fmt.Sprintf(c.target, "bob"), "Authorization", backendToken(t))
+				cfg.Authenticator = nil
+				anonymous, endAnonymous := startMany(t, n.serve(cfg), 20, fmt.Sprintf(c.target, "bob"))
+				if countUnfinished(backend) != c.whole || countUnfinished(anonymous) != c.whole {
+					t.Fatalf("got %d and %d readers, want %d", countUnfinished(backend), countUnfinished(anonymous), c.whole)
+				}
+				end()
+				endAnonymous()
+			})
+		})
+	}
+}
+
+// backendToken returns the header Authorization of a backend that has a subject, for loginProvider.
+func backendToken(t *testing.T) string {
+	t.Helper()
+	token, err := auth.SignJWT(loginSecret(), "", map[string]any{"sub": "backend", "server": true, "exp": 4102444800})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return "Bearer " + token
+}
+
+// slowScans is a database whose scans of the folder of bob wait for proceed.
+type slowScans struct {
+	*testNode
+	proceed chan struct{}
+	scans   atomic.Int32
+}
+
+func (d *slowScans) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
+	if strings.HasPrefix(prefix, "users/bob/") {
+		d.scans.Add(1)
+		<-d.proceed
+	}
+	return d.testNode.List(prefix, after, visit)
+}
+
+func TestScansOfOneClientDoNotHoldUpAnother(t *testing.T) {
+	for name, c := range map[string]struct {
+		query     string
+		isBackend bool
+	}{
+		"usage":            {query: "prefix=users/bob/&usage=true"},
+		"list":             {query: "prefix=users/bob/"},
+		"live list":        {query: "prefix=users/bob/&live=sse"},
+		"details":          {query: "name=users/bob/chat"},
+		"usage of backend": {query: "prefix=users/bob/&usage=true", isBackend: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				authenticator, login := loginProvider(t)
+				n := newNode(t)
+				for i := range 20 {
+					n.apply(true, create(stream.Name(fmt.Sprint("users/ann/", i, "/chat")), text, "x"))
+				}
+				d := &slowScans{testNode: n, proceed: make(chan struct{})}
+				s, err := httpapi.New(httpapi.Config{Authenticator: authenticator}, n, d, n)
+				if err != nil {
+					t.Fatal(err)
+				}
+				greedy, running, wantScans := login("bob"), 1, int32(1)
+				if c.isBackend { // It can use both scans, so the other client waits for one of them.
+					greedy, running, wantScans = backendToken(t), 2, 3
+				}
+				bob, leave := startMany(t, s, 24, "/v1/streams?"+c.query, "Authorization", greedy)
+				time.Sleep(time.Minute)
+				for _, query := range []string{"", "&delimiter=/", "&usage=true"} {
+					ann, _ := startMany(t, s, 1, "/v1/streams?prefix=users/ann/"+query, "Authorization", login("ann"))
+					if c.isBackend {
+						d.proceed <- struct{}{}
+						synctest.Wait()
+					}
+					ann[0].want(t, 200)
+					if got := d.scans.Load(); got != wantScans {
+						t.Fatalf("got %d scans of the greedy client, want %d", got, wantScans)
+					}
+					wantScans += int32(running - 1)
+				}
+				if leave(); countUnfinished(bob) != running {
+					t.Fatalf("%d requests remain after their client has left, want %d", countUnfinished(bob), running)
+				}
+				close(d.proceed)
+			})
+		})
+	}
+}
+
+func TestRequestsOfAUserTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authenticator, login := loginProvider(t)
+		n := newNode(t)
+		n.apply(true, create("users/ann/chat", text, "x"), create("users/bob/chat", text, "x"))
+		var reads atomic.Int32
+		disk, respond := context.WithCancel(t.Context())
+		defer respond()
+		n.beforeRead = map[stream.Name]func(){"users/bob/chat": func() {
+			reads.Add(1)
+			<-disk.Done()
+		}}
+		turns := httpapi.UserTurns()
+		s := n.serve(httpapi.Config{Authenticator: authenticator, UserRequestsMax: 3 * turns})
+		bob, leave := startMany(t, s, 3*turns+1, "/v1/stream/users/bob/chat", "Authorization", login("bob"))
+		bob[3*turns].want(t, 429)
+		do(s, "GET", "/v1/stream/users/ann/chat", "", "Authorization", login("ann")).want(t, 200)
+		if got := int(reads.Load()); got != turns {
+			t.Fatalf("got %d reads at a time, want %d", got, turns)
+		}
+		time.Sleep(300 * time.Millisecond) // A request that hangs loses its turn.
+		if leave(); int(reads.Load()) != 2*turns || countUnfinished(bob) != 2*turns {
+			t.Fatalf("got %d reads and %d requests, want %d", reads.Load(), countUnfinished(bob), 2*turns)
+		}
+		respond()
+		synctest.Wait()
+		if got := s.ClientsWithShares(); got != 0 {
+			t.Fatalf("the server remembers %d parts of clients without requests", got)
+		}
+	})
+}
+
+func TestChangesOfOtherUsersCauseNoEventOfALiveList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authenticator, login := loginProvider(t)
+		n := newNode(t)
+		v := followFolder(t, n.serve(httpapi.Config{Authenticator: authenticator}), "prefix=", "Authorization", login("ann"))
+		for i := range namewatch.NamesMax + 1 {
+			n.apply(true, create(stream.Name(fmt.Sprint("users/bob/", i)), text, ""))
+		}
+		n.apply(true, create("users/ann/chat", text, ""))
+		time.Sleep(time.Second)
+		if v.update(); strings.Count(v.response.text(), "event: listing") != 1 || len(v.entries) != 1 {
+			t.Fatalf("got %s", v.response.text())
+		}
+	})
+}
+
+func TestReadersOfOneChunkShareItsCompression(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.apply(true, create("s", text, ""))
+		s, data := n.serve(httpapi.Config{}), strings.Repeat("the same bytes for all readers ", 2000)
+		const target = "/v1/stream/s?offset=now&live=long-poll"
+		zstd, _ := startMany(t, s, 20, target, "Accept-Encoding", "zstd")
+		gzip, _ := startMany(t, s, 20, target, "Accept-Encoding", "gzip")
+		n.apply(true, appendTo("s", text, data))
+		synctest.Wait()
+		for i := range zstd {
+			zstd[i].want(t, 200, "Content-Encoding", "zstd")
+			gzip[i].want(t, 200, "Content-Encoding", "gzip")
+			wantDecoded(t, zstd[i], data)
+			wantDecoded(t, gzip[i], data)
+		}
+		restore := s.TakeCompressors()
+		late, _ := startMany(t, s, 1, "/v1/stream/s?offset=-1", "Accept-Encoding", "zstd")
+		late[0].want(t, 200, "Content-Encoding", "zstd")
+		restore()
+		time.Sleep(time.Minute)
+		restore = s.TakeCompressors()
+		late, _ = startMany(t, s, 1, "/v1/stream/s?offset=-1", "Accept-Encoding", "zstd")
+		isKept := late[0].ended()
+		if restore(); isKept {
+			t.Fatal("the compressed data is still in memory after a minute")
+		}
+	})
+}
