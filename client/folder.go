@@ -19,10 +19,22 @@ type Usage struct {
 	Streams     uint64    `json:"streams"`
 	SizeBytes   uint64    `json:"size_bytes"`
 	LastWriteAt time.Time `json:"last_write_at,omitzero"` // zero if no stream has data
+	// Quota is nil unless the prefix is a folder with a quota, and the client may read all its streams.
+	Quota *Quota `json:"quota,omitempty"`
+}
+
+// Quota describes the quota of a folder. A limit of 0 means none. UsedBytes differs from Usage.SizeBytes: it includes
+// the state of the streams, and no data that forks inherit.
+type Quota struct {
+	MaxBytes    uint64 `json:"max_bytes,omitempty"`
+	MaxStreams  uint64 `json:"max_streams,omitempty"`
+	UsedBytes   uint64 `json:"used_bytes"`
+	UsedStreams uint64 `json:"used_streams"`
 }
 
 func (u *Usage) add(part Usage) {
 	u.Name, u.Streams, u.SizeBytes = part.Name, u.Streams+part.Streams, u.SizeBytes+part.SizeBytes
+	u.Quota = part.Quota
 	if part.LastWriteAt.After(u.LastWriteAt) {
 		u.LastWriteAt = part.LastWriteAt
 	}

@@ -1884,6 +1884,16 @@ components:
         streams: {type: integer, format: int64}
         size_bytes: {type: integer, format: int64}
         last_write_at: {type: string, format: date-time}
+        quota: {$ref: '#/components/schemas/Quota'}
+    Quota:
+      description: The quota of a folder that the client may read as a whole. Do not add it up over pages.
+      type: object
+      required: [used_bytes, used_streams]
+      properties:
+        max_bytes: {type: integer, format: int64}
+        max_streams: {type: integer, format: int64}
+        used_bytes: {type: integer, format: int64}
+        used_streams: {type: integer, format: int64}
     DeletionPage:
       description: Add up all pages.
       type: object

@@ -102,9 +102,12 @@ func (m *Machine) stage() {
 // write writes m.staged to the database and publishes its streams. It does not use the transaction.
 func (m *Machine) write() {
 	c := &m.staged
+	m.tallies.committing.Lock()
 	if err := m.engine.Commit(c.batch, c.globals); err != nil {
 		panic(fmt.Sprintf("fsm: write database: commit entry %d: %v", c.globals.Applied, err))
 	}
+	m.tallies.update(c.changed)
+	m.tallies.committing.Unlock()
 	c.batch.Reset()
 	m.cache.publish(c.changed, c.records)
 	m.leases.update(c.changed)

@@ -51,6 +51,7 @@ type Machine struct {
 	log           *slog.Logger
 	removedBytes  atomic.Uint64
 	folders       namewatch.Registry
+	tallies       folderTallies
 
 	backgroundCommits bool
 	decided           atomic.Uint64 // last index of the newest commit in the background

@@ -2,18 +2,18 @@ package fsm
 
 import "mainstem/stream"
 
-// ProducerEpoch returns the epoch of a producer of a stream, or 0 if this replica has no such producer.
-func (m *Machine) ProducerEpoch(name stream.Name, id string) (uint64, error) {
+// Producer returns the state of a producer of a stream. ok is false if this replica has no such producer.
+func (m *Machine) Producer(name stream.Name, id string) (p stream.ProducerState, ok bool, err error) {
 	s, err := m.cache.state(name)
 	if err != nil || s == nil {
-		return 0, m.reportCorruption(err)
+		return p, false, m.reportCorruption(err)
 	}
 	encoded, ok, err := m.engine.Producer(s.Incarnation, id)
 	if err != nil || !ok {
-		return 0, m.reportCorruption(err)
+		return p, false, m.reportCorruption(err)
 	}
-	p, err := stream.DecodeProducerState(encoded)
-	return p.Epoch, m.reportCorruption(err)
+	p, err = stream.DecodeProducerState(encoded)
+	return p, err == nil, m.reportCorruption(err)
 }
 
 // EachProducer calls visit with the producers of an incarnation until visit returns false.

@@ -108,6 +108,7 @@ func (m *Machine) Restore(source io.ReadCloser) (err error) {
 		return fmt.Errorf("fsm: %w", err)
 	}
 	m.cache.reset()
+	m.tallies.clear()
 	m.folders.AllChanged()
 	m.subscriptions.load(m.txn.subscriptions)
 	m.chunks.clear()

@@ -36,8 +36,9 @@ type cacheShard struct {
 
 // committedStream is a stream after a commit. state is nil if the stream was removed.
 type committedStream struct {
-	name  stream.Name
-	state *stream.State
+	name   stream.Name
+	state  *stream.State
+	growth stream.Usage // of State.StoredUsage and the producers; wraps around if they shrink
 }
 
 // publishedStream is what a reader sees of a stream at one moment: its committed state and its

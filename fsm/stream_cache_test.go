@@ -266,7 +266,7 @@ func testWatchMissesNoChange(t *testing.T, rounds uint64, beside bool) {
 	const enough = 10 * time.Second
 	r := newReplica(t)
 	cache := r.machine.cache
-	cache.publish([]committedStream{{"s", &stream.State{Incarnation: 1}}}, nil)
+	cache.publish([]committedStream{{name: "s", state: &stream.State{Incarnation: 1}}}, nil)
 	var seen atomic.Uint64
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -307,7 +307,7 @@ func testWatchMissesNoChange(t *testing.T, rounds uint64, beside bool) {
 		if time.Since(begin) > enough { // ends the test early on a slow machine
 			round = rounds
 		}
-		cache.publish([]committedStream{{"s", &stream.State{Incarnation: 1, End: round}}}, nil)
+		cache.publish([]committedStream{{name: "s", state: &stream.State{Incarnation: 1, End: round}}}, nil)
 		for n := 0; seen.Load() < round && ctx.Err() == nil; n++ {
 			if n > 1000 {
 				runtime.Gosched()
@@ -347,7 +347,7 @@ func TestWatchersAreNotifiedWithoutTheLock(t *testing.T) {
 			})
 		}
 		waiting.Wait()
-		cache.publish([]committedStream{{"s", &stream.State{Incarnation: 1, End: round}}}, nil)
+		cache.publish([]committedStream{{name: "s", state: &stream.State{Incarnation: 1, End: round}}}, nil)
 		woken.Wait()
 		for range waiters {
 			cache.unwatch("s")

@@ -176,6 +176,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		s, previous := t.setStream(&t.change.Streams[i])
 		t.globals.Stored += s.current.StoredBytes() - previous.StoredBytes()
 		t.countStream(s.name, previous, s.current)
+		t.countGrowth(s, previous)
 		t.countRemoved(s.name, previous, s.current)
 		t.noteUnnumbered(previous, s.current)
 		t.previous = append(t.previous, previousState{s, previous})
@@ -408,7 +409,8 @@ func (t *transaction) stage() []committedStream {
 	changed := make([]committedStream, 0, len(t.dirty))
 	for _, s := range t.dirty {
 		t.stageStream(s)
-		changed = append(changed, committedStream{s.name, s.current})
+		changed = append(changed, committedStream{s.name, s.current, s.growth})
+		s.growth = stream.Usage{}
 	}
 	t.dirty = t.dirty[:0]
 	for key, p := range t.producers {

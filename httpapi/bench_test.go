@@ -32,7 +32,13 @@ func (immediateBackend) IsCurrent() bool                   { return true }
 func (i immediateBackend) Info(stream.Name) (stream.Info, bool, error) {
 	return i.chunk.Info, true, nil
 }
-func (immediateBackend) ProducerEpoch(stream.Name, string) (uint64, error) { return 0, nil }
+func (immediateBackend) Producer(stream.Name, string) (stream.ProducerState, bool, error) {
+	return stream.ProducerState{}, false, nil
+}
+func (immediateBackend) FolderUsage(stream.Name) (stream.Usage, error) { return stream.Usage{}, nil }
+func (immediateBackend) KnownFolderUsage(stream.Name) (stream.Usage, bool) {
+	return stream.Usage{}, true
+}
 func (i immediateBackend) ReadWithin(stream.Name, stream.From, int, stream.Memory) (stream.Chunk, error) {
 	return i.chunk, nil
 }
@@ -97,6 +103,16 @@ func benchmarkServer(b *testing.B, i immediateBackend) *httpapi.Server {
 
 func BenchmarkAppend(b *testing.B) {
 	benchmark(b, benchmarkServer(b, immediateBackend{}), http.MethodPost, "/v1/stream/s", strings.Repeat("x", 256))
+}
+
+// BenchmarkAppendWithQuota differs from BenchmarkAppend by the check of a quota.
+func BenchmarkAppendWithQuota(b *testing.B) {
+	var i immediateBackend
+	s, err := httpapi.New(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", BytesMax: 1 << 50}}}, i, i, i)
+	if err != nil {
+		b.Fatal(err)
+	}
+	benchmark(b, s, http.MethodPost, "/v1/stream/s", strings.Repeat("x", 256))
 }
 
 func BenchmarkRead(b *testing.B) {

@@ -73,6 +73,8 @@ type Config struct {
 
 	// Rules apply to streams by their names. Only the first rule that matches a name applies.
 	Rules []StreamRule
+	// Quotas limit what folders store. Only the first one that matches a folder applies to it.
+	Quotas []FolderQuota
 
 	// StateOffsets adds offsets to the events of the State Protocol.
 	StateOffsets bool
@@ -177,6 +179,9 @@ func (c Config) Validate() error {
 	}
 	if _, err := compileRules(c.Rules); err != nil {
 		return fmt.Errorf("httpapi: Rules: %w", err)
+	}
+	if _, err := compileQuotas(c.Quotas); err != nil {
+		return fmt.Errorf("httpapi: Quotas: %w", err)
 	}
 	if c.BasePath == "" {
 		return nil

@@ -37,9 +37,14 @@ func (d checkedDatabase) Info(name stream.Name) (stream.Info, bool, error) {
 	return info, ok, d.check(err)
 }
 
-func (d checkedDatabase) ProducerEpoch(name stream.Name, id string) (uint64, error) {
-	epoch, err := d.Database.ProducerEpoch(name, id)
-	return epoch, d.check(err)
+func (d checkedDatabase) Producer(name stream.Name, id string) (stream.ProducerState, bool, error) {
+	p, ok, err := d.Database.Producer(name, id)
+	return p, ok, d.check(err)
+}
+
+func (d checkedDatabase) FolderUsage(folder stream.Name) (stream.Usage, error) {
+	u, err := d.Database.FolderUsage(folder)
+	return u, d.check(err)
 }
 
 func (d checkedDatabase) ReadWithin(

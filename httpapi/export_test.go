@@ -30,7 +30,7 @@ func UserTurns() int { return userTurnUnits() / turnUnits }
 // ClientsWithShares returns the number of parts in all shares.
 func (s *Server) ClientsWithShares() (n int) {
 	l := s.limits
-	for _, share := range []*share{l.openRequests, l.liveReaders, l.folderReaders, l.turns, l.scans, l.compressions} {
+	for _, share := range []*share{l.openRequests, l.liveReaders, l.folderReaders, l.turns, l.scans, l.linkReads, l.compressions} {
 		share.mu.Lock()
 		n += len(share.parts)
 		share.mu.Unlock()

@@ -10,10 +10,11 @@ type usagePage struct {
 }
 
 type folderUsage struct {
-	Name        string `json:"name"`
-	Streams     uint64 `json:"streams"`
-	SizeBytes   uint64 `json:"size_bytes"`
-	LastWriteAt string `json:"last_write_at,omitempty"`
+	Name        string      `json:"name"`
+	Streams     uint64      `json:"streams"`
+	SizeBytes   uint64      `json:"size_bytes"`
+	LastWriteAt string      `json:"last_write_at,omitempty"`
+	Quota       *quotaUsage `json:"quota,omitempty"`
 
 	lastWrite stream.Time
 }
@@ -73,7 +74,13 @@ func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 			page.Folders[counted.folder].add(counted.size, at)
 		}
 	}
-	return page, nil
+	for i := range page.Folders {
+		if page.Folders[i].Quota, err = c.describeQuota(page.Folders[i].Name); err != nil {
+			return page, err
+		}
+	}
+	page.Usage.Quota, err = c.describeQuota(q.prefix)
+	return page, err
 }
 
 // positionAfter returns the value of the parameter after that continues behind a stream.

@@ -104,8 +104,9 @@ func strippedPrefix(r *http.Request) string {
 // again. They count for the limits like a body.
 func (c *requestContext) submitCreate(cmd stream.Create) (stream.Outcome, error) {
 	s, ctx := c.server, c.Request().Context()
+	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), mayCreate: true, isPut: true}
 	for loads := 0; ; loads++ {
-		out, err := s.submit(ctx, cmd)
+		out, err := c.withinQuotas(w, func() (stream.Outcome, error) { return s.submit(ctx, cmd) })
 		needs, ok := err.(*stream.Rejection)
 		switch {
 		case !ok || needs.Code != stream.NeedsBytes || loads == forkLoadsMax:
@@ -123,6 +124,7 @@ func (c *requestContext) submitCreate(cmd stream.Create) (stream.Outcome, error)
 			return out, err
 		}
 		cmd.Fork.Loaded = &stream.LoadedBytes{At: at, Data: data}
+		w.dataBytes = cmd.Body.Len() + uint64(len(data))
 	}
 }
 

@@ -163,8 +163,16 @@ func (n *testNode) WaitDecided(ctx context.Context) error { return n.database().
 
 func (n *testNode) Info(name stream.Name) (stream.Info, bool, error) { return n.database().Info(name) }
 
-func (n *testNode) ProducerEpoch(name stream.Name, id string) (uint64, error) {
-	return n.database().ProducerEpoch(name, id)
+func (n *testNode) Producer(name stream.Name, id string) (stream.ProducerState, bool, error) {
+	return n.database().Producer(name, id)
+}
+
+func (n *testNode) FolderUsage(folder stream.Name) (stream.Usage, error) {
+	return n.database().FolderUsage(folder)
+}
+
+func (n *testNode) KnownFolderUsage(folder stream.Name) (stream.Usage, bool) {
+	return n.database().KnownFolderUsage(folder)
 }
 
 func (n *testNode) ReadWithin(name stream.Name, from stream.From, limit int, memory stream.Memory) (stream.Chunk, error) {

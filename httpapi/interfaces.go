@@ -39,8 +39,8 @@ type Database interface {
 	// is set for a deleted stream that forks still use.
 	Info(name stream.Name) (info stream.Info, ok bool, err error)
 
-	// ProducerEpoch returns the epoch of a producer of a stream, or 0 if there is no such producer.
-	ProducerEpoch(name stream.Name, id string) (uint64, error)
+	// Producer returns the state of a producer of a stream; ok is false if there is no such producer.
+	Producer(name stream.Name, id string) (p stream.ProducerState, ok bool, err error)
 
 	// ReadWithin returns data from a position. The chunk ends at the end of an append and has at most
 	// limit bytes, unless it consists of one larger append. It reserves memory before it copies data,
@@ -65,6 +65,11 @@ type Database interface {
 	// names, until visit returns false. Deleted streams that forks still use are included. visit
 	// must not change or keep the state.
 	List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error
+
+	// FolderUsage returns the usage of the stream with a name and of all streams below it, with their data. It can
+	// need a scan, like List. KnownFolderUsage needs none; ok is false if it has no result.
+	FolderUsage(folder stream.Name) (stream.Usage, error)
+	KnownFolderUsage(folder stream.Name) (u stream.Usage, ok bool)
 
 	// WatchFolder collects the names with a prefix whose entry in List can have changed.
 	WatchFolder(prefix string, keyOf func(name string) string) *namewatch.Watch

@@ -121,18 +121,19 @@ func (c *requestContext) scheduleLeaseRenewal() {
 		return
 	}
 	if producer != nil {
-		if epoch, err := s.database.ProducerEpoch(name, producer.ID); err != nil || producer.Epoch < epoch {
+		if last, _, err := s.database.Producer(name, producer.ID); err != nil || producer.Epoch < last.Epoch {
 			return
 		}
 	}
 	s.leaseRenewals.add(name)
 }
 
-// isLimitError reports whether a request was rejected for its size, for the rate of its client, for
-// the memory of this node, or on its way to the log. The leader does not pause leases for these limits,
-// because its probes still succeed.
+// isLimitError reports whether a request was rejected for its size, for a quota, for the rate of its
+// client, for the memory of this node, or on its way to the log. The leader does not pause leases for these
+// limits, because its probes still succeed.
 func isLimitError(err error) bool {
 	var p *problem
-	return errors.As(err, &p) && (p.reason == tooLargeType.reason || p.status == http.StatusTooManyRequests ||
+	return errors.As(err, &p) && (p.reason == tooLargeType.reason || p.reason == quotaExceeded.reason ||
+		p.status == http.StatusTooManyRequests ||
 		p.reason == errRequestMemory.reason || p.reason == reasonNotWritten)
 }

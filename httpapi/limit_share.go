@@ -109,7 +109,8 @@ func (s *share) partOf(who client, change int) *part {
 		p = &part{Weighted: semaphore.NewWeighted(size)}
 		s.parts[who] = p
 	}
-	if p.requests += change; p.requests == 0 {
+	p.requests += change
+	if p.requests == 0 {
 		delete(s.parts, who)
 	}
 	return p

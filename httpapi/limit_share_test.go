@@ -156,7 +156,8 @@ func TestScansOfOneClientDoNotHoldUpAnother(t *testing.T) {
 					}
 					wantScans += int32(running - 1)
 				}
-				if leave(); countUnfinished(bob) != running {
+				leave()
+				if countUnfinished(bob) != running {
 					t.Fatalf("%d requests remain after their client has left, want %d", countUnfinished(bob), running)
 				}
 				close(d.proceed)
@@ -186,7 +187,8 @@ func TestRequestsOfAUserTakeTurns(t *testing.T) {
 			t.Fatalf("got %d reads at a time, want %d", got, turns)
 		}
 		time.Sleep(300 * time.Millisecond) // A request that hangs loses its turn.
-		if leave(); int(reads.Load()) != 2*turns || countUnfinished(bob) != 2*turns {
+		leave()
+		if int(reads.Load()) != 2*turns || countUnfinished(bob) != 2*turns {
 			t.Fatalf("got %d reads and %d requests, want %d", reads.Load(), countUnfinished(bob), 2*turns)
 		}
 		respond()
@@ -207,7 +209,8 @@ func TestChangesOfOtherUsersCauseNoEventOfALiveList(t *testing.T) {
 		}
 		n.apply(true, create("users/ann/chat", text, ""))
 		time.Sleep(time.Second)
-		if v.update(); strings.Count(v.response.text(), "event: listing") != 1 || len(v.entries) != 1 {
+		v.update()
+		if strings.Count(v.response.text(), "event: listing") != 1 || len(v.entries) != 1 {
 			t.Fatalf("got %s", v.response.text())
 		}
 	})
@@ -237,7 +240,8 @@ func TestReadersOfOneChunkShareItsCompression(t *testing.T) {
 		restore = s.TakeCompressors()
 		late, _ = startMany(t, s, 1, "/v1/stream/s?offset=-1", "Accept-Encoding", "zstd")
 		isKept := late[0].ended()
-		if restore(); isKept {
+		restore()
+		if isKept {
 			t.Fatal("the compressed data is still in memory after a minute")
 		}
 	})

@@ -14,6 +14,8 @@ const (
 	folderReaderWeight = 10
 	// scansMax limits the requests that scan the names of streams. Each can load a block with the largest append.
 	scansMax = 2
+	// linkReadsMax limits the requests that collect the links of a subscription.
+	linkReadsMax = 4
 )
 
 // limits holds the limits of one node for its clients. docs/design/http.md has a table of them.
@@ -30,6 +32,7 @@ type limits struct {
 	// A request waits for a unit of these shares.
 	turns        *share // see limit_turn.go
 	scans        *share
+	linkReads    *share
 	compressions *share
 }
 
@@ -54,6 +57,7 @@ func newLimits(cfg Config) (*limits, error) {
 
 		turns:        newShare(0, userTurnUnits(), 0),
 		scans:        newShare(scansMax, scansMax/2, scansMax),
+		linkReads:    newShare(linkReadsMax, linkReadsMax/2, linkReadsMax),
 		compressions: newShare(compressors, max(1, compressors/2), compressors),
 	}
 	cfg.Metrics.MustRegister(

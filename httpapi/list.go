@@ -133,11 +133,7 @@ func (s *Server) list(c *requestContext) error {
 
 // showScan responds with the result of a scan.
 func showScan[T any](c *requestContext, scan func() (T, error)) error {
-	var result T
-	err := c.scanNames(func() (err error) {
-		result, err = scan()
-		return err
-	})
+	result, err := scanned(c, scan)
 	if err != nil {
 		return err
 	}

@@ -38,25 +38,20 @@ type linkedSubscription struct {
 // detailsOf returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
 // read as missing.
 func (s *Server) detailsOf(c *requestContext, name stream.Name) (d streamDetails, err error) {
-	var state stream.State
-	found := false
-	err = s.database.List(string(name), "", func(first stream.Name, stored *stream.State) bool {
-		state, found = *stored, first == name && !stored.SoftDeleted
-		return false
-	})
+	state, err := listedState(s.database, name)
 	if err != nil {
 		return d, err
 	}
-	if !found || !c.canRead(name) {
+	if state == nil || !c.canRead(name) {
 		return d, &stream.Rejection{Code: stream.NotFound}
 	}
-	listed, p := []listedStream{c.describeStream(name, &state)}, c.principal
+	listed, p := []listedStream{c.describeStream(name, state)}, c.principal
 	if err := s.addLastWrites(listed); err != nil {
 		return d, err
 	}
 	d = streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}
 	d.Actions = permittedActions(p, name)
-	if d.RecentOffset, err = recentOffset(s.database, &state); err != nil {
+	if d.RecentOffset, err = recentOffset(s.database, state); err != nil {
 		return d, err
 	}
 	isAdmin := p == nil || p.Can(auth.Admin, "")
@@ -64,16 +59,27 @@ func (s *Server) detailsOf(c *requestContext, name stream.Name) (d streamDetails
 	// stop it by closing the stream, which the scope append permits. With RequestOnly, an authorisation service has
 	// permitted only this request, so the permission to close is unknown.
 	if isAdmin || !p.RequestOnly() && p.Can(auth.Close, name) {
-		if err := d.addProducers(s.database, &state); err != nil {
+		if err := d.addProducers(s.database, state); err != nil {
 			return d, err
 		}
 	}
 	if isAdmin && s.cfg.Subscriptions != nil {
-		if err := d.addSubscriptions(s.cfg.Subscriptions, &state); err != nil {
+		if err := d.addSubscriptions(s.cfg.Subscriptions, state); err != nil {
 			return d, err
 		}
 	}
 	return d, nil
+}
+
+// listedState returns a copy of the state of a stream, or nil if the stream is missing or deleted.
+func listedState(database Database, name stream.Name) (state *stream.State, err error) {
+	err = database.List(string(name), "", func(first stream.Name, stored *stream.State) bool {
+		if first == name && !stored.SoftDeleted {
+			state = new(*stored)
+		}
+		return false
+	})
+	return state, err
 }
 
 // recentOffset returns an offset shortly before the tail. Clients cannot compute one, because offsets are opaque.

@@ -75,6 +75,15 @@ func (c *requestContext) scanNames(scan func() error) error {
 	return c.server.limits.scans.use(c.Request().Context(), c.client, scan)
 }
 
+// scanned is scanNames for a scan with a result.
+func scanned[T any](c *requestContext, scan func() (T, error)) (result T, err error) {
+	err = c.scanNames(func() (err error) {
+		result, err = scan()
+		return err
+	})
+	return result, err
+}
+
 // listRanges is Database.List for the result of readableRanges. The streams of other users thus neither fill the
 // pages of a client, nor show through their number and their positions.
 func (s *Server) listRanges(ranges []nameRange, after stream.Name, visit func(stream.Name, *stream.State) bool) error {

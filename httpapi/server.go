@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/labstack/echo/v4"
 
 	"mainstem/internal/cors"
+	"mainstem/stream"
 )
 
 // Server serves the protocol for one node. It is an http.Handler that can be mounted below any path
@@ -21,6 +23,7 @@ type Server struct {
 	aliases   []string // see aliasPrefixes
 	origins   cors.Origins
 	rules     []rule
+	quotas    quotas
 	consensus Consensus
 	database  Database
 	cluster   Cluster
@@ -32,6 +35,8 @@ type Server struct {
 	limits  *limits
 	pools   *pools
 	fanOut  *fanOut
+
+	writtenFolders *lru.Cache[stream.Name, *folderWrites] // see quota_write.go
 
 	renewals      *renewals // of TTLs
 	leaseRenewals *renewals
@@ -68,6 +73,12 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		keysReplaced: newBroadcast(),
 	}
 	if s.rules, err = compileRules(cfg.Rules); err != nil {
+		return nil, err
+	}
+	if s.quotas, err = compileQuotas(cfg.Quotas); err != nil {
+		return nil, err
+	}
+	if s.writtenFolders, err = lru.New[stream.Name, *folderWrites](writtenFoldersMax); err != nil {
 		return nil, err
 	}
 	s.renewals, s.leaseRenewals, s.fanOut = newTTLRenewals(s), newLeaseRenewals(s), newFanOut(s)

@@ -18,9 +18,18 @@ func (s *Server) submit(ctx context.Context, cmd stream.Command) (stream.Outcome
 	return outcomeOf(s.consensus.Submit(ctx, cmd))
 }
 
-// submitTimed is like submit. If the request has the header Stream-Timing: true, the response
+// submitTimed is like submit for an append that must fit into the quotas of its stream.
+func (c *requestContext) submitTimed(cmd stream.Append) (stream.Outcome, error) {
+	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), producer: cmd.Producer, mayCreate: cmd.Create != nil}
+	if cmd.Close && w.dataBytes == 0 { // A close without data always works.
+		w.producer = nil
+	}
+	return c.withinQuotas(w, func() (stream.Outcome, error) { return c.submitWithTiming(cmd) })
+}
+
+// submitWithTiming is like submit. If the request has the header Stream-Timing: true, the response
 // contains the duration of each stage in the header Server-Timing.
-func (c *requestContext) submitTimed(cmd stream.Command) (stream.Outcome, error) {
+func (c *requestContext) submitWithTiming(cmd stream.Command) (stream.Outcome, error) {
 	r := c.Request()
 	if values := r.Header[headerTiming]; len(values) != 1 || !strings.EqualFold(values[0], "true") {
 		return c.server.submit(r.Context(), cmd)

@@ -64,7 +64,7 @@ func (a *subscriptionAPI) needsCreate(c *requestContext, id subs.ID) ([]requirem
 	case err != nil:
 		return nil, err
 	}
-	existing, err := a.requireSubscription(sub)
+	existing, err := a.requireSubscription(c, sub)
 	return append(list, existing...), err
 }
 
@@ -85,14 +85,14 @@ func (a *subscriptionAPI) needsExisting(c *requestContext, id subs.ID) ([]requir
 	case err != nil:
 		return nil, err
 	}
-	return a.requireSubscription(sub)
+	return a.requireSubscription(c, sub)
 }
 
 // requireSubscription returns the permissions for an existing subscription. Error messages do not
 // contain its streams.
-func (a *subscriptionAPI) requireSubscription(sub *subs.Subscription) ([]requirement, error) {
+func (a *subscriptionAPI) requireSubscription(c *requestContext, sub *subs.Subscription) ([]requirement, error) {
 	list := requireConfig(sub.Config.Pattern, sub.Config.WakeStream)
-	links, err := a.links(sub.Number, shownStreamsMax)
+	links, err := a.links(c, sub.Number, shownStreamsMax)
 	if err != nil {
 		return nil, err
 	}

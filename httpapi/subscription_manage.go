@@ -234,7 +234,7 @@ func (a *subscriptionAPI) show(c *requestContext, id subs.ID) error {
 
 func (a *subscriptionAPI) writeSubscription(c *requestContext, status int, sub *subs.Subscription) error {
 	ctx := c.Request().Context()
-	body, err := a.describe(ctx, sub)
+	body, err := a.describe(c, sub)
 	if err != nil {
 		return err
 	}
@@ -252,8 +252,8 @@ func (a *subscriptionAPI) deliveryErrors(ctx context.Context) map[uint64]string 
 	return nil
 }
 
-func (a *subscriptionAPI) describe(ctx context.Context, sub *subs.Subscription) (*subscriptionBody, error) {
-	links, err := a.links(sub.Number, shownStreamsMax)
+func (a *subscriptionAPI) describe(c *requestContext, sub *subs.Subscription) (*subscriptionBody, error) {
+	links, err := a.links(c, sub.Number, shownStreamsMax)
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +269,7 @@ func (a *subscriptionAPI) describe(ctx context.Context, sub *subs.Subscription) 
 		b.Streams[i] = linkBody{Path: l.Name, LinkType: l.Type(), AckedOffset: l.Acked.String()}
 	}
 	if sub.Config.Kind == subs.Webhook {
-		kid, err := a.webhooks.ActiveKeyID(ctx)
+		kid, err := a.webhooks.ActiveKeyID(c.Request().Context())
 		if err != nil {
 			return nil, signingKeyError(err)
 		}

@@ -71,7 +71,7 @@ func (a *subscriptionAPI) claim(c *requestContext, id subs.ID) error {
 		return &subs.Rejection{Code: subs.SubscriptionNotFound,
 			Detail: "the subscription was deleted during the claim, and a new one has the same ID; claim again"}
 	}
-	links, err := a.links(out.Number, claimedStreamsMax)
+	links, err := a.links(c, out.Number, claimedStreamsMax)
 	if err != nil {
 		return err
 	}

@@ -45,15 +45,11 @@ const subscriptionRoot = "__ds"
 // subscriptionBodyMax limits the body of a request to the subscription API.
 const subscriptionBodyMax = 1 << 20
 
-// linkReadsMax limits the requests that collect the links of a subscription at the same time.
-const linkReadsMax = 4
-
 // subscriptionAPI serves the subscription API (§6, §7).
 type subscriptionAPI struct {
 	server        *Server
 	subscriptions Subscriptions // nil if subscriptions are disabled
 	webhooks      Webhooks
-	linkReads     chan struct{} // has one element for each running call of links
 }
 
 // registerSubscriptionRoutes registers the subscription API. The public keys need no permission.
@@ -72,8 +68,7 @@ type subscriptionAPI struct {
 // The check of permissions and a response with streams each need one pass over the links of one
 // subscription; see links.
 func (s *Server) registerSubscriptionRoutes() {
-	a := &subscriptionAPI{server: s, subscriptions: s.cfg.Subscriptions, webhooks: s.cfg.Webhooks,
-		linkReads: make(chan struct{}, linkReadsMax)}
+	a := &subscriptionAPI{server: s, subscriptions: s.cfg.Subscriptions, webhooks: s.cfg.Webhooks}
 	e, root := s.echo, s.base+subscriptionRoot
 	one := root + "/subscriptions/:id/"
 	e.GET(root+"/jwks.json", s.handle(opSubscriptions, public, a.serveOnly("jwks.json")))
@@ -150,10 +145,12 @@ func (a *subscriptionAPI) serve(c *requestContext) error {
 }
 
 // links is Subscriptions.Links for a few requests at a time, because one result can have 10 MB.
-func (a *subscriptionAPI) links(number uint64, limit int) ([]subs.LinkInfo, error) {
-	a.linkReads <- struct{}{}
-	defer func() { <-a.linkReads }()
-	return a.subscriptions.Links(number, limit)
+func (a *subscriptionAPI) links(c *requestContext, number uint64, limit int) (links []subs.LinkInfo, err error) {
+	err = a.server.limits.linkReads.use(c.Request().Context(), c.client, func() (err error) {
+		links, err = a.subscriptions.Links(number, limit)
+		return err
+	})
+	return links, err
 }
 
 // pathOf returns the path below __ds.

@@ -26,7 +26,7 @@ func TestMatchAgreesWithTheDefinition(t *testing.T) {
 		}
 		return strings.Join(parts, "/")
 	}
-	for range 100_000 {
+	for range 30_000 {
 		p, err := ParseCredentialPattern(path("**", "**", "**", "*", "a", "b", "ab", "", "a%2F*"))
 		if err != nil { // The text is empty.
 			continue

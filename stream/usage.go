@@ -57,6 +57,13 @@ func (s *State) Usage(name Name) Usage {
 	return Usage{Count: 1, Bytes: uint64(n)}
 }
 
+// StoredUsage is Usage with the data that the stream stores.
+func (s *State) StoredUsage(name Name) Usage {
+	u := s.Usage(name)
+	u.Bytes += s.StoredBytes()
+	return u
+}
+
 // UsageOfProducer returns the usage of one producer.
 func UsageOfProducer(id string) Usage {
 	return Usage{Count: 1, Bytes: uint64(producerFixedBytes + len(id))}

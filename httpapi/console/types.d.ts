@@ -27,6 +27,14 @@ interface Usage {
   streams: number
   size_bytes: number
   last_write_at?: string
+  quota?: Quota
+}
+
+interface Quota {
+  max_bytes?: number
+  max_streams?: number
+  used_bytes: number
+  used_streams: number
 }
 
 /** The sum of the responses to DELETE of a folder. */

@@ -9,7 +9,10 @@ import (
 	"mainstem/stream"
 )
 
-const rulesKey = "streams.rules"
+const (
+	rulesKey  = "streams.rules"
+	quotasKey = "streams.quotas"
+)
 
 func streamSettings(c *Config) []setting {
 	return []setting{
@@ -17,6 +20,21 @@ func streamSettings(c *Config) []setting {
 			value: tables(&c.HTTP.Rules, ruleColumns, func(r *httpapi.StreamRule) error { return r.Validate() }),
 			usage: "[Rules](guides/rules.md) for streams by their names. The first rule that matches gives a new stream " +
 				"the values that its request omits. Use the same rules on all nodes."},
+		{key: quotasKey,
+			value: tables(&c.HTTP.Quotas, quotaColumns, func(q *httpapi.FolderQuota) error { return q.Validate() }),
+			usage: "[Quotas](limits.md#quotas) for folders. Each folder has the first quota that matches it. Writes above it " +
+				"get status 413. Use the same quotas on all nodes."},
+	}
+}
+
+func quotaColumns(q *httpapi.FolderQuota) []column {
+	return []column{
+		{name: "folders", value: text(&q.Folders), required: true,
+			usage: "Folders of which each has this quota, such as `users/*/`. `*` stands for one segment."},
+		{name: "max_bytes", value: size(&q.BytesMax, 0, stream.IntegerMax),
+			usage: "Maximum size of the data and the state of all streams in the folder."},
+		{name: "max_streams", value: count(&q.StreamsMax, 0, 2_000_000_000),
+			usage: "Maximum number of streams in the folder."},
 	}
 }
 
@@ -42,6 +60,9 @@ func ruleColumns(r *httpapi.StreamRule) []column {
 func (c *Config) validateRules() []error {
 	if err := (httpapi.Config{Rules: c.HTTP.Rules}).Validate(); err != nil {
 		return []error{fmt.Errorf("%s: %w", rulesKey, errors.Unwrap(err))}
+	}
+	if err := (httpapi.Config{Quotas: c.HTTP.Quotas}).Validate(); err != nil {
+		return []error{fmt.Errorf("%s: %w", quotasKey, errors.Unwrap(err))}
 	}
 	return nil
 }

@@ -87,6 +87,7 @@ func samples(t *testing.T, s setting) (first, second string) {
 		"limits.max_header_bytes":    {"128KiB", "300000"},
 		"auth.jwt.algorithms":        {"HS256,ES256", "EdDSA"},
 		"cluster.admin_token":        {"an-admin-token-of-a-test", "another-admin-token"},
+		"streams.quotas":             {`[{folders = "a/*/", max_bytes = "1MiB"}]`, `[{"folders": "b/", "max_streams": 5}]`},
 		"streams.rules":              {`[{pattern = "a/**", ttl = "1h"}]`, `[{"pattern": "b"}]`},
 		"console.enabled":            {"false", "true"},
 		"tier.url":                   {"s3://bucket/prefix?region=x", "file:///tier"},

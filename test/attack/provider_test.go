@@ -63,15 +63,18 @@ func newProvider(t *testing.T) *provider {
 // token returns a JWT with a key ID. It permits access to clients/**.
 func (p *provider) token(t *testing.T, keyID string) string {
 	t.Helper()
+	return p.sign(t, keyID, map[string]any{"streams": []string{"clients/**"}, "scopes": []string{"read", "append", "create"}})
+}
+
+// sign returns a JWT with claims. It adds exp to them.
+func (p *provider) sign(t *testing.T, keyID string, claims map[string]any) string {
+	t.Helper()
 	signer, err := jose.NewSigner(
 		jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: p.key, KeyID: keyID}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	claims := map[string]any{
-		"streams": []string{"clients/**"}, "scopes": []string{"read", "append", "create"},
-		"exp": time.Now().Add(24 * time.Hour).Unix(),
-	}
+	claims["exp"] = time.Now().Add(24 * time.Hour).Unix()
 	token, err := jwt.Signed(signer).Claims(claims).Serialize()
 	if err != nil {
 		t.Fatal(err)

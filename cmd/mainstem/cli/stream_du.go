@@ -18,7 +18,7 @@ func (s *streamCommands) duCommand() *cobra.Command {
 		Short: "Show the number, the size and the last write of the streams in folders (Mainstem only)",
 		Long: "Show the number, the size and the last write of the streams that begin with PREFIX: a line for each folder " +
 			"directly below it, and then the total. Only streams that you may read count. Data that forks share counts " +
-			"for each of them, so the size is not the space on disk.",
+			"for each of them, so the size is not the space on disk. A folder with a quota also shows how much of it is used.",
 		Example:    "  mainstem stream du users/",
 		SuggestFor: []string{"usage", "size"},
 		Args:       argCount(0, 1),
@@ -41,8 +41,8 @@ func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string
 		if !u.LastWriteAt.IsZero() {
 			lastWrite = u.LastWriteAt.Format(time.RFC3339)
 		}
-		_, err := fmt.Fprintf(table, "%s\t%d\t%s\t%s\n", cmp.Or(label, nameFor(s.out, u.Name)), u.Streams,
-			formatBytes(int64(u.SizeBytes)), lastWrite)
+		_, err := fmt.Fprintf(table, "%s\t%d\t%s\t%s%s\n", cmp.Or(label, nameFor(s.out, u.Name)), u.Streams,
+			formatBytes(int64(u.SizeBytes)), lastWrite, formatQuota(u.Quota))
 		if err == nil && rows%listPageSize == 0 { // limits the memory of the table
 			err = table.Flush()
 		}
@@ -56,4 +56,19 @@ func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string
 		return err
 	}
 	return table.Flush()
+}
+
+// formatQuota returns the last cell of a row. It has no heading, because most rows have none.
+func formatQuota(q *client.Quota) string {
+	if q == nil {
+		return ""
+	}
+	var parts []string
+	if q.MaxBytes > 0 {
+		parts = append(parts, formatBytes(int64(q.UsedBytes))+" of "+formatBytes(int64(q.MaxBytes)))
+	}
+	if q.MaxStreams > 0 {
+		parts = append(parts, fmt.Sprintf("%d of %d streams", q.UsedStreams, q.MaxStreams))
+	}
+	return "\tquota: " + strings.Join(parts, ", ")
 }

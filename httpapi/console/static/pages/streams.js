@@ -10,6 +10,10 @@ import { bytes, count, duration, expiry, relative } from "../lib/format.js"
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
 export const stateBadge = (stream) => stream.closed ? badge("Closed") : badge("Open", "ok")
 
+/** @param {Quota | undefined} quota */
+const quotaText = (quota) => quota && [quota.max_bytes && `${bytes(quota.used_bytes)} of ${bytes(quota.max_bytes)}`,
+  quota.max_streams && `${quota.used_streams} of ${count(quota.max_streams, "stream")}`].filter(Boolean).join(", ")
+
 // breadcrumbs returns a name with links to its folders.
 export function breadcrumbs(name) {
   const parts = name.split("/")
@@ -56,7 +60,8 @@ export default async function streams({ argument: prefix, poll, signal }) {
     })
     refill(title, heading(folder ? breadcrumbs(folder.slice(0, -1)) : "Streams",
       !total?.streams ? "A slash in a name creates a folder." : [isPartial && "At least ", count(total.streams, "stream"),
-        ` · ${bytes(total.size_bytes)}`, !isPartial && total.last_write_at && [" · last write ", relative(total.last_write_at)]],
+        ` · ${bytes(total.size_bytes)}`, !isPartial && total.last_write_at && [" · last write ", relative(total.last_write_at)],
+        total.quota && ` · quota: ${quotaText(total.quota)}`],
       isPartial && !countsAll && button("Count all", () => (countsAll = true, open())),
       folder && folder === prefix && mayDeleteFolder(folder) && button("Delete folder", () => deleteFolder(prefix), "danger"),
       may("create") && button("Create stream", () => createStream(folderOf(prefix) || creatablePrefix()), "primary")))
@@ -94,6 +99,7 @@ function entries(rows, prefix, usage) {
       : streamLink(s.name, [icon("streams"), short(s)]),
     Content: (s) => h("p.muted", s.content_type ?? (figures(s).streams ? least(s) + count(figures(s).streams, "stream") : "Folder")),
     Size: (s) => figures(s).name && least(s) + bytes(figures(s).size_bytes),
+    Quota: rows.some((s) => figures(s).quota) && ((s) => quotaText(figures(s).quota)),
     "Last write": (s) => isPartial(s) ? undefined : relative(figures(s).last_write_at),
     State: rows.some((s) => !s.folder) && blankForFolders(stateBadge),
     TTL: rows.some(expiry) && blankForFolders(expiry),

@@ -1,0 +1,160 @@
+package httpapi_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/httpapi"
+	"mainstem/stream"
+)
+
+// textWriter returns a function that sends text to a stream.
+func textWriter(s *httpapi.Server) func(method, name string, bytes int, headers ...string) *response {
+	return func(method, name string, bytes int, headers ...string) *response {
+		return do(s, method, "/v1/stream/"+name, strings.Repeat("x", bytes), append(headers, "Content-Type", "text/plain")...)
+	}
+}
+
+func wantQuotaExceeded(t *testing.T, r *response, folder string) {
+	t.Helper()
+	r.want(t, 413)
+	if !strings.Contains(r.text(), "QUOTA_EXCEEDED") || !strings.Contains(r.text(), "folder "+folder+" ") {
+		t.Fatalf("got %s, want the quota of %s", r.text(), folder)
+	}
+}
+
+func TestAFullFolderRefusesOnlyGrowth(t *testing.T) {
+	n := newNode(t)
+	write := textWriter(n.serve(httpapi.Config{
+		Quotas: []httpapi.FolderQuota{{Folders: "users/*/", BytesMax: 20_000}},
+		Rules:  []httpapi.StreamRule{{Pattern: "users/*/auto", CreateOnAppend: true}},
+	}))
+	producer := func(id string, epoch, seq int) []string {
+		return []string{"Producer-Id", id, "Producer-Epoch", fmt.Sprint(epoch), "Producer-Seq", fmt.Sprint(seq)}
+	}
+	write("PUT", "users/bob/a", 9000).want(t, 201)
+	write("PUT", "users/bob/b", 0).want(t, 201)
+	write("POST", "users/bob/b", 9000, producer("p", 1, 0)...).want(t, 200)
+	for _, refused := range []*response{
+		write("POST", "users/bob/a", 2000), write("PUT", "users/bob/c/d", 2000), write("PUT", "users/bob", 2000),
+		write("POST", "users/bob/auto", 2000), write("POST", "users/bob/b", 2000, producer("p", 1, 1)...),
+		write("POST", "users/bob/a", 2000, "Stream-Closed", "true"),
+		write("PUT", "users/bob/copy", 0, "Stream-Forked-From", "/v1/stream/users/bob/a",
+			"Stream-Fork-Offset", "0000000000000000_0000000000000000", "Stream-Fork-Sub-Offset", "8000"),
+	} {
+		wantQuotaExceeded(t, refused, "users/bob/")
+	}
+	for _, size := range []int{1000, 100, 10, 1} {
+		for range 10 {
+			write("POST", "users/bob/a", size)
+		}
+	}
+	wantQuotaExceeded(t, write("POST", "users/bob/a", 1), "users/bob/")
+	wantQuotaExceeded(t, write("POST", "users/bob/b", 0, append(producer("new", 0, 0), "Stream-Lease", "5")...), "users/bob/")
+
+	write("PUT", "users/bobby/a", 9000).want(t, 201)
+	write("PUT", "other", 30_000).want(t, 201)
+	write("GET", "users/bob/a", 0).want(t, 200)
+	write("PUT", "users/bob/a", 9000).want(t, 200)
+	write("POST", "users/bob/b", 9000, producer("p", 1, 0)...).want(t, 204)
+	write("POST", "users/bob/b", 9000, producer("p", 0, 0)...).want(t, 403)
+	write("POST", "users/bob/missing", 1).want(t, 404)
+	write("POST", "users/bob/b", 0, "Stream-Lease", "5").want(t, 204)
+	write("POST", "users/bob/b", 0, append(producer("p", 1, 1), "Stream-Closed", "true")...).want(t, 204)
+	write("POST", "users/bob/b", 1).want(t, 409)
+	write("DELETE", "users/bob/b", 0).want(t, 204)
+	write("POST", "users/bob/a", 8000).want(t, 204)
+}
+
+func TestDataThatForksKeepCountsForItsFolder(t *testing.T) {
+	write := textWriter(newNode(t).serve(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", BytesMax: 10_000}}}))
+	write("PUT", "bob/a", 9000).want(t, 201)
+	write("PUT", "bob/fork", 0, "Stream-Forked-From", "/v1/stream/bob/a").want(t, 201)
+	write("DELETE", "bob/a", 0).want(t, 204)
+	wantQuotaExceeded(t, write("PUT", "bob/b", 9000), "bob/")
+	write("DELETE", "bob/fork", 0).want(t, 204)
+	write("PUT", "bob/b", 9000).want(t, 201)
+}
+
+func TestAStreamHasTheFirstQuotaOfEachOfItsFolders(t *testing.T) {
+	write := textWriter(newNode(t).serve(httpapi.Config{Quotas: []httpapi.FolderQuota{
+		{Folders: "teams/*/", StreamsMax: 4}, {Folders: "teams/*/boss/", StreamsMax: 2}, {Folders: "teams/*/*/", StreamsMax: 1},
+	}}))
+	for _, name := range []string{"a/boss/1", "a/boss/2", "a/ann/1", "b/ann/1"} {
+		write("PUT", "teams/"+name, 0).want(t, 201)
+	}
+	wantQuotaExceeded(t, write("PUT", "teams/a/boss/3", 0), "teams/a/boss/")
+	wantQuotaExceeded(t, write("PUT", "teams/a/ann/2", 0), "teams/a/ann/")
+	write("PUT", "teams/a/bob/1", 0).want(t, 201)
+	wantQuotaExceeded(t, write("PUT", "teams/a/eve/1", 0), "teams/a/")
+	write("PUT", "teams/a/bob/1", 0).want(t, 200)
+	write("POST", "teams/a/bob/1", 1).want(t, 204)
+}
+
+// slowLog lets writes overlap.
+type slowLog struct{ *testNode }
+
+func (l slowLog) Submit(ctx context.Context, c stream.Command) (stream.Result, error) {
+	time.Sleep(time.Millisecond)
+	return l.testNode.Submit(ctx, c)
+}
+
+func TestConcurrentWritesThroughALaggingNodeFillAQuotaExactly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newLaggingNode(t)
+		s, err := httpapi.New(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", StreamsMax: 10}}}, slowLog{n}, n, n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var created atomic.Int32
+		var writers sync.WaitGroup
+		for i := range 40 {
+			writers.Go(func() {
+				if textWriter(s)("PUT", fmt.Sprint("bob/", i), 1).status == 201 {
+					created.Add(1)
+				}
+			})
+		}
+		writers.Wait()
+		if created.Load() != 10 {
+			t.Fatalf("got %d streams, want 10", created.Load())
+		}
+	})
+}
+
+func TestUsageShowsTheQuotaOfReadableFolders(t *testing.T) {
+	authenticator, login := loginProvider(t)
+	n := newNode(t)
+	n.apply(true, create("users/ann/a", text, "12345"), create("users/bob/a", text, ""))
+	s := n.serve(httpapi.Config{Authenticator: authenticator, Quotas: []httpapi.FolderQuota{
+		{Folders: "users/", StreamsMax: 100}, {Folders: "users/*/", BytesMax: 1000, StreamsMax: 7}}})
+	const quota = `"quota":{"max_bytes":1000,"max_streams":7,"used_bytes":90,"used_streams":1}`
+	for prefix, want := range map[string]int{"users/": 1, "users/ann/": 1, "users/ann": 1, "users/bob/": 0, "users/ann/a/": 0} {
+		got := do(s, "GET", "/v1/streams?usage=true&prefix="+prefix, "", "Authorization", login("ann")).text()
+		if strings.Count(got, quota) != want || strings.Count(got, `"quota"`) != want {
+			t.Errorf("%s: got %s, want %d times %s", prefix, got, want, quota)
+		}
+	}
+}
+
+func TestInvalidQuotasNameTheRemedy(t *testing.T) {
+	for want, quotas := range map[string][]httpapi.FolderQuota{
+		"contain **":         {{Folders: "users/**/", StreamsMax: 1}},
+		"has no claims":      {{Folders: "users/{sub}/", StreamsMax: 1}},
+		"begin with a slash": {{Folders: "/users/*/", StreamsMax: 1}},
+		"end with a slash":   {{Folders: "users/*", StreamsMax: 1}},
+		"whole segments":     {{Folders: "user-*/", StreamsMax: 1}},
+		"a positive limit":   {{Folders: "users/*/"}},
+		"never applies":      {{Folders: "users/*/", StreamsMax: 1}, {Folders: "users/boss/", StreamsMax: 2}},
+	} {
+		if err := (httpapi.Config{Quotas: quotas}).Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", quotas, err, want)
+		}
+	}
+}
