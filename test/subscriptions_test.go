@@ -208,14 +208,10 @@ func TestRejectedWebhookURLs(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	c := harness.StartCluster(t, 1, "--webhooks-allow-insecure")
 	calls := subscriptionClient{c.Nodes}
+	// A real node gets only loopback addresses. TestCheckURL in node/deliver has those of other machines.
 	for i, target := range []string{
-		"http://10.0.0.1/hook", "https://10.0.0.1/hook", "https://127.0.0.1/hook", "https://localhost/hook",
-		"http://127.0.0.2/hook",
-		"http://[::1]/hook", "https://[::ffff:127.0.0.1]/hook", "https://169.254.169.254/latest",
-		"http://169.254.169.254/latest",
-		"https://2130706433/", "https://[fd00:ec2::254]/", "https://[64:ff9b::7f00:1]/",
-		"http://worker.example.com/", "ftp://worker.example.com/",
-		"https://metadata.google.internal/", "https://user:secret@worker.example.com/",
+		"https://127.0.0.1/hook", "https://localhost/hook", "http://127.0.0.2/hook", "http://[::1]/hook",
+		"https://[::ffff:127.0.0.1]/hook", "https://2130706433/", "ftp://localhost/", "http://user:secret@localhost/",
 	} {
 		path := subscription(fmt.Sprintf("bad-%d", i))
 		got := calls.must(t, 400, http.MethodPut, path, map[string]any{

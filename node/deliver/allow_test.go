@@ -3,8 +3,11 @@ package deliver
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
+	"net/url"
 	"strings"
 	"testing"
 )
@@ -77,19 +80,33 @@ func TestListedTargetsAreCheckedForEachConnection(t *testing.T) {
 				t.Fatalf("%s to %s with %v: %s (%v), want %s", scheme, address, s.allow, got, err, want)
 			}
 		}
+		// Addresses of other machines are only checked, so that a fault of the check connects to none of them.
+		expectRefusal := func(s *httpSender, address string) {
+			t.Helper()
+			a, check := netip.MustParseAddr(address), checkPublic
+			if scheme == "http" {
+				check = rejectPlainHTTP
+			}
+			err := s.allow.checkAddress("example.com", urlPort(&url.URL{Host: host}), a, check(a))
+			if !errors.Is(err, errAddress) {
+				t.Fatalf("%s to %s with %v: got %v, want a refusal", scheme, address, s.allow, err)
+			}
+		}
 		for _, entries := range []string{"example.com", host, "127.0.0.1/32", "0.0.0.0/0 ::/0"} {
 			s := newSender(entries)
 			expect(s, "127.0.0.1", resultAccepted)
+			expect(s, "0.0.0.0", resultAddress)
+			expect(s, "::", resultAddress)
 			for _, address := range []string{"169.254.169.254", "::ffff:169.254.169.254", "100.100.100.200",
-				"168.63.129.16", "192.0.0.192", "fe80::1", "fd00:ec2::254", "fd20:ce::254", "0.0.0.0", "::",
+				"168.63.129.16", "192.0.0.192", "fe80::1", "fd00:ec2::254", "fd20:ce::254",
 				"64:ff9b::a9fe:a9fe", "2002:a9fe:a9fe::", "::a9fe:a9fe"} {
-				expect(s, address, resultAddress)
+				expectRefusal(s, address)
 			}
 		}
 		s := newSender("10.0.0.0/8 example.com:1 other.example.com")
 		expect(s, "127.0.0.1", resultAddress)
 		if scheme == "http" {
-			expect(s, "8.8.8.8", resultAddress)
+			expectRefusal(s, "8.8.8.8")
 		}
 	}
 }

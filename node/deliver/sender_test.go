@@ -58,15 +58,13 @@ func TestAddressesAreCheckedForEachConnection(t *testing.T) {
 	cfg := Config{AllowInsecure: true, Resolver: names.resolver(t), TLS: &tls.Config{RootCAs: roots}}.withDefaults()
 	s := newHTTPSender(cfg)
 	raw := "https://example.com:" + portOf(t, server) + "/hooks"
+	// All addresses are on this machine, in case the check fails. address_test.go has the others.
 	for name, addresses := range map[string][]string{
 		"loopback":          {"127.0.0.1"},
 		"IPv6 loopback":     {"::1"},
 		"unspecified":       {"0.0.0.0"},
 		"mapped":            {"::ffff:127.0.0.1"},
-		"metadata":          {"169.254.169.254"},
-		"private":           {"10.0.0.1"},
-		"unique local":      {"fd00::1"},
-		"several, all bad":  {"10.0.0.1", "127.0.0.1", "::1"},
+		"several, all bad":  {"127.0.0.2", "127.0.0.1", "::1"},
 		"loopback in 127/8": {"127.0.0.53"},
 	} {
 		names.setAddresses(addresses...)

@@ -40,6 +40,9 @@ func TestCheckURL(t *testing.T) {
 		"https://172.16.0.1/":                    never,
 		"https://192.168.0.1/":                   never,
 		"https://169.254.169.254/latest":         never,
+		"http://169.254.169.254/latest":          never,
+		"https://[fd00:ec2::254]/":               never,
+		"https://[64:ff9b::7f00:1]/":             never,
 		"https://0.0.0.0/":                       never,
 		"https://100.64.0.1/":                    never,
 		"https://2130706433/":                    never, // 127.0.0.1 as one number
