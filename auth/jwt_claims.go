@@ -17,10 +17,10 @@ import (
 // Errors complete the sentence "the token …". They name the claim, but not its value.
 type jwtClaims map[string]json.RawMessage
 
-// scopeClaims can list the scopes of a token. Only the first one that a token has counts, so that no
-// claim adds rights to another one: scope is the claim of RFC 9068, and scp that of Entra. Entra gives
-// roles in place of scp to a client without a user.
-var scopeClaims = []string{"scopes", "scope", "scp", "roles"}
+// scopeClaims can list the scopes of a token. Only one of them counts, so that no claim adds rights to
+// another one: scopes if the token has it, and otherwise the first with a scope of this server. scope is the
+// claim of RFC 9068, and scp that of Entra. Keycloak always sends scope, also if the rights are in roles.
+var scopeClaims = []string{"scopes", "scope", "scp", "roles", "realm_access.roles"}
 
 // scopePrefixes mark a scope as one of this server. Cognito allows only the form with a slash.
 var scopePrefixes = []string{"mainstem:", "mainstem/", "mainstem."}
@@ -156,21 +156,33 @@ func (c jwtClaims) onPatterns() ([]permission, error) {
 	if err != nil {
 		return nil, fmt.Errorf("has an invalid stream pattern in the claim streams: %w", err)
 	}
-	i := slices.IndexFunc(scopeClaims, c.has)
-	if i < 0 {
-		return nil, errors.New("has the claim streams, but none of the claims " + strings.Join(scopeClaims, ", "))
+	actions, err := c.actions()
+	return []permission{{actions: actions, streams: patterns}}, err
+}
+
+// actions returns the actions that scopeClaims permit.
+func (c jwtClaims) actions() (actionSet, error) {
+	var searched []string
+	for _, name := range scopeClaims {
+		claim := jwtClaims{name: c.find(name)}
+		if !claim.has(name) {
+			continue
+		}
+		scopes, err := claim.words(name)
+		if actions := actionsOfScopes(name, scopes); actions != 0 || err != nil {
+			return actions, err
+		}
+		searched = append(searched, name)
+		if name == "scopes" {
+			break
+		}
 	}
-	scopes, err := c.words(scopeClaims[i])
-	if err != nil {
-		return nil, err
+	if searched == nil {
+		return 0, errors.New("has the claim streams, but none of the claims " + strings.Join(scopeClaims, ", "))
 	}
-	actions := actionsOfScopes(scopeClaims[i], scopes)
-	if actions == 0 {
-		return nil, fmt.Errorf("has no scope of this server in the claim %s; the scopes are %s, separated by "+
-			"spaces; roles, and admin among the scopes of other applications, need the prefix %q",
-			scopeClaims[i], ScopeNames, scopePrefixes[0])
-	}
-	return []permission{{actions: actions, streams: patterns}}, nil
+	return 0, fmt.Errorf("has no scope of this server in the claim %s; the scopes are %s, separated by "+
+		"spaces; roles, and admin among the scopes of other applications, need the prefix %q",
+		strings.Join(searched, " or "), ScopeNames, scopePrefixes[0])
 }
 
 // actionsOfScopes ignores the scopes of other applications.
@@ -187,7 +199,7 @@ func actionsOfScopes(claim string, scopes []string) (actions actionSet) {
 			}
 		}
 		switch granted, known := scopeActions[name]; {
-		case !known, name == scope && claim == "roles":
+		case !known, name == scope && strings.HasSuffix(claim, "roles"):
 			shared = true
 		case name == scope && granted.has(Admin):
 			admin = true
