@@ -109,10 +109,21 @@ func Check(cfg Config) error {
 	tracingErr := s.openTracing()
 	store, tierErr := s.openTierStore()
 	if store != nil {
-		tierErr = store.Close(true)
+		tierErr = errors.Join(s.checkTierCredentials(), store.Close(true))
 	}
 	return errors.Join(err, phase.Start.In(tracingErr), phase.Open.In(tierErr), phase.Open.In(s.checkDataDir()),
 		s.opened.Close())
+}
+
+func (s *server) checkTierCredentials() error {
+	warning, err := objectstore.CheckCredentials(s.cfg.Tier.URL)
+	if err != nil {
+		return fmt.Errorf("the credentials for tier.url (--tier-url): %w", err)
+	}
+	if warning != "" {
+		s.log.Warn("the tier has no configured credentials", "reason", warning)
+	}
+	return nil
 }
 
 // checkDataDir returns an error if a file is in the way of the data directory. The directory may be missing or

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/stream"
 )
@@ -82,6 +83,10 @@ func (c *Config) ruleNotes() (notes []string) {
 			note("matches only names that end with a slash; add ** for the streams in this folder")
 		case strings.TrimSpace(r.Pattern) != r.Pattern:
 			note("begins or ends with a space, which is a part of the name")
+		case strings.ContainsAny(r.Pattern, "{}"):
+			note("matches only names with these braces; claims such as {sub} exist only in grants, so use * in their place")
+		case auth.PatternWarning(r.Pattern) != "":
+			note("may never apply; %s", auth.PatternWarning(r.Pattern))
 		}
 		for j, earlier := range patterns[:i] {
 			if earlier.Covers(patterns[i]) {

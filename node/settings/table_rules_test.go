@@ -51,6 +51,8 @@ func TestRulesThatNeverApplyGetANote(t *testing.T) {
 	for rules, want := range map[string]string{
 		`{pattern = "runs/**"}, {pattern = "a"}, {pattern = "runs/*/log"}`: `rule 3 ("runs/*/log") never applies, because rule 1`,
 		`{pattern = "/v1/stream/runs/**"}`:                                 "looks like a path",
+		`{pattern = "users/{sub}/**"}`:                                     "only in grants",
+		`{pattern = "runs/[0-9]"}`:                                         "only * and ** are wildcards",
 		`{pattern = "runs/"}`:                                              "add **",
 		`{pattern = "runs "}`:                                              "space",
 	} {

@@ -46,6 +46,7 @@ var errNoRole = errors.New("no credentials were found")
 // as public buckets and local stores permit.
 type awsChain struct {
 	transport http.RoundTripper
+	dryRun    bool                   // Sources that need a request or a program return a placeholder; see CheckCredentials.
 	anonymous atomic.Pointer[string] // the reason, while requests are anonymous
 	token     atomic.Pointer[string] // the current session token, which no error may repeat
 	rejected  atomic.Bool            // the store has rejected an anonymous request since the last search
@@ -54,6 +55,23 @@ type awsChain struct {
 	current credentials.Value
 	renewAt time.Time
 }
+
+// CheckCredentials loads the credentials of a bucket as far as that needs neither a request nor another program.
+// OpenBucket leaves this to the first request for S3, because a source can be unavailable for a while. warning is
+// set if no source is configured, so that the result depends on the role of the machine.
+func CheckCredentials(location string) (warning string, err error) {
+	if scheme, _, _ := strings.Cut(strings.ToLower(location), "://"); scheme != "s3" && scheme != "gs" {
+		return "", nil
+	}
+	_, err = (&awsChain{dryRun: true}).lookUp(context.Background())
+	if errors.Is(err, errNoRole) {
+		return err.Error(), nil
+	}
+	return "", err
+}
+
+// placeholder stands for the credentials that a dry run does not fetch.
+var placeholder = credentials.Value{AccessKeyID: "unchecked"}
 
 func (c *awsChain) IsExpired() bool { return c.rejected.Load() || !time.Now().Before(c.renewAt) }
 
@@ -108,6 +126,8 @@ func (c *awsChain) fromProfile(ctx context.Context, p awsProfile, roles int) (fo
 	case hasKeys:
 		found, err = keyPair(p.get("aws_access_key_id"), p.get("aws_secret_access_key"), p.get("aws_session_token"),
 			"aws_access_key_id and aws_secret_access_key")
+	case c.dryRun && p.get("sso_session")+p.get("sso_start_url")+p.get("sso_role_name")+p.get("credential_process") != "":
+		found = placeholder
 	case p.get("sso_session")+p.get("sso_start_url")+p.get("sso_role_name") != "":
 		found, err = (&credentials.FileAWSCredentials{Profile: p.name}).RetrieveWithCredContext(c.access(ctx, lookupTimeout))
 		if _, ok := errors.AsType[ini.ErrDelimiterNotFound](err); ok { // Its text has a line of the file.
@@ -129,6 +149,10 @@ func (c *awsChain) assumeRole(ctx context.Context, p awsProfile, roles int) (fou
 	}
 	role, session := p.get("role_arn"), cmp.Or(p.get("role_session_name"), "mainstem")
 	if file := p.get("web_identity_token_file"); file != "" {
+		if c.dryRun {
+			_, err := os.ReadFile(file)
+			return placeholder, err
+		}
 		identity := credentials.IAM{Endpoint: endpoint}
 		identity.EKSIdentity.TokenFile, identity.EKSIdentity.RoleARN = file, role
 		identity.EKSIdentity.RoleSessionName = session
@@ -144,6 +168,9 @@ func (c *awsChain) assumeRole(ctx context.Context, p awsProfile, roles int) (fou
 	}
 	if source.AccessKeyID == "" {
 		return found, errors.New("role_arn needs a source_profile or a credential_source that has credentials")
+	}
+	if c.dryRun {
+		return placeholder, nil
 	}
 	sts := credentials.STSAssumeRole{STSEndpoint: endpoint, Options: credentials.STSAssumeRoleOptions{
 		AccessKey: source.AccessKeyID, SecretKey: source.SecretAccessKey, SessionToken: source.SessionToken,
@@ -165,6 +192,8 @@ func (c *awsChain) sourceOfRole(ctx context.Context, p awsProfile, roles int) (n
 		return none, errors.New("source_profile forms a cycle")
 	case source == "Environment":
 		return environmentKeys()
+	case source == "Ec2InstanceMetadata" && c.dryRun, source == "EcsContainer" && c.dryRun:
+		return placeholder, nil
 	case source == "Ec2InstanceMetadata" || source == "EcsContainer":
 		return c.fromMachine(ctx, p)
 	case source != "":
@@ -188,6 +217,9 @@ func (c *awsChain) fromMachine(ctx context.Context, p awsProfile) (found credent
 	case os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") != "":
 		source = "AWS_WEB_IDENTITY_TOKEN_FILE"
 		iam.Endpoint, err = stsEndpoint(p)
+		if err == nil && c.dryRun {
+			_, err = os.ReadFile(os.Getenv(source))
+		}
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") != "":
 		source = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
 	case os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI") != "":
@@ -195,7 +227,8 @@ func (c *awsChain) fromMachine(ctx context.Context, p awsProfile) (found credent
 	default:
 		return c.fromMetadata(ctx, p)
 	}
-	if err == nil {
+	found = placeholder
+	if err == nil && !c.dryRun {
 		found, err = required(iam.RetrieveWithCredContext(c.access(ctx, lookupTimeout)))
 	}
 	if err != nil {
@@ -207,7 +240,11 @@ func (c *awsChain) fromMachine(ctx context.Context, p awsProfile) (found credent
 // fromMetadata returns errNoRole for each failure, because other clouds have other services at the same address.
 func (c *awsChain) fromMetadata(ctx context.Context, p awsProfile) (found credentials.Value, err error) {
 	err = errors.New("AWS_EC2_METADATA_DISABLED is set")
-	if !isTrue(variable("AWS_EC2_METADATA_DISABLED")) {
+	switch {
+	case isTrue(variable("AWS_EC2_METADATA_DISABLED")):
+	case c.dryRun:
+		err = errors.New("not asked by this check; the node uses the role of the machine if it has one")
+	default:
 		iam := credentials.IAM{Endpoint: strings.TrimRight(variable("AWS_EC2_METADATA_SERVICE_ENDPOINT"), "/")}
 		if found, err = required(iam.RetrieveWithCredContext(c.access(ctx, metadataTimeout))); err == nil {
 			return found, nil
