@@ -21,17 +21,23 @@ func TestStreamCommandsBeginAtPositions(t *testing.T) {
 	}
 	for flags, want := range map[string]string{
 		"-n 2": "67", "-n 0": "", "-n 100": "01234567", "--checkpoint answer": "234567", "--offset index:6": "567",
-		"--since 1h": "01234567", "--since 9999-01-01T00:00:00+01:00": "",
+		"--since 1h": "01234567", "--since 9999-01-01T00:00:00+01:00": "", "--since 2020-01-01": "01234567",
+		"--since 1h -n 2": "67", "--since 9999-01-01 -n 2": "", "--checkpoint answer -n 7": "234567", "--checkpoint answer -n 4": "4567",
 	} {
 		wantTail(flags, want)
 	}
 	for flags, want := range map[string]string{
-		"-n x": "such as 10", "--since yesterday": "such as 1h", "--checkpoint a/b": "--checkpoint: ", "-n 1 --since 1h": "since",
+		"-n x": "such as 10", "--since yesterday": "such as 1h", "--checkpoint a/b": "--checkpoint: ", "--offset now --since 1h": "since",
 		"--last=": "such as 10", "--since=": "such as 1h", "--checkpoint=": "is empty",
 	} {
 		if _, notes, code := ofStreams(t, base, "", append([]string{"tail", "chat"}, strings.Fields(flags)...)...); code == 0 ||
 			!strings.Contains(notes, want) {
 			t.Errorf("%s: got exit %d, %s; want %s", flags, code, notes, want)
+		}
+	}
+	for offset, says := range map[string]bool{"index:6": true, "tail:1": true, "index:5": false, "tail:3": false} {
+		if _, notes, _ := ofStreams(t, base, "", "read", "chat", "--offset", offset); strings.Contains(notes, "earlier message 5") != says {
+			t.Errorf("--offset %s: got %s", offset, notes)
 		}
 	}
 

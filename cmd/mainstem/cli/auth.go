@@ -8,6 +8,7 @@ import (
 
 	"mainstem/auth"
 	"mainstem/node/settings"
+	"mainstem/stream"
 )
 
 // expiryForms describes the values of --expires.
@@ -72,13 +73,10 @@ func warnOfPatterns(cmd *cobra.Command, patterns []string) {
 
 // parseExpiry returns the time of --expires in whole seconds.
 func parseExpiry(text string, now time.Time) (time.Time, error) {
-	at, err := time.Parse(time.RFC3339, text)
-	if err != nil {
-		at, err = time.Parse(time.DateOnly, text)
-	}
-	if err != nil {
-		var d time.Duration
-		if d, err = settings.ParseDuration(text); err != nil {
+	at, ok := stream.ParseTime(text)
+	if !ok {
+		d, err := settings.ParseDuration(text)
+		if err != nil {
 			return at, fmt.Errorf("--expires %.40q: use %s", text, expiryForms)
 		}
 		at = now.Add(d)

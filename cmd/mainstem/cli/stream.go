@@ -42,7 +42,19 @@ const exitCodeHelp = `Exit codes:
     6  the outcome is unknown: an append may or may not have been stored
     7  the output may be stale, because the node has no contact with a quorum`
 
-// exitCode returns the exit code for the error of a command.
+// exitCodes has the reasons whose status suggests another exit code. For example, a read of trimmed data gets 410
+// although the stream exists, and a limit for subscriptions gets 403 although the credentials are sufficient.
+var exitCodes = map[string]int{
+	"NO_ROUTE": 1, "RESERVED": 1, "TRIMMED": 1, "ERASED": 1, "COMPACTED": 1, "FOREIGN_OFFSET": 1, "INVALID_OFFSET": 1,
+	"FORK_TOO_DEEP": 1, "TOO_MANY_SUBSCRIPTIONS": 1, "UNKNOWN_HOST": 1, "FOREIGN_ORIGIN": 1,
+
+	"FORK_SOURCE_DELETED": exitNotFound,
+	"PRODUCER_FENCED":     exitConflict,
+	"OUTCOME_UNKNOWN":     exitOutcomeUnknown,
+}
+
+// exitCode returns the exit code for the error of a command. The status decides for all other reasons, and for
+// responses without one: those to HEAD, and those of other servers.
 func exitCode(err error) int {
 	var e *client.Error
 	switch {
@@ -52,9 +64,11 @@ func exitCode(err error) int {
 		return exitOutcomeUnknown
 	case !errors.As(err, &e):
 		return 1
+	case exitCodes[e.Reason] != 0:
+		return exitCodes[e.Reason]
 	case e.Status == http.StatusNotFound || e.Status == http.StatusGone:
 		return exitNotFound
-	case e.Status == http.StatusConflict || e.Status == http.StatusPreconditionFailed || e.Reason == "PRODUCER_FENCED":
+	case e.Status == http.StatusConflict || e.Status == http.StatusPreconditionFailed:
 		return exitConflict
 	case e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden:
 		return exitUnauthorized

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
 	"mainstem/internal/textfile"
 	"mainstem/node/settings"
+	"mainstem/stream"
 )
 
 // streamCreate holds the flags of `stream create`.
@@ -59,8 +59,9 @@ func (s *streamCommands) createCommand() *cobra.Command {
 func (c *streamCreate) run(ctx context.Context, name string, words []string) (err error) {
 	c.options.ContentType = contentTypeOf(c.contentType)
 	if c.expiresAt != "" {
-		if c.options.ExpiresAt, err = time.Parse(time.RFC3339, c.expiresAt); err != nil {
-			return fmt.Errorf("--expires-at: %q is not a time such as 2027-01-31T12:00:00Z", c.expiresAt)
+		var ok bool
+		if c.options.ExpiresAt, ok = stream.ParseTime(c.expiresAt); !ok {
+			return fmt.Errorf("--expires-at: %q is not a time; use %s", c.expiresAt, stream.TimeExamples)
 		}
 	}
 	if c.retainSize != "" {

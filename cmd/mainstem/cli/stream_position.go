@@ -23,7 +23,8 @@ type readStart struct {
 
 	isSet func(flag string) bool // An empty value often comes from a missing shell variable, and is an error.
 
-	firstIndex uint64 // of the first message to print; its append can begin earlier
+	firstIndex  uint64 // of the first message to print; its append can begin earlier
+	wantedIndex uint64 // of the message that a position in --offset names; 0 for none
 }
 
 func (r *readStart) addFlags(cmd *cobra.Command, from string) {
@@ -34,26 +35,71 @@ func (r *readStart) addFlags(cmd *cobra.Command, from string) {
 	f.StringVarP(&r.last, "last", "n", "", "begin with the last `N` messages; without JSON, each append is a message")
 	f.StringVar(&r.since, "since", "", "begin at a `TIME`: a duration before now, such as 1h, or 2026-12-26T10:00:00Z")
 	f.StringVar(&r.checkpoint, "checkpoint", "", "begin at the checkpoint with this `NAME`, or at the start if there is none")
-	cmd.MarkFlagsMutuallyExclusive("offset", "last", "since", "checkpoint")
+	cmd.MarkFlagsMutuallyExclusive("offset", "since", "checkpoint")
 }
 
 // position returns the offset or the position that the flags select.
 func (r *readStart) position(ctx context.Context, c *client.Client, name string) (string, error) {
-	switch {
-	case r.isSet("last"):
-		n, err := strconv.ParseUint(r.last, 10, 53)
-		if err != nil {
-			return "", errors.New("--last: use a number of messages, such as 10")
+	start, err := r.earliest()
+	if err != nil {
+		return "", err
+	}
+	if !r.isSet("last") {
+		r.wantedIndex = indexOfPosition(ctx, c, name, start)
+		return start, nil
+	}
+	n, err := strconv.ParseUint(r.last, 10, 53)
+	if err != nil {
+		return "", errors.New("--last: use a number of messages, such as 10")
+	}
+	last, err := r.lastMessages(ctx, c, name, n)
+	if err != nil || !r.isSet("offset") && !r.isSet("since") && !r.isSet("checkpoint") {
+		return last, err
+	}
+	for chunk, err := range c.Read(ctx, name, start) {
+		if err != nil || chunk.Index != nil && *chunk.Index >= r.firstIndex {
+			return start, err
 		}
-		return r.lastMessages(ctx, c, name, n)
+		break
+	}
+	return last, nil
+}
+
+// indexOfPosition returns the number of the message that index: or tail: names, and otherwise 0. It leaves errors to
+// the read.
+func indexOfPosition(ctx context.Context, c *client.Client, name, position string) uint64 {
+	p, _ := stream.ParsePosition(position)
+	switch {
+	case p != nil && p.Kind == stream.IndexPosition:
+		return p.Number
+	case p != nil && p.Kind == stream.TailPosition:
+		if info, err := c.Head(ctx, name); err == nil && info.NextIndex != nil {
+			return *info.NextIndex - min(p.Number, *info.NextIndex)
+		}
+	}
+	return 0
+}
+
+// noteEarlier explains why the first chunk begins before the position in --offset.
+func (r *readStart) noteEarlier(chunk *client.Chunk, note func(string, ...any)) {
+	if chunk.Index != nil && *chunk.Index < r.wantedIndex {
+		note("note: the output begins with the earlier message %d, because message %d is in the same append",
+			*chunk.Index, r.wantedIndex)
+	}
+	r.wantedIndex = 0
+}
+
+// earliest returns the start that all flags except --last select.
+func (r *readStart) earliest() (string, error) {
+	switch {
 	case r.isSet("since"):
-		if at, err := time.Parse(time.RFC3339, r.since); err == nil {
+		if at, ok := stream.ParseTime(r.since); ok {
 			return client.Since(at), nil
 		}
 		if age, err := settings.ParseDuration(r.since); err == nil && age >= 0 {
 			return client.Since(time.Now().Add(-age)), nil
 		}
-		return "", errors.New("--since: use a duration such as 1h, or a time with its zone such as 2026-12-26T10:00:00Z")
+		return "", errors.New("--since: use a duration such as 1h, " + stream.TimeExamples)
 	case r.isSet("checkpoint") && r.checkpoint == "":
 		return "", errors.New("--checkpoint: the name is empty; use a name such as answer")
 	case r.checkpoint != "":

@@ -110,6 +110,7 @@ func (r *streamRead) run(ctx context.Context, c *client.Client, args []string) (
 			err = explainMissingStream(readErr, name, "`mainstem stream list` shows all streams")
 			break
 		}
+		r.start.noteEarlier(&chunk, r.note)
 		if err = r.start.omitEarlier(&chunk); err == nil {
 			err = w.write(chunk)
 		}

@@ -12,6 +12,7 @@ import (
 
 	"mainstem/client"
 	"mainstem/node/settings"
+	"mainstem/stream"
 )
 
 func (s *streamCommands) updateCommand() *cobra.Command {
@@ -44,11 +45,11 @@ func (s *streamCommands) updateCommand() *cobra.Command {
 	f.Func("ttl", "delete the stream this `DURATION` after its last read or write", valueOrNone(&o.TTL, parseWholeSeconds))
 	f.Func("expires-at", "delete the stream at this `TIME`, such as 2027-01-31T12:00:00Z",
 		valueOrNone(&o.ExpiresAt, func(text string) (time.Time, error) {
-			at, err := time.Parse(time.RFC3339, text)
-			if err != nil {
-				err = errors.New("use a time such as 2027-01-31T12:00:00Z, or none")
+			at, ok := stream.ParseTime(text)
+			if !ok {
+				return at, errors.New("use " + stream.TimeExamples + ", or none")
 			}
-			return at, err
+			return at, nil
 		}))
 	f.Func("ttl-after-close", "use this `DURATION` as the TTL after the stream is closed",
 		valueOrNone(&o.TTLAfterClose, parseWholeSeconds))
