@@ -45,7 +45,7 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 // isProtocolHeader reports whether a header changes what a request does with a stream.
 func isProtocolHeader(name string) bool {
 	return strings.HasPrefix(name, "Stream-") || strings.HasPrefix(name, "Producer-") ||
-		name == "Last-Event-Id" || name == "Content-Type" || name == "If-Match"
+		name == "Last-Event-Id" || name == "Content-Type" || name == "If-Match" || name == "If-None-Match"
 }
 
 type schemeKey struct{}

@@ -15,6 +15,9 @@ info:
 
     **Streamed bodies.** `x-events` has the schema of the data of each server-sent event, and `x-lines` that of each line.
 
+    **Headers of all responses.** Besides the listed headers and those of the transfer, each response can have
+    `X-Content-Type-Options`, `Cross-Origin-Resource-Policy`, `Vary` and the headers of CORS.
+
     **Not listed.** Aliases of the base path, the files of the console, the preflight requests of browsers, and HEAD
     for paths other than streams. All requests below the base path accept the headers `traceparent` and `tracestate`.
 servers:
@@ -88,6 +91,10 @@ paths:
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
+        - {$ref: '#/components/parameters/If-None-Match'}
       requestBody:
         content:
           application/json: {schema: {description: 'One message, or an array of messages.'}}
@@ -102,6 +109,7 @@ paths:
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Stream-Incarnation: {$ref: '#/components/headers/Stream-Incarnation'}
         '201':
           description: The stream is created.
           headers:
@@ -110,19 +118,26 @@ paths:
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Lease: {$ref: '#/components/headers/Stream-Lease'}
+            Stream-Incarnation: {$ref: '#/components/headers/Stream-Incarnation'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404':
           description: The source of the fork does not exist.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '409':
           description: The stream exists with another configuration, forks still use a deleted stream with this name,
-            or the fork is not possible.
+            the fork is not possible, or Stream-Expected-Offset is false.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '410': {$ref: '#/components/responses/Gone'}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         '413': {$ref: '#/components/responses/TooLarge'}
         default: {$ref: '#/components/responses/Error'}
     post:
@@ -149,14 +164,6 @@ paths:
           in: header
           description: Must be greater than in the previous append, compared as text.
           schema: {type: string}
-        - name: If-Match
-          in: header
-          description: The offset at which the stream must end, in quotes. `"-1"` means an empty stream.
-          schema: {type: string}
-        - name: Stream-Expected-Offset
-          in: header
-          description: The same condition as If-Match, without quotes.
-          schema: {type: string}
         - name: Stream-Timing
           in: header
           description: Requests Server-Timing.
@@ -167,6 +174,10 @@ paths:
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
+        - {$ref: '#/components/parameters/If-None-Match'}
       requestBody:
         content:
           application/json: {schema: {description: 'One message, or an array of messages.'}}
@@ -201,6 +212,7 @@ paths:
           headers:
             Producer-Epoch: {$ref: '#/components/headers/Producer-Epoch'}
             Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -212,16 +224,11 @@ paths:
             Producer-Expected-Seq: {$ref: '#/components/headers/Producer-Expected-Seq'}
             Producer-Received-Seq: {$ref: '#/components/headers/Producer-Received-Seq'}
             Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '410': {$ref: '#/components/responses/Gone'}
-        '412':
-          description: The stream does not end at the offset of If-Match (TAIL_MOVED).
-          headers:
-            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
-            Server-Timing: {$ref: '#/components/headers/Server-Timing'}
-          content:
-            application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         '413': {$ref: '#/components/responses/TooLarge'}
         default: {$ref: '#/components/responses/Error'}
     get:
@@ -233,7 +240,7 @@ paths:
       parameters:
         - name: offset
           in: query
-          description: 'An offset, `-1` for the start (the default), `now`, or a position: `tail:N`, `index:N`, `time:RFC3339`
+          description: 'An offset, `-1` for the start (the default), `now`, or a position: `tail:N`, `index:N`, `time:TIME`
             or `checkpoint:NAME`. A live read needs it.'
           schema: {type: string}
         - name: live
@@ -263,6 +270,9 @@ paths:
         - {$ref: '#/components/parameters/If-None-Match'}
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
         - {$ref: '#/components/parameters/Stream-Rules'}
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
       responses:
         '200':
           description: One chunk, with the content type of the stream, or events.
@@ -280,6 +290,11 @@ paths:
             Stream-SSE-Data-Encoding: {$ref: '#/components/headers/Stream-SSE-Data-Encoding'}
             ETag: {$ref: '#/components/headers/ETag'}
             Content-Encoding: {$ref: '#/components/headers/Content-Encoding'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Vary: {$ref: '#/components/headers/Vary'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
+            X-Accel-Buffering: {$ref: '#/components/headers/X-Accel-Buffering'}
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
           content:
             application/json:
               schema:
@@ -308,6 +323,8 @@ paths:
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
             Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
         '304':
           description: The chunk matches If-None-Match.
           headers:
@@ -321,15 +338,23 @@ paths:
             Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
+            Stream-Start-Offset: {$ref: '#/components/headers/Stream-Start-Offset'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Vary: {$ref: '#/components/headers/Vary'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
         '307':
           description: Location has the same request with the offset of the position.
           headers:
             Location: {$ref: '#/components/headers/Location'}
+            Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/UnexpectedOffset'}
         '410': {$ref: '#/components/responses/Gone'}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         default: {$ref: '#/components/responses/Error'}
     head:
       operationId: headStream
@@ -339,6 +364,9 @@ paths:
       parameters:
         - {$ref: '#/components/parameters/If-None-Match'}
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
       responses:
         '200':
           description: Content-Type is the type of the stream.
@@ -358,6 +386,9 @@ paths:
             Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
+            Stream-Incarnation: {$ref: '#/components/headers/Stream-Incarnation'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
         '304':
           description: The stream matches If-None-Match.
           headers:
@@ -376,11 +407,16 @@ paths:
             Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
             ETag: {$ref: '#/components/headers/ETag'}
+            Stream-Incarnation: {$ref: '#/components/headers/Stream-Incarnation'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/UnexpectedOffset'}
         '410': {$ref: '#/components/responses/Gone'}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         default: {$ref: '#/components/responses/Error'}
     patch:
       operationId: updateStream
@@ -422,6 +458,10 @@ paths:
           in: header
           description: Removes the data of a deleted stream that forks still use.
           schema: {type: boolean, const: true}
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
+        - {$ref: '#/components/parameters/If-None-Match'}
       responses:
         '204':
           description: The change is made.
@@ -435,16 +475,25 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
-          description: Only a deleted stream can be erased (NOT_DELETED).
+          description: Only a deleted stream can be erased (NOT_DELETED), or Stream-Expected-Offset is false.
+          headers:
+            Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '410': {$ref: '#/components/responses/Gone'}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         default: {$ref: '#/components/responses/Error'}
     delete:
       operationId: deleteStream
       tags: [streams]
       summary: Delete a stream
       description: Needs the scope `delete`.
+      parameters:
+        - {$ref: '#/components/parameters/If-Match'}
+        - {$ref: '#/components/parameters/Stream-Expected-Offset'}
+        - {$ref: '#/components/parameters/Stream-Incarnation'}
+        - {$ref: '#/components/parameters/If-None-Match'}
       responses:
         '204':
           description: The stream is deleted.
@@ -455,7 +504,9 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/UnexpectedOffset'}
         '410': {$ref: '#/components/responses/Gone'}
+        '412': {$ref: '#/components/responses/ConditionFailed'}
         default: {$ref: '#/components/responses/Error'}
     options:
       operationId: getExtensions
@@ -523,6 +574,10 @@ paths:
           description: A StreamPage by default. `name`, `usage`, `erase_id` and `live` select the other forms.
           headers:
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
+            X-Accel-Buffering: {$ref: '#/components/headers/X-Accel-Buffering'}
+            Retry-After: {$ref: '#/components/headers/Retry-After'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json:
               schema:
@@ -543,6 +598,8 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404':
           description: '`name` or `erase_id` does not exist.'
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -574,6 +631,8 @@ paths:
       responses:
         '200':
           description: One page of the deletion.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/DeletionPage'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -595,6 +654,7 @@ paths:
           description: Up to 1,000 subscriptions.
           headers:
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/SubscriptionPage'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -616,10 +676,14 @@ paths:
       responses:
         '200':
           description: The subscription exists with the same configuration.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
         '201':
           description: The subscription is created.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -627,6 +691,8 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '409':
           description: The subscription exists with another configuration.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '413': {$ref: '#/components/responses/TooLarge'}
@@ -642,6 +708,7 @@ paths:
           description: The subscription.
           headers:
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Subscription'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -654,7 +721,10 @@ paths:
       tags: [subscriptions]
       summary: Delete a subscription
       responses:
-        '204': {description: The subscription does not exist any more.}
+        '204':
+          description: The subscription does not exist any more.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -672,7 +742,10 @@ paths:
         content:
           application/json: {schema: {$ref: '#/components/schemas/AddedStreams'}}
       responses:
-        '204': {description: The streams are linked.}
+        '204':
+          description: The streams are linked.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -694,7 +767,10 @@ paths:
           description: The name of the stream. Here, `%2F` is a slash.
           schema: {type: string}
       responses:
-        '204': {description: The explicit link is removed.}
+        '204':
+          description: The explicit link is removed.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -716,6 +792,8 @@ paths:
       responses:
         '200':
           description: The worker has the lease.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Claim'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -724,6 +802,8 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: ALREADY_CLAIMED or NO_PENDING_WORK.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -744,6 +824,8 @@ paths:
       responses:
         '200':
           description: The cursors have moved.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/AckResult'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -752,6 +834,8 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: The wake is over (FENCED), or an offset is invalid (INVALID_OFFSET).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -770,13 +854,18 @@ paths:
         content:
           application/json: {schema: {$ref: '#/components/schemas/AckRequest'}}
       responses:
-        '204': {description: Another worker can claim the work.}
+        '204':
+          description: Another worker can claim the work.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: The wake is over (FENCED).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -797,6 +886,8 @@ paths:
       responses:
         '200':
           description: The cursors have moved.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/AckResult'}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -805,6 +896,8 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: The wake is over (FENCED), or an offset is invalid (INVALID_OFFSET).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -818,12 +911,17 @@ paths:
       summary: Repeat a waiting wake now
       description: Needs the scope `admin`.
       responses:
-        '204': {description: A new wake starts.}
+        '204':
+          description: A new wake starts.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: No wake waits for a retry or a claim (NO_PENDING_WORK).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -841,13 +939,18 @@ paths:
         content:
           application/json: {schema: {$ref: '#/components/schemas/Rewind'}}
       responses:
-        '204': {description: The cursor has moved.}
+        '204':
+          description: The cursor has moved.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
         '400': {$ref: '#/components/responses/Invalid'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
           description: The stream is not linked, or the cursor cannot move to the offset (INVALID_OFFSET).
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -861,6 +964,8 @@ paths:
       responses:
         '200':
           description: The keys.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/jwk-set+json: {schema: {$ref: '#/components/schemas/KeySet'}}
         default: {$ref: '#/components/responses/Error'}
@@ -873,6 +978,8 @@ paths:
       responses:
         '200':
           description: The permissions.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Access'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -888,6 +995,8 @@ paths:
       responses:
         '200':
           description: The description with the URL and the base path of the node.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {type: object}}
         default: {$ref: '#/components/responses/Error'}
@@ -904,6 +1013,9 @@ paths:
       responses:
         '200':
           description: Without a valid credential, the response has `error` in place of `caller`.
+          headers:
+            Content-Security-Policy: {$ref: '#/components/headers/Content-Security-Policy'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Session'}}
         '403': {$ref: '#/components/responses/Forbidden'}
@@ -918,6 +1030,8 @@ paths:
       responses:
         '200':
           description: The text `ok`.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         default: {$ref: '#/components/responses/Error'}
@@ -931,6 +1045,8 @@ paths:
       responses:
         '200':
           description: The text `ok`.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         default: {$ref: '#/components/responses/Error'}
@@ -946,12 +1062,15 @@ paths:
       responses:
         '200':
           description: The text `ok`, after the checks if they were requested.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         '503':
           description: The first failed check, or with `verbose`, all checks as text.
           headers:
             Retry-After: {$ref: '#/components/headers/Retry-After'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
             text/plain: {schema: {type: string}}
@@ -972,12 +1091,15 @@ paths:
       responses:
         '200':
           description: The text `ok`, after the checks if they were requested.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         '503':
           description: The first failed check, or with `verbose`, all checks as text.
           headers:
             Retry-After: {$ref: '#/components/headers/Retry-After'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
             text/plain: {schema: {type: string}}
@@ -992,6 +1114,8 @@ paths:
       responses:
         '200':
           description: The metrics in the format of Prometheus.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         default: {$ref: '#/components/responses/Error'}
@@ -1021,6 +1145,9 @@ paths:
       responses:
         '200':
           description: The profile.
+          headers:
+            Content-Disposition: {description: The name for the file., schema: {type: string}}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/octet-stream: {schema: {type: string, format: binary}}
             text/plain: {schema: {type: string}}
@@ -1028,6 +1155,9 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404':
           description: The profile does not exist, or this is not the admin port.
+          headers:
+            X-Go-Pprof: {description: Marks an error for `go tool pprof`., schema: {type: string}}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
@@ -1044,6 +1174,8 @@ paths:
       responses:
         '200':
           description: The status as this node sees it.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1061,6 +1193,8 @@ paths:
       responses:
         '200':
           description: The members.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Member'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1095,6 +1229,8 @@ paths:
       responses:
         '200':
           description: The status as the member sees it.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1113,6 +1249,8 @@ paths:
       responses:
         '200':
           description: The settings.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/NodeConfig'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1131,6 +1269,8 @@ paths:
       responses:
         '200':
           description: The metrics in the format of Prometheus.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             text/plain: {schema: {type: string}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1149,6 +1289,8 @@ paths:
       responses:
         '200':
           description: One JSON object for each line.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/x-ndjson: {schema: {type: string}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1166,6 +1308,8 @@ paths:
       responses:
         '200':
           description: The overview.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Overview'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1182,6 +1326,8 @@ paths:
       responses:
         '200':
           description: The findings.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/DoctorReport'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1198,6 +1344,8 @@ paths:
       responses:
         '200':
           description: The settings.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/NodeConfig'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1221,6 +1369,7 @@ paths:
           description: One JSON object for each line.
           headers:
             Log-Lines-Before: {$ref: '#/components/headers/Log-Lines-Before'}
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/x-ndjson: {schema: {type: string}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -1239,6 +1388,8 @@ paths:
       responses:
         '200':
           description: The checksum.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/Checksum'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1292,6 +1443,8 @@ paths:
       responses:
         '200':
           description: The size of the step, or 0.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/RepairedTime'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1308,6 +1461,8 @@ paths:
       responses:
         '200':
           description: The ID of the new key.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/RotatedKey'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1326,6 +1481,8 @@ paths:
       responses:
         '200':
           description: An empty list.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {type: array, items: {type: string}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1341,6 +1498,8 @@ paths:
       responses:
         '400':
           description: The request always fails. Replace the join token instead.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1374,6 +1533,8 @@ paths:
       responses:
         '200':
           description: The backup, in the format that `mainstem backup` stores.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/octet-stream: {schema: {type: string, format: binary}}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -1381,6 +1542,8 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '409':
           description: BACKUP_RUNNING or BASE_MISMATCH.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
         default: {$ref: '#/components/responses/Error'}
@@ -1413,6 +1576,8 @@ paths:
       responses:
         '200':
           description: The status as this node sees it.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/TierStatus'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1447,6 +1612,8 @@ paths:
       responses:
         '200':
           description: One TierVerified for each line. The result is complete only if the last line has `done`.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/x-ndjson:
               schema: {type: string}
@@ -1465,6 +1632,8 @@ paths:
       responses:
         '200':
           description: The objects.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/json: {schema: {$ref: '#/components/schemas/TierGarbage'}}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -1554,7 +1723,24 @@ components:
     If-None-Match:
       name: If-None-Match
       in: header
-      description: The ETag of an earlier response.
+      description: For a read, the ETag of an earlier response. For a change, the opposite of If-Match; with `*`, the
+        stream must not exist.
+      schema: {type: string}
+    If-Match:
+      name: If-Match
+      in: header
+      description: The offset at which the stream must end, in quotes, or its ETag. `"-1"` means an empty stream, and `*`
+        any stream.
+      schema: {type: string}
+    Stream-Expected-Offset:
+      name: Stream-Expected-Offset
+      in: header
+      description: The same condition as If-Match with an offset, without quotes.
+      schema: {type: string}
+    Stream-Incarnation:
+      name: Stream-Incarnation
+      in: header
+      description: The request applies only to the stream that has returned this value, and never creates one.
       schema: {type: string}
     Content-Encoding:
       name: Content-Encoding
@@ -1667,8 +1853,23 @@ components:
       description: The duration of each stage, for Stream-Timing.
       schema: {type: string}
     ETag:
-      description: The value for If-None-Match.
+      description: The value for If-None-Match and If-Match.
       schema: {type: string}
+    Stream-Incarnation:
+      description: Differs for each stream that has had this name. A PUT returns it from feature level 7 on.
+      schema: {type: string}
+    Cache-Control:
+      description: Whether a cache may keep the response, and for how long.
+      schema: {type: string}
+    Vary:
+      description: The request headers on which the response depends.
+      schema: {type: string}
+    Content-Security-Policy:
+      description: Prevents a browser from running scripts in the response.
+      schema: {type: string}
+    X-Accel-Buffering:
+      description: Makes nginx pass each event on at once.
+      schema: {type: string, enum: ['no']}
     Content-Encoding:
       description: The coding that Accept-Encoding has permitted.
       schema: {type: string, enum: [gzip, zstd]}
@@ -1694,20 +1895,35 @@ components:
       headers:
         Retry-After: {$ref: '#/components/headers/Retry-After'}
         Allow: {$ref: '#/components/headers/Allow'}
+        Accept-Encoding: {description: 'With 415, the codings that a body can have.', schema: {type: string}}
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Invalid:
       description: The request is invalid. Do not repeat it.
+      headers:
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Unauthorized:
       description: The credential is missing, invalid or expired.
       headers:
         WWW-Authenticate: {$ref: '#/components/headers/WWW-Authenticate'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Forbidden:
       description: The credential, the origin or the host name does not permit the request.
+      headers:
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     NotFound:
@@ -1715,6 +1931,8 @@ components:
       headers:
         Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
         Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Gone:
@@ -1724,18 +1942,46 @@ components:
         Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
         Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
         Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    UnexpectedOffset:
+      description: The stream does not end at Stream-Expected-Offset (TAIL_MOVED).
+      headers:
+        Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+      content:
+        application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+    ConditionFailed:
+      description: A condition is false (TAIL_MOVED, CONDITION_FAILED or STREAM_REPLACED). Nothing was changed.
+      headers:
+        Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
+        Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
+        Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     TooLarge:
       description: A limit is reached. See docs/limits.md.
+      headers:
+        Server-Timing: {$ref: '#/components/headers/Server-Timing'}
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Refused:
       description: The cluster refuses the change (REFUSED).
+      headers:
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
     Done:
       description: The change is made.
+      headers:
+        Cache-Control: {$ref: '#/components/headers/Cache-Control'}
       content:
         application/json: {schema: {$ref: '#/components/schemas/Done'}}
 

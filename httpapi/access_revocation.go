@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,8 +19,11 @@ var errRevoked = &authError{&auth.Rejection{
 	Detail: "the credential was revoked during the request; request a new one",
 }}
 
-// watchCredentials wakes all live reads after each change of the accepted credentials and while the
-// gate is closed, until ctx ends.
+// errCutOff ends a live read on a node that may miss new data, so that the client moves to another node.
+var errCutOff = noLeaderError(errIsolated)
+
+// watchCredentials wakes all live reads after each change of the accepted credentials, while the gate is
+// closed, and while the node is cut off, until ctx ends.
 func (s *Server) watchCredentials(ctx context.Context) {
 	ticker := time.NewTicker(revisionInterval)
 	defer ticker.Stop()
@@ -28,7 +32,7 @@ func (s *Server) watchCredentials(ctx context.Context) {
 		if s.cfg.Authenticator != nil {
 			revision = s.cfg.Authenticator.Revision()
 		}
-		if revision != last || s.isGateClosed() {
+		if revision != last || s.isGateClosed() || s.isCutOff() {
 			last = revision
 			s.keysReplaced.notify()
 			s.fanOut.wakeAll()
@@ -43,35 +47,40 @@ func (s *Server) watchCredentials(ctx context.Context) {
 
 func (s *Server) isGateClosed() bool { return s.cfg.Gate != nil && s.cfg.Gate.IsClosed() }
 
-// accessCheck checks during a live read whether the client still has access. The zero value permits
-// everything.
+func (s *Server) isCutOff() bool {
+	return s.hasNoLeaderFor(max(s.cfg.CutOffTimeout, s.cfg.NoLeaderGrace))
+}
+
+// accessCheck checks during a live read whether this node may still serve the client.
 type accessCheck struct {
 	principal *auth.Principal // nil without access control
 	server    *Server
+	local     bool            // the client has requested the local data, which needs no leader
 	changed   <-chan struct{} // closed if the credentials have changed since the last check; nil before the first one
 }
 
 func (c *requestContext) accessCheck() accessCheck {
-	if c.principal == nil && c.server.cfg.Gate == nil {
-		return accessCheck{}
-	}
-	return accessCheck{principal: c.principal, server: c.server}
+	local := strings.EqualFold(c.Request().Header.Get(headerConsistency), "local")
+	return accessCheck{principal: c.principal, server: c.server, local: local}
 }
 
-// isRevoked reports whether the credential was revoked, or the gate is closed.
-func (a *accessCheck) isRevoked() bool {
-	if a.server == nil {
-		return false
-	}
+// check returns errRevoked if the credential was revoked or the gate is closed, errCutOff, or nil.
+func (a *accessCheck) check() error {
 	if a.changed != nil {
 		select {
 		case <-a.changed:
 		default:
-			return false
+			return nil
 		}
 	}
 	a.changed = a.server.keysReplaced.wait() // before the check, so that no change is missed
-	return a.server.isGateClosed() || a.principal != nil && a.principal.Revoked()
+	switch {
+	case a.server.isGateClosed() || a.principal != nil && a.principal.Revoked():
+		return errRevoked
+	case !a.local && a.server.isCutOff():
+		return errCutOff
+	}
+	return nil
 }
 
 // limit returns t, or the time when the credential expires if that is earlier.

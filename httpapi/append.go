@@ -12,14 +12,6 @@ import (
 // seqBytesMax limits the length of Stream-Seq, because the last value is stored with the stream.
 const seqBytesMax = 1024
 
-// errUnexpectedOffset is the form of the rejection TailMoved for Stream-Expected-Offset. Status 412 is
-// only for the conditional headers of HTTP.
-var errUnexpectedOffset = &problem{
-	problemType: problemType{http.StatusConflict, codeConflict, rejectionTypes[stream.TailMoved].reason},
-	detail: "the tail of the stream is not the offset in Stream-Expected-Offset; " +
-		"read up to Stream-Next-Offset, then try again with this offset",
-}
-
 // append responds to POST of a stream (§5.2, §5.2.1, §5.3). docs/ARCHITECTURE.md describes the way
 // of an append to the readers on all nodes.
 func (s *Server) append(c *requestContext) error {
@@ -33,7 +25,7 @@ func (s *Server) append(c *requestContext) error {
 		s.metrics.producerAppend(out, err)
 	}
 	if err != nil {
-		return c.explainTypeMismatch(c.explainUnexpectedOffset(err), cmd.Name, cmd.ContentType)
+		return c.explainTypeMismatch(err, cmd.Name, cmd.ContentType)
 	}
 	h := c.Response().Header()
 	setTailHeaders(h, &out)
@@ -54,17 +46,6 @@ func (s *Server) append(c *requestContext) error {
 	}
 	c.Response().WriteHeader(status)
 	return nil
-}
-
-// explainUnexpectedOffset returns errUnexpectedOffset if Stream-Expected-Offset has caused a rejection, and
-// other errors unchanged.
-func (c *requestContext) explainUnexpectedOffset(err error) error {
-	var rej *stream.Rejection
-	if !errors.As(err, &rej) || rej.Code != stream.TailMoved || len(c.Request().Header[headerExpectedOffset]) == 0 {
-		return err
-	}
-	setRejectionHeaders(c.Response().Header(), rej)
-	return errUnexpectedOffset
 }
 
 // explainTypeMismatch adds both content types to the rejection of an append with a wrong one, and returns other
@@ -99,7 +80,7 @@ func (c *requestContext) parseAppend() (cmd stream.Append, err error) {
 	if cmd.Producer, err = parseProducer(h); err != nil {
 		return cmd, err
 	}
-	if cmd.IfMatch, err = parseRequiredTail(h); err != nil {
+	if err = parseAppendCondition(c.Request(), &cmd); err != nil {
 		return cmd, err
 	}
 	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {
@@ -155,57 +136,4 @@ func parseProducer(h http.Header) (*stream.Producer, error) {
 		return nil, err
 	}
 	return stream.ParseProducer(id, epoch, seq)
-}
-
-// parseRequiredTail returns the offset of If-Match or Stream-Expected-Offset, or nil if any offset is allowed.
-func parseRequiredTail(h http.Header) (*stream.Offset, error) {
-	ifMatch, err := parseIfMatch(h)
-	if err != nil {
-		return nil, err
-	}
-	value, ok, err := singleHeader(h, headerExpectedOffset)
-	if err != nil || !ok {
-		return ifMatch, err
-	}
-	expected := parseTail(value)
-	switch {
-	case expected == nil:
-		return nil, malformed(headerExpectedOffset, "is not an offset",
-			"send a Stream-Next-Offset of this stream without quotes, or -1 for an empty stream")
-	case ifMatch != nil && *ifMatch != *expected:
-		return nil, malformed(headerExpectedOffset, "differs from If-Match", "send only one of these headers")
-	}
-	return expected, nil
-}
-
-// parseIfMatch returns the offset at which the stream must end for the append, or nil if any offset
-// is allowed. The value is an offset in quotes, "-1" for an empty stream, or an asterisk for any
-// offset (RFC 9110 §13.1.1).
-func parseIfMatch(h http.Header) (*stream.Offset, error) {
-	value, ok, err := singleHeader(h, headerIfMatch)
-	if err != nil || !ok || value == "*" {
-		return nil, err
-	}
-	const remedy = `send one offset of this stream in quotes, such as "0000000000000001_0000000000000042", ` +
-		`or "-1" for an empty stream`
-	text, hasOpening := strings.CutPrefix(value, `"`)
-	text, hasClosing := strings.CutSuffix(text, `"`)
-	if !hasOpening || !hasClosing {
-		return nil, malformed(headerIfMatch, "is not an offset in quotes", remedy)
-	}
-	at := parseTail(text)
-	if at == nil {
-		return nil, malformed(headerIfMatch, "does not contain an offset", remedy)
-	}
-	return at, nil
-}
-
-// parseTail returns the offset in text, the zero offset for "-1", and nil for any other text.
-func parseTail(text string) *stream.Offset {
-	from, err := stream.ParseFrom(text)
-	if err != nil || from.Now() {
-		return nil
-	}
-	at, _ := from.Offset()
-	return &at
 }

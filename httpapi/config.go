@@ -41,7 +41,10 @@ type Config struct {
 	SlowReaderTimeout    time.Duration // for which a client may receive nothing of a response; 30 s
 	// NoLeaderGrace is the time without contact to a leader after which reads return local data
 	// without a leader; 2 s.
-	NoLeaderGrace      time.Duration
+	NoLeaderGrace time.Duration
+	// CutOffTimeout is the time without a leader after which live reads end, unless NoLeaderGrace is longer. It must
+	// exceed the time of an election. Default: 5 s, or more if the node has longer timeouts for Raft.
+	CutOffTimeout      time.Duration
 	TTLRenewalInterval time.Duration // between two batches of TTL renewals; 1 s
 
 	// Limits of one request.
@@ -135,6 +138,7 @@ func (c Config) Validate() error {
 		{"SSEKeepAlive", c.SSEKeepAlive},
 		{"SlowReaderTimeout", c.SlowReaderTimeout},
 		{"NoLeaderGrace", c.NoLeaderGrace},
+		{"CutOffTimeout", c.CutOffTimeout},
 		{"TTLRenewalInterval", c.TTLRenewalInterval},
 	} {
 		if d.value < 0 {
@@ -225,6 +229,7 @@ func (c Config) WithDefaults() Config {
 	c.SSEKeepAlive = cmp.Or(c.SSEKeepAlive, 15*time.Second)
 	c.SlowReaderTimeout = cmp.Or(c.SlowReaderTimeout, 30*time.Second)
 	c.NoLeaderGrace = cmp.Or(c.NoLeaderGrace, 2*time.Second)
+	c.CutOffTimeout = cmp.Or(c.CutOffTimeout, 5*time.Second)
 	c.TTLRenewalInterval = cmp.Or(c.TTLRenewalInterval, time.Second)
 	c.BodyBytesMax = cmp.Or(c.BodyBytesMax, 10<<20)
 	c.ChunkBytes = cmp.Or(c.ChunkBytes, 1<<20)

@@ -33,7 +33,7 @@ var errIsolated = errors.New("this node has no contact with a leader")
 //	linearizable | yes    | current data; 503 if this node does not catch up in NoLeaderGrace
 //	linearizable | no     | catch-up reads, and long-polls with existing data: local data with
 //	             |        | Stream-Staleness, without Stream-Up-To-Date and Stream-Closed;
-//	             |        | everything else, also 304: 503
+//	             |        | everything else, also 304: 503; live reads end after CutOffTimeout
 //	local        | any    | local data with Stream-Staleness
 type readSession struct {
 	server  *Server
@@ -127,10 +127,9 @@ func (s *Server) leaderAbsence() (d time.Duration, ok bool) {
 	return max(0, s.cfg.Now().Sub(contact)), ok
 }
 
-// isIsolated reports whether this node knows no leader and had no contact with one for NoLeaderGrace.
+// hasNoLeaderFor reports whether this node knows no leader and had no contact with one for d.
 // For a node that has not had any contact, the time counts from its start.
-func (r *readSession) isIsolated() bool {
-	s := r.server
+func (s *Server) hasNoLeaderFor(d time.Duration) bool {
 	_, since, known := s.cluster.Leader()
 	if known {
 		return false
@@ -139,7 +138,7 @@ func (r *readSession) isIsolated() bool {
 	if !ok {
 		absence = s.cfg.Now().Sub(since)
 	}
-	return absence >= s.cfg.NoLeaderGrace
+	return absence >= d
 }
 
 // hasLeader reports whether this node knows a leader and had contact with it within NoLeaderGrace.
@@ -177,7 +176,7 @@ func (r *readSession) info(ctx context.Context, name stream.Name) (stream.Info, 
 // read returns the first chunk for a GET.
 func (r *readSession) read(ctx context.Context, q *readQuery) (stream.Chunk, error) {
 	// Without a leader, a client that reads a long stream does not wait again for each chunk.
-	if _, named := q.from.Offset(); named && q.mode == catchUp && r.mustWait() && r.isIsolated() {
+	if _, named := q.from.Offset(); named && q.mode == catchUp && r.mustWait() && r.server.hasNoLeaderFor(r.server.cfg.NoLeaderGrace) {
 		return r.readWithoutLeader(ctx, q, errIsolated)
 	}
 	if err := r.waitUntilCurrent(ctx); err != nil {

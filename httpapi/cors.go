@@ -19,7 +19,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
 		"Stream-TTL-After-Close", "Stream-Rules",
-		"Stream-Checkpoint",
+		"Stream-Checkpoint", "Stream-Incarnation",
 	}, ", ")
 	corsResponseHeaders = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -28,7 +28,7 @@ var (
 		"Producer-Epoch", "Producer-Seq", "Producer-Expected-Seq", "Producer-Received-Seq",
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
-		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions",
+		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
 	}, ", ")
 )
 

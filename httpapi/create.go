@@ -21,6 +21,7 @@ func (s *Server) create(c *requestContext) error {
 	h := c.Response().Header()
 	h[headerContentType] = []string{string(out.ContentType)}
 	setTailHeaders(h, &out)
+	setIncarnation(h, out.Incarnation)
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}
@@ -45,6 +46,9 @@ func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 		return cmd, err
 	}
 	if cmd.ContentType, err = parseContentType(h); err != nil {
+		return cmd, err
+	}
+	if cmd.If, err = parseCondition(c.Request()); err != nil {
 		return cmd, err
 	}
 	p, err := parsePolicy(h)

@@ -15,7 +15,11 @@ func (s *Server) delete(c *requestContext) error {
 	if err != nil {
 		return err
 	}
-	out, err := s.submit(c.Request().Context(), stream.Delete{Name: name})
+	condition, err := parseCondition(c.Request())
+	if err != nil {
+		return err
+	}
+	out, err := c.submit(stream.Delete{Name: name, If: condition})
 	if err != nil {
 		return err
 	}
@@ -45,6 +49,10 @@ func (s *Server) patch(c *requestContext) error {
 	if err != nil {
 		return err
 	}
+	condition, err := parseCondition(c.Request())
+	if err != nil {
+		return err
+	}
 	h := c.Request().Header
 	if older := h[headerRetentionHorizon]; older != nil {
 		if current := h[headerEarliestOffset]; current != nil && !slices.Equal(current, older) {
@@ -53,15 +61,15 @@ func (s *Server) patch(c *requestContext) error {
 		h[headerEarliestOffset] = older
 	}
 	if changesPolicy(h) {
-		return s.setPolicy(c, name)
+		return s.setPolicy(c, name, condition)
 	}
 	if _, ok := h[headerErase]; ok {
-		return s.erase(c, name)
+		return s.erase(c, stream.Erase{Name: name, If: condition})
 	}
-	return s.trim(c, name)
+	return s.trim(c, name, condition)
 }
 
-func (s *Server) erase(c *requestContext, name stream.Name) error {
+func (s *Server) erase(c *requestContext, cmd stream.Erase) error {
 	r := c.Request()
 	value, _, err := singleHeader(r.Header, headerErase)
 	if err != nil {
@@ -73,7 +81,10 @@ func (s *Server) erase(c *requestContext, name stream.Name) error {
 	if _, ok := r.Header[headerEarliestOffset]; ok {
 		return malformed(headerErase, "was sent with Stream-Earliest-Offset", "send only one of the two headers")
 	}
-	out, err := s.submitErase(r.Context(), name)
+	out, err := c.submit(cmd)
+	if err != nil {
+		out, err = s.finishErase(r.Context(), err)
+	}
 	var rejection *stream.Rejection
 	if errors.As(err, &rejection) && rejection.Code == stream.NotFound {
 		return &stream.Rejection{Code: stream.NotFound,
@@ -88,10 +99,19 @@ func (s *Server) erase(c *requestContext, name stream.Name) error {
 	return nil
 }
 
-// submitErase erases a stream, and waits until no fork has a copy of its data. Each step is a command
-// with bounded work. The leader continues if the request ends early.
+// submitErase erases a stream, and waits until no fork has a copy of its data.
 func (s *Server) submitErase(ctx context.Context, name stream.Name) (stream.Outcome, error) {
 	out, err := s.submit(ctx, stream.Erase{Name: name})
+	if err != nil {
+		return s.finishErase(ctx, err)
+	}
+	return out, nil
+}
+
+// finishErase continues after the rejection EraseUnfinished, and returns other errors unchanged. Each step is a
+// command with bounded work. The leader continues if the request ends early.
+func (s *Server) finishErase(ctx context.Context, err error) (stream.Outcome, error) {
+	var out stream.Outcome
 	unfinished, ok := err.(*stream.Rejection)
 	if !ok || unfinished.Code != stream.EraseUnfinished {
 		return out, err
@@ -107,7 +127,7 @@ func (s *Server) submitErase(ctx context.Context, name stream.Name) (stream.Outc
 	return out, unfinished
 }
 
-func (s *Server) trim(c *requestContext, name stream.Name) error {
+func (s *Server) trim(c *requestContext, name stream.Name, condition *stream.Condition) error {
 	r := c.Request()
 	text, ok, err := singleHeader(r.Header, headerEarliestOffset)
 	if err != nil {
@@ -121,7 +141,7 @@ func (s *Server) trim(c *requestContext, name stream.Name) error {
 	if err != nil {
 		return malformed(headerEarliestOffset, "is not an offset", remedy)
 	}
-	out, err := s.submit(r.Context(), stream.Trim{Name: name, To: &to})
+	out, err := c.submit(stream.Trim{Name: name, To: &to, If: condition})
 	if err != nil {
 		return err
 	}

@@ -58,6 +58,19 @@ func streamETag(i *stream.Info) string {
 	return string(append(tag, '"'))
 }
 
+// parseETag returns the state that a tag without its quotes describes.
+func parseETag(text string) (tag stream.Tag, ok bool) {
+	parts := strings.SplitN(text, ":", 5)
+	if len(parts) < 3 {
+		return tag, false
+	}
+	number, isNumber := stream.ParseInteger(parts[0])
+	start, isStart := stream.ParseInteger(parts[1])
+	end, isEnd := stream.ParseInteger(parts[2])
+	return stream.Tag{Kind: stream.EntityTag, Tail: stream.Offset{Incarnation: number, Pos: end}, Start: start,
+		Closed: len(parts) > 3 && parts[3] == "c"}, isNumber && isStart && isEnd
+}
+
 // matchesETag reports whether the values of If-None-Match contain a tag. The comparison is weak
 // (RFC 9110 §13.1.2). Tags of this server contain no comma.
 func matchesETag(ifNoneMatch []string, tag string) bool {

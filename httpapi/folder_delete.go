@@ -101,7 +101,7 @@ func parseFolder(text string) (prefix string, streams stream.Pattern, err error)
 	case prefix == "":
 		return "", streams, malformed("the parameter prefix", "is missing or empty", "name a folder, such as users/42/")
 	case strings.HasSuffix(prefix, "/"):
-		pattern += "**"
+		pattern += "*/**" // The name without the slash is not in the folder.
 	case strings.HasSuffix(prefix, "%2F"):
 		pattern += "*"
 	default:
@@ -117,6 +117,9 @@ func parseFolder(text string) (prefix string, streams stream.Pattern, err error)
 // deleteFolder responds to DELETE /v1/streams. It handles one page, and a repeated request does no harm.
 func (s *Server) deleteFolder(c *requestContext) error {
 	ctx := c.Request().Context()
+	if err := refuseCondition(c.Request()); err != nil {
+		return err
+	}
 	d, err := s.parseFolderDeletion(c.Request())
 	if err != nil {
 		return err

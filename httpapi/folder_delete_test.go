@@ -93,6 +93,12 @@ func TestRefusedDeletionsOfAFolderChangeNothing(t *testing.T) {
 	for _, prefix := range []string{"users/", "users/42/", "*/", "u%252F2%252F"} {
 		do(s, "DELETE", "/v1/streams?prefix="+prefix, "", "Authorization", key).want(t, 403)
 	}
+	for pattern, status := range map[string]int{"users/4/*/**": 200, "users/4/**/*": 200, "users/*/*/**": 200, "users/4/*/*/**": 403} {
+		authenticator, key := authenticatorWith(t, []string{"delete"}, pattern)
+		s := n.serve(httpapi.Config{Authenticator: authenticator})
+		do(s, "DELETE", "/v1/streams?prefix=users/4/&dry_run=true", "", "Authorization", key).want(t, status)
+		do(s, "DELETE", "/v1/streams?prefix=users/&dry_run=true", "", "Authorization", key).want(t, 403)
+	}
 	n.failWrites(errors.Join(stream.ErrUpgradeUnfinished))
 	if r := do(open, "DELETE", "/v1/streams?prefix=users/&erase=true", ""); !strings.Contains(r.text(), "UPGRADE_UNFINISHED") {
 		t.Errorf("during an upgrade: %s", r.text())

@@ -133,15 +133,13 @@ func (r *folderReader) run(ctx context.Context, events []byte, changed <-chan st
 func (r *folderReader) waitFor(ctx context.Context, changed <-chan struct{}, until time.Time) error {
 	r.changed = changed
 	err := r.wait(ctx, earlier(until, r.closeAt))
-	switch {
-	case err != nil && !errors.Is(err, errTimeout):
-		return err
-	case r.access.isRevoked():
-		return errRevoked
-	case !r.server.cfg.Now().Before(r.closeAt):
+	if err == nil || errors.Is(err, errTimeout) {
+		err = r.access.check()
+	}
+	if err == nil && !r.server.cfg.Now().Before(r.closeAt) {
 		return errTimeout
 	}
-	return nil
+	return err
 }
 
 // send sends events, or a comment if there are none and it is due.

@@ -106,7 +106,7 @@ func (c *requestContext) submitCreate(cmd stream.Create) (stream.Outcome, error)
 	s, ctx := c.server, c.Request().Context()
 	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), mayCreate: true, isPut: true}
 	for loads := 0; ; loads++ {
-		out, err := c.withinQuotas(w, func() (stream.Outcome, error) { return s.submit(ctx, cmd) })
+		out, err := c.withinQuotas(w, func() (stream.Outcome, error) { return c.submit(cmd) })
 		needs, ok := err.(*stream.Rejection)
 		switch {
 		case !ok || needs.Code != stream.NeedsBytes || loads == forkLoadsMax:

@@ -15,6 +15,10 @@ func (s *Server) head(c *requestContext) error {
 	if err != nil {
 		return err
 	}
+	condition, err := parseCondition(c.Request())
+	if err != nil {
+		return err
+	}
 	session, err := c.newReadSession()
 	if err != nil {
 		return err
@@ -22,6 +26,9 @@ func (s *Server) head(c *requestContext) error {
 	info, err := session.info(ctx, name)
 	if err == nil {
 		err = session.confirmNotExpired(ctx, name, &info)
+	}
+	if err == nil {
+		err = checkCondition(condition, &info)
 	}
 	if err != nil {
 		return err
@@ -32,6 +39,7 @@ func (s *Server) head(c *requestContext) error {
 	h[headerContentType] = []string{string(info.ContentType)}
 	h[headerNextOffset] = []string{info.Tail.String()}
 	setIndex(h, headerNextIndex, info.TailIndex)
+	setIncarnation(h, info.Incarnation)
 	h[headerETag] = []string{tag}
 	if ttl := info.Lifetime.TTLText(); ttl != "" {
 		h[headerTTL] = []string{ttl}

@@ -105,15 +105,19 @@ func (c *requestContext) renewLeaseDuringUpload(due time.Time) time.Time {
 	return now.Add(leaseRenewalInterval)
 }
 
-// scheduleLeaseRenewal renews the lease of the stream in the background, unless the producer of the
-// request is fenced. It reads the local replica, because a rejected request must be cheap.
+// scheduleLeaseRenewal renews the lease of the stream in the background, unless the request is for an
+// earlier stream or its producer is fenced. It reads the local replica, because a rejected request must be cheap.
 func (c *requestContext) scheduleLeaseRenewal() {
 	name, err := c.streamName()
 	if err != nil {
 		return
 	}
 	s := c.server
-	if info, ok, err := s.database.Info(name); err != nil || !ok || info.LeaseSeconds == 0 {
+	info, ok, err := s.database.Info(name)
+	if err != nil || !ok || info.LeaseSeconds == 0 {
+		return
+	}
+	if bound, err := parseIncarnation(c.Request().Header); err != nil || bound != 0 && bound != info.Incarnation {
 		return
 	}
 	producer, err := parseProducer(c.Request().Header)

@@ -19,8 +19,8 @@ var (
 )
 
 // liveReader waits for changes of a stream on behalf of a long-poll or an SSE connection. While it
-// waits, it renews the TTL of the stream, and ends when the server drains or the credential of the
-// client is revoked. It uses one timer for everything.
+// waits, it renews the TTL of the stream, and ends when the server drains or is cut off, or the
+// credential of the client is revoked. It uses one timer for everything.
 type liveReader struct {
 	server  *Server
 	renewal liveRenewal
@@ -106,11 +106,11 @@ func nextChange(read func(stream.From, int) (stream.Chunk, <-chan struct{}, erro
 }
 
 // wait returns nil when the stream has changed since the last read, or at once if there was none.
-// It returns errTimeout at the given time, errDraining, errRevoked, or the cause of ctx.
+// It returns errTimeout at the given time, errDraining, errRevoked, errCutOff, or the cause of ctx.
 func (r *liveReader) wait(ctx context.Context, until time.Time) error {
 	for r.changed != nil {
-		if r.access.isRevoked() {
-			return errRevoked
+		if err := r.access.check(); err != nil {
+			return err
 		}
 		if r.mustDrain() {
 			return errDraining

@@ -85,7 +85,7 @@ func (c *requestContext) submitLaterAppend(cmd stream.Append) (stream.Outcome, e
 	}
 	if isNotFound(err) {
 		err = &stream.Rejection{Code: stream.NotFound, Detail: "the stream does not exist or has expired; only an " +
-			"append with data, with Producer-Seq 0 or none, and without an offset to match creates it"}
+			"append with data, with Producer-Seq 0 or none, and without Stream-Incarnation or an offset to match creates it"}
 	}
 	return out, err
 }

@@ -18,7 +18,7 @@ func changesPolicy(h http.Header) bool {
 }
 
 // setPolicy responds to a PATCH that changes the lifetime or the retention.
-func (s *Server) setPolicy(c *requestContext, name stream.Name) error {
+func (s *Server) setPolicy(c *requestContext, name stream.Name, condition *stream.Condition) error {
 	cmd, err := parseSetPolicy(c.Request().Header)
 	if err != nil {
 		return err
@@ -26,8 +26,8 @@ func (s *Server) setPolicy(c *requestContext, name stream.Name) error {
 	if err := c.checkServiceAcceptsPut("this stream"); err != nil {
 		return err
 	}
-	cmd.Name = name
-	out, err := s.submit(c.Request().Context(), cmd)
+	cmd.Name, cmd.If = name, condition
+	out, err := c.submit(cmd)
 	if err != nil {
 		return err
 	}

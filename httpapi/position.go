@@ -26,7 +26,7 @@ const (
 	headerCheckpoint  = "Stream-Checkpoint"
 )
 
-var errAwaitsNumbers = unavailable("UPGRADE_UNFINISHED", "the messages of this stream have no numbers yet; the cluster "+
+var errAwaitsNumbers = unavailable(reasonUpgradeUnfinished, "the messages of this stream have no numbers yet; the cluster "+
 	"counts them after all nodes were upgraded; try again later, or read from an offset or a time", nil)
 
 // pageParameters are the parameters of a page. limit and view have a meaning only together with before, so

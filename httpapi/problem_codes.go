@@ -28,6 +28,9 @@ const reasonUnknown = "OUTCOME_UNKNOWN"
 // reasonNotWritten means that the log did not accept a command.
 const reasonNotWritten = "NOT_WRITTEN"
 
+// reasonUpgradeUnfinished means that a member does not support a request yet.
+const reasonUpgradeUnfinished = "UPGRADE_UNFINISHED"
+
 // problemType classifies an error response.
 type problemType struct {
 	status       int

@@ -56,6 +56,10 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 		return nil, err
 	}
 	q.name, q.stateOffsets, q.coding = name, s.cfg.StateOffsets, c.acceptedCoding()
+	condition, err := parseCondition(c.Request())
+	if err != nil {
+		return nil, err
+	}
 	session, err := c.newReadSession()
 	if err != nil {
 		return nil, err
@@ -65,16 +69,22 @@ func (s *Server) startRead(c *requestContext) (*sseConn, error) {
 	case q.position != nil:
 		return nil, c.redirectToOffset(&session, &q)
 	case q.describes:
+		if err := session.checkCondition(ctx, name, condition); err != nil {
+			return nil, err
+		}
 		return nil, c.describePage(&session, &q)
 	}
 	chunk, err := session.read(ctx, &q)
 	if q.mode == sse && errors.Is(err, errResponseMemory) {
 		return c.refuseSSE(&session, &q)
 	}
+	if err == nil && condition != nil {
+		err = q.checkCondition(c.Request().Header, *condition, &chunk)
+	}
 	if err == nil {
 		err = session.renewTTL(ctx, &q, &chunk)
 	}
-	if isNotFound(err) {
+	if isNotFound(err) && condition == nil {
 		chunk, err = c.readMissing(&session, &q, err)
 	}
 	if err != nil {

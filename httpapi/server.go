@@ -92,14 +92,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // Run does the background work of the server until ctx ends: it renews the TTL of streams that are
-// read, and ends live reads when the database is damaged or when the credential of the client is
-// revoked.
+// read, and ends live reads when the database is damaged, when the node is cut off, or when the credential
+// of the client is revoked.
 func (s *Server) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { s.drainWhenDamaged(ctx) })
-	if s.cfg.Authenticator != nil || s.cfg.Gate != nil {
-		running.Go(func() { s.watchCredentials(ctx) })
-	}
+	running.Go(func() { s.watchCredentials(ctx) })
 	running.Go(func() { _ = s.leaseRenewals.run(ctx) }) // returns nil when ctx ends
 	defer running.Wait()
 	return s.renewals.run(ctx)

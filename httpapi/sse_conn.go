@@ -74,7 +74,7 @@ func (c *sseConn) unexpected(err error) error {
 		c.server.metrics.disconnectedForMemory.Inc()
 		return nil
 	}
-	for _, usual := range []error{errStreamClosed, errDisconnected, errTimeout, errDraining, errRevoked} {
+	for _, usual := range []error{errStreamClosed, errDisconnected, errTimeout, errDraining, errRevoked, errCutOff} {
 		if errors.Is(err, usual) {
 			return nil
 		}
@@ -116,8 +116,8 @@ func (c *sseConn) step(ctx context.Context) (until time.Time, err error) {
 
 // readNext reads the next chunk. It returns an error if the connection must end.
 func (c *sseConn) readNext(ctx context.Context, now time.Time) (err error) {
-	if c.access.isRevoked() {
-		return errRevoked
+	if err := c.access.check(); err != nil {
+		return err
 	}
 	if c.mustDrain() {
 		return errDraining

@@ -24,14 +24,14 @@ func (c *requestContext) submitTimed(cmd stream.Append) (stream.Outcome, error) 
 	if cmd.Close && w.dataBytes == 0 { // A close without data always works.
 		w.producer = nil
 	}
-	return c.withinQuotas(w, func() (stream.Outcome, error) { return c.submitWithTiming(cmd) })
+	return c.withinQuotas(w, func() (stream.Outcome, error) { return c.submit(cmd) })
 }
 
-// submitWithTiming is like submit. If the request has the header Stream-Timing: true, the response
+// submitWithTiming is like submit. If an append has the header Stream-Timing: true, the response
 // contains the duration of each stage in the header Server-Timing.
 func (c *requestContext) submitWithTiming(cmd stream.Command) (stream.Outcome, error) {
 	r := c.Request()
-	if values := r.Header[headerTiming]; len(values) != 1 || !strings.EqualFold(values[0], "true") {
+	if values := r.Header[headerTiming]; len(values) != 1 || c.operation != opAppend || !strings.EqualFold(values[0], "true") {
 		return c.server.submit(r.Context(), cmd)
 	}
 	begin, value := time.Now(), []byte(nil)
@@ -73,7 +73,7 @@ func submitError(err error) error {
 				"free space on the node that " + wire.StatusPath + " shows, or delete streams",
 		}
 	case errors.Is(err, stream.ErrUpgradeUnfinished):
-		return unavailable("UPGRADE_UNFINISHED", "a node of the cluster has an older version that does not support this request; "+
+		return unavailable(reasonUpgradeUnfinished, "a node of the cluster has an older version that does not support this request; "+
 			"nothing was written; try again after the upgrade of all nodes; "+
 			wire.StatusPath+" shows the feature level of each node", err)
 	}

@@ -96,6 +96,9 @@ func (a *subscriptionAPI) serveOnly(action string) handler {
 
 // serve serves all requests to the subscription API.
 func (a *subscriptionAPI) serve(c *requestContext) error {
+	if err := refuseCondition(c.Request()); err != nil {
+		return err
+	}
 	if a.subscriptions == nil || a.webhooks == nil {
 		return errReserved
 	}

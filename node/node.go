@@ -174,6 +174,9 @@ func (n *Node) openStreams() (err error) {
 	c.Damaged = n.Health.Damaged()
 	c.Tier, c.EraseProgress = n.Tier, eraseProgress{n}
 	c.Log, c.Metrics, c.Tracer = cmp.Or(c.Log, n.cfg.Log), cmp.Or(c.Metrics, n.cfg.Metrics), cmp.Or(c.Tracer, n.cfg.Tracer)
+	if c.CutOffTimeout == 0 { // An election can take several rounds, and must end no live read.
+		c.CutOffTimeout = max(5*time.Second, 5*(n.cfg.Cluster.HeartbeatTimeout+n.cfg.Cluster.ElectionTimeout))
+	}
 	if c.Now == nil {
 		c.Now = n.cfg.Now
 	}

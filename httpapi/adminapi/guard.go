@@ -39,12 +39,23 @@ func (g Guard) protect(a access, next http.Handler, log *slog.Logger) http.Handl
 	if a == everyone {
 		return next
 	}
+	next = refuseConditions(next)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if a == adminsIfAccessControl && !g.hasAccessControl() {
 			next.ServeHTTP(w, r)
 		} else if principal := g.admit(w, r); principal != nil {
 			serveAudited(w, r, next, principal, log)
 		}
+	})
+}
+
+func refuseConditions(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if detail := problem.UnsupportedCondition(r); detail != "" {
+			problem.BadRequest(w, r, detail)
+			return
+		}
+		next.ServeHTTP(w, r)
 	})
 }
 

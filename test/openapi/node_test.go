@@ -216,7 +216,8 @@ func (n *node) validateResponse(op operation, r response) (err error) {
 		}
 		described = op.at("responses", "default")
 	}
-	known := []string{"Content-Type", "Content-Length"}
+	known := []string{"Content-Type", "Content-Length", "Date", "Connection", // of the transfer, and of all responses
+		"X-Content-Type-Options", "Cross-Origin-Resource-Policy", "Vary"}
 	for _, name := range described.at("headers").keys() {
 		known = append(known, http.CanonicalHeaderKey(name))
 		for _, value := range r.Header.Values(name) {
@@ -224,7 +225,7 @@ func (n *node) validateResponse(op operation, r response) (err error) {
 		}
 	}
 	for name := range r.Header {
-		if (slices.Contains(n.exposed, name) || ownHeaderForm.MatchString(name)) && !slices.Contains(known, name) {
+		if !strings.HasPrefix(name, "Access-Control-") && !slices.Contains(known, name) {
 			err = errors.Join(err, fmt.Errorf("the header %s is not described", name))
 		}
 	}

@@ -21,6 +21,7 @@ func TestDescriptionMatchesTheNode(t *testing.T) {
 	n.compareRoutes()
 	n.callWrites()
 	n.callReads()
+	n.callErrors()
 	n.callFolders()
 	n.callPullWake()
 	n.callWebhook()
@@ -102,6 +103,25 @@ func (n *node) callReads() {
 	n.call("readStream", 200, "name=bytes", "offset=-1", "live=sse")
 	end := n.call("headStream", 200, "name=bytes").Header.Get("Stream-Next-Offset")
 	n.call("readStream", 204, "name=bytes", "offset=-1", "live=sse", "Last-Event-ID="+end)
+}
+
+// callErrors combines errors, redirects and 304 with the request headers that add headers to a response.
+func (n *node) callErrors() {
+	const chat, local, timing = "name=users/1/chat", "Stream-Read-Consistency=local", "Stream-Timing=true"
+	for _, id := range []string{"createStream", "appendToStream", "readStream", "headStream", "updateStream", "deleteStream"} {
+		arguments := append([]string{chat}, map[string][]string{"appendToStream": {"body=5", timing}, "readStream": {local},
+			"headStream": {local}, "updateStream": {"Stream-TTL=3600"}}[id]...)
+		n.call(id, 412, append(arguments, `If-Match="-1"`)...)
+		n.call(id, 412, append(arguments, "Stream-Incarnation=1")...)
+		n.call(id, 409, append(arguments, "Stream-Expected-Offset=-1")...)
+		n.call(id, 400, append(arguments, "If-Match=wrong")...)
+	}
+	n.call("createStream", 412, chat, "If-None-Match=*")
+	n.call("appendToStream", 404, "name=missing", "body=5", timing)
+	n.call("appendToStream", 400, "name=state", "body=5", timing)
+	n.call("readStream", 307, chat, "offset=tail:1", local)
+	n.call("readStream", 400, chat, "offset=index:1000", local)
+	n.call("readStream", 304, chat, local, "If-None-Match=*", "before="+n.call("headStream", 200, chat).Header.Get("Stream-Next-Offset"))
 }
 
 func (n *node) callFolders() {

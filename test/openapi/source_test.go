@@ -135,6 +135,8 @@ var notRouteForm = regexp.MustCompile(`^(/v1)?/streams?/[^_]|^/debug/pprof/|^/ui
 
 // compareHeaders compares the description with the lists for CORS, and with the names in the source.
 func (n *node) compareHeaders() {
+	notForPages := []string{"Content-Encoding", "WWW-Authenticate", "Log-Lines-Before", "Vary", "Content-Security-Policy",
+		"X-Accel-Buffering", "Accept-Encoding", "Content-Disposition", "X-Go-Pprof", "Cache-Control"} // Pages can always read the last one.
 	// These headers belong to HTTP or to tracing. No response has Stream-Will.
 	requests := []string{"Authorization", "Cache-Control", "Content-Type", "Traceparent", "Tracestate"}
 	responses := []string{"Content-Length", "Content-Type", "Stream-Will"}
@@ -146,7 +148,7 @@ func (n *node) compareHeaders() {
 		}
 		for _, status := range op.at("responses").keys() {
 			for _, name := range op.at("responses", status, "headers").keys() {
-				if !slices.Contains([]string{"Content-Encoding", "WWW-Authenticate", "Log-Lines-Before"}, name) { // not for pages
+				if !slices.Contains(notForPages, name) {
 					responses = append(responses, http.CanonicalHeaderKey(name))
 				}
 			}

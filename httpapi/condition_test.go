@@ -1,0 +1,187 @@
+package httpapi_test
+
+import (
+	"context"
+	"net/http"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/httpapi"
+	"mainstem/stream"
+)
+
+// upgradingNode refuses the commands that need the feature level of conditions.
+type upgradingNode struct{ *testNode }
+
+func (n upgradingNode) Submit(ctx context.Context, c stream.Command) (stream.Result, error) {
+	if stream.RequiredFeatureLevel(c) >= stream.ConditionsFeatureLevel {
+		return stream.Result{}, stream.ErrUpgradeUnfinished
+	}
+	return n.testNode.Submit(ctx, c)
+}
+
+// duringAndAfterAnUpgrade runs a test with and without the feature level of conditions.
+func duringAndAfterAnUpgrade(t *testing.T, test func(*testing.T, http.Handler)) {
+	t.Run("after", func(t *testing.T) { test(t, newNode(t).serve(withRules())) })
+	t.Run("during", func(t *testing.T) {
+		n := newNode(t)
+		s, err := httpapi.New(withRules(), upgradingNode{n}, n, n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		test(t, s)
+	})
+}
+
+func (r *response) wantReason(t *testing.T, status int, reason string) {
+	t.Helper()
+	r.want(t, status)
+	if !strings.Contains(r.text(), `"`+reason+`"`) {
+		t.Fatalf("got %s, want %s", r.text(), reason)
+	}
+}
+
+func TestEachMethodEvaluatesConditions(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
+		for name, c := range map[string]struct {
+			method, body string
+			headers      []string
+			status       int
+		}{
+			"read":   {"GET", "", nil, 200},
+			"head":   {"HEAD", "", nil, 200},
+			"create": {"PUT", "", []string{"Content-Type", "text/plain"}, 200},
+			"append": {"POST", "z", []string{"Content-Type", "text/plain"}, 204},
+			"lease":  {"POST", "", []string{"Stream-Lease", "5"}, 204},
+			"trim":   {"PATCH", "", []string{"Stream-Earliest-Offset", zeroOffset}, 204},
+			"ttl":    {"PATCH", "", []string{"Stream-TTL", "100"}, 204},
+			"delete": {"DELETE", "", nil, 204},
+		} {
+			for _, header := range []string{"Stream-Next-Offset", "ETag", "Stream-Incarnation"} {
+				path := base + name + "/" + header
+				send := func(condition ...string) *response {
+					return do(s, c.method, path, c.body, append(condition, c.headers...)...)
+				}
+				condition := func() []string { // for the current state
+					value := do(s, "HEAD", path, "").header.Get(header)
+					return map[string][]string{"Stream-Next-Offset": {"If-Match", `"` + value + `"`},
+						"ETag": {"If-Match", value}, "Stream-Incarnation": {header, value}}[header]
+				}
+				do(s, "PUT", path, "x", "Content-Type", "text/plain").want(t, 201)
+				stale := condition()
+				if header == "Stream-Incarnation" {
+					do(s, "DELETE", path, "").want(t, 204)
+					do(s, "PUT", path, "x", "Content-Type", "text/plain").want(t, 201)
+				}
+				tail := postText(s, path, "y").header.Get("Stream-Next-Offset")
+				tag := do(s, "HEAD", path, "").header.Get("ETag")
+				send(stale...).want(t, 412)
+				send("If-Match", `"unknown"`).want(t, 400)
+				send("Stream-Incarnation", "0").want(t, 400)
+				send("Stream-Expected-Offset", "-1").want(t, 409, "Stream-Next-Offset", tail)
+				if c.method != "GET" && c.method != "HEAD" {
+					send("If-None-Match", "*").wantReason(t, 412, "CONDITION_FAILED")
+					send("If-None-Match", tag).wantReason(t, 412, "CONDITION_FAILED")
+					send("If-Unmodified-Since", "Thu, 01 Jan 1970 00:00:00 GMT").want(t, 400)
+				}
+				do(s, "HEAD", path, "").want(t, 200, "ETag", tag)
+				send(condition()...).want(t, c.status)
+			}
+		}
+	})
+}
+
+func TestConditionsOfMissingAndDeletedStreams(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
+		do(s, "PUT", base+"a", "x", "If-Match", "*").wantReason(t, 412, "CONDITION_FAILED")
+		do(s, "DELETE", base+"a", "", "If-Match", "*").want(t, 404)
+		created := do(s, "PUT", base+"a", "x", "If-None-Match", "*")
+		created.want(t, 201)
+		do(s, "PUT", base+"fork", "", "Stream-Forked-From", base+"a").want(t, 201)
+		do(s, "DELETE", base+"a", "", "If-Match", "*").want(t, 204)
+		do(s, "PATCH", base+"a", "", "Stream-Erase", "true", "If-Match", `"-1"`).wantReason(t, 412, "TAIL_MOVED")
+		do(s, "PATCH", base+"a", "", "Stream-Erase", "true", "If-Match", `"`+created.header.Get("Stream-Next-Offset")+`"`).want(t, 204)
+		postText(s, runPath, "first", "If-None-Match", "*").want(t, 204)
+		postText(s, runPath, "second", "If-None-Match", "*").want(t, 412)
+	})
+}
+
+func TestABoundWriterChangesNoOtherStream(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
+		bound := do(s, "PUT", runPath, "", "Content-Type", "text/plain").header.Get("Stream-Incarnation")
+		first := append(asProducer("0"), "Stream-Incarnation", bound)
+		postText(s, runPath, "secret", first...).want(t, 200)
+		postText(s, runPath, "secret", first...).want(t, 204)
+		do(s, "DELETE", runPath, "").want(t, 204)
+		postText(s, runPath, "secret", first...).want(t, 404) // The rule does not create the stream again.
+		do(s, "PUT", runPath, "secret", first...).wantReason(t, 412, "STREAM_REPLACED")
+		postText(s, runPath, "new").want(t, 204)
+		postText(s, runPath, "secret", first...).wantReason(t, 412, "STREAM_REPLACED")
+		postText(s, runPath, "", append(first, "Stream-Lease", "5", "Stream-Will", "!")...).wantReason(t, 412, "STREAM_REPLACED")
+		postText(s, runPath, "", append(first, "Stream-Closed", "true")...).wantReason(t, 412, "STREAM_REPLACED")
+		do(s, "HEAD", runPath, "").want(t, 200, "Stream-Lease", "", "Stream-Closed", "")
+		if got := do(s, "GET", runPath, "").text(); got != "new" {
+			t.Fatalf("the stream has %q", got)
+		}
+	})
+}
+
+func TestAReadMatchesTheETagOfItsChunk(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{ChunkBytes: 1})
+	do(s, "PUT", base+"a", "x", "Content-Type", "text/plain").want(t, 201)
+	postText(s, base+"a", "y").want(t, 204)
+	tag := do(s, "GET", base+"a?offset=-1", "").header.Get("ETag")
+	do(s, "GET", base+"a?offset=-1", "", "If-Match", tag).want(t, 200)
+	do(s, "GET", base+"a?before=now&view=appends", "", "If-Match", tag).want(t, 412)
+	do(s, "DELETE", base+"a", "", "If-Match", tag).want(t, 412)
+}
+
+func TestOtherRoutesRefuseConditions(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{})
+	do(s, "PUT", base+"a/b", "").want(t, 201)
+	for _, header := range []string{"If-Match", "If-None-Match", "If-Unmodified-Since", "Stream-Incarnation"} {
+		do(s, "DELETE", "/v1/streams?prefix=a/", "", header, "*").wantReason(t, 400, "MALFORMED")
+		do(s, "DELETE", base+"__ds/subscriptions/s", "", header, "*").wantReason(t, 400, "MALFORMED")
+	}
+	do(s, "HEAD", base+"a/b", "").want(t, 200)
+}
+
+func TestLiveReadsEndOnANodeWithoutALeader(t *testing.T) {
+	withAllEventWriters(t, func(t *testing.T, newNode newNodeFunc) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t)
+			s := n.serve(httpapi.Config{})
+			defer run(s)()
+			do(s, "PUT", base+"a/b", "", "Content-Type", "text/plain").want(t, 201)
+			var current, local []*response
+			for _, target := range []string{base + "a/b?offset=-1&live=long-poll", base + "a/b?offset=-1&live=sse", "/v1/streams?prefix=a/&live=sse"} {
+				a, cancelA := start(s, "GET", target)
+				b, cancelB := start(s, "GET", target, "Stream-Read-Consistency", "local")
+				defer cancelA()
+				defer cancelB()
+				current, local = append(current, a), append(local, b)
+			}
+			wantEnded := func(readers []*response, want bool) {
+				t.Helper()
+				synctest.Wait()
+				for i, a := range readers {
+					if a.ended() != want {
+						t.Fatalf("reader %d: ended is %v, want %v: %s", i, !want, want, a.text())
+					}
+				}
+			}
+			time.Sleep(time.Second)
+			for range 3 { // elections
+				n.loseLeader(0)
+				time.Sleep(4 * time.Second)
+				wantEnded(current, false)
+			}
+			time.Sleep(2500 * time.Millisecond)
+			wantEnded(current, true)
+			wantEnded(local, false)
+			current[0].wantReason(t, 503, "NO_LEADER")
+		})
+	})
+}
