@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/ed25519"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"mainstem/internal/loglimit"
 )
@@ -60,6 +62,7 @@ type JWTs struct {
 	keys       *jwtKeys
 	grants     []grant
 	warnings   loglimit.Limiter
+	verified   *lru.Cache[[sha256.Size]byte, verifiedToken] // by the hash of the token
 }
 
 // supportedAlgorithms are the algorithms that the configuration may contain. "none" is not
@@ -95,13 +98,16 @@ func OpenJWTs(cfg JWTsConfig) (*JWTs, error) {
 	if j.grants, err = parseGrants(cfg); err != nil {
 		return nil, err
 	}
+	if j.verified, err = lru.New[[sha256.Size]byte, verifiedToken](verifiedTokensMax); err != nil {
+		return nil, err
+	}
 	j.keys, err = openJWTKeys(cfg)
 	return j, err
 }
 
 func (j *JWTs) run(ctx context.Context) { j.keys.run(ctx) }
 
-func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
+func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, error) {
 	if strings.Count(token, ".") != 2 {
 		return nil, errOtherKind
 	}

@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -197,6 +198,42 @@ func TestRequestsOfAUserTakeTurns(t *testing.T) {
 			t.Fatalf("the server remembers %d parts of clients without requests", got)
 		}
 	})
+}
+
+func TestAbandonedLargeWritesOfAUserDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authenticator, login := loginProvider(t)
+		s := newNode(t).serve(httpapi.Config{Authenticator: authenticator})
+		var ended, refused atomic.Int32
+		for range 20 {
+			ctx, leave := context.WithCancel(t.Context())
+			r := request("POST", "/v1/stream/users/bob/chat", "", "Authorization", login("bob")).WithContext(ctx)
+			r.ContentLength, r.Body = -1, io.NopCloser(leavingBody(leave))
+			go func() {
+				defer leave()
+				if doRequest(s, r).status == 429 {
+					refused.Add(1)
+				}
+				ended.Add(1)
+			}()
+		}
+		time.Sleep(2500 * time.Millisecond)
+		if got := ended.Load(); got != 3 {
+			t.Errorf("got %d writes, want one per second", got)
+		}
+		time.Sleep(3 * time.Second)
+		if ended.Load() != 20 || refused.Load() < 14 {
+			t.Errorf("%d of 20 writes have ended, %d of them with 429", ended.Load(), refused.Load())
+		}
+	})
+}
+
+// leavingBody ends the context of its request when it is read, as net/http does after a disconnect.
+type leavingBody context.CancelFunc
+
+func (leave leavingBody) Read([]byte) (int, error) {
+	leave()
+	return 0, io.EOF
 }
 
 func TestChangesOfOtherUsersCauseNoEventOfALiveList(t *testing.T) {

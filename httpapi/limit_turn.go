@@ -14,6 +14,11 @@ const (
 	// turnTimeMax ends the turn of a request that still runs. Such a request usually waits for its client, for
 	// a leader or for the tier, and must not stop the other requests of its user.
 	turnTimeMax = 250 * time.Millisecond
+	// largeTurnTimeMax replaces it for a large body, which a busy log does not write in that time.
+	largeTurnTimeMax = time.Second
+	// turnWaitMax limits the wait for the first turn. net/http does not notice that a client has left before the
+	// body is read, so abandoned writes would stay in the queue.
+	turnWaitMax = 5 * time.Second
 	// turnUnits is the weight of a usual request. A small append has the weight 1, because the log writes many
 	// of them together.
 	turnUnits = 16
@@ -47,7 +52,9 @@ func (u *userRequest) admit(l *limits, user client, op operation, r *http.Reques
 	case op == opAppend && length <= smallAppendBytesMax:
 		u.weight = 1
 	}
-	return u.beginTurn(r.Context())
+	ctx, cancel := context.WithTimeoutCause(r.Context(), turnWaitMax, errUserRequests)
+	defer cancel()
+	return u.beginTurn(ctx)
 }
 
 // beginTurn waits for a turn until ctx ends. The request must have none.
@@ -59,7 +66,14 @@ func (u *userRequest) beginTurn(ctx context.Context) error {
 	if err := turns.acquire(ctx, user, weight); err != nil {
 		return err
 	}
-	u.turn = time.AfterFunc(turnTimeMax, func() { turns.release(user, weight) })
+	limit := turnTimeMax
+	if weight > turnUnits {
+		limit = largeTurnTimeMax
+	}
+	u.turn = time.AfterFunc(limit, func() { turns.release(user, weight) })
+	// A request that never blocks would end its turn before the next one starts. All requests of the user would
+	// then wait in the queue of the processors, in front of other users.
+	runtime.Gosched()
 	return nil
 }
 
@@ -69,6 +83,15 @@ func (u *userRequest) endTurn() {
 		u.limits.turns.release(u.user, u.weight)
 	}
 	u.turn = nil
+}
+
+// finish is called at the end of the request. An abandoned write keeps its turn for the whole time, because its
+// command can still be on its way to the log.
+func (u *userRequest) finish(op operation, r *http.Request) {
+	if u.turn != nil && (!op.isWrite() || r.Context().Err() == nil) {
+		u.endTurn()
+	}
+	u.leavePlace()
 }
 
 // leavePlace is called when the request ends, or counts as a live reader from now on.

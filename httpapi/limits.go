@@ -57,7 +57,7 @@ func newLimits(cfg Config) (*limits, error) {
 
 		turns:        newShare(0, userTurnUnits(), 0),
 		scans:        newShare(scansMax, scansMax/2, scansMax),
-		linkReads:    newShare(linkReadsMax, linkReadsMax/2, linkReadsMax),
+		linkReads:    newShare(linkReadsMax, 1, linkReadsMax),
 		compressions: newShare(compressors, max(1, compressors/2), compressors),
 	}
 	cfg.Metrics.MustRegister(

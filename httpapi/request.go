@@ -69,8 +69,7 @@ func (c *requestContext) serve(needs requirements, h handler) error {
 // finish ends a request. panicked is the value of a panic in the handler, or nil. c must not be
 // used afterwards.
 func (c *requestContext) finish(begin time.Time, panicked any) {
-	c.user.endTurn()
-	c.user.leavePlace()
+	c.user.finish(c.operation, c.Request())
 	c.requestMemory.release()
 	c.responseMemory.release()
 	if panicked != nil {

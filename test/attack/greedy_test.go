@@ -82,7 +82,7 @@ type user struct {
 	streams           int // the limit of {n}
 }
 
-func newUser(t *testing.T, node *harness.Node, name, token string) *user {
+func newUser(t *testing.T, base, name, token string) *user {
 	t.Helper()
 	transport := &http.Transport{MaxIdleConnsPerHost: greedyConnections, DisableCompression: true,
 		DialContext: func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -93,7 +93,7 @@ func newUser(t *testing.T, node *harness.Node, name, token string) *user {
 			return conn, err
 		}}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &user{name: name, token: token, base: node.URL(), http: &http.Client{Transport: transport, Timeout: patience,
+	return &user{name: name, token: token, base: base, http: &http.Client{Transport: transport, Timeout: patience,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}}
 }
 

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -21,7 +24,7 @@ import (
 const (
 	greedyConnections = 500
 	// greedyTime is the duration of each kind of request in make soak, and of their mixture.
-	greedyTime = 4 * time.Second
+	greedyTime = 3 * time.Second
 	// modestLatencyMax limits the p99 latency of the other user in make soak.
 	modestLatencyMax = 250 * time.Millisecond
 	modestInterval   = 10 * time.Millisecond
@@ -48,6 +51,10 @@ max_total_bytes = "220MiB"
 // TestAGreedyUserDoesNotHoldUpAnother lets one signed-in user send all kinds of requests as fast as possible, while
 // another one works. With the flag -soak, each kind also runs alone, and the test limits the latency.
 func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
+	if phase := os.Getenv(phaseVariable); phase != "" {
+		actGreedily(t, phase)
+		return
+	}
 	harness.Require(t)
 	harness.NeedLinux(t) // for the peak of the memory
 	dir, provider := harness.Dir(t), newProvider(t)
@@ -61,30 +68,24 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	cluster.Start()
 	cluster.WaitReady()
 	signIn := func(name string) *user {
-		return newUser(t, node, name, provider.sign(t, "known", map[string]any{"sub": name, "aud": "app"}))
+		return newUser(t, node.URL(), name, provider.sign(t, "known", map[string]any{"sub": name, "aud": "app"}))
 	}
-	bob, ann, kinds := signIn("bob"), signIn("ann"), greedyRequests()
-	bob.prepareGreed(t, kinds)
+	bob, ann := signIn("bob"), signIn("ann")
+	bob.prepareGreed(t, greedyRequests())
 	ann.createStreams(t, "s", 100)
-	phases := map[string][]userRequest{"all kinds": slices.Collect(maps.Values(kinds))}
+	phases := []string{allKinds}
 	if harness.Soak() {
-		for name, r := range kinds {
-			phases[name] = []userRequest{r}
-		}
-		// A connection that has begun a live read stays with it, so few connections append for many readers.
-		phases["followed large appends"] = []userRequest{kinds["large appends"], kinds["SSE at the tail"]}
+		phases = slices.Sorted(maps.Keys(greedyPhases()))
 	}
-	for _, name := range slices.Sorted(maps.Keys(phases)) {
+	for _, name := range phases {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithCancel(t.Context())
-			var greed sync.WaitGroup
-			for i := range greedyConnections {
-				greed.Go(func() { bob.repeat(ctx, t, phases[name], i) })
-			}
+			stop := bob.startGreed(t, name)
+			before := cpuTimeOf(t, node)
 			seen := ann.work(t, greedyTime)
-			cancel()
-			greed.Wait()
-			t.Logf("%d requests of the other user, p99 %v; peak %d MiB", len(seen.latencies), seen.p99(), checkPeak(t, node)>>20)
+			used := cpuTimeOf(t, node) - before
+			stop()
+			t.Logf("%d requests of the other user, p99 %v; the node used %v of CPU time, peak %d MiB",
+				len(seen.latencies), seen.p99(), used, checkPeak(t, node)>>20)
 			if len(seen.failures) > 0 {
 				t.Errorf("%d requests of the other user failed, the first one: %s", len(seen.failures), seen.failures[0])
 			}
@@ -95,6 +96,72 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	}
 }
 
+// The greedy user is another process, so that its goroutines do not delay those of the other user. This test
+// program takes its part if these variables are set.
+const (
+	phaseVariable = "GREEDY_PHASE"
+	urlVariable   = "GREEDY_URL"
+	tokenVariable = "GREEDY_TOKEN"
+	countVariable = "GREEDY_STREAMS"
+)
+
+const allKinds = "all kinds"
+
+// greedyPhases returns the kinds of requests that the greedy user sends together.
+func greedyPhases() map[string][]userRequest {
+	kinds := greedyRequests()
+	phases := map[string][]userRequest{
+		allKinds: slices.Collect(maps.Values(kinds)),
+		// A connection that has begun a live read stays with it, so few connections append for many readers.
+		"followed large appends": {kinds["large appends"], kinds["SSE at the tail"]},
+	}
+	for name, r := range kinds {
+		phases[name] = []userRequest{r}
+	}
+	return phases
+}
+
+// startGreed starts the process of the greedy user, and returns when it sends requests.
+func (u *user) startGreed(t *testing.T, phase string) (stop func()) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestAGreedyUserDoesNotHoldUpAnother$")
+	cmd.Env = append(os.Environ(), phaseVariable+"="+phase, urlVariable+"="+u.base, tokenVariable+"="+u.token,
+		fmt.Sprint(countVariable, "=", u.streams))
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	lines := bufio.NewReader(out)
+	first, _ := lines.ReadString('\n') // stop reports an early end.
+	return func() {
+		in.Close()
+		rest, _ := io.ReadAll(lines)
+		if err := cmd.Wait(); err != nil || first != "started\n" {
+			t.Errorf("the greedy user has failed: %v: %s%.2000s", err, first, rest)
+		}
+	}
+}
+
+// actGreedily sends the requests of a phase until the standard input ends.
+func actGreedily(t *testing.T, phase string) {
+	t.Helper()
+	bob, kinds := newUser(t, os.Getenv(urlVariable), "bob", os.Getenv(tokenVariable)), greedyPhases()[phase]
+	var err error
+	if bob.streams, err = strconv.Atoi(os.Getenv(countVariable)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var greed sync.WaitGroup
+	for i := range greedyConnections {
+		greed.Go(func() { bob.repeat(ctx, t, kinds, i) })
+	}
+	fmt.Println("started")
+	_, _ = io.Copy(io.Discard, os.Stdin) // Each end of the input ends the phase.
+	cancel()
+	greed.Wait()
+}
+
 // work appends, reads, lists and reads live for some time, all at once.
 func (u *user) work(t *testing.T, d time.Duration) (all report) {
 	t.Helper()
@@ -103,26 +170,28 @@ func (u *user) work(t *testing.T, d time.Duration) (all report) {
 	appendTo := func(name string) userRequest { return userRequest{"POST", ownStream + name, `"hello"`, nil, 204} }
 	var mu sync.Mutex // guards all
 	var running sync.WaitGroup
-	for _, step := range []func() error{
-		expect(appendTo("s/0")),
-		expect(userRequest{"GET", ownStream + "s/0?offset=-1", "", acceptsCompression, 200}),
-		expect(userRequest{"GET", ownList, "", nil, 200}),
-		func() error { return u.awaitEvent(ctx, ownStream+"s/1?offset=now&live=sse", "data", appendTo("s/1")) },
-		func() error { return u.awaitEvent(ctx, ownList+"&live=sse", "listing", appendTo("s/2")) },
+	for name, step := range map[string]func() error{
+		"appends":    expect(appendTo("s/0")),
+		"reads":      expect(userRequest{"GET", ownStream + "s/0?offset=-1", "", acceptsCompression, 200}),
+		"lists":      expect(userRequest{"GET", ownList, "", nil, 200}),
+		"live reads": func() error { return u.awaitEvent(ctx, ownStream+"s/1?offset=now&live=sse", "data", appendTo("s/1")) },
+		"live lists": func() error { return u.awaitEvent(ctx, ownList+"&live=sse", "listing", appendTo("s/2")) },
 	} {
 		running.Go(func() {
+			var own report
 			for more := true; more; more = time.Now().Before(end) {
 				begin := time.Now()
-				err := step()
-				took := time.Since(begin)
-				mu.Lock()
-				all.latencies = append(all.latencies, took)
-				if err != nil {
-					all.failures = append(all.failures, err.Error())
+				if err := step(); err != nil {
+					own.failures = append(own.failures, err.Error())
 				}
-				mu.Unlock()
+				own.latencies = append(own.latencies, time.Since(begin))
 				time.Sleep(modestInterval)
 			}
+			slices.Sort(own.latencies)
+			t.Logf("%d %s: median %v, p99 %v", len(own.latencies), name, own.latencies[len(own.latencies)/2], own.p99())
+			mu.Lock()
+			defer mu.Unlock()
+			all.latencies, all.failures = append(all.latencies, own.latencies...), append(all.failures, own.failures...)
 		})
 	}
 	running.Wait()

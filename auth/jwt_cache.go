@@ -1,0 +1,34 @@
+package auth
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+)
+
+const (
+	verifiedTokensMax = 1024
+	// verifiedTokenLifetime is short, so that each check of verifySignature still applies, at most this much later.
+	verifiedTokenLifetime = time.Second
+)
+
+// verifiedToken is the result of a recent verification.
+type verifiedToken struct {
+	principal *Principal
+	at        time.Time
+}
+
+// verify returns the principal of a token. It checks the signature of one token at most once per
+// verifiedTokenLifetime. The check takes longer than most requests, and precedes all limits of the client.
+func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
+	key, now := sha256.Sum256([]byte(token)), j.cfg.Now()
+	if v, ok := j.verified.Get(key); ok && now.Sub(v.at).Abs() < verifiedTokenLifetime &&
+		now.Before(v.principal.expires) && !v.principal.Revoked() {
+		return v.principal, nil
+	}
+	p, err := j.verifySignature(ctx, token)
+	if err == nil {
+		j.verified.Add(key, verifiedToken{p, now})
+	}
+	return p, err
+}
