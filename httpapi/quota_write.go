@@ -54,11 +54,14 @@ type quotaWrite struct {
 	isPut     bool
 }
 
+// emptyState is never changed. On the stack, it would enlarge that of each append.
+var emptyState stream.State
+
 // growth estimates what the write adds. It omits the parts of the state that have a small limit for each stream.
 func (w *quotaWrite) growth() stream.Usage {
 	var u stream.Usage
 	if w.mayCreate {
-		u = new(stream.State).Usage(w.name)
+		u = emptyState.Usage(w.name)
 	}
 	if w.producer != nil {
 		u.Bytes += stream.UsageOfProducer(w.producer.ID).Bytes
