@@ -196,7 +196,7 @@ func subscriptionBounds() map[string]bound {
 func tierBounds() map[string]bound {
 	const holds, extentKeys = 256, 6 // A largeState has few holds.
 	return map[string]bound{
-		"stream.RecordObject": {reads: stream.ObjectExtentsMax * extentKeys, writes: 2*stream.ObjectExtentsMax + 2, random: func(w *largeState) any {
+		"stream.RecordObject": {reads: stream.ObjectExtentsMax * extentKeys, writes: 3*stream.ObjectExtentsMax + 2, random: func(w *largeState) any {
 			first := w.IntN(many - stream.ObjectExtentsMax)
 			return w.object(1+w.IntN(stream.ObjectExtentsMax), func(i int) (stream.Name, uint64) { return crowdName(first + i), 0 })
 		}},

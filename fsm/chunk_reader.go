@@ -25,6 +25,9 @@ type chunkReader struct {
 	visit  func(end uint64) // if set, called with the end of each append instead of filling body
 	err    error
 
+	name     stream.Name // of the stream; only needed without visit
+	hasZeros bool        // a stored record had an append with only zeros
+
 	archived []stream.Span // one for each nil element of body
 	numbers  chunkNumbers
 
@@ -35,6 +38,7 @@ type chunkReader struct {
 
 // read reads until the limit or the end of the stream.
 func (c *chunkReader) read(engine *storage.Engine) error {
+	from := c.pos
 	for more := true; more && c.pos < c.state.End; {
 		before := c.pos
 		incarnation, end := c.state.IncarnationAt(c.pos)
@@ -57,7 +61,7 @@ func (c *chunkReader) read(engine *storage.Engine) error {
 			return &missingData{incarnation, c.pos}
 		}
 	}
-	return nil
+	return c.checkZeros(engine, from)
 }
 
 // readBlocks adds the data of adjacent blocks without a copy. more reports whether the chunk can
@@ -102,8 +106,22 @@ func (c *chunkReader) readRecord(start, end uint64, value []byte) (more bool) {
 	} else if !c.copyData(r.Slice(c.pos, cut)) {
 		c.err = stream.ErrNoMemory
 		return false
+	} else if !c.hasZeros {
+		c.hasZeros = r.HasZeroAppend(c.pos, cut)
 	}
 	return c.advance(&r, cut, end)
+}
+
+// checkZeros returns missingData if a trim or a delete during the read can have written the zeros after from.
+func (c *chunkReader) checkZeros(engine *storage.Engine, from uint64) error {
+	if !c.hasZeros {
+		return nil
+	}
+	now, err := engine.Stream(c.name)
+	if err == nil && (now == nil || now.Incarnation != c.state.Incarnation || now.SoftDeleted || now.Earliest > from) {
+		return &missingData{c.state.Incarnation, from}
+	}
+	return err
 }
 
 // recordEnd returns the position up to which the record belongs to the chunk. ok is false if no

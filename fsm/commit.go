@@ -56,15 +56,7 @@ type stagedCommit struct {
 // applied index. Requests that wait for the index therefore find the published data.
 func (m *Machine) commit() {
 	m.stage()
-	erased := m.txn.erasedIncarnations
-	if len(erased) > 0 {
-		m.engine.QueuePurge(erased)
-	}
 	m.write()
-	if len(erased) > 0 {
-		m.txn.erasedIncarnations = nil
-		m.engine.AllowPurge(m.observer.Erased)
-	}
 	m.subscriptions.publish(m.txn.subscriptions)
 	m.applied.set(m.staged.globals.Applied)
 }
@@ -73,7 +65,7 @@ func (m *Machine) commit() {
 func (m *Machine) commitGroup() {
 	t, c := m.txn, &m.staged
 	if !m.backgroundCommits || t.group.isAwaited || t.group.commands < backgroundAppendsMin ||
-		len(t.erasedIncarnations) > 0 || t.subscriptions.hasUnpublished() {
+		t.subscriptions.hasUnpublished() {
 		m.commit()
 		m.observer.Committed(c.globals.Applied, c.globals.Term)
 		return

@@ -244,11 +244,7 @@ func TestHidingARowDoesNotCopyIt(t *testing.T) {
 	n.compact(stream.Compact{})
 	n.must(stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}})
 	n.must(appendChanges(deletes...))
-	n.engine.QueuePurge([]uint64{1})
-	n.engine.AllowPurge(func() {})
-	if err := n.engine.Purge(t.Context()); err != nil { // ends the background work of the database
-		t.Fatal(err)
-	}
+	n.reclaim() // ends the background work of the database
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	n.must(stream.Compact{Name: "s"})

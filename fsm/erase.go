@@ -17,10 +17,10 @@ const (
 )
 
 // markErased marks the data of an incarnation up to end, so that forks do not look for it. The state of a
-// fork is updated when it is used. A repeated erase needs no second purge.
+// fork is updated when it is used.
 func (t *transaction) markErased(incarnation, end uint64) {
 	if t.engine.ErasedTo(incarnation) < end {
-		t.erasedIncarnations = append(t.erasedIncarnations, incarnation)
+		t.erasures++
 	}
 	t.batch.PutErased(incarnation, end)
 	t.streams.erases++
@@ -40,13 +40,13 @@ func (t *transaction) indexOldCopy(name stream.Name, s *stream.State) {
 
 // executeErase executes an Erase or a ContinueErase, and one step of the removal of copies.
 func (t *transaction) executeErase(c stream.Command) stream.Result {
-	erasedBefore := len(t.erasedIncarnations)
+	erasedBefore := t.erasures
 	result := t.executeStream(c)
 	if result.Rejection != nil || !t.globals.Census.IsStarted() {
 		return result
 	}
 	var work []stream.Copy
-	if len(t.erasedIncarnations) > erasedBefore { // For a repeated erase, the queue has the remaining work.
+	if t.erasures > erasedBefore { // For a repeated erase, the queue has the remaining work.
 		work = append(work, stream.Copy{Holder: t.change.ErasedIncarnation})
 	}
 	if !t.eraseCopies(work) || !t.globals.Census.IsComplete() {

@@ -5,14 +5,11 @@ import (
 	"mainstem/stream"
 )
 
-// Observer receives the events of a Machine. The goroutine that applies log entries can call Committed
-// and Erased, so they must not block.
+// Observer receives the events of a Machine. The goroutine that applies log entries can call Committed,
+// so it must not block.
 type Observer interface {
 	// Committed is called after each write to the database, with the last applied entry.
 	Committed(index, term uint64)
-	// Erased is called after the data of a stream was erased and all older views are closed. The next
-	// snapshot removes the data from the disk, or calls Erased again.
-	Erased()
 	// ReportCorruption is called by each read that finds damaged data, on the goroutine of the read.
 	ReportCorruption(err error)
 }
@@ -27,5 +24,4 @@ type RangeHandler interface {
 type noObserver struct{}
 
 func (noObserver) Committed(uint64, uint64) {}
-func (noObserver) Erased()                  {}
 func (noObserver) ReportCorruption(error)   {}

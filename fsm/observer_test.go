@@ -8,19 +8,12 @@ import (
 // observer is an fsm.Observer that calls the functions that are set.
 type observer struct {
 	onCommit func(index, term uint64)
-	onErase  func()
 	onDamage func(error)
 }
 
 func (o observer) Committed(index, term uint64) {
 	if o.onCommit != nil {
 		o.onCommit(index, term)
-	}
-}
-
-func (o observer) Erased() {
-	if o.onErase != nil {
-		o.onErase()
 	}
 }
 

@@ -60,9 +60,26 @@ func holds(t *testing.T, fs vfs.FS, dir string, data []byte) bool {
 	return false
 }
 
-func TestSnapshotRemovesErasedDataFromDisk(t *testing.T) {
-	fs, requests := vfs.NewMem(), 0
-	n := openNode(t, fs, fsm.Config{Observer: observer{onErase: func() { requests++ }}})
+// reclaim runs a round like a node.
+func (n *node) reclaim() {
+	n.t.Helper()
+	round, err := n.engine.Reclaimer().Begin(false)
+	for done := false; !done && err == nil; {
+		done, err = round.Step(n.t.Context(), 1<<40, false)
+	}
+	if err == nil {
+		err = round.Finish(0)
+	}
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) hasErase() bool { return n.engine.Reclaimer().Backlog().HasErase }
+
+func TestARoundAndASnapshotRemoveErasedDataFromDisk(t *testing.T) {
+	fs := vfs.NewMem()
+	n := openNode(t, fs, fsm.Config{})
 	sum := sha512.Sum512([]byte("data that does not compress"))
 	secret := string(sum[:])
 	n.must(create("src", secret))
@@ -76,9 +93,10 @@ func TestSnapshotRemovesErasedDataFromDisk(t *testing.T) {
 	}
 	n.must(stream.Delete{Name: "src"})
 	n.must(stream.Erase{Name: "src"})
-	if requests != 1 {
-		t.Fatalf("%d snapshots were requested", requests)
+	if !n.hasErase() {
+		t.Fatal("the erase requests no round")
 	}
+	n.reclaim()
 	persist(t, n, snapshots, n.index, 1)
 	waitUntilRemoved(t, fs, secret)
 	if text, _ := n.read("f", stream.From{}, 100); text != "own" {
@@ -96,47 +114,6 @@ func waitUntilRemoved(t *testing.T, fs vfs.FS, secret string) {
 			}
 		}
 	}
-}
-
-func TestErasedDataIsRemovedAfterOlderViewsAreClosed(t *testing.T) {
-	fs, requests := vfs.NewMem(), 0
-	n := openNode(t, fs, fsm.Config{Observer: observer{onErase: func() { requests++ }}})
-	openView := func() *storage.View {
-		v, err := n.engine.View()
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { v.Close() })
-		return v
-	}
-	// The secret is a small part of its table, so Pebble does not rewrite the table by itself.
-	noise := make([]byte, 300<<10)
-	rand.NewChaCha8([32]byte{}).Read(noise)
-	secret := string(noise[:64])
-	n.must(create("before", string(noise[64:150<<10])))
-	n.must(create("src", secret))
-	n.must(create("after", string(noise[150<<10:])))
-	n.must(forkOf("f", "src", nil, 0))
-	older := []*storage.View{openView(), openView()}
-	n.must(stream.Delete{Name: "src"})
-	n.must(stream.Erase{Name: "src"})
-	openView() // A newer view does not delay the removal.
-	if _, err := n.engine.CompactRecords(t.Context(), func(uint64) bool { return true }); err != nil {
-		t.Fatal(err)
-	}
-	snapshots := openSnapshots(t, fs, "snapshots")
-	persist(t, n, snapshots, n.index, 1)
-	for _, v := range older {
-		if requests != 0 || !holds(t, fs, "copy", []byte(secret)) {
-			t.Fatalf("got %d requests while a view is open, want 0 and the data on the disk", requests)
-		}
-		v.Close()
-	}
-	if requests != 1 {
-		t.Fatalf("got %d requests for a snapshot, want 1", requests)
-	}
-	persist(t, n, snapshots, n.index, 1)
-	waitUntilRemoved(t, fs, secret)
 }
 
 // eraseDuringBackup erases a secret while a view is open, and takes a snapshot, which still has the secret.
@@ -159,9 +136,6 @@ func eraseDuringBackup(t *testing.T, fs vfs.FS, keepsMarker bool) (n *node, secr
 	if n.must(stream.Erase{Name: "src"}); !keepsMarker {
 		n.must(stream.Delete{Name: "f"})
 	}
-	if _, err := n.engine.CompactRecords(t.Context(), func(uint64) bool { return true }); err != nil {
-		t.Fatal(err)
-	}
 	if persist(t, n, snapshots, n.index, 1); !holds(t, fs, "snapshots", []byte(secret)) {
 		t.Fatal("the snapshot does not have the data")
 	}
@@ -171,7 +145,7 @@ func eraseDuringBackup(t *testing.T, fs vfs.FS, keepsMarker bool) (n *node, secr
 func TestAPendingEraseContinues(t *testing.T) {
 	for _, event := range []string{"power failure", "upgrade", "installed snapshot"} {
 		t.Run(event, func(t *testing.T) {
-			disk, requests := vfs.NewCrashableMem(), 0
+			disk := vfs.NewCrashableMem()
 			first, secret, snapshots := eraseDuringBackup(t, disk, event == "upgrade")
 			fs := disk.CrashClone(vfs.CrashCloneCfg{})
 			switch event {
@@ -184,21 +158,20 @@ func TestAPendingEraseContinues(t *testing.T) {
 			}
 			// A compaction can remove the data as soon as the database is open, so the search comes first.
 			hasData := event != "installed snapshot" && holds(t, fs, "copy", []byte(secret))
-			n := openNode(t, fs, fsm.Config{Observer: observer{onErase: func() { requests++ }}})
+			n := openNode(t, fs, fsm.Config{})
 			own := openSnapshots(t, fs, "snapshots")
 			if event == "installed snapshot" {
 				install(t, n, snapshots, own)
 				hasData = holds(t, fs, "snapshots", []byte(secret))
-			} else if n.engine.IsPurgeDue() { // A node checks this at its start.
-				requests++
 			}
-			if requests != 1 || !hasData {
-				t.Fatalf("got %d requests for a snapshot, want 1 and the data on the disk", requests)
+			if !n.hasErase() || !hasData {
+				t.Fatalf("got a pending erase: %v, and the data on the disk: %v; want both", n.hasErase(), hasData)
 			}
+			n.reclaim()
 			persist(t, n, own, first.index, 1)
 			waitUntilRemoved(t, fs, secret)
-			if got, want := n.checksum(), first.checksum(); got != want || requests != 1 {
-				t.Fatalf("got %+v and %d requests, want %+v and 1", got, requests, want)
+			if got, want := n.checksum(), first.checksum(); got != want || n.hasErase() {
+				t.Fatalf("got %+v, want %+v and no pending erase", got, want)
 			}
 		})
 	}
@@ -282,43 +255,49 @@ func TestAnEraseDoesNotWakeOtherReaders(t *testing.T) {
 
 func TestErasesShareCompactions(t *testing.T) {
 	var jobs atomic.Int64
-	fs, requests := vfs.NewMem(), 0
+	fs := vfs.NewMem()
 	n := openLargeNode(t, storage.Config{FS: fs, CountJob: func(n int) { jobs.Add(int64(max(n, 0))) }},
-		fsm.Config{Observer: observer{onErase: func() { requests++ }}})
+		fsm.Config{})
 	snapshots := openSnapshots(t, fs, "snapshots")
 	erases := n.erasable(5000)
 	persist(t, n, snapshots, n.index, 1)
 	n.apply(erases...)
 	want := n.checksum()
 	jobs.Store(0)
-	for range 2 { // One snapshot does not handle all erases.
-		persist(t, n, snapshots, n.index, 1)
+	n.reclaim()
+	if got := n.checksum(); got != want || jobs.Load() > 30 || n.hasErase() {
+		t.Fatalf("got %+v and %d flushes and compactions; want %+v and at most 30", got, jobs.Load(), want)
 	}
-	if got := n.checksum(); got != want || jobs.Load() > 30 || requests != 2 || n.engine.IsPurgeDue() {
-		t.Fatalf("got %+v, %d flushes and compactions, and %d requests; want %+v, at most 30, and 2",
-			got, jobs.Load(), requests, want)
-	}
-	if n.apply(erases...); requests != 2 {
-		t.Fatal("repeated erases have requested a snapshot")
+	if n.apply(erases...); n.hasErase() {
+		t.Fatal("repeated erases have requested a round")
 	}
 }
 
-// After a crash, the list can name a stream whose erase Raft has not applied again yet.
-func TestAPurgeChangesNoVisibleKey(t *testing.T) {
+func TestARoundChangesNoVisibleKey(t *testing.T) {
 	n := newNode(t)
 	commands, times := script(t, 21, 40)
 	for i, batch := range commands {
 		n.now = times[i]
-		n.apply(batch...)
+		if n.apply(batch...); i%8 != 7 {
+			continue
+		}
+		want := n.checksum()
+		if n.reclaim(); n.checksum() != want {
+			t.Fatalf("got %+v, want %+v", n.checksum(), want)
+		}
 	}
-	want := n.checksum()
-	for step := range uint64(3) {
-		for incarnation := uint64(0); incarnation < 100; incarnation += step + 1 {
-			n.engine.QueuePurge([]uint64{incarnation})
-		}
-		n.engine.AllowPurge(func() {})
-		if err := n.engine.Purge(t.Context()); err != nil || n.checksum() != want {
-			t.Fatalf("got %+v, %v, want %+v", n.checksum(), err, want)
-		}
+}
+
+func TestStateKeepsTheLastPurges(t *testing.T) {
+	n := openNode(t, vfs.NewMem(), fsm.Config{})
+	for range stream.PurgesMax + 2 {
+		n.must(stream.Purge{})
+	}
+	purges, err := n.engine.Tier().Purges()
+	if err != nil || len(purges) != stream.PurgesMax {
+		t.Fatalf("%d purges, %v", len(purges), err)
+	}
+	if last := purges[len(purges)-1]; last.ID != n.index || last.TierIndex == 0 {
+		t.Errorf("without a tier, the purge of entry %d is %+v", n.index, last)
 	}
 }

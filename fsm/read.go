@@ -128,11 +128,13 @@ func (d *dataReader) readState(
 	if err != nil {
 		return stream.Chunk{}, err
 	}
-	return d.readRecords(v, pos, limit, memory)
+	return d.readRecords(name, v, pos, limit, memory)
 }
 
 // readRecords returns the chunk that begins at pos.
-func (d *dataReader) readRecords(v *publishedStream, pos uint64, limit int, memory stream.Memory) (stream.Chunk, error) {
+func (d *dataReader) readRecords(
+	name stream.Name, v *publishedStream, pos uint64, limit int, memory stream.Memory,
+) (stream.Chunk, error) {
 	s := v.state
 	chunk := stream.Chunk{Info: s.Info(), From: s.OffsetAt(pos)}
 	if pos == s.End {
@@ -145,7 +147,7 @@ func (d *dataReader) readRecords(v *publishedStream, pos uint64, limit int, memo
 		chunk.FromIndex, chunk.NextIndex = b.record.Index, s.NextIndex
 		return chunk, nil
 	}
-	reader := &chunkReader{state: s, blocks: v.blocks, pool: &d.buffers, memory: memory, pos: pos, limit: limit}
+	reader := &chunkReader{name: name, state: s, blocks: v.blocks, pool: &d.buffers, memory: memory, pos: pos, limit: limit}
 	if v.hasBlocksFrom(pos) {
 		return readChunk(d.cache.engine, reader, chunk)
 	}

@@ -28,7 +28,7 @@ func (d *dataReader) readCompacted(
 	var chunk stream.Chunk
 	if len(r.body) > 0 {
 		chunk = stream.Chunk{Info: s.Info(), Next: s.OffsetAt(r.pos), Body: r.body, RowEnds: r.ends}
-	} else if chunk, err = d.readRecords(v, r.pos, limit, memory); err != nil {
+	} else if chunk, err = d.readRecords(name, v, r.pos, limit, memory); err != nil {
 		if archived, ok := err.(*stream.ArchivedChunk); ok {
 			r.setOffsets(&archived.Chunk)
 		}

@@ -2,6 +2,29 @@ package fsm
 
 import "mainstem/stream"
 
+// clearedBytesMax limits the records that one entry writes again. The others keep their removed appends until the next
+// trim. A change of this value requires a new feature level.
+const clearedBytesMax = 64 << 20
+
+// clearRecords writes each record with removed appends again, once for each entry.
+func (t *transaction) clearRecords() {
+	if t.cleared == nil {
+		return
+	}
+	ranges, size := map[stream.Offset][]stream.Range{}, 0
+	for _, c := range t.cleared {
+		ranges[c.Record] = append(ranges[c.Record], c.Range)
+	}
+	for _, c := range t.cleared {
+		if all := ranges[c.Record]; all != nil && size < clearedBytesMax {
+			n, err := t.batch.ClearRecord(c.Record.Incarnation, c.Record.Pos, all...)
+			mustRead(err)
+			size, ranges[c.Record] = size+n, nil
+		}
+	}
+	t.cleared = nil
+}
+
 // countRemoved counts the data and the state that a change of a stream removes. after is nil if the stream is gone.
 func (t *transaction) countRemoved(name stream.Name, before, after *stream.State) {
 	if after == nil {

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -37,31 +36,10 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if term, index, ok := parseSnapshotID(sink.ID()); ok {
 		s.machine.advanceToSnapshot(index, term)
 	}
-	if err := s.purge(); err != nil {
-		return errors.Join(fmt.Errorf("fsm: remove erased data before snapshot %s: %w", sink.ID(), err),
-			sink.Cancel())
-	}
 	if err := a.Adopt(s.machine.engine.Checkpoint); err != nil {
 		return errors.Join(fmt.Errorf("fsm: checkpoint for snapshot %s: %w", sink.ID(), err), sink.Cancel())
 	}
-	if err := sink.Close(); err != nil {
-		return err
-	}
-	s.machine.engine.FinishPurge()
-	if s.machine.engine.IsPurgeDue() { // The data was too much for one snapshot.
-		s.machine.observer.Erased()
-	}
-	return nil
-}
-
-// purge removes erased data from the memory and from the files of the database, which the snapshot
-// shares. All erases since the last snapshot therefore share the work.
-func (s snapshot) purge() error {
-	if !s.machine.engine.IsPurgeDue() {
-		return nil
-	}
-	s.machine.chunks.clear()
-	return s.machine.engine.Purge(context.Background())
+	return sink.Close()
 }
 
 func (s snapshot) Release() {}
@@ -113,8 +91,5 @@ func (m *Machine) Restore(source io.ReadCloser) (err error) {
 	m.subscriptions.load(m.txn.subscriptions)
 	m.chunks.clear()
 	m.applied.set(m.txn.globals.Applied)
-	if m.engine.IsPurgeDue() { // The sender had not yet removed erased data from the files.
-		m.observer.Erased()
-	}
 	return nil
 }

@@ -42,20 +42,21 @@ type transaction struct {
 	producers      map[producerKey]stream.ProducerState
 	group          group // commands since the last commit
 
-	records            []pendingRecord // records of the current entry
-	recordIndex        map[uint64]int  // index in records by incarnation, after the first linearSearchMax
-	finished           []pendingRecord // records of earlier entries in the same commit
-	spareLists         [][]stream.StoredAppend
-	checksumRanges     []stream.ChecksumRange                // of the current entry
-	erasedIncarnations []uint64                              // erased since the last commit
-	prefixes           map[stream.Offset]stream.StoredAppend // copies for forks since the last commit
-	unboundedForks     map[uint64]bool                       // of the current entry; see putRecord
-	knownEnds          []recordEnds                          // of the current command
-	lastIndex          knownIndex
-	change             stream.Change
-	previous           []previousState // previous states of the streams in change
-	buf                []byte
-	parts              [][]byte
+	records        []pendingRecord // records of the current entry
+	recordIndex    map[uint64]int  // index in records by incarnation, after the first linearSearchMax
+	finished       []pendingRecord // records of earlier entries in the same commit
+	spareLists     [][]stream.StoredAppend
+	checksumRanges []stream.ChecksumRange                // of the current entry
+	cleared        []stream.ClearedRange                 // of the current entry
+	erasures       int                                   // number of new marks; see markErased
+	prefixes       map[stream.Offset]stream.StoredAppend // copies for forks since the last commit
+	unboundedForks map[uint64]bool                       // of the current entry; see putRecord
+	knownEnds      []recordEnds                          // of the current command
+	lastIndex      knownIndex
+	change         stream.Change
+	previous       []previousState // previous states of the streams in change
+	buf            []byte
+	parts          [][]byte
 }
 
 const (
@@ -206,6 +207,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		}
 		t.freeNumbers(f)
 	}
+	t.cleared = append(t.cleared, t.change.Cleared...)
 	for _, incarnation := range t.change.Dropped {
 		t.dropIncarnation(incarnation)
 	}
@@ -384,6 +386,7 @@ func (t *transaction) finishEntry() {
 		}
 		t.putRecord(r)
 	}
+	t.clearRecords()
 	t.entry = nil
 	clear(t.unboundedForks)
 	clear(t.parts) // they refer to the memory of the log entry

@@ -44,16 +44,6 @@ func (r *clusterRef) Committed(index, term uint64) {
 	}
 }
 
-// Erased requests a snapshot after data was erased.
-func (r *clusterRef) Erased() { r.RequestSnapshot() }
-
-// RequestSnapshot does nothing before the reference is set.
-func (r *clusterRef) RequestSnapshot() {
-	if n := r.node.Load(); n != nil {
-		n.RequestSnapshot()
-	}
-}
-
 // Submit waits until the reference is set, and then calls cluster.Node.Submit.
 func (r *clusterRef) Submit(ctx context.Context, c stream.Command) (stream.Result, error) {
 	n, err := r.wait(ctx)

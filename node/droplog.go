@@ -10,40 +10,72 @@ import (
 )
 
 const (
-	// dropLogGrace is how long a node keeps its log for a member that is behind or away.
-	dropLogGrace = time.Minute
+	// eraseGrace is how long an erase keeps the log for a member that is behind, or for a voter that is away.
+	eraseGrace = time.Minute
+	// lagGrace is how long other rounds wait for a member that is behind. They then keep the log.
+	lagGrace = 5 * time.Second
 	// conditionPause is the time between two checks of waitUntil.
 	conditionPause = 100 * time.Millisecond
 )
 
-// dropLog replaces the snapshot, and deletes the files of the Raft log with the entries up to index, also on an
-// idle cluster. It returns when the older snapshots are gone. It needs a leader, and can be repeated after an error.
-func (n *Node) dropLog(ctx context.Context, index uint64) error {
-	applied, end := n.Machine.AppliedIndex(), index
+// dropLog replaces the snapshot, and deletes the files of the Raft log with the entries up to index, also on an idle
+// cluster. A member without these entries would need a whole snapshot, so only an erase deletes them in that case.
+// dropLog needs a leader, and can be repeated after an error.
+func (n *Node) dropLog(ctx context.Context, index uint64, isErase bool) (dropped bool, _ error) {
+	if slices.ContainsFunc(n.Cluster.Status(ctx).Members, isAwayVoter) {
+		if err := n.snapshot(ctx); err != nil || !isErase {
+			return false, err
+		}
+	}
+	end := index
 	for isEnded := n.raftLog == nil; !isEnded; {
 		if end, isEnded = n.raftLog.EndSegment(index); !isEnded {
 			if err := n.writeEmptyEntry(ctx); err != nil {
-				return err
+				return false, err
 			}
 		}
 	}
 	if err := n.writeEmptyEntry(ctx); err != nil { // Raft keeps the last entry of a snapshot.
-		return err
+		return false, err
 	}
-	deadline := time.Now().Add(dropLogGrace)
+	grace, began, isNeeded := lagGrace, time.Now(), false
+	if isErase {
+		grace = eraseGrace
+	}
 	err := waitUntil(ctx, func() (bool, error) {
-		isBehind := func(m cluster.Member) bool { return m.Applied <= end }
-		return !slices.ContainsFunc(n.Cluster.Status(ctx).Members, isBehind) || time.Now().After(deadline), nil
+		isNeeded = slices.ContainsFunc(n.Cluster.Status(ctx).Members, func(m cluster.Member) bool { return needsLog(m, end) })
+		return !isNeeded || time.Since(began) > grace, nil
 	})
+	switch {
+	case err != nil:
+		return false, err
+	case isNeeded && !isErase:
+		return false, n.snapshot(ctx)
+	}
+	err = n.Cluster.Group().DropLog(end)
+	return err == nil, err
+}
+
+func isAwayVoter(m cluster.Member) bool { return !m.Reachable && !m.ReadReplica }
+
+func isAwayOrBehind(m cluster.Member) bool { return isAwayVoter(m) || m.Reachable && m.Lag > 0 }
+
+// needsLog reports whether the log is kept for a member that lacks the entries up to end. No quorum waits for a read
+// replica, and the grace of a voter does not begin again with each erase.
+func needsLog(m cluster.Member, end uint64) bool {
+	return m.Applied <= end && (m.Reachable || !m.ReadReplica && m.UnreachableSeconds < int64(eraseGrace.Seconds()))
+}
+
+// snapshot requests a snapshot, and waits until the newest one has changed.
+func (n *Node) snapshot(ctx context.Context) error {
+	before, err := n.Stores.Snapshots.List()
 	if err != nil {
 		return err
 	}
-	if err := n.Cluster.Group().DropLog(end); err != nil {
-		return err
-	}
-	return waitUntil(ctx, func() (bool, error) { // A member can still receive an older snapshot.
-		snapshots, err := n.Stores.Snapshots.List()
-		return len(snapshots) <= 1 || snapshots[len(snapshots)-1].Index > applied, err
+	n.Cluster.RequestSnapshot()
+	return waitUntil(ctx, func() (bool, error) {
+		now, err := n.Stores.Snapshots.List()
+		return len(now) > 0 && (len(before) == 0 || now[0].ID != before[0].ID), err
 	})
 }
 
@@ -61,10 +93,18 @@ func waitUntil(ctx context.Context, condition func() (bool, error)) error {
 		if isMet, err := condition(); isMet || err != nil {
 			return err
 		}
-		select {
-		case <-time.After(conditionPause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := sleep(ctx, conditionPause); err != nil {
+			return err
 		}
+	}
+}
+
+// sleep returns an error if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }

@@ -163,9 +163,6 @@ func (n *Node) openCluster() (err error) {
 	}
 	n.opened.Push("cluster", n.Cluster.Close)
 	n.clusterRef.resolve(n.Cluster)
-	if n.Engine.IsPurgeDue() { // of an erase before or during the start
-		n.Cluster.RequestSnapshot()
-	}
 	return nil
 }
 
@@ -193,8 +190,8 @@ func (n *Node) runInBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.Tier.Run(ctx) })
-	tasks.Go(func() { n.runPurges(ctx) })
-	tasks.Go(func() { n.shrinkWhenIdle(ctx) })
+	tasks.Go(func() { n.reclaim(ctx) })
+	tasks.Go(func() { n.upkeep(ctx) })
 	tasks.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
 		tasks.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends

@@ -37,8 +37,13 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	}
 	s.opened.Push("term and vote", stable.Close)
 	s.keptLog.Log = s.raftLog
-	s.sweepSegments()
 	stores.Log, stores.Stable = s.raftLog, stable
 	s.Stores = env.Interceptor.Stores(stores)
 	return nil
 }
+
+// keptLog implements storage.RaftLog. The database is opened before the log, and writes only afterwards.
+type keptLog struct{ *raftlog.Log }
+
+// Uses also works before the log is open, for the metrics of the database.
+func (l *keptLog) Uses(id raftlog.SegmentID) bool { return l.Log == nil || l.Log.Uses(id) }

@@ -2,10 +2,12 @@ package node
 
 import (
 	"context"
+	"math"
 
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/cluster"
+	"mainstem/internal/diskspace"
 	"mainstem/storage/datadir"
 )
 
@@ -53,6 +55,16 @@ func (s *Storage) monitorSpace() {
 		return monitor.Wait()
 	})
 }
+
+// room is datadir.Space.Room, and has no limit if the disk is not monitored.
+func (s *Storage) room(withReserve bool) int64 {
+	if s.Space == nil {
+		return math.MaxInt64
+	}
+	return s.Space.Room(withReserve)
+}
+
+func (n *Node) diskLevel() diskspace.Level { return local{n}.Disk().Level }
 
 // Disk returns the state of the disk for the other members.
 func (n local) Disk() cluster.Disk {

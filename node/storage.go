@@ -73,9 +73,7 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 	c := s.cfg.Database
 	c.Dir, c.FS = s.cfg.dataDir().Database(), s.cfg.FS
 	c.Log, c.Metrics, c.Fatal, c.Damaged = s.cfg.Log, metrics, s.cfg.Fatal, s.Health.ReportCorruption
-	if s.Space != nil {
-		c.MayCompact = s.Space.MayCompact
-	}
+	c.Room = s.room
 	if !s.cfg.inMemory() {
 		c.RaftLog = &s.keptLog
 	}

@@ -29,6 +29,7 @@ type Batch struct {
 	numbers   []numberTable
 
 	references batchReferences
+	erased     []uint64 // incarnations; see PutErased
 }
 
 // NewBatch returns an empty batch.
@@ -82,7 +83,7 @@ func (b *Batch) Reset() {
 		b.inner.Reset()
 	}
 	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
-	b.references = batchReferences{}
+	b.references, b.erased = batchReferences{}, nil
 }
 
 // Index makes the changes of the batch visible to its Tier, until Reset.
@@ -157,6 +158,11 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 	}
 	b.target.committing.Lock()
 	defer b.target.committing.Unlock()
+	if len(b.erased) > 0 {
+		if err := b.target.erases.add(b.erased); err != nil { // An erase must also work with a full disk.
+			e.cfg.Log.Warn("erased data can stay on the disk if the node stops before it has removed it", "err", err)
+		}
+	}
 	e.cfg.countWork(Work{KeysWritten: int(b.inner.Count()), BytesWritten: b.inner.Len()})
 	if err := b.inner.Commit(pebble.NoSync); err != nil {
 		return wrapError(fmt.Sprintf("commit index %d", g.Applied), b.target.dir, err)

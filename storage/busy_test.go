@@ -116,12 +116,8 @@ func TestPurgeRemovesTheTablesOfABusyStream(t *testing.T) {
 	if err := e.Commit(b, e.Globals()); err != nil {
 		t.Fatal(err)
 	}
-	e.QueuePurge([]uint64{2})
-	e.AllowPurge(func() {})
-	if err := e.Purge(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if e.current.Load().db.TestOnlyWaitForCleaning(); tablesContain(t, fs, e.current.Load().dir, secret[:64]) {
+	reclaim(t, e)
+	if tablesContain(t, fs, e.current.Load().dir, secret[:64]) {
 		t.Fatal("a table still has the data")
 	}
 }
@@ -142,12 +138,10 @@ func TestPurgeRemovesTheOldValueOfTheFirstRecordOfATable(t *testing.T) {
 	put(64, content[64:])
 	view := must1[*View](t)(e.View())
 	put(0, make([]byte, 64))
-	must1[bool](t)(e.CompactRecords(t.Context(), func(uint64) bool { return true }))
-	e.QueuePurge([]uint64{2})
-	e.AllowPurge(func() {})
-	if err := errors.Join(view.Close(), e.Purge(t.Context()), e.Checkpoint("snapshot")); err != nil {
-		t.Fatal(err)
-	}
+	compactAll(t, e)
+	check(t, view.Close())
+	reclaim(t, e)
+	check(t, e.Checkpoint("snapshot"))
 	old, next := tablesContain(t, fs, "snapshot", content[:64]), tablesContain(t, fs, "snapshot", content[64:128])
 	if old || !next {
 		t.Fatalf("got the old value: %v, and the next record: %v; want only the next record", old, next)

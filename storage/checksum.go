@@ -32,7 +32,7 @@ func (e *Engine) Checksum(ctx context.Context) (Sum, error) {
 }
 
 func checksum(ctx context.Context, view *View) (sum Sum, err error) {
-	r, bodies := view.snap, view.engine.resolver(view.instance)
+	r, bodies := view.snap, view.instance.segments.resolver()
 	defer bodies.close()
 	g, err := loadGlobals(r)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -30,9 +31,8 @@ type Config struct {
 	// RaftLog has the entries that Batch.PutReferences receives. It must be on the same file system. nil:
 	// the database copies all appends.
 	RaftLog RaftLog
-	// MayCompact reports whether a compaction may continue to use disk space, which it releases at
-	// its end. nil: always. See datadir.Space.MayCompact.
-	MayCompact func() bool
+	// Room returns the number of bytes that compactions may still write. nil: no limit. See datadir.Space.Room.
+	Room func(withReserve bool) int64
 	// CountJob receives 1 when a flush or a compaction begins, and -1 when it ends, so that tests can
 	// count them. It must not block, because locks are held. It may be nil.
 	CountJob func(delta int)
@@ -72,8 +72,8 @@ func (c Config) withDefaults() Config {
 	if c.MemTableBytes == 0 {
 		c.MemTableBytes = defaultMemTableBytes
 	}
-	if c.MayCompact == nil {
-		c.MayCompact = func() bool { return true }
+	if c.Room == nil {
+		c.Room = func(bool) int64 { return math.MaxInt64 }
 	}
 	if c.CountJob == nil {
 		c.CountJob = func(int) {}

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"math/rand/v2"
 	"sync/atomic"
 	"testing"
@@ -176,10 +175,8 @@ func TestEachBackgroundJobIsCountedAtItsStartAndItsEnd(t *testing.T) {
 	cfg.CountJob = func(delta int) { calls[delta].Add(1) }
 	e := must1[*Engine](t)(Open(cfg))
 	history(t, e, 1, 60)
-	_, err := e.CompactRecords(t.Context(), func(uint64) bool { return true })
-	if err = errors.Join(err, e.Close()); err != nil {
-		t.Fatal(err)
-	}
+	compactAll(t, e)
+	check(t, e.Close())
 	if began, ended := calls[1].Load(), calls[-1].Load(); began < 2 || ended != began {
 		t.Fatalf("%d jobs began and %d ended, want at least a flush and a compaction", began, ended)
 	}

@@ -27,7 +27,13 @@ func NewDatabaseMetrics(e *Engine) prometheus.Collector {
 	}
 	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
 	add(gauge, "mainstem_database_disk_bytes", "Size of the database on disk, including files that will be deleted.",
-		func(m *pebble.Metrics) float64 { return float64(m.DiskSpaceUsage()) + float64(e.segmentBytes()) })
+		func(m *pebble.Metrics) float64 {
+			size := int64(m.DiskSpaceUsage())
+			if in := e.current.Load(); in != nil {
+				size += in.segments.diskBytes()
+			}
+			return float64(size)
+		})
 	add(gauge, "mainstem_database_memtable_bytes", "Size of the data that is in memory and not yet in tables on disk.",
 		func(m *pebble.Metrics) float64 { return float64(m.MemTable.Size) })
 	add(gauge, "mainstem_database_read_amplification", "Maximum number of tables that a read of one key searches.",

@@ -29,13 +29,14 @@ type database struct {
 	current atomic.Pointer[instance] // nil after Close
 	mu      sync.Mutex               // prevents acquire while Replace or Close changes current
 	closing chan struct{}            // closed by Close, after which background errors are expected
-	retries retryDelay               // of flushes and compactions without disk space
 	retired errgroup.Group           // closes replaced instances when they have no more readers
 
-	replaced atomic.Uint64 // see ReplacedBytes
-	views    openViews
-	pins     pins
-	ahead    readAhead
+	flushDelay, compactionDelay retryDelay // after one had no disk space
+
+	replaced   atomic.Uint64 // see Backlog
+	superseded atomic.Int64  // see Backlog
+	pins       pins
+	ahead      readAhead
 
 	closeOnce sync.Once
 	closeErr  error
@@ -70,7 +71,7 @@ func open(cfg Config) (*Engine, error) {
 		return nil, err
 	}
 	e := &Engine{database: &database{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}}
-	e.retries.closing = e.closing
+	e.flushDelay.closing, e.compactionDelay.closing = e.closing, e.closing
 	in, err := e.openCurrent(name)
 	if err != nil {
 		e.cache.Unref()
@@ -127,13 +128,16 @@ func (e *Engine) Persisted() Globals {
 }
 
 // UnflushedBytes returns the maximum number of bytes that a flush would write now.
-func (e *Engine) UnflushedBytes() int64 {
+func (e *Engine) UnflushedBytes() int64 { return int64(e.metrics().MemTable.Size) }
+
+// metrics returns the zero value while no database is open.
+func (e *Engine) metrics() *pebble.Metrics {
 	in, err := e.acquire()
 	if err != nil {
-		return 0
+		return new(pebble.Metrics)
 	}
 	defer in.release()
-	return int64(in.db.Metrics().MemTable.Size)
+	return in.db.Metrics()
 }
 
 // After returns an Engine for the same database that calls wait before each read of keys, also by its

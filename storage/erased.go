@@ -40,6 +40,16 @@ func (e *erasures) each(visit func(incarnation uint64)) {
 	}
 }
 
+// copies returns the keys of the erased copies that some of the incarnations have.
+func (e *erasures) copies(incarnations []uint64) (ranges []keyRange) {
+	for _, incarnation := range incarnations {
+		if end := e.end(incarnation); end != stream.AllErased {
+			ranges = append(ranges, keyRange{appendDataKey(nil, incarnation, 0), appendDataKey(nil, incarnation, end)})
+		}
+	}
+	return ranges
+}
+
 // loadErasures adds the markers of a database to a set.
 func loadErasures(db *pebble.DB, to *erasures) (err error) {
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{prefixErased}, UpperBound: []byte{prefixErased + 1}})
@@ -81,5 +91,8 @@ func (b *Batch) PutErased(incarnation, end uint64) {
 		b.end = binary.BigEndian.AppendUint64(b.end, end)
 	}
 	b.put(b.end)
+	if b.target.erased.end(incarnation) < end { // A repeated erase causes no work.
+		b.erased = append(b.erased, incarnation)
+	}
 	b.target.erased.add(incarnation, end)
 }

@@ -29,12 +29,12 @@ const exportIteratorBytes = 64 << 20
 
 // Export reads all pairs of the view. It calls exported once for each incarnation, in ascending
 // order, and omits the records up to the returned position, because records never change; for the
-// exception, see eraseCopiesAgain. It does not omit other pairs, even if they are unchanged. The state of
+// exceptions, see Importer.removeAgain. It does not omit other pairs, even if they are unchanged. The state of
 // each stream includes its current tail; see moveToTail.
 func (v *View) Export(
 	ctx context.Context, exported func(incarnation uint64) (last uint64, ok bool), to ExportTarget,
 ) error {
-	x := &exporter{view: v, exported: exported, to: to, bodies: v.engine.resolver(v.instance)}
+	x := &exporter{view: v, exported: exported, to: to, bodies: v.instance.segments.resolver()}
 	defer x.bodies.close()
 	for _, part := range []func() error{
 		func() error { return x.pairs(ctx, nil, []byte{prefixData}) },

@@ -229,7 +229,38 @@ func TestImportErasesACopyThatTheBaseHad(t *testing.T) {
 	}
 	defer restored.Close()
 	got, want := export(t, restored, nothing).pairs[0][1], string(header)+"\x00\x00\x00\x00\x00\x00own"
-	if got != want || !restored.IsPurgeDue() {
+	if got != want || !restored.Reclaimer().Backlog().HasErase {
 		t.Fatalf("got %q, want %q and a purge", got, want)
+	}
+}
+
+// The records come from a base backup, and the state from one after a trim. A fork inherits the first append.
+func TestImportRemovesTrimmedDataThatTheBaseHad(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	defer e.Close()
+	appends := []stream.StoredAppend{{Data: []byte("ab")}, {Data: []byte("cd")}}
+	header := stream.AppendRecordHeader(nil, appends)
+	commit(t, e, 9, func(b *Batch) {
+		for pos := uint64(0); pos < 12; pos += 4 {
+			b.PutRecord(2, pos, header, []byte("abcd"))
+		}
+		b.PutStream("s", stream.AppendState(nil, &stream.State{Incarnation: 2, End: 12, Earliest: 10, FreedTo: 8, ForkCount: 1,
+			Pins: []stream.Pin{{FirstFork: 3, Forks: 1, Range: stream.Range{To: 2}}}}))
+	})
+	cfg := testConfig(vfs.NewMem())
+	importer := must1[*Importer](t)(OpenImporter(cfg))
+	for _, pair := range export(t, e, nothing).pairs {
+		check(t, importer.Add([]byte(pair[0]), []byte(pair[1])))
+	}
+	_, err := importer.Finish()
+	check(t, errors.Join(err, importer.Close()))
+	restored, got := must1[*Engine](t)(Open(cfg)), ""
+	defer restored.Close()
+	check(t, restored.Records(2, 0, func(_ uint64, value []byte) bool {
+		got += string(value[len(header):]) + ","
+		return true
+	}))
+	if want := "ab\x00\x00,\x00\x00cd,"; got != want {
+		t.Fatalf("got %q, want %q", got, want)
 	}
 }

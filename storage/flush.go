@@ -39,15 +39,17 @@ func (e *Engine) Checkpoint(dir string) error {
 	if err := in.flush(); err != nil {
 		return err
 	}
+	superseded := e.superseded.Load()
 	err = in.db.Checkpoint(dir)
 	if err == nil {
-		err = e.linkSegments(in, dir)
+		err = in.segments.linkInto(dir)
 	}
-	if err == nil { // The queue is read last, so it has each erase of the checkpoint.
-		err = in.purges.saveUnpurged(dir, &in.erased)
+	if err == nil { // The list is read last, so it has each erase of the checkpoint.
+		err = in.erases.copyTo(dir, &in.erased)
 	}
 	if err != nil {
 		return wrapError(fmt.Sprintf("checkpoint %s into %s", in.dir, dir), in.dir, err)
 	}
+	e.superseded.Add(-superseded)
 	return nil
 }

@@ -135,47 +135,48 @@ func (i *Importer) Finish() (Globals, error) {
 	if g.Applied == 0 {
 		return Globals{}, fmt.Errorf("import into %s: the imported pairs have no index of a log entry", in.dir)
 	}
-	return g, wrapError("erase copies", in.dir, in.eraseCopiesAgain())
+	return g, wrapError("remove data again", in.dir, i.removeAgain())
 }
 
-// eraseCopiesAgain overwrites each erased stream.Copy. An incremental backup takes its record from a base
-// that can be older than the erase. The first purge removes the old value from the tables.
-func (in *instance) eraseCopiesAgain() (err error) {
+// removeAgain repeats the removals that an incremental backup does not show, because it takes the records from a base
+// that can be older: erased copies, trimmed records after data that a fork inherits, and trimmed parts of records.
+func (i *Importer) removeAgain() error {
+	e, b := i.engine, i.engine.NewBatch()
 	var erased erasures
-	if err := loadErasures(in.db, &erased); err != nil {
-		return err
+	var failure error
+	commit := func(err error) {
+		if failure = errors.Join(failure, err); failure == nil && !b.Empty() {
+			failure = b.inner.Commit(pebble.NoSync)
+		}
+		b.Reset()
 	}
-	it, err := in.db.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
+	commit(loadErasures(e.current.Load().db, &erased))
 	erased.each(func(incarnation uint64) {
-		if end := erased.end(incarnation); err == nil && end != stream.AllErased {
-			it.SetBounds(appendDataKey(nil, incarnation, 0), appendDataKey(nil, incarnation, end))
-			err = in.zeroFirstAppend(it)
+		if end := erased.end(incarnation); end != stream.AllErased {
+			commit(b.clearSpan(incarnation, stream.Range{To: end}))
 		}
 	})
-	if err != nil {
-		return err
-	}
-	return in.db.Flush()
+	err := e.EachStream("", "", func(_ stream.Name, s *stream.State) bool {
+		for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
+			if gap.From < s.FreedTo {
+				commit(b.FreeRecords(s.Incarnation, gap.From, min(gap.To, s.FreedTo)))
+			}
+			commit(b.clearSpan(s.Incarnation, gap))
+		}
+		return failure == nil
+	})
+	return errors.Join(failure, err, e.Flush())
 }
 
-func (in *instance) zeroFirstAppend(it *pebble.Iterator) error {
-	if !it.First() {
-		return it.Error()
-	}
-	value, err := it.ValueAndErr()
-	if err != nil {
-		return err
-	}
-	_, start, _ := ParseRecordKey(it.Key())
-	r, err := stream.ParseRecord(start, value)
-	if err != nil || r.IsArchived() {
-		return err
-	}
-	return in.db.Set(it.Key(), r.WithoutCopy(), pebble.NoSync)
+// clearSpan writes zeros to the parts of the stored records that are in r.
+func (b *Batch) clearSpan(incarnation uint64, r stream.Range) (err error) {
+	scanErr := b.engine.RecordHeaders(incarnation, r.From, func(start uint64, _ []byte) bool {
+		if start < r.To {
+			_, err = b.ClearRecord(incarnation, start, r)
+		}
+		return start < r.To && err == nil
+	})
+	return errors.Join(err, scanErr)
 }
 
 // Close closes the database. Pairs that are not durable yet are discarded. The next import must add

@@ -72,7 +72,6 @@ func inspectTables(dir string, progress func(read, total int64)) (g Globals, err
 	e := &Engine{database: &database{
 		cfg: Config{Dir: dir, FS: readOnlyFS{vfs.Default}}.withDefaults(), closing: make(chan struct{})}}
 	close(e.closing) // errors in the background are not fatal here
-	e.retries.closing = e.closing
 	e.cache = pebble.NewCache(e.cfg.CacheBytes)
 	defer e.cache.Unref()
 	opts := e.options()

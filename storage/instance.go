@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/internal/durable"
 )
@@ -17,19 +18,19 @@ import (
 // snapshot; readers finish on the old one.
 type instance struct {
 	name      string
+	fs        vfs.FS
 	dir       string
 	db        *pebble.DB
 	readers   sync.WaitGroup          // Add is called with Engine.mu held
 	globals   atomic.Pointer[Globals] // of the last commit
 	persisted atomic.Pointer[Globals] // of the last flush
 	erased    erasures
-	purges    purgeQueue
-	purged    atomic.Uint64 // see Engine.Purged
+	erases    eraseFiles
 	busy      busyStreams
+	cuts      tableCuts
 	segments  keptSegments
-	damaged   func(error) // reports a damaged segment
 
-	committing sync.Mutex // held by Commit and by the writes of purges and sweeps
+	committing sync.Mutex // held by Commit and by the writes of rounds and sweeps
 }
 
 // existence says whether openInstance may create a database.
@@ -42,15 +43,16 @@ const (
 
 func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
-	in := &instance{name: name, dir: dir}
+	in := &instance{name: name, fs: e.cfg.FS, dir: dir}
 	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
-	in.damaged = func(err error) {
+	damaged := func(err error) {
 		e.cfg.Metrics.corruption(storeDatabase)
 		e.cfg.Damaged(err)
 	}
 	opts := e.options()
 	opts.ErrorIfNotExists = x == mustExist
 	in.busy.install(opts)
+	in.cuts.install(opts)
 	db, err := pebble.Open(dir, opts)
 	switch {
 	case errors.Is(err, pebble.ErrDBDoesNotExist):
@@ -59,6 +61,8 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 		return nil, openError(dir, err)
 	}
 	in.db = db
+	in.cuts.db.Store(db)
+	in.segments = keptSegments{cfg: &e.cfg, dir: dir, db: db, committing: &in.committing, damaged: damaged}
 	g, err := loadGlobals(db)
 	if err != nil {
 		return nil, errors.Join(wrapError("read globals of "+dir, dir, err), db.Close())
@@ -66,11 +70,10 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	if err := loadErasures(db, &in.erased); err != nil {
 		return nil, errors.Join(wrapError("read erased incarnations of "+dir, dir, err), db.Close())
 	}
-	if err := in.purges.load(e.cfg.FS, dir, &in.erased); err != nil {
-		return nil, errors.Join(wrapError("read incarnations to purge of "+dir, dir, err), db.Close())
+	if err := in.erases.load(e.cfg.FS, dir, &in.erased); err != nil {
+		return nil, errors.Join(wrapError("read the pending erases of "+dir, dir, err), db.Close())
 	}
-	e.loadPurged(in)
-	if err := in.loadSegments(e.cfg.FS); err != nil {
+	if err := in.segments.load(); err != nil {
 		return nil, errors.Join(wrapError("list the segments of "+dir, dir, err), db.Close())
 	}
 	in.globals.Store(&g)

@@ -23,6 +23,7 @@ const (
 	baseLevelBytes  = 128 << 20 // about the size of one compaction from L0
 	bloomBitsPerKey = 10
 	l0Compaction    = 32 // Pebble compacts L0 when half as many flushes overlap.
+	l0UseReserve    = 64 // see mayCompact
 	l0StopWrites    = 96
 	openTablesMax   = 4096
 	compactionsMin  = 1
@@ -43,7 +44,7 @@ func (e *Engine) options() *pebble.Options {
 	size, count := memTables(e.cfg.MemTableBytes)
 	o := &pebble.Options{
 		// A pointer, because pebble compares file systems.
-		FS:                          &tableFS{e.cfg.FS, e.cfg.MayCompact, &e.retries},
+		FS:                          &tableFS{e.cfg.FS, e.mayCompact, &e.flushDelay, &e.compactionDelay},
 		Cache:                       e.cache,
 		DisableWAL:                  true, // the Raft log replaces it
 		FormatMajorVersion:          databaseFormat,
@@ -57,9 +58,9 @@ func (e *Engine) options() *pebble.Options {
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,
 			FlushBegin:      func(pebble.FlushInfo) { e.cfg.CountJob(1) },
-			FlushEnd:        func(info pebble.FlushInfo) { e.jobEnded(info.Err) },
+			FlushEnd:        func(info pebble.FlushInfo) { e.jobEnded(&e.flushDelay, info.Err) },
 			CompactionBegin: func(pebble.CompactionInfo) { e.cfg.CountJob(1) },
-			CompactionEnd:   func(info pebble.CompactionInfo) { e.jobEnded(info.Err) },
+			CompactionEnd:   e.compactionEnded,
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
 				e.cfg.Metrics.corruption(storeDatabase)
 				e.cfg.Damaged(durable.Corruptf(info.Path, "%v", info.Details))
@@ -71,6 +72,8 @@ func (e *Engine) options() *pebble.Options {
 	// tables, which contain few streams, it rewrites less unchanged data.
 	o.TargetFileSizes[0], o.TargetFileSizes[1] = tableBytesL0, tableBytesBase
 	o.FlushSplitBytes = splitFlushAt
+	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{} // It would multiply the cost of a slice.
+	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newReplacedCollector)
 	for i := range o.Levels {
 		o.Levels[i].BlockSize, o.Levels[i].BlockSizeThreshold = blockBytes, blockFillMin
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBitsPerKey)
@@ -88,11 +91,29 @@ func memTables(bytes int64) (size int64, count int) {
 }
 
 // jobEnded is called after each flush and each compaction.
-func (e *Engine) jobEnded(err error) {
+func (e *Engine) jobEnded(delay *retryDelay, err error) {
 	e.cfg.CountJob(-1)
 	if err == nil {
-		e.retries.reset()
+		delay.reset()
 	}
+}
+
+func (e *Engine) compactionEnded(info pebble.CompactionInfo) {
+	e.jobEnded(&e.compactionDelay, info.Err)
+	if info.Err != nil || info.Reason == "move" {
+		return
+	}
+	for _, level := range info.Input {
+		for _, table := range level.Tables {
+			e.superseded.Add(int64(table.Size))
+		}
+	}
+}
+
+// mayCompact lets compactions use the reserve of the disk only before Pebble stops all writes. A refused append is
+// better than a node that hangs.
+func (e *Engine) mayCompact() bool {
+	return e.cfg.Room(false) >= compactionStride || e.metrics().Levels[0].Sublevels >= l0UseReserve && e.cfg.Room(true) > 0
 }
 
 // backgroundError handles an error of a flush or a compaction. Pebble would retry it, but after a

@@ -72,8 +72,8 @@ func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []
 		return err
 	}
 	defer in.release()
-	defer e.pins.unpin(e.pin(in))
-	r := e.resolver(in)
+	defer e.pins.unpin(e.pins.pin(in))
+	r := in.segments.resolver()
 	defer r.close()
 	return e.records(in, incarnation, pos, r.resolve, fn)
 }

@@ -60,7 +60,7 @@ func (e *Engine) ReadAhead(incarnation, from, to uint64) {
 
 // load reads the blocks of a span into the block cache, and starts the reads of its bodies.
 func (e *Engine) load(in *instance, s requestedSpan) {
-	bodies := e.resolver(in)
+	bodies := in.segments.resolver()
 	defer bodies.close()
 	key := appendDataKey(nil, s.incarnation, s.from)
 	_ = iterate(in.db, key, appendDataKey(nil, s.incarnation, s.to), func(it *pebble.Iterator) error {
@@ -78,6 +78,7 @@ func (e *Engine) load(in *instance, s requestedSpan) {
 			_, pos, _ := ParseRecordKey(it.Key())
 			ok = it.SeekGE(appendDataKey(next[:0], s.incarnation, pos+readAheadStride))
 		}
+		it.Last() // The last stride can skip a block.
 		return nil
 	})
 }

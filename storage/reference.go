@@ -101,8 +101,8 @@ type resolver struct {
 }
 
 // resolver returns a resolver for the records of an instance. The caller must have pinned their state.
-func (e *Engine) resolver(in *instance) resolver {
-	return resolver{fs: e.cfg.FS, dir: in.dir, damaged: in.damaged}
+func (s *keptSegments) resolver() resolver {
+	return resolver{fs: s.cfg.FS, dir: s.dir, damaged: s.damaged}
 }
 
 // resolve returns the ordinary form of a stored record. The result is valid until the next call.

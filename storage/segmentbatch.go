@@ -71,7 +71,7 @@ func (b *Batch) keepEntry(entry *raft.Log) bool {
 		cfg.Log.Debug("large appends of an entry are copied to the database", "index", entry.Index, "reason", err)
 		return false
 	}
-	if b.open(); !b.engine.link(b.target, place.Segment) {
+	if b.open(); !b.target.segments.link(place.Segment) {
 		return false
 	}
 	r.place, r.commands = place, countCommands(entry.Data)

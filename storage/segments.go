@@ -70,8 +70,14 @@ func (b keptBody) encode() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, b.record.incarnation), b.record.pos)
 }
 
-// keptSegments is the state of the segments of an instance.
+// keptSegments links, reads and clears the segments of an instance.
 type keptSegments struct {
+	cfg        *Config
+	dir        string
+	db         *pebble.DB
+	committing *sync.Mutex // of the instance
+	damaged    func(error) // reports a damaged segment
+
 	exist atomic.Bool // false until the instance has its first segment
 
 	sweeping   sync.Mutex // held by a sweep; guards dequeuedTo
@@ -83,19 +89,19 @@ type keptSegments struct {
 	linked  bool                       // its result
 }
 
-// loadSegments finds the segments that have garbage. These include the files without any body, which a crash
+// load finds the segments that have garbage. These include the files without any body, which a crash
 // leaves between the link and the next flush.
-func (in *instance) loadSegments(disk vfs.FS) error {
-	in.segments.garbage = map[raftlog.SegmentID]bool{}
-	files, err := listSegments(disk, in.dir)
+func (s *keptSegments) load() error {
+	s.garbage = map[raftlog.SegmentID]bool{}
+	files, err := listSegments(s.cfg.FS, s.dir)
 	if err != nil {
 		return err
 	}
-	return iterate(in.db, []byte{prefixSegments}, []byte{prefixSegments + 1}, func(it *pebble.Iterator) error {
-		in.segments.exist.Store(len(files) > 0 || it.First())
+	return iterate(s.db, []byte{prefixSegments}, []byte{prefixSegments + 1}, func(it *pebble.Iterator) error {
+		s.exist.Store(len(files) > 0 || it.First())
 		for _, id := range files {
 			if prefix := segmentPrefix(tableBodies, id); !it.SeekGE(prefix) || !bytes.HasPrefix(it.Key(), prefix) {
-				in.segments.garbage[id] = true
+				s.garbage[id] = true
 			}
 			if err := it.Error(); err != nil {
 				return err
@@ -105,63 +111,61 @@ func (in *instance) loadSegments(disk vfs.FS) error {
 		var id raftlog.SegmentID
 		for ok := it.First(); ok; ok = it.Next() {
 			copy(id[:], it.Key()[2:])
-			in.segments.garbage[id] = true
+			s.garbage[id] = true
 		}
 		return nil
 	})
 }
 
 // link makes a segment a durable part of an instance. It returns false if the bodies must be copied instead.
-func (e *Engine) link(in *instance, id raftlog.SegmentID) bool {
-	s := &in.segments
+func (s *keptSegments) link(id raftlog.SegmentID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tried == id {
 		return s.linked
 	}
-	err := e.cfg.RaftLog.Link(id, e.cfg.FS.PathJoin(in.dir, segmentName(id)))
+	err := s.cfg.RaftLog.Link(id, s.cfg.FS.PathJoin(s.dir, segmentName(id)))
 	if err == nil {
 		s.garbage[id] = true
 		s.exist.Store(true)
-		err = durable.SyncDir(e.cfg.FS, in.dir)
+		err = durable.SyncDir(s.cfg.FS, s.dir)
 	}
 	if err != nil && (s.linked || s.tried == raftlog.SegmentID{}) {
-		e.cfg.Log.Info("large appends are copied from the raft log to the database", "reason", err)
+		s.cfg.Log.Info("large appends are copied from the raft log to the database", "reason", err)
 	}
 	s.tried, s.linked = id, err == nil
 	return s.linked
 }
 
-// linkSegments adds the segments of an instance to its new checkpoint. A segment that a sweep removes
+// linkInto adds the segments of an instance to its new checkpoint. A segment that a sweep removes
 // meanwhile has no body that the checkpoint needs.
-func (e *Engine) linkSegments(in *instance, checkpoint string) error {
-	disk := e.cfg.FS
-	ids, err := listSegments(disk, in.dir)
+func (s *keptSegments) linkInto(checkpoint string) error {
+	disk := s.cfg.FS
+	ids, err := listSegments(disk, s.dir)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
 	var unlinked []raftlog.SegmentID
 	for _, id := range ids {
-		err := disk.Link(disk.PathJoin(in.dir, segmentName(id)), disk.PathJoin(checkpoint, segmentName(id)))
+		err := disk.Link(disk.PathJoin(s.dir, segmentName(id)), disk.PathJoin(checkpoint, segmentName(id)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			unlinked = append(unlinked, id)
 		}
 	}
 	if len(unlinked) > 0 {
-		if err := e.copySegments(in, checkpoint, unlinked); err != nil {
+		if err := s.copyInto(checkpoint, unlinked); err != nil {
 			return err
 		}
 	}
 	return durable.SyncDir(disk, checkpoint)
 }
 
-// segmentBytes returns the disk space of the kept segments that the log has released.
-func (e *Engine) segmentBytes() int64 {
-	in := e.current.Load()
-	if in == nil || !in.segments.exist.Load() {
+// diskBytes returns the disk space of the kept segments that the log has released.
+func (s *keptSegments) diskBytes() int64 {
+	if !s.exist.Load() {
 		return 0
 	}
-	return segmentBytesIn(e.cfg.FS, in.dir, e.isInLog)
+	return segmentBytesIn(s.cfg.FS, s.dir, s.isInLog)
 }
 
 // segmentBytesIn returns the disk space of the segments in a directory, for a metric. It ignores files that it
@@ -176,8 +180,8 @@ func segmentBytesIn(disk vfs.FS, dir string, omit func(raftlog.SegmentID) bool) 
 	return n
 }
 
-func (e *Engine) isInLog(id raftlog.SegmentID) bool {
-	return e.cfg.RaftLog != nil && e.cfg.RaftLog.Uses(id)
+func (s *keptSegments) isInLog(id raftlog.SegmentID) bool {
+	return s.cfg.RaftLog != nil && s.cfg.RaftLog.Uses(id)
 }
 
 func listSegments(disk vfs.FS, dir string) (ids []raftlog.SegmentID, err error) {

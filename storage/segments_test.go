@@ -163,7 +163,7 @@ func (k *keeper) release() {
 
 func (k *keeper) sweep() uint64 {
 	k.t.Helper()
-	return must1[uint64](k.t)(k.SweepSegments(k.t.Context(), k.snapshots.OldestIndex()))
+	return must1[uint64](k.t)(k.Reclaimer().Sweep(k.t.Context(), k.snapshots.OldestIndex()))
 }
 
 // settle applies entries, and does everything that removes their garbage.
@@ -391,7 +391,7 @@ func TestFailedSweepIsRepeated(t *testing.T) {
 	take(t, k.snapshots, k.Engine)
 	k.release()
 	failure = errDisk
-	if got, err := k.SweepSegments(t.Context(), scriptEnd); got != 0 || !errors.Is(err, errDisk) {
+	if got, err := k.Reclaimer().Sweep(t.Context(), scriptEnd); got != 0 || !errors.Is(err, errDisk) {
 		t.Fatalf("got %d, %v", got, err)
 	}
 	failure = nil

@@ -41,17 +41,17 @@ func openSegmentSource(checkpoint string, r resolver) (*segmentSource, error) {
 	return &segmentSource{db: db, live: live, resolver: r}, nil
 }
 
-// copySegments adds segments to a new checkpoint without links. It copies only the live bodies, because no
+// copyInto adds segments to a new checkpoint without links. It copies only the live bodies, because no
 // sweep clears a copy.
-func (e *Engine) copySegments(in *instance, checkpoint string, ids []raftlog.SegmentID) error {
-	s, err := openSegmentSource(checkpoint, e.resolver(in))
+func (s *keptSegments) copyInto(checkpoint string, ids []raftlog.SegmentID) error {
+	source, err := openSegmentSource(checkpoint, s.resolver())
 	for i := 0; err == nil && i < len(ids); i++ {
-		err = s.copyTo(e.cfg.FS.PathJoin(checkpoint, segmentName(ids[i])), ids[i])
+		err = source.copyTo(s.cfg.FS.PathJoin(checkpoint, segmentName(ids[i])), ids[i])
 	}
 	if errors.Is(err, ErrCorrupt) {
-		in.damaged(err)
+		s.damaged(err)
 	}
-	return errors.Join(err, s.close())
+	return errors.Join(err, source.close())
 }
 
 func (s *segmentSource) copyTo(path string, id raftlog.SegmentID) (err error) {

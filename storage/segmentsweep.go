@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -24,49 +23,13 @@ const (
 	framingBytesMax = 15
 )
 
-// pins counts the reads that can follow references, by an index that their state has reached.
-type pins struct {
-	mu     sync.Mutex // guards counts
-	counts map[uint64]int
-}
-
-// pin protects the bodies of the present state of an instance, and those of all later ones, until unpin.
-func (e *Engine) pin(in *instance) (applied uint64) {
-	applied = in.globals.Load().Applied
-	e.pins.mu.Lock()
-	defer e.pins.mu.Unlock()
-	if e.pins.counts == nil {
-		e.pins.counts = map[uint64]int{}
-	}
-	e.pins.counts[applied]++
-	return applied
-}
-
-func (p *pins) unpin(applied uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.counts[applied]--; p.counts[applied] == 0 {
-		delete(p.counts, applied)
-	}
-}
-
-// oldest returns the lowest pinned index, at most limit.
-func (p *pins) oldest(limit uint64) uint64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for applied := range p.counts {
-		limit = min(limit, applied)
-	}
-	return limit
-}
-
-// SweepSegments clears the parts of the kept segments that nothing needs, and frees their space. snapshot is
+// Sweep clears the parts of the kept segments that nothing needs, and frees their space. snapshot is
 // Snapshots.OldestIndex. Segments that the Raft log still uses do not change.
 //
 // Afterwards, no kept segment has data that the commits up to the returned index have removed, or small
 // appends of the entries up to it. The work is proportional to the removed bodies and the released segments.
-func (e *Engine) SweepSegments(ctx context.Context, snapshot uint64) (sweptTo uint64, err error) {
-	in, err := e.acquire()
+func (r Reclaimer) Sweep(ctx context.Context, snapshot uint64) (sweptTo uint64, err error) {
+	in, err := r.engine.acquire()
 	if err != nil {
 		return 0, err
 	}
@@ -74,60 +37,63 @@ func (e *Engine) SweepSegments(ctx context.Context, snapshot uint64) (sweptTo ui
 	if !in.segments.exist.Load() {
 		return in.globals.Load().Applied, nil
 	}
-	in.segments.sweeping.Lock()
-	defer in.segments.sweeping.Unlock()
 	// No state before this index can be read, sent, or found after a power cut.
-	sweptTo = e.pins.oldest(min(snapshot, in.persisted.Load().Applied))
-	if sweptTo != in.segments.dequeuedTo {
-		if err := in.dequeue(ctx, sweptTo); err != nil {
-			return 0, wrapError("release the bodies of removed records", in.dir, err)
+	return in.segments.sweep(ctx, r.engine.pins.oldest(min(snapshot, in.persisted.Load().Applied)))
+}
+
+func (s *keptSegments) sweep(ctx context.Context, sweptTo uint64) (_ uint64, err error) {
+	s.sweeping.Lock()
+	defer s.sweeping.Unlock()
+	if sweptTo != s.dequeuedTo {
+		if err := s.dequeue(ctx, sweptTo); err != nil {
+			return 0, wrapError("release the bodies of removed records", s.dir, err)
 		}
-		in.segments.dequeuedTo = sweptTo
+		s.dequeuedTo = sweptTo
 	}
-	for _, id := range in.segments.withGarbage() {
-		if e.isInLog(id) {
+	for _, id := range s.withGarbage() {
+		if s.isInLog(id) {
 			sweptTo = min(sweptTo, max(id.FirstIndex(), 1)-1)
 			continue
 		}
 		// Other segments are still swept after an error, because that can free the missing space.
-		if err = errors.Join(err, in.clearSegment(e.cfg.FS, id)); ctx.Err() != nil {
+		if err = errors.Join(err, s.clearSegment(id)); ctx.Err() != nil {
 			return 0, ctx.Err()
 		}
 	}
 	if err != nil {
-		return 0, wrapError("clear removed data", in.dir, err)
+		return 0, wrapError("clear removed data", s.dir, err)
 	}
 	return sweptTo, nil
 }
 
 // dequeue turns the bodies into garbage whose records the commits up to an index have removed. Its writes
 // need not be durable: an earlier state has the same spans in its queue.
-func (in *instance) dequeue(ctx context.Context, upTo uint64) error {
-	return eachQueued(in.db, func(applied uint64, s stream.Span) (more bool, err error) {
+func (s *keptSegments) dequeue(ctx context.Context, upTo uint64) error {
+	return eachQueued(s.db, func(applied uint64, span stream.Span) (more bool, err error) {
 		if applied > upTo {
 			return false, nil
 		}
-		from, to := numbersKey(tableRecords, s.Incarnation, s.From), numbersKey(tableRecords, s.Incarnation, s.To)
+		from, to := numbersKey(tableRecords, span.Incarnation, span.From), numbersKey(tableRecords, span.Incarnation, span.To)
 		for from != nil {
 			if err := ctx.Err(); err != nil {
 				return false, err
 			}
-			if from, err = in.forgetBodies(from, to); err != nil {
+			if from, err = s.forgetBodies(from, to); err != nil {
 				return false, err
 			}
 		}
-		in.committing.Lock()
-		defer in.committing.Unlock()
-		return true, in.db.Delete(numbersKey(tableQueue, applied, s.Incarnation, s.From, s.To), pebble.NoSync)
+		s.committing.Lock()
+		defer s.committing.Unlock()
+		return true, s.db.Delete(numbersKey(tableQueue, applied, span.Incarnation, span.From, span.To), pebble.NoSync)
 	})
 }
 
 // forgetBodies turns the first bodies in a range of tableRecords into garbage. It returns the key of the next
 // one, or nil.
-func (in *instance) forgetBodies(from, to []byte) (next []byte, err error) {
-	batch := in.db.NewBatch()
+func (s *keptSegments) forgetBodies(from, to []byte) (next []byte, err error) {
+	batch := s.db.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
-	err = iterate(in.db, from, to, func(it *pebble.Iterator) error {
+	err = iterate(s.db, from, to, func(it *pebble.Iterator) error {
 		for n, ok := 0, it.First(); ok; n, ok = n+1, it.Next() {
 			key := it.Key()
 			if n == sweepBodiesMax {
@@ -145,27 +111,27 @@ func (in *instance) forgetBodies(from, to []byte) (next []byte, err error) {
 			must(batch.Delete(key, nil))
 			must(batch.Delete(segmentKey(tableBodies, id, offset), nil))
 			must(batch.Set(segmentKey(tableGarbage, id, offset), nil, nil))
-			in.segments.setGarbage(id, true)
+			s.setGarbage(id, true)
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return next, in.commitLocal(batch)
+	return next, s.commitLocal(batch)
 }
 
 // clearSegment clears the garbage of a segment that the log has released, and removes a segment without bodies.
 // It forgets the garbage last, so that a restart repeats the work.
-func (in *instance) clearSegment(disk vfs.FS, id raftlog.SegmentID) (err error) {
-	bodies, err := keptBodies(in.db, id)
+func (s *keptSegments) clearSegment(id raftlog.SegmentID) (err error) {
+	bodies, err := keptBodies(s.db, id)
 	if err != nil {
 		return err
 	}
-	batch := in.db.NewBatch()
+	batch := s.db.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
 	var garbage []int64
-	err = eachWithPrefix(in.db, segmentPrefix(tableGarbage, id), func(key, _ []byte) (bool, error) {
+	err = eachWithPrefix(s.db, segmentPrefix(tableGarbage, id), func(key, _ []byte) (bool, error) {
 		if len(key) != 4 {
 			return false, errSegmentKey(key)
 		}
@@ -177,21 +143,22 @@ func (in *instance) clearSegment(disk vfs.FS, id raftlog.SegmentID) (err error) 
 		return err
 	}
 	// A file is cleared before it is removed, because a snapshot can have another link to it.
-	path := disk.PathJoin(in.dir, segmentName(id))
+	disk := s.cfg.FS
+	path := disk.PathJoin(s.dir, segmentName(id))
 	if err = clearGaps(disk, path, bodies, garbage); err == nil && len(bodies) == 0 {
 		err = disk.Remove(path)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	in.segments.setGarbage(id, false)
-	return in.commitLocal(batch)
+	s.setGarbage(id, false)
+	return s.commitLocal(batch)
 }
 
-// commitLocal commits a batch of a sweep. The lock prevents that a purge writes an old value again.
-func (in *instance) commitLocal(batch *pebble.Batch) error {
-	in.committing.Lock()
-	defer in.committing.Unlock()
+// commitLocal commits a batch of a sweep. The lock prevents that a Round writes an old value again.
+func (s *keptSegments) commitLocal(batch *pebble.Batch) error {
+	s.committing.Lock()
+	defer s.committing.Unlock()
 	return batch.Commit(pebble.NoSync)
 }
 

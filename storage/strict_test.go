@@ -239,9 +239,9 @@ func TestCompactionsStopWithoutSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls, allowed atomic.Int64
 		cfg := testConfig(vfs.NewMem())
-		cfg.MayCompact = func() bool {
+		cfg.Room = func(bool) int64 {
 			calls.Add(1)
-			return allowed.Load() == 1
+			return allowed.Load() << 30
 		}
 		e, err := Open(cfg)
 		if err != nil {

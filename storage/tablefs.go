@@ -32,84 +32,103 @@ const (
 // in the Raft log, or in the tables that a compaction reads.
 var errNoSpace = errors.New("no disk space for a new table; it will be retried")
 
-// tableFS is the file system for pebble. It delays retries of flushes and compactions that failed
-// because the disk is full. It also stops compactions early: a compaction needs as much space as
-// the tables that it replaces, and the Raft log and flushes need the remaining space.
+// tableFS is the file system for pebble. It stops a compaction before it takes the space that appends need. After a
+// flush or a compaction had no space, it delays the next one. The delay comes before the first file, so that the
+// incomplete tables are gone meanwhile.
 type tableFS struct {
 	vfs.FS
-	mayCompact func() bool
-	retries    *retryDelay
+	mayCompact           func() bool
+	flushes, compactions *retryDelay
 }
 
-// retryDelay delays retries of flushes and compactions.
+// retryDelay delays retries of flushes or of compactions.
 type retryDelay struct {
 	closing  <-chan struct{}
 	failures atomic.Int32 // since the last success
+	isDue    atomic.Bool  // no job has waited since the last failure
 }
 
+// reset also ends a running wait.
 func (r *retryDelay) reset() { r.failures.Store(0) }
+
+// fail counts a failure, and wraps errNoSpace.
+func (r *retryDelay) fail(cause error) error {
+	r.failures.Add(1)
+	r.isDue.Store(true)
+	return fmt.Errorf("%w: %w", errNoSpace, cause)
+}
+
+// check calls fail if err means that the disk is full.
+func (r *retryDelay) check(err error) error {
+	if err == nil || !durable.IsNoSpace(err) {
+		return err
+	}
+	return r.fail(err)
+}
 
 // wait must be called without the lock of pebble.
 func (r *retryDelay) wait() {
-	n := min(r.failures.Add(1)-1, 10)
-	select {
-	case <-time.After(min(retryDelayMin<<n, retryDelayMax)):
-	case <-r.closing:
+	if !r.isDue.Swap(false) {
+		return
+	}
+	left := min(retryDelayMin<<min(r.failures.Load(), 10)/2, retryDelayMax)
+	for ; left > 0 && r.failures.Load() > 0; left -= retryDelayMin {
+		select {
+		case <-time.After(retryDelayMin):
+		case <-r.closing:
+			return
+		}
 	}
 }
 
 // Create implements vfs.FS.
-func (fs tableFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	if c != compactionCategory && c != flushCategory {
+func (fs tableFS) Create(name string, c vfs.DiskWriteCategory) (_ vfs.File, err error) {
+	f := &tableFile{delay: fs.flushes, unchecked: compactionStride}
+	switch c {
+	case compactionCategory:
+		f.delay, f.mayContinue = fs.compactions, fs.mayCompact
+	case flushCategory:
+	default:
 		return fs.FS.Create(name, c)
 	}
-	f, err := fs.FS.Create(name, c)
-	if err != nil {
-		return nil, fs.check(err)
+	f.delay.wait()
+	if f.File, err = fs.FS.Create(name, c); err != nil {
+		return nil, f.delay.check(err)
 	}
-	return &tableFile{File: f, fs: fs, isCompaction: c == compactionCategory, unchecked: compactionStride}, nil
+	return f, nil
 }
 
 // Unwrap implements vfs.FS.
 func (fs tableFS) Unwrap() vfs.FS { return fs.FS }
 
-// check waits and wraps errNoSpace if err means that the disk is full.
-func (fs tableFS) check(err error) error {
-	if err == nil || !durable.IsNoSpace(err) {
-		return err
-	}
-	fs.retries.wait()
-	return fmt.Errorf("%w: %w", errNoSpace, err)
-}
-
 // tableFile is a new table. One goroutine writes it.
 type tableFile struct {
 	vfs.File
-	fs           tableFS
-	isCompaction bool
-	unchecked    int // bytes since the last call of mayCompact
+	delay       *retryDelay
+	mayContinue func() bool // nil for a flush
+	unchecked   int         // bytes since the last call of mayContinue
 }
 
 func (f *tableFile) Write(p []byte) (int, error) {
-	if f.unchecked += len(p); f.isCompaction && f.unchecked >= compactionStride {
+	f.unchecked += len(p)
+	if f.mayContinue != nil && f.unchecked >= compactionStride {
 		f.unchecked = 0
-		if !f.fs.mayCompact() {
-			f.fs.retries.wait()
-			return 0, fmt.Errorf("%w: the remaining space is reserved for the raft log and for flushes", errNoSpace)
+		if !f.mayContinue() {
+			return 0, f.delay.fail(errors.New("the remaining space is reserved for appends"))
 		}
 	}
 	n, err := f.File.Write(p)
-	return n, f.fs.check(err)
+	return n, f.delay.check(err)
 }
 
 func (f *tableFile) Preallocate(at, length int64) error {
-	return f.fs.check(f.File.Preallocate(at, length))
+	return f.delay.check(f.File.Preallocate(at, length))
 }
 
-func (f *tableFile) Sync() error     { return f.fs.check(f.File.Sync()) }
-func (f *tableFile) SyncData() error { return f.fs.check(f.File.SyncData()) }
+func (f *tableFile) Sync() error     { return f.delay.check(f.File.Sync()) }
+func (f *tableFile) SyncData() error { return f.delay.check(f.File.SyncData()) }
 
 func (f *tableFile) SyncTo(length int64) (full bool, err error) {
 	full, err = f.File.SyncTo(length)
-	return full, f.fs.check(err)
+	return full, f.delay.check(err)
 }

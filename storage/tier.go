@@ -154,8 +154,8 @@ func (t Tier) Records(s stream.Span, fn func(stream.Record) bool) error {
 		return err
 	}
 	defer in.release()
-	defer e.pins.unpin(e.pin(in))
-	bodies := e.resolver(in)
+	defer e.pins.unpin(e.pins.pin(in))
+	bodies := in.segments.resolver()
 	defer bodies.close()
 	visit := func(it *pebble.Iterator) error {
 		for ok := it.First(); ok; ok = it.Next() {
@@ -233,4 +233,10 @@ func tierKey(table byte, numbers ...uint64) []byte {
 		key = binary.BigEndian.AppendUint64(key, n)
 	}
 	return key
+}
+
+// Purges returns the last purges, oldest first.
+func (t Tier) Purges() ([]stream.PurgeState, error) {
+	purges, _, err := getValue(t, []byte{prefixPurges}, stream.DecodePurges)
+	return purges, err
 }

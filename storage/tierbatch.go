@@ -10,6 +10,12 @@ func (b *Batch) PutTierState(s stream.TierState) {
 	b.put(stream.AppendTierState(nil, s))
 }
 
+// PutPurges sets the result of Tier.Purges.
+func (b *Batch) PutPurges(purges []stream.PurgeState) {
+	b.key = append(b.key[:0], prefixPurges)
+	b.put(stream.AppendPurges(nil, purges))
+}
+
 // PutExtent adds or replaces an extent.
 func (b *Batch) PutExtent(e stream.Extent) {
 	b.key = tierKey(tableExtents, e.Incarnation, e.To)
@@ -72,15 +78,36 @@ const replacedRangeBytesMin = 256 << 10
 func (b *Batch) ReplaceRecords(s stream.Span, starts []uint64, values [][]byte) {
 	b.engine.replaced.Add(s.Len())
 	b.releaseBodies(s)
-	// Pebble schedules compactions for deleted data, but not for overwritten data.
+	// Pebble and a Round look for deleted data, but not for overwritten data.
 	if s.Len() >= replacedRangeBytesMin {
 		b.key, b.end = appendDataKey(b.key[:0], s.Incarnation, s.From), appendDataKey(b.end[:0], s.Incarnation, s.To)
 		must(b.open().DeleteRange(b.key, b.end, nil))
 	}
 	for i, start := range starts {
 		b.key = appendDataKey(b.key[:0], s.Incarnation, start)
+		if s.Len() < replacedRangeBytesMin {
+			b.delete()
+		}
 		b.put(values[i])
 	}
+}
+
+// ClearRecord writes zeros to ranges of the record at start, unless it is missing or archived. It returns the size of
+// the data that it has read.
+func (b *Batch) ClearRecord(incarnation, start uint64, ranges ...stream.Range) (size int, err error) {
+	b.Index()
+	var cleared []byte
+	span := stream.Span{Incarnation: incarnation, From: start, To: start + 1}
+	err = b.Tier().Records(span, func(r stream.Record) bool {
+		if size = len(r.Data); !r.IsArchived() {
+			cleared = r.Without(ranges...)
+		}
+		return false
+	})
+	if cleared != nil {
+		b.ReplaceRecords(span, []uint64{start}, [][]byte{cleared})
+	}
+	return size, err
 }
 
 // key sorts an erase before the other ranges of its incarnation, so that it finds all their extents.

@@ -217,7 +217,7 @@ func TestVerifyContinuesInANewerSnapshot(t *testing.T) {
 		t.Fatalf("got %v, want %d reads, the last one without the old snapshot", got, reads)
 	}
 	got := verify(func() {
-		must1[bool](t)(e.CompactRecords(t.Context(), func(uint64) bool { return true }))
+		compactAll(t, e)
 		take(t, s, e)
 	})
 	if len(got) >= reads {

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"sync"
-	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -35,18 +34,47 @@ const paceBytes = 256 << 10
 type View struct {
 	instance *instance
 	snap     *pebble.Snapshot
-	views    *openViews
-	engine   *Engine
-	pinned   uint64 // see Engine.pin
+	pins     *pins
+	pinned   uint64 // see pins.pin
 
 	closeOnce sync.Once
 	closeErr  error
 }
 
-// openViews lists the views of an Engine.
-type openViews struct {
-	mu         sync.Mutex         // guards afterClose
-	afterClose map[*View][]func() // the functions that each open view calls when it closes
+// pins counts the open views and the reads that can follow references, by an index that their state has reached.
+type pins struct {
+	mu     sync.Mutex // guards counts
+	counts map[uint64]int
+}
+
+// pin protects the data of the present state of an instance, and that of all later ones, until unpin.
+func (p *pins) pin(in *instance) (applied uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	applied = in.globals.Load().Applied
+	if p.counts == nil {
+		p.counts = map[uint64]int{}
+	}
+	p.counts[applied]++
+	return applied
+}
+
+func (p *pins) unpin(applied uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.counts[applied]--; p.counts[applied] == 0 {
+		delete(p.counts, applied)
+	}
+}
+
+// oldest returns the lowest pinned index, at most limit.
+func (p *pins) oldest(limit uint64) uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for applied := range p.counts {
+		limit = min(limit, applied)
+	}
+	return limit
 }
 
 // View returns the state after the last commit. The caller must close it before the Engine.
@@ -55,54 +83,18 @@ func (e *Engine) View() (*View, error) {
 	if err != nil {
 		return nil, err
 	}
-	e.views.mu.Lock() // afterOpenViews must find each view that is older than its call.
-	defer e.views.mu.Unlock()
-	pinned := e.pin(in)
-	v := &View{instance: in, snap: in.db.NewSnapshot(), views: &e.views, engine: e, pinned: pinned}
-	if e.views.afterClose == nil {
-		e.views.afterClose = map[*View][]func(){}
-	}
-	e.views.afterClose[v] = nil
-	return v, nil
-}
-
-// afterOpenViews calls f when all views that are open now have been closed. Without such a view, it calls f at once.
-// Otherwise the last View.Close calls f, so f must not block.
-func (e *Engine) afterOpenViews(f func()) {
-	var remaining atomic.Int64
-	countDown := func() {
-		if remaining.Add(-1) == 0 {
-			f()
-		}
-	}
-	e.views.mu.Lock()
-	remaining.Store(int64(len(e.views.afterClose)) + 1)
-	for v, list := range e.views.afterClose {
-		e.views.afterClose[v] = append(list, countDown)
-	}
-	e.views.mu.Unlock()
-	countDown()
+	pinned := e.pins.pin(in)
+	return &View{instance: in, snap: in.db.NewSnapshot(), pins: &e.pins, pinned: pinned}, nil
 }
 
 // Close releases the view. It is safe to call it twice.
 func (v *View) Close() error {
 	v.closeOnce.Do(func() {
 		v.closeErr = v.snap.Close()
-		v.engine.pins.unpin(v.pinned)
+		v.pins.unpin(v.pinned)
 		v.instance.release()
-		for _, f := range v.views.remove(v) {
-			f()
-		}
 	})
 	return v.closeErr
-}
-
-func (o *openViews) remove(v *View) (afterClose []func()) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	afterClose = o.afterClose[v]
-	delete(o.afterClose, v)
-	return afterClose
 }
 
 // Sum returns the checksum of the keys from a key on. The range ends when it has at least limit
@@ -122,7 +114,7 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 	if err != nil {
 		return RangeSum{}, wrapError(operation, v.instance.dir, err)
 	}
-	bodies := v.engine.resolver(v.instance)
+	bodies := v.instance.segments.resolver()
 	defer bodies.close()
 	h, unpaced := sha256.New(), 0
 	err = func() error {

@@ -118,7 +118,7 @@ type SubscriptionCommand struct{ Encoded []byte }
 // of the stream does not keep.
 //
 // Bound: one state, and one record for each step of a binary search. Storage needs a limited number of
-// keys for each freed range.
+// keys for each freed range, and writes the records at its ends again.
 type Trim struct {
 	Name Name
 	To   *Offset    // nil to apply the retention only

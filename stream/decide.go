@@ -67,11 +67,12 @@ type Change struct {
 	Writes            []Write
 	Rows              []RowChange
 	Copies            []CopyChange
-	Dropped           []uint64     // incarnations whose complete data and producers are removed
-	Freed             []FreedRange // parts of the data of incarnations that remain
-	ErasedIncarnation uint64       // the incarnation in Dropped whose data was erased although forks inherit it; 0 for none
-	Allocated         uint64       // the allocated number of an incarnation or session; 0 for none
-	OpensSession      bool         // Allocated is the number of a session
+	Dropped           []uint64       // incarnations whose complete data and producers are removed
+	Freed             []FreedRange   // parts of the data of incarnations that remain
+	Cleared           []ClearedRange // parts of records that remain
+	ErasedIncarnation uint64         // the incarnation in Dropped whose data was erased although forks inherit it; 0 for none
+	Allocated         uint64         // the allocated number of an incarnation or session; 0 for none
+	OpensSession      bool           // Allocated is the number of a session
 }
 
 // StreamChange replaces the state of a stream, or removes the stream.
@@ -108,7 +109,7 @@ func (c *Change) Reset() {
 	c.Streams, c.Producers = c.Streams[:0], c.Producers[:0]
 	c.Writes, c.Dropped, c.Allocated, c.OpensSession = c.Writes[:0], c.Dropped[:0], 0, false
 	c.ErasedIncarnation = 0
-	c.Freed, c.Rows, c.Copies = c.Freed[:0], nil, nil
+	c.Freed, c.Cleared, c.Rows, c.Copies = c.Freed[:0], nil, nil, nil
 }
 
 // Decide executes a command at the log time now. It fills c, which must be empty, with the change,

@@ -17,7 +17,7 @@ func (d *decision) delete(c Delete) (Outcome, *Rejection) {
 }
 
 // deleteOrKeepForForks deletes a stream. If forks refer to it, it becomes a soft-deleted stream and
-// keeps all of its data, also after the last fork point. If not, its data is removed, and so are
+// keeps the data that they inherit. If not, its data is removed, and so are
 // the soft-deleted sources that were kept only for this stream (§4.2).
 //
 // A chain from before BoundsFeatureLevel can have any length. The first source beyond ForkSourcesMax
@@ -30,6 +30,7 @@ func (d *decision) deleteOrKeepForForks(name Name, s *State) {
 		if soft.IsCompacted() {
 			soft.editCompaction().DueAt = 0
 		}
+		d.keepOnlyInherited(&soft)
 		d.put(name, soft)
 		return
 	}
@@ -52,6 +53,7 @@ func (d *decision) deleteOrKeepForForks(name Name, s *State) {
 		if unused {
 			source.IndexedDeadline = 1
 		}
+		d.keepOnlyInherited(&source)
 		d.put(name, source)
 		return
 	}

@@ -25,7 +25,7 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 	if next.Earliest > s.Earliest {
 		next.Compaction = nil
 	}
-	d.free(&next)
+	d.freeAndClear(&next)
 	if !next.EqualExceptEnd(s) {
 		d.put(c.Name, next)
 	}

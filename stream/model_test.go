@@ -359,7 +359,7 @@ func TestRulesMatchASimpleModel(t *testing.T) {
 				compare(t, step, m.now, c, got, want)
 				for name, s := range m.streams {
 					if real := r.streams[name]; real == nil || real.SoftDeleted != s.deleted || real.Closed != s.closed ||
-						r.body(real) != s.body() {
+						!s.deleted && r.body(real) != s.body() { // Only the forks of a deleted stream read its data.
 						t.Fatalf("step %d, after %T %+v: %q is %+v, the model has %+v", step, c, c, name, real, s)
 					}
 				}

@@ -100,6 +100,7 @@ func (d *decision) unpin(s *State, fork uint64) {
 		s.Pins = nil
 	}
 	d.freeUnpinned(s, Range{released.From, min(released.To, s.FreedTo)})
+	d.clearUnreadable(s, released)
 	if s.IsCompacted() && !s.SoftDeleted && s.Pins != nil && s.Pins[0].FirstFork != 0 {
 		last := slices.MaxFunc(s.Pins, func(a, b Pin) int { return cmp.Compare(a.To, b.To) })
 		s.releaseRows(last.To, d.now)

@@ -1,6 +1,9 @@
 package stream
 
-import "encoding/binary"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // The first byte of a stored record.
 const (
@@ -160,10 +163,30 @@ func (r *Record) WithData(data []byte) []byte {
 
 // WithoutCopy returns the encoding of the record with zeros in place of its first append. The record
 // must not be archived.
-func (r *Record) WithoutCopy() []byte {
+func (r *Record) WithoutCopy() []byte { return r.Without(Range{r.Start, r.ChunkEnd(r.Start, 0)}) }
+
+// Without returns the encoding of the record with zeros in the ranges. The record must not be archived.
+func (r *Record) Without(ranges ...Range) []byte {
 	b := r.WithData(r.Data)
-	clear(b[len(b)-len(r.Data):][:r.ChunkEnd(r.Start, 0)-r.Start])
+	for _, c := range ranges {
+		if from, to := max(c.From, r.Start), min(c.To, r.End()); from < to {
+			clear(b[len(b)-len(r.Data):][from-r.Start : to-r.Start])
+		}
+	}
 	return b
+}
+
+// HasZeroAppend reports whether an append between two positions has only zeros, as Without leaves it.
+func (r *Record) HasZeroAppend(from, to uint64) bool {
+	if bytes.IndexByte(r.Slice(from, to), 0) < 0 {
+		return false
+	}
+	for a := range r.walk {
+		if from <= a.Start && a.End <= to && len(bytes.TrimLeft(r.Slice(a.Start, a.End), "\x00")) == 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // Time returns the time of the first append.

@@ -19,10 +19,6 @@ const (
 	// diskLowDivisor and diskFullDivisor divide the size limits of the log on a disk with little or
 	// no free space.
 	diskLowDivisor, diskFullDivisor = 4, 16
-	// reclaimInterval is the time between two snapshots that free disk space. It doubles up to
-	// reclaimIntervalMax while nothing is written.
-	reclaimInterval    = 5 * time.Second
-	reclaimIntervalMax = 5 * time.Minute
 )
 
 // logTruncater limits the size of the log. Raft limits only the number of entries, and an entry may
@@ -35,7 +31,6 @@ type logTruncater struct {
 	requested atomic.Bool   // a snapshot was requested
 	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
-	reclaim   reclaim // only used by run
 }
 
 func (t *logTruncater) diskLevel() diskspace.Level {
@@ -65,8 +60,7 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	}
 	released := r.transport.transfers.review(transferBytesMax(level, t.cfg.SnapshotBytes))
 	requested := t.requested.Swap(false) || released
-	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) &&
-		!t.reclaim.due(level, r.log.stored()) {
+	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return
 	}
 	r.log.mark()
@@ -107,34 +101,4 @@ func divisorOf(level diskspace.Level) uint64 {
 		return diskFullDivisor
 	}
 	return 1
-}
-
-// reclaim determines when a node with a full disk takes snapshots. A snapshot truncates the log and
-// replaces an older snapshot, which may contain deleted data. The compaction after it may free more
-// data, which only the next snapshot releases.
-type reclaim struct {
-	interval time.Duration // until the next snapshot; 0 while the disk is not full
-	written  uint64        // size of the log at the last snapshot
-	at       time.Time     // of the last snapshot
-}
-
-// due reports whether a snapshot should be taken now. written is the number of bytes that were
-// stored in the log.
-func (r *reclaim) due(level diskspace.Level, written uint64) bool {
-	switch {
-	case level != diskspace.Full:
-		r.interval = 0
-		return false
-	case r.interval == 0, written != r.written:
-		if r.interval > 0 && time.Since(r.at) < reclaimInterval {
-			return false
-		}
-		r.interval = reclaimInterval
-	case time.Since(r.at) < r.interval:
-		return false
-	default:
-		r.interval = min(2*r.interval, reclaimIntervalMax)
-	}
-	r.written, r.at = written, time.Now()
-	return true
 }

@@ -90,7 +90,7 @@ const (
 	muchSpace          = 2                      // times the soft watermark
 	ballastRetryDelay  = time.Minute            // after an error
 	ballastShareOfHard = 2                      // below 1/2 of the hard watermark, the ballast is removed
-	compactShareOfHard = 4                      // below 1/4 of the hard watermark, compactions stop
+	compactShareOfHard = 4                      // below 1/4 of the hard watermark, all compactions stop
 )
 
 // Space watches the free disk space of a data directory.
@@ -130,15 +130,19 @@ func (s *Space) Status() SpaceStatus {
 	return s.status
 }
 
-// MayCompact reports whether there is enough space for compactions, which need it only temporarily.
-// It measures the disk, because compactions write faster than Run measures.
-func (s *Space) MayCompact() bool {
+// Room returns the number of bytes that compactions may write. They leave a margin above the hard watermark, so that
+// they cause no refused append. With withReserve or on a full disk, they may use most of the space below it. Room measures
+// the disk, because compactions write faster than Run measures.
+func (s *Space) Room(withReserve bool) int64 {
 	usage, err := s.cfg.Usage(string(s.cfg.Dir))
 	if err != nil {
-		return false
+		return 0
 	}
 	w, available, _ := s.available(usage)
-	return available >= w.hard/compactShareOfHard
+	if withReserve || s.Status().Level == diskspace.Full {
+		return available - w.hard/compactShareOfHard
+	}
+	return available - w.toLeave(diskspace.Full)
 }
 
 // available returns the available space, the watermarks, and the size of the ballast.

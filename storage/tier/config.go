@@ -58,8 +58,6 @@ type Cluster interface {
 	Membership() Membership
 	// DiskIsLow reports whether this node is low on disk space.
 	DiskIsLow() bool
-	// RequestSnapshot requests a snapshot of this node.
-	RequestSnapshot()
 }
 
 // Membership describes the cluster as this node sees it.

@@ -74,7 +74,6 @@ func (t *Tier) Run(ctx context.Context) {
 	}
 	var tasks sync.WaitGroup
 	tasks.Go(func() { t.repeat(ctx, "the object store of the tier is not usable", t.checkStore) })
-	tasks.Go(func() { t.repeat(ctx, "disk space was not freed", (&spaceReleaser{replica: t.replica}).step) })
 	select { // After a start, the database lacks extents until Raft has applied the log again.
 	case <-time.After(t.cfg.upkeepInterval()):
 	case <-ctx.Done():

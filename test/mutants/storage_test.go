@@ -26,8 +26,8 @@ var storageMutants = []mutant{
 	{
 		name:   "snapshot without flush",
 		breaks: "a snapshot lacks data that was only in memory, and the log no longer has it",
-		edits: []edit{{"storage/flush.go", "\tif err := in.flush(); err != nil {\n\t\treturn err\n\t}\n\terr = in.db.Checkpoint",
-			"\terr = in.db.Checkpoint"}},
+		edits: []edit{{"storage/flush.go", "\tif err := in.flush(); err != nil {\n\t\treturn err\n\t}\n\tsuperseded :=",
+			"\tsuperseded :="}},
 		caught: []catcher{inUnit("storage", "TestReplaceCrashLeavesOldOrNew"),
 			inUnit("test/sim", "TestLaggingNodeIsRestoredFromASnapshot")},
 	},
@@ -41,7 +41,7 @@ var storageMutants = []mutant{
 	{
 		name:   "segment cleared while the log uses it",
 		breaks: "entries of the log are lost",
-		edits:  []edit{{"storage/segmentsweep.go", "if e.isInLog(id) {", "if e.isInLog(id) && false {"}},
+		edits:  []edit{{"storage/segmentsweep.go", "if s.isInLog(id) {", "if s.isInLog(id) && false {"}},
 		caught: []catcher{inUnit("storage", "TestSweepChangesOnlyWhatItMust")},
 	},
 	{

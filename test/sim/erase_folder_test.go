@@ -84,7 +84,7 @@ func TestAnEraseNamesAMemberThatIsAway(t *testing.T) {
 		}
 		c.WaitEqual()
 		c.Stop(away)
-		if purged := c.Start(away).Engine.Purged(); purged != status.ID {
+		if purged := c.Start(away).Engine.Reclaimer().Backlog().Purged; purged != status.ID {
 			t.Errorf("after a restart, the last purge is %d instead of %d", purged, status.ID)
 		}
 	})

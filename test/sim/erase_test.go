@@ -28,12 +28,12 @@ func TestAnIdleFollowerContinuesAnEraseAfterACrash(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		backup.Close()
 		c.Crash(n.ID)
-		if n = c.Start(n.ID); !n.Engine.IsPurgeDue() {
+		if n = c.Start(n.ID); !n.Engine.Reclaimer().Backlog().HasErase {
 			t.Fatal("the node has lost the erase")
 		}
 		c.WaitReady()
-		if time.Sleep(5 * time.Second); n.Engine.IsPurgeDue() {
-			t.Fatal("the node has taken no snapshot")
+		if time.Sleep(5 * time.Second); n.Engine.Reclaimer().Backlog().HasErase {
+			t.Fatal("the node has not completed the erase")
 		}
 		c.WaitEqual()
 	})

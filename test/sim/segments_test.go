@@ -115,7 +115,7 @@ func TestLargeAppendsStayInTheSegmentsOfTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range c.Running() {
-			if !c.Eventually(func() bool { return n.Engine.Purged() > 0 }) {
+			if !c.Eventually(func() bool { return n.Engine.Reclaimer().Backlog().Purged > 0 }) {
 				t.Fatalf("%s has not completed the purge", n.ID)
 			}
 		}

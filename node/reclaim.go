@@ -1,0 +1,271 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"mainstem/internal/diskspace"
+	"mainstem/internal/loglimit"
+	"mainstem/storage"
+)
+
+// Removed data leaves the disk of a node in rounds. Deletes, expiries, trims, uploads to the tier and erases differ
+// only in how soon they cause one; see backlog.nextRound. reclaimer.round has the steps, and docs/design/storage.md
+// the picture.
+
+const (
+	// reclaimInterval is the time between two checks whether a round is due.
+	reclaimInterval = time.Second
+	// upkeepInterval is the time between two sweeps of the kept segments. Without work, a sweep only checks which
+	// segments the Raft log still has.
+	upkeepInterval = 250 * time.Millisecond
+	// retryPause follows a failure.
+	retryPause = 10 * time.Second
+
+	// A round for all removals needs removedBytesMin, and one in removedShare of the bytes that the node still has. Its
+	// work is thus proportional to the removed data. From removedBytesLarge on, large removals get a round of their own.
+	removedBytesMin   = 1 << 20
+	removedShare      = 8
+	removedBytesLarge = 64 << 20
+	// Rounds without an erase have roundSpacing between them. Small ones have smallRoundSpacing unless the stored
+	// bytes have not changed for idleTime.
+	roundSpacing      = 5 * time.Second
+	smallRoundSpacing = 30 * time.Second
+	idleTime          = 5 * time.Second
+
+	// The pause after a round is pauseFactor times as long as it has compacted, at most pauseMax. Even the shortest erase
+	// empties the caches and drops the log, so after eraseBurst of them, one starts in each eraseSpacing. The erases of a
+	// pause share the next round.
+	pauseFactor  = 4
+	pauseMax     = time.Minute
+	eraseBurst   = 8
+	eraseSpacing = 10 * time.Second
+)
+
+// roundKind says what a round removes.
+type roundKind int
+
+const (
+	noRound    roundKind = iota
+	largeRound           // large removals
+	fullRound            // all removals
+	eraseRound           // all removals, with a proof that no file and no cache has them
+)
+
+// backlog is what a node has to reclaim.
+type backlog struct {
+	hasErase   bool
+	stored     uint64 // bytes on this node that are not removed
+	sinceFull  uint64 // bytes that were removed since the last round for all removals
+	sinceLast  uint64 // the same since the last round of any kind
+	canDropLog bool   // The last round has kept the log for a member, which is back.
+	disk       diskspace.Level
+	rested     time.Duration // since the last round
+	isIdle     bool
+}
+
+func (b backlog) nextRound() roundKind {
+	isLarge := b.sinceLast >= removedBytesLarge
+	isTimely := isLarge || b.isIdle || b.disk == diskspace.Low || b.rested >= smallRoundSpacing
+	switch {
+	case b.hasErase:
+		return eraseRound
+	case b.rested < roundSpacing:
+		return noRound
+	case b.sinceFull > 0 && b.disk == diskspace.Full, b.sinceFull >= max(removedBytesMin, b.stored/removedShare) && isTimely:
+		return fullRound
+	case isLarge, b.canDropLog:
+		return largeRound
+	}
+	return noRound
+}
+
+// reclaimer runs the rounds of a node.
+type reclaimer struct {
+	*Node
+	tables storage.Reclaimer
+	erases *rate.Limiter
+
+	// The following fields describe the last check. removed only grows.
+	stored, removed uint64
+	changedAt       time.Time
+	inherited       *uint64 // removed bytes of the previous process; nil until Pebble has estimated them
+
+	removedAtFull, removedAtLast uint64
+	endedAt                      time.Time // of the last round, or the start of the node
+	keptLog                      bool      // The last round has not dropped the log.
+	holdsMemory                  bool      // The caches can have removed data.
+}
+
+// reclaim runs rounds until ctx ends.
+func (n *Node) reclaim(ctx context.Context) {
+	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
+		endedAt: time.Now()}
+	warnings := loglimit.Limiter{Interval: time.Minute}
+	for pause := reclaimInterval; sleep(ctx, pause) == nil; {
+		compacted, err := r.check(ctx)
+		pause = max(reclaimInterval, min(pauseFactor*compacted, pauseMax))
+		if err != nil && ctx.Err() == nil {
+			pause = max(pause, retryPause)
+			if warnings.Allow("") {
+				n.cfg.Log.Warn("removed data is still on the disk; the node tries again", "err", err)
+			}
+		}
+	}
+}
+
+// check runs a round if one is due, and returns for how long it has compacted.
+func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err error) {
+	b, purge, err := r.measure(ctx)
+	if err != nil {
+		return 0, err
+	}
+	kind := b.nextRound()
+	if kind == noRound && b.isIdle && r.holdsMemory {
+		r.holdsMemory = false
+		r.Machine.ReleaseCaches()
+		if r.cfg.ReleaseMemory != nil {
+			r.cfg.ReleaseMemory()
+		}
+	}
+	if kind == noRound || kind == eraseRound && !r.erases.Allow() {
+		return 0, nil
+	}
+	compacted, err = r.round(ctx, kind, purge)
+	r.endedAt = time.Now()
+	if err != nil {
+		return compacted, err
+	}
+	r.removedAtLast, r.holdsMemory = r.removed, r.holdsMemory || b.sinceLast >= removedBytesMin
+	if kind != largeRound {
+		r.removedAtFull = r.removed
+	}
+	if kind == eraseRound {
+		r.cfg.Log.Info("erased data removed from this node", "erase_id", purge)
+	} else {
+		r.cfg.Log.Debug("space of removed data released", "removed_bytes", b.sinceLast)
+	}
+	return compacted, nil
+}
+
+// measure returns the backlog, and the ID of the last stream.Purge.
+func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ error) {
+	purges, purgesErr := r.Engine.Tier().Purges()
+	tier, err := r.Engine.Tier().State()
+	if len(purges) > 0 {
+		purge = purges[len(purges)-1].ID
+	}
+	tables, g, rested := r.tables.Backlog(), r.Engine.Globals(), time.Since(r.endedAt)
+	stored, removed := g.Usage.Bytes+g.Stored-min(tier.ArchivedBytes, g.Stored), r.Machine.RemovedBytes()+tables.ReplacedBytes
+	if r.inherited == nil && rested >= roundSpacing {
+		r.inherited = new(r.tables.EstimateRemoved())
+		*r.inherited -= min(*r.inherited, removed)
+	}
+	if r.inherited != nil {
+		removed += *r.inherited
+	}
+	if stored != r.stored || removed != r.removed {
+		r.stored, r.removed, r.changedAt = stored, removed, time.Now()
+	}
+	return backlog{
+		hasErase: tables.HasErase || purge > tables.Purged,
+		stored:   stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
+		canDropLog: r.keptLog && !slices.ContainsFunc(r.Cluster.Status(ctx).Members, isAwayOrBehind),
+		disk:       r.diskLevel(), rested: rested, isIdle: time.Since(r.changedAt) >= idleTime,
+	}, purge, errors.Join(purgesErr, err)
+}
+
+// round removes data from each place of the node that keeps data of streams. A new place needs a step here.
+func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (compacted time.Duration, _ error) {
+	round, err := r.tables.Begin(kind == largeRound)
+	if err != nil {
+		return 0, err
+	}
+	if err := waitUntil(ctx, func() (bool, error) { return !round.IsPinned(), nil }); err != nil {
+		return 0, err
+	}
+	compacted, tablesErr := r.compact(ctx, round)
+	if tablesErr != nil && !errors.Is(tablesErr, storage.ErrNoRoom) { // The log and the snapshot can make room.
+		return compacted, tablesErr
+	}
+	isErase := kind == eraseRound && tablesErr == nil
+	dropped, err := r.dropLog(ctx, round.Index, isErase)
+	r.keptLog = !dropped
+	if err := errors.Join(tablesErr, err); err != nil || !isErase {
+		return compacted, err // upkeep clears the kept segments.
+	}
+	if err := r.waitForFiles(ctx, round); err != nil {
+		return compacted, err
+	}
+	r.Machine.DropCaches()
+	if err := r.Tier.PurgeCaches(); err != nil {
+		return compacted, err
+	}
+	return compacted, round.Finish(purge)
+}
+
+// compact rewrites the tables in steps that fit into the free space. After each step, a snapshot releases the replaced
+// tables, and clients have the disk to themselves for as long as the step has taken.
+func (r *reclaimer) compact(ctx context.Context, round *storage.Round) (compacted time.Duration, _ error) {
+	for {
+		if r.isShortOfRoom() {
+			if err := r.snapshot(ctx); err != nil {
+				return compacted, err
+			}
+		}
+		began := time.Now()
+		done, err := round.Step(ctx, r.room(false), r.diskLevel() == diskspace.Full)
+		took := time.Since(began)
+		compacted += took
+		if done || err != nil {
+			return compacted, err
+		}
+		if err := errors.Join(r.snapshot(ctx), sleep(ctx, took)); err != nil {
+			return compacted, err
+		}
+	}
+}
+
+// waitForFiles waits for the deletions that run in the background: of older snapshots, which a member can still
+// receive, of the data in kept segments, and of replaced tables.
+func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) error {
+	newest, listErr := r.Stores.Snapshots.List()
+	unused, err := round.UnusedFiles()
+	if err := errors.Join(listErr, err); err != nil {
+		return err
+	}
+	return waitUntil(ctx, func() (bool, error) {
+		oldest := r.snapshots.OldestIndex()
+		sweptTo, sweepErr := r.tables.Sweep(ctx, oldest)
+		still, err := round.UnusedFiles()
+		unused = slices.DeleteFunc(unused, func(name string) bool { return !slices.Contains(still, name) })
+		return oldest >= newest[0].Index && sweptTo >= round.Index && len(unused) == 0, errors.Join(sweepErr, err)
+	})
+}
+
+// upkeep frees the space that needs no round, also while a round waits: it sweeps the kept segments, and replaces a
+// snapshot whose tables or log take the room that the disk lacks.
+func (n *Node) upkeep(ctx context.Context) {
+	wasFull := false
+	for pause := upkeepInterval; sleep(ctx, pause) == nil; {
+		isFull := n.diskLevel() == diskspace.Full
+		if isFull && !wasFull || n.isShortOfRoom() {
+			n.Cluster.RequestSnapshot()
+		}
+		pause, wasFull = upkeepInterval, isFull
+		if _, err := n.Engine.Reclaimer().Sweep(ctx, n.snapshots.OldestIndex()); err != nil && ctx.Err() == nil {
+			n.cfg.Log.Warn("removed data stays on the disk until the next attempt", "err", err)
+			pause = retryPause
+		}
+	}
+}
+
+// isShortOfRoom reports whether a new snapshot could add much to the room for compactions.
+func (n *Node) isShortOfRoom() bool {
+	kept := n.Engine.Reclaimer().Backlog().SupersededBytes
+	return kept >= removedBytesMin && kept > n.room(false)/2
+}

@@ -1,0 +1,55 @@
+package node
+
+import (
+	"testing"
+	"time"
+
+	"mainstem/cluster"
+	"mainstem/internal/diskspace"
+)
+
+func TestTheBacklogSelectsTheRound(t *testing.T) {
+	const mib = 1 << 20
+	removed := func(n, stored uint64, rested time.Duration, isIdle bool) backlog {
+		return backlog{sinceFull: n, sinceLast: n, stored: stored, rested: rested, isIdle: isIdle}
+	}
+	for name, c := range map[string]struct {
+		backlog
+		want roundKind
+	}{
+		"erase":                          {backlog{hasErase: true, stored: 1 << 40}, eraseRound},
+		"few bytes":                      {removed(mib-1, 0, time.Hour, true), noRound},
+		"small share":                    {removed(10*mib, 100*mib, time.Hour, true), noRound},
+		"idle":                           {removed(mib, 8*mib, roundSpacing, true), fullRound},
+		"small beside a writer":          {removed(mib, 0, roundSpacing, false), noRound},
+		"small beside a writer, later":   {removed(mib, 0, smallRoundSpacing, false), fullRound},
+		"large beside a writer":          {removed(200*mib, 0, roundSpacing, false), fullRound},
+		"large directly after a round":   {removed(200*mib, 0, time.Second, true), noRound},
+		"large in a much larger store":   {removed(200*mib, 1<<40, roundSpacing, false), largeRound},
+		"full disk":                      {backlog{sinceFull: 1, stored: 1 << 40, disk: diskspace.Full, rested: roundSpacing}, fullRound},
+		"full disk without a removal":    {backlog{disk: diskspace.Full, rested: time.Hour}, noRound},
+		"a member is back after a round": {backlog{canDropLog: true, rested: roundSpacing}, largeRound},
+	} {
+		if got := c.nextRound(); got != c.want {
+			t.Errorf("%s: got the kind %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestTheLogIsKeptForMembersThatNeedIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		cluster.Member
+		want bool
+	}{
+		"current":                {cluster.Member{Reachable: true, Applied: 11}, false},
+		"behind":                 {cluster.Member{Reachable: true, Applied: 10}, true},
+		"read replica behind":    {cluster.Member{Reachable: true, ReadReplica: true}, true},
+		"read replica away":      {cluster.Member{ReadReplica: true}, false},
+		"voter away":             {cluster.Member{UnreachableSeconds: 59}, true},
+		"voter away for minutes": {cluster.Member{UnreachableSeconds: 120}, false},
+	} {
+		if got := needsLog(c.Member, 10); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/errors/oserror"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/internal/durable"
+)
+
+// These files are in the directory of a database, and have numbers of 8 bytes. They describe one node, so they must
+// not be keys. They have no checksum, because a needless Round changes no data.
+const (
+	// pendingFile lists the erased incarnations whose data can still be on the disk. A checkpoint has it too.
+	pendingFile = "PURGE"
+	// purgedFile has Backlog.Purged. A checkpoint does not have it, so a node that installs one purges again.
+	purgedFile = "PURGED"
+)
+
+// eraseFiles keeps the progress of erases through a restart.
+type eraseFiles struct {
+	fs     vfs.FS
+	dir    string
+	purged atomic.Uint64
+
+	mu           sync.Mutex // guards the following fields and the files
+	incarnations []uint64   // only appended to, or replaced
+}
+
+// load reads the files. Without pendingFile, the data of all erased incarnations can still be in the tables.
+func (f *eraseFiles) load(fs vfs.FS, dir string, erased *erasures) error {
+	f.fs, f.dir = fs, dir
+	if content, err := durable.ReadFile(fs, fs.PathJoin(dir, purgedFile), 8); err == nil && len(content) == 8 {
+		f.purged.Store(binary.BigEndian.Uint64(content))
+	}
+	content, err := durable.ReadFile(fs, fs.PathJoin(dir, pendingFile), math.MaxInt64-1)
+	if oserror.IsNotExist(err) {
+		erased.each(func(incarnation uint64) { f.incarnations = append(f.incarnations, incarnation) })
+		return nil
+	}
+	for ; len(content) >= 8; content = content[8:] { // A crash can leave a part of a number.
+		f.incarnations = append(f.incarnations, binary.BigEndian.Uint64(content))
+	}
+	return err
+}
+
+func (f *eraseFiles) pending() []uint64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.incarnations
+}
+
+// add adds incarnations. After an error, they are only in memory until the next change.
+func (f *eraseFiles) add(incarnations []uint64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.incarnations = append(f.incarnations, incarnations...)
+	return f.write(f.dir, pendingFile, f.incarnations...)
+}
+
+// finish removes the first count incarnations, and records the ID of a purge.
+func (f *eraseFiles) finish(count int, purge uint64) (err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := durable.SyncDir(f.fs, f.dir); err != nil { // A power cut must not bring a deleted table back.
+		return err
+	}
+	if count > 0 {
+		f.incarnations = slices.Clone(f.incarnations[count:])
+		err = f.write(f.dir, pendingFile, f.incarnations...)
+	}
+	if purge > f.purged.Load() {
+		f.purged.Store(purge)
+		err = errors.Join(err, f.write(f.dir, purgedFile, purge))
+	}
+	return err
+}
+
+// copyTo writes the pendingFile of a checkpoint, unless load has the same result without it.
+func (f *eraseFiles) copyTo(checkpoint string, erased *erasures) error {
+	if pending := f.pending(); len(pending) > 0 || erased.isUsed.Load() {
+		return f.write(checkpoint, pendingFile, pending...)
+	}
+	return nil
+}
+
+func (f *eraseFiles) write(dir, name string, numbers ...uint64) error {
+	content, _ := binary.Append(nil, binary.BigEndian, numbers) // It fails only for other types.
+	return durable.WriteFile(f.fs, f.fs.PathJoin(dir, name), content)
+}

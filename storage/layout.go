@@ -1,0 +1,153 @@
+package storage
+
+import (
+	"bytes"
+	"slices"
+	"sort"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+const (
+	// A new table overlaps at most cellBytes of the tables in the two upper levels, or one cell that has grown
+	// beyond this. Cells are larger if there would be more than cellsMax, because a flush creates a file for each.
+	cellBytes = tableBytesBase
+	cellsMax  = 256
+)
+
+// keyRange contains the keys from its first key to before its second key.
+type keyRange struct{ from, to []byte }
+
+// keyAfter returns the first key after key, in new memory.
+func keyAfter(key []byte) []byte { return append(slices.Clip(key), 0) }
+
+// tableRange is the range and the size of a table, or of several tables that overlap.
+type tableRange struct {
+	keyRange
+	bytes int64
+}
+
+// layout has sorted, disjoint ranges for each level. The first one joins L0 with the level below it, because a
+// compaction from L0 takes all tables of both that overlap, directly or through other tables.
+type layout [][]tableRange
+
+func newLayout(levels [][]pebble.SSTableInfo) layout {
+	l, hasBase := layout{nil}, false
+	for level, tables := range levels {
+		if hasBase {
+			l = append(l, nil)
+		}
+		hasBase = hasBase || level > 0 && len(tables) > 0
+		for _, t := range tables {
+			r := tableRange{keyRange{t.Smallest.UserKey, t.Largest.UserKey}, int64(t.Size)}
+			if !t.Largest.IsExclusiveSentinel() {
+				r.to = keyAfter(r.to)
+			}
+			l[len(l)-1] = append(l[len(l)-1], r)
+		}
+	}
+	slices.SortFunc(l[0], func(a, b tableRange) int { return bytes.Compare(a.from, b.from) })
+	var joined []tableRange
+	for _, r := range l[0] {
+		if last := len(joined) - 1; last >= 0 && bytes.Compare(r.from, joined[last].to) < 0 {
+			joined[last].keyRange, joined[last].bytes = joined[last].union(r.keyRange), joined[last].bytes+r.bytes
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	l[0] = joined
+	return l
+}
+
+func (r keyRange) union(other keyRange) keyRange {
+	if bytes.Compare(other.from, r.from) < 0 {
+		r.from = other.from
+	}
+	if bytes.Compare(other.to, r.to) > 0 {
+		r.to = other.to
+	}
+	return r
+}
+
+// cost returns the size of the tables that a compaction of r replaces.
+func (l layout) cost(r keyRange) (n int64) {
+	for _, level := range l {
+		i := sort.Search(len(level), func(i int) bool { return bytes.Compare(level[i].to, r.from) > 0 })
+		for ; i < len(level) && bytes.Compare(level[i].from, r.to) < 0; i++ {
+			n += level[i].bytes
+		}
+	}
+	return n
+}
+
+// cellEnds returns keys that no table of the two upper levels spans. The records are apart from all other keys,
+// because each flush would otherwise have a table from its last record to the states.
+func (l layout) cellEnds() [][]byte {
+	ends, top := [][]byte{{prefixData}, RecordsEnd()}, l[0]
+	var total, size int64
+	for _, r := range top {
+		total += r.bytes
+	}
+	for i, r := range top {
+		size += r.bytes
+		if i+1 < len(top) && size+top[i+1].bytes > max(cellBytes, total/cellsMax) {
+			ends, size = append(ends, r.to), 0
+		}
+	}
+	slices.SortFunc(ends, bytes.Compare)
+	return ends
+}
+
+// tableCuts ends the tables of flushes and compactions at certain keys, so that each compaction stays small. One
+// flush with a few bytes for many streams would otherwise join all their tables into one compaction.
+type tableCuts struct {
+	db        atomic.Pointer[pebble.DB] // nil while it is opened
+	isCurrent atomic.Bool               // cells is of the running or the last flush
+
+	mu     sync.Mutex // guards the following fields
+	cells  [][]byte   // see layout.cellEnds
+	slices [][]byte   // sorted bounds of the slices that a Round compacts
+}
+
+// install adds the cuts to those that o already has.
+func (c *tableCuts) install(o *pebble.Options) {
+	flushBegin, policy := o.EventListener.FlushBegin, o.Experimental.SpanPolicyFunc
+	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
+		c.isCurrent.Store(false)
+		flushBegin(info)
+	}
+	o.Experimental.SpanPolicyFunc = func(first []byte) (pebble.SpanPolicy, []byte, error) {
+		p, end, err := policy(first)
+		return p, c.tableEnd(first, end), err
+	}
+}
+
+// tableEnd returns the first cut after first, at most end. nil means no limit.
+func (c *tableCuts) tableEnd(first, end []byte) []byte {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if db := c.db.Load(); db != nil && !c.isCurrent.Swap(true) {
+		levels, _ := db.SSTables() // Without the list, the tables are only wider.
+		c.cells = newLayout(levels).cellEnds()
+	}
+	for _, cuts := range [...][][]byte{c.cells, c.slices} {
+		if i := firstAfter(cuts, first); i < len(cuts) && (end == nil || bytes.Compare(cuts[i], end) < 0) {
+			end = cuts[i]
+		}
+	}
+	return end
+}
+
+func (c *tableCuts) setSlices(bounds [][]byte) {
+	slices.SortFunc(bounds, bytes.Compare)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slices = bounds
+}
+
+// firstAfter returns the index of the first of the sorted keys that is greater than key.
+func firstAfter(keys [][]byte, key []byte) int {
+	return sort.Search(len(keys), func(i int) bool { return bytes.Compare(keys[i], key) > 0 })
+}
