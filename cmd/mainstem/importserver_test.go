@@ -197,7 +197,7 @@ func TestImportFromRejectsInvalidInput(t *testing.T) {
 	importFails(t, to, 1, "does not belong", "--from", from, "--resume", many)
 	importFails(t, to, 1, `stream "../admin"`, "--from", from, "../admin")
 	importFails(t, to, 1, "use 1 to 64", "--from", from, "--parallel=65")
-	importFails(t, to, 1, "use --from-token", "--from", "http://user:secret@old.example")
+	importFails(t, to, 1, "use --from-token", "--from", "http://user:secret@127.0.0.1:1")
 	importFails(t, to, 1, "add --from", "--follow")
 }
 

@@ -53,7 +53,7 @@ func subscribeOften(ctx context.Context, t *testing.T, s *target) {
 	client := s.Nodes[0].Client()
 	defer client.CloseIdle()
 	for i := 0; ctx.Err() == nil; i++ {
-		body := fmt.Sprintf(`{"type":"webhook","streams":["clients/0"],"webhook":{"url":"https://hook.example.com/%d"}}`, i)
+		body := fmt.Sprintf(`{"type":"webhook","streams":["clients/0"],"webhook":{"url":"http://%s/%d"}}`, s.closedPort, i)
 		client.Do(ctx, http.MethodPut, fmt.Sprintf("/v1/stream/__ds/subscriptions/attack-%d", i),
 			s.bearer("subscriber", "Content-Type", "application/json"),
 			strings.NewReader(body)) // The server rejects some of them.

@@ -14,9 +14,10 @@ import (
 // target is a cluster with production settings, and the credentials of its clients.
 type target struct {
 	*harness.Cluster
-	keys     map[string]string // API keys by name
-	provider *provider         // issues JWTs
-	started  time.Time
+	closedPort string            // the loopback address of all webhooks
+	keys       map[string]string // API keys by name
+	provider   *provider         // issues JWTs
+	started    time.Time
 }
 
 // keys lists the API keys. Each attacker has only the rights that its attack needs.
@@ -34,7 +35,7 @@ var keys = []struct{ name, scopes, streams string }{
 func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 	t.Helper()
 	dir := harness.Dir(t)
-	s := &target{keys: map[string]string{}, provider: newProvider(t)}
+	s := &target{keys: map[string]string{}, provider: newProvider(t), closedPort: harness.FreeAddr(t)}
 	keyFile := filepath.Join(dir, "keys.toml")
 	var entries strings.Builder
 	for _, k := range keys {
@@ -46,7 +47,7 @@ func newTarget(t *testing.T, nodes int, wrap ...string) *target {
 		t.Fatal(err)
 	}
 	s.Cluster = harness.NewCluster(t, nodes, "--profile", "prod", "--cors-origins", "https://app.example.com",
-		"--auth-keys", keyFile, "--auth-jwks-url", s.provider.url,
+		"--auth-keys", keyFile, "--auth-jwks-url", s.provider.url, "--webhooks-allow", s.closedPort,
 		"--join-token-file", harness.JoinTokenIn(t, dir))
 	for _, n := range s.Nodes {
 		n.Wrap = wrap

@@ -18,6 +18,13 @@ type Process struct {
 	code int           // exit code, or -1 after a signal; set before done is closed
 }
 
+// Nodes and commands inherit the environment. Without keys, they would ask the metadata service of the machine.
+func init() {
+	if err := os.Setenv("AWS_EC2_METADATA_DISABLED", "true"); err != nil {
+		panic(err)
+	}
+}
+
 // StartProcess starts a program and appends its output to a file.
 func StartProcess(logPath string, env []string, program string, args ...string) (*Process, error) {
 	out, err := os.OpenFile(logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
