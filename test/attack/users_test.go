@@ -84,13 +84,15 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 			seen := ann.work(t, greedyTime)
 			used := cpuTimeOf(t, node) - before
 			stop()
-			t.Logf("%d requests of the other user, p99 %v; the node used %v of CPU time, peak %d MiB",
-				len(seen.latencies), seen.p99(), used, checkPeak(t, node)>>20)
-			if len(seen.failures) > 0 {
-				t.Errorf("%d requests of the other user failed, the first one: %s", len(seen.failures), seen.failures[0])
-			}
-			if harness.Soak() && seen.p99() > modestLatencyMax {
-				t.Errorf("the p99 latency of the other user is %v, want at most %v", seen.p99(), modestLatencyMax)
+			t.Logf("the node used %v of CPU time, peak %d MiB", used, checkPeak(t, node)>>20)
+			for kind, r := range seen {
+				t.Logf("%d %s: median %v, p99 %v", len(r.latencies), kind, r.latencies[len(r.latencies)/2], r.p99())
+				if len(r.failures) > 0 {
+					t.Errorf("%d %s of the other user failed, the first one: %s", len(r.failures), kind, r.failures[0])
+				}
+				if harness.Soak() && r.p99() > modestLatencyMax {
+					t.Errorf("the p99 latency of the other user's %s is %v, want at most %v", kind, r.p99(), modestLatencyMax)
+				}
 			}
 		})
 	}
@@ -162,20 +164,24 @@ func actGreedily(t *testing.T, phase string) {
 	greed.Wait()
 }
 
-// work appends, reads, lists and reads live for some time, all at once.
-func (u *user) work(t *testing.T, d time.Duration) (all report) {
+// work appends, reads, lists and reads live for some time, all at once. It returns a report for each kind.
+func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	t.Helper()
 	ctx, end := t.Context(), time.Now().Add(d)
 	expect := func(r userRequest) func() error { return func() error { return u.expect(ctx, r, 0) } }
 	appendTo := func(name string) userRequest { return userRequest{"POST", ownStream + name, `"hello"`, nil, 204} }
+	follow := func(target, kind, text, name string) func() error {
+		return func() error { return u.awaitEvent(ctx, target, kind, text, appendTo(name)) }
+	}
+	all := map[string]report{}
 	var mu sync.Mutex // guards all
 	var running sync.WaitGroup
 	for name, step := range map[string]func() error{
 		"appends":    expect(appendTo("s/0")),
 		"reads":      expect(userRequest{"GET", ownStream + "s/0?offset=-1", "", acceptsCompression, 200}),
 		"lists":      expect(userRequest{"GET", ownList, "", nil, 200}),
-		"live reads": func() error { return u.awaitEvent(ctx, ownStream+"s/1?offset=now&live=sse", "data", appendTo("s/1")) },
-		"live lists": func() error { return u.awaitEvent(ctx, ownList+"&live=sse", "listing", appendTo("s/2")) },
+		"live reads": follow(ownStream+"s/1?offset=now&live=sse", "data", "", "s/1"),
+		"live lists": follow(ownList+"&live=sse", "stream", `/s/2"`, "s/2"),
 	} {
 		running.Go(func() {
 			var own report
@@ -188,19 +194,17 @@ func (u *user) work(t *testing.T, d time.Duration) (all report) {
 				time.Sleep(modestInterval)
 			}
 			slices.Sort(own.latencies)
-			t.Logf("%d %s: median %v, p99 %v", len(own.latencies), name, own.latencies[len(own.latencies)/2], own.p99())
 			mu.Lock()
 			defer mu.Unlock()
-			all.latencies, all.failures = append(all.latencies, own.latencies...), append(all.failures, own.failures...)
+			all[name] = own
 		})
 	}
 	running.Wait()
-	slices.Sort(all.latencies)
 	return all
 }
 
-// awaitEvent begins a live read, sends a write, and reads up to the first event of a kind.
-func (u *user) awaitEvent(ctx context.Context, target, kind string, write userRequest) error {
+// awaitEvent begins a live read, sends a write, and reads up to the first event of a kind whose data has a text.
+func (u *user) awaitEvent(ctx context.Context, target, kind, text string, write userRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	res, err := u.open(ctx, userRequest{method: "GET", target: target}, 0)
@@ -215,8 +219,9 @@ func (u *user) awaitEvent(ctx context.Context, target, kind string, write userRe
 		return err
 	}
 	lines := bufio.NewScanner(res.Body)
+	lines.Buffer(nil, 1<<20) // A listing is one line.
 	for lines.Scan() {
-		if strings.TrimSpace(lines.Text()) == "event: "+kind {
+		if strings.TrimSpace(lines.Text()) == "event: "+kind && lines.Scan() && strings.Contains(lines.Text(), text) {
 			return nil
 		}
 	}
