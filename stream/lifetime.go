@@ -56,7 +56,7 @@ func ParseLifetime(ttl, expiresAt *string) (Lifetime, error) {
 		return Lifetime{kind: lifetimeTTL, ttl: n}, nil
 	case expiresAt != nil:
 		text := *expiresAt
-		at, ok := ParseTime(text)
+		at, ok := parseWellFormedTime(text)
 		if !ok {
 			return Lifetime{}, malformed("Stream-Expires-At", "is not a time", "send "+TimeExamples)
 		}

@@ -18,7 +18,16 @@ var timeFormat = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)` +
 // before the zone, no seconds, a decimal comma, and a zone without a colon or minutes. A date alone is its start in
 // UTC. A leap second is the start of the next minute, because the clocks of the nodes have none. A time of day
 // needs a zone, because client and server can be in different ones.
+// ParseTime also accepts what time.Parse does: an hour with one digit, and a zone with 24 hours or 60 minutes.
 func ParseTime(text string) (t time.Time, ok bool) {
+	if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
+		return t, true
+	}
+	return parseWellFormedTime(text)
+}
+
+// parseWellFormedTime is ParseTime for the texts that match timeFormat.
+func parseWellFormedTime(text string) (t time.Time, ok bool) {
 	m := timeFormat.FindStringSubmatch(strings.ToUpper(text))
 	if m == nil {
 		return t, false

@@ -45,3 +45,21 @@ func TestTimesAreAcceptedAsPeopleAndProgramsWriteThem(t *testing.T) {
 		}
 	}
 }
+
+func TestPositionsAcceptTheTimesOfEarlierVersions(t *testing.T) {
+	for text, want := range map[string]string{
+		"2026-12-26T9:00:00Z":             "2026-12-26T09:00:00Z",
+		"2026-12-26t9:00:00,5+01:00":      "2026-12-26T08:00:00.5Z",
+		"2026-12-26T09:00:00+24:00":       "2026-12-25T09:00:00Z",
+		"2026-12-26T09:00:00-01:60":       "2026-12-26T11:00:00Z",
+		"2026-12-26T09:00:00.1000000009Z": "2026-12-26T09:00:00.1Z",
+	} {
+		at, ok := ParseTime(text)
+		if got := at.UTC().Format(time.RFC3339Nano); !ok || got != want {
+			t.Errorf("%s: got %s, %v; want %s", text, got, ok, want)
+		}
+		if p, err := ParsePosition("time:" + strings.ReplaceAll(text, "+", " ")); err != nil || p.At != TimeOf(at) {
+			t.Errorf("position %s: got %+v, %v", text, p, err)
+		}
+	}
+}
