@@ -180,3 +180,18 @@ func TestAKeySetWithoutIssuerAndAudienceCausesWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigCheckReportsBadCredentialsOfTheTier(t *testing.T) {
+	line := []string{"config", "check", "--data-dir", t.TempDir(),
+		"--tier-url", "s3://bucket/p?insecure=true&region=here&endpoint=" + freeAddresses(t, 1)[0]}
+	t.Setenv("AWS_SECRET_KEY", "")
+	t.Setenv("AWS_ACCESS_KEY_ID", mark)
+	for secret, isBad := range map[string]bool{"": true, mark: false} {
+		t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
+		out, errs, code := runWith(t, nil, line...)
+		checkUnmarked(t, "config check", out+errs)
+		if (code != 0) != isBad || strings.Contains(errs, "set both") != isBad {
+			t.Errorf("with the secret key %q: got code %d: %s%s", secret, code, out, errs)
+		}
+	}
+}

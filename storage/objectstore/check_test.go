@@ -1,6 +1,8 @@
 package objectstore
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,16 +12,18 @@ import (
 func TestCheckCredentialsNeedsNoRequest(t *testing.T) {
 	const role = "[default]\nrole_arn = arn:aws:iam::1:role/a\n"
 	for name, c := range map[string]struct{ config, variable, value, warning, err string }{
-		"keys":              {config: "[default]\naws_access_key_id = a\naws_secret_access_key = b\n"},
-		"program":           {config: "[default]\ncredential_process = /missing\n"},
-		"role":              {config: role + "aws_access_key_id = a\naws_secret_access_key = b\n"},
-		"none":              {warning: "no credentials were found"},
-		"missing file":      {variable: "AWS_SHARED_CREDENTIALS_FILE", value: "/missing", warning: "AWS_SHARED_CREDENTIALS_FILE"},
-		"half a pair":       {variable: "AWS_ACCESS_KEY_ID", value: "a", err: "set both"},
-		"half a profile":    {config: "[default]\naws_access_key_id = a\n", err: "set both"},
-		"unknown profile":   {variable: "AWS_PROFILE", value: "other", err: "no profile"},
-		"role without keys": {config: role, err: "source_profile"},
-		"missing token":     {variable: "AWS_WEB_IDENTITY_TOKEN_FILE", value: "/missing", err: "no such file"},
+		"keys":                {config: "[default]\naws_access_key_id = a\naws_secret_access_key = b\n"},
+		"program":             {config: "[default]\ncredential_process = /missing\n"},
+		"role":                {config: role + "aws_access_key_id = a\naws_secret_access_key = b\n"},
+		"none":                {warning: "no credentials were found (metadata service: not asked"},
+		"no metadata":         {variable: "AWS_EC2_METADATA_DISABLED", value: "true", warning: "AWS_EC2_METADATA_DISABLED is set"},
+		"role of the machine": {config: role + "credential_source = Ec2InstanceMetadata\n"},
+		"missing file":        {variable: "AWS_SHARED_CREDENTIALS_FILE", value: "/missing", warning: "AWS_SHARED_CREDENTIALS_FILE"},
+		"half a pair":         {variable: "AWS_ACCESS_KEY_ID", value: "a", err: "set both"},
+		"half a profile":      {config: "[default]\naws_access_key_id = a\n", err: "set both"},
+		"unknown profile":     {variable: "AWS_PROFILE", value: "other", err: "no profile"},
+		"role without keys":   {config: role, err: "source_profile"},
+		"missing token":       {variable: "AWS_WEB_IDENTITY_TOKEN_FILE", value: "/missing", err: "no such file"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, entry := range os.Environ() {
@@ -34,8 +38,13 @@ func TestCheckCredentialsNeedsNoRequest(t *testing.T) {
 			}
 			t.Setenv("HOME", home)
 			t.Setenv("AWS_CONFIG_FILE", config)
-			t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-			t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+			services := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				t.Errorf("the check has sent %s %s", r.Method, r.URL)
+				w.WriteHeader(http.StatusNotFound)
+			}))
+			defer services.Close()
+			t.Setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", services.URL)
+			t.Setenv("AWS_ENDPOINT_URL", services.URL)
 			if c.variable != "" {
 				t.Setenv(c.variable, c.value)
 			}
