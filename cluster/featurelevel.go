@@ -53,6 +53,11 @@ type featureLevels struct {
 	stored byte // the value of agreed in stable; only storeAgreed changes it after the start
 }
 
+// Supports reports whether all members are known to support a feature level.
+func (n *Node) Supports(level byte) bool {
+	return uint32(level) <= n.levels.current.Load() || n.group.Status().Started && level <= n.levels.update()
+}
+
 // checkEnvelope returns an error if an envelope must not be proposed.
 func (f *featureLevels) checkEnvelope(envelope []byte) error {
 	return f.check(stream.EnvelopeFeatureLevel(envelope))

@@ -806,6 +806,7 @@ paths:
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
           content:
             application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}
+        '413': {$ref: '#/components/responses/TooLarge'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/stream/__ds/subscriptions/{id}/ack:

@@ -65,6 +65,8 @@ func (immediateBackend) Leader() (string, time.Time, bool) {
 }
 func (immediateBackend) LatestClock() time.Time { return time.Now() }
 
+func (immediateBackend) Supports(byte) bool { return true }
+
 // discardResponse is an http.ResponseWriter that discards the body.
 type discardResponse struct{ header http.Header }
 

@@ -43,6 +43,7 @@ func optionalCondition(c stream.Condition) *stream.Condition {
 
 // parseAppendCondition sets the condition of an append. An offset and * need no stream.Condition, so they are
 // atomic at each feature level: an append to a missing stream fails anyway, unless submitAppend lets it create one.
+// submitTimed handles the offset of a heartbeat.
 func parseAppendCondition(r *http.Request, cmd *stream.Append) error {
 	c, err := parseConditionHeaders(r)
 	if c.Match.Kind == stream.OffsetTag {
@@ -215,6 +216,10 @@ func (c *requestContext) checkConditionLocally(cmd stream.Command) error {
 	_, creates := cmd.(stream.Create)
 	if a, ok := cmd.(stream.Append); ok {
 		creates = a.Create != nil
+		if err == nil && a.IsHeartbeat() {
+			err = checkHeartbeatOffset(c.server.database, &a)
+			creates = false
+		}
 	}
 	_, erases := cmd.(stream.Erase)
 	switch {
@@ -224,6 +229,18 @@ func (c *requestContext) checkConditionLocally(cmd stream.Command) error {
 		return checkCondition(stream.ConditionOf(cmd), nil)
 	}
 	return err
+}
+
+// checkHeartbeatOffset leaves the rejection of a missing or closed stream to the log.
+func checkHeartbeatOffset(database Database, heartbeat *stream.Append) error {
+	s, err := listedState(database, heartbeat.Name)
+	if err != nil || s == nil || s.Closed {
+		return err
+	}
+	if rej := heartbeat.CheckHeartbeatOffset(s); rej != nil {
+		return rej
+	}
+	return nil
 }
 
 // explainUnexpectedOffset returns errUnexpectedOffset if Stream-Expected-Offset has caused a rejection, and

@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"context"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -23,15 +24,62 @@ func (n upgradingNode) Submit(ctx context.Context, c stream.Command) (stream.Res
 }
 
 // duringAndAfterAnUpgrade runs a test with and without the feature level of conditions.
-func duringAndAfterAnUpgrade(t *testing.T, test func(*testing.T, http.Handler)) {
-	t.Run("after", func(t *testing.T) { test(t, newNode(t).serve(withRules())) })
+func duringAndAfterAnUpgrade(t *testing.T, test func(*testing.T, http.Handler, *testNode)) {
+	t.Run("after", func(t *testing.T) {
+		n := newNode(t)
+		test(t, n.serve(withRules()), n)
+	})
 	t.Run("during", func(t *testing.T) {
 		n := newNode(t)
+		n.log.level = stream.ConditionsFeatureLevel - 1
 		s, err := httpapi.New(withRules(), upgradingNode{n}, n, n)
 		if err != nil {
 			t.Fatal(err)
 		}
-		test(t, s)
+		test(t, s, n)
+	})
+}
+
+// incarnation returns the value for Stream-Incarnation, which responses have only after the upgrade.
+func (n *testNode) incarnation(path string) string {
+	n.tb.Helper()
+	info, ok, err := n.Info(stream.Name(strings.TrimPrefix(path, base)))
+	if err != nil || !ok {
+		n.tb.Fatalf("%s is missing: %v", path, err)
+	}
+	return strconv.FormatUint(info.Incarnation, 10)
+}
+
+func TestResponsesHaveTheIncarnationOnlyAfterTheUpgrade(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
+		created, want := do(s, "PUT", base+"a", ""), ""
+		if n.Supports(stream.ConditionsFeatureLevel) {
+			want = n.incarnation(base + "a")
+		}
+		created.want(t, 201, "Stream-Incarnation", want)
+		do(s, "HEAD", base+"a", "").want(t, 200, "Stream-Incarnation", want)
+	})
+}
+
+func TestAHeartbeatEvaluatesItsOffset(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
+		const path = base + "a"
+		beat := func(seconds, offset string, headers ...string) *response {
+			return do(s, "POST", path, "", append(headers, "Stream-Lease", seconds, "If-Match", `"`+offset+`"`)...)
+		}
+		foreign := do(s, "PUT", base+"other", "x").header.Get("Stream-Next-Offset")
+		earlier := do(s, "PUT", path, "x", "Content-Type", "text/plain").header.Get("Stream-Next-Offset")
+		tail := postText(s, path, "y").header.Get("Stream-Next-Offset")
+		beat("5", earlier).wantReason(t, 412, "TAIL_MOVED")
+		beat("5", earlier, "Stream-Incarnation", n.incarnation(path)).wantReason(t, 412, "TAIL_MOVED")
+		do(s, "HEAD", path, "").want(t, 200, "Stream-Lease", "")
+		beat("5", tail).want(t, 204)
+		beat("5", earlier).want(t, 204)
+		beat("5", foreign).wantReason(t, 412, "TAIL_MOVED")
+		beat("9", earlier).wantReason(t, 412, "TAIL_MOVED")
+		do(s, "HEAD", path, "").want(t, 200, "Stream-Lease", "5")
+		do(s, "POST", path, "", "Stream-Closed", "true").want(t, 204)
+		beat("5", foreign).want(t, 409)
 	})
 }
 
@@ -44,7 +92,7 @@ func (r *response) wantReason(t *testing.T, status int, reason string) {
 }
 
 func TestEachMethodEvaluatesConditions(t *testing.T) {
-	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
 		for name, c := range map[string]struct {
 			method, body string
 			headers      []string
@@ -67,7 +115,7 @@ func TestEachMethodEvaluatesConditions(t *testing.T) {
 				condition := func() []string { // for the current state
 					value := do(s, "HEAD", path, "").header.Get(header)
 					return map[string][]string{"Stream-Next-Offset": {"If-Match", `"` + value + `"`},
-						"ETag": {"If-Match", value}, "Stream-Incarnation": {header, value}}[header]
+						"ETag": {"If-Match", value}, "Stream-Incarnation": {header, n.incarnation(path)}}[header]
 				}
 				do(s, "PUT", path, "x", "Content-Type", "text/plain").want(t, 201)
 				stale := condition()
@@ -94,7 +142,7 @@ func TestEachMethodEvaluatesConditions(t *testing.T) {
 }
 
 func TestConditionsOfMissingAndDeletedStreams(t *testing.T) {
-	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, _ *testNode) {
 		do(s, "PUT", base+"a", "x", "If-Match", "*").wantReason(t, 412, "CONDITION_FAILED")
 		do(s, "DELETE", base+"a", "", "If-Match", "*").want(t, 404)
 		created := do(s, "PUT", base+"a", "x", "If-None-Match", "*")
@@ -109,9 +157,9 @@ func TestConditionsOfMissingAndDeletedStreams(t *testing.T) {
 }
 
 func TestABoundWriterChangesNoOtherStream(t *testing.T) {
-	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler) {
-		bound := do(s, "PUT", runPath, "", "Content-Type", "text/plain").header.Get("Stream-Incarnation")
-		first := append(asProducer("0"), "Stream-Incarnation", bound)
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
+		do(s, "PUT", runPath, "", "Content-Type", "text/plain").want(t, 201)
+		first := append(asProducer("0"), "Stream-Incarnation", n.incarnation(runPath))
 		postText(s, runPath, "secret", first...).want(t, 200)
 		postText(s, runPath, "secret", first...).want(t, 204)
 		do(s, "DELETE", runPath, "").want(t, 204)

@@ -28,6 +28,7 @@ type testMachine struct {
 	*fsm.Machine
 	mu    sync.Mutex // guards index, and orders the commands
 	index uint64
+	level byte // feature level of the log entries
 }
 
 func newMachine(tb testing.TB) *testMachine {
@@ -45,13 +46,13 @@ func newMachine(tb testing.TB) *testMachine {
 			tb.Error(err)
 		}
 	})
-	return &testMachine{Machine: m}
+	return &testMachine{Machine: m, level: stream.FeatureLevel}
 }
 
 func (m *testMachine) submit(c stream.Command, at time.Time) stream.Result {
 	envelope := stream.AppendToEnvelope(stream.NewEnvelope(nil), c)
 	if err := errors.Join(stream.SetTime(envelope, stream.TimeOf(at)),
-		stream.SetFeatureLevel(envelope, stream.FeatureLevel)); err != nil {
+		stream.SetFeatureLevel(envelope, m.level)); err != nil {
 		panic(err)
 	}
 	m.mu.Lock()
@@ -263,6 +264,8 @@ func (n *testNode) Leader() (id string, since time.Time, known bool) {
 }
 
 func (n *testNode) LatestClock() time.Time { return n.now() }
+
+func (n *testNode) Supports(level byte) bool { return level <= n.log.level }
 
 // loseLeader makes WaitCurrent and Submit fail. The last contact with a leader was some time ago.
 func (n *testNode) loseLeader(absence time.Duration) {

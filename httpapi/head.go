@@ -39,7 +39,9 @@ func (s *Server) head(c *requestContext) error {
 	h[headerContentType] = []string{string(info.ContentType)}
 	h[headerNextOffset] = []string{info.Tail.String()}
 	setIndex(h, headerNextIndex, info.TailIndex)
-	setIncarnation(h, info.Incarnation)
+	if s.cluster.Supports(stream.ConditionsFeatureLevel) { // An older node would ignore the header in a request.
+		setIncarnation(h, info.Incarnation)
+	}
 	h[headerETag] = []string{tag}
 	if ttl := info.Lifetime.TTLText(); ttl != "" {
 		h[headerTTL] = []string{ttl}

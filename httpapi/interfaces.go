@@ -105,6 +105,9 @@ type Cluster interface {
 	// LatestClock returns the latest time that any member would write to the log now if it were the
 	// leader.
 	LatestClock() time.Time
+
+	// Supports reports whether all members are known to support a feature level.
+	Supports(level byte) bool
 }
 
 // Authenticator authenticates requests. *auth.Authenticator implements it.

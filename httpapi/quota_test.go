@@ -56,7 +56,10 @@ func TestAFullFolderRefusesOnlyGrowth(t *testing.T) {
 		}
 	}
 	wantQuotaExceeded(t, write("POST", "users/bob/a", 1), "users/bob/")
-	wantQuotaExceeded(t, write("POST", "users/bob/b", 0, append(producer("new", 0, 0), "Stream-Lease", "5")...), "users/bob/")
+	write("POST", "users/bob/b", 0, append(producer("new", 0, 0), "Stream-Lease", "5")...).want(t, 204)
+	if _, stored, err := n.Producer("users/bob/b", "new"); stored || err != nil {
+		t.Fatalf("the heartbeat has stored its producer: %v", err)
+	}
 
 	write("PUT", "users/bobby/a", 9000).want(t, 201)
 	write("PUT", "other", 30_000).want(t, 201)
@@ -70,6 +73,33 @@ func TestAFullFolderRefusesOnlyGrowth(t *testing.T) {
 	write("POST", "users/bob/b", 1).want(t, 409)
 	write("DELETE", "users/bob/b", 0).want(t, 204)
 	write("POST", "users/bob/a", 8000).want(t, 204)
+}
+
+func TestWakeEventsCannotOverfillAFolder(t *testing.T) {
+	const bytesMax, config = 2000, `{"type":"pull-wake","pattern":"events/*","wake_stream":"users/bob/wakes"}`
+	n := newNode(t)
+	s := n.serve(httpapi.Config{Subscriptions: n, Webhooks: &fakeWebhooks{},
+		Quotas: []httpapi.FolderQuota{{Folders: "users/*/", BytesMax: bytesMax}}})
+	n.apply(true, create("users/bob/wakes", "application/json", `[]`))
+	do(s, "PUT", subscriptionsPath+"p", config).want(t, 201)
+	n.apply(true, create("events/a", text, "x"))
+	claim := func() *response { return do(s, "POST", subscriptionsPath+"p/claim", `{"worker":"one"}`) }
+	last := claim()
+	for i := 0; i < 100 && last.status == 200; i++ {
+		m := last.parseJSON(t)
+		do(s, "POST", subscriptionsPath+"p/release", fmt.Sprintf(`{"wake_id":%q,"generation":%v}`, m["wake_id"], m["generation"]),
+			"Authorization", fmt.Sprint("Bearer ", m["token"])).want(t, 204)
+		last = claim()
+	}
+	wantQuotaExceeded(t, last, "users/bob/")
+	if used, err := n.FolderUsage("users/bob"); err != nil || used.Bytes > bytesMax || used.Bytes < bytesMax/2 {
+		t.Fatalf("the folder has %d bytes, %v; want nearly %d", used.Bytes, err, bytesMax)
+	}
+	wantQuotaExceeded(t, do(s, "PUT", subscriptionsPath+"another", config), "users/bob/")
+	do(s, "PUT", subscriptionsPath+"p", config).want(t, 200)
+	tail := do(s, "HEAD", base+"users/bob/wakes", "").header.Get("Stream-Next-Offset")
+	do(s, "PATCH", base+"users/bob/wakes", "", "Stream-Earliest-Offset", tail).want(t, 204)
+	claim().want(t, 200)
 }
 
 func TestDataThatForksKeepCountsForItsFolder(t *testing.T) {

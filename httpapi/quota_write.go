@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"mainstem/stream"
+	"mainstem/stream/subs"
 )
 
 // A node checks the quotas of a write before it proposes the write, so they need no replicated state. The local
@@ -22,6 +23,8 @@ const (
 	writtenFoldersMax = 16384
 	// allWrites is the weight with which a request waits for all other writes to its folder.
 	allWrites = math.MaxInt32
+	// wakeEventBytes estimates the size of a wake event.
+	wakeEventBytes = 256
 )
 
 var quotaExceeded = problemType{http.StatusRequestEntityTooLarge, codeTooLarge, "QUOTA_EXCEEDED"}
@@ -91,6 +94,18 @@ func (c *requestContext) withinQuotas(w quotaWrite, submit func() (stream.Outcom
 		}
 	}
 	return submit()
+}
+
+// checkRoomForWake returns an error if a folder of a wake stream has no room for an event. The log appends wake
+// events without a check. But a subscription gets a further one only after a claim, so it is enough to check the
+// claims and the creation.
+func (c *requestContext) checkRoomForWake(config *subs.Config) error {
+	if config.Kind != subs.PullWake {
+		return nil
+	}
+	_, err := c.withinQuotas(quotaWrite{name: config.WakeStream, dataBytes: wakeEventBytes},
+		func() (stream.Outcome, error) { return stream.Outcome{}, nil })
+	return err
 }
 
 // quotaCheck checks one write against the quota of one folder.

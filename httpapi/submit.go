@@ -21,8 +21,11 @@ func (s *Server) submit(ctx context.Context, cmd stream.Command) (stream.Outcome
 // submitTimed is like submit for an append that must fit into the quotas of its stream.
 func (c *requestContext) submitTimed(cmd stream.Append) (stream.Outcome, error) {
 	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), producer: cmd.Producer, mayCreate: cmd.Create != nil}
-	if cmd.Close && w.dataBytes == 0 { // A close without data always works.
+	if w.dataBytes == 0 { // A close without data always works, and a heartbeat stores no producer.
 		w.producer = nil
+	}
+	if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
+		cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so submit must evaluate it for them.
 	}
 	return c.withinQuotas(w, func() (stream.Outcome, error) { return c.submit(cmd) })
 }

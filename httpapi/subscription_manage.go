@@ -39,6 +39,11 @@ func (a *subscriptionAPI) create(c *requestContext, id subs.ID) error {
 		return err
 	}
 	ctx := c.Request().Context()
+	if err := c.checkRoomForWake(config); err != nil {
+		if _, missing := a.find(ctx, id); missing != nil { // A repeated request gets its usual result.
+			return err
+		}
+	}
 	owner, quota := c.subscriptionQuota()
 	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota}
 	out, err := a.submit(ctx, cmd)

@@ -51,6 +51,15 @@ func (a *subscriptionAPI) claim(c *requestContext, id subs.ID) error {
 		return rejection
 	}
 	ctx := c.Request().Context()
+	if len(a.server.quotas) > 0 {
+		sub, err := a.find(ctx, id)
+		if err != nil {
+			return err
+		}
+		if err := c.checkRoomForWake(&sub.Config); err != nil {
+			return err
+		}
+	}
 	// The key is checked before the claim, because a claim without its token cannot be used.
 	if err := a.webhooks.CheckSigningKey(ctx); err != nil {
 		return signingKeyError(err)

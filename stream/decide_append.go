@@ -14,7 +14,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 	if c.Checkpoint != "" && c.Body.Empty() {
 		return Outcome{}, checkpointWithoutData()
 	}
-	if c.Lease != nil && c.Body.Empty() && !c.Close {
+	if c.IsHeartbeat() {
 		return d.heartbeat(c, *s)
 	}
 	if s.Closed {

@@ -43,7 +43,7 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	if rej != nil {
 		return out, rej
 	}
-	if rej := d.checkHeartbeatTags(&c, &s, lease); rej != nil {
+	if rej := d.checkHeartbeatTags(&c, &s); rej != nil {
 		return out, rej
 	}
 	if rej := d.checkGrowth(&Append{}, &s, lease, false); rej != nil {
@@ -57,15 +57,30 @@ func (d *decision) heartbeat(c Append, s State) (out Outcome, rej *Rejection) {
 	return Outcome{Next: s.Tail(), NextIndex: s.NextIndex}, nil
 }
 
-// checkHeartbeatTags rejects a heartbeat with a false condition. lease is the lease after the heartbeat. A heartbeat
-// that only renews the lease may name an earlier offset of the stream, because appends of its writer can overtake it.
-func (d *decision) checkHeartbeatTags(c *Append, s *State, lease Lease) *Rejection {
-	if c.IfMatch != nil && !s.isTail(*c.IfMatch) && d.view.FeatureLevel() >= ConditionsFeatureLevel {
-		if _, at := s.Locate(*c.IfMatch); at != InStream || lease != s.Lease {
-			return &Rejection{Code: TailMoved, Next: s.Tail()}
+// checkHeartbeatTags rejects a heartbeat with a false condition.
+func (d *decision) checkHeartbeatTags(c *Append, s *State) *Rejection {
+	if d.view.FeatureLevel() >= ConditionsFeatureLevel {
+		if rej := c.CheckHeartbeatOffset(s); rej != nil {
+			return rej
 		}
 	}
 	return c.If.checkState(s)
+}
+
+// IsHeartbeat reports whether an append only concerns the lease.
+func (c *Append) IsHeartbeat() bool { return c.Lease != nil && c.Body.Empty() && !c.Close }
+
+// CheckHeartbeatOffset evaluates IfMatch of a heartbeat. A heartbeat that only renews the lease may name an
+// earlier offset of the stream, because appends of its writer can overtake it.
+func (c *Append) CheckHeartbeatOffset(s *State) *Rejection {
+	if c.IfMatch == nil || s.isTail(*c.IfMatch) {
+		return nil
+	}
+	lease, rej := requestedLease(s, c.Lease)
+	if _, at := s.Locate(*c.IfMatch); rej == nil && (at != InStream || lease != s.Lease) {
+		return &Rejection{Code: TailMoved, Next: s.Tail()}
+	}
+	return rej
 }
 
 // checkEpoch rejects a producer that another instance has replaced. p can be nil.
