@@ -3,11 +3,15 @@
 #
 # With the argument node, it also prints the path of Node.js 22.18 or later, which the frameworks and the tests
 # need. If the Node.js on the PATH is older, it installs one from conda-forge, outside of the repository.
+#
+# With the argument runtimes, it installs only workerd, Bun and Deno, for make test-tools.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 fail() { echo "sdk/setup.sh: $*" >&2; exit 1; }
 command -v npm >/dev/null || fail "npm is missing; install Node.js 20.19 or later"
+
+[ "${1:-}" != runtimes ] || cd test/runtimes
 
 # The copy is written last, so an interrupted installation is repeated. The times of files change with each checkout.
 installed=node_modules/.installed-lock.json

@@ -24,8 +24,7 @@ async function POST(request) {
   const run = mainstemStream(mainstem, request, { ttlSeconds: 3600, leaseSeconds: 5 })
   const { abortController } = run
   const answer = chat({ adapter: new FakeAdapter({}, "fake"), messages, threadId, runId, abortController })
-  // Without batch: 1, TanStack AI collects tokens and sends them in bursts.
-  return toServerSentEventsResponse(answer, { abortController, durability: { adapter: run, batch: 1 } })
+  return toServerSentEventsResponse(answer, { abortController, durability: { adapter: run } })
 }
 
 const GET = (request) => resumeServerSentEventsResponse({ adapter: mainstemStream(mainstem, request) })

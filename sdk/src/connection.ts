@@ -1,11 +1,22 @@
-import { AuthenticationError, errorOf, UnavailableError, urlRemedy, WrongUrlError } from "./errors.ts"
+import {
+  AuthenticationError,
+  errorOf,
+  InvalidRequestError,
+  MainstemError,
+  UnavailableError,
+  urlRemedy,
+  WrongUrlError,
+} from "./errors.ts"
 import { escapeName } from "./names.ts"
-import { childOf, readableOf, sleep, valuesOf } from "./streams.ts"
+import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 
 export interface ConnectionOptions {
   /** The address of a node or load balancer, or those of several nodes: `http://127.0.0.1:4437`. */
   url: string | URL | readonly (string | URL)[]
-  /** An API key or token, or a function that returns one. The function is called again after status 401. */
+  /**
+   * An API key or token, or a function that returns one. All operations that start within a second share a result.
+   * The function is also called after status 401 and 403. It can throw an `AuthenticationError` to end the operation.
+   */
   token?: string | (() => string | Promise<string>) | undefined
   /** Further headers of all requests, for example for an authorisation service. */
   headers?: Record<string, string>
@@ -20,28 +31,52 @@ export interface ConnectionOptions {
 export interface RequestOptions extends RequestInit {
   /** How long one attempt can receive nothing. */
   silenceMs?: number
+  /** The request continues an operation, so the last result of the token function is sufficient. */
+  keepsToken?: boolean
+}
+
+interface Token {
+  text: string
+  /** When the token function has returned it. */
+  time: number
 }
 
 // A node responds to a write within 10 s, sends a comment in SSE every 15 s, and ends a long-poll after 30 s.
 const requestSilenceMs = 15_000
 const liveSilenceMs = 45_000
 // Without any response so far, a wrong URL is more probable than an outage.
-const firstContactMs = 2000
+const firstContactSeconds = 2
+// If the token function throws an error of its own, the session has more probably ended than the network.
+const tokenRetrySeconds = 5
+// A call of the token function can cost a request, but a new user must take effect soon.
+const tokenAgeMsMax = 1000
+// The other operations wait this long for a running call, whose incoming request can have ended in Cloudflare Workers.
+const tokenWaitMs = 3000
 
-/** Sends requests to the node that responded last, and repeats failed requests at the next one. */
+/**
+ * Sends requests to the node that responded last, and repeats failed requests at the next one.
+ *
+ * Its state consists of plain values. In Cloudflare Workers, a promise, timer or signal works only for the incoming
+ * request that has created it.
+ */
 export class Connection {
   readonly nodes: string[]
   readonly basePath: string
   readonly #options: ConnectionOptions
+  // For each node, the time at which a request has last found it silent.
+  readonly #silentAt: number[] = []
   #current = 0
   #contacted = false
-  #token: Promise<string> | undefined
+  #cannotStream = false
+  #token: Token | undefined
+  // The start of the running call of the token function, or 0.
+  #askedAt = 0
 
   constructor(options: ConnectionOptions) {
     this.#options = options
     this.basePath = `/${options.basePath ?? "v1/stream"}/`.replace(/\/+/g, "/")
     this.nodes = [options.url].flat().map((url) => addressOf(url, this.basePath))
-    if (!this.nodes.length) throw new WrongUrlError(`The list of URLs is empty. ${urlRemedy}`)
+    if (!this.nodes.length) throw new WrongUrlError(`url is empty. ${urlRemedy}`)
   }
 
   /** Sends a request for a stream, and throws unless it succeeds. */
@@ -54,7 +89,7 @@ export class Connection {
   async json<T>(path: string, init?: RequestOptions): Promise<T> {
     const response = await this.request(path, init)
     return (await response.json().catch(() => {
-      throw this.#foreign(path)
+      throw foreign(response)
     })) as T
   }
 
@@ -65,8 +100,8 @@ export class Connection {
     isExpected?: (response: Response) => boolean,
   ): Promise<Response> {
     const response = await this.send(path, { cache: "no-store", ...init })
-    if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${this.#describe(path)}`)
-    if (isExpected?.(response) === false) throw this.#foreign(path)
+    if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${urlOf(response)}`)
+    if (isExpected?.(response) === false) throw foreign(response)
     return response
   }
 
@@ -76,23 +111,31 @@ export class Connection {
     new Headers(init.headers).forEach((value, name) => headers.set(name, value))
     // The server recognises a repeated append only by its producer headers or by the closed stream.
     const repeatable = init.method !== "POST" || headers.has("Producer-Id") || headers.has("Stream-Closed")
-    const retryMs = repeatable ? (this.#options.retrySeconds ?? 60) * 1000 : 0
+    const { token, retrySeconds } = this.#options
+    let bearer = init.keepsToken || typeof token === "string" ? this.#token : undefined
+    let rejected: Token | undefined
     for (let failures = 0, firstFailure = 0, refreshed = false; ;) {
       init.signal?.throwIfAborted()
-      const token = await this.#authorize(headers)
       const node = this.#current
-      let response: Response | undefined, cause: unknown
+      let secondsMax = Infinity
+      let response: Response | undefined, error: unknown
       try {
-        response = await this.#attempt(`${this.nodes[node]}${path}`, { ...init, headers })
-        this.#contacted = true
-      } catch (error) {
+        if (token) headers.set("Authorization", `Bearer ${(bearer ??= await this.#tokenFor(init, rejected)).text}`)
+        response = await this.#attempt(node, path, { ...init, headers })
+      } catch (cause) {
         init.signal?.throwIfAborted()
-        cause = error
+        if (cause instanceof AuthenticationError || cause instanceof InvalidRequestError) throw cause
+        // A TypeError is a failure of fetch in the token function.
+        if (!(cause instanceof TypeError || cause instanceof MainstemError)) {
+          if (!this.#token && retrySeconds === undefined) throw cause
+          secondsMax = tokenRetrySeconds
+        }
+        error = cause
       }
-      if (response?.status === 401 && typeof this.#options.token === "function") {
-        if (this.#token === token?.source) this.#token = undefined
-        if (refreshed) return response
+      if ((response?.status === 401 || response?.status === 403) && typeof token === "function" && !refreshed) {
         refreshed = true
+        rejected = bearer
+        bearer = undefined
         continue
       }
       if (response && !isTemporary(response.status)) return response
@@ -100,11 +143,13 @@ export class Connection {
       refreshed = false
       firstFailure ||= Date.now()
       const limited = response?.status === 429
-      if (this.#current === node && !limited) this.#current = (node + 1) % this.nodes.length
-      const triedAll = ++failures >= this.nodes.length || !repeatable
-      if (triedAll && Date.now() - firstFailure >= (this.#contacted ? retryMs : Math.min(retryMs, firstContactMs))) {
+      if (!limited) this.#leave(node)
+      const triedAll = ++failures >= this.nodes.length
+      const seconds = Math.min(secondsMax, retrySeconds ?? (this.#contacted ? 60 : firstContactSeconds))
+      const wasSent = !token || bearer
+      if ((wasSent && !repeatable) || (triedAll && Date.now() - firstFailure >= seconds * 1000)) {
         if (response) return response
-        throw this.#unreachable(cause)
+        throw error
       }
       if (!triedAll && !limited) continue
       const retryAfterMs = Math.min(Number(response?.headers.get("Retry-After")) || 0, 10) * 1000
@@ -112,80 +157,127 @@ export class Connection {
     }
   }
 
-  async #authorize(headers: Headers): Promise<{ source: Promise<string> } | undefined> {
-    const { token } = this.#options
-    if (!token) return
-    const source = (this.#token ??= (async () => (typeof token === "function" ? token() : token))())
-    try {
-      const text: unknown = await source
-      // The error of Headers for an invalid value would contain the token.
-      if (typeof text !== "string" || !/^\s*[!-~]+\s*$/.test(text)) {
-        throw new AuthenticationError('The token is not one word. Pass only the key or the token, without "Bearer".')
+  async #tokenFor({ signal }: RequestInit, rejected: Token | undefined): Promise<Token> {
+    for (; ; await sleep(10)) {
+      signal?.throwIfAborted()
+      const last = this.#token === rejected ? undefined : this.#token
+      if (last && Date.now() - last.time < tokenAgeMsMax) return last
+      if (Date.now() - this.#askedAt < tokenWaitMs) continue
+      this.#askedAt = Date.now()
+      try {
+        const text = await this.#newToken(signal).catch((error: unknown) => {
+          // An outage of the application does not end a token that the nodes still accept.
+          if (!last || error instanceof AuthenticationError) throw error
+          return last.text
+        })
+        return (this.#token = { text, time: Date.now() })
+      } finally {
+        this.#askedAt = 0
       }
-      headers.set("Authorization", `Bearer ${text.trim()}`)
-    } catch (error) {
-      if (this.#token === source) this.#token = undefined
-      throw error
     }
-    return { source }
+  }
+
+  async #newToken(signal: AbortSignal | null | undefined): Promise<string> {
+    const { token } = this.#options
+    const end = childOf(signal)
+    void sleep(requestSilenceMs, end.signal).then(() => end.abort(new UnavailableError("The token function hangs.")))
+    try {
+      const text: unknown = await unlessAborted(typeof token === "function" ? token() : token, end.signal)
+      // The error of Headers for an invalid value would contain the token.
+      if (typeof text === "string" && /^\s*[!-~]+\s*$/.test(text)) return text.trim()
+      // A function can return the error page of a proxy.
+      const Type = typeof token === "function" && /</.test(text as string) ? UnavailableError : AuthenticationError
+      throw new Type('The token is not one word. Pass it without "Bearer".')
+    } finally {
+      end.abort()
+    }
   }
 
   // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.
-  async #attempt(url: string, init: RequestOptions): Promise<Response> {
-    const attempt = childOf(init.signal)
+  async #attempt(node: number, path: string, init: RequestOptions): Promise<Response> {
+    const url = this.nodes[node] + path
+    const live = /[?&]live=(\w+)/.exec(path)?.[1]
     const uploadMs = typeof init.body === "string" ? init.body.length / 50 : 0
-    const silenceMs = init.silenceMs ?? (/[?&]live=/.test(url) ? liveSilenceMs : requestSilenceMs + uploadMs)
-    const watch = () => setTimeout(() => attempt.abort(new Error("the node does not respond")), silenceMs)
-    const timer = watch()
-    const response = await (this.#options.fetch ?? fetch)(url, { ...init, signal: attempt.signal })
-      .catch((error: unknown) => {
-        attempt.abort()
-        throw error
-      })
-      .finally(() => clearTimeout(timer))
+    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs + uploadMs)
+    const attempt = childOf(init.signal)
+    const { signal } = attempt
+    let timer: ReturnType<typeof setTimeout>
+    const watch = (heardAt = Date.now()) => {
+      clearTimeout(timer)
+      if (signal.aborted) return
+      const restMs = heardAt + silenceMs - Date.now()
+      if (restMs <= 0) {
+        this.#silentAt[node] = Date.now()
+        this.#leave(node)
+      }
+      // With one address, a new connection can reach another node behind a load balancer.
+      const follows = this.#silentAt[node]! > heardAt && (live || this.#current !== node)
+      if (restMs <= 0 || follows) attempt.abort(new Error("timeout"))
+      else timer = setTimeout(() => watch(heardAt), Math.min(1000, restMs))
+    }
+    signal.addEventListener("abort", () => clearTimeout(timer))
 
-    async function* chunks() {
-      let timer = watch()
+    async function* chunks(body: ReadableStream<Uint8Array<ArrayBuffer>>) {
       try {
-        for await (const chunk of response.body ? valuesOf(response.body, attempt.signal) : []) {
-          clearTimeout(timer)
+        watch()
+        for await (const chunk of valuesOf(body, signal)) {
+          clearTimeout(timer) // A slow caller is no silent node.
           yield chunk
-          timer = watch()
+          watch()
         }
       } finally {
-        clearTimeout(timer)
         attempt.abort()
       }
     }
 
-    let body: BodyInit | null
-    if (isEventStream(response)) {
-      body = readableOf((cancelled) => {
-        cancelled.onabort = () => attempt.abort()
-        return wholeEvents(chunks(), init.signal)
-      })
-    } else {
-      const parts = []
-      for await (const chunk of chunks()) parts.push(chunk)
-      body = parts.length ? await new Blob(parts).arrayBuffer() : null
+    try {
+      if (this.#cannotStream && live === "sse") throw cannotStream()
+      watch()
+      const response = await unlessAborted((this.#options.fetch ?? fetch)(url, { ...init, signal }), signal)
+      this.#contacted = true
+      const stream = response.body?.getReader && response.body
+      this.#cannotStream = !stream && response.body !== null
+      let body: BodyInit | null
+      if (isEventStream(response)) {
+        if (!stream) throw cannotStream()
+        clearTimeout(timer!)
+        body = readableOf((cancelled) => {
+          cancelled.onabort = () => attempt.abort()
+          return wholeEvents(chunks(stream), init.signal)
+        })
+      } else {
+        const parts = []
+        for await (const chunk of stream ? chunks(stream) : [await response.arrayBuffer()]) parts.push(chunk)
+        attempt.abort()
+        body = await new Blob(parts).arrayBuffer()
+        if (!body.byteLength) body = null
+      }
+      return Object.defineProperty(new Response(body, response), "url", { value: response.url || url })
+    } catch (cause) {
+      attempt.abort()
+      if (cause instanceof InvalidRequestError) throw cause
+      const text = `No node responds at ${this.nodes.join(", ")} (${(cause as Error | undefined)?.message}).`
+      throw this.#contacted
+        ? new UnavailableError(`${text} Check the network, and run mainstem doctor.`, { cause })
+        : new WrongUrlError(`${text} Check url, start the node, and for a page check http.cors_origins.`, { cause })
     }
-    return Object.defineProperty(new Response(body, response), "url", { value: response.url })
   }
 
-  #describe(path: string): string {
-    return `${this.nodes[this.#current]}${path.split("?")[0]}`
+  #leave(node: number): void {
+    if (this.#current === node) this.#current = (node + 1) % this.nodes.length
   }
+}
 
-  #foreign(path: string): WrongUrlError {
-    return new WrongUrlError(`The response of ${this.#describe(path)} is not from Mainstem. ${urlRemedy}`)
-  }
+function cannotStream(): Error {
+  return new InvalidRequestError("This fetch cannot stream. Use another fetch, or live: false.")
+}
 
-  #unreachable(cause: unknown): Error {
-    const text = `No node responds at ${this.nodes.join(", ")}.`
-    return this.#contacted
-      ? new UnavailableError(`${text} Check the network, and run mainstem doctor.`, { cause })
-      : new WrongUrlError(`${text} Check url, start the node, and for a page check http.cors_origins.`, { cause })
-  }
+function foreign(response: Response): Error {
+  return new WrongUrlError(`The response of ${urlOf(response)} is not from Mainstem, or lacks headers. ${urlRemedy}`)
+}
+
+function urlOf({ url }: Response): string {
+  return url.split("?")[0]!
 }
 
 // Passes on whole events, and a data event only together with the control event that has its offset. A broken

@@ -1,3 +1,9 @@
+interface Details {
+  status?: number | undefined
+  reason?: string | undefined
+  cause?: unknown
+}
+
 /** The base of all errors of this package. The message states the cause and the remedy. */
 export class MainstemError extends Error {
   override name = "MainstemError"
@@ -6,7 +12,7 @@ export class MainstemError extends Error {
   /** The `reason` of the response, such as `STREAM_CLOSED`. docs/errors.md lists all reasons. */
   readonly reason: string | undefined
 
-  constructor(message: string, details: { status?: number; reason?: string | undefined; cause?: unknown } = {}) {
+  constructor(message: string, details: Details = {}) {
     super(message, details)
     this.status = details.status
     this.reason = details.reason
@@ -53,6 +59,11 @@ export class ClosedError extends MainstemError {
   override name = "ClosedError"
 }
 
+/** The lease of this writer has expired, so the server has appended the will and closed the stream. */
+export class LeaseExpiredError extends ClosedError {
+  override name = "LeaseExpiredError"
+}
+
 /** The stream has another configuration or another writer. */
 export class ConflictError extends MainstemError {
   override name = "ConflictError"
@@ -77,15 +88,17 @@ export async function errorOf(response: Response, request: string): Promise<Main
 
 function classify(status: number, reason: string | undefined): [typeof MainstemError, string] {
   if (reason === "CREDENTIALS_EXPIRED") return [TokenExpiredError, "Set token to a function that returns a new token."]
-  if (status === 401) return [AuthenticationError, "Set token to an API key or a token that the nodes accept."]
-  if (reason === "STREAM_CLOSED") return [ClosedError, "A client or the lease has closed it. Write to a new stream."]
+  if (status === 401) return [AuthenticationError, "Set token to a valid key or token."]
+  if (reason === "STREAM_CLOSED") return [ClosedError, "Write to a new stream."]
   if (status === 409 || status === 412 || reason === "PRODUCER_FENCED") return [ConflictError, ""]
   if (reason === "FOREIGN_ORIGIN") return [PermissionError, "Add the origin of the page to http.cors_origins."]
-  if (status === 403) return [PermissionError, "Use a token with this scope and a pattern that matches the stream."]
+  if (reason === "NOT_ALLOWED") return [PermissionError, "Use a token with this scope and stream."]
+  if (status === 403) return [PermissionError, ""]
   if (reason === "NO_ROUTE" || (!reason && (status === 404 || status === 405))) return [WrongUrlError, urlRemedy]
   if (status === 404 || reason === "STREAM_GONE") return [NotFoundError, "Check the name, and create the stream first."]
   if (status === 410) return [GoneError, 'Read again from "start".']
-  if (status >= 500 || status === 429 || status === 408) return [UnavailableError, "Run mainstem doctor."]
+  if (status === 429 || status === 408) return [UnavailableError, ""]
+  if (status >= 500) return [UnavailableError, "Run mainstem doctor."]
   return [InvalidRequestError, ""]
 }
 

@@ -1,4 +1,5 @@
 export * from "./browser.ts"
+export { LeaseExpiredError } from "./errors.ts"
 export { type AppendOptions, type CreateOptions, type DeleteOptions, type Deletion, Mainstem } from "./mainstem.ts"
 export type { WriteOptions } from "./producer.ts"
 export { createToken, type Scope, type TokenOptions } from "./tokens.ts"

@@ -1,7 +1,7 @@
 import { ConflictError, ignore, NotFoundError } from "./errors.ts"
 import { escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
-import { type Abortable, infoOf, listPath, Reader, type StreamInfo } from "./reader.ts"
+import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
@@ -13,7 +13,7 @@ export interface CreateOptions {
 }
 
 export interface AppendOptions extends WriteOptions {
-  /** Creates the stream if it does not exist. */
+  /** Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either. */
   create?: boolean | CreateOptions
 }
 
@@ -74,22 +74,24 @@ export class Mainstem extends Reader {
   async appendAll(name: string, messages: unknown[], options: AppendOptions = {}): Promise<number | undefined> {
     if (!messages.length) return undefined
     const texts = messages.map(encode)
-    const headers = headersOf(options)
+    // A rule would create the stream without the settings of `create`.
+    const followsRules = options.create === undefined || options.create === true
+    const headers = { ...headersOf(options), ...(!followsRules && noRules) }
     // Two spellings of one name must share the producer, or its epochs would fence each other.
     const key = escapeName(name).split("/").map(unescape).map(encodeURIComponent).join("/")
     let producer = this.#producers.get(key)
     if (!producer) {
-      const settings = options.create === true ? {} : options.create
       producer = new Producer(this.connection, name, {
         id: (this.#producerId ??= crypto.randomUUID()),
         epoch: this.#epoch++,
         isShared: true,
-        create: settings ? () => this.create(name, settings).catch(ignore(ConflictError)) : undefined,
         onIdle: () => this.#producers.delete(key),
       })
       this.#producers.set(key, producer)
     }
-    return producer.add(texts, headers)
+    const settings = options.create === true ? {} : options.create
+    const create = settings ? () => this.create(name, settings).catch(ignore(ConflictError)) : undefined
+    return producer.add(texts, headers, create)
   }
 
   /** Deletes a stream. It also succeeds if the stream does not exist. */

@@ -1,7 +1,7 @@
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, NotFoundError } from "./errors.ts"
 import { infoOf } from "./reader.ts"
-import { noop } from "./streams.ts"
+import { within } from "./streams.ts"
 
 export interface WriteOptions {
   /** Gives this name to the position of the message, for reads from `{ checkpoint }`. */
@@ -11,31 +11,50 @@ export interface WriteOptions {
 export interface ProducerOptions {
   id: string
   epoch: number
-  /** Other clients append to the stream too. */
+  /** Headers of all appends. */
+  headers?: Record<string, string>
+  /** Other clients append to the stream too, and the callers can belong to different incoming requests. */
   isShared?: boolean
-  /** Creates the stream if the first append does not find it. */
-  create?: (() => Promise<unknown>) | undefined
+  /** Returns the error that the callers get for a failed append. */
+  explain?: (error: Error) => Promise<Error>
   /** Is called when all appends are stored, or with the error after which the producer rejects all messages. */
   onIdle: (error?: Error) => void
+}
+
+/** A message that is already encoded. */
+export class Json {
+  readonly text: string
+
+  constructor(text: string) {
+    this.text = text
+  }
 }
 
 interface Append {
   messages: string[]
   length: number
   headers: Record<string, string>
-  /** Has the number of the message after this append. */
-  stored: Promise<number | undefined>
-  resolve: (nextIndex: number | undefined) => void
-  reject: (error: Error) => void
+  /** Creates the stream if the append does not find it. */
+  create?: (() => Promise<unknown>) | undefined
+  isSent?: boolean
+  /** `nextIndex` is the number of the message after this append. */
+  outcome?: { nextIndex?: number | undefined; error?: Error }
+  /** Wakes the callers. */
+  waiters: Set<() => void>
 }
 
 // An append grows up to this number of characters. A larger message is sent alone.
 const appendLengthMax = 128 * 1024
+// The caller that sends an append shows at this interval that it is alive.
+const pulseMs = 250
 
 /**
  * Stores messages exactly once and in order. One append is in flight at a time, and the messages that arrive meanwhile
  * form the next one. The IdempotentProducer of the official client waits before the first append, does not repeat a
  * failed one, and cannot add headers to one append.
+ *
+ * The callers of `add` send the appends themselves, because Cloudflare Workers end all work of an incoming request with
+ * its response. If a sender disappears, a waiting caller repeats its append, which the server stores only once.
  */
 export class Producer {
   /** The characters that are not yet stored. */
@@ -43,10 +62,10 @@ export class Producer {
   readonly #connection: Connection
   readonly #name: string
   readonly #options: ProducerOptions
-  readonly #waiting: Append[] = []
+  // The appends without an outcome. Only the first one can be in flight.
+  readonly #appends: Append[] = []
   #seq = 0
-  #sending = false
-  #idle = Promise.resolve()
+  #pulses = 0
   #error: Error | undefined
 
   constructor(connection: Connection, name: string, options: ProducerOptions) {
@@ -56,65 +75,100 @@ export class Producer {
   }
 
   get headers(): Record<string, string> {
-    const { id, epoch } = this.#options
-    return { "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${this.#seq}` }
+    const { id, epoch, headers } = this.#options
+    return { ...headers, "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${this.#seq}` }
   }
 
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
-  async add(messages: string[], headers: Record<string, string> = {}): Promise<number | undefined> {
+  async add(
+    messages: string[],
+    headers: Record<string, string> = {},
+    create?: Append["create"],
+  ): Promise<number | undefined> {
     if (this.#error) throw this.#error
     const length = messages.reduce((sum, message) => sum + message.length, 0)
-    let append = this.#waiting.at(-1)
+    let append = this.#appends.at(-1)
     // A checkpoint names the start of an append.
-    if (!append || append.length + length > appendLengthMax || "Stream-Checkpoint" in headers) {
-      this.#waiting.push((append = newAppend()))
+    if (!append || append.isSent || append.length + length > appendLengthMax || "Stream-Checkpoint" in headers) {
+      this.#appends.push((append = { messages: [], length: 0, headers: {}, waiters: new Set() }))
     }
     const position = append.messages.length
     for (const message of messages) append.messages.push(message)
     append.length += length
+    append.create ??= create
     this.backlog += length
     Object.assign(append.headers, headers)
-    if (!this.#sending) this.#idle = this.#sendAll()
-    const nextIndex = await append.stored
+    const { nextIndex, error } = await this.#outcomeOf(append)
+    if (error) throw error
     return nextIndex === undefined ? undefined : nextIndex - append.messages.length + position
   }
 
   /** Waits until all messages are stored. */
   async stored(): Promise<void> {
-    await this.#idle
+    const last = this.#appends.at(-1)
+    if (last) await this.#outcomeOf(last)
     if (this.#error) throw this.#error
   }
 
   /** Rejects the waiting messages and all later ones. */
   fail(error: Error): void {
     this.#error ??= error
-    for (const append of this.#waiting.splice(0)) append.reject(this.#error)
-  }
-
-  async #sendAll(): Promise<void> {
-    this.#sending = true
-    for (let append; (append = this.#waiting.shift());) {
-      try {
-        const response = await this.#send(append)
-        // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
-        append.resolve(this.#options.isShared && response.status === 204 ? undefined : infoOf(response).nextIndex)
-        this.#seq++
-      } catch (error) {
-        append.reject(error as Error)
-        this.fail(error as Error)
-      }
-      this.backlog -= append.length
+    for (const append of this.#appends.splice(this.#appends[0]?.isSent ? 1 : 0)) {
+      this.#settle(append, { error: this.#error })
     }
-    this.#sending = false
-    this.#options.onIdle(this.#error)
   }
 
-  async #send(append: Append): Promise<Response> {
-    const create = this.#seq === 0 && this.#options.create
+  async #outcomeOf(append: Append): Promise<NonNullable<Append["outcome"]>> {
+    for (let isAbandoned = false; !append.outcome;) {
+      const first = this.#appends[0]!
+      const pulses = this.#pulses
+      if (!first.isSent || isAbandoned) await this.#send(first)
+      else await this.#wait(append)
+      isAbandoned = !!this.#options.isShared && pulses === this.#pulses
+    }
+    return append.outcome
+  }
+
+  async #wait(append: Append): Promise<void> {
+    let wake!: () => void
+    const woken = new Promise<void>((resolve) => append.waiters.add((wake = resolve)))
+    await (this.#options.isShared ? within(4 * pulseMs, woken) : woken)
+    append.waiters.delete(wake)
+  }
+
+  async #send(append: Append): Promise<void> {
+    append.isSent = true
+    this.#pulses++
+    const pulse = setInterval(() => this.#pulses++, pulseMs)
+    const outcome: Append["outcome"] = await this.#post(append).then(
+      // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
+      (response) => (this.#options.isShared && response.status === 204 ? {} : infoOf(response)),
+      async (error: Error) => ({ error: (await this.#options.explain?.(error)) ?? error }),
+    )
+    clearInterval(pulse)
+    this.#pulses++
+    if (append.outcome) return
+    this.#settle(this.#appends.shift()!, outcome)
+    if (outcome.error) this.fail(outcome.error)
+    else this.#seq++
+    const [next] = this.#appends
+    if (next) next.waiters.forEach((wake) => wake())
+    else this.#options.onIdle(this.#error)
+  }
+
+  #settle(append: Append, outcome: Append["outcome"]): void {
+    append.outcome = outcome
+    this.backlog -= append.length
+    append.waiters.forEach((wake) => wake())
+  }
+
+  async #post(append: Append): Promise<Response> {
+    const create = this.#seq === 0 && append.create
     const headers = { "Content-Type": "application/json", ...append.headers, ...this.headers }
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
-    const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body })
+    const keepsToken = !this.#options.isShared
+    const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body, keepsToken })
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
       await create()
@@ -124,19 +178,23 @@ export class Producer {
 }
 
 export function encode(message: unknown): string {
+  if (message instanceof Json) return message.text
   const text = JSON.stringify(message) as string | undefined
   if (text === undefined) throw new InvalidRequestError("A message is undefined or a function. Pass a JSON value.")
+  // Bytes become {"0":72} or {}. Only these texts need the slower check.
+  if (/\{"0":\d|\{\}/.test(text)) JSON.stringify(message, rejectBytes)
   return text
+}
+
+function rejectBytes(_: string, value: unknown): unknown {
+  if (!ArrayBuffer.isView(value) && !(value instanceof ArrayBuffer) && !(value instanceof Blob)) return value
+  throw new InvalidRequestError(
+    "A message has bytes, which JSON cannot hold. Decode them, for example with TextDecoderStream, or use Base64.",
+  )
 }
 
 export function headersOf({ checkpoint }: WriteOptions): Record<string, string> {
   if (checkpoint === undefined) return {}
   if (/^[\w.-]{1,64}$/.test(checkpoint)) return { "Stream-Checkpoint": checkpoint }
   throw new InvalidRequestError("The checkpoint is invalid. Use 1 to 64 letters, digits, dots, hyphens or underscores.")
-}
-
-function newAppend(): Append {
-  const append = { messages: [], length: 0, headers: {}, resolve: noop, reject: noop }
-  const stored = new Promise<number | undefined>((resolve, reject) => Object.assign(append, { resolve, reject }))
-  return { ...append, stored }
 }

@@ -78,6 +78,9 @@ interface Listing {
   next?: string
 }
 
+/** With this header, a rule of the server neither creates a missing stream nor waits for it. */
+export const noRules = { "Stream-Rules": "none" }
+
 /** Reads JSON streams. It is the client for browsers. */
 export class Reader {
   protected readonly connection: Connection
@@ -135,7 +138,7 @@ export class Reader {
   /** Returns the end of a stream, or `undefined` if it does not exist. Like each read, it renews the TTL. */
   async info(name: string, { signal }: Abortable = {}): Promise<StreamInfo | undefined> {
     // The response to HEAD would not contain the reason of an error.
-    const request = this.connection.stream(name, { signal }, "?offset=now")
+    const request = this.connection.stream(name, { signal, headers: noRules }, "?offset=now")
     const response = await request.catch(ignore(NotFoundError))
     return response && infoOf(response)
   }
@@ -156,8 +159,8 @@ export class Reader {
       for (const name of page.prefixes ?? []) folders.add(name)
     }
     try {
-      for (;;) {
-        const response = await this.connection.request(`${path}&live=sse`, { signal }, isEventStream)
+      for (let keepsToken = false; ; keepsToken = true) {
+        const response = await this.connection.request(`${path}&live=sse`, { signal, keepsToken }, isEventStream)
         // Each chunk consists of whole events, and the data of an event has one line.
         for await (const chunk of valuesOf(response.body!)) {
           const events = [...new TextDecoder().decode(chunk).matchAll(/^event: ?(\w+)\ndata:([^\n]*)/gm)]
@@ -189,7 +192,7 @@ export class Reader {
   async stop(name: string, last?: unknown): Promise<boolean> {
     // With producer headers, a repetition gets the same result. Pages without HTTPS have no crypto.randomUUID.
     const producer = { "Producer-Id": `${Math.random()}`, "Producer-Epoch": "0", "Producer-Seq": "0" }
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...producer }
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...producer, ...noRules }
     const body = last === undefined ? null : JSON.stringify([last])
     return !!(await this.connection.stream(name, { method: "POST", headers, body }).catch(ignore(ClosedError)))
   }
@@ -206,7 +209,7 @@ export class Reader {
   readonly fetch: typeof fetch = async (input, init) => {
     const request = new Request(input, init)
     const node = this.connection.nodes.find((address) => request.url.startsWith(`${address}/`))
-    if (!node) throw new WrongUrlError("This fetch accepts only URLs of its nodes. Use url(name).")
+    if (!node) throw new WrongUrlError("The URL is not from a node. Use url(name).")
     const { method, headers } = request
     const bytes = await request.arrayBuffer()
     const body = bytes.byteLength ? bytes : null
@@ -261,7 +264,8 @@ export class Reader {
       signal,
       fetch: async (url, init) => {
         signal.throwIfAborted() // The client can reconnect after an abort.
-        const response = await this.connection.stream(name, init, new URL(url as string).search)
+        const { search } = new URL(url as string)
+        const response = await this.connection.stream(name, { ...init, keepsToken: !isFirst }, search)
         if (isFirst) index = firstIndexOf(response, name)
         isFirst = false
         return response
@@ -312,7 +316,7 @@ async function batchOf<T>(response: Response, name: string): Promise<Batch<T>> {
 
 function firstIndexOf(response: Response, name: string): number | undefined {
   if (!/^application\/json/i.test(response.headers.get("Content-Type") ?? "")) {
-    throw new InvalidRequestError(`${name} is not a JSON stream. Read it with the official client and reader.fetch.`)
+    throw new InvalidRequestError(`${name} is not a JSON stream. Use the official client.`)
   }
   const index = response.headers.get("Stream-Index")
   return index ? Number(index) : infoOf(response).nextIndex
@@ -327,5 +331,5 @@ function offsetOf(from: Position): string {
     if (value === undefined) continue
     return (kind === "offset" ? "" : `${kind}:`) + (value instanceof Date ? value.toJSON() : value)
   }
-  throw new InvalidRequestError('from is no position. Use "start", "now" or, for example, { index: 0 }.')
+  throw new InvalidRequestError('from is no position. Use "start", "now" or { index: 0 }.')
 }

@@ -44,6 +44,14 @@ export function childOf(signal: AbortSignal | null | undefined): AbortController
   return child
 }
 
+/** Returns the result of `work`, or throws at the abort, also if `work` ignores the signal. */
+export function unlessAborted<T>(work: T | Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener("abort", () => reject(signal.reason as Error))
+    Promise.resolve(work).then(resolve, reject)
+  })
+}
+
 /** Waits for a time, or until `signal` is aborted. */
 export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
   return new Promise((resolve) => {
@@ -51,6 +59,15 @@ export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
     if (end.signal.aborted) return resolve()
     const timer = setTimeout(() => end.abort(), ms)
     end.signal.onabort = () => resolve(clearTimeout(timer))
+  })
+}
+
+/** Waits until `work` has succeeded or failed, but at most for a time. It returns whether `work` has ended. */
+export function within(ms: number, work: Promise<unknown> | undefined): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, ms, false)
+    const end = () => (clearTimeout(timer), resolve(true))
+    Promise.resolve(work).then(end, end)
   })
 }
 

@@ -1,6 +1,7 @@
 import { fromBase64 } from "./base64.ts"
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, MainstemError } from "./errors.ts"
+import { sleep } from "./streams.ts"
 
 /** The request is not a current webhook of this cluster. Respond with status 401. */
 export class WebhookError extends MainstemError {
@@ -36,7 +37,10 @@ const keysAgeMsMin = 1000
 
 export class WebhookVerifier {
   readonly #connection: Connection
-  #keys: { time: number; list: Promise<Key[]> } | undefined
+  // A promise would work only for one incoming request in Cloudflare Workers.
+  #keys: Key[] = []
+  #loadedAt = 0
+  #loadingSince = 0
 
   constructor(connection: Connection) {
     this.#connection = connection
@@ -68,12 +72,14 @@ export class WebhookVerifier {
     return JSON.parse(await raw.text()) as Wake
   }
 
-  #list(ageMsMax: number): Promise<Key[]> {
-    if (!this.#keys || Date.now() - this.#keys.time > ageMsMax) {
-      const request = this.#connection.json<{ keys: Key[] }>(`${this.#connection.basePath}__ds/jwks.json`)
-      const keys = (this.#keys = { time: Date.now(), list: request.then((set) => set.keys) })
-      keys.list.catch(() => (keys.time = 0))
+  async #list(ageMsMax: number): Promise<Key[]> {
+    const isOld = () => Date.now() - this.#loadedAt > ageMsMax
+    while (isOld() && Date.now() - this.#loadingSince < keysAgeMsMin) await sleep(20)
+    if (isOld()) {
+      this.#loadingSince = Date.now()
+      this.#keys = (await this.#connection.json<{ keys: Key[] }>(`${this.#connection.basePath}__ds/jwks.json`)).keys
+      this.#loadedAt = Date.now()
     }
-    return this.#keys.list
+    return this.#keys
   }
 }

@@ -1,7 +1,14 @@
-import type { Connection } from "./connection.ts"
-import { ClosedError, ConflictError, InvalidRequestError, type MainstemError, PermissionError } from "./errors.ts"
+import type { Connection, RequestOptions } from "./connection.ts"
+import {
+  ClosedError,
+  ConflictError,
+  InvalidRequestError,
+  LeaseExpiredError,
+  type MainstemError,
+  PermissionError,
+} from "./errors.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
-import { infoOf } from "./reader.ts"
+import { infoOf, noRules } from "./reader.ts"
 import { noop, sleep } from "./streams.ts"
 
 export interface LeaseOptions {
@@ -16,7 +23,7 @@ export interface LeaseOptions {
 
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
 
-interface Puller<T> {
+export interface Puller<T> {
   next: () => Promise<{ done?: false; value: T } | { done: true }>
   cancel: (reason: unknown) => Promise<unknown>
 }
@@ -25,6 +32,8 @@ interface Puller<T> {
 const heartbeatMs = 1000
 // pipe reads its source only while fewer characters wait for the server.
 const backlogMax = 1024 * 1024
+// The abort of the signal waits at most this time for the reason why the stream is closed.
+const explainMs = 3000
 
 /** Writes one answer. `Mainstem.writer` creates it. End it with `close`, `fail`, `release` or `pipe`. */
 export class Writer<T = unknown> {
@@ -43,18 +52,24 @@ export class Writer<T = unknown> {
   #closing: Promise<void> | undefined
   #claiming: Promise<unknown> | undefined
   #wasActive = false
-  // An offset of the stream that this writer has opened, unless the token cannot read.
+  // These headers of all requests keep the writer away from a later stream with the same name.
+  readonly #binding: Record<string, string>
+  // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
   #offset: string | undefined
 
   constructor(connection: Connection, name: string, options: LeaseOptions, put: Response) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
-    this.#offset = infoOf(put).offset
+    const incarnation = put.headers.get("Stream-Incarnation")
+    this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
+    this.#offset = incarnation ? undefined : infoOf(put).offset
     this.#will = options.will === undefined ? [] : [encode(options.will)]
     this.#producer = new Producer(connection, name, {
       id: crypto.randomUUID(),
       epoch: 0,
+      headers: this.#binding,
+      explain: (error) => this.#explain(error),
       onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
     })
     const lease = leaseHeaders(options)
@@ -78,6 +93,8 @@ export class Writer<T = unknown> {
     } catch (error) {
       if (error instanceof ConflictError || error instanceof ClosedError) return false
       throw error
+    } finally {
+      this.#claiming = undefined
     }
   }
 
@@ -98,7 +115,7 @@ export class Writer<T = unknown> {
       this.#heartbeats.abort()
       await this.#renewing // A late heartbeat would start the lease again.
       const headers = { "Stream-Lease": "0", ...this.#producer.headers }
-      await this.#connection.stream(this.name, { method: "POST", headers })
+      await this.#request({ method: "POST", headers })
     }
     return (this.#closing ??= release())
   }
@@ -155,9 +172,26 @@ export class Writer<T = unknown> {
     this.#aborted.abort(error)
     if (!(error instanceof InvalidRequestError)) return
     // The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true" }
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#binding }
     const body = this.#will.length ? `[${this.#will.join()}]` : null
-    this.#connection.stream(this.name, { method: "POST", headers, body }).catch(noop)
+    this.#request({ method: "POST", headers, body }).catch(noop)
+  }
+
+  // A stop and the end of the lease both close the stream. Only the latter appends the will.
+  async #explain(error: Error): Promise<Error> {
+    const [will] = this.#will
+    if (!(error instanceof ClosedError) || !will || this.#claiming) return error
+    const read = async () => {
+      const page = await this.#request({ signal: AbortSignal.timeout(explainMs) }, "?before=now&limit=1")
+      return JSON.stringify(((await page.json()) as unknown[]).at(-1))
+    }
+    if ((await read().catch(noop)) !== will) return error
+    const text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
+    return new LeaseExpiredError(text, { status: error.status, reason: error.reason, cause: error })
+  }
+
+  #request(init: RequestOptions, query?: string): Promise<Response> {
+    return this.#connection.stream(this.name, { ...init, keepsToken: true }, query)
   }
 
   async #renew(lease: Record<string, string>, isNew: boolean): Promise<void> {
@@ -176,23 +210,23 @@ export class Writer<T = unknown> {
         if (hasLease) await this.#checkStream(leaseMs / 10)
         // A node that hangs must leave time to reach another one.
         const headers = { ...lease, ...this.#producer.headers }
-        await this.#connection.stream(this.name, { method: "POST", headers, silenceMs: leaseMs / 3 })
+        await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3 })
         hasLease = true
       } catch (error) {
         // After close, a heartbeat can find the stream closed before the response to the last append arrives.
         if (this.#closing) return
-        this.#abort(error as Error)
+        this.#abort(await this.#explain(error as Error))
       }
     }
   }
 
-  // Throws if the stream was deleted and created again. A heartbeat has no condition, so it would give the lease and
-  // the will to the new stream. No other failure of this read may cost the lease.
+  // Throws if the stream was deleted and created again. Without a binding, a heartbeat would give the lease and the
+  // will to the new stream. No other failure of this read may cost the lease.
   async #checkStream(timeoutMs: number): Promise<void> {
     if (!this.#offset) return
     try {
       const signal = AbortSignal.timeout(Math.ceil(timeoutMs))
-      await this.#connection.stream(this.name, { signal }, `?before=${this.#offset}&limit=1&view=appends`)
+      await this.#request({ signal }, `?before=${this.#offset}&limit=1&view=appends`)
     } catch (cause) {
       if (cause instanceof PermissionError) this.#offset = undefined
       if ((cause as MainstemError).reason !== "FOREIGN_OFFSET") return
@@ -210,7 +244,7 @@ export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<
 }
 
 // The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.
-function pullerOf<T>(source: Source<T>): Puller<T> {
+export function pullerOf<T>(source: Source<T>): Puller<T> {
   if (!("getReader" in Object(source) || Symbol.asyncIterator in Object(source))) {
     throw new InvalidRequestError("The source is no ReadableStream or async iterable. If it is a promise, await it.")
   }

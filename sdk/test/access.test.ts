@@ -62,6 +62,52 @@ describe("tokens", { concurrency: true, timeout }, () => {
     await Promise.all([reader.info("a"), reader.info("b"), reader.info("c")])
     assert.equal(results.length, 0)
   })
+
+  it("keeps a valid token while the token function fails", async () => {
+    let calls = 0
+    const reader = connect({ token: () => (calls++ ? Promise.reject(new TypeError("Failed to fetch")) : apiKey) })
+    await until("the second call", async () => (await reader.info("a"), calls > 1))
+  })
+
+  it("uses the token of a new user", async () => {
+    const root = unique()
+    for (const user of "ab") await mainstem.create(`${root}/${user}`)
+    let user = "a"
+    const reader = connect({ token: () => createToken({ privateKey, streams: `${root}/${user}` }) })
+    const names = async () => (await all(reader.list(`${root}/`))).map((entry) => entry.name)
+    assert.deepEqual(await names(), [`${root}/a`])
+    user = "b"
+    assert.ok(await reader.info(`${root}/b`))
+    await assert.rejects(reader.info(`${root}/a`), sdk.PermissionError)
+    // A listing gets no 403.
+    user = "a"
+    await until("the first user", async () => (await names()).join() === `${root}/a`)
+  })
+
+  it("repeats a token function that fails, and calls it once for a writer", async () => {
+    const offline = () => Promise.reject(new TypeError("Failed to fetch"))
+    const results = [
+      offline,
+      () => "<html> 502 </html>",
+      () => Promise.reject(new Error("503")),
+      () => "invalid",
+      () => apiKey,
+    ]
+    const writer = await connect({
+      token: () => results.shift()!(),
+      retrySeconds: Infinity,
+      url: [...urls, ...urls],
+    }).writer(unique())
+    await writer.write(1)
+    await writer.close(2)
+    assert.equal(results.length, 0)
+  })
+
+  it("gives up when the token function says that the session has ended", async () => {
+    for (const error of [new sdk.AuthenticationError("Sign in."), new Error("Sign in.")]) {
+      await assert.rejects(connect({ token: () => Promise.reject(error), retrySeconds: Infinity }).info("a"), error)
+    }
+  })
 })
 
 describe("errors", { timeout }, () => {

@@ -1,7 +1,7 @@
 // What the interface of each framework requires beyond the shared suite.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
-import { EventEmitter, once } from "node:events"
+import { once } from "node:events"
 import { describe, it } from "node:test"
 import { promisify } from "node:util"
 import type { Event } from "@mastra/core/events"
@@ -18,46 +18,11 @@ import { createStreams } from "../src/adapters/workflow.ts"
 import { InvalidRequestError } from "../src/index.ts"
 import { readableOf, valuesOf } from "../src/streams.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
-import { tanstackHandler, tanstackTokens } from "./frameworks.ts"
-import { all, collect, deferred, overtakenFetch, range, timeout, unique, until } from "./support.ts"
+import { redisInMemory, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import { all, collect, deferred, overtakenFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const bytes = (text: string) => new TextEncoder().encode(text)
-
-/** Returns the commands of Redis that the package resumable-stream uses. */
-function redisInMemory(): { publisher: original.Publisher; subscriber: original.Subscriber } {
-  const [values, channels] = [new Map<string, string>(), new EventEmitter()]
-  const connect = () => Promise.resolve()
-  return {
-    publisher: {
-      connect,
-      publish: (channel, message) => Promise.resolve(setImmediate(() => channels.emit(channel, message))),
-      set: (key, value) => Promise.resolve(values.set(key, value)),
-      get: (key) => Promise.resolve(values.get(key) ?? null),
-      incr(key) {
-        const next = Number(values.get(key) ?? 0) + 1
-        if (Number.isNaN(next)) return Promise.reject(new Error("ERR value is not an integer or out of range"))
-        values.set(key, String(next))
-        return Promise.resolve(next)
-      },
-    },
-    subscriber: {
-      connect,
-      subscribe: (channel, receive) => Promise.resolve(channels.on(channel, receive).listenerCount(channel)),
-      unsubscribe: (channel) => Promise.resolve(channels.removeAllListeners(channel)),
-    },
-  }
-}
-
-/** Returns a stream of the values. It waits for each promise, and omits its result if there is none. */
-function streamOf<T>(...values: (T | Promise<void>)[]): ReadableStream<T> {
-  return readableOf(async function* () {
-    for (const value of values) {
-      const result = await value
-      if (result !== undefined) yield result
-    }
-  })
-}
 
 describe("the interfaces of the frameworks", { concurrency: true, timeout }, () => {
   it("AI SDK: only the last of concurrent answers runs", async () => {
@@ -94,6 +59,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
       chats.answer(id, () => Promise.reject(new Error("no key"))),
       /no key/,
     )
+    await Promise.all(pending)
     assert.match(await (await chats.resume(id, { ended: true })).text(), /incomplete/)
     const name = await chats.start(id, () => streamOf<UIMessageChunk>({ type: "start" }, { type: "finish" }))
     await Promise.all(pending)
@@ -156,6 +122,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     gate.resolve()
     const texts = await Promise.all([...streams, skipping].map(text))
     assert.deepEqual(texts, ["abcdef", "abcdef", "abcdef", "abcdef".slice(skip)])
+    await until("the end", async () => (await context.hasExistingStream(id)) === "DONE")
     assert.deepEqual([await context.hasExistingStream(id), await context.resumableStream(id, make)], ["DONE", null])
     assert.equal(await text(await context.createNewResumableStream(id, () => streamOf("new"))), "new")
   }
@@ -281,6 +248,13 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
       (await pubsub.getHistory(topic)).map((event) => event.type),
       ["step-start", "error"],
     )
+  })
+
+  it("Mastra: bytes remain bytes", async () => {
+    const runId = unique()
+    const pubsub = new MainstemPubSub(mainstem)
+    await pubsub.publish(`agent.stream.${runId}`, { type: "chunk", runId, data: { file: [bytes("Hi")] } })
+    assert.deepEqual((await pubsub.getHistory(`agent.stream.${runId}`))[0]?.data, { file: [bytes("Hi")] })
   })
 
   it("Mastra: other topics stay out of the cluster", async () => {

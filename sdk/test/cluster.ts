@@ -40,6 +40,9 @@ export async function freeAddresses(count: number): Promise<string[]> {
   return addresses
 }
 
+const env = {
+  DS_STREAMS__RULES: '[{pattern = "ruled/**", ttl = "1h", wait_for_creation = true, create_on_append = true}]',
+}
 const addresses = await freeAddresses(9)
 const gossip = addresses.slice(6)
 const nodes = [0, 1, 2].map((i) => {
@@ -53,13 +56,17 @@ const nodes = [0, 1, 2].map((i) => {
     "gossip-addr": gossip[i],
     "bootstrap-expect": 3,
     join: gossip.join(),
+    // A busy machine must not cause an election.
+    "raft-heartbeat-timeout": "3s",
+    "raft-election-timeout": "3s",
+    "raft-leader-lease-timeout": "3s",
     "auth-keys": keysFile,
     "auth-jwt-key": join(directory, "public.pem"),
     "auth-jwt-leeway": "1s",
     "webhooks-allow-insecure": true,
   }
   const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
-  const child = spawn(program, ["serve", ...args], { env: {}, stdio: ["ignore", "ignore", openSync(log, "w")] })
+  const child = spawn(program, ["serve", ...args], { env, stdio: ["ignore", "ignore", openSync(log, "w")] })
   child.unref()
   return { id, log, child, url: `http://${addresses[i]}` }
 })
@@ -78,6 +85,13 @@ export const urls = nodes.map((node) => node.url)
 /** Returns a new client, which shares nothing with the others. */
 export function connect(options: Partial<ConnectionOptions> = {}): Mainstem {
   return new Mainstem({ url: urls, token: apiKey, ...options })
+}
+
+/** The conditions under which the adapters are tested. */
+export const environments = {
+  plain: { prefix: "plain/", latencyMs: 0 },
+  "with rules": { prefix: "ruled/", latencyMs: 0 },
+  "with latency": { prefix: "far/", latencyMs: 30 },
 }
 
 async function status(url: string) {

@@ -1,17 +1,33 @@
-// The suite that each adapter must pass. Each scenario runs for all adapters at the same time.
+// The suite that each adapter must pass. Each scenario runs for all adapters and environments at the same time.
 import assert from "node:assert/strict"
 import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { after, before, describe, it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
-import { apiKey, connect, leader, urls } from "./cluster.ts"
-import { frameworks } from "./frameworks.ts"
+import { apiKey, connect, environments, leader, urls } from "./cluster.ts"
+import { type Application, frameworks, isStored } from "./frameworks.ts"
 import type { Answer } from "./server.ts"
-import { collect, range, timeout, unique, until } from "./support.ts"
+import { collect, range, slowFetch, timeout, unique, until } from "./support.ts"
 
-const names = Object.keys(frameworks) as (keyof typeof frameworks)[]
-// No lease ends by accident on a slow machine.
-const settings = { leaseSeconds: 60 }
+interface Subject extends Omit<Answer, "id"> {
+  title: string
+  /** Returns the application on another server. */
+  connect: (url?: string[]) => Application
+}
+
+const subjects = (Object.keys(frameworks) as Answer["framework"][]).flatMap((framework) =>
+  Object.entries(environments).map(([environment, { prefix, latencyMs }]): Subject => {
+    // No lease ends by accident on a slow machine.
+    const settings = { leaseSeconds: 60, prefix }
+    return {
+      ...settings,
+      title: `${framework}, ${environment}`,
+      framework,
+      latencyMs,
+      connect: (url = urls) => frameworks[framework](connect({ url, fetch: slowFetch(latencyMs) }), settings),
+    }
+  }),
+)
 
 /** A model that counts until `finish` is called. */
 function counter() {
@@ -19,7 +35,7 @@ function counter() {
   async function* model(signal: AbortSignal) {
     while (state.count < state.last && !signal.aborted) {
       yield `${state.count++} `
-      await sleep(50)
+      await sleep(100)
     }
   }
   return { model, state, finish: () => (state.last = state.count + 3) }
@@ -44,13 +60,20 @@ function barrier(action: () => Promise<unknown>): () => Promise<unknown> {
   let done: Promise<unknown> | undefined
   return async () => {
     arrived++
-    await until("all adapters", () => arrived === names.length)
+    await until("all adapters", () => arrived === subjects.length)
     await (done ??= action())
   }
 }
 
-function forEachAdapter(scenario: string, test: (name: keyof typeof frameworks) => Promise<void>) {
-  describe(scenario, { concurrency: true, timeout }, () => names.forEach((name) => void it(name, () => test(name))))
+/** Waits until the store has an answer. The user who asks can be ahead by any time on a slow machine. */
+function listed({ prefix, framework }: Subject, id: string) {
+  return until("the stored answer", () => isStored(connect(), framework, prefix, id))
+}
+
+function forEachAdapter(scenario: string, test: (subject: Subject) => Promise<void>) {
+  describe(scenario, { concurrency: true, timeout }, () => {
+    for (const subject of subjects) it(subject.title, () => test(subject))
+  })
 }
 
 describe("adapters", () => {
@@ -64,11 +87,12 @@ describe("adapters", () => {
   after(() => server.kill("SIGKILL"))
 
   /** Starts an answer in the other process, and returns two readers. */
-  async function askServer(framework: Answer["framework"], leaseSeconds: number) {
+  async function askServer(subject: Subject, leaseSeconds = subject.leaseSeconds) {
     const id = unique()
-    server.send({ framework, id, leaseSeconds } satisfies Answer)
+    server.send({ ...subject, id, leaseSeconds } satisfies Answer)
     await until("the first token", () => events.has(`started ${id}`))
-    const readers = range(0, 2).map(() => read(frameworks[framework](connect(), settings).resume(id)))
+    await listed(subject, id)
+    const readers = range(0, 2).map(() => read(subject.connect().resume(id)))
     await Promise.all(readers.map((reader) => reader.reach(3)))
     return { id, readers }
   }
@@ -78,37 +102,39 @@ describe("adapters", () => {
     for (const reader of readers) assert.deepEqual(reader.numbers(), range(0, length))
   }
 
-  forEachAdapter("a reload in the middle of an answer", async (name) => {
+  forEachAdapter("a reload in the middle of an answer", async (subject) => {
     const id = unique()
     const { model, state, finish } = counter()
     let received = ""
-    for await (const token of frameworks[name](connect(), settings).ask(id, model)) {
+    for await (const token of subject.connect().ask(id, model)) {
       if ((received += token).includes("3 ")) break
     }
     assert.match(received, /^0 1 2 3 /)
     const count = state.count
     await until("tokens without a reader", () => state.count > count + 3)
-    const reloaded = read(frameworks[name](connect(), settings).resume(id))
+    await listed(subject, id)
+    const reloaded = read(subject.connect().resume(id))
     await reloaded.reach(state.count + 1)
     finish()
     assert.equal(await reloaded.ended, undefined)
     assert.deepEqual(reloaded.numbers(), range(0, state.last))
   })
 
-  forEachAdapter("a stop from another client", async (name) => {
-    const { id, readers } = await askServer(name, settings.leaseSeconds)
-    await frameworks[name](connect(), settings).stop(id)
+  forEachAdapter("a stop from another client", async (subject) => {
+    const { id, readers } = await askServer(subject)
+    await subject.connect().stop(id)
     await until("the abort of the model", () => events.has(`aborted ${id}`))
     for (const reader of readers) assert.equal(await reader.ended, undefined)
     assertSameCount(readers)
   })
 
   const killServer = barrier(() => (server.kill("SIGKILL"), once(server, "exit")))
-  forEachAdapter("a killed writer", async (name) => {
-    const { readers } = await askServer(name, 5)
+  forEachAdapter("a killed writer", async (subject) => {
+    const { readers } = await askServer(subject, 8)
     await killServer()
     // The runtime of Workflow reconnects after an error, and then reports its own.
-    const error = name === "Workflow" ? /exceeded maximum reconnection attempts/ : /The answer is incomplete/
+    const error =
+      subject.framework === "Workflow" ? /exceeded maximum reconnection attempts/ : /The answer is incomplete/
     for (const reader of readers) assert.match(String(await reader.ended), error)
     assertSameCount(readers)
   })
@@ -119,15 +145,16 @@ describe("adapters", () => {
     child.kill("SIGKILL")
     await once(child, "exit")
   })
-  forEachAdapter("a killed leader", async (name) => {
+  forEachAdapter("a killed leader", async (subject) => {
     const id = unique()
     const { model, state, finish } = counter()
     // The writer and one reader use the leader. The other reader uses a node that survives.
     const { url } = await leader()
     const others = urls.filter((other) => other !== url)
-    const application = (url: string[]) => frameworks[name](connect({ url }), settings)
+    const application = subject.connect
     const readers = [read(application([url, ...others]).ask(id, model))]
     await readers[0]!.reach(3)
+    await listed(subject, id)
     readers.push(read(application(others).resume(id)), read(application([url, ...others]).resume(id)))
     await Promise.all(readers.map((reader) => reader.reach(5)))
     await killLeader()

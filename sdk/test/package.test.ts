@@ -33,7 +33,7 @@ const endless = () => new ReadableStream({ start: (queue) => chunks.forEach((chu
 export const model = new MockLanguageModelV3({ doStream: async () => ({ stream: endless() }) })
 `
 const main = `
-import { DELETE, GET, POST } from "./route.js"
+import { chats, DELETE, GET, POST } from "./route.js"
 const route = { params: Promise.resolve({ id: "packed" }) }
 const messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }]
 const body = JSON.stringify({ id: "packed", messages })
@@ -41,9 +41,12 @@ const request = new Request("http://localhost/api/chat", { method: "POST", body 
 const first = (await POST(request)).body!.pipeThrough(new TextDecoderStream()).getReader()
 while (!(await first.read()).value!.includes("Hello"));
 await first.cancel()
-const resumed = await GET(request, route)
+const resumed = (await GET(request, route)).body!.pipeThrough(new TextDecoderStream()).getReader()
+let text = ""
+while (!text.includes("Hello")) text += (await resumed.read()).value
 await DELETE(request, route)
-console.log(await resumed.text(), (await GET(request, route)).status)
+for (let next; !(next = await resumed.read()).done;) text += next.value
+console.log(text, JSON.stringify(await chats.history("packed")))
 `
 
 describe("the packed file", { timeout: 600_000 }, () => {
@@ -76,7 +79,17 @@ describe("the packed file", { timeout: 600_000 }, () => {
     assert.ok(added <= 5000, `${added} bytes`)
   })
 
-  it("compiles and runs the five lines of the manual", async () => {
+  it("installs beside an old version of a framework", async () => {
+    const old = join(directory, "old")
+    mkdirSync(join(old, "ai"), { recursive: true })
+    writeFileSync(join(old, "ai/package.json"), '{"name":"ai","version":"5.0.0"}')
+    writeFileSync(join(old, "package.json"), '{"dependencies":{"ai":"file:ai"}}')
+    const file = join(project, `mainstem-sdk-${manifest.version}.tgz`)
+    await run("npm", ["install", "--prefer-offline", "--no-audit", "--ignore-scripts", "--strict-peer-deps", file], old)
+    assert.deepEqual(new Set(Object.values(manifest.peerDependencies)), new Set(["*"]))
+  })
+
+  it("compiles and runs the chat of the manual", async () => {
     await install(`ai@${manifest.devDependencies.ai}`)
     write("route.ts", firstBlock("../docs/javascript.md", "ts"))
     write("model.ts", model)
@@ -84,6 +97,6 @@ describe("the packed file", { timeout: 600_000 }, () => {
     const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]
     const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", ...types]
     await run(join(root, "node_modules/.bin/tsc"), [...options, "main.ts"])
-    assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\]\s+204/s)
+    assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\].*"Hi".*"Hello"/s)
   })
 })

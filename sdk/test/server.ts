@@ -2,22 +2,25 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { Mainstem } from "../src/index.ts"
 import { frameworks, type Settings } from "./frameworks.ts"
+import { slowFetch } from "./support.ts"
 
 export interface Answer extends Settings {
   framework: keyof typeof frameworks
   id: string
+  latencyMs: number
 }
 
-const mainstem = new Mainstem({ url: process.env.STREAMS_URL!.split(","), token: process.env.STREAMS_KEY })
+const options = { url: process.env.STREAMS_URL!.split(","), token: process.env.STREAMS_KEY }
 
 process.on("message", (answer: Answer) => {
   async function* model(signal: AbortSignal) {
     signal.addEventListener("abort", () => process.send!(`aborted ${answer.id}`))
     for (let i = 0; !signal.aborted; i++) {
       yield `${i} `
-      await sleep(50)
+      await sleep(100)
     }
   }
+  const mainstem = new Mainstem({ ...options, fetch: slowFetch(answer.latencyMs) })
   // The page that has asked goes away after the first token.
   const tokens = frameworks[answer.framework](mainstem, answer).ask(answer.id, model)[Symbol.asyncIterator]()
   void tokens.next().then(() => {

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises"
+import { readableOf } from "../src/streams.ts"
 
 /** Returns the first result of `check` that is truthy. */
 export async function until<T>(
@@ -64,6 +65,40 @@ export function overtakenFetch(name: string, other: () => Promise<unknown>): typ
     await other()
     throw new TypeError("fetch failed")
   }
+}
+
+/** A fetch for nodes that are far away. */
+export function slowFetch(latencyMs: number): typeof fetch {
+  return latencyMs ? async (url, init) => (await sleep(latencyMs), fetch(url, init)) : fetch
+}
+
+/** A fetch for nodes that can all fail. Their open responses then break. */
+export function failingFetch(): { fetch: typeof fetch; fail: () => void } {
+  const failed = new AbortController()
+  return {
+    fetch: (url, init) => fetch(url, { ...init, signal: AbortSignal.any([init!.signal!, failed.signal]) }),
+    fail: () => failed.abort(new TypeError("fetch failed")),
+  }
+}
+
+/** A fetch whose requests wait until `open` is called. */
+export function gatedFetch(): { fetch: typeof fetch; open: () => void } {
+  const gate = deferred()
+  return { fetch: async (url, init) => (await gate.promise, fetch(url, init)), open: gate.resolve }
+}
+
+/** Returns a stream of the values. It waits for each promise, and omits its result if there is none. */
+export function streamOf<T>(...values: (T | Promise<void>)[]): ReadableStream<T> {
+  return readableOf(async function* () {
+    for (const value of values) {
+      const result = await value
+      if (result !== undefined) yield result
+    }
+  })
+}
+
+export function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => (signal.aborted ? resolve() : signal.addEventListener("abort", () => resolve())))
 }
 
 export const timeout = 240_000

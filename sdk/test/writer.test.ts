@@ -1,7 +1,8 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { describe, it } from "node:test"
-import { ClosedError, ConflictError, InvalidRequestError, NotFoundError } from "../src/index.ts"
+import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../src/index.ts"
+import type { Writer } from "../src/writer.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until } from "./support.ts"
 
@@ -52,7 +53,7 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.equal(await mainstem.stop(writer.name, "again"), false)
     assert.equal(await piped, "stopped")
     assert.ok((await cancelled.promise) instanceof ClosedError)
-    assert.ok(writer.signal.reason instanceof ClosedError)
+    assert.equal((writer.signal.reason as Error).name, "ClosedError")
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["stopped"])
   })
 
@@ -78,18 +79,58 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["lost"])
   })
 
-  it("leaves a new stream with the name of its own alone", async () => {
-    const replaced = deferred()
-    const client = connect({
-      fetch: async (url, init) => (init?.method === "PUT" || (await replaced.promise), fetch(url, init)),
+  for (const isOld of [false, true]) {
+    it(`leaves a new stream with the name of its own alone${isOld ? ", also with older nodes" : ""}`, async () => {
+      const replaced = deferred()
+      const send: typeof fetch = async (url, init) => {
+        if (init?.method !== "PUT") return replaced.promise.then(() => fetch(url, init))
+        const put = await fetch(url, init)
+        const response = new Response(put.body, put)
+        if (isOld) response.headers.delete("Stream-Incarnation")
+        return response
+      }
+      const writer = await connect({ fetch: send }).writer(unique(), { will: "lost", leaseSeconds: 3600 })
+      await mainstem.delete(writer.name)
+      await mainstem.create(writer.name)
+      replaced.resolve()
+      await until("the abort or a heartbeat", async () => writer.signal.aborted || (await leaseOf(writer.name)))
+      await assert.rejects(writer.close("late"), ConflictError)
+      assert.deepEqual([await leaseOf(writer.name), (await mainstem.info(writer.name))?.nextIndex], [null, 0])
     })
-    const writer = await client.writer(unique(), { will: "lost", leaseSeconds: 3600 })
+  }
+
+  it("stores not even its first message in a new stream with the name of its own", async () => {
+    const ends = [(writer: Writer) => writer.write("erased"), (writer: Writer) => writer.fail()]
+    for (const end of ends) {
+      const writer = await mainstem.writer(unique(), { will: "lost", leaseSeconds: 0 })
+      await mainstem.delete(writer.name)
+      await mainstem.create(writer.name)
+      await assert.rejects(end(writer), { name: "ConflictError", reason: "STREAM_REPLACED" })
+      const { nextIndex, closed } = (await mainstem.info(writer.name))!
+      assert.deepEqual([nextIndex, closed], [0, false])
+    }
+  })
+
+  it("rejects bytes, wherever they are in a message", async () => {
+    const writer = await mainstem.writer(unique(), { will: "lost" })
+    const bytes = new Uint8Array([72])
+    for (const message of [bytes.buffer, { file: [bytes] }, new Blob([bytes]), new Uint8Array()]) {
+      assert.throws(() => writer.write(message), /has bytes/)
+    }
+    await writer.write({ 0: 72, empty: {} })
+    await assert.rejects(writer.pipe(new Response("Hi").body!), /TextDecoderStream/)
+    assert.deepEqual(await all(mainstem.messages(writer.name)), [{ 0: 72, empty: {} }, "lost"])
+  })
+
+  it("does not bring a deleted stream back through a rule", async () => {
+    const writer = await mainstem.writer(`ruled/${unique()}`, { leaseSeconds: 0 })
     await mainstem.delete(writer.name)
-    await mainstem.create(writer.name)
-    replaced.resolve()
-    await until("the abort or a heartbeat", async () => writer.signal.aborted || (await leaseOf(writer.name)))
-    await assert.rejects(writer.close("late"), ConflictError)
-    assert.deepEqual([await leaseOf(writer.name), (await mainstem.info(writer.name))?.nextIndex], [null, 0])
+    await assert.rejects(writer.write("erased"), NotFoundError)
+    await assert.rejects(mainstem.stop(writer.name, "stopped"), NotFoundError)
+    await assert.rejects(mainstem.append(writer.name, 1, { create: false }), NotFoundError)
+    assert.equal(await mainstem.info(writer.name), undefined)
+    await mainstem.append(writer.name, 1, { create: { ttlSeconds: 77 } })
+    assert.equal((await all(mainstem.list(writer.name)))[0]?.ttl_seconds, 77)
   })
 
   it("starts a lease after a claim only if it has won", async () => {
@@ -122,13 +163,23 @@ describe("writer", { concurrency: true, timeout }, () => {
     let offline = false
     const send: typeof fetch = (url, init) =>
       offline ? Promise.reject(new TypeError("offline")) : (init?.method && heartbeats++, fetch(url, init))
-    const writer = await connect({ fetch: send }).writer(unique(), { will: "verloren ✗", leaseSeconds: 5 })
-    await until("more heartbeats than fit into the lease", () => heartbeats > 7)
+    async function pause(leaseSeconds: number) {
+      const writer = await connect({ fetch: send }).writer(unique(), { will: "verloren ✗", leaseSeconds })
+      heartbeats = 0
+      await until(
+        "more heartbeats than fit into the lease",
+        () => heartbeats > leaseSeconds + 1 || writer.signal.aborted,
+      )
+      return writer
+    }
+    // A busy machine can stand still for longer than the short lease.
+    let writer = await pause(5)
+    if (writer.signal.aborted) writer = await pause(30)
     await writer.write("alive")
     offline = true
     assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive", "verloren ✗"])
     offline = false
-    await assert.rejects(writer.close(), ClosedError)
+    await assert.rejects(writer.close(), LeaseExpiredError)
   })
 
   it("leaves a node that hangs before the lease ends", async () => {

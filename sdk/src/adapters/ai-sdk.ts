@@ -1,107 +1,113 @@
-import { createUIMessageStreamResponse, type UIMessageChunk } from "ai"
-import { ignore, NotFoundError } from "../errors.ts"
+import { createUIMessageStreamResponse, type UIMessage, type UIMessageChunk } from "ai"
+import { InvalidRequestError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
-import { path } from "../names.ts"
 import type { Reader } from "../reader.ts"
 import { readableOf } from "../streams.ts"
-import type { Source } from "../writer.ts"
-import { type AnswerOptions, type BackgroundOptions, inBackground, incompleteText, ttlOf } from "./shared.ts"
+import { Answers, now, startOf } from "./ai-sdk/answers.ts"
+import { type ChatRequest, History, type HistoryPage, type PageOptions, settleEarlierTools } from "./ai-sdk/history.ts"
+import { type Answer, type ChatsOptions, Run } from "./ai-sdk/run.ts"
+import { settleHere, stopAnswer } from "./recording.ts"
+import { readForUser, recheck } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
-
-export interface ChatsOptions extends AnswerOptions, BackgroundOptions {
-  /** Responds only with the name of the stream. The page reads it from the nodes, with `directFetch`. */
-  direct?: boolean
-}
-
-/** The result of `streamText`, or the chunks of a UI message. */
-export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
+export type { Answer, ChatRequest, ChatsOptions, HistoryPage, PageOptions }
 
 /** Starts the model. The signal is aborted when a client stops the answer. */
 export type Generate = (abortSignal: AbortSignal) => Answer | Promise<Answer>
 
+/** A `Generate` that also takes the messages of the request. Each interrupted tool call has an error as its result. */
+export type GenerateFrom<M extends UIMessage = UIMessage> = (
+  abortSignal: AbortSignal,
+  messages: M[],
+) => Answer | Promise<Answer>
+
 export interface Chats {
-  /** Stops the current answer of a chat, starts a new one, and returns the response for `useChat`. */
-  answer: (chatId: string, generate: Generate) => Promise<Response>
-  /** Like `answer`, but returns the name of the stream of the answer. */
-  start: (chatId: string, generate: Generate) => Promise<string>
+  /**
+   * Starts an answer, stops the one before it, and returns the response for `useChat`. `chat` is the body of the
+   * request. Without the option `history`, the ID of the chat is sufficient.
+   */
+  answer: <M extends UIMessage = UIMessage>(
+    chat: string | ChatRequest<M>,
+    generate: GenerateFrom<M>,
+  ) => Promise<Response>
+  /** Like `answer`, but returns the name of the stream of the answer, when this stream exists. */
+  start: <M extends UIMessage = UIMessage>(chat: string | ChatRequest<M>, generate: GenerateFrom<M>) => Promise<string>
   /** Returns the current answer from its start, or status 204. With `ended`, also one that has ended. */
   resume: (chatId: string, options?: { ended?: boolean }) => Promise<Response>
   /** Stops the current answer, on whichever server it runs, and returns status 204. */
   stop: (chatId: string) => Promise<Response>
   /** Returns the name of the stream of the last answer. */
   lastAnswer: (chatId: string) => Promise<string | undefined>
+  /** Returns the last messages of a chat, or those before an earlier page. It needs the option `history`. */
+  history: <M extends UIMessage = UIMessage>(chatId: string, options?: PageOptions) => Promise<HistoryPage<M>>
+  /** Stops the current answer, deletes all streams of the chat, and returns status 204. */
+  delete: (chatId: string) => Promise<Response>
 }
 
 const directType = "application/vnd.mainstem.answer+json"
 
-/**
- * Stores the answers of the Vercel AI SDK. Each answer is the stream `PREFIX CHAT/answers/ID`, because a lease and a
- * stop close a whole stream. The stream `PREFIX CHAT/answers` lists the IDs, so the servers need no state.
- */
+/** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
-  const { prefix = "chats/", leaseSeconds, direct } = options
-  const listOf = (chatId: string) => prefix + path`${chatId}/answers`
-  const answerOf = (chatId: string, id: string) => prefix + path`${chatId}/answers/${id}`
+  const answersOf = (chatId: string) => new Answers(mainstem, options.prefix ?? "chats/", chatId)
   const noContent = () => new Response(null, { status: 204 })
   const respond = (name: string) =>
-    direct ? Response.json({ stream: name }, { headers: { "Content-Type": directType } }) : responseOf(mainstem, name)
+    options.direct
+      ? Response.json({ stream: name }, { headers: { "Content-Type": directType } })
+      : responseOf((signal) => mainstem.messages(name, { signal }), options)
 
-  async function lastAnswer(chatId: string) {
-    const page = await mainstem.page<string>(listOf(chatId), { limit: 1 }).catch(ignore(NotFoundError))
-    const id = page?.messages.at(-1)
-    return id && answerOf(chatId, id)
+  async function run<M extends UIMessage>(
+    chat: string | ChatRequest<M>,
+    generate: GenerateFrom<M>,
+    storedOnly: boolean,
+  ) {
+    const request = requestOf(chat, options)
+    const run = new Run(mainstem, answersOf(request.id), request, { ...options, storedOnly })
+    await run.start((signal) => generate(signal, settleEarlierTools(request.messages)))
+    return run
   }
 
-  async function stop(name: string | undefined) {
-    if (name) await mainstem.stop(name, { type: "abort" } satisfies UIMessageChunk).catch(ignore(NotFoundError))
+  async function stop(chatId: string) {
+    const answers = answersOf(chatId)
+    await stopAnswer(mainstem, answers.list, options, () => answers.stop())
     return noContent()
   }
 
-  // Each answer stops the one before it in the list, so only the last one runs, also after concurrent requests.
-  async function replaceLast(chatId: string, id: string) {
-    if ((await mainstem.append(listOf(chatId), id, { create: ttlOf(options) })) === 0) return
-    // After a lost response, the number of the ID is unknown.
-    let before: string | undefined
-    let isFound = false
-    do {
-      const page = await mainstem.page<string>(listOf(chatId), { before, limit: 8 })
-      for (const other of page.messages.reverse()) {
-        if (isFound) return stop(answerOf(chatId, other))
-        isFound = other === id
-      }
-      before = page.before
-    } while (before)
-  }
-
-  async function start(chatId: string, generate: Generate) {
-    const id = crypto.randomUUID()
-    const will: UIMessageChunk = { type: "error", errorText: incompleteText }
-    const writer = await mainstem.writer<UIMessageChunk>(answerOf(chatId, id), {
-      ...ttlOf(options),
-      leaseSeconds,
-      will,
-    })
-    try {
-      await replaceLast(chatId, id)
-      const answer = await generate(writer.signal)
-      inBackground(writer.pipe("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer), options)
-    } catch (error) {
-      inBackground(writer.fail(), options)
-      throw error
-    }
-    return writer.name
-  }
-
   return {
-    start,
-    lastAnswer,
-    stop: async (chatId) => stop(await lastAnswer(chatId)),
-    answer: async (chatId, generate) => respond(await start(chatId, generate)),
+    stop,
+    start: async (chat, generate) => (await run(chat, generate, true)).name,
+    async answer(chat, generate) {
+      const { name, delivery } = await run(chat, generate, !!(options.storedOnly || options.direct))
+      if (options.storedOnly || options.direct) return respond(name)
+      return responseOf(async function* (signal) {
+        for await (const [, chunk] of delivery.entries(signal)) yield chunk
+      }, options)
+    },
     async resume(chatId, { ended } = {}) {
-      const name = await lastAnswer(chatId)
-      const info = name ? await mainstem.info(name) : undefined
-      return name && info && (ended || !info.closed) ? respond(name) : noContent()
+      const askedAt = now()
+      const answers = answersOf(chatId)
+      await settleHere(mainstem, answers.list)
+      const id = await answers.lastId()
+      const info = id ? await mainstem.info(answers.nameOf(id)) : undefined
+      if (id && info && (ended || !info.closed)) return respond(answers.nameOf(id))
+      const newer = await recheck(() => answers.lastId().then((last) => (last === id ? undefined : last)))
+      return newer && startOf(newer) < askedAt ? respond(answers.nameOf(newer)) : noContent()
+    },
+    async lastAnswer(chatId) {
+      const answers = answersOf(chatId)
+      await settleHere(mainstem, answers.list)
+      const id = await answers.lastId()
+      return id && answers.nameOf(id)
+    },
+    async history<M extends UIMessage>(chatId: string, page: PageOptions = {}) {
+      if (!options.history) throw new InvalidRequestError("The chats have no history. Set the option history.")
+      const answers = answersOf(chatId)
+      await settleHere(mainstem, answers.list)
+      return (await new History(mainstem, answers).page(page)) as HistoryPage<M>
+    },
+    async delete(chatId) {
+      await stop(chatId)
+      await mainstem.deletePrefix(answersOf(chatId).folder)
+      return noContent()
     },
   }
 }
@@ -114,12 +120,51 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
   return async (input, init) => {
     const response = await (send ?? fetch)(input, init)
     if (!response.headers.get("Content-Type")?.startsWith(directType)) return response
-    return responseOf(reader, ((await response.json()) as { stream: string }).stream)
+    const { stream } = (await response.json()) as { stream: string }
+    return responseOf((signal) => reader.messages(stream, { signal }), {})
   }
 }
 
-function responseOf(reader: Reader, name: string): Response {
-  return createUIMessageStreamResponse({
-    stream: readableOf((signal) => reader.messages<UIMessageChunk>(name, { signal })),
+function requestOf<M extends UIMessage>(chat: string | ChatRequest<M>, { history }: ChatsOptions): ChatRequest<M> {
+  if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
+  const { messages } = (chat ?? {}) as Partial<ChatRequest>
+  const isMessage = (message: Partial<UIMessage> | null) =>
+    typeof message?.id === "string" &&
+    Array.isArray(message.parts) &&
+    message.parts.every((part) => typeof part?.type === "string")
+  if (Array.isArray(messages) && messages.length && messages.every(isMessage)) return chat as ChatRequest<M>
+  throw new InvalidRequestError(
+    "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
+  )
+}
+
+// A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
+function responseOf(read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>, options: ChatsOptions): Response {
+  const stream = readableOf<UIMessageChunk>(async function* (signal) {
+    try {
+      yield* readForUser(read(signal), options)
+    } catch (error) {
+      yield { type: "error", errorText: (error as Error).message }
+    }
   })
+  const response = createUIMessageStreamResponse({ stream })
+  return new Response(keepAlive(response.body!, (options.keepAliveSeconds ?? 15) * 1000), response)
+}
+
+// The option keepAliveMs of the AI SDK does not exist in its earlier versions.
+function keepAlive(body: ReadableStream<Uint8Array>, intervalMs: number): ReadableStream<Uint8Array> {
+  const reader = body.getReader()
+  let timer: ReturnType<typeof setInterval>
+  return new ReadableStream(
+    {
+      async pull(controller) {
+        timer = setInterval(() => controller.enqueue(new TextEncoder().encode(": keep-alive\n\n")), intervalMs)
+        const next = await reader.read().finally(() => clearInterval(timer))
+        if (next.done) controller.close()
+        else controller.enqueue(next.value)
+      },
+      cancel: (reason) => (clearInterval(timer), reader.cancel(reason)),
+    },
+    { highWaterMark: 0 },
+  )
 }

@@ -3,10 +3,25 @@ import { fromBase64, toBase64 } from "../base64.ts"
 import { ClosedError, ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
+import { sleep } from "../streams.ts"
 import type { Writer } from "../writer.ts"
-import { type AnswerOptions, elect, incompleteText, numbered, ttlOf } from "./shared.ts"
+import { abortMs, Delivery } from "./delivery.ts"
+import { settleHere, stopAnswer } from "./recording.ts"
+import {
+  type AnswerOptions,
+  type BackgroundOptions,
+  type DeliveryOptions,
+  elect,
+  entriesFrom,
+  failForUser,
+  forUser,
+  incompleteText,
+  ttlOf,
+} from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
+
+export type StoreOptions = AnswerOptions & DeliveryOptions & Pick<BackgroundOptions, "onError">
 
 export interface MainstemStreamStore extends Required<ResumableStreamStore> {
   /** Returns the signal that is aborted when a client stops the stream. Call it in the producer, for the model. */
@@ -18,94 +33,139 @@ export interface MainstemStreamStore extends Required<ResumableStreamStore> {
 // The first message elects the producer. The chunks follow in Base64, and the last message can be an error.
 type Message = string | { error?: string }
 
+// A running producer of this store.
+interface Producer {
+  lease: ResumableStreamLease
+  delivery: Delivery<Message>
+  writer: Writer<Message>
+  /** The user who asks reads the delivery, so `append` need not wait for the store. */
+  hasUser: boolean
+  hasChunks: boolean
+}
+
+const isError = (message: Message): message is { error: string } =>
+  typeof message !== "string" && message.error !== undefined
+
 /** Returns the store for assistant-ui. The cursor of a chunk is the number of its message. */
-export function createResumableStreamStore(mainstem: Mainstem, options: AnswerOptions = {}): MainstemStreamStore {
+export function createResumableStreamStore(mainstem: Mainstem, options: StoreOptions = {}): MainstemStreamStore {
   const nameOf = (streamId: string) => (options.prefix ?? "assistant-ui/") + path`${streamId}`
-  const producers = new Producers()
+  const producers = new Map<string, Producer>()
+  const stopped = new WeakSet<ResumableStreamLease>()
+  const producerOf = (streamId: string, lease?: ResumableStreamLease) => {
+    const producer = producers.get(streamId)
+    return !lease || lease.token === producer?.lease.token ? producer : undefined
+  }
+  // assistant-ui stores the text of an error for the readers.
+  const fail = (streamId: string) => (error: unknown) => {
+    throw translate(error, streamId) ?? failForUser(options)(error)
+  }
 
   const acquireLease: MainstemStreamStore["acquireLease"] = async (streamId, { ttlMs } = {}) => {
+    const name = nameOf(streamId)
     const ttl = ttlMs === undefined ? ttlOf(options) : { ttlSeconds: Math.ceil(ttlMs / 1000) }
     const lease = { leaseSeconds: options.leaseSeconds, will: { error: incompleteText } }
-    const writer = await elect<Message>(mainstem, nameOf(streamId), {}, { ...ttl, ...lease })
-    return writer ? { role: "producer", lease: producers.add(streamId, writer) } : { role: "consumer" }
+    const writer = await elect<Message>(mainstem, name, {}, { ...ttl, ...lease })
+    if (!writer) return { role: "consumer" }
+    // Without a binding, the writer of a deleted stream with this ID notices the new stream only at an append.
+    void producers.get(streamId)?.writer.write({})
+    const open = () => Promise.resolve(writer as Writer)
+    const delivery = new Delivery<Message>(mainstem, {
+      ...options,
+      name,
+      key: name,
+      firstIndex: 1,
+      open,
+      isInterruption: isError,
+    })
+    const producer = { lease: { token: crypto.randomUUID() }, delivery, writer, hasUser: false, hasChunks: false }
+    producers.set(streamId, producer)
+    delivery.recording.signal.addEventListener("abort", () => void interrupt(streamId, producer))
+    return { role: "producer", lease: producer.lease }
+  }
+
+  // A producer that follows its signal ends as it would without a store. One that goes on gets an error from append.
+  async function interrupt(streamId: string, producer: Producer) {
+    const { aborted, reason } = producer.writer.signal as { aborted: boolean; reason: unknown }
+    if (producer.hasUser && !producer.delivery.recording.failure && (!aborted || reason instanceof ClosedError)) {
+      stopped.add(producer.lease)
+      await sleep(abortMs)
+    }
+    await end(streamId, producer)
+  }
+
+  async function end(streamId: string, producer: Producer, last?: Message) {
+    if (producers.get(streamId) === producer) producers.delete(streamId)
+    await producer.delivery.end(last)
   }
 
   return {
     acquireLease,
     acquire: async (streamId, settings) => (await acquireLease(streamId, settings)).role,
     async append(streamId, chunk, lease) {
-      const writer = producers.get(streamId, lease)
-      if (lease && !writer) throw superseded(streamId)
-      const message = toBase64(chunk)
-      try {
-        await (writer ? writer.write(message) : mainstem.append(nameOf(streamId), message))
-      } catch (error) {
-        throw translate(error, streamId)
-      }
+      const producer = producerOf(streamId, lease)
+      if (lease && !producer) throw superseded(streamId)
+      if (!producer)
+        return void (await mainstem.append(nameOf(streamId), toBase64(chunk), { create: false }).catch(fail(streamId)))
+      producer.hasChunks = true
+      if (producer.hasUser) await producer.delivery.add(toBase64(chunk))
+      else await producer.writer.write(toBase64(chunk)).catch(fail(streamId))
     },
     async finalize(streamId, status, error = "Stream errored", lease) {
-      const writer = producers.get(streamId, lease)
+      const producer = producerOf(streamId, lease)
       const last = status === "error" ? { error } : undefined
       try {
-        if (writer) return await writer.close(last).then(() => true)
+        if (producer) await end(streamId, producer, last)
+        if (lease && stopped.has(lease)) return status === "done"
+        if (producer) {
+          const { failure } = producer.delivery.recording
+          if (failure) throw forUser(failure)
+          return await producer.writer.close().then(() => true)
+        }
         if (!lease) return await mainstem.stop(nameOf(streamId), last)
         if (await mainstem.info(nameOf(streamId))) return false
         throw notFound(streamId)
       } catch (error) {
         if (error instanceof ClosedError || error instanceof ConflictError) return false
-        throw translate(error, streamId)
-      } finally {
-        producers.remove(streamId, writer)
+        throw translate(error, streamId) ?? error
       }
     },
-    read: (streamId, cursor, signal) => read(mainstem, nameOf(streamId), streamId, cursor, signal),
-    status: (streamId) => statusOf(mainstem, nameOf(streamId)),
+    read(streamId, cursor, signal) {
+      // The context starts the producer, and then at once reads for the user who asks.
+      const producer = producers.get(streamId)
+      const isUser = producer && !cursor && !producer.hasUser && !producer.hasChunks
+      if (isUser) producer.hasUser = true
+      const stored = () => readStored(mainstem, nameOf(streamId), streamId, cursor, signal)
+      return chunksOf(isUser ? producer.delivery.entries(signal) : stored(), cursor, options)
+    },
+    status: (streamId) => settleHere(mainstem, nameOf(streamId)).then(() => statusOf(mainstem, nameOf(streamId))),
     delete: (streamId) => mainstem.delete(nameOf(streamId)),
-    signal: (streamId) => producers.get(streamId)?.signal ?? AbortSignal.abort(),
-    stop: async (streamId) => void (await mainstem.stop(nameOf(streamId)).catch(ignore(NotFoundError))),
+    signal: (streamId) => producers.get(streamId)?.delivery.recording.signal ?? AbortSignal.abort(),
+    stop: (streamId) =>
+      stopAnswer(mainstem, nameOf(streamId), options, () =>
+        mainstem.stop(nameOf(streamId)).catch(ignore(NotFoundError)),
+      ),
   }
 }
 
-// The running producers of this process.
-class Producers {
-  readonly #byId = new Map<string, { token: string; writer: Writer<Message> }>()
-
-  add(streamId: string, writer: Writer<Message>): ResumableStreamLease {
-    // The writer of a deleted stream with this ID has no producer state in the new stream. This append ends it.
-    void this.get(streamId)?.write({})
-    const token = crypto.randomUUID()
-    this.#byId.set(streamId, { token, writer })
-    writer.signal.addEventListener("abort", () => this.remove(streamId, writer))
-    return { token }
-  }
-
-  get(streamId: string, lease?: ResumableStreamLease): Writer<Message> | undefined {
-    const producer = this.#byId.get(streamId)
-    return !lease || lease.token === producer?.token ? producer?.writer : undefined
-  }
-
-  remove(streamId: string, writer: Writer<Message> | undefined): void {
-    if (this.get(streamId) === writer) this.#byId.delete(streamId)
-  }
+async function* readStored(mainstem: Mainstem, name: string, streamId: string, cursor: string, signal: AbortSignal) {
+  if (!(await mainstem.info(name))) throw notFound(streamId)
+  yield* entriesFrom<Message>(mainstem, name, cursor ? Number(cursor) + 1 : 0, { signal, isInterruption: isError })
 }
 
-async function* read(mainstem: Mainstem, name: string, streamId: string, cursor: string, signal: AbortSignal) {
+async function* chunksOf(entries: AsyncIterable<[number, Message]>, cursor: string, options: StoreOptions) {
   if (!/^\d*$/.test(cursor)) throw new InvalidRequestError("The cursor is invalid. Pass that of an entry, or none.")
-  const from = cursor ? { index: Number(cursor) + 1 } : "start"
-  let hasExisted = false
+  let last: Message = {}
   try {
-    for await (const { messages, index } of mainstem.read<Message>(name, { from, signal })) {
-      hasExisted = true
-      for (const [i, message] of messages.entries()) {
-        if (signal.aborted) return
-        if (typeof message === "string") yield { cursor: `${numbered(index) + i}`, chunk: fromBase64(message) }
-        else if (message.error !== undefined) throw new MainstemError(message.error)
-      }
+    for await (const [index, message] of entries) {
+      if (typeof message === "string") yield { cursor: `${index}`, chunk: fromBase64(message) }
+      else last = message
     }
   } catch (error) {
+    if (error instanceof ResumableStreamError) throw error
     // A deletion ends the readers without an error.
-    if (!hasExisted || !(error instanceof NotFoundError)) throw translate(error, streamId)
+    if (!(error instanceof NotFoundError)) failForUser(options)(error)
   }
+  if (isError(last)) throw new MainstemError(last.error)
 }
 
 async function statusOf(mainstem: Mainstem, name: string) {
@@ -114,15 +174,15 @@ async function statusOf(mainstem: Mainstem, name: string) {
   const page = await mainstem.page<Message>(name, { limit: 1 }).catch(ignore(NotFoundError))
   if (!page) return "missing"
   const last = page.messages.at(-1)
-  return typeof last === "object" && last.error !== undefined ? "error" : "done"
+  return last !== undefined && isError(last) ? "error" : "done"
 }
 
 // The errors have the codes and the words of the stores of assistant-ui.
-function translate(error: unknown, streamId: string): unknown {
+function translate(error: unknown, streamId: string): Error | undefined {
   if (error instanceof ClosedError)
     return new ResumableStreamError("finalized", `Stream already finalized: ${streamId}`)
   if (error instanceof ConflictError) return superseded(streamId)
-  return error instanceof NotFoundError ? notFound(streamId) : error
+  return error instanceof NotFoundError ? notFound(streamId) : undefined
 }
 
 function notFound(streamId: string): Error {

@@ -8,17 +8,30 @@ import {
   type PubSubDeliveryMode,
   type SubscribeOptions,
 } from "@mastra/core/events"
+import { fromBase64, toBase64 } from "../base64.ts"
 import { ClosedError, ConflictError, ignore, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
+import { Json } from "../producer.ts"
 import type { Batch, Position } from "../reader.ts"
-import { noop } from "../streams.ts"
+import { noop, within } from "../streams.ts"
 import type { Writer } from "../writer.ts"
-import { type AnswerOptions, entriesOf, incompleteText, numbered, ttlOf } from "./shared.ts"
+import { endMs } from "./delivery.ts"
+import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
+import {
+  type AnswerOptions,
+  type DeliveryOptions,
+  entriesOf,
+  failForUser,
+  forUser,
+  incompleteText,
+  numbered,
+  ttlOf,
+} from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
-export interface MainstemPubSubOptions extends AnswerOptions {
+export interface MainstemPubSubOptions extends AnswerOptions, DeliveryOptions {
   /** Carries the topics of workflows and threads, which need consumer groups and locks. Default: this process only. */
   others?: PubSub
   /** Default: seven days, because a run can wait for an approval. */
@@ -29,7 +42,27 @@ export interface MainstemPubSubOptions extends AnswerOptions {
 
 type Stored = Omit<Event, "createdAt"> & { createdAt: string }
 
+interface Subscriber {
+  end: AbortController
+  /** The subscriber has all stored events, so it can get those of this process before they are stored. */
+  isDirect: boolean
+  /** This process has published an event while the subscriber was catching up. It must not be overtaken. */
+  isBehind: boolean
+  /** The IDs of the events that it has got directly, and that the store has not yet returned. */
+  ahead: Set<string>
+  nextIndex: number
+}
+
+// The events of a run that this process stores in the background.
+interface Backlog {
+  length: number
+  hasFailed: boolean
+  /** This process has started a step. Otherwise it only adds events to the run of another process. */
+  isRunning: boolean
+}
+
 const runTopic = "agent.stream."
+const willPrefix = "writer-lost-"
 const isAgentTopic = (topic: string) => topic.startsWith(runTopic) || topic.startsWith("agent.control.")
 // A process holds the lease of a run between these events. A suspended run has no writer.
 const startTypes = new Set(["iteration-start", "step-start"])
@@ -44,9 +77,11 @@ export class MainstemPubSub extends PubSub {
   readonly #options: MainstemPubSubOptions
   readonly #others: PubSub
   readonly #onError: (error: unknown) => void
-  readonly #subscriptions = new Map<string, Map<EventCallback, AbortController>>()
+  readonly #subscriptions = new Map<string, Map<EventCallback, Subscriber>>()
+  readonly #backlogs = new Map<string, Backlog>()
   readonly #leases = new Map<string, Promise<Writer>>()
-  readonly #publishing = new Set<Promise<unknown>>()
+  // Each event that is not yet stored, with its topic.
+  readonly #publishing = new Map<Promise<unknown>, string>()
 
   constructor(mainstem: Mainstem, options: MainstemPubSubOptions = {}) {
     super()
@@ -83,14 +118,12 @@ export class MainstemPubSub extends PubSub {
       for (const callback of this.#subscriptions.get(topic)?.keys() ?? []) this.#deliver(callback, full)
       return
     }
-    const stored = this.#mainstem.append(this.#nameOf(topic), full, { create: ttlOf(this.#options) })
     const isRun = topic.startsWith(runTopic)
-    const published = Promise.all([
-      isRun && startTypes.has(event.type) && this.#acquire(topic).catch(this.#onError),
-      isRun && endTypes.has(event.type) ? this.#end(topic, stored) : stored,
-    ])
-    this.#publishing.add(published)
-    await published.finally(() => this.#publishing.delete(published))
+    const subscribers = [...(this.#subscriptions.get(topic) ?? [])]
+    for (const [, subscriber] of subscribers) subscriber.isBehind ||= !subscriber.isDirect
+    const direct = subscribers.filter(([, { isDirect }]) => isDirect)
+    if (isRun && (direct.length || this.#backlogs.has(topic))) return this.#publishDirectly(topic, full, direct)
+    await this.#store(topic, event.type, () => jsonOf(full)).catch(failForUser({ onError: this.#onError }))
   }
 
   async subscribe(topic: string, callback: EventCallback, options?: SubscribeOptions): Promise<void> {
@@ -111,13 +144,14 @@ export class MainstemPubSub extends PubSub {
 
   async unsubscribe(topic: string, callback: EventCallback): Promise<void> {
     if (!isAgentTopic(topic)) return this.#others.unsubscribe(topic, callback)
-    this.#subscriptions.get(topic)?.get(callback)?.abort()
+    this.#subscriptions.get(topic)?.get(callback)?.end.abort()
   }
 
   override async getHistory(topic: string, offset = 0): Promise<Event[]> {
     if (!isAgentTopic(topic)) return this.#others.getHistory(topic, offset)
     const events = []
     try {
+      if (!(await this.#mainstem.info(this.#nameOf(topic)))) return []
       const batches = this.#mainstem.read<Stored>(this.#nameOf(topic), {
         from: await this.#at(topic, offset),
         live: false,
@@ -130,12 +164,13 @@ export class MainstemPubSub extends PubSub {
   }
 
   async flush(): Promise<void> {
-    await Promise.allSettled(this.#publishing)
+    await Promise.allSettled(this.#publishing.keys())
     await this.#others.flush()
   }
 
   override async clearTopic(topic: string): Promise<void> {
     if (!isAgentTopic(topic)) return this.#others.clearTopic(topic)
+    this.#backlogs.delete(topic)
     await this.#release(topic)
     await this.#mainstem.delete(this.#nameOf(topic)).catch(this.#onError)
   }
@@ -146,6 +181,55 @@ export class MainstemPubSub extends PubSub {
 
   #nameOf(topic: string): string {
     return (this.#options.prefix ?? "mastra/") + path`${topic}`
+  }
+
+  async #store(topic: string, type: string, encode: () => Json): Promise<void> {
+    const append = async () => this.#mainstem.append(this.#nameOf(topic), encode(), { create: ttlOf(this.#options) })
+    const stored = append()
+    const isRun = topic.startsWith(runTopic)
+    const published = Promise.all([
+      isRun && startTypes.has(type) && this.#acquire(topic).catch(this.#onError),
+      isRun && endTypes.has(type) ? this.#end(topic, stored) : stored,
+    ])
+    this.#publishing.set(published, topic)
+    await published.finally(() => this.#publishing.delete(published))
+  }
+
+  // The user who asks subscribes in the process of the run. After a failure, the rest of the run is not stored, because
+  // observers must not get an answer with a gap.
+  async #publishDirectly(topic: string, event: Event, direct: [EventCallback, Subscriber][]): Promise<void> {
+    const backlog = this.#backlogs.get(topic) ?? { length: 0, hasFailed: false, isRunning: false }
+    this.#backlogs.set(topic, backlog)
+    const fail = (error: unknown) => {
+      if (backlog.hasFailed) return
+      backlog.hasFailed = true
+      this.#onError(error)
+      void this.#fail(topic)
+    }
+    const isEnd = endTypes.has(event.type)
+    backlog.isRunning ||= startTypes.has(event.type)
+    let json: Json
+    try {
+      json = jsonOf(event)
+    } catch (error) {
+      if (isEnd && this.#backlogs.delete(topic)) await this.#fail(topic)
+      throw error
+    }
+    if (backlog.length > bufferMax) fail(bufferFull())
+    const length = json.text.length + messageOverhead
+    backlog.length += length
+    const stored = (backlog.hasFailed ? Promise.resolve() : this.#store(topic, event.type, () => json))
+      .catch(fail)
+      .then(() => (backlog.length -= length))
+    for (const [callback, subscriber] of direct) {
+      if (!backlog.hasFailed) subscriber.ahead.add(event.id)
+      this.#deliver(callback, eventOf(JSON.parse(json.text) as Stored, subscriber.nextIndex++))
+    }
+    void stored.then(() => {
+      const isIdle = !backlog.isRunning && !backlog.hasFailed && !backlog.length
+      if ((isEnd || isIdle) && this.#backlogs.get(topic) === backlog) this.#backlogs.delete(topic)
+    })
+    if (isEnd || backlog.length > bufferMax) await within(endMs, stored)
   }
 
   // Returns the position of an event, or the end of the stream if the event does not exist yet.
@@ -171,12 +255,16 @@ export class MainstemPubSub extends PubSub {
     try {
       await stored
     } catch (error) {
-      const lease = this.#leases.get(topic)
-      this.#leases.delete(topic)
-      await lease?.then((writer) => writer.fail()).catch(noop)
+      await this.#fail(topic)
       throw error
     }
     await this.#release(topic)
+  }
+
+  async #fail(topic: string): Promise<void> {
+    const lease = this.#leases.get(topic)
+    this.#leases.delete(topic)
+    await lease?.then((writer) => writer.fail()).catch(noop)
   }
 
   async #release(topic: string): Promise<void> {
@@ -188,54 +276,59 @@ export class MainstemPubSub extends PubSub {
 
   // Returns when the stored events are delivered.
   async #subscribe(topic: string, callback: EventCallback, start: "start" | "now" | number): Promise<void> {
-    this.#subscriptions.get(topic)?.get(callback)?.abort()
+    this.#subscriptions.get(topic)?.get(callback)?.end.abort()
+    const first = typeof start === "number" ? start : 0
     const end = new AbortController()
-    const subscribers = this.#subscriptions.get(topic) ?? new Map<EventCallback, AbortController>()
-    this.#subscriptions.set(topic, subscribers.set(callback, end))
+    const isBehind = [...this.#publishing.values()].includes(topic)
+    const subscriber: Subscriber = { end, isDirect: false, isBehind, ahead: new Set(), nextIndex: first }
+    const subscribers = this.#subscriptions.get(topic) ?? new Map<EventCallback, Subscriber>()
+    this.#subscriptions.set(topic, subscribers.set(callback, subscriber))
     end.signal.addEventListener("abort", () => {
       subscribers.delete(callback)
       if (!subscribers.size) this.#subscriptions.delete(topic)
     })
 
-    const first = typeof start === "number" ? start : 0
+    // While this process runs the topic, its direct subscribers need neither the store nor the will.
+    const getsRunDirectly = () => subscriber.isDirect && !!this.#backlogs.get(topic)?.isRunning
     let last: Event | undefined
     let isLive = false
+    const receive = ({ messages, index, upToDate }: Batch<Stored>) => {
+      for (const [i, stored] of messages.entries()) {
+        last = eventOf(stored, numbered(index) + i)
+        if (subscriber.ahead.delete(stored.id) || (getsRunDirectly() && stored.id.startsWith(willPrefix))) continue
+        if (numbered(index) + i >= first && !end.signal.aborted) this.#deliver(callback, last)
+      }
+      const storedEnd = numbered(index) + messages.length
+      if (!this.#backlogs.get(topic)?.hasFailed) subscriber.nextIndex = storedEnd + subscriber.ahead.size
+      isLive ||= upToDate
+      subscriber.isDirect ||= isLive && !subscriber.isBehind && storedEnd >= first && !this.#options.storedOnly
+    }
     await new Promise<void>((resolve, reject) => {
       const follow = async () => {
         const from = typeof start === "number" ? await this.#at(topic, start) : start
         for await (const batch of this.#read(this.#nameOf(topic), from, end.signal)) {
-          for (const [i, stored] of batch.messages.entries()) {
-            const index = numbered(batch.index) + i
-            if (index >= first && !end.signal.aborted) this.#deliver(callback, (last = eventOf(stored, index)))
-          }
-          if ((isLive ||= batch.upToDate)) resolve()
+          receive(batch)
+          if (isLive) resolve()
         }
       }
       const fail = (error: Error) => {
-        if (!isLive) return reject(error)
         if (!(error instanceof NotFoundError)) this.#onError(error)
+        if (!isLive) return reject(forUser(error))
         // The interface cannot report the end of a subscription, and an observer would wait for ever.
-        if (topic.startsWith(runTopic) && !endTypes.has(last?.type ?? "")) this.#deliver(callback, errorEvent(topic))
+        const waits = topic.startsWith(runTopic) && !endTypes.has(last?.type ?? "") && !getsRunDirectly()
+        if (waits) this.#deliver(callback, errorEvent(topic))
       }
       void follow()
         .then(resolve, fail)
-        .finally(() => end.abort())
+        .finally(() => getsRunDirectly() || end.abort())
     })
   }
 
   // A subscriber can precede the first event, so it creates the stream.
   async *#read(name: string, from: Position, signal: AbortSignal): AsyncGenerator<Batch<Stored>> {
-    let hasExisted = false
-    try {
-      for await (const batch of this.#mainstem.read<Stored>(name, { from, signal })) {
-        hasExisted = true
-        yield batch
-      }
-    } catch (error) {
-      if (hasExisted || !(error instanceof NotFoundError)) throw error
-      await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignore(ConflictError))
-      yield* this.#mainstem.read<Stored>(name, { signal })
-    }
+    const exists = await this.#mainstem.info(name)
+    if (!exists) await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignore(ConflictError))
+    yield* this.#mainstem.read<Stored>(name, { from: exists ? from : "start", signal })
   }
 
   #deliver(callback: EventCallback, event: Event): void {
@@ -245,12 +338,27 @@ export class MainstemPubSub extends PubSub {
   }
 }
 
+// JSON has no bytes, but the chunk of a file can have them.
+function jsonOf(event: Event): Json {
+  const replace = (_: string, value: unknown) => (value instanceof Uint8Array ? { $bytes: toBase64(value) } : value)
+  return new Json(JSON.stringify(event, replace))
+}
+
+function withBytes(value: unknown): unknown {
+  if (typeof value !== "object" || value === null) return value
+  const fields = value as Record<string, unknown>
+  if (typeof fields.$bytes === "string" && Object.keys(fields).length === 1) return fromBase64(fields.$bytes)
+  for (const [key, field] of Object.entries(fields)) if (key !== "__proto__") fields[key] = withBytes(field)
+  return value
+}
+
 // An event has its own index if a CachingPubSub has numbered it.
 function eventOf(stored: Stored, index: number): Event {
-  return { index, deliveryAttempt: 1, ...stored, createdAt: new Date(stored.createdAt) }
+  return { index, deliveryAttempt: 1, ...(withBytes(stored) as Stored), createdAt: new Date(stored.createdAt) }
 }
 
 function errorEvent(topic: string): Event {
   const data = { error: { name: "Error", message: incompleteText } }
-  return { type: "error", id: crypto.randomUUID(), runId: topic.slice(runTopic.length), createdAt: new Date(), data }
+  const id = willPrefix + crypto.randomUUID()
+  return { type: "error", id, runId: topic.slice(runTopic.length), createdAt: new Date(), data }
 }

@@ -1,17 +1,39 @@
 import { ignore, MainstemError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
-import { readableOf } from "../streams.ts"
-import { type AnswerOptions, type BackgroundOptions, elect, inBackground, incompleteText, ttlOf } from "./shared.ts"
+import { readableOf, within } from "../streams.ts"
+import { pullerOf, type Writer } from "../writer.ts"
+import { Delivery, endMs } from "./delivery.ts"
+import { settleHere, settleMs, stopAnswer } from "./recording.ts"
+import {
+  type AnswerOptions,
+  type BackgroundOptions,
+  type DeliveryOptions,
+  elect,
+  inBackground,
+  incompleteText,
+  readForUser,
+  ttlOf,
+} from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
-export type ResumableStreamOptions = AnswerOptions & BackgroundOptions
+export type ResumableStreamOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 
 /** Starts the source. The signal is aborted when a client stops the stream. */
 export type MakeStream = (abortSignal: AbortSignal) => ReadableStream<string>
 
-type Start = (id: string, makeStream: MakeStream, skipCharacters?: number) => Promise<ReadableStream<string> | null>
+export interface StartOptions {
+  skipCharacters?: number
+  /** Is aborted when a client stops the stream. Use it for a model that has started before `makeStream`. */
+  abortController?: AbortController
+}
+
+type Start = (
+  id: string,
+  makeStream: MakeStream,
+  options?: number | StartOptions,
+) => Promise<ReadableStream<string> | null>
 
 /** The interface of the package `resumable-stream`, and `stopStream`. */
 export interface ResumableStreamContext {
@@ -26,7 +48,12 @@ export interface ResumableStreamContext {
   stopStream: (id: string) => Promise<void>
 }
 
+// The first message is empty, and elects the writer.
 type Message = string | { error: string }
+
+const will = { error: incompleteText }
+// The source can be the response of the AI SDK, which calls onFinish after this event.
+const isAbort = (message: Message) => typeof message === "string" && message.startsWith('data: {"type":"abort"')
 
 /**
  * Replaces the function of the package `resumable-stream`. The publisher and subscriber of that package are no suitable
@@ -38,30 +65,56 @@ export function createResumableStreamContext(
 ): ResumableStreamContext {
   const { prefix = "resumable-stream/", leaseSeconds } = options
   const nameOf = (id: string) => prefix + path`${id}`
+  const claim = (id: string) => elect(mainstem, nameOf(id), "", { ...ttlOf(options), leaseSeconds, will })
 
-  const follow = (id: string, skip = 0) =>
+  const textOf = (read: (signal: AbortSignal) => AsyncIterable<Message>, skip = 0) =>
     readableOf(async function* (signal) {
-      for await (const message of mainstem.messages<Message>(nameOf(id), { signal })) {
+      for await (const message of readForUser(read(signal), options)) {
         if (typeof message !== "string") throw new MainstemError(message.error)
         if (message.length > skip) yield message.slice(skip)
         skip = Math.max(0, skip - message.length)
       }
     })
 
-  async function start(id: string, makeStream: MakeStream) {
-    const will = { error: incompleteText }
-    const writer = await elect<Message>(mainstem, nameOf(id), "", { ...ttlOf(options), leaseSeconds, will })
-    if (!writer) return false
+  async function replace(id: string): Promise<Writer> {
+    for (;;) {
+      const writer = await claim(id)
+      if (writer) return writer
+      await mainstem.delete(nameOf(id))
+    }
+  }
+
+  async function produce(id: string, open: () => Promise<Writer>, makeStream: MakeStream, start?: StartOptions) {
+    const name = nameOf(id)
+    const isInterruption = (message: Message) => typeof message !== "string"
+    const delivery = new Delivery<Message>(mainstem, {
+      ...options,
+      name,
+      key: name,
+      firstIndex: 1,
+      open,
+      isInterruption,
+    })
+    const { signal, opened } = delivery.recording
+    signal.addEventListener("abort", () => start?.abortController?.abort())
     try {
-      inBackground(writer.pipe(makeStream(writer.signal)), options)
+      const settings = { will, isAbort, convert: decoder(), patienceMs: start?.abortController ? settleMs : 0 }
+      inBackground(delivery.pipe(pullerOf<Message>(makeStream(signal)), settings), options)
     } catch (error) {
-      inBackground(writer.fail(), options)
+      const ended = delivery.end(will)
+      inBackground(ended, options)
+      await within(endMs, ended)
       throw error
     }
-    return true
+    // As with the original, the caller can then tell other servers of the stream. The source is already running.
+    await (options.storedOnly ? opened : within(endMs, opened))
+    return textOf(async function* (cancelled) {
+      for await (const [, message] of delivery.entries(cancelled)) yield message
+    })
   }
 
   async function hasExistingStream(id: string) {
+    await settleHere(mainstem, nameOf(id))
     const info = await mainstem.info(nameOf(id))
     return info ? !info.closed || "DONE" : null
   }
@@ -69,23 +122,33 @@ export function createResumableStreamContext(
   async function resumeExistingStream(id: string, skip?: number) {
     const state = await hasExistingStream(id)
     if (state === null) return undefined
-    return state === "DONE" ? null : follow(id, skip)
+    return state === "DONE" ? null : textOf((signal) => mainstem.messages(nameOf(id), { signal }), skip)
   }
-
-  const resumableStream: Start = async (id, makeStream, skip) =>
-    (await start(id, makeStream)) ? follow(id) : ((await resumeExistingStream(id, skip)) ?? null)
 
   return {
     hasExistingStream,
     resumeExistingStream,
-    resumableStream,
-    async createNewResumableStream(id, makeStream, skip) {
-      if (await start(id, makeStream)) return follow(id)
-      await mainstem.delete(nameOf(id))
-      return resumableStream(id, makeStream, skip)
+    async resumableStream(id, makeStream, given) {
+      const start = startOptionsOf(given)
+      const writer = await claim(id)
+      if (writer) return produce(id, () => Promise.resolve(writer), makeStream, start)
+      return (await resumeExistingStream(id, start?.skipCharacters)) ?? null
     },
-    async stopStream(id) {
-      await mainstem.stop(nameOf(id)).catch(ignore(NotFoundError))
+    async createNewResumableStream(id, makeStream, given) {
+      const previous = settleHere(mainstem, nameOf(id))
+      return produce(id, () => previous.then(() => replace(id)), makeStream, startOptionsOf(given))
     },
+    stopStream: (id) =>
+      stopAnswer(mainstem, nameOf(id), options, () => mainstem.stop(nameOf(id)).catch(ignore(NotFoundError))),
   }
+}
+
+function startOptionsOf(given: number | StartOptions | undefined): StartOptions | undefined {
+  return typeof given === "number" ? { skipCharacters: given } : given
+}
+
+// The body of a response is text in bytes, and a character can span two chunks.
+function decoder(): (value: Message | Uint8Array) => Message {
+  const utf8 = new TextDecoder()
+  return (value) => (ArrayBuffer.isView(value) ? utf8.decode(value, { stream: true }) : value)
 }

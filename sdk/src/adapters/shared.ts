@@ -1,5 +1,7 @@
-import { ConflictError, ignore, UnavailableError } from "../errors.ts"
+import { ConflictError, ignore, MainstemError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
+import type { Reader } from "../reader.ts"
+import { sleep } from "../streams.ts"
 import type { LeaseOptions, Writer } from "../writer.ts"
 
 export interface StorageOptions {
@@ -14,22 +16,37 @@ export interface AnswerOptions extends StorageOptions {
   leaseSeconds?: number
 }
 
+export interface DeliveryOptions {
+  /**
+   * The user who asks gets each token only when it is stored, and an error if the store fails. By default, this user
+   * gets the tokens at once, and only the resuming depends on the store.
+   */
+  storedOnly?: boolean
+}
+
 export interface BackgroundOptions {
   /** Keeps a serverless function alive until the answer is stored: `after` of Next.js, or `waitUntil`. */
   waitUntil?: ((promise: Promise<unknown>) => void) | null
-  /** Receives the errors of an answer that runs in the background. Default: `console.error`. */
+  /** Receives the errors of the store, and of an answer that runs in the background. Default: `console.error`. */
   onError?: (error: unknown) => void
 }
 
 export const incompleteText = "The answer is incomplete, because its writer has failed. Ask again."
 
+// A request for an answer can reach another server before the answer has reached the store.
+const recheckDelaysMs = [50, 150, 300]
+
 export function ttlOf({ ttlSeconds = 86_400 }: StorageOptions): { ttlSeconds: number | undefined } {
   return { ttlSeconds: ttlSeconds ?? undefined }
 }
 
-export function inBackground(work: Promise<unknown>, { waitUntil, onError = console.error }: BackgroundOptions): void {
-  const handled = work.catch(onError)
-  waitUntil?.(handled)
+export function report(error: unknown, { onError = console.error }: BackgroundOptions): void {
+  onError(error)
+}
+
+export function inBackground(work: Promise<unknown>, options: BackgroundOptions): void {
+  const handled = work.catch((error: unknown) => report(error, options))
+  options.waitUntil?.(handled)
 }
 
 /** Returns a writer to the one caller whose `first` becomes the first message of the stream. */
@@ -41,6 +58,43 @@ export async function elect<T>(
 ): Promise<Writer<T> | undefined> {
   const writer = await mainstem.writer<T>(name, options).catch(ignore(ConflictError))
   return (await writer?.claim(first)) ? writer : undefined
+}
+
+/** Repeats a check for half a second, until it has a result. */
+export async function recheck<T>(check: () => Promise<T | undefined>): Promise<T | undefined> {
+  for (const delayMs of recheckDelaysMs) {
+    await sleep(delayMs)
+    const result = await check()
+    if (result !== undefined) return result
+  }
+}
+
+/**
+ * Returns an error of the same type whose text suits the user of a chat. Frameworks send the text and the status of an
+ * error to the page, and those of the original name nodes and streams. The original becomes the `cause`.
+ */
+export function forUser<E>(error: E): E | MainstemError {
+  if (!(error instanceof MainstemError)) return error
+  const Type = error.constructor as typeof MainstemError
+  const text = error instanceof NotFoundError ? "The answer does not exist." : "The answer is not available. Try again."
+  return new Type(text, { reason: error.reason, cause: error })
+}
+
+/** Returns a handler for `catch` that reports an error of the store, and throws that of `forUser`. */
+export function failForUser(options: BackgroundOptions): (error: unknown) => never {
+  return (error) => {
+    if (error instanceof MainstemError && !(error instanceof NotFoundError)) report(error, options)
+    throw forUser(error)
+  }
+}
+
+/** Returns the values of a read. After a failure, `onError` gets the error, and the caller that of `forUser`. */
+export async function* readForUser<T>(values: AsyncIterable<T>, options: BackgroundOptions): AsyncGenerator<T, void> {
+  try {
+    yield* values
+  } catch (error) {
+    failForUser(options)(error)
+  }
 }
 
 export function numbered(index: number | undefined): number {
@@ -55,4 +109,31 @@ export async function* entriesOf<T>(
   for await (const { messages, index } of batches) {
     for (const [i, message] of messages.entries()) yield [numbered(index) + i, message]
   }
+}
+
+/**
+ * Returns the messages from a number on. The user who asks is ahead of the store, so the message need not exist yet.
+ * If the stream ends before it, the result is the last message, provided that `isInterruption` accepts it.
+ */
+export async function* entriesFrom<T>(
+  reader: Reader,
+  name: string,
+  first: number,
+  { signal, isInterruption }: { signal: AbortSignal | undefined; isInterruption: (message: T) => boolean },
+): AsyncGenerator<[number, T], void> {
+  // Unlike the read, info does not wait for a missing stream if a rule has wait_for_creation.
+  const find = () => reader.info(name, { signal })
+  const info = await (async () => (await find()) ?? recheck(find))().catch((error: unknown) => {
+    if (!signal?.aborted) throw error
+  })
+  if (signal?.aborted) return
+  if (!info) throw new NotFoundError(`${name} does not exist.`, { reason: "STREAM_NOT_FOUND" })
+  const index = first && Math.min(first, numbered(info.nextIndex) - 1)
+  let skipped: T | undefined
+  for await (const entry of entriesOf(reader.read<T>(name, { from: index > 0 ? { index } : "start", signal }))) {
+    if (signal?.aborted) return
+    skipped = entry[0] < first ? entry[1] : undefined
+    if (entry[0] >= first) yield entry
+  }
+  if (skipped !== undefined && !signal?.aborted && isInterruption(skipped)) yield [first, skipped]
 }

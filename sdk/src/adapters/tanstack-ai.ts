@@ -1,12 +1,30 @@
 import { EventType, resolveResumeRunId, RUN_CANCEL_REASON, type StreamChunk, type StreamDurability } from "@tanstack/ai"
-import { ClosedError, ignore, InvalidRequestError, NotFoundError } from "../errors.ts"
+import { ClosedError, ConflictError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
-import type { Position, ReadOptions } from "../reader.ts"
+import { noop, within } from "../streams.ts"
 import type { Writer } from "../writer.ts"
-import { type AnswerOptions, entriesOf, incompleteText, numbered, ttlOf } from "./shared.ts"
+import { endMs } from "./delivery.ts"
+import { jsonOf, Recording, settleHere, stopAnswer } from "./recording.ts"
+import {
+  type AnswerOptions,
+  type BackgroundOptions,
+  type DeliveryOptions,
+  elect,
+  entriesFrom,
+  entriesOf,
+  failForUser,
+  forUser,
+  inBackground,
+  incompleteText,
+  numbered,
+  readForUser,
+  ttlOf,
+} from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
+
+export type RunOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 
 export interface Run extends StreamDurability {
   /** Check that the user may access this run. */
@@ -17,6 +35,16 @@ export interface Run extends StreamDurability {
   stop: () => Promise<void>
 }
 
+// Writes the chunks of a run. `append` returns for each chunk the part of its offset after the ID of the run.
+interface Log {
+  append: (chunks: StreamChunk[]) => Promise<(number | string)[]>
+  close: () => Promise<void>
+}
+
+const will = runError(incompleteText, "writer_lost")
+const stoppedText = "The run was stopped."
+const stopChunk = runError(stoppedText, "aborted")
+
 /**
  * Returns the durability adapter of TanStack AI for one request, like `memoryStream`. Each run is a stream. An offset
  * consists of the ID of the run and the number of the message, because a reconnection can have only the offset.
@@ -24,7 +52,7 @@ export interface Run extends StreamDurability {
 export function mainstemStream(
   mainstem: Mainstem,
   source: Request | { runId: string; offset?: string | null },
-  options: AnswerOptions = {},
+  options: RunOptions = {},
 ): Run {
   const given = "headers" in source ? identify(source) : source
   const resumeOffset = given.offset ?? null
@@ -32,23 +60,17 @@ export function mainstemStream(
   const name = (options.prefix ?? "tanstack-ai/") + path`${runId}`
   const offsetOf = (index: number | string) => `${encodeURIComponent(runId)}:${index}`
   const abortController = new AbortController()
-  let writer: Promise<Writer<StreamChunk>> | undefined
+  let log: Log | undefined
 
-  async function createWriter() {
-    const will = runError(incompleteText, "writer_lost")
-    const created = await mainstem.writer<StreamChunk>(name, {
-      ...ttlOf(options),
-      leaseSeconds: options.leaseSeconds,
-      will,
-    })
-    created.signal.addEventListener("abort", () => abortController.abort(RUN_CANCEL_REASON))
-    return created
-  }
+  // TanStack AI begins a new run with this event. Other chunks come from a host that has taken over a run.
+  const isNew = ([first]: StreamChunk[]) => first?.type === EventType.CUSTOM && first.name === "run.accepted"
 
-  async function* entries(read: ReadOptions) {
-    for await (const [index, chunk] of entriesOf(mainstem.read<StreamChunk>(name, read))) {
-      yield { offset: offsetOf(index), chunk }
-    }
+  async function* read(first: number | "now", signal: AbortSignal | undefined) {
+    await settleHere(mainstem, name)
+    const index = first === "now" ? ((await mainstem.info(name))?.nextIndex ?? 0) : first
+    const isInterruption = (chunk: StreamChunk) =>
+      first !== "now" && (hasCode(chunk, "aborted") || hasCode(chunk, "writer_lost"))
+    yield* entriesFrom(mainstem, name, index, { signal, isInterruption })
   }
 
   return {
@@ -56,36 +78,125 @@ export function mainstemStream(
     abortController,
     resumeFrom: () => resumeOffset,
     async append(chunks) {
-      const current = await (writer ??= createWriter())
-      const write = (chunk: StreamChunk) => current.write(chunk).then(numbered).then(offsetOf)
-      // After a stop, TanStack AI appends its own error. The stream already ends with that of the stop.
-      const [first] = chunks
-      if (current.signal.reason instanceof ClosedError && first?.type === EventType.RUN_ERROR) return [offsetOf("end")]
-      return Promise.all(chunks.map(write))
+      log ??= (isNew(chunks) ? newLog : continuedLog)(mainstem, name, abortController, options)
+      return (await log.append(chunks)).map(offsetOf)
     },
     async close() {
-      if (writer) await (await writer).close().catch(ignore(ClosedError))
-      else await mainstem.stop(name).catch(ignore(NotFoundError))
+      if (log) await log.close()
+      else await mainstem.stop(name).catch(ignore(NotFoundError)).catch(failForUser(options))
     },
     async *read(offset, signal) {
       const parsed = parseOffset(offset)
       if ((parsed.runId ?? runId) !== runId) {
         throw new InvalidRequestError("The offset belongs to another run. Pass the last offset of this run, or -1.")
       }
-      yield* entries({ from: parsed.from, signal })
+      for await (const [index, chunk] of readForUser(read(parsed.first, signal), options)) {
+        yield { offset: offsetOf(index), chunk }
+      }
     },
     async snapshot() {
+      await settleHere(mainstem, name)
       const stored = []
       try {
-        for await (const entry of entries({ live: false })) stored.push(entry)
+        const batches = (await mainstem.info(name)) && mainstem.read<StreamChunk>(name, { live: false })
+        for await (const [index, chunk] of batches ? entriesOf(batches) : [])
+          stored.push({ offset: offsetOf(index), chunk })
       } catch (error) {
         ignore(NotFoundError)(error)
       }
       return stored
     },
-    async stop() {
-      await mainstem.stop(name, runError("The run was stopped.", "aborted")).catch(ignore(NotFoundError))
+    stop: () =>
+      stopAnswer(mainstem, name, options, async () => {
+        if ((await mainstem.stop(name, stopChunk).catch(ignore(NotFoundError))) !== undefined) return
+        // The run can have started before its stream exists. It then finds the stream closed.
+        await mainstem.create(name, ttlOf(options)).catch(ignore(ConflictError))
+        await mainstem.stop(name, stopChunk)
+      }),
+  }
+}
+
+// A new run is the only writer of its stream, so the numbers of its chunks are known before they are stored.
+function newLog(mainstem: Mainstem, name: string, abortController: AbortController, options: RunOptions): Log {
+  const abort = () => abortController.abort(RUN_CANCEL_REASON)
+  const settings = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }
+  let recording: Recording<StreamChunk> | undefined
+  let count = 0
+  let hasContent = false
+  let isRepeated = false
+  let end!: (closed: Promise<void> | undefined) => void
+  const ended = new Promise<void>((resolve) => (end = resolve))
+  inBackground(ended, options)
+
+  // If the stream belongs to an earlier request, this run ends. Its page reconnects, and gets the stored run. A page
+  // that already has content of this run gets its rest instead, with offsets that cannot be resumed.
+  async function open(first: StreamChunk) {
+    const writer = await elect<unknown>(mainstem, name, jsonOf(first), settings)
+    if (writer) return writer
+    isRepeated = true
+    const last = hasContent ? (await mainstem.page<StreamChunk>(name, { limit: 1 })).messages.at(-1) : undefined
+    if (!hasContent || hasCode(last, "aborted")) abort()
+  }
+
+  function record(first: StreamChunk) {
+    const started = new Recording(mainstem, { ...options, key: name, open: () => open(first), stopMessage: stopChunk })
+    // With storedOnly, the next append reports a failure, so that it does not look like a stop.
+    started.signal.addEventListener("abort", () => (options.storedOnly && started.failure ? undefined : abort()))
+    return started
+  }
+
+  // TanStack AI sends the message and the code of an error to the page.
+  async function confirm(recording: Recording<StreamChunk>, chunks: StreamChunk[]) {
+    await recording.stored().catch((error: Error) => Promise.reject(forUser(error)))
+    if (!recording.signal.aborted || chunks[0]?.type === EventType.RUN_ERROR) return
+    throw Object.assign(new Error(stoppedText), { code: "aborted" })
+  }
+
+  return {
+    async append(chunks) {
+      const offsets = []
+      for (const chunk of chunks) {
+        offsets.push(isRepeated && !abortController.signal.aborted ? `unstored-${count++}` : count++)
+        hasContent ||= !!recording && chunk.type !== EventType.RUN_STARTED
+        if (recording) await recording.add(chunk)
+        else recording = record(chunk)
+      }
+      if (recording && options.storedOnly) await confirm(recording, chunks)
+      return offsets
     },
+    async close() {
+      const closed = recording?.close().then(() => recording?.forget())
+      end(closed)
+      await within(endMs, closed)
+    },
+  }
+}
+
+// The stream can have chunks of an earlier host, so only the store knows the numbers.
+function continuedLog(mainstem: Mainstem, name: string, abortController: AbortController, options: RunOptions): Log {
+  const opened = mainstem.writer(name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+  const watch = (writer: Writer) =>
+    writer.signal.addEventListener("abort", () => abortController.abort(RUN_CANCEL_REASON))
+  opened.then(watch, noop)
+  let count = 0
+  // After a stop, the stream ends with the error of the stop. A page that resumes beyond this end gets that error.
+  const write = async (writer: Writer, chunk: StreamChunk) => {
+    try {
+      count = numbered(await writer.write(jsonOf(chunk))) + 1
+      return count - 1
+    } catch (error) {
+      if (!(error instanceof ClosedError) || error instanceof LeaseExpiredError) throw error
+      return count++
+    }
+  }
+  return {
+    append: (chunks) =>
+      opened.then((writer) => Promise.all(chunks.map((chunk) => write(writer, chunk)))).catch(failForUser(options)),
+    close: () =>
+      opened
+        .then((writer) => writer.close())
+        .catch(ignore(ClosedError))
+        .catch(failForUser(options)),
   }
 }
 
@@ -94,15 +205,19 @@ function identify(request: Request): { runId: string | null; offset: string | nu
   return { runId: resolveResumeRunId(request), offset }
 }
 
-function parseOffset(offset: string): { runId?: string; from: Position } {
-  if (offset === "-1" || offset === "now") return { from: offset === "now" ? "now" : "start" }
+function parseOffset(offset: string): { runId?: string; first: number | "now" } {
+  if (offset === "-1" || offset === "now") return { first: offset === "now" ? "now" : 0 }
   const [, runId, index] = /^([^:]+):(\d+)$/.exec(offset) ?? []
   try {
-    if (runId) return { runId: decodeURIComponent(runId), from: { index: Number(index) + 1 } }
+    if (runId) return { runId: decodeURIComponent(runId), first: Number(index) + 1 }
   } catch {
     // The ID has an invalid escape.
   }
   throw new InvalidRequestError("The offset is not from this adapter. Pass the ID of the last event, or -1.")
+}
+
+function hasCode(chunk: StreamChunk | undefined, code: string): boolean {
+  return chunk?.type === EventType.RUN_ERROR && chunk.code === code
 }
 
 function runError(message: string, code: string): StreamChunk {

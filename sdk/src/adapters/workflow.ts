@@ -6,7 +6,7 @@ import { path } from "../names.ts"
 import type { ReadOptions } from "../reader.ts"
 import { readableOf, sleep } from "../streams.ts"
 import { leaseHeaders } from "../writer.ts"
-import { entriesOf, incompleteText, numbered, type StorageOptions } from "./shared.ts"
+import { entriesOf, forUser, incompleteText, numbered, type StorageOptions } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
@@ -22,6 +22,8 @@ export interface StreamsOptions extends StorageOptions {
 
 // Each chunk is a message in Base64, so its index is the number of the message. The will is an object.
 type Message = string | { error: string }
+
+class IncompleteError extends MainstemError {}
 
 /** Returns the `streams` of a world of Vercel Workflow: `{ ...world, streams: createStreams(mainstem) }`. */
 export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}): Streamer["streams"] {
@@ -63,8 +65,13 @@ export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}):
           state = await stateOf(stream, signal)
         }
         const from = { index: Math.min(first, state.length) }
-        for await (const [index, message] of chunks(stream, { from, signal })) {
-          if (index >= first) yield bytesOf(message)
+        try {
+          for await (const [index, message] of chunks(stream, { from, signal })) {
+            if (index >= first) yield bytesOf(message)
+          }
+        } catch (error) {
+          // An application passes this stream on to its page.
+          throw error instanceof IncompleteError ? error : forUser(error)
         }
       })
     },
@@ -97,6 +104,6 @@ export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}):
 }
 
 function bytesOf(message: Message): Uint8Array {
-  if (typeof message !== "string") throw new MainstemError(message.error)
+  if (typeof message !== "string") throw new IncompleteError(message.error)
   return fromBase64(message)
 }

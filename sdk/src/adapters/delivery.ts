@@ -1,0 +1,150 @@
+import type { Mainstem } from "../mainstem.ts"
+import { noop, sleep, within } from "../streams.ts"
+import type { Puller } from "../writer.ts"
+import { bufferMax, jsonOf, Recording, type RecordingOptions } from "./recording.ts"
+import { entriesFrom } from "./shared.ts"
+
+export interface DeliverySettings<T> extends RecordingOptions<T> {
+  /** The name of the stream. */
+  name: string
+  /** The number of the first message of the answer in the stream. */
+  firstIndex: number
+  /** Reports whether a stop or a failure has appended this message. */
+  isInterruption: (message: T) => boolean
+}
+
+export interface PipeOptions<T> {
+  /** The last message if the source throws. */
+  will: T
+  /** Reports whether the source confirms its abort with this message. */
+  isAbort: (message: T) => boolean
+  /** How long a stopped source can be silent before it is cancelled. */
+  patienceMs: number
+  /** Returns the message for a value of the source. */
+  convert: (value: T) => T
+}
+
+/** The end of a response waits this long for the store, so that the next request finds the answer ended. */
+export const endMs = 1000
+/** After a stop, the user gets what the source returns in this time, such as the abort chunk of a framework. */
+export const abortMs = 250
+// A source that has confirmed its abort can take this long for callbacks such as onFinish.
+const finishMs = 60_000
+// With a full buffer, the answer waits this long for the user, or for `finishMs` if the store cannot replace it.
+const slowUserMs = 250
+
+/**
+ * Sends an answer to the user who asks and to the store at the same time. A user who falls behind by more than the
+ * buffer gets the rest from the store. With `storedOnly`, this holds from the start.
+ */
+export class Delivery<T> {
+  readonly recording: Recording<T>
+  readonly #mainstem: Mainstem
+  readonly #settings: DeliverySettings<T>
+  #queue: T[] = []
+  #queuedLength = 0
+  // "direct": the queue gets each message. "stored": the store has those after the queue. "ended": nothing follows.
+  #state: "direct" | "stored" | "ended"
+  #onChange = { user: noop as () => void, source: noop as () => void }
+  #ended: Promise<void> | undefined
+
+  constructor(mainstem: Mainstem, settings: DeliverySettings<T>) {
+    this.recording = new Recording(mainstem, settings)
+    this.#mainstem = mainstem
+    this.#settings = settings
+    this.#state = settings.storedOnly ? "stored" : "direct"
+  }
+
+  /** Returns the messages for the user who asks, with their numbers. Call it once. */
+  async *entries(signal: AbortSignal): AsyncGenerator<[number, T], void> {
+    const { name, firstIndex, isInterruption } = this.#settings
+    let index = firstIndex
+    signal.addEventListener("abort", () => this.#setState("ended"))
+    while (!signal.aborted && (this.#queue.length || this.#state === "direct")) {
+      const messages = this.#queue.splice(0)
+      this.#queuedLength = 0
+      this.#onChange.source()
+      if (!messages.length) await new Promise<void>((resolve) => (this.#onChange.user = resolve))
+      for (const message of messages) if (!signal.aborted) yield [index++, message]
+    }
+    if (this.#state !== "stored" || signal.aborted) return
+    await this.recording.opened
+    yield* entriesFrom(this.#mainstem, name, index, { signal, isInterruption })
+  }
+
+  /** Passes a message on. The caller waits only while a buffer is full. */
+  async add(message: T): Promise<void> {
+    if (this.#ended) return
+    const json = jsonOf(message)
+    this.#enqueue(message, json.text.length)
+    await this.recording.add(message, json)
+    if (this.#state !== "direct" || this.#queuedLength <= bufferMax) return
+    const taken = new Promise<void>((resolve) => (this.#onChange.source = resolve))
+    if (!(await within(this.recording.failure ? finishMs : slowUserMs, taken))) this.#setState("stored")
+  }
+
+  /** Ends the answer with an optional last message. It returns when the stream is closed or the store has failed. */
+  end(last?: T): Promise<void> {
+    const end = async () => {
+      if (last !== undefined) this.#enqueue(last, 0)
+      const closed = this.recording.close(last)
+      await within(endMs, closed)
+      this.#setState("ended")
+      await closed
+      this.recording.forget()
+    }
+    return (this.#ended ??= end())
+  }
+
+  /**
+   * Passes on all values of a source, and ends the answer. If the source throws, it throws the same error.
+   *
+   * After a stop, it reads on, because a framework that has noticed the abort still has to call its callbacks. It
+   * cancels only a source that ignores the abort.
+   */
+  async pipe({ next, cancel }: Puller<T>, options: PipeOptions<T>): Promise<void> {
+    const { signal } = this.recording
+    let hasAborted = false
+    const read = async () => {
+      for (let result, count = 1; !(result = await next()).done; count++) {
+        const message = options.convert(result.value)
+        hasAborted ||= options.isAbort(message)
+        if (this.#ended && !hasAborted) return
+        await this.add(message)
+        // A source that never waits would keep timers and responses from running.
+        if (count % 256 === 0) await sleep(0)
+      }
+    }
+    const reading = read()
+    const stopped = new Promise((resolve) => (signal.aborted ? resolve(0) : signal.addEventListener("abort", resolve)))
+    try {
+      await Promise.race([reading, stopped])
+    } catch (error) {
+      if (!signal.aborted) {
+        cancel(error).catch(noop)
+        await this.end(options.will)
+        throw error
+      }
+    }
+    if (!signal.aborted) return this.end()
+
+    await within(abortMs, reading)
+    const ended = this.end(hasAborted ? undefined : this.#settings.stopMessage)
+    if (!(await within(options.patienceMs, reading)) && hasAborted) await within(finishMs, reading)
+    await within(options.patienceMs, cancel(signal.reason))
+    await ended
+  }
+
+  #enqueue(message: T, length: number): void {
+    if (this.#state !== "direct") return
+    this.#queue.push(message)
+    this.#queuedLength += length
+    this.#onChange.user()
+  }
+
+  #setState(state: "stored" | "ended"): void {
+    if (this.#state === "direct") this.#state = state
+    this.#onChange.user()
+    this.#onChange.source()
+  }
+}

@@ -1,0 +1,183 @@
+import { ClosedError, ConflictError, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
+import type { Mainstem } from "../mainstem.ts"
+import { encode, Json } from "../producer.ts"
+import { noop, within } from "../streams.ts"
+import type { Writer } from "../writer.ts"
+import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
+
+export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOptions, "onError"> {
+  /** The name under which other requests of this process find the recording. */
+  key: string
+  /** Creates the stream. Without a writer, nothing is stored. */
+  open: () => Promise<Writer | undefined>
+  /** The last message after a stop. */
+  stopMessage?: T
+}
+
+/** The characters of an answer that can wait for the store, and as many for the user who asks. */
+export const bufferMax = 4 * 1024 * 1024
+/** A waiting message also needs memory for its promises, which counts as this number of characters. */
+export const messageOverhead = 256
+// An answer with a full buffer continues without the store when the store has taken nothing for this time.
+const stallMs = 3000
+/** Other requests of this process wait at most this long until the store has the state of an answer. */
+export const settleMs = 5000
+
+interface Running {
+  stop: () => void
+  settled: () => Promise<unknown>
+}
+
+// Each client has its own, so a client with another token cannot stop them without the nodes.
+const running = new WeakMap<Mainstem, Map<string, Running>>()
+
+/** Waits until the store shows that the answer of this client, if any, has begun or has ended. */
+export async function settleHere(mainstem: Mainstem, key: string): Promise<void> {
+  const answer = running.get(mainstem)?.get(key)
+  if (answer) await within(settleMs, answer.settled())
+}
+
+/** Stops an answer through the store. If this client is recording it, the stop does not depend on the store. */
+export async function stopAnswer(
+  mainstem: Mainstem,
+  key: string,
+  options: BackgroundOptions,
+  stopStored: () => Promise<unknown>,
+): Promise<void> {
+  const answer = running.get(mainstem)?.get(key)
+  if (!answer) return void (await stopStored())
+  answer.stop()
+  const stopped = stopStored().then(answer.settled)
+  inBackground(stopped, options)
+  await within(settleMs, stopped)
+}
+
+/**
+ * Stores an answer in the background. Unlike a `Writer`, it takes messages before its stream exists, and a failure of
+ * the store neither delays nor ends the answer.
+ */
+export class Recording<T> {
+  /** Is aborted when a client stops or deletes the answer. With `storedOnly`, also when the store fails. */
+  readonly signal: AbortSignal
+  /** Is fulfilled when the stream exists, and rejected if it could not be created. */
+  readonly opened: Promise<Writer | undefined>
+  /** Why the store lacks the rest of the answer. */
+  failure: Error | undefined
+  readonly #aborted = new AbortController()
+  readonly #options: RecordingOptions<T>
+  readonly #unregister: () => void
+  #backlog = 0
+  #progressAt = 0
+  #onProgress: () => void = noop
+  #written: Promise<void> | undefined
+  #closed: Promise<void> | undefined
+
+  constructor(mainstem: Mainstem, options: RecordingOptions<T>) {
+    this.signal = this.#aborted.signal
+    this.#options = options
+    this.opened = options.open()
+    this.opened.then(
+      (writer) => {
+        if (writer?.signal.aborted) this.#interrupt(writer.signal.reason as Error)
+        else writer?.signal.addEventListener("abort", () => this.#interrupt(writer.signal.reason as Error))
+      },
+      (error: Error) => this.#fail(error),
+    )
+
+    // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
+    let stop!: () => void
+    void new Promise<void>((resolve) => (stop = resolve)).then(() => this.stop())
+    const entry = { stop, settled: () => this.#closed ?? this.opened.catch(noop) }
+    const answers = running.get(mainstem) ?? new Map<string, Running>()
+    running.set(mainstem, answers.set(options.key, entry))
+    this.#unregister = () => answers.get(options.key) === entry && answers.delete(options.key)
+  }
+
+  /** Queues a message. The caller waits only while the buffer is full. */
+  async add(message: T, json = jsonOf(message)): Promise<void> {
+    if (this.#closed) return
+    const length = json.text.length + messageOverhead
+    if (!this.#backlog) this.#progressAt = Date.now()
+    this.#backlog += length
+    this.#written = this.#write((writer) => writer.write(json)).then(() => {
+      this.#backlog -= length
+      this.#progressAt = Date.now()
+      this.#onProgress()
+    })
+    while (this.#backlog > bufferMax && !this.#closed) {
+      const progress = new Promise<void>((resolve) => (this.#onProgress = resolve))
+      const restMs = Math.max(0, this.#progressAt + stallMs - Date.now())
+      if (this.#options.storedOnly) await progress
+      else if (!(await within(restMs, progress))) this.#fail(bufferFull())
+    }
+  }
+
+  /** Waits until the messages are stored or the answer is stopped. It throws the failure. */
+  async stored(): Promise<void> {
+    await this.opened
+    await this.#written
+    if (this.failure) throw this.failure
+  }
+
+  /** Stores the waiting messages and `last`, and closes the stream. It reports errors, and does not throw. */
+  close(last?: T): Promise<void> {
+    return this.#close((writer) => writer.close(last))
+  }
+
+  /** Closes the stream as a stop does, and aborts the signal. */
+  stop(): void {
+    if (this.#closed && !this.failure) return
+    void this.close(this.#options.stopMessage)
+    this.#aborted.abort()
+  }
+
+  /** Lets the other requests of this process use only the store. Call it when the answer has ended. */
+  forget(): void {
+    this.#unregister()
+  }
+
+  #close(close: (writer: Writer) => Promise<void>): Promise<void> {
+    this.#onProgress()
+    return (this.#closed ??= this.#write(close))
+  }
+
+  async #write(write: (writer: Writer) => Promise<unknown>): Promise<void> {
+    try {
+      const writer = await this.opened
+      if (writer) await write(writer)
+    } catch (error) {
+      if (!isStop(error)) this.#fail(error as Error)
+    }
+  }
+
+  #interrupt(error: Error): void {
+    if (!isStop(error)) return this.#fail(error)
+    if (this.#closed && !this.failure) return
+    if (!(error instanceof ClosedError)) report(error, this.#options)
+    this.stop()
+  }
+
+  #fail(error: Error): void {
+    if (this.failure) return
+    this.failure = error
+    void this.#close((writer) => writer.fail())
+    if (this.#options.storedOnly) this.#aborted.abort()
+    report(error, this.#options)
+  }
+}
+
+export function bufferFull(): Error {
+  return new UnavailableError("The buffer of an answer is full, so its rest is not stored. Run mainstem doctor.")
+}
+
+// A client has closed, deleted or replaced the stream.
+function isStop(error: unknown): boolean {
+  if (error instanceof LeaseExpiredError) return false
+  return error instanceof ClosedError || error instanceof NotFoundError || error instanceof ConflictError
+}
+
+/** Encodes a message. The fields of a chunk become what its framework would send, also if they have bytes. */
+export function jsonOf(message: unknown): Json {
+  const isChunk = typeof message === "object" && !ArrayBuffer.isView(message)
+  return new Json(isChunk ? JSON.stringify(message) : encode(message))
+}

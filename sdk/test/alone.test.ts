@@ -1,0 +1,146 @@
+// Runs each scenario with a framework alone and with its adapter, and compares what the pages and the application
+// observe. Workflow is missing, because it has no streams without a world.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import { connect, environments } from "./cluster.ts"
+import { type Application, frameworks, isStored, type Model, type Settings } from "./frameworks.ts"
+import { aborted, collect, deferred, failingFetch, slowFetch, timeout, unique, until } from "./support.ts"
+
+type Framework = keyof typeof frameworks
+type Role = "asker" | "joiner" | "stopper"
+
+interface Stage {
+  id: string
+  application: (role: Role) => Application
+  /** Waits until other servers can find the answer. */
+  stored: () => Promise<unknown>
+}
+
+// The user who asks gets these tokens from the store.
+const readsStore = new Set<Framework>(["AI SDK, direct", "Workflow"])
+const compared = (Object.keys(frameworks) as Framework[]).filter((framework) => framework !== "Workflow")
+
+function read(tokens: AsyncIterable<string>) {
+  const { values, ended } = collect(tokens)
+  return {
+    reach: (text: string) => until(`the text ${text}`, () => values.join("") === text),
+    result: async () => ({ error: (await ended)?.message, text: values.join("") }),
+  }
+}
+
+/** Runs a model that pauses after two tokens. A second page joins, and `during` ends the pause. */
+async function withPause({ id, application, stored }: Stage, during: (resume: (error?: Error) => void) => unknown) {
+  const gate = deferred<Error | undefined>()
+  const hasEnded = deferred<boolean>()
+  const model: Model = async function* (signal) {
+    yield* ["a", "b"]
+    const error = await Promise.race([gate.promise, aborted(signal)])
+    hasEnded.resolve(signal.aborted)
+    if (error) throw error
+    if (!signal.aborted) yield "c"
+  }
+  const asker = read(application("asker").ask(id, model))
+  await asker.reach("ab")
+  await stored()
+  const joiner = read(application("joiner").resume(id))
+  await joiner.reach("ab")
+  await during(gate.resolve)
+  return { pages: [await asker.result(), await joiner.result()], isAborted: await hasEnded.promise }
+}
+
+const scenarios = {
+  "a whole answer": (stage: Stage) => withPause(stage, (resume) => resume()),
+  "a model that fails": (stage: Stage) => withPause(stage, (resume) => resume(new Error("overloaded"))),
+  "a stop": (stage: Stage) => withPause(stage, () => stage.application("stopper").stop(stage.id)),
+  async "a reload"({ id, application, stored }: Stage) {
+    const gate = deferred()
+    const model: Model = async function* () {
+      yield "a"
+      await gate.promise
+      yield "b"
+    }
+    for await (const token of application("asker").ask(id, model)) if (token) break
+    await stored()
+    const reloaded = read(application("joiner").resume(id))
+    await reloaded.reach("a")
+    gate.resolve()
+    return reloaded.result()
+  },
+}
+
+// The original package never ends a stream whose source has failed. The AI SDK uses it when it is alone.
+const isDefined = (framework: Framework, scenario: string) =>
+  scenario !== "a model that fails" || !/AI SDK|resumable-stream/.test(framework)
+
+function observe(
+  framework: Framework,
+  scenario: (stage: Stage) => Promise<unknown>,
+  where?: typeof environments.plain,
+) {
+  const id = unique()
+  const observed: Record<string, unknown[]> = {}
+  const prefix = where?.prefix
+  const application = (role: Role) => {
+    const settings: Settings = {
+      leaseSeconds: 60,
+      prefix,
+      observe: (who, what) => (observed[`${who} of the ${role}`] ??= []).push(what),
+      onError: (error) => (observed.onError ??= []).push(error),
+    }
+    return frameworks[framework](where && connect({ fetch: slowFetch(where.latencyMs) }), settings)
+  }
+  const stored = () => until("the stored answer", () => !where || isStored(connect(), framework, prefix, id))
+  return scenario({ id, application, stored }).then((result) => ({ result, observed }))
+}
+
+for (const [title, scenario] of Object.entries(scenarios)) {
+  describe(`alone and with the adapter: ${title}`, { concurrency: true, timeout }, () => {
+    for (const framework of compared.filter((name) => isDefined(name, title))) {
+      it(framework, async () => {
+        const adapted = Object.values(environments).map((where) => observe(framework, scenario, where))
+        const [want, ...all] = await Promise.all([observe(framework, scenario), ...adapted])
+        // A callback can follow the end of the response.
+        const calls = ({ observed }: typeof want) => observed["application of the asker"]?.length ?? 0
+        await until("the callbacks", () => all.every((got) => calls(got) >= calls(want)))
+        for (const got of all) assert.deepEqual(got, want)
+      })
+    }
+  })
+}
+
+describe("all nodes fail during an answer", { concurrency: true, timeout }, () => {
+  async function ask(framework: Framework, storedOnly: boolean) {
+    const nodes = failingFetch()
+    const errors: unknown[] = []
+    const settings = { leaseSeconds: 60, storedOnly, onError: (error: unknown) => errors.push(error) }
+    const application = frameworks[framework](connect({ fetch: nodes.fetch, retrySeconds: 0 }), settings)
+    const gate = deferred()
+    const model: Model = async function* () {
+      yield "a"
+      await gate.promise
+      yield "b"
+      await until("onError", () => errors.length)
+      yield* ["c", "d"]
+    }
+    const page = read(application.ask(unique(), model))
+    await page.reach("a")
+    nodes.fail()
+    gate.resolve()
+    const result = await page.result()
+    assert.match(String(errors[0]), /No node responds at http/)
+    return result
+  }
+
+  for (const framework of compared.filter((name) => !readsStore.has(name))) {
+    it(`${framework}: the user who asks gets every token`, async () => {
+      assert.deepEqual(await ask(framework, false), { error: undefined, text: "abcd" })
+    })
+
+    it(`${framework}: with storedOnly, the user gets an error that names no node`, async () => {
+      const { text, error } = await ask(framework, true)
+      assert.equal(text, "a")
+      assert.match(error!, /^The answer is (not available|incomplete)/)
+      assert.doesNotMatch(error!, /[\d/]|mainstem/i)
+    })
+  }
+})

@@ -1,0 +1,253 @@
+// The edges of the delivery to the user who asks. alone.test.ts has the cases that all adapters share.
+import assert from "node:assert/strict"
+import { text } from "node:stream/consumers"
+import { describe, it } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
+import { fetchServerSentEvents } from "@tanstack/ai-client"
+import { createUIMessageStreamResponse, streamText, toUIMessageStream, type UIMessageChunk } from "ai"
+import * as assistant from "assistant-stream/resumable"
+import { type ChatsOptions, createChats } from "../src/adapters/ai-sdk.ts"
+import { createResumableStreamStore } from "../src/adapters/assistant-ui.ts"
+import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
+import { mainstemStream } from "../src/adapters/tanstack-ai.ts"
+import { type ConnectionOptions, LeaseExpiredError } from "../src/index.ts"
+import { readableOf, valuesOf } from "../src/streams.ts"
+import { connect } from "./cluster.ts"
+import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import {
+  aborted,
+  all,
+  collect,
+  deferred,
+  failingFetch,
+  gatedFetch,
+  range,
+  streamOf,
+  timeout,
+  unique,
+  until,
+} from "./support.ts"
+
+const mainstem = connect()
+const delta = (text: string): UIMessageChunk => ({ type: "text-delta", id: "t", delta: text })
+const bytes = (text: string) => new TextEncoder().encode(text)
+
+/** Returns the chats of another server, with their errors and their work in the background. */
+function server(connection: Partial<ConnectionOptions> = {}, options: ChatsOptions = {}) {
+  const [errors, work] = [[] as unknown[], [] as Promise<unknown>[]]
+  const background = {
+    onError: (error: unknown) => errors.push(error),
+    waitUntil: (done: Promise<unknown>) => work.push(done),
+  }
+  const chats = createChats(connect(connection), { leaseSeconds: 60, ...background, ...options })
+  return { chats, errors, idle: () => Promise.all(work) }
+}
+
+function page(response: Response) {
+  const { values, ended } = collect(valuesOf(response.body!.pipeThrough(new TextDecoderStream())))
+  return {
+    reach: (part: string) => until(part, () => values.join("").includes(part)),
+    text: async () => (await ended, values.join("")),
+  }
+}
+
+const waitingModel: Model = async function* (signal) {
+  yield "a"
+  await aborted(signal)
+}
+
+describe("the user who asks", { concurrency: true, timeout }, () => {
+  for (const framework of ["AI SDK", "TanStack AI"] as const) {
+    it(`${framework}: gets a token before any response of a node, and a stop from then is not lost`, async () => {
+      const [id, nodes, settings] = [unique(), gatedFetch(), { leaseSeconds: 60 }]
+      const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, waitingModel))
+      await until("the token", () => asker.values.length)
+      await frameworks[framework](connect(), settings).stop(id)
+      nodes.open()
+      assert.deepEqual([await asker.ended, asker.values], [undefined, ["a"]])
+    })
+  }
+
+  it("is not stopped by a stop before the question, or by one from a clock in the future", async () => {
+    const id = unique()
+    const { chats, idle } = server()
+    await chats.stop(id)
+    await mainstem.append(`chats/${id}/stops`, (Date.now() + 3_600_000) * 1000)
+    const gate = deferred()
+    const name = await chats.start(id, () => streamOf(gate.promise, delta("a")))
+    gate.resolve()
+    await idle()
+    assert.deepEqual(await all(mainstem.messages(name)), [delta("a")])
+  })
+
+  it("can stop without any node", async () => {
+    const [id, nodes] = [unique(), failingFetch()]
+    nodes.fail()
+    const { chats, errors } = server({ fetch: nodes.fetch, retrySeconds: 0 })
+    const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
+    await until("onError", () => errors.length)
+    assert.equal((await chats.stop(id)).status, 204)
+    assert.match(await asker.text(), /"a".*"abort".*DONE/s)
+  })
+
+  it("keeps the answer after its lease has expired, and another server can still stop it", async () => {
+    const id = unique()
+    let isOffline = false
+    const send: typeof fetch = (url, init) => (isOffline ? Promise.reject(new TypeError("offline")) : fetch(url, init))
+    const { chats, errors } = server({ fetch: send }, { leaseSeconds: 3 })
+    const gate = deferred()
+    const asker = page(await chats.answer(id, () => streamOf(delta("a"), gate.promise, delta("b"), deferred().promise)))
+    const name = await until("the answer", () => createChats(mainstem).lastAnswer(id))
+    isOffline = true
+    assert.equal((await all(mainstem.messages<UIMessageChunk>(name))).at(-1)?.type, "error")
+    isOffline = false
+    await until("onError", () => errors.length)
+    gate.resolve()
+    await asker.reach('"b"')
+    await createChats(mainstem).stop(id)
+    assert.match(await asker.text(), /"a".*"b".*"abort"/s)
+    assert.ok(errors.length === 1 && errors[0] instanceof LeaseExpiredError)
+  })
+
+  it("gets an answer that exceeds the buffer of a store that hangs", async () => {
+    const nodes = gatedFetch()
+    const { chats, errors, idle } = server({ fetch: nodes.fetch })
+    const id = unique()
+    const chunks = range(0, 60).map((i) => delta(`${i}`.padEnd(100_000)))
+    const received = await (await chats.answer(id, () => streamOf(...chunks))).text()
+    assert.equal(received.match(/text-delta/g)?.length, 60)
+    assert.match(String(errors), /buffer of an answer is full/)
+    nodes.open()
+    await idle()
+    const stored = await all(mainstem.messages<UIMessageChunk>((await chats.lastAnswer(id))!))
+    assert.deepEqual([stored.pop()?.type, stored.length], ["error", 42])
+  })
+
+  it("gets from the store what has not fitted into the buffer", async () => {
+    const work: Promise<unknown>[] = []
+    const context = createResumableStreamContext(mainstem, { leaseSeconds: 60, waitUntil: (done) => work.push(done) })
+    const [id, gate] = [unique(), deferred()]
+    const chunks = range(0, 30).map((i) => `${i}`.padEnd(100_000))
+    const more = range(30, 60).map((i) => `${i}`.padEnd(100_000))
+    const stream = await context.createNewResumableStream(id, () => streamOf(...chunks, gate.promise, ...more))
+    await until("the first half", async () => (await mainstem.info(`resumable-stream/${id}`))?.nextIndex === 31)
+    gate.resolve()
+    await Promise.all(work)
+    assert.deepEqual((await all(valuesOf(stream!))).map(Number), range(0, 60))
+  })
+})
+
+describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
+  it("AI SDK: waitUntil waits for onFinish after a stop", async () => {
+    const id = unique()
+    const { chats, idle } = server()
+    let saved: boolean | undefined
+    const onEnd = async ({ isAborted }: { isAborted: boolean }) => void (saved = await sleep(600, isAborted))
+    await chats.start(id, (abortSignal) =>
+      toUIMessageStream({
+        stream: streamText({ model: languageModel(waitingModel), prompt: "Hi", abortSignal }).stream,
+        onEnd,
+      }),
+    )
+    await createChats(mainstem).stop(id)
+    await idle()
+    assert.equal(saved, true)
+  })
+
+  it("AI SDK: a source that ignores the signal is cancelled", async () => {
+    const [id, cancelled] = [unique(), deferred<unknown>()]
+    const { chats } = server()
+    const pull = (queue: ReadableStreamDefaultController) => sleep(50).then(() => queue.enqueue(delta("a")))
+    const asker = page(await chats.answer(id, () => new ReadableStream({ pull, cancel: cancelled.resolve })))
+    await createChats(mainstem).stop(id)
+    await cancelled.promise
+    assert.match(await asker.text(), /data: {"type":"abort"}\s+data: \[DONE\]\s+$/)
+  })
+
+  it("AI SDK: a silent answer has keep-alives, and outlasts its TTL", async () => {
+    const id = unique()
+    const { chats } = server({}, { keepAliveSeconds: 0.05, ttlSeconds: 10 })
+    const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
+    await until("the answer", () => chats.lastAnswer(id))
+    // A listing renews no TTL.
+    await mainstem.create(`${id}/clock`, { ttlSeconds: 11 })
+    await until("the TTL", async () => !(await all(mainstem.list(`${id}/`))).length)
+    const reloaded = page(await chats.resume(id))
+    await Promise.all([asker.reach(": keep-alive\n\n"), reloaded.reach(": keep-alive\n\n")])
+    await createChats(mainstem).stop(id)
+    assert.match(await asker.text(), /"abort"/)
+  })
+
+  it("TanStack AI: a repeated request does not mix two runs", async () => {
+    const [runId, gate, nodes] = [unique(), deferred(), gatedFetch()]
+    const ask = (model: Model, client = connect()) => {
+      const fetchClient = tanstackHandler(client, { leaseSeconds: 60 }, model)
+      const chunks = fetchServerSentEvents("http://localhost", { fetchClient }).connect([], {}, undefined, {
+        runId,
+        threadId: "t",
+      })
+      return collect(tanstackTokens(chunks))
+    }
+    const stored = async () => JSON.stringify(await mainstemStream(mainstem, { runId }).snapshot())
+    const first = ask(() => valuesOf(streamOf("a", gate.promise, "b")))
+    await until("the first run", async () => (await stored()).includes('"a"'))
+    const fast = ask(() => valuesOf(streamOf("x", gate.promise, "y")), connect({ fetch: nodes.fetch }))
+    await until("the second run", () => fast.values.length)
+    nodes.open()
+    const fetchClient = tanstackHandler(connect(), { leaseSeconds: 60, storedOnly: true }, () =>
+      valuesOf(streamOf("z")),
+    )
+    const client = fetchServerSentEvents("http://localhost", { fetchClient })
+    const slow = collect(tanstackTokens(client.connect([], {}, undefined, { runId, threadId: "t" })))
+    await until("the third page", () => slow.values.length)
+    gate.resolve()
+    const results = await Promise.all(
+      [first, fast, slow].map(async ({ ended, values }) => (await ended) ?? values.join("")),
+    )
+    assert.deepEqual(results, ["ab", "xy", "ab"])
+    assert.doesNotMatch(await stored(), /"[xyz]"/)
+  })
+
+  it("resumable-stream: stopStream stops the model in the recipe of the AI SDK", async () => {
+    const [id, abortController, ended] = [unique(), new AbortController(), deferred<boolean>()]
+    const { stream } = streamText({
+      model: languageModel(waitingModel),
+      prompt: "Hi",
+      abortSignal: abortController.signal,
+    })
+    const response = createUIMessageStreamResponse({
+      stream: toUIMessageStream({ stream, onEnd: ({ isAborted }) => ended.resolve(isAborted) }),
+      async consumeSseStream(sse) {
+        await createResumableStreamContext(connect()).createNewResumableStream(id, () => sse.stream, {
+          abortController,
+        })
+      },
+    })
+    const other = createResumableStreamContext(mainstem)
+    await until("the stream", async () => (await mainstem.info(`resumable-stream/${id}`))?.nextIndex)
+    await other.stopStream(id)
+    assert.match(await response.text(), /"abort"/)
+    assert.equal(await ended.promise, true)
+  })
+
+  it("resumable-stream: a source of bytes becomes text", async () => {
+    const context = createResumableStreamContext(mainstem, { storedOnly: true })
+    const source = streamOf(bytes("grü").subarray(0, 3), bytes("üße").subarray(1))
+    assert.equal(await text((await context.createNewResumableStream(unique(), () => source as never))!), "grüße")
+  })
+
+  it("assistant-ui: tokens do not wait for the append before them", async () => {
+    const [id, nodes] = [unique(), gatedFetch()]
+    let appends = 0
+    const send: typeof fetch = (url, init) =>
+      init?.body && init.body !== "[{}]" ? (appends++, nodes.fetch(url, init)) : fetch(url, init)
+    const store = createResumableStreamStore(connect({ fetch: send }), { leaseSeconds: 60 })
+    const source = () => readableOf(() => valuesOf(streamOf(...range(0, 50).map((i) => bytes(`${i} `)))))
+    const want = `${range(0, 50).join(" ")} `
+    assert.equal(await text(await assistant.createResumableStreamContext({ store }).run(id, source)), want)
+    nodes.open()
+    const other = assistant.createResumableStreamContext({ store: createResumableStreamStore(mainstem) })
+    assert.equal(await text((await other.resume(id))!), want)
+    assert.ok(appends < 10, `${appends} appends`)
+  })
+})

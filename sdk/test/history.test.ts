@@ -1,0 +1,180 @@
+// The history of the adapter for the AI SDK, with the chat class that useChat uses.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import {
+  AbstractChat,
+  type ChatState,
+  convertToModelMessages,
+  DefaultChatTransport,
+  type UIMessage,
+  type UIMessageChunk,
+} from "ai"
+import { type ChatRequest, createChats, type GenerateFrom } from "../src/adapters/ai-sdk.ts"
+import { InvalidRequestError } from "../src/index.ts"
+import { connect, environments } from "./cluster.ts"
+import { aborted, all, deferred, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
+
+class Page extends AbstractChat<UIMessage> {}
+
+const say = (text: string): UIMessageChunk[] => [
+  { type: "text-start", id: "t" },
+  { type: "text-delta", id: "t", delta: text },
+  { type: "text-end", id: "t" },
+]
+const answer = (text: string) => () => streamOf<UIMessageChunk>({ type: "start" }, ...say(text), { type: "finish" })
+const toolCall: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "search", input: {} }
+const summary = (messages: UIMessage[]) =>
+  messages.map(({ parts }) =>
+    parts.map((part) => ("text" in part ? part.text : "state" in part ? part.state : "")).join(" "),
+  )
+const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
+
+function setUp({ prefix, latencyMs } = environments.plain) {
+  const id = unique()
+  const work: Promise<unknown>[] = []
+  const options = { history: true, prefix, leaseSeconds: 60, onError: assert.ifError }
+  const chats = createChats(connect({ fetch: slowFetch(latencyMs) }), {
+    ...options,
+    waitUntil: (done) => work.push(done),
+  })
+  const other = createChats(connect(), options)
+  const model: { generate: GenerateFrom } = { generate: answer("") }
+  const handle: typeof fetch = (_, init) =>
+    init?.method === "POST"
+      ? chats.answer(JSON.parse(init.body as string) as ChatRequest, model.generate)
+      : other.resume(id, { ended: true })
+  function open(messages: UIMessage[] = []) {
+    const state: ChatState<UIMessage> = {
+      status: "ready",
+      error: undefined,
+      messages,
+      pushMessage: (message) => void (state.messages = [...state.messages, message]),
+      popMessage: () => void state.messages.pop(),
+      replaceMessage: (index, message) => void (state.messages = state.messages.with(index, message)),
+      snapshot: structuredClone,
+    }
+    return new Page({ id, state, transport: new DefaultChatTransport({ fetch: handle }) })
+  }
+  const page = open()
+  /** Runs a request of the page, and checks that a reload shows the same messages. */
+  async function step(generate: GenerateFrom, request: () => Promise<void>) {
+    model.generate = generate
+    await request()
+    await Promise.all(work)
+    assert.deepEqual(plain((await other.history(id)).messages), plain(page.messages))
+  }
+  return { id, chats, other, model, page, open, step, idle: () => Promise.all(work) }
+}
+
+describe("history", { concurrency: true, timeout }, () => {
+  for (const [title, environment] of Object.entries(environments)) {
+    it(`follows questions, regenerations, edits and tool results, ${title}`, async () => {
+      const { id, other, page, step } = setUp(environment)
+      assert.deepEqual(await other.history(id), { messages: [], before: undefined, isAnswering: false })
+      for (const i of [1, 2, 3]) await step(answer(`a${i}`), () => page.sendMessage({ text: `q${i}` }))
+      await step(answer("a3 again"), () => page.regenerate())
+      await step(answer("a2 again"), () => page.regenerate({ messageId: page.messages[3]!.id }))
+      await step(
+        () => streamOf<UIMessageChunk>({ type: "start" }, toolCall),
+        () => page.sendMessage({ text: "q4" }),
+      )
+      await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+      await step(answer("a4"), () => page.sendMessage())
+      assert.deepEqual(summary(page.messages), ["q1", "a1", "q2", "a2 again", "q4", "output-available a4"])
+      await step(answer("a5"), () => page.sendMessage({ text: "q1 edited", messageId: page.messages[0]!.id }))
+      assert.deepEqual(summary(page.messages), ["q1 edited", "a5"])
+    })
+  }
+
+  it("has the question during its answer, and a reloaded page gets the answer even if it ends first", async () => {
+    const { id, other, model, page, open, idle } = setUp()
+    const gate = deferred()
+    model.generate = () => streamOf<UIMessageChunk>({ type: "start" }, ...say("a"), gate.promise, ...say("b"))
+    const sent = page.sendMessage({ text: "q" })
+    const { messages } = await until("the question", () => other.history(id).then((got) => got.isAnswering && got))
+    assert.deepEqual(summary(messages), ["q"])
+    gate.resolve()
+    await sent.then(idle)
+    const reloaded = open(messages)
+    await reloaded.resumeStream()
+    assert.deepEqual(plain(reloaded.messages), plain(page.messages))
+  })
+
+  it("gives a tool call that a stop has interrupted a result", async () => {
+    const { id, other, model, page, idle } = setUp()
+    model.generate = (signal) => streamOf<UIMessageChunk>({ type: "start" }, toolCall, aborted(signal))
+    const sent = page.sendMessage({ text: "q1" })
+    await until("the question", async () => (await other.history(id)).isAnswering)
+    await other.stop(id)
+    await sent.then(idle)
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "output-error"])
+    const given = deferred<UIMessage[]>()
+    model.generate = (_, messages) => (given.resolve(messages), answer("a2")())
+    await page.sendMessage({ text: "q2" })
+    const roles = (await convertToModelMessages(await given.promise)).map(({ role }) => role)
+    assert.deepEqual(roles, ["user", "assistant", "tool", "user"])
+    await idle()
+  })
+
+  it("keeps the order when a question stops the answer before it, and stores a repeated request once", async () => {
+    const { id, chats, other, idle } = setUp()
+    const request = (text: string) =>
+      ({ id, messages: [{ id: text, role: "user", parts: [{ type: "text", text }] }] }) satisfies ChatRequest
+    await chats.start(request("q1"), (signal) => streamOf<UIMessageChunk>(...say("cut"), aborted(signal)))
+    await chats.start(request("q2"), answer("first"))
+    await chats.start(request("q2"), answer("second"))
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "cut", "q2", "second"])
+  })
+
+  it("returns each message once in pages, and takes the answer of a dead server from its stream", async () => {
+    const { id, other } = setUp()
+    const mainstem = connect()
+    const message = (id: string, role: string) => ({ id, role, parts: [{ type: "text", text: id }] })
+    const turn = (i: number, more = {}) => ({ turn: `t${i}`, message: message(`q${i}`, "user"), ...more })
+    const reply = (i: number, text = `a${i}`) => ({ replyTo: `t${i}`, message: message(text, "assistant") })
+    // Each reply comes 40 turns late. The last turn replaces 10, and has no reply.
+    const entries = range(0, 140).flatMap((i) => [...(i < 100 ? [turn(i)] : []), ...(i >= 40 ? [reply(i - 40)] : [])])
+    entries.push(turn(90, { turn: "dead", replaces: true }))
+    while (entries.length) await mainstem.appendAll(`plain/${id}/messages`, entries.splice(0, 25), { create: true })
+    await mainstem.appendAll(`plain/${id}/answers/dead`, say("part"), { create: true })
+    await mainstem.stop(`plain/${id}/answers/dead`, { type: "error", errorText: "lost" })
+    const got: string[] = []
+    let before: string | undefined
+    do {
+      const page = await other.history(id, { before, limit: 13 })
+      got.unshift(...summary(page.messages))
+      before = page.before
+    } while (before)
+    assert.deepEqual(got, [...range(0, 90).flatMap((i) => [`q${i}`, `a${i}`]), "q90", "part"])
+  })
+
+  it("deletes a chat during an answer, which does not bring it back", async () => {
+    const { id, chats, idle } = setUp(environments["with rules"])
+    const gate = deferred()
+    const messages: UIMessage[] = [{ id: "q", role: "user", parts: [] }]
+    await chats.start({ id, messages }, () => streamOf<UIMessageChunk>(...say("a"), gate.promise))
+    await chats.delete(id)
+    gate.resolve()
+    await idle()
+    assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
+  })
+
+  it("rejects a request without messages before the model starts", async () => {
+    const { id, chats } = setUp()
+    const invalid = [
+      id,
+      null,
+      { id },
+      { id, messages: [] },
+      { id, messages: [null] },
+      { id, messages: [{ id: "q", parts: [1] }] },
+    ]
+    for (const body of invalid)
+      await assert.rejects(
+        chats.answer(body as never, () => assert.fail()),
+        InvalidRequestError,
+      )
+    await assert.rejects(createChats(connect()).history(id), /Set the option history/)
+  })
+})
