@@ -22,8 +22,10 @@ const compared = (Object.keys(frameworks) as Framework[]).filter((framework) => 
 
 function read(tokens: AsyncIterable<string>) {
   const { values, ended } = collect(tokens)
+  let failure: Error | undefined
+  void ended.then((error) => (failure = error))
   return {
-    reach: (text: string) => until(`the text ${text}`, () => values.join("") === text),
+    reach: (text: string) => until(`the text ${text}`, () => values.join("") === text || (failure && assert.fail(failure))),
     result: async () => ({ error: (await ended)?.message, text: values.join("") }),
   }
 }

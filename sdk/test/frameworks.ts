@@ -68,7 +68,8 @@ export function redisInMemory(): { publisher: original.Publisher; subscriber: or
   return {
     publisher: {
       connect,
-      publish: (channel, message) => Promise.resolve(setImmediate(() => channels.emit(channel, message))),
+      // The package waits only a second for the response to a message, so no timer may run in between.
+      publish: (channel, message) => Promise.resolve().then(() => Number(channels.emit(channel, message))),
       set: (key, value) => Promise.resolve(values.set(key, value)),
       get: (key) => Promise.resolve(values.get(key) ?? null),
       incr(key) {
