@@ -15,9 +15,13 @@ const stop = process.argv.includes("--stop"), kill = process.argv.includes("--ki
 assert.equal(await second.reconnectToStream({ chatId }), null)
 await first.sendMessages({ trigger: "submit-message", chatId, messages })
 
+// The first tab does not wait for the store, so a second one that is this fast can be too early.
+let resumed
+for (let i = 0; i < 20 && !resumed; i++) resumed = await second.reconnectToStream({ chatId })
+
 const received = []
 let last, killedAt
-for await (last of await second.reconnectToStream({ chatId })) {
+for await (last of resumed) {
   if (last.type !== "text-delta" || received.push(last.delta) !== 3) continue
   if (stop) await fetch(`${other.api}/${chatId}/stream`, { method: "DELETE" })
   if (kill) {

@@ -89,7 +89,10 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       const id = await answers.lastId()
       const info = id ? await mainstem.info(answers.nameOf(id)) : undefined
       if (id && info && (ended || !info.closed)) return respond(answers.nameOf(id))
-      const newer = await recheck(() => answers.lastId().then((last) => (last === id ? undefined : last)))
+      const findNewer = () => answers.lastId().then((last) => (last === id ? undefined : last))
+      let newer = await recheck(findNewer)
+      // The first answer of a chat has created the list, and is about to enter it.
+      if (!newer && !id && (await mainstem.info(answers.list))) newer = await recheck(findNewer, true)
       return newer && startOf(newer) < askedAt ? respond(answers.nameOf(newer)) : noContent()
     },
     async lastAnswer(chatId) {

@@ -107,7 +107,7 @@ export function createResumableStreamContext(
       throw error
     }
     // As with the original, the caller can then tell other servers of the stream. The source is already running.
-    await (options.storedOnly ? opened : within(endMs, opened))
+    await (options.storedOnly ? opened : within(settleMs, opened))
     return textOf(async function* (cancelled) {
       for await (const [, message] of delivery.entries(cancelled)) yield message
     })

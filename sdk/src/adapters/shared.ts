@@ -34,7 +34,7 @@ export interface BackgroundOptions {
 export const incompleteText = "The answer is incomplete, because its writer has failed. Ask again."
 
 // A request for an answer can reach another server before the answer has reached the store.
-const recheckDelaysMs = [50, 150, 300]
+const recheckDelaysMs = [50, 150, 300, 500, 500, 500, 1000, 1000]
 
 export function ttlOf({ ttlSeconds = 86_400 }: StorageOptions): { ttlSeconds: number | undefined } {
   return { ttlSeconds: ttlSeconds ?? undefined }
@@ -60,9 +60,9 @@ export async function elect<T>(
   return (await writer?.claim(first)) ? writer : undefined
 }
 
-/** Repeats a check for half a second, until it has a result. */
-export async function recheck<T>(check: () => Promise<T | undefined>): Promise<T | undefined> {
-  for (const delayMs of recheckDelaysMs) {
+/** Repeats a check until it has a result: for half a second, or for four seconds if the result is expected. */
+export async function recheck<T>(check: () => Promise<T | undefined>, isExpected = false): Promise<T | undefined> {
+  for (const delayMs of isExpected ? recheckDelaysMs : recheckDelaysMs.slice(0, 3)) {
     await sleep(delayMs)
     const result = await check()
     if (result !== undefined) return result
@@ -123,7 +123,7 @@ export async function* entriesFrom<T>(
 ): AsyncGenerator<[number, T], void> {
   // Unlike the read, info does not wait for a missing stream if a rule has wait_for_creation.
   const find = () => reader.info(name, { signal })
-  const info = await (async () => (await find()) ?? recheck(find))().catch((error: unknown) => {
+  const info = await (async () => (await find()) ?? recheck(find, true))().catch((error: unknown) => {
     if (!signal?.aborted) throw error
   })
   if (signal?.aborted) return
