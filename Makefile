@@ -168,6 +168,7 @@ benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS
 bench: build ## install other servers, measure for half an hour, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))')
+	@test -n "$(ROWS)" || { node=$$(sdk/setup.sh node) && ROUNDS= "$$node" sdk/test/first-token.bench.ts; }
 
 bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=path/to/mainstem
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
