@@ -6,6 +6,7 @@ import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { createServer, request } from "node:http"
+import { connect, createServer as createRelay } from "node:net"
 import { json } from "node:stream/consumers"
 import { createToken, Mainstem, PermissionError, Reader } from "@mainstem/sdk"
 import axe from "axe-core"
@@ -27,11 +28,21 @@ const mock = createServer(async (incoming, response) => {
   calls.push(call)
 }).listen(0, "127.0.0.1")
 await once(mock, "listening")
+// The second server and its pages reach the node through a relay, which can fail.
+const sockets = new Set()
+let isDown = false
+const relay = createRelay((near) => {
+  if (isDown) return near.destroy()
+  const far = connect(new URL(url).port, "127.0.0.1")
+  sockets.add(near)
+  for (const [from, to] of [[near, far], [far, near]]) from.on("error", () => {}).on("close", () => to.destroy()).pipe(to)
+}).listen(0, "127.0.0.1")
+await once(relay, "listening")
 const server = spawn(process.execPath, ["dist/server.js"], {
   cwd: new URL("../../examples/chat", import.meta.url),
   stdio: ["ignore", "pipe", "inherit"],
   env: {
-    PORT: new URL(second).port, STREAMS_URL: url, STREAMS_PRIVATE_KEY: privateKey,
+    PORT: new URL(second).port, STREAMS_URL: `http://127.0.0.1:${relay.address().port}`, STREAMS_PRIVATE_KEY: privateKey,
     OPENAI_BASE_URL: `http://127.0.0.1:${mock.address().port}/v1/`, OPENAI_MODEL: "mock-1", OPENAI_API_KEY: "dummy",
   },
 })
@@ -187,6 +198,39 @@ call.response.end()
 await see(ada, "The answer is incomplete")
 await expectAnswer([ada], "five")
 console.log("answers continue and stop")
+
+// Without a node, an open page and a reloaded one say so, and continue when it is back.
+await ada.route("**/api/chats/*", (route) => route.abort(), { times: 1 })
+await ask(ada, "Offline")
+await see(ada, "The server is not available. Try again.")
+isDown = true
+for (const socket of sockets) socket.destroy()
+await see(ada, "Reconnecting")
+await click(ada, "Try again")
+const refused = ada.waitForResponse((response) => response.url().endsWith("/api/session") && response.status() === 503)
+await ada.reload()
+await refused
+await see(ada, "Reconnecting")
+await checkAccessibility(ada)
+assert.equal(await ada.getByLabel("Password").count(), 0)
+isDown = false
+await expectAnswer([ada], "five")
+await ada.getByText("Reconnecting").waitFor({ state: "detached" })
+
+// The deletion of a chat ends its answer, and leaves the other chats.
+const kept = { url: ada.url(), streams: await names(admin, `users/${user}/`) }
+await ada.getByRole("link", { name: "New chat" }).click()
+await see(ada, "What would you like to know?")
+call = await askMock(ada, "A mistake")
+await click(ada, "Delete this chat")
+await click(ada, "Delete")
+await until("the end of the model's request", () => call.closed)
+await see(ada, "What would you like to know?")
+await ada.getByRole("link", { name: "A mistake" }).waitFor({ state: "detached" })
+assert.deepEqual(await names(admin, `users/${user}/`), kept.streams)
+await ada.goto(kept.url)
+await expectAnswer([ada], "five")
+console.log("outages and deletions work")
 
 // Bob sees nothing of Ada: not in the page, not at the address of her chat, and not with his token.
 const bob = await openTab(bobs, scripted.replace(first, second))

@@ -1,9 +1,12 @@
 package apps
 
 import (
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"mainstem/test/harness"
@@ -18,16 +21,40 @@ func TestChat(t *testing.T) {
 	}
 	harness.Need(t, "examples/chat/node_modules")
 	first, second, node := harness.FreeAddr(t), harness.FreeAddr(t), harness.FreeAddr(t)
-	startProgram(t, []string{
-		"PATH=" + bin + ":" + os.Getenv("PATH"), "DATA_DIR=" + data, "HOST=127.0.0.1", portVariable(first),
-		"STREAMS_URL=", "OPENAI_MODEL=", "npm_config_update_notifier=false",
-		"DS_SERVER__BIND_ADDRESS=" + node, "DS_HTTP__CORS_ORIGINS=http://" + first + ",http://" + second,
-		"DS_CLUSTER__PEER_ADDRESS=" + harness.FreeAddr(t), "DS_CLUSTER__GOSSIP_ADDRESS=" + harness.FreeAddr(t),
-	}, "npm", "start", "--prefix", filepath.Join(harness.Root(t), "examples", "chat")).waitOutput(t, "Open http://"+first)
+	variables := func(data, application, node string) []string {
+		return []string{
+			"PATH=" + bin + ":" + os.Getenv("PATH"), "DATA_DIR=" + data, "HOST=127.0.0.1", portVariable(application),
+			"STREAMS_URL=", "OPENAI_MODEL=", "npm_config_update_notifier=false",
+			"DS_SERVER__BIND_ADDRESS=" + node, "DS_HTTP__CORS_ORIGINS=http://" + first + ",http://" + second,
+			"DS_CLUSTER__PEER_ADDRESS=" + harness.FreeAddr(t), "DS_CLUSTER__GOSSIP_ADDRESS=" + harness.FreeAddr(t),
+		}
+	}
+	dir := filepath.Join(harness.Root(t), "examples", "chat")
+	startProgram(t, variables(data, first, node), "npm", "start", "--prefix", dir).waitOutput(t, "Open http://"+first)
 
 	env := []string{"DATA_DIR=" + data, fmt.Sprint("SCREENSHOTS=", *update), fmt.Sprint("SOAK=", harness.Soak())}
 	p := startWithChromium(t, env, "chat.mjs", "http://"+first, "http://"+second, "http://"+node)
-	for _, step := range []string{"the scripted model works", "answers continue and stop", "all checks passed"} {
+	for _, step := range []string{
+		"the scripted model works", "answers continue and stop", "outages and deletions work", "all checks passed",
+	} {
 		p.waitOutput(t, step)
 	}
+
+	// The signal reaches only the application, and its node must end too.
+	node = harness.FreeAddr(t)
+	p = startProgram(t, variables(t.TempDir(), harness.FreeAddr(t), node), "node", filepath.Join(dir, "dist", "server.js"))
+	p.waitOutput(t, "Open http://")
+	if err := syscall.Kill(p.Pid(), syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	harness.Eventually(t, stepTimeout, "the end of the node", func() error {
+		conn, err := net.Dial("tcp", node)
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		return errors.Join(errors.New("the node still listens"), conn.Close())
+	})
 }

@@ -72,6 +72,26 @@ export function Chat({ session: { user }, reader, id, tail, isNew }: Props) {
   )
 }
 
+export function DeleteChat({ id }: { id: string }) {
+  const dialog = useRef<HTMLDialogElement>(null)
+  const { run, pending, error } = useAction()
+  const remove = () => run(() => api("DELETE", `chats/${id}`).then(() => (location.hash = "")))
+  return (
+    <>
+      <button class="delete" aria-label="Delete this chat" onClick={() => dialog.current?.showModal()}>
+        <Icon name="delete" />
+      </button>
+      <dialog ref={dialog} aria-labelledby="delete-chat-title">
+        <h2 id="delete-chat-title">Delete this chat?</h2>
+        <p class="muted">You cannot undo it.</p>
+        {error && <p role="alert">{error}</p>}
+        <button onClick={() => dialog.current?.close()}>Cancel</button>
+        <button class="danger" disabled={pending} onClick={remove}>Delete</button>
+      </dialog>
+    </>
+  )
+}
+
 function Answer({ text, end, running }: Token & { running: boolean }) {
   return (
     <>

@@ -1,11 +1,50 @@
 // All reads of the page. A tab has one connection for its list of chats, and one more during an answer. This matters
 // without HTTP/2, where all tabs share six connections to a host.
-import { NotFoundError, type Page, type Reader, type StreamEntry } from "@mainstem/sdk/browser"
-import { useEffect, useState } from "preact/hooks"
-import { type Entry, join, type Token } from "../streams.ts"
+import { AuthenticationError, NotFoundError, type Page, Reader, type StreamEntry } from "@mainstem/sdk/browser"
+import { useEffect, useMemo, useState } from "preact/hooks"
+import { type Entry, join, type Session, type Token } from "../streams.ts"
+import { api } from "./api.ts"
 
 const pageEntries = 20
 const retryMs = 2000
+
+/** Returns the session: `null` without a login, and `undefined` until the server responds. `load` asks again. */
+export function useSession() {
+  const [session, setSession] = useState<Session | null>()
+  const load = () => api<Session>("GET", "session").then(setSession)
+  useEffect(() => addEventListener("signedout", () => setSession(null)), [])
+  useTask([session === undefined], async () => {
+    if (session !== undefined) return
+    await load().catch((error: unknown) => {
+      if (!(error instanceof AuthenticationError)) throw error
+    })
+  })
+  return { session, load }
+}
+
+/** Returns the reader of a user, and whether its last request has failed. `retry` replaces the reader. */
+export function useReader({ user, streamsUrl }: Session) {
+  const [attempt, setAttempt] = useState(0)
+  const [isOffline, setOffline] = useState(false)
+  const reader = useMemo(() => {
+    async function send(url: RequestInfo | URL, init?: RequestInit) {
+      const response = await fetch(url, init).catch((error: unknown) => {
+        if (!init?.signal?.aborted) setOffline(true)
+        throw error
+      })
+      setOffline(response.status >= 500)
+      return response
+    }
+    // The reader asks for a new token when the old one has expired, also in the middle of an answer.
+    const token = () =>
+      api<string>("GET", "token").then(
+        (text) => (setOffline(false), text),
+        (error: unknown) => (setOffline(true), Promise.reject(error as Error)),
+      )
+    return new Reader({ url: streamsUrl, token, fetch: send, retrySeconds: Infinity })
+  }, [user, streamsUrl, attempt])
+  return { reader, isOffline, retry: () => setAttempt(attempt + 1) }
+}
 
 /** Returns the streams of a folder, the newest first, and follows their changes while the tab is visible. */
 export function useFolder(reader: Reader, prefix: string): StreamEntry[] | undefined {

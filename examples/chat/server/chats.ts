@@ -37,6 +37,14 @@ export async function stop(mainstem: Mainstem, user: string, id: string): Promis
   await mainstem.stop(answerOf(user, id), { text: "", end: "stopped" } satisfies Token)
 }
 
+/** Deletes a chat and its answers, which also ends a running one. The history goes last, so a repetition finds the rest. */
+export async function deleteChat(mainstem: Mainstem, user: string, chat: string): Promise<void> {
+  for await (const { messages } of mainstem.read<Entry>(chatOf(user, chat), { live: false })) {
+    for (const { role, id } of messages) if (role === "user") await mainstem.delete(answerOf(user, id))
+  }
+  await mainstem.delete(chatOf(user, chat))
+}
+
 /** Returns the last questions, each followed by its answer. The history lacks an answer that has only just ended. */
 async function readContext(mainstem: Mainstem, user: string, chat: string): Promise<Entry[]> {
   const { messages } = await mainstem.page<Entry>(chatOf(user, chat), { limit: contextEntries })
@@ -56,7 +64,7 @@ async function readAnswer(mainstem: Mainstem, user: string, id: string, options:
   return { role: "assistant", id, ...join(tokens) }
 }
 
-// A stream is missing if it has expired, or if the user has deleted the account during an answer.
+// A stream is missing if it has expired, or if the user has deleted the chat or the account during an answer.
 function report(error: unknown): undefined {
   if (!(error instanceof NotFoundError)) console.error(error)
 }

@@ -25,8 +25,12 @@ export async function startNode(pagePort: string): Promise<{ url: string; privat
     console.error(`Cannot start the node: ${error.message}. Install mainstem in your PATH, or set STREAMS_URL.`)
     process.exit(1)
   })
-  node.on("exit", (code) => process.exit(code ?? 1))
-  process.on("exit", () => node.kill())
+  // The input of this shell ends with this process, even after SIGKILL, which no handler can catch.
+  const guard = spawn("sh", ["-c", 'read line; kill "$0"', `${node.pid}`], { stdio: ["pipe", "ignore", "ignore"] })
+  node.on("exit", (code) => {
+    guard.kill()
+    process.exit(code ?? 1)
+  })
   process.on("SIGTERM", () => node.kill())
 
   await new Promise<void>((resolve) => {

@@ -13,10 +13,12 @@ const model = OPENAI_MODEL ? openAiModel(OPENAI_BASE_URL, OPENAI_MODEL, OPENAI_A
 // The server signs its own tokens too, so the private key is its only secret.
 const token = () =>
   createToken({ privateKey, streams: ["users/**", "accounts/**"], scopes: ["read", "append", "create", "delete"] })
-const mainstem = new Mainstem({ url, token })
-await mainstem.info("accounts/none") // A wrong URL or key ends the program here.
+const mainstem = new Mainstem({ url, token, retrySeconds: 60 })
+const logins = new Mainstem({ url, token, retrySeconds: 5 })
+await logins.info("accounts/none") // A wrong URL or key ends the program here.
 
-serve({ fetch: createApp({ mainstem, model, url, privateKey }).fetch, hostname: HOST, port: Number(PORT) }, () => {
+const app = createApp({ mainstem, logins, model, url, privateKey })
+serve({ fetch: app.fetch, hostname: HOST, port: Number(PORT) }, () => {
   console.log(`The model is ${model.name ?? "a script. Set OPENAI_MODEL to use a real one"}.`)
   console.log(`Open http://${HOST}:${PORT}`)
 })

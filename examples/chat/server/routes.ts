@@ -1,5 +1,5 @@
 import { serveStatic } from "@hono/node-server/serve-static"
-import { createToken, type Mainstem, NotFoundError } from "@mainstem/sdk"
+import { createToken, type Mainstem, NotFoundError, UnavailableError } from "@mainstem/sdk"
 import { type Context, Hono } from "hono"
 import { bodyLimit } from "hono/body-limit"
 import { deleteCookie, getCookie, setCookie } from "hono/cookie"
@@ -8,11 +8,13 @@ import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
 import { folderOf, type Session } from "../streams.ts"
 import { type Account, deleteAccount, eraseIfDeleted, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
-import { ask, stop } from "./chats.ts"
+import { ask, deleteChat, stop } from "./chats.ts"
 import type { Model } from "./model.ts"
 
 interface Options {
   mainstem: Mainstem
+  /** A client that gives up soon, so that the page learns of an outage. */
+  logins: Mainstem
   model: Model
   /** The address at which pages reach the nodes. */
   url: string
@@ -26,13 +28,13 @@ interface Env {
 const cookieName = "chat_session"
 
 /** No route returns chats or answers. Pages read them from the nodes, with the token of /api/token. */
-export function createApp({ mainstem, model, url, privateKey }: Options) {
+export function createApp({ mainstem, logins, model, url, privateKey }: Options) {
   const app = new Hono<Env>()
   const contentSecurityPolicy = { defaultSrc: ["'self'"], connectSrc: ["'self'", new URL(url).origin] }
   app.use(secureHeaders({ contentSecurityPolicy }), csrf(), bodyLimit({ maxSize: 128 * 1024 }))
 
   app.post("/api/session", async (c) => {
-    const cookie = await signIn(mainstem, (await field(c, "name", 1, 60)).trim(), await field(c, "password", 8, 200))
+    const cookie = await signIn(logins, (await field(c, "name", 1, 60)).trim(), await field(c, "password", 8, 200))
     if (!cookie) return c.text("This name has another password.", 403)
     const secure = !!c.req.header("Origin")?.startsWith("https:")
     setCookie(c, cookieName, cookie, { httpOnly: true, sameSite: "Strict", secure, maxAge: sessionTtlSeconds })
@@ -42,7 +44,7 @@ export function createApp({ mainstem, model, url, privateKey }: Options) {
   // All further routes take the user from the session, and never from the request.
   app.use("/api/*", async (c: Context<Env>, next) => {
     c.header("Cache-Control", "no-store")
-    const account = await findAccount(mainstem, getCookie(c, cookieName) ?? "")
+    const account = await findAccount(logins, getCookie(c, cookieName) ?? "")
     if (!account) return c.text("Sign in first.", 401)
     c.set("account", account)
     await next()
@@ -58,6 +60,11 @@ export function createApp({ mainstem, model, url, privateKey }: Options) {
   app.post("/api/chats/:chat{[\\w-]{1,64}}", async (c) => {
     await ask(mainstem, model, c.var.account.user, c.req.param("chat"), await field(c, "text", 1, 20_000))
     if (await eraseIfDeleted(mainstem, c.var.account)) return c.text("Sign in first.", 401)
+    return c.body(null, 204)
+  })
+
+  app.delete("/api/chats/:chat{[\\w-]{1,64}}", async (c) => {
+    await deleteChat(mainstem, c.var.account.user, c.req.param("chat"))
     return c.body(null, 204)
   })
 
@@ -83,7 +90,7 @@ export function createApp({ mainstem, model, url, privateKey }: Options) {
     if (error instanceof HTTPException) return error.getResponse()
     if (error instanceof NotFoundError) return c.text("This chat or answer does not exist.", 404)
     console.error(error)
-    return c.text("The server has failed. Try again.", 500)
+    return c.text("The server has failed. Try again.", error instanceof UnavailableError ? 503 : 500)
   })
   return app
 }
