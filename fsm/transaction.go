@@ -201,7 +201,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		}
 	}
 	for _, f := range t.change.Freed {
-		t.tier.queueFreed(stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}, false)
+		t.tier.queueFreed(stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}, f.IsErasable)
 		if err := t.batch.FreeRecords(f.Incarnation, f.From, f.To); err != nil {
 			panic(fmt.Sprintf("fsm: %v", err))
 		}

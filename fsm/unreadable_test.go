@@ -76,3 +76,39 @@ func (n *node) withOwnMachine() *node {
 	}
 	return &node{t: n.t, engine: n.engine, Machine: m}
 }
+
+// The object also has data of another stream, so only its mark makes the tier rewrite it soon.
+func TestAnEraseReachesWhatADeletedStreamHasFreedInTheTier(t *testing.T) {
+	for name, withLongFork := range map[string]bool{"freed by the delete": false, "freed with a fork": true} {
+		n := newNode(t)
+		run := func(c stream.Command) stream.Outcome {
+			r := n.applyAt(stream.FeatureLevel, c)[0]
+			if r.Rejection != nil {
+				t.Fatalf("%T: %v", c, r.Rejection)
+			}
+			return r.Outcome
+		}
+		run(tierOf(stream.ClaimStore{Owner: "c", Token: "t"}))
+		start := run(create("s", "")).Next
+		run(forkOf("empty", "s", &start, 0))
+		end, other := run(add("s", "secret")).Next, run(create("other", "public")).Next
+		object := stream.RecordObject{ID: stream.ObjectID{Epoch: 1, Sequence: 1}, Bytes: 12, Extents: []stream.UploadedExtent{
+			{Name: "s", Span: stream.Span{Incarnation: end.Incarnation, To: 6}, Checksum: stream.ExtentChecksum(0, []byte("secret"))},
+			{Name: "other", Span: stream.Span{Incarnation: other.Incarnation, To: 6}, Checksum: stream.ExtentChecksum(0, []byte("public"))},
+		}}
+		run(tierOf(object))
+		if withLongFork {
+			run(forkOf("long", "s", &end, 0))
+		}
+		run(stream.Delete{Name: "s"})
+		if withLongFork {
+			run(stream.Delete{Name: "long"})
+		}
+		run(tierOf(stream.ReclaimExtents{}))
+		run(stream.Erase{Name: "s"})
+		run(tierOf(stream.ReclaimExtents{}))
+		if o, _, err := n.engine.Tier().Object(object.ID); err != nil || o.UsedBytes != 6 || !o.HasErased {
+			t.Errorf("%s: got %+v, %v, want 6 used bytes and erased data", name, o, err)
+		}
+	}
+}

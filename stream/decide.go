@@ -100,6 +100,7 @@ type Write struct {
 type FreedRange struct {
 	Incarnation uint64
 	Range
+	IsErasable bool // It is of a soft-deleted stream. A later erase would not find it in the tier, so it counts as erased there.
 }
 
 // Reset empties c and keeps its memory for reuse.

@@ -134,8 +134,9 @@ func (s *State) releaseRows(pos uint64, now Time) {
 
 // freeUnpinned removes the records that begin in r and in no pin.
 func (d *decision) freeUnpinned(s *State, r Range) {
+	isErasable := s.SoftDeleted && d.view.FeatureLevel() >= clearingFeatureLevel
 	for _, gap := range s.unpinned(r) {
-		d.change.Freed = append(d.change.Freed, FreedRange{s.Incarnation, gap})
+		d.change.Freed = append(d.change.Freed, FreedRange{s.Incarnation, gap, isErasable})
 	}
 }
 
