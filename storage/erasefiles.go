@@ -31,6 +31,7 @@ type eraseFiles struct {
 
 	mu           sync.Mutex // guards the following fields and the files
 	incarnations []uint64   // only appended to, or replaced
+	isSaved      bool       // This process has written pendingFile, which has exactly these incarnations.
 }
 
 // load reads the files. Without pendingFile, the data of all erased incarnations can still be in the tables.
@@ -60,8 +61,24 @@ func (f *eraseFiles) pending() []uint64 {
 func (f *eraseFiles) add(incarnations []uint64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.incarnations = append(f.incarnations, incarnations...)
-	return f.write(f.dir, pendingFile, f.incarnations...)
+	at := 8 * int64(len(f.incarnations))
+	if f.incarnations = append(f.incarnations, incarnations...); !f.isSaved {
+		return f.save()
+	}
+	file, err := f.fs.OpenReadWrite(f.fs.PathJoin(f.dir, pendingFile), vfs.WriteCategoryUnspecified)
+	if err == nil {
+		_, err = file.WriteAt(encodeNumbers(incarnations), at)
+		err = errors.Join(err, file.Sync(), file.Close())
+	}
+	f.isSaved = err == nil
+	return err
+}
+
+// save replaces pendingFile. The caller holds the lock.
+func (f *eraseFiles) save() error {
+	err := f.write(f.dir, pendingFile, f.incarnations...)
+	f.isSaved = err == nil
+	return err
 }
 
 // finish removes the first count incarnations, and records the ID of a purge.
@@ -73,7 +90,7 @@ func (f *eraseFiles) finish(count int, purge uint64) (err error) {
 	}
 	if count > 0 {
 		f.incarnations = slices.Clone(f.incarnations[count:])
-		err = f.write(f.dir, pendingFile, f.incarnations...)
+		err = f.save()
 	}
 	if purge > f.purged.Load() {
 		f.purged.Store(purge)
@@ -91,6 +108,10 @@ func (f *eraseFiles) copyTo(checkpoint string, erased *erasures) error {
 }
 
 func (f *eraseFiles) write(dir, name string, numbers ...uint64) error {
+	return durable.WriteFile(f.fs, f.fs.PathJoin(dir, name), encodeNumbers(numbers))
+}
+
+func encodeNumbers(numbers []uint64) []byte {
 	content, _ := binary.Append(nil, binary.BigEndian, numbers) // It fails only for other types.
-	return durable.WriteFile(f.fs, f.fs.PathJoin(dir, name), content)
+	return content
 }

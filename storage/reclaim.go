@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"slices"
 	"strings"
 
@@ -94,8 +95,8 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 func (r *Round) IsPinned() bool { return r.engine.pins.oldest(r.Index) < r.Index }
 
 // Step compacts slices whose tables have at most room bytes together. The newest snapshot keeps the replaced tables,
-// so the caller takes another one before the next Step. With mustTry, Step begins one slice even if it can be too large:
-// most of its data may be removed, and Config.Room stops it otherwise.
+// so the caller takes another one before the next Step. If none fits, mustTry begins one that can be too large:
+// most of its data may be removed, and Config.Room stops it otherwise. Each error ends the Round.
 func (r *Round) Step(ctx context.Context, room int64, mustTry bool) (done bool, err error) {
 	in, err := r.acquire()
 	if err != nil {
@@ -121,7 +122,9 @@ func (r *Round) Step(ctx context.Context, room int64, mustTry bool) (done bool, 
 		case len(taken) == 0:
 			return false, nil
 		}
-		if err := in.compact(ctx, taken); err != nil {
+		if err := in.compact(ctx, taken); errors.Is(err, errNoSpace) {
+			return false, ErrNoRoom
+		} else if err != nil {
 			return false, wrapError("compact removed data", in.dir, err)
 		}
 		spent += cost
@@ -152,7 +155,7 @@ type slice struct {
 	parts []keyRange // of Round.todo
 }
 
-// take removes the next slices from todo. They cost at most room, and only the first one can exceed limit.
+// take removes the next slices from todo. They cost at most room, except for mustTry. Only the last can exceed limit.
 func (r *Round) take(l layout, room, limit int64, mustTry bool) (taken []slice, cost int64) {
 	var all []slice
 	for _, part := range r.todo {
@@ -168,8 +171,12 @@ func (r *Round) take(l layout, room, limit int64, mustTry bool) (taken []slice, 
 		all = append(all, next)
 	}
 	r.todo = nil
-	for _, s := range all {
-		fits := cost+s.bytes <= room || mustTry && taken == nil
+	tried := -1
+	if mustTry && !slices.ContainsFunc(all, func(s slice) bool { return s.bytes <= room }) {
+		tried = rand.IntN(len(all)) // A slice that fails in each round must not block the others.
+	}
+	for i, s := range all {
+		fits := cost+s.bytes <= room || i == tried
 		if fits && cost < limit && len(taken) < stepSlicesMax {
 			taken, cost = append(taken, s), cost+s.bytes
 		} else {

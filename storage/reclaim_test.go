@@ -2,7 +2,10 @@ package storage
 
 import (
 	"errors"
+	"io"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -197,6 +200,65 @@ func TestAStepReplacesNoMoreThanItsRoom(t *testing.T) {
 	}
 	if size := e.metrics().Total().TablesSize; size > (users*3/4+1)<<20 {
 		t.Fatalf("the tables have %d MiB after the removal of a quarter of %d", size>>20, users)
+	}
+}
+
+// Only after ErrNoRoom does a node go on to the snapshot and the log, which can make room.
+func TestASliceThatFillsTheDiskReportsNoRoom(t *testing.T) {
+	var room atomic.Int64
+	room.Store(1 << 40)
+	cfg, r := testConfig(vfs.NewMem()), removals()["few records"]
+	cfg.Room = func(bool) int64 { return room.Load() }
+	e := must1[*Engine](t)(Open(cfg))
+	defer e.Close()
+	r.storeBetweenOthers(t, e)
+	change(t, e, func(b *Batch) { r.remove(t, b) })
+	room.Store(0)
+	round := must1[*Round](t)(e.Reclaimer().Begin(false))
+	if _, err := round.Step(t.Context(), 0, true); !errors.Is(err, ErrNoRoom) {
+		t.Fatalf("got %v", err)
+	}
+	room.Store(1 << 40)
+	if reclaim(t, e); tablesContain(t, cfg.FS, e.current.Load().dir, secretData) {
+		t.Fatal("the data remains after a round with room")
+	}
+}
+
+func TestAFullDiskTriesALargeSliceOnlyIfNoneFits(t *testing.T) {
+	large, small := keyRange{[]byte("a"), []byte("b")}, keyRange{[]byte("c"), []byte("d")}
+	l := layout{{{large, 100}, {small, 10}}}
+	for room, want := range map[int64]map[int64]bool{10: {10: true}, 9: {10: true, 100: true}} {
+		costs := map[int64]bool{}
+		for range 100 {
+			round := Round{todo: []keyRange{large, small}}
+			_, cost := round.take(l, room, stepBytesMax, true)
+			costs[cost] = true
+		}
+		if !maps.Equal(costs, want) {
+			t.Errorf("room %d: got steps with the costs %v, want %v", room, costs, want)
+		}
+	}
+}
+
+func TestAnEraseWritesOnlyItsOwnIncarnation(t *testing.T) {
+	fs := vfs.NewMem()
+	load := func() *eraseFiles {
+		f := &eraseFiles{}
+		check(t, f.load(fs, "/", &erasures{}))
+		return f
+	}
+	f := load()
+	check(t, f.add([]uint64{1, 2}))
+	check(t, f.finish(1, 0))
+	opened := must1[vfs.File](t)(fs.Open("/" + pendingFile)) // It does not see a file that replaces it.
+	defer opened.Close()
+	check(t, errors.Join(f.add([]uint64{3}), f.add([]uint64{4})))
+	if got := must1[[]byte](t)(io.ReadAll(opened)); len(got) != 3*8 {
+		t.Errorf("the first file has %d bytes, want three numbers", len(got))
+	}
+	check(t, load().add([]uint64{5}))
+	if got := load().pending(); !slices.Equal(got, []uint64{2, 3, 4, 5}) {
+		t.Errorf("got %v after a restart", got)
 	}
 }
 

@@ -91,6 +91,7 @@ const (
 	ballastRetryDelay  = time.Minute            // after an error
 	ballastShareOfHard = 2                      // below 1/2 of the hard watermark, the ballast is removed
 	compactShareOfHard = 4                      // below 1/4 of the hard watermark, all compactions stop
+	compactMarginMax   = 64 << 20               // limits the space above the hard watermark that compactions leave
 )
 
 // Space watches the free disk space of a data directory.
@@ -142,7 +143,7 @@ func (s *Space) Room(withReserve bool) int64 {
 	if withReserve || s.Status().Level == diskspace.Full {
 		return available - w.hard/compactShareOfHard
 	}
-	return available - w.toLeave(diskspace.Full)
+	return available - min(w.toLeave(diskspace.Full), w.hard+compactMarginMax)
 }
 
 // available returns the available space, the watermarks, and the size of the ballast.

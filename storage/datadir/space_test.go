@@ -132,6 +132,20 @@ func TestInvalidWatermarksAreRejected(t *testing.T) {
 	}
 }
 
+func TestCompactionsLeaveALimitedMargin(t *testing.T) {
+	for hard, margin := range map[int64]int64{64 * mib: 16 * mib, 30_000 * mib: 64 * mib} {
+		cfg := newFakeDisk(t, 1_000_000*mib, hard+100*mib).config()
+		cfg.Hard, cfg.BallastBytes = Watermark{Bytes: hard}, -1
+		s, err := OpenSpace(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.Room(false); got != 100*mib-margin {
+			t.Errorf("100 MiB above %d MiB: got %d MiB of room, want a margin of %d MiB", hard/mib, got/mib, margin/mib)
+		}
+	}
+}
+
 func TestPendingDataCountsAsUsed(t *testing.T) {
 	d := newFakeDisk(t, 512*mib, 200*mib)
 	s := d.open()
