@@ -224,7 +224,7 @@ func TestANodeWithAFullDiskTruncatesItsLog(t *testing.T) {
 			t.Fatalf("got snapshots %v, %v before the disk is full", list, err)
 		}
 		d.set(m, true)
-		m.RequestSnapshot() // Package node requests it, and those after deletes; see TestFullDisks in package test.
+		m.RequestSnapshot() // Package node requests it, and those after deletes; see TestAFullDiskTakesASnapshotAfterADelete.
 		time.Sleep(3 * time.Second)
 		list, err := stores.Snapshots.List()
 		if err != nil || len(list) == 0 || list[0].Index < 1000 {

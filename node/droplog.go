@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// eraseGrace is how long an erase keeps the log for a member that is behind, or for a voter that is away.
+	// eraseGrace is how long an erase keeps the log for a member that is behind, or for a voter that is away. Other rounds
+	// keep it as long for a read replica that is away.
 	eraseGrace = time.Minute
 	// lagGrace is how long other rounds wait for a member that is behind. They then keep the log.
 	lagGrace = 5 * time.Second
@@ -43,7 +44,7 @@ func (n *Node) dropLog(ctx context.Context, index uint64, isErase bool) (dropped
 		grace = eraseGrace
 	}
 	err := waitUntil(ctx, func() (bool, error) {
-		isNeeded = slices.ContainsFunc(n.Cluster.Status(ctx).Members, func(m cluster.Member) bool { return needsLog(m, end) })
+		isNeeded = slices.ContainsFunc(n.Cluster.Status(ctx).Members, func(m cluster.Member) bool { return needsLog(m, end, isErase) })
 		return !isNeeded || time.Since(began) > grace, nil
 	})
 	switch {
@@ -58,12 +59,20 @@ func (n *Node) dropLog(ctx context.Context, index uint64, isErase bool) (dropped
 
 func isAwayVoter(m cluster.Member) bool { return !m.Reachable && !m.ReadReplica }
 
-func isAwayOrBehind(m cluster.Member) bool { return isAwayVoter(m) || m.Reachable && m.Lag > 0 }
+// hasJustLeft reports whether a member is away and within its grace, which does not begin again with each round. A read
+// replica that has not reported since the start of this node has none.
+func hasJustLeft(m cluster.Member) bool {
+	return !m.Reachable && m.UnreachableSeconds < int64(eraseGrace.Seconds()) && (!m.ReadReplica || m.UnreachableSeconds > 0)
+}
 
-// needsLog reports whether the log is kept for a member that lacks the entries up to end. No quorum waits for a read
-// replica, and the grace of a voter does not begin again with each erase.
-func needsLog(m cluster.Member, end uint64) bool {
-	return m.Applied <= end && (m.Reachable || !m.ReadReplica && m.UnreachableSeconds < int64(eraseGrace.Seconds()))
+func isAwayOrBehind(m cluster.Member) bool {
+	return isAwayVoter(m) || hasJustLeft(m) || m.Reachable && m.Lag > 0
+}
+
+// needsLog reports whether the log is kept for a member that lacks the entries up to end. An erase does not wait for a
+// read replica that is away, because no quorum needs it.
+func needsLog(m cluster.Member, end uint64, isErase bool) bool {
+	return m.Applied <= end && (m.Reachable || hasJustLeft(m) && (!m.ReadReplica || !isErase))
 }
 
 // snapshot requests a snapshot, and waits until the newest one has changed.

@@ -12,7 +12,7 @@ import (
 )
 
 // open starts a node in memory and waits until it is ready.
-func open(t *testing.T) *node.Node {
+func open(t *testing.T, prepare ...func(*node.Storage)) *node.Node {
 	t.Helper()
 	const timeout = 50 * time.Millisecond
 	data, err := node.OpenStorage(node.Config{ID: "a", Cluster: cluster.Config{Config: consensus.Config{
@@ -26,6 +26,9 @@ func open(t *testing.T) *node.Node {
 			t.Error(err)
 		}
 	})
+	for _, p := range prepare {
+		p(data)
+	}
 	n, err := node.Open(data)
 	if err != nil {
 		t.Fatal(err)

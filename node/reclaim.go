@@ -108,14 +108,20 @@ func (n *Node) reclaim(ctx context.Context) {
 	warnings := loglimit.Limiter{Interval: time.Minute}
 	for pause := reclaimInterval; sleep(ctx, pause) == nil; {
 		compacted, err := r.check(ctx)
-		pause = max(reclaimInterval, min(pauseFactor*compacted, pauseMax))
-		if err != nil && ctx.Err() == nil {
-			pause = max(pause, retryPause)
-			if warnings.Allow("") {
-				n.cfg.Log.Warn("removed data is still on the disk; the node tries again", "err", err)
-			}
+		pause = pauseAfter(compacted, err != nil)
+		if err != nil && ctx.Err() == nil && warnings.Allow("") {
+			n.cfg.Log.Warn("removed data is still on the disk; the node tries again", "err", err)
 		}
 	}
+}
+
+// pauseAfter returns the time until the next check.
+func pauseAfter(compacted time.Duration, hasFailed bool) time.Duration {
+	pause := min(pauseFactor*compacted, pauseMax)
+	if hasFailed {
+		return max(pause, retryPause)
+	}
+	return max(pause, reclaimInterval)
 }
 
 // check runs a round if one is due, and returns for how long it has compacted.

@@ -39,16 +39,36 @@ func TestTheBacklogSelectsTheRound(t *testing.T) {
 func TestTheLogIsKeptForMembersThatNeedIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		cluster.Member
-		want bool
+		inErase, inOthers, delaysDrop bool
 	}{
-		"current":                {cluster.Member{Reachable: true, Applied: 11}, false},
-		"behind":                 {cluster.Member{Reachable: true, Applied: 10}, true},
-		"read replica behind":    {cluster.Member{Reachable: true, ReadReplica: true}, true},
-		"read replica away":      {cluster.Member{ReadReplica: true}, false},
-		"voter away":             {cluster.Member{UnreachableSeconds: 59}, true},
-		"voter away for minutes": {cluster.Member{UnreachableSeconds: 120}, false},
+		"current":                       {cluster.Member{Reachable: true, Applied: 11}, false, false, false},
+		"behind":                        {cluster.Member{Reachable: true, Applied: 10, Lag: 1}, true, true, true},
+		"read replica behind":           {cluster.Member{Reachable: true, ReadReplica: true, Lag: 1}, true, true, true},
+		"read replica away":             {cluster.Member{ReadReplica: true, UnreachableSeconds: 59}, false, true, true},
+		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, false, false},
+		"read replica never seen":       {cluster.Member{ReadReplica: true}, false, false, false},
+		"voter away":                    {cluster.Member{UnreachableSeconds: 59}, true, true, true},
+		"voter away for minutes":        {cluster.Member{UnreachableSeconds: 120}, false, false, true},
 	} {
-		if got := needsLog(c.Member, 10); got != c.want {
+		got := [...]bool{needsLog(c.Member, 10, true), needsLog(c.Member, 10, false), isAwayOrBehind(c.Member)}
+		if want := [...]bool{c.inErase, c.inOthers, c.delaysDrop}; got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestThePauseFollowsTheWorkOfARound(t *testing.T) {
+	for name, c := range map[string]struct {
+		compacted, want time.Duration
+		hasFailed       bool
+	}{
+		"short":         {time.Millisecond, time.Second, false},
+		"long":          {5 * time.Second, 20 * time.Second, false},
+		"very long":     {time.Hour, time.Minute, false},
+		"short, failed": {time.Millisecond, 10 * time.Second, true},
+		"long, failed":  {5 * time.Second, 20 * time.Second, true},
+	} {
+		if got := pauseAfter(c.compacted, c.hasFailed); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

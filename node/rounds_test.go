@@ -1,0 +1,81 @@
+package node_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/node"
+	"mainstem/storage/datadir"
+	"mainstem/stream"
+)
+
+func submit(t *testing.T, n *node.Node, c stream.Command) {
+	t.Helper()
+	if result, err := n.Cluster.Submit(t.Context(), c); err != nil || result.Rejection != nil {
+		t.Fatalf("%T: got %+v, %v", c, result.Rejection, err)
+	}
+}
+
+// A client that may delete one folder can request erases without end.
+func TestOnlyRepeatedErasesAreDelayed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := open(t)
+		time.Sleep(5 * time.Second) // for the feature level
+		roundsIn := func(period time.Duration) (rounds int) {
+			for end := time.Now().Add(period); time.Now().Before(end); {
+				before := n.Engine.Reclaimer().Backlog().Purged
+				submit(t, n, stream.Purge{})
+				if time.Sleep(time.Second); n.Engine.Reclaimer().Backlog().Purged != before {
+					rounds++
+				}
+			}
+			return rounds
+		}
+		if got := roundsIn(20 * time.Second); got < 8 {
+			t.Errorf("got %d rounds in the first 20 seconds, want at least 8", got)
+		}
+		if got := roundsIn(40 * time.Second); got < 3 || got > 5 {
+			t.Errorf("got %d rounds in the next 40 seconds, want about 4", got)
+		}
+	})
+}
+
+// No compaction has room, but a snapshot releases the log and the kept segments.
+func TestAFullDiskTakesASnapshotAfterADelete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free atomic.Uint64
+		free.Store(1 << 30)
+		n := open(t, func(s *node.Storage) {
+			var err error
+			s.Space, err = datadir.OpenSpace(datadir.SpaceConfig{Dir: datadir.Dir(t.TempDir()), BallastBytes: -1,
+				Usage: func(string) (vfs.DiskUsage, error) {
+					return vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: free.Load()}, nil
+				}})
+			if err != nil {
+				t.Fatal(err)
+			}
+		})
+		go func() { _ = n.Space.Run(t.Context()) }()
+		snapshotIndex := func() uint64 {
+			time.Sleep(7 * time.Second)
+			list, err := n.Stores.Snapshots.List()
+			if err != nil || len(list) == 0 {
+				t.Fatalf("got snapshots %v, %v", list, err)
+			}
+			return list[0].Index
+		}
+		for _, name := range []stream.Name{"a", "s", "z"} {
+			submit(t, n, stream.Create{Name: name, ContentType: "text/plain", Body: stream.Payload{Data: []byte("data")}})
+		}
+		free.Store(0)
+		first := snapshotIndex()
+		submit(t, n, stream.Delete{Name: "s"})
+		if next := snapshotIndex(); next <= first {
+			t.Fatalf("the snapshot has the index %d before a delete and %d after it", first, next)
+		}
+	})
+}
