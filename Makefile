@@ -135,7 +135,7 @@ test-chart: build ##   the Helm chart with the controllers of Kubernetes
 
 OWN_NETWORK = -exec "$(call unshare,--mount --net) sh -c 'ip link set lo up 2>/dev/null; exec \"\$$@\"' sh"
 test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the compose file and the image
-	@$(call suite,test/deploy/monitor,$(OWN_NETWORK) -timeout 20m -tools "$$(test/deploy/monitor/setup.sh path)")
+	@$(call suite,test/deploy/monitor,$(OWN_NETWORK) -timeout 20m -tools "$$(test/deploy/setup.sh path)")
 
 # The release downloads its tools, so it needs the real network.
 test-release: build ##   the files of a release

@@ -34,5 +34,4 @@ fi
 ../sdk/setup.sh runtimes
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 s3/setup.sh >/dev/null
-deploy/monitor/setup.sh
 deploy/setup.sh

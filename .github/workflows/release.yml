@@ -27,6 +27,8 @@ jobs:
         with: {go-version: "1.26", check-latest: true, cache: false}
       - uses: actions/setup-node@v5
         with: {node-version: "24"}
+      - uses: mamba-org/setup-micromamba@v2 # for make test-tools
+        with: {init-shell: none}
       - name: Run all tests as root, because they mount disks and create networks
         run: sudo env "PATH=$PATH" .ci/run
 

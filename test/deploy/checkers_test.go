@@ -20,7 +20,7 @@ func TestKubeScore(t *testing.T) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			out, err := run(render(t, values), score, "score", "--output-format", "ci", "--kubernetes-version", "v1.36",
+			out, err := run(render(t, values), score, "score", "--output-format", "ci", "--kubernetes-version", "v1.34",
 				"--ignore-container-cpu-limit", "--ignore-test", "container-image-pull-policy",
 				"--exit-one-on-warning", "-")
 			if err != nil {

@@ -1,36 +1,36 @@
 #!/usr/bin/env bash
-# Builds the programs that test the chart, unless they exist. Their directory is outside of the repository. With the
-# argument path, the script only prints this directory.
+# Installs the programs that test the chart, monitoring and the compose file, unless they exist. Their directory is
+# outside of the repository. With the argument path, the script only prints this directory.
 set -uo pipefail
-cd "$(dirname "$0")/tools"
 
-key=$(cat go.mod ../setup.sh | cksum | tr ' ' -)
-dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/deploy-tools/$key
+dir=${XDG_CACHE_HOME:-$HOME/.cache}/mainstem/deploy-tools/$(cksum <"$0" | tr ' ' -)
 [ "${1:-}" != path ] || exec echo "$dir"
 mkdir -p "$dir"
 
-# Runs COMMAND, which writes a program to the directory $OUT, and moves the program to $dir/NAME.
-build() { # NAME COMMAND…
-  local name=$1 work
+# Runs COMMAND in an empty directory unless all PROGRAMS exist, and keeps the PROGRAMS that it has written there.
+provide() { # "PROGRAMS" COMMAND…
+  local programs=$1 program work missing=
   shift
-  if [ -x "$dir/$name" ]; then return; fi
-  work=$(mktemp -d "$dir/.build.XXXXXX")
-  if OUT=$work "$@" >&2; then mv "$work"/* "$dir/$name"; else echo "could not build $name: tests that need it are skipped" >&2; fi
+  for program in $programs; do [ -x "$dir/$program" ] || missing=1; done
+  [ -n "$missing" ] || return 0
+  work=$(mktemp -d "$dir/.work.XXXXXX")
+  if (cd "$work" && "$@" >&2); then
+    for program in $programs; do cp "$(find "$work" -type f -name "$program" -path '*/bin/*' | head -1)" "$dir/"; done
+  else
+    echo "could not install $programs: the tests that need them are skipped" >&2
+  fi
   rm -rf "$work"
 }
-# The API server reports this version, and charts check it.
-version=$(go list -m -f '{{.Version}}' k8s.io/kubernetes)
-stamp="-X k8s.io/component-base/version.gitVersion=$version -X k8s.io/component-base/version.gitMajor=1 -X k8s.io/component-base/version.gitMinor=${version:3:2}"
+from_conda() { micromamba create --quiet --yes --prefix "$PWD/env" --override-channels --channel conda-forge "$@"; }
 # The compiler is faster with fewer garbage collections, and without the debug information that the linker omits.
-export GOGC=400 CGO_ENABLED=0 GOFLAGS='-trimpath -gcflags=all=-dwarf=false'
-from_module() { go build -ldflags "-s -w $stamp" -o "$OUT/" "$1"; }
-# These programs need other versions of the Kubernetes packages than the module.
-alone() { GOBIN=$OUT go install -ldflags '-s -w' "$1"; }
+from_source() { GOBIN=$PWD/bin GOGC=400 CGO_ENABLED=0 go install -trimpath -gcflags=all=-dwarf=false -ldflags '-s -w' "$1"; }
+# The installation of the package would start a service. apt reads the directory as another user.
+from_debian() { chmod 755 . && apt-get download -qq "$1" && dpkg-deb -x "$1"_*.deb .; }
 
-build helm from_module helm.sh/helm/v3/cmd/helm
-build kube-score alone github.com/zegl/kube-score/cmd/kube-score@v1.20.0
-build kubectl-validate alone sigs.k8s.io/kubectl-validate@v0.0.4
-build kube-apiserver from_module k8s.io/kubernetes/cmd/kube-apiserver
-build kube-controller-manager from_module k8s.io/kubernetes/cmd/kube-controller-manager
-build kubectl from_module k8s.io/kubernetes/cmd/kubectl
-build etcd from_module go.etcd.io/etcd/server/v3
+provide "kube-apiserver kube-controller-manager kubectl" from_conda kubernetes-server=1.34.3 kubernetes-client=1.34.3
+provide etcd from_conda etcd=3.4.16
+provide helm from_conda kubernetes-helm=3.19.0
+provide docker-compose from_conda docker-compose=2.40.1
+provide "prometheus promtool" from_debian prometheus
+provide kube-score from_source github.com/zegl/kube-score/cmd/kube-score@v1.20.0
+provide kubectl-validate from_source sigs.k8s.io/kubectl-validate@v0.0.4

@@ -15,8 +15,8 @@ import (
 const (
 	chart   = "../../deploy/helm/mainstem"
 	release = "mainstem"
-	// kubeVersion is the version of the API server in tools/go.mod.
-	kubeVersion = "1.36.3"
+	// kubeVersion is the version of the API server in setup.sh.
+	kubeVersion = "1.34.3"
 )
 
 var tools = flag.String("tools", "", "directory of the programs, which setup.sh path prints")

@@ -11,7 +11,7 @@ import (
 	"mainstem/test/harness"
 )
 
-var tools = flag.String("tools", "", "directory of the programs, which setup.sh path prints")
+var tools = flag.String("tools", "", "directory of the programs, which ../setup.sh path prints")
 
 // toolsDir returns the directory of the programs. It skips the test if the flag -tools is not set.
 func toolsDir(t *testing.T) string {
