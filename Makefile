@@ -101,11 +101,12 @@ SEEDED := (GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults
 test-sim: ##   the simulation with further seeds, and with bugs that its checks must detect
 	@$(PACKAGE_TEST) -timeout 40m -run '^Test($(SEEDED)|MutantsAreDetected)$$' ./test/sim $(FLAGS)
 
-# The packages whose code or tests start goroutines or synchronise them.
-CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude-dir={test,testdata,node_modules} \
-  '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
-test-race: ##   the packages with goroutines under the race detector; needs a C compiler
-	@CGO_ENABLED=1 $(PACKAGE_TEST) -race -timeout 40m $(CONCURRENT) $(FLAGS)
+# The packages that start goroutines or synchronise them.
+CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
+  --exclude-dir={test,testdata,node_modules} '^[[:space:]]+go |\.Go\b|"sync(/atomic)?"' .)))
+test-race: ##   the packages with goroutines under the race detector, without test/slow-races.txt; needs a C compiler
+	@CGO_ENABLED=1 $(PACKAGE_TEST) -race -timeout 40m -skip "^($$(grep ^Test test/slow-races.txt | paste -sd '|' -))$$" \
+	  $(CONCURRENT) $(FLAGS)
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@$(call suite,test/apps,-e2e -timeout 40m)
@@ -152,6 +153,7 @@ soak: build npm-packages ## check time limits; run attacks, a million expiring r
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
 	$(GO) test -count=1 -timeout 0 -v -run '^Test$(SEEDED)$$' ./test/sim -seeds $(SEEDS)
+	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h -race -short ./...
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
 mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md
