@@ -197,8 +197,8 @@ var slowFsync = []harness.Edit{
 		After: "err != unix.EINTR {\n\t\t\treturn delayed(err)"},
 	{File: "storage/raftlog/fdatasync_linux.go", Before: "const hasFdatasync = true", After: delayFunction},
 	{File: "storage/raftlog/datasync.go", Before: "err := f.WritableFile.Sync(); err", After: "err := delayed(f.WritableFile.Sync()); err"},
-	{File: "storage/tablefs.go", Before: "f.fs.check(f.File.Sync())",
-		After: "f.fs.check(func() error { time.Sleep(1500 * time.Microsecond); return f.File.Sync() }())"},
+	{File: "storage/tablefs.go", Before: "f.delay.check(f.File.Sync())",
+		After: "f.delay.check(func() error { time.Sleep(1500 * time.Microsecond); return f.File.Sync() }())"},
 }
 
 // TestSlowFsyncMatchesTheSource checks that slowFsync still matches the source code.
