@@ -68,20 +68,20 @@ suite = $(TEST) -C $(1) $(2) $(FLAGS)
 # A command prefix that creates new namespaces, or nothing if this user cannot create them.
 unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo unshare $(1) --propagation private)
 
-# Many tests wait, so one more package runs than there are processors.
-PROCESSORS := $(shell getconf _NPROCESSORS_ONLN)
-MANY       := -p $(shell echo $$(($(PROCESSORS) + 1)))
-
-# The slowest packages start first. The flag -short selects the part of the simulation and of the end-to-end tests that
-# belongs to this target; test-sim and test-e2e run the rest.
+# go test prints its results in the order of the packages. The two parts that mostly wait therefore run beside it.
+STARTED := $(shell date +%s)
+.PHONY: basic-packages basic-commands basic-nodes
 test: build ## run the tests that need only Go and Node.js (at most five minutes)
 	@test/conformance/setup.sh
-	@echo "Testing all packages, and a short simulation"
-	@$(PACKAGE_TEST) -short -timeout 20m $(MANY) ./cmd/mainstem ./test/sim ./fsm ./cluster ./httpapi ./... $(FLAGS)
-	@echo "Testing real nodes: the conformance suite, a killed leader, and the commands of the README"
-	@$(call suite,test,-e2e -short -timeout 20m)
+	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
+	@$(MAKE) --no-print-directory --keep-going -j 3 basic-packages basic-commands basic-nodes
 	@echo "All tests passed after $$(($$(date +%s) - $(STARTED))) s. make test-all runs the other suites."
-STARTED := $(shell date +%s)
+basic-packages:
+	@$(PACKAGE_TEST) -short -timeout 20m $$($(GO) list ./... | grep -v '/cmd/mainstem$$') $(FLAGS)
+basic-commands:
+	@$(PACKAGE_TEST) -timeout 20m ./cmd/mainstem $(FLAGS)
+basic-nodes:
+	@$(call suite,test,-e2e -short -timeout 20m)
 
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
@@ -97,9 +97,8 @@ npm-packages:
 test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
 	@$(call suite,test,-e2e=rest -timeout 40m)
 
-SEEDED := (GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults
-test-sim: ##   the simulation with further seeds, and with bugs that its checks must detect
-	@$(PACKAGE_TEST) -timeout 40m -run '^Test($(SEEDED)|MutantsAreDetected)$$' ./test/sim $(FLAGS)
+test-sim: ##   the whole simulation
+	@$(PACKAGE_TEST) -timeout 40m ./test/sim $(FLAGS)
 
 # The packages that start goroutines or synchronise them.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \
@@ -152,7 +151,8 @@ SEEDS ?= 1000
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
-	$(GO) test -count=1 -timeout 0 -v -run '^Test$(SEEDED)$$' ./test/sim -seeds $(SEEDS)
+	$(GO) test -count=1 -timeout 0 -v -run '^Test(GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults$$' \
+	  ./test/sim -seeds $(SEEDS)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h -race -short ./...
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 

@@ -20,9 +20,6 @@ const mutantSeeds = 3
 
 // TestMutantsAreDetected breaks guarantees on purpose, and checks that Check reports it.
 func TestMutantsAreDetected(t *testing.T) {
-	if testing.Short() {
-		t.Skip("tests the checks, not the product")
-	}
 	mutants := map[string]struct {
 		change func(*Options)
 		want   string // part of an expected error

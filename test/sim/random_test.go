@@ -94,7 +94,7 @@ var (
 )
 
 // seeds returns the seeds that the flags -seed and -seeds select. Without them, -short selects
-// the first seed, and other runs select two further seeds and a random one.
+// the first seed, and other runs select three seeds and a random one.
 func seeds() []uint64 {
 	selected := false
 	flag.Visit(func(f *flag.Flag) { selected = selected || f.Name == "seed" || f.Name == "seeds" })
@@ -103,7 +103,7 @@ func seeds() []uint64 {
 	case testing.Short():
 		return []uint64{1}
 	default:
-		return []uint64{2, 3, rand.Uint64N(1 << 32)}
+		return []uint64{1, 2, 3, rand.Uint64N(1 << 32)}
 	}
 	list := make([]uint64, *seedCount)
 	for i := range list {
