@@ -99,9 +99,13 @@ func (e example) commands() (commands []docCommand) {
 	return commands
 }
 
+// progressLine matches the lines that mainstem recover prints only if it runs for more than a second.
+var progressLine = regexp.MustCompile(`(?m)^.+: \d+ of \d+ MiB read\n`)
+
 // matchesOutput reports whether the output of a command is as on its page. Spaces count as one,
 // because the widths of table columns depend on their content.
 func matchesOutput(want []string, got string) bool {
+	got = progressLine.ReplaceAllString(got, "")
 	var form strings.Builder
 	form.WriteString("^")
 	for _, line := range strings.Split(strings.TrimRight(strings.Join(want, "\n"), "\n "), "\n") {

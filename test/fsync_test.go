@@ -128,5 +128,12 @@ func appendMarkers(t *testing.T, c *harness.Cluster) []string {
 		markers = append(markers, marker)
 		time.Sleep(tracedPause)
 	}
+	// A client can receive a response before strace has recorded the end of its write. The node serves the next
+	// request of the connection only afterwards.
+	for _, client := range clients {
+		if a, err := client.Head("traced", nil); err != nil || a.Status != 200 {
+			t.Fatalf("head: %s, %v", a, err)
+		}
+	}
 	return markers
 }
