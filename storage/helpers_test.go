@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"os"
 	"strings"
 	"testing"
 
@@ -32,6 +33,9 @@ func files(t *testing.T, fs vfs.FS, dir string) (paths []string) {
 	for _, name := range names {
 		path := fs.PathJoin(dir, name)
 		info, err := fs.Stat(path)
+		if errors.Is(err, os.ErrNotExist) { // Pebble deletes obsolete tables in the background.
+			continue
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
