@@ -110,8 +110,9 @@ test-race: ##   the packages with goroutines under the race detector, without te
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
 	@$(call suite,test/apps,-e2e -timeout 40m)
 
+# A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
 test-sdk: build ##   the npm package and its adapters against three nodes
-	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec $(FLAGS) sdk/test/all.ts
+	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/test/all.ts
 
 test-s3: build ##   tiered storage and backups with real S3 servers
 	@$(call suite,test/s3,-e2e -timeout 40m)

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import { apiKey, connect, environments, leader, urls } from "./cluster.ts"
 import { type Application, frameworks, isStored } from "./frameworks.ts"
 import type { Answer } from "./server.ts"
-import { collect, range, slowFetch, timeout, unique, until } from "./support.ts"
+import { collect, range, slowFetch, timeout, tokenPause, unique, until } from "./support.ts"
 
 interface Subject extends Omit<Answer, "id"> {
   title: string
@@ -35,7 +35,7 @@ function counter() {
   async function* model(signal: AbortSignal) {
     while (state.count < state.last && !signal.aborted) {
       yield `${state.count++} `
-      await sleep(100)
+      await sleep(tokenPause)
     }
   }
   return { model, state, finish: () => (state.last = state.count + 3) }

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises"
 import { Mainstem } from "../src/index.ts"
 import { frameworks, type Settings } from "./frameworks.ts"
-import { slowFetch } from "./support.ts"
+import { slowFetch, tokenPause } from "./support.ts"
 
 export interface Answer extends Settings {
   framework: keyof typeof frameworks
@@ -17,7 +17,7 @@ process.on("message", (answer: Answer) => {
     signal.addEventListener("abort", () => process.send!(`aborted ${answer.id}`))
     for (let i = 0; !signal.aborted; i++) {
       yield `${i} `
-      await sleep(100)
+      await sleep(tokenPause)
     }
   }
   const mainstem = new Mainstem({ ...options, fetch: slowFetch(answer.latencyMs) })

@@ -102,3 +102,6 @@ export function aborted(signal: AbortSignal): Promise<void> {
 }
 
 export const timeout = 240_000
+
+/** The models of all adapters run at once. If they are faster than a busy machine, their readers never catch up. */
+export const tokenPause = 300
