@@ -40,7 +40,11 @@ async function inChromium(options) {
 }
 
 const dsServerUrl = process.env.YJS_STORE
-const yjsOrigin = dsServerUrl && (await new YjsServer({ host: "127.0.0.1", port: 0, dsServerUrl }).start())
+const yjs = dsServerUrl && new YjsServer({ host: "127.0.0.1", port: 0, dsServerUrl })
+const yjsOrigin = await yjs?.start()
+// Node.js closes an idle connection after 5 s. If this process has stalled for so long, an editor can send its update
+// on a connection that is being closed, and the Yjs provider never repeats it.
+if (yjs) yjs.server.keepAliveTimeout = 0
 for (const target of targets) {
   const [runtime, origin] = target.split("=")
   runtimes.set(target, await { node: inNode, chromium: inChromium }[runtime]({ origin, yjsOrigin }))

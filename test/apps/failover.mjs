@@ -44,7 +44,7 @@ async function expectAll(count) {
     if (failure) throw failure
   } catch (error) {
     const counts = Object.entries(readers).map(([name, received]) => `${name} has ${received().length}`)
-    throw new Error(`${failure ?? error}; of ${written} messages, ${counts.join(", ")}`)
+    throw new Error(`${failure ?? error}; of ${written} messages, ${counts.join(", ")}; cause: ${failure?.cause}`)
   }
 }
 
