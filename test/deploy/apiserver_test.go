@@ -38,7 +38,9 @@ func TestAPIServerAcceptsTheChart(t *testing.T) {
 	c.createDependencies()
 	var existing []string // Secrets that `helm upgrade` looks up and does not change; `helm template` cannot do this
 	apply := func(values string, hooks bool, more ...string) (string, error) {
-		args := append([]string{"apply", "--namespace", namespace, "--validate=strict", "-f", "-"}, more...)
+		// Without --openapi-patch=false, kubectl parses the schemas of the server for each object.
+		args := append([]string{"apply", "--namespace", namespace, "--validate=strict", "--openapi-patch=false",
+			"-f", "-"}, more...)
 		return c.kubectl(applicable(t, render(t, values), hooks, existing...), args...)
 	}
 	applyAll := func(t *testing.T, hooks bool, rejected map[string]string) {
@@ -60,6 +62,7 @@ func TestAPIServerAcceptsTheChart(t *testing.T) {
 		if out, err := apply("", false); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
+		delete(renderings, "") // Each run of helm creates another token.
 		if out, err := apply("", false, "--dry-run=server"); err == nil || !strings.Contains(out, "immutable") {
 			t.Errorf("`helm template` could replace the join token of a running cluster: %v\n%s", err, out)
 		}

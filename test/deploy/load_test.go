@@ -16,7 +16,7 @@ import (
 
 const (
 	writers         = 6
-	appendPause     = 5 * time.Millisecond
+	appendPause     = 50 * time.Millisecond // for each writer, so the cluster gets an append each 8 ms
 	appendsPerStep  = 100
 	appendTimeout   = time.Minute
 	serviceHost     = release + "." + namespace + domain

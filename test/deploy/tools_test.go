@@ -42,14 +42,20 @@ func run(input, path string, args ...string) (string, error) {
 	return stdout.String(), nil
 }
 
+// renderings has the results of render by values. Several tests check the same values.
+var renderings = map[string]string{}
+
 // render renders the chart with values as for an upgrade, which includes the hooks.
 func render(t *testing.T, values string) string {
 	t.Helper()
-	out, err := tryRender(t, values)
-	if err != nil {
-		t.Fatal(err)
+	if _, ok := renderings[values]; !ok {
+		out, err := tryRender(t, values)
+		if err != nil {
+			t.Fatal(err)
+		}
+		renderings[values] = out
 	}
-	return out
+	return renderings[values]
 }
 
 func tryRender(t *testing.T, values string) (string, error) {
