@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mainstem/cluster/consensus"
+	"mainstem/internal/tasks"
 )
 
 // catchUp determines whether a follower has caught up with its leader. The number of missing entries
@@ -37,8 +38,6 @@ func (c *catchUp) isCaughtUp() bool {
 // run compares this node with the leader until ctx ends: at each StatusInterval, and after each
 // change of the leader.
 func (c *catchUp) run(ctx context.Context) {
-	tick := time.NewTicker(c.cfg.StatusInterval)
-	defer tick.Stop()
 	for {
 		leader := c.group.Leader()
 		if leader.ID != "" && leader.ID != c.cfg.NodeID && c.reach(ctx, leader.ID) {
@@ -47,7 +46,7 @@ func (c *catchUp) run(ctx context.Context) {
 			c.mu.Unlock()
 		}
 		select {
-		case <-tick.C:
+		case <-tasks.NextTick(c.cfg.StatusInterval):
 		case <-leader.Changed:
 		case <-ctx.Done():
 			return

@@ -137,12 +137,10 @@ func (c *memberChanges) currentAddress(id string) string {
 // run updates the members until ctx ends. groupMembership.Lead runs it while this node is the
 // leader.
 func (c *memberChanges) run(ctx context.Context) {
-	tick := time.NewTicker(c.cfg.StatusInterval)
-	defer tick.Stop()
 	for {
 		c.update()
 		select {
-		case <-tick.C:
+		case <-tasks.NextTick(c.cfg.StatusInterval):
 		case <-ctx.Done():
 			return
 		}

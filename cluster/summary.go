@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 )
 
 // Severity rates the state of a cluster.
@@ -163,14 +164,12 @@ func FormatAge(d time.Duration) string {
 
 // watchSummary updates Summary.Since until the node closes, also if no client requests the status.
 func (n *Node) watchSummary() {
-	tick := time.NewTicker(n.cfg.StatusInterval)
-	defer tick.Stop()
 	for {
 		leader := n.group.Leader()
 		n.Status(n.ctx)
 		select {
 		case <-leader.Changed:
-		case <-tick.C:
+		case <-tasks.NextTick(n.cfg.StatusInterval):
 		case <-n.ctx.Done():
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/auth"
+	"mainstem/internal/tasks"
 )
 
 // revisionInterval is the time between two checks whether the accepted credentials have changed.
@@ -25,8 +26,6 @@ var errCutOff = noLeaderError(errIsolated)
 // watchCredentials wakes all live reads after each change of the accepted credentials, while the gate is
 // closed, and while the node is cut off, until ctx ends.
 func (s *Server) watchCredentials(ctx context.Context) {
-	ticker := time.NewTicker(revisionInterval)
-	defer ticker.Stop()
 	for last := uint64(0); ; {
 		revision := last
 		if s.cfg.Authenticator != nil {
@@ -40,7 +39,7 @@ func (s *Server) watchCredentials(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-tasks.NextTick(revisionInterval):
 		}
 	}
 }

@@ -32,6 +32,7 @@ type renewals struct {
 	interval time.Duration                            // between two batches
 	log      *slog.Logger
 	urgent   chan struct{} // capacity 1; starts the next batch without waiting for the interval
+	added    chan struct{} // capacity 1; pending is not empty any more
 
 	mu      sync.Mutex // guards pending
 	pending map[stream.Name]struct{}
@@ -39,7 +40,7 @@ type renewals struct {
 
 func newRenewals(renew func(context.Context, stream.Name) error, interval time.Duration, log *slog.Logger) *renewals {
 	return &renewals{renew: renew, interval: interval, log: log,
-		urgent: make(chan struct{}, 1), pending: map[stream.Name]struct{}{}}
+		urgent: make(chan struct{}, 1), added: make(chan struct{}, 1), pending: map[stream.Name]struct{}{}}
 }
 
 // newTTLRenewals returns renewals whose renew returns a *stream.Rejection if the stream has expired.
@@ -58,6 +59,12 @@ func (r *renewals) add(name stream.Name) bool {
 	if len(r.pending) >= pendingRenewalsMax {
 		_, exists := r.pending[name]
 		return exists
+	}
+	if len(r.pending) == 0 {
+		select {
+		case r.added <- struct{}{}:
+		default:
+		}
 	}
 	r.pending[name] = struct{}{}
 	return true
@@ -87,6 +94,7 @@ func (r *renewals) take() map[stream.Name]struct{} {
 func (r *renewals) run(ctx context.Context) error {
 	ticker := time.NewTicker(r.interval)
 	defer ticker.Stop()
+	var due <-chan time.Time // nil without pending renewals, so that the ticker does not wake an idle node
 	for {
 		select {
 		case <-ctx.Done():
@@ -94,9 +102,13 @@ func (r *renewals) run(ctx context.Context) error {
 			defer cancel()
 			r.send(last)
 			return nil
-		case <-ticker.C:
+		case <-r.added:
+			due = ticker.C
+			continue
+		case <-due:
 		case <-r.urgent:
 		}
+		due = nil
 		r.send(ctx)
 	}
 }

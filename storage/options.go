@@ -73,6 +73,7 @@ func (e *Engine) options() *pebble.Options {
 	o.TargetFileSizes[0], o.TargetFileSizes[1] = tableBytesL0, tableBytesBase
 	o.FlushSplitBytes = splitFlushAt
 	o.Experimental.MultiLevelCompactionHeuristic = pebble.NoMultiLevel{} // It would multiply the cost of a slice.
+	o.Experimental.CompactionScheduler = newCompactionScheduler()
 	o.BlockPropertyCollectors = append(o.BlockPropertyCollectors, newReplacedCollector)
 	for i := range o.Levels {
 		o.Levels[i].BlockSize, o.Levels[i].BlockSizeThreshold = blockBytes, blockFillMin

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -40,11 +41,9 @@ func (t *logTruncater) diskLevel() diskspace.Level {
 
 // run checks the log until ctx ends.
 func (t *logTruncater) run(ctx context.Context) {
-	tick := time.NewTicker(logCheckInterval)
-	defer tick.Stop()
 	for {
 		select {
-		case <-tick.C:
+		case <-tasks.NextTick(logCheckInterval):
 		case <-ctx.Done():
 			return
 		}

@@ -18,8 +18,10 @@ const (
 	// update, so it does not matter if others are dropped.
 	observationsMax = 8
 	// leaderPollInterval is the time between two updates without an observation. Raft does not
-	// report that a replaced leader has no new leader.
-	leaderPollInterval = 50 * time.Millisecond
+	// report that a replaced leader has no new leader. While the leader is known and stays the same, the
+	// time doubles up to leaderPollIntervalMax.
+	leaderPollInterval    = 50 * time.Millisecond
+	leaderPollIntervalMax = 5 * time.Second
 	// replacedGrace is the time for which requests to a replaced leader continue.
 	replacedGrace = 500 * time.Millisecond
 	// noLeaderWarnElections is the time without a leader after which a warning is logged, in
@@ -168,21 +170,27 @@ func (g *Group) watchKnownLeader(ctx context.Context, r *instance) {
 	})
 	r.RegisterObserver(o)
 	defer r.DeregisterObserver(o)
-	tick := time.NewTicker(leaderPollInterval)
-	defer tick.Stop()
 	warnings := loglimit.Limiter{Interval: repeatInterval}
-	for {
+	for pause := leaderPollInterval; ; {
 		g.updateKnownLeader(r)
 		g.node.refreshSingle()
+		leader := g.leader.get()
+		if leader.ID == "" {
+			pause = leaderPollInterval
+		}
 		switch {
 		case g.LeaderlessFor() < noLeaderWarnElections*g.cfg.ElectionTimeout:
 			warnings.Reset()
 		case warnings.Allow(""):
-			g.log.Warn("no leader is known, so nothing can be written", "since", g.leader.get().Since)
+			g.log.Warn("no leader is known, so nothing can be written", "since", leader.Since)
 		}
 		select {
 		case <-observations:
-		case <-tick.C:
+			pause = leaderPollInterval
+		case <-leader.Changed: // by runLeaderTasks
+			pause = leaderPollInterval
+		case <-time.After(pause):
+			pause = min(2*pause, leaderPollIntervalMax)
 		case <-ctx.Done():
 			return
 		}

@@ -108,6 +108,7 @@ func (g *Group) changeMembers(change func(*instance) raft.Future) error {
 	defer g.futures.Leave()
 	g.openChanges.Add(1)
 	defer g.openChanges.Add(-1)
+	defer g.node.refreshSingle()
 	if err := change(r).Error(); err != nil {
 		return proposeError(err)
 	}

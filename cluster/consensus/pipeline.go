@@ -9,8 +9,12 @@ import (
 	"mainstem/internal/tasks"
 )
 
-// earlyMax limits the early requests that Raft has not sent itself yet.
-const earlyMax = 4
+const (
+	// earlyMax limits the early requests that Raft has not sent itself yet.
+	earlyMax = 4
+	// pipelineIdleMax is the time after which a pipeline repeats a request only to check its connection.
+	pipelineIdleMax = time.Second
+)
 
 // pipeline sends entries to one follower: those that Raft sends, and before that the entries that
 // this node is about to store. See earlyLog.
@@ -30,6 +34,7 @@ type pipeline struct {
 
 	sending  tasks.Mutex                // guards the fields below; requests are sent one after the other
 	newest   *raft.AppendEntriesRequest // the last request of Raft
+	newestAt time.Time                  // when it was sent
 	sent     uint64                     // index of the last entry that was sent
 	sentTerm uint64                     // and its term
 
@@ -47,6 +52,9 @@ type leaderLog interface {
 	// of the term any more.
 	waitForDisk(term uint64)
 	follower() raft.ServerID
+	// acceptsHeartbeats reports whether the follower has accepted a heartbeat a moment ago, and no request has
+	// failed since a time.
+	acceptsHeartbeats(since time.Time) bool
 	removePipeline(p *pipeline)
 }
 
@@ -100,7 +108,10 @@ func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEnt
 		return nil, raft.ErrPipelineShutdown
 	default:
 	}
-	p.newest = q
+	if p.repeatsNewest(q) && time.Since(p.newestAt) < pipelineIdleMax && p.owner.acceptsHeartbeats(p.newestAt) {
+		return nil, nil // Raft uses only the futures from Consumer.
+	}
+	p.newest, p.newestAt = q, time.Now()
 	if f := p.matchEarly(q); f != nil {
 		return f, nil
 	}
@@ -111,6 +122,15 @@ func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEnt
 	}
 	limitCommit(q)
 	return p.AppendPipeline.AppendEntries(q, a)
+}
+
+// repeatsNewest reports whether neither q nor the last request has entries, and both state the same. Raft sends
+// such a request after each CommitTimeout. A follower needs it only if it has restarted or has become a
+// candidate, and a heartbeat then fails; see heartbeatGuard. The caller holds sending.
+func (p *pipeline) repeatsNewest(q *raft.AppendEntriesRequest) bool {
+	last := p.newest
+	return last != nil && len(last.Entries) == 0 && len(q.Entries) == 0 &&
+		q.PrevLogEntry == last.PrevLogEntry && q.LeaderCommitIndex == last.LeaderCommitIndex
 }
 
 // Consumer implements raft.AppendPipeline.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -91,10 +92,11 @@ func (c committedTo) commitIndex() uint64 { return uint64(c) }
 // noLeaderLog is the owner of a pipeline in a test.
 type noLeaderLog struct{}
 
-func (noLeaderLog) lastIndex() uint64        { return 0 }
-func (noLeaderLog) waitForDisk(uint64)       {}
-func (noLeaderLog) follower() raft.ServerID  { return "" }
-func (noLeaderLog) removePipeline(*pipeline) {}
+func (noLeaderLog) lastIndex() uint64                { return 0 }
+func (noLeaderLog) acceptsHeartbeats(time.Time) bool { return false }
+func (noLeaderLog) waitForDisk(uint64)               {}
+func (noLeaderLog) follower() raft.ServerID          { return "" }
+func (noLeaderLog) removePipeline(*pipeline)         {}
 
 func newFollower(t *testing.T) *testFollower {
 	f := &testFollower{testLink: &testLink{answers: make(chan raft.AppendFuture)}}
@@ -280,6 +282,53 @@ func TestAFailedRequestIsNoContact(t *testing.T) {
 		}
 		if _, err := f.pipeline.AppendEntries(requestFor(10, 11, 11), new(raft.AppendEntriesResponse)); err == nil {
 			t.Fatal("the pipeline accepted another request")
+		}
+	})
+}
+
+// heartbeatOwner is the owner of a pipeline with the heartbeats of a transport.
+type heartbeatOwner struct {
+	noLeaderLog
+	owner pipelineOwner
+}
+
+func (o heartbeatOwner) acceptsHeartbeats(since time.Time) bool {
+	return o.owner.acceptsHeartbeats(since)
+}
+
+func TestAnIdlePipelineSendsOnlyWhatTheFollowerNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := &transport{node: &raftNode{cfg: Config{}.WithDefaults()}}
+		f := newFollower(t)
+		f.owner = heartbeatOwner{owner: pipelineOwner{tr, "n2"}}
+		const short = 50 * time.Millisecond
+		for _, step := range []struct {
+			name             string
+			after            time.Duration
+			commit           uint64
+			accepted, failed bool // heartbeats before the request
+			sent             bool
+		}{
+			{name: "the first request", commit: 8, accepted: true, sent: true},
+			{name: "a repetition", after: short, commit: 8},
+			{name: "a new commit index", after: short, commit: 9, accepted: true, sent: true},
+			{name: "after a failed heartbeat", after: short, commit: 9, accepted: true, failed: true, sent: true},
+			{name: "without heartbeats", after: 4 * short, commit: 9, sent: true},
+			{name: "with heartbeats again", after: short, commit: 9, accepted: true},
+			{name: "after a long pause", after: pipelineIdleMax, commit: 9, accepted: true, sent: true},
+		} {
+			time.Sleep(step.after)
+			if step.accepted {
+				tr.accepted.Store(raft.ServerID("n2"), time.Now())
+			}
+			if step.failed {
+				tr.failed.Store(raft.ServerID("n2"), time.Now())
+			}
+			before := len(f.out)
+			f.ask(t, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 9, PrevLogTerm: 3, LeaderCommitIndex: step.commit})
+			if sent := len(f.out) > before; sent != step.sent {
+				t.Fatalf("%s: sent is %v, want %v", step.name, sent, step.sent)
+			}
 		}
 	})
 }

@@ -36,6 +36,8 @@ type transport struct {
 	heartbeats *heartbeatGuard
 	moves      *moveGuard
 	takeOvers  sync.WaitGroup // requests of TimeoutNow that are still running
+	accepted   sync.Map       // by raft.ServerID, the time.Time of the last accepted heartbeat
+	failed     sync.Map       // and of the last request that has failed
 }
 
 // AppendEntries implements raft.Transport.
@@ -47,6 +49,11 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 		t.moves.endTurn(id)
 	}
 	err := t.appendWhenReachable(id, target, q, a)
+	if err != nil || !a.Success {
+		t.failed.Store(id, time.Now())
+	} else if !replicates {
+		t.accepted.Store(id, time.Now())
+	}
 	if replicates && err == nil && (a.Success || a.Term > q.Term) {
 		t.moves.beginTurn(id)
 	}
@@ -210,6 +217,15 @@ func (o pipelineOwner) lastIndex() uint64          { return o.node.lastIndex() }
 func (o pipelineOwner) waitForDisk(term uint64)    { o.transport.waitForDisk(o.id, term) }
 func (o pipelineOwner) follower() raft.ServerID    { return o.id }
 func (o pipelineOwner) removePipeline(p *pipeline) { o.early.remove(p) }
+
+// acceptsHeartbeats implements leaderLog. Raft sends a heartbeat at most a fifth of the timeout after the last one.
+func (o pipelineOwner) acceptsHeartbeats(since time.Time) bool {
+	if at, ok := o.failed.Load(o.id); ok && !at.(time.Time).Before(since) {
+		return false
+	}
+	at, ok := o.accepted.Load(o.id)
+	return ok && time.Since(at.(time.Time)) < o.node.cfg.HeartbeatTimeout/4
+}
 
 // requestBytesMax limits the entries in one AppendEntries request. Raft limits only their number, and
 // repeats the whole request after a timeout. A request with a single larger entry is allowed.

@@ -16,6 +16,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/tasks"
 	"mainstem/storage/datadir"
 	"mainstem/stream/subs"
 )
@@ -136,7 +137,7 @@ func (c *Collector) Describe(ctx context.Context, topic string) ([]byte, error) 
 }
 
 func (c *Collector) record(ctx context.Context) {
-	for statusDue, sampleDue := time.Tick(time.Second), time.Tick(step); ; {
+	for sampleDue := time.Tick(step); ; {
 		changed := c.cfg.LeaderChanged()
 		status := c.cfg.Cluster.Status(ctx)
 		c.mu.Lock()
@@ -144,7 +145,7 @@ func (c *Collector) record(ctx context.Context) {
 		c.mu.Unlock()
 		select {
 		case <-changed:
-		case <-statusDue:
+		case <-tasks.NextTick(time.Second):
 		case <-sampleDue:
 			counters := countersOf(c.metrics())
 			c.mu.Lock()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"time"
 
+	"mainstem/internal/tasks"
 	"mainstem/internal/textfile"
 )
 
@@ -76,14 +77,12 @@ func (w *Watcher) Run(ctx context.Context) {
 		<-ctx.Done()
 		return
 	}
-	tick := time.NewTicker(w.cfg.Interval)
-	defer tick.Stop()
 	var last rejection
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tasks.NextTick(w.cfg.Interval):
 		}
 		w.check(&last)
 	}
