@@ -37,6 +37,9 @@ func (m *Machine) ExpireLeases(
 	tick := time.NewTicker(leaseInterval)
 	defer tick.Stop()
 	for last := now(); ; {
+		if applied := m.AppliedIndex(); m.leases.count() == 0 {
+			m.rest(ctx, applied)
+		}
 		select {
 		case <-ctx.Done():
 			return

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -17,6 +18,9 @@ const (
 	sweepSlow   = 10  // number of intervals to skip after an error
 )
 
+// restMax limits the pause of a task on an idle node.
+const restMax = time.Second
+
 // Sweep removes expired streams and data beyond the retention of a stream until ctx ends. In each
 // interval it submits Expire and Trim commands for the streams that are due. The rules check each
 // command again in the order of the log, so a stream that was renewed in the meantime remains. Only
@@ -25,9 +29,32 @@ func (m *Machine) Sweep(
 	ctx context.Context, interval time.Duration, now func() time.Time,
 	submit func(context.Context, stream.Command) error,
 ) {
+	var before uint64 // the applied index at the previous sweep
 	m.repeat(ctx, interval, "removal of expired streams and old data failed", func() error {
-		return m.sweep(ctx, m.dueTime(now()), submit)
+		applied := m.AppliedIndex()
+		err := m.sweep(ctx, m.dueTime(now()), submit)
+		if err == nil && applied == before && !m.hasDue(m.dueTime(now()).Add(restMax)) {
+			m.rest(ctx, applied)
+		}
+		before = applied
+		return err
 	})
+}
+
+// hasDue reports whether a stream may be due at a time.
+func (m *Machine) hasDue(at stream.Time) bool {
+	return slices.ContainsFunc([]storage.TimeIndex{storage.TrimIndex, storage.ExpiryIndex}, func(index storage.TimeIndex) bool {
+		due, err := m.engine.DueAfter(index, storage.Due{}, at, 1)
+		return err != nil || len(due) > 0
+	})
+}
+
+// rest pauses a task that has no work until an entry after index is applied, but at most until the next multiple
+// of restMax. The other periodic checks of the node run at this time too.
+func (m *Machine) rest(ctx context.Context, index uint64) {
+	ctx, cancel := context.WithDeadline(ctx, time.Now().Truncate(restMax).Add(restMax))
+	defer cancel()
+	_ = m.applied.wait(ctx, index+1) // The caller checks for work in both cases.
 }
 
 // dueTime returns the time up to which streams are due. The rules use the log time, which is ahead of
