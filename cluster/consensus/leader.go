@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -144,13 +145,30 @@ func (g *Group) Transfer(ctx context.Context, targets []Member) error {
 	case <-ctx.Done():
 		return fmt.Errorf("transfer leadership: wait for entries in progress: %w", context.Cause(ctx))
 	}
-	var errs []error
-	for _, target := range targets {
+	return transferToAny(ctx, targets, func(target Member) (delivered bool, _ error) {
+		before := r.transport.delivered.Load()
 		err := r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address)).Error()
 		if r.State() != raft.Leader {
+			return true, nil
+		}
+		return r.transport.delivered.Load() > before, fmt.Errorf("to node %q: %w", target.ID, err)
+	})
+}
+
+// transferToAny tries the targets until a transfer succeeds. A target that has received the request without an
+// effect gets a second one after the others: in Raft, a concurrent heartbeat can make the candidate a follower again.
+func transferToAny(ctx context.Context, targets []Member, transfer func(Member) (delivered bool, _ error)) error {
+	var errs []error
+	for queue := slices.Clone(targets); len(queue) > 0; queue = queue[1:] {
+		delivered, err := transfer(queue[0])
+		if err == nil {
 			return nil
 		}
-		errs = append(errs, fmt.Errorf("to node %q: %w", target.ID, err))
+		errs = append(errs, err)
+		if delivered && len(errs) <= len(targets) {
+			queue = append(queue, queue[0])
+			time.Sleep(readyPause) // Raft reports the failure before it accepts the next transfer.
+		}
 		if ctx.Err() != nil {
 			break
 		}

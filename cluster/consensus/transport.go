@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -36,6 +37,7 @@ type transport struct {
 	heartbeats *heartbeatGuard
 	moves      *moveGuard
 	takeOvers  sync.WaitGroup // requests of TimeoutNow that are still running
+	delivered  atomic.Uint64  // and those that have succeeded
 	accepted   sync.Map       // by raft.ServerID, the time.Time of the last accepted heartbeat
 	failed     sync.Map       // and of the last request that has failed
 }
@@ -131,6 +133,9 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *r
 	t.takeOvers.Go(func() { result <- t.NetworkTransport.TimeoutNow(id, target, q, new(raft.TimeoutNowResponse)) })
 	select {
 	case err := <-result:
+		if err == nil {
+			t.delivered.Add(1)
+		}
 		return err
 	case <-time.After(t.node.cfg.ElectionTimeout):
 		return errTakeOverTimeout
