@@ -22,7 +22,8 @@ func examples() []string {
 	for _, field := range []string{"a-b_c:\t d \t", "A:", "A: \xff", "A: 1\r\na: 2", "A: 1\r\n 2", "A : 1", ": 1", "A",
 		"A: 1\nB: 2", "A: 1\r", "A: \x00", "Host: other", "Content-Length: 1", "Content-Length: 5", "Pragma: no-cache",
 		"transfer-encoding: chunked", "Expect: 100-continue", "Expect: x", "Connection: close", "Trailer: A",
-		"Connection: keep-alive", "Connection: keep-alive, close", "Upgrade: h2c"} {
+		"Connection: keep-alive", "Connection: keep-alive, close", "Upgrade: h2c", "Pragma: x",
+		"Pragma: no-cache\r\nCache-Control: no-store", "Cache-Control:\r\nPragma: no-cache"} {
 		all = append(all, post("/a", field+"\r\n", "0\r\n\r\n"))
 	}
 	for _, edit := range [][2]string{{": 4", ": +4"}, {": 4", ": 04"}, {": 4", ": -4"}, {": 4", ": 4, 4"},

@@ -111,6 +111,9 @@ func (r *request) parseFields(fields string) bool {
 			return false
 		}
 	}
+	if r.header.Get("Pragma") == "no-cache" && r.header["Cache-Control"] == nil {
+		r.header["Cache-Control"] = []string{"no-cache"} // as net/http does
+	}
 	r.Host = r.header.Get("Host")
 	delete(r.header, "Host")
 	return r.Host != "" && httpguts.ValidHostHeader(r.Host)
@@ -118,7 +121,7 @@ func (r *request) parseFields(fields string) bool {
 
 func needsNetHTTP(name, value string) bool {
 	switch name {
-	case "Transfer-Encoding", "Trailer", "Expect", "Upgrade", "Pragma":
+	case "Transfer-Encoding", "Trailer", "Expect", "Upgrade":
 		return true
 	case "Connection":
 		return value != "keep-alive" && value != "Keep-Alive"
