@@ -19,17 +19,18 @@ lane() { # NICENESS TARGET…
   done
 }
 
-# In parentheses, wait waits only for the lanes of this stage.
+# In parentheses, wait waits only for the lanes of one stage.
 (
+  # One process runs all tests of the npm package, so it needs a larger share than the many of the race detector.
+  # It and the release both write sdk/dist, which the later suites read.
+  (lane 0 test-sdk test-release & lane 3 test-race & wait)
   # These suites share the slots of harness.Parallel.
   (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)
-  lane 0 test-chart &
-  lane 0 test-sdk test-monitor test-release test-backup &
-  lane 0 test-race &
-  wait
 ) &
+lane 0 test-chart test-monitor &
 # These suites only compute, so they use the time in which the others wait.
-lane 10 test-sim check &
+lane 19 test-sim &
+lane 19 check &
 # Background jobs ignore Ctrl-C.
 trap 'trap - INT; kill 0' INT
 wait

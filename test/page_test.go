@@ -54,7 +54,7 @@ func TestTypeScriptClientWithAPIKey(t *testing.T) {
 	}
 	t.Logf("Node.js: %q", got.Checks)
 
-	chromium := harness.Need(t, "chromium")
+	chromium := harness.NeedChromium(t)
 	query := url.Values{"base": {follower.URL()}, "key": {key}}
 	got = pages.open(t, chromium, pages.URL+"/?"+query.Encode())
 	if got.Error != "" || len(got.Checks) != bearerChecks || got.Origin != pages.URL {

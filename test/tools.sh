@@ -8,7 +8,8 @@ PATH=$PATH:/usr/sbin:/sbin
 
 missing=()
 need() { command -v "$1" >/dev/null || missing+=("${2:-$1}"); } # PROGRAM [PACKAGE]
-for program in buildah chromium curl gcc haproxy nginx openssl python3 rpm ruby strace zsh; do need $program; done
+for program in buildah curl gcc haproxy nginx openssl python3 rpm ruby strace zsh; do need $program; done
+if grep -qx ID=debian /etc/os-release 2>/dev/null; then need chromium-headless-shell; else need chromium; fi
 need ip iproute2
 need mkfs.ext4 e2fsprogs
 need nft nftables

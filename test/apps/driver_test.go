@@ -37,7 +37,7 @@ func (d driver) call(t *testing.T, function string) {
 // startWithChromium runs a script that imports chromium.mjs.
 func startWithChromium(t *testing.T, env []string, args ...string) program {
 	t.Helper()
-	chromium := harness.Need(t, "chromium")
+	chromium := harness.NeedChromium(t)
 	p := startProgram(t, append(env, "CHROMIUM="+chromium), "node", args...)
 	t.Cleanup(func() { // The script closes the browser and removes its profile.
 		p.Signal(syscall.SIGTERM)

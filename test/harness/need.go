@@ -28,6 +28,15 @@ func Need(t testing.TB, name string) string {
 	return ""
 }
 
+// NeedChromium is Need for Chromium. It prefers the headless shell, which needs less than half of the CPU time.
+func NeedChromium(t testing.TB) string {
+	t.Helper()
+	if path, found := find(t, "chromium-headless-shell"); found {
+		return path
+	}
+	return Need(t, "chromium")
+}
+
 func find(t testing.TB, name string) (path string, found bool) {
 	if strings.Contains(name, "/") {
 		if !filepath.IsAbs(name) {

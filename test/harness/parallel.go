@@ -23,13 +23,14 @@ const (
 )
 
 // slots returns how many tests of the group run at the same time. The memory and the disk of a large
-// machine are often no larger than those of one with four processors.
+// machine are often no larger than those of one with four processors. More slots make a run slower:
+// the nodes, browsers and loads of a test use CPU time as long as it runs.
 func (g Group) slots() int {
 	processors := min(runtime.NumCPU(), 4)
 	if g == Waiting {
-		return 4 * processors
+		return 3 * processors
 	}
-	return 2 * processors
+	return processors + 1
 }
 
 // searching is held by the test of each group that gets the next slot of this process.
