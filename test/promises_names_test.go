@@ -1,6 +1,7 @@
 package test
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -233,11 +234,11 @@ func (i *inspector) fieldsOf(origin string) []string {
 	if fields, known := i.fields[origin]; known {
 		return fields
 	}
-	var body []byte
+	var body json.RawMessage
 	if path, ok := strings.CutPrefix(origin, "GET "); !ok {
 		// The exit code of the doctor depends on its findings.
 		out, _ := output(i.dir, i.program, strings.Fields(strings.ReplaceAll(origin, "NODE", i.node.URL()))...)
-		body = []byte(out)
+		_ = json.NewDecoder(strings.NewReader(out)).Decode(&body) // Some commands print an object for each line.
 	} else if a, _ := i.node.Operate(http.MethodGet, path); a.Status == http.StatusOK {
 		body = a.Body
 	}

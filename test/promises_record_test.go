@@ -53,6 +53,8 @@ var jsonCommands = []string{
 	"auth check --json --url NODE", "stream erase-status --json --url NODE",
 	"stream producers names/produced --json --url NODE", "subscription list --json --url NODE",
 	"subscription show names-answers --json --url NODE", "tier status --json --url NODE", "version --json",
+	"stream list names/ --json --url NODE", "stream du names/ --json --url NODE",
+	"stream delete --prefix names/empty/ --yes --json --url NODE",
 }
 
 // recordIfNew records the names of the release if they have no file yet and the flag -update is set.
