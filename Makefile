@@ -35,7 +35,7 @@ cluster: build ## run three nodes on http://127.0.0.1:4437, :4447 and :4457 with
 	@exec deploy/cluster.sh
 
 chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a node; installs its npm packages
-	@examples/setup.sh
+	@examples/setup.sh chat
 	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec npm start --silent
 
 docs: ## generate docs/command-line.md, docs/configuration.md and the pages of the Helm chart

@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Each project is a directory with a tsconfig.json.
-projects=(sdk examples/chat)
+projects=(sdk examples/chat examples/nextjs)
 
 sdk/setup.sh
 examples/setup.sh

@@ -3,7 +3,7 @@ import js from "@eslint/js"
 import { defineConfig } from "eslint/config"
 import ts from "typescript-eslint"
 
-export default defineConfig({ ignores: ["**/dist"] }, js.configs.recommended, {
+export default defineConfig({ ignores: ["**/dist", "**/.next", "**/next-env.d.ts"] }, js.configs.recommended, {
   files: ["**/*.ts", "**/*.tsx"],
   extends: [ts.configs.recommendedTypeChecked],
   languageOptions: { parserOptions: { projectService: true } },

@@ -34,6 +34,7 @@ var guidesThatCannotRun = []string{
 	"ai.md",             // needs the packages of the frameworks; see test/apps
 	"docker-compose.md", // needs a container engine; see test/deploy/monitor
 	"kubernetes.md",     // needs a cluster; see test/deploy
+	"nextjs.md",         // needs Next.js; see test/apps
 	"object-stores.md",  // needs a bucket; see test/s3
 	"skip-entry.md",     // needs a defect in the program; see TestSkippedEntryChangesNothing
 }
