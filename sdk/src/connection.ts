@@ -99,7 +99,8 @@ export class Connection {
     init: RequestOptions = {},
     isExpected?: (response: Response) => boolean,
   ): Promise<Response> {
-    const response = await this.send(path, { cache: "no-store", ...init })
+    // No cache answers a POST, and with "no-store" Chromium would send a preflight request before each one.
+    const response = await this.send(path, { ...(init.method !== "POST" && { cache: "no-store" }), ...init })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${urlOf(response)}`)
     if (isExpected?.(response) === false) throw foreign(response)
     return response
