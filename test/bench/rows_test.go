@@ -1,6 +1,9 @@
 package bench
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -149,7 +152,33 @@ func streamRows() []row {
 			values: []value{memory()}, servers: []string{oneNode}},
 		{name: "100,000 idle streams", config: bench.Config{Scenario: "create", Streams: 100_000, Connections: 64},
 			values: []value{memory()}, servers: []string{oneNode}},
+		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, once: true,
+			values:  []value{figure("CPU time", "% of a core")},
+			servers: []string{oneNode, baselineOne, threeNodes, baselineThree}},
 	}
+}
+
+// runIdle measures the CPU time of a server without clients. The unit of /proc/PID/stat would be too coarse.
+func runIdle(t *testing.T, r running, c bench.Config) (*bench.Result, error) {
+	used := func() (sum time.Duration) {
+		for _, pid := range r.pids {
+			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+			for _, path := range threads {
+				var running time.Duration
+				text, _ := os.ReadFile(path) // A thread that has ended counts as 0.
+				_, _ = fmt.Sscan(string(text), &running)
+				sum += running
+			}
+		}
+		return sum
+	}
+	time.Sleep(c.Duration / 2) // for the work after the start
+	before := used()
+	if before == 0 {
+		t.Skip("/proc has no CPU times of threads")
+	}
+	time.Sleep(c.Duration)
+	return &bench.Result{OK: true, Rates: map[string]float64{"CPU time": 100 * float64(used()-before) / float64(c.Duration)}}, nil
 }
 
 func allRows() (all []row) {
