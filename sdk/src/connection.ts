@@ -14,8 +14,8 @@ export interface ConnectionOptions {
   /** The address of a node or load balancer, or those of several nodes: `http://127.0.0.1:4437`. */
   url: string | URL | readonly (string | URL)[]
   /**
-   * An API key or token, or a function that returns one. All operations that start within a second share a result.
-   * The function is also called after status 401 and 403. It can throw an `AuthenticationError` to end the operation.
+   * An API key or token, or a function that returns one. A result is used for a second, or for a minute after a slow
+   * call. The function is also called after status 401 and 403. An `AuthenticationError` of it ends the operation.
    */
   token?: string | (() => string | Promise<string>) | undefined
   /** Further headers of all requests, for example for an authorisation service. */
@@ -37,8 +37,10 @@ export interface RequestOptions extends RequestInit {
 
 interface Token {
   text: string
-  /** When the token function has returned it. */
-  time: number
+  /** When the token function was called. */
+  start: number
+  /** When it has returned the token. */
+  end: number
 }
 
 // A node responds to a write within 10 s, sends a comment in SSE every 15 s, and ends a long-poll after 30 s.
@@ -48,8 +50,10 @@ const liveSilenceMs = 45_000
 const firstContactSeconds = 2
 // If the token function throws an error of its own, the session has more probably ended than the network.
 const tokenRetrySeconds = 5
-// A call of the token function can cost a request, but a new user must take effect soon.
+// A new user must take effect soon, but a slow token function must not delay each operation or flood its server.
 const tokenAgeMsMax = 1000
+const slowTokenAgeMsMax = 60_000
+const slowTokenMs = 50
 // The other operations wait this long for a running call, whose incoming request can have ended in Cloudflare Workers.
 const tokenWaitMs = 3000
 
@@ -121,7 +125,10 @@ export class Connection {
       let secondsMax = Infinity
       let response: Response | undefined, error: unknown
       try {
-        if (token) headers.set("Authorization", `Bearer ${(bearer ??= await this.#tokenFor(init, rejected)).text}`)
+        if (token) {
+          bearer ??= await this.#tokenFor(path, init.signal, rejected)
+          headers.set("Authorization", `Bearer ${bearer.text}`)
+        }
         response = await this.#attempt(node, path, { ...init, headers })
       } catch (cause) {
         init.signal?.throwIfAborted()
@@ -158,40 +165,44 @@ export class Connection {
     }
   }
 
-  async #tokenFor({ signal }: RequestInit, rejected: Token | undefined): Promise<Token> {
+  async #tokenFor(path: string, signal: AbortSignal | null | undefined, rejected: Token | undefined): Promise<Token> {
     for (; ; await sleep(10)) {
       signal?.throwIfAborted()
       const last = this.#token === rejected ? undefined : this.#token
-      if (last && Date.now() - last.time < tokenAgeMsMax) return last
-      if (Date.now() - this.#askedAt < tokenWaitMs) continue
-      this.#askedAt = Date.now()
-      try {
-        const text = await this.#newToken(signal).catch((error: unknown) => {
-          // An outage of the application does not end a token that the nodes still accept.
-          if (!last || error instanceof AuthenticationError) throw error
-          return last.text
-        })
-        return (this.#token = { text, time: Date.now() })
-      } finally {
-        this.#askedAt = 0
-      }
+      // With the token of another user, a listing gets no 403, but omits streams.
+      const keeps = last && last.end - last.start > slowTokenMs && path.startsWith(this.basePath)
+      if (last && Date.now() - last.end < (keeps ? slowTokenAgeMsMax : tokenAgeMsMax)) return last
+      if (Date.now() - this.#askedAt >= tokenWaitMs) return this.#newToken(signal, last)
     }
   }
 
-  async #newToken(signal: AbortSignal | null | undefined): Promise<string> {
+  async #newToken(signal: AbortSignal | null | undefined, last: Token | undefined): Promise<Token> {
     const { token } = this.#options
     const end = childOf(signal)
+    const start = (this.#askedAt = Date.now())
     void sleep(requestSilenceMs, end.signal).then(() => end.abort(new UnavailableError("The token function hangs.")))
+    let text: string | undefined
     try {
-      const text: unknown = await unlessAborted(typeof token === "function" ? token() : token, end.signal)
+      text = await unlessAborted(typeof token === "function" ? token() : token, end.signal)
       // The error of Headers for an invalid value would contain the token.
-      if (typeof text === "string" && /^\s*[!-~]+\s*$/.test(text)) return text.trim()
-      // A function can return the error page of a proxy.
-      const Type = typeof token === "function" && /</.test(text as string) ? UnavailableError : AuthenticationError
-      throw new Type('The token is not one word. Pass it without "Bearer".')
+      if (typeof text !== "string" || !/^\s*[!-~]+\s*$/.test(text)) {
+        // A function can return the text of an error response.
+        const isOutage = typeof token === "function" && (last || /<|^(?!Bearer)\w+ /.test(text!))
+        const Type = isOutage ? UnavailableError : AuthenticationError
+        throw new Type('The token is not one word. Pass it without "Bearer".')
+      }
+    } catch (error) {
+      // An outage of the application does not end a token that the nodes still accept. The end of the session does.
+      if (error instanceof AuthenticationError) this.#token = last = undefined
+      if (!last) throw error
+      text = last.text
     } finally {
+      this.#askedAt = 0
       end.abort()
     }
+    // A late result can belong to the previous user.
+    if (this.#token && this.#token.start > start) return this.#token
+    return (this.#token = { text: text.trim(), start, end: Date.now() })
   }
 
   // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.
@@ -259,8 +270,8 @@ export class Connection {
       if (cause instanceof InvalidRequestError) throw cause
       const text = `No node responds at ${this.nodes.join(", ")} (${(cause as Error | undefined)?.message}).`
       throw this.#contacted
-        ? new UnavailableError(`${text} Check the network, and run mainstem doctor.`, { cause })
-        : new WrongUrlError(`${text} Check url, start the node, and for a page check http.cors_origins.`, { cause })
+        ? new UnavailableError(`${text} Run mainstem doctor.`, { cause })
+        : new WrongUrlError(`${text} Check url and http.cors_origins, and start the node.`, { cause })
     }
   }
 
@@ -270,7 +281,7 @@ export class Connection {
 }
 
 function cannotStream(): Error {
-  return new InvalidRequestError("This fetch cannot stream. Use another fetch, or live: false.")
+  return new InvalidRequestError("This fetch cannot stream. Use another, or live: false.")
 }
 
 function foreign(response: Response): Error {
@@ -306,7 +317,7 @@ async function* wholeEvents(chunks: AsyncIterable<Uint8Array>, signal: AbortSign
 }
 
 function addressOf(text: string | URL, basePath: string): string {
-  const url = URL.canParse(text) ? new URL(text) : undefined
+  const url = URL.canParse(text) && new URL(text)
   if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search) {
     throw new WrongUrlError(`url is not an HTTP URL, or has a password or a query. ${urlRemedy}`)
   }

@@ -7,7 +7,7 @@ import { InvalidRequestError } from "./errors.ts"
 export function path(text: TemplateStringsArray, ...values: (string | number)[]): string {
   const segments = values.map((value) => {
     if (typeof value !== "number" && (typeof value !== "string" || !value)) {
-      throw new InvalidRequestError("An ID in the name is missing. Pass a text that is not empty.")
+      throw new InvalidRequestError("An ID in the name is empty. Pass a text.")
     }
     return encodeURIComponent(value).replaceAll("*", "%2A")
   })
@@ -18,7 +18,7 @@ export function path(text: TemplateStringsArray, ...values: (string | number)[])
 export function escapeName(name: string): string {
   // A URL would resolve these segments, and address another stream.
   if (typeof name !== "string" || !name || /(^|\/)(\.|%2e){1,2}(\/|$)/i.test(name)) {
-    throw new InvalidRequestError('The name is empty or has the segment "." or "..". Use another name.')
+    throw new InvalidRequestError('The name is empty or has the segment "." or "..". Use another.')
   }
   return name.replace(/%(?![\da-f]{2})|[^\w\-.~:@!$&'()*+,;=/%]+/gi, encodeURIComponent)
 }

@@ -191,8 +191,14 @@ export class Reader {
    */
   async stop(name: string, last?: unknown): Promise<boolean> {
     // With producer headers, a repetition gets the same result. Pages without HTTPS have no crypto.randomUUID.
-    const producer = { "Producer-Id": `${Math.random()}`, "Producer-Epoch": "0", "Producer-Seq": "0" }
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...producer, ...noRules }
+    const headers = {
+      "Content-Type": "application/json",
+      "Stream-Closed": "true",
+      "Producer-Id": `${Math.random()}`,
+      "Producer-Epoch": "0",
+      "Producer-Seq": "0",
+      ...noRules,
+    }
     const body = last === undefined ? null : JSON.stringify([last])
     return !!(await this.connection.stream(name, { method: "POST", headers, body }).catch(ignore(ClosedError)))
   }
@@ -331,5 +337,5 @@ function offsetOf(from: Position): string {
     if (value === undefined) continue
     return (kind === "offset" ? "" : `${kind}:`) + (value instanceof Date ? value.toJSON() : value)
   }
-  throw new InvalidRequestError('from is no position. Use "start", "now" or { index: 0 }.')
+  throw new InvalidRequestError('from is no position. Use "start" or { index: 0 }.')
 }

@@ -45,6 +45,8 @@ export class Writer<T = unknown> {
   readonly signal: AbortSignal
   readonly #aborted = new AbortController()
   readonly #heartbeats = new AbortController()
+  // Ends the repetitions of a heartbeat that is in flight.
+  readonly #ended = new AbortController()
   readonly #connection: Connection
   readonly #producer: Producer
   readonly #will: string[]
@@ -162,12 +164,17 @@ export class Writer<T = unknown> {
   }
 
   #close(messages: string[]): Promise<void> {
-    return (this.#closing ??= this.#add(messages, { "Stream-Closed": "true" }).then(() => this.#heartbeats.abort()))
+    return (this.#closing ??= this.#add(messages, { "Stream-Closed": "true" }).then(() => this.#end()))
+  }
+
+  #end(): void {
+    this.#heartbeats.abort()
+    this.#ended.abort()
   }
 
   #abort(error: Error): void {
     if (this.#heartbeats.signal.aborted) return
-    this.#heartbeats.abort()
+    this.#end()
     this.#producer.fail(error)
     this.#aborted.abort(error)
     if (!(error instanceof InvalidRequestError)) return
@@ -210,7 +217,7 @@ export class Writer<T = unknown> {
         if (hasLease) await this.#checkStream(leaseMs / 10)
         // A node that hangs must leave time to reach another one.
         const headers = { ...lease, ...this.#producer.headers }
-        await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3 })
+        await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3, signal: this.#ended.signal })
         hasLease = true
       } catch (error) {
         // After close, a heartbeat can find the stream closed before the response to the last append arrives.

@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
 import { text } from "node:stream/consumers"
 import { describe, it, type TestContext } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import * as sdk from "../src/index.ts"
 import { apiKey, connect, freeAddresses, privateKey, privateKeys, urls } from "./cluster.ts"
 import { all, collect, deferred, timeout, unique, until } from "./support.ts"
@@ -67,6 +68,42 @@ describe("tokens", { concurrency: true, timeout }, () => {
     let calls = 0
     const reader = connect({ token: () => (calls++ ? Promise.reject(new TypeError("Failed to fetch")) : apiKey) })
     await until("the second call", async () => (await reader.info("a"), calls > 1))
+  })
+
+  it("takes the text of an error response for an outage", async () => {
+    const results = ["Bad Gateway", apiKey, "", "Internal Server Error"]
+    const reader = connect({ token: () => results.shift() ?? apiKey, retrySeconds: Infinity })
+    await until("all calls", async () => (await reader.info("a"), !results.length))
+  })
+
+  it("keeps the result of a slow token function, except for a listing", async () => {
+    let calls = 0
+    const reader = connect({ token: () => (calls++, sleep(100, apiKey)) })
+    await reader.info("a")
+    await sleep(1100)
+    await reader.info("a")
+    assert.equal(calls, 1)
+    await all(reader.list(`${unique()}/`))
+    assert.equal(calls, 2)
+  })
+
+  it("never returns to the token of the previous user", async () => {
+    const [late, sent] = [deferred<string>(), [] as unknown[]]
+    const signOut = () => Promise.reject(new sdk.AuthenticationError("Sign in."))
+    const results = [() => late.promise, () => "second", signOut, () => Promise.reject(new Error("offline"))]
+    const send: typeof fetch = (_, init) => {
+      sent.push(new Headers(init?.headers).get("Authorization"))
+      return Promise.resolve(Response.json({ streams: [] }))
+    }
+    const reader = connect({ token: () => results.shift()!(), fetch: send })
+    const list = () => all(reader.list("a/")).then(() => undefined, String)
+    const first = list()
+    await list()
+    late.resolve("first")
+    await first
+    assert.match(await until("the end of the session", list), /Sign in/)
+    assert.match((await list())!, /offline/)
+    assert.deepEqual(new Set(sent), new Set(["Bearer second"]))
   })
 
   it("uses the token of a new user", async () => {

@@ -32,6 +32,21 @@ describe("writer", { concurrency: true, timeout }, () => {
     assert.deepEqual(await all(mainstem.messages(writer.name)), range(0, 6))
   })
 
+  it("stops repeating a heartbeat when it has ended", async () => {
+    const heartbeat = deferred<AbortSignal>()
+    let heartbeats = 0
+    const send: typeof fetch = (url, init) => {
+      if (init?.method !== "POST" || !new Headers(init.headers).has("Stream-Lease")) return fetch(url, init)
+      heartbeats++
+      heartbeat.resolve(init.signal!)
+      return deferred<Response>().promise
+    }
+    const writer = await connect({ fetch: send, retrySeconds: Infinity }).writer(unique(), { leaseSeconds: 600 })
+    const signal = await heartbeat.promise
+    await writer.close()
+    assert.deepEqual([signal.aborted, heartbeats], [true, 1])
+  })
+
   it("closes an empty stream without its will", async () => {
     const writer = await mainstem.writer(unique(), { will: "lost" })
     await writer.close()
