@@ -8,9 +8,10 @@ import { createUIMessageStreamResponse, streamText, toUIMessageStream, type UIMe
 import * as assistant from "assistant-stream/resumable"
 import { type ChatsOptions, createChats } from "../src/adapters/ai-sdk.ts"
 import { createResumableStreamStore } from "../src/adapters/assistant-ui.ts"
+import { newId } from "../src/adapters/new-ids.ts"
 import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
 import { mainstemStream } from "../src/adapters/tanstack-ai.ts"
-import { type ConnectionOptions, LeaseExpiredError } from "../src/index.ts"
+import { ConflictError, type ConnectionOptions, LeaseExpiredError } from "../src/index.ts"
 import { readableOf, valuesOf } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
@@ -57,16 +58,104 @@ const waitingModel: Model = async function* (signal) {
 }
 
 describe("the user who asks", { concurrency: true, timeout }, () => {
-  for (const framework of ["AI SDK", "TanStack AI"] as const) {
+  for (const framework of ["AI SDK", "TanStack AI", "resumable-stream", "assistant-ui", "Mastra"] as const) {
+    const idOf = /AI/.test(framework) ? unique : newId
+
     it(`${framework}: gets a token before any response of a node, and a stop from then is not lost`, async () => {
-      const [id, nodes, settings] = [unique(), gatedFetch(), { leaseSeconds: 60 }]
+      const [id, nodes, settings] = [idOf(), gatedFetch(), { leaseSeconds: 60 }]
       const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, waitingModel))
       await until("the token", () => asker.values.length)
       await frameworks[framework](connect(), settings).stop(id)
       nodes.open()
       assert.deepEqual([await asker.ended, asker.values], [undefined, ["a"]])
     })
+
+    it(`${framework}: gets the whole answer if no node ever responds`, async () => {
+      const [nodes, errors] = [failingFetch(), [] as unknown[]]
+      nodes.fail()
+      const settings = { leaseSeconds: 60, onError: (error: unknown) => errors.push(error) }
+      const application = frameworks[framework](connect({ fetch: nodes.fetch, retrySeconds: 0 }), settings)
+      const model: Model = async function* () {
+        yield "a"
+        await until("onError", () => errors.length)
+        yield "b"
+      }
+      assert.equal((await all(application.ask(idOf(), model))).join(""), "ab")
+    })
   }
+
+  for (const framework of ["resumable-stream", "assistant-ui", "Mastra"] as const) {
+    it(`${framework}: another server resumes an answer with a new ID`, async () => {
+      const [id, gate, nodes, settings] = [newId(), deferred(), gatedFetch(), { leaseSeconds: 60 }]
+      const model = () => valuesOf(streamOf("a", gate.promise, "b"))
+      const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, model))
+      await until("the token", () => asker.values.length)
+      nodes.open()
+      const name = framework === "Mastra" ? `mastra/agent.stream.${id}` : `${framework}/${id}`
+      await until("the stream", async () => (await mainstem.info(name))?.nextIndex)
+      const joiner = collect(frameworks[framework](connect(), settings).resume(id))
+      await until("the stored token", () => joiner.values.length)
+      gate.resolve()
+      for (const { ended, values } of [asker, joiner]) assert.deepEqual([await ended, values], [undefined, ["a", "b"]])
+    })
+  }
+
+  it("can resume on another server at once, also if writes are slow and reads are not", async () => {
+    const [id, disk] = [unique(), gatedFetch()]
+    const writer = server({ fetch: disk.fetch })
+    const asker = page(await writer.chats.answer(id, () => streamOf(delta("a"))))
+    // The disk becomes free after the reads of half a second, and then stores the writes in their order.
+    let reads = 0
+    const send: typeof fetch = async (url, init) => {
+      if (init?.method === "POST") await writer.idle()
+      else if (++reads === 4) setTimeout(disk.open, 200)
+      return fetch(url, init)
+    }
+    assert.match(await (await server({ fetch: send }).chats.resume(id)).text(), /"a"/)
+    await asker.text()
+  })
+
+  it("keeps the answer if onError and waitUntil throw", async (t) => {
+    const logged = t.mock.method(console, "error", () => {})
+    const nodes = failingFetch()
+    nodes.fail()
+    const fail = () => assert.fail("a callback")
+    const { chats } = server({ fetch: nodes.fetch, retrySeconds: 0 }, { onError: fail, waitUntil: fail })
+    const failures = () => logged.mock.calls.filter((call) => /a callback/.test(String(call.arguments[0]))).length
+    const reported = until("both failures", () => failures() === 2).then(() => {})
+    assert.match(await (await chats.answer(unique(), () => streamOf(reported, delta("a")))).text(), /"a"/)
+  })
+
+  it("stops the answer before it without any node", async () => {
+    const [id, nodes] = [unique(), gatedFetch()]
+    const { chats, idle } = server({ fetch: nodes.fetch })
+    const first = page(await chats.answer(id, (signal) => streamOf(delta("a"), aborted(signal))))
+    await chats.answer(id, () => streamOf(delta("b")))
+    assert.match(await first.text(), /"abort"/)
+    nodes.open()
+    await idle()
+  })
+
+  it("can stop and delete in a folder without room", async () => {
+    let isFull = false
+    const send: typeof fetch = (url, init) =>
+      isFull && (init?.body || init?.method === "PUT")
+        ? Promise.resolve(Response.json({ reason: "QUOTA_EXCEEDED" }, { status: 413 }))
+        : fetch(url, init)
+    const [id, gate] = [unique(), deferred()]
+    const [{ chats, errors }, other] = [server({ fetch: send }), server({ fetch: send }).chats]
+    await chats.start(id, () => streamOf(delta("a")))
+    const earlier = await chats.lastAnswer(id)
+    const asker = page(await chats.answer(id, (signal) => streamOf(gate.promise, delta("b"), aborted(signal))))
+    await until("the answer", async () => (await other.lastAnswer(id)) !== earlier)
+    isFull = true
+    gate.resolve()
+    await until("onError", () => errors.length)
+    await other.stop(id)
+    assert.match(await asker.text(), /"b".*"abort"/s)
+    await other.delete(id)
+    assert.deepEqual(await all(mainstem.list(`chats/${id}/`)), [])
+  })
 
   it("is not stopped by a stop before the question, or by one from a clock in the future", async () => {
     const id = unique()
@@ -90,7 +179,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     assert.match(await asker.text(), /"a".*"abort".*DONE/s)
   })
 
-  it("keeps the answer after its lease has expired, and another server can still stop it", async () => {
+  async function stopAfterExpiry(stop: (id: string) => Promise<unknown>) {
     const id = unique()
     let isOffline = false
     const send: typeof fetch = (url, init) => (isOffline ? Promise.reject(new TypeError("offline")) : fetch(url, init))
@@ -104,10 +193,16 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     await until("onError", () => errors.length)
     gate.resolve()
     await asker.reach('"b"')
-    await createChats(mainstem).stop(id)
+    await stop(id)
     assert.match(await asker.text(), /"a".*"b".*"abort"/s)
     assert.ok(errors.length === 1 && errors[0] instanceof LeaseExpiredError)
-  })
+  }
+
+  it("keeps the answer after its lease has expired, and another server can still stop it", () =>
+    stopAfterExpiry(createChats(mainstem).stop))
+
+  it("loses an answer with an expired lease to the next question at another server", () =>
+    stopAfterExpiry((id) => createChats(mainstem).start(id, () => streamOf(delta("c")))))
 
   it("gets an answer that exceeds the buffer of a store that hangs", async () => {
     const nodes = gatedFetch()
@@ -178,6 +273,15 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     assert.match(await asker.text(), /"abort"/)
   })
 
+  it("AI SDK: keep-alives can be turned off", async () => {
+    for (const keepAliveSeconds of [0, Infinity]) {
+      const response = await server({}, { keepAliveSeconds }).chats.answer(unique(), () =>
+        streamOf(sleep(50), delta("a")),
+      )
+      assert.doesNotMatch(await response.text(), /keep-alive/)
+    }
+  })
+
   it("TanStack AI: a repeated request does not mix two runs", async () => {
     const [runId, gate, nodes] = [unique(), deferred(), gatedFetch()]
     const ask = (model: Model, client = connect()) => {
@@ -228,6 +332,33 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     await other.stopStream(id)
     assert.match(await response.text(), /"abort"/)
     assert.equal(await ended.promise, true)
+  })
+
+  it("resumable-stream: stopStream finds a stream that is being created", async () => {
+    const [id, nodes] = [unique(), gatedFetch()]
+    const context = createResumableStreamContext(connect({ fetch: nodes.fetch }), { leaseSeconds: 60 })
+    const created = context.createNewResumableStream(id, (signal) => streamOf("a", aborted(signal)))
+    const send: typeof fetch = async (url, init) => {
+      const response = await fetch(url, init)
+      nodes.open()
+      await until("the stream", async () => (await mainstem.info(`resumable-stream/${id}`))?.nextIndex)
+      return response
+    }
+    await createResumableStreamContext(connect({ fetch: send })).stopStream(id)
+    assert.equal(await text((await created)!), "a")
+  })
+
+  it("resumable-stream: reports a stream that it cannot replace, and a new ID with another writer", async () => {
+    const [forked, taken, errors] = [unique(), newId(), [] as unknown[]]
+    await mainstem.append(`resumable-stream/${taken}`, "", { create: true })
+    await mainstem.append(`resumable-stream/${forked}`, "", { create: true })
+    await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/resumable-stream/${forked}` } })
+    const context = createResumableStreamContext(mainstem, { onError: (error) => errors.push(error) })
+    for (const id of [forked, taken]) {
+      assert.equal(await text((await context.createNewResumableStream(id, () => streamOf("a")))!), "a")
+    }
+    await until("both errors", () => errors.length === 2)
+    assert.ok(errors.every((error) => error instanceof ConflictError))
   })
 
   it("resumable-stream: a source of bytes becomes text", async () => {

@@ -2,24 +2,28 @@
 // The runs with and without the adapter alternate. The exit code is 1 if an adapter that starts the model at once adds
 // more than 10 ms.
 import { setTimeout as sleep } from "node:timers/promises"
+import { newId } from "../src/adapters/new-ids.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, type Model } from "./frameworks.ts"
 import { range, slowFetch, unique } from "./support.ts"
 
-const rounds = Number(process.env.ROUNDS || 21)
+const rounds = Number(process.env.ROUNDS || 11)
 const delayMsMax = 10
-const subjects = [
-  { framework: "AI SDK", isImmediate: true },
-  { framework: "TanStack AI", isImmediate: true },
-  { framework: "AI SDK", storedOnly: true },
-  { framework: "resumable-stream" },
-  { framework: "assistant-ui" },
-  { framework: "Mastra" },
-] as const
+const subjects: { framework: keyof typeof frameworks; variant?: "newId" | "another ID" | "storedOnly" }[] = [
+  { framework: "AI SDK" },
+  { framework: "TanStack AI" },
+  { framework: "resumable-stream", variant: "newId" },
+  { framework: "assistant-ui", variant: "newId" },
+  { framework: "Mastra", variant: "newId" },
+  { framework: "resumable-stream", variant: "another ID" },
+  { framework: "assistant-ui", variant: "another ID" },
+  { framework: "Mastra", variant: "another ID" },
+  { framework: "AI SDK", variant: "storedOnly" },
+]
 
 const model: Model = async function* () {
   yield await sleep(20, "first")
-  yield await sleep(200, "second")
+  yield await sleep(80, "second")
 }
 const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
 const mainstem = connect({ fetch: slowFetch(30) })
@@ -32,19 +36,20 @@ async function firstTokenMs(tokens: () => AsyncIterable<string>): Promise<number
 }
 
 console.log(`| adapter | alone | with the adapter | difference |\n|---|---|---|---|`)
-for (const subject of subjects) {
-  const settings = { leaseSeconds: 10, storedOnly: "storedOnly" in subject }
+for (const { framework, variant } of subjects) {
+  const settings = { leaseSeconds: 10, storedOnly: variant === "storedOnly" }
+  const idOf = variant === "newId" ? newId : unique
   const times = { alone: [] as number[], adapted: [] as number[] }
   for (const round of range(-2, rounds)) {
-    const alone = await firstTokenMs(() => frameworks[subject.framework](undefined, settings).ask(unique(), model))
-    const adapted = await firstTokenMs(() => frameworks[subject.framework](mainstem, settings).ask(unique(), model))
+    const alone = await firstTokenMs(() => frameworks[framework](undefined, settings).ask(unique(), model))
+    const adapted = await firstTokenMs(() => frameworks[framework](mainstem, settings).ask(idOf(), model))
     if (round < 0) continue
     times.alone.push(alone)
     times.adapted.push(adapted)
   }
   const [alone, adapted] = [median(times.alone), median(times.adapted)]
   const cells = [alone, adapted, adapted - alone].map((ms) => `${ms.toFixed(1)} ms`)
-  console.log(`| ${subject.framework}${settings.storedOnly ? ", storedOnly" : ""} | ${cells.join(" | ")} |`)
-  if ("isImmediate" in subject && adapted - alone > delayMsMax) process.exitCode = 1
+  console.log(`| ${framework}${variant ? `, ${variant}` : ""} | ${cells.join(" | ")} |`)
+  if ((!variant || variant === "newId") && adapted - alone > delayMsMax) process.exitCode = 1
 }
 process.exit()

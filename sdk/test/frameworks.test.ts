@@ -29,11 +29,11 @@ const subjects = (Object.keys(frameworks) as Answer["framework"][]).flatMap((fra
   }),
 )
 
-/** A model that counts until `finish` is called. */
-function counter() {
+/** A model that counts until `finish` is called. It also ends after a failed test, or the process would never end. */
+function counter(testEnded: AbortSignal) {
   const state = { count: 0, last: Infinity }
   async function* model(signal: AbortSignal) {
-    while (state.count < state.last && !signal.aborted) {
+    while (state.count < state.last && !signal.aborted && !testEnded.aborted) {
       yield `${state.count++} `
       await sleep(tokenPause)
     }
@@ -70,9 +70,9 @@ function listed({ prefix, framework }: Subject, id: string) {
   return until("the stored answer", () => isStored(connect(), framework, prefix, id))
 }
 
-function forEachAdapter(scenario: string, test: (subject: Subject) => Promise<void>) {
+function forEachAdapter(scenario: string, test: (subject: Subject, ended: AbortSignal) => Promise<void>) {
   describe(scenario, { concurrency: true, timeout }, () => {
-    for (const subject of subjects) it(subject.title, () => test(subject))
+    for (const subject of subjects) it(subject.title, (t) => test(subject, t.signal))
   })
 }
 
@@ -102,9 +102,9 @@ describe("adapters", () => {
     for (const reader of readers) assert.deepEqual(reader.numbers(), range(0, length))
   }
 
-  forEachAdapter("a reload in the middle of an answer", async (subject) => {
+  forEachAdapter("a reload in the middle of an answer", async (subject, ended) => {
     const id = unique()
-    const { model, state, finish } = counter()
+    const { model, state, finish } = counter(ended)
     let received = ""
     for await (const token of subject.connect().ask(id, model)) {
       if ((received += token).includes("3 ")) break
@@ -145,9 +145,9 @@ describe("adapters", () => {
     child.kill("SIGKILL")
     await once(child, "exit")
   })
-  forEachAdapter("a killed leader", async (subject) => {
+  forEachAdapter("a killed leader", async (subject, ended) => {
     const id = unique()
-    const { model, state, finish } = counter()
+    const { model, state, finish } = counter(ended)
     // The writer and one reader use the leader. The other reader uses a node that survives.
     const { url } = await leader()
     const others = urls.filter((other) => other !== url)

@@ -355,7 +355,7 @@ export const frameworks = {
   Mastra: mastra,
 } satisfies Record<string, (mainstem: Mainstem | undefined, settings: Settings) => Application>
 
-/** Reports whether other servers can find an answer. The other adapters store it before the model starts. */
+/** Reports whether other servers can find an answer. The other adapters do so unless the ID is from `newId`. */
 export async function isStored(mainstem: Mainstem, framework: string, prefix: string | undefined, id: string) {
   if (framework === "AI SDK") return !!(await createChats(mainstem, { prefix }).lastAnswer(id))
   return (

@@ -10,9 +10,9 @@ import {
   type UIMessageChunk,
 } from "ai"
 import { type ChatRequest, createChats, type GenerateFrom } from "../src/adapters/ai-sdk.ts"
-import { InvalidRequestError } from "../src/index.ts"
+import { ConflictError, InvalidRequestError } from "../src/index.ts"
 import { connect, environments } from "./cluster.ts"
-import { aborted, all, deferred, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
+import { aborted, all, deferred, gatedFetch, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
 
 class Page extends AbstractChat<UIMessage> {}
 
@@ -28,12 +28,16 @@ const summary = (messages: UIMessage[]) =>
     parts.map((part) => ("text" in part ? part.text : "state" in part ? part.state : "")).join(" "),
   )
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
+const question = (id: string, text: string): ChatRequest => ({
+  id,
+  messages: [{ id: text, role: "user", parts: [{ type: "text", text }] }],
+})
 
-function setUp({ prefix, latencyMs } = environments.plain) {
+function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(latencyMs)) {
   const id = unique()
   const work: Promise<unknown>[] = []
   const options = { history: true, prefix, leaseSeconds: 60, onError: assert.ifError }
-  const chats = createChats(connect({ fetch: slowFetch(latencyMs) }), {
+  const chats = createChats(connect({ fetch: send }), {
     ...options,
     waitUntil: (done) => work.push(done),
   })
@@ -100,6 +104,100 @@ describe("history", { concurrency: true, timeout }, () => {
     assert.deepEqual(plain(reloaded.messages), plain(page.messages))
   })
 
+  it("gives a page that reloads during a continued answer the whole message", async () => {
+    const { id, other, model, page, open, step, idle } = setUp()
+    // Without the chunk start, the page and the history must still agree on the ID.
+    const first = () => streamOf<UIMessageChunk>({ type: "data-note", data: 1 }, ...say("one"), toolCall)
+    await step(first, () => page.sendMessage({ text: "q" }))
+    await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+    const gate = deferred()
+    model.generate = () => streamOf<UIMessageChunk>({ type: "start" }, gate.promise, ...say("two"))
+    const sent = page.sendMessage()
+    const { messages } = await until("the turn", () => other.history(id).then((got) => got.isAnswering && got))
+    gate.resolve()
+    await sent.then(idle)
+    const reloaded = open(messages)
+    await reloaded.resumeStream()
+    assert.deepEqual(summary(reloaded.messages), ["q", " one output-available two"])
+    assert.deepEqual(plain(reloaded.messages), plain(page.messages))
+  })
+
+  it("stores a tool result that arrives with the next question, and joins deltas", async () => {
+    const { page, step } = setUp()
+    await step(
+      () => streamOf<UIMessageChunk>({ type: "start" }, toolCall),
+      () => page.sendMessage({ text: "q1" }),
+    )
+    await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+    const [start, delta, end] = say("a") as [UIMessageChunk, UIMessageChunk, UIMessageChunk]
+    await step(
+      () => streamOf(start, delta, delta, delta, end),
+      () => page.sendMessage({ text: "q2" }),
+    )
+    assert.deepEqual(summary(page.messages), ["q1", "output-available", "q2", "aaa"])
+  })
+
+  it("keeps the order of questions that wait for the nodes", async () => {
+    // The requests of the first answer are the last to arrive.
+    const [early, late] = [gatedFetch(), gatedFetch()]
+    let nodes = late
+    const { id, chats, other, idle } = setUp(environments.plain, (url, init) => nodes.fetch(url, init))
+    await (await chats.answer(question(id, "q1"), answer("a1"))).text()
+    nodes = early
+    early.open()
+    for (const i of [2, 3]) await (await chats.answer(question(id, `q${i}`), answer(`a${i}`))).text()
+    setTimeout(late.open, 5000)
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1", "q2", "a2", "q3", "a3"])
+  })
+
+  it("lets a stopped question that reaches the nodes late neither stop nor follow the next one", async () => {
+    const [nodes, gate] = [gatedFetch(), deferred()]
+    const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
+    await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
+    await other.stop(id)
+    const name = await other.start(question(id, "q2"), () => streamOf(gate.promise, ...say("a2")))
+    nodes.open()
+    await idle()
+    assert.deepEqual([await other.lastAnswer(id), (await other.history(id)).isAnswering], [name, true])
+    gate.resolve()
+    await all(connect().messages(name))
+    const newer = await other.history(id, { before: null, limit: 1 })
+    const older = await other.history(id, { before: newer.before, limit: 1 })
+    assert.deepEqual(summary([...older.messages, ...newer.messages]), ["q1", "cut", "q2", "a2"])
+  })
+
+  it("deletes a chat whose first question has not reached the nodes", async () => {
+    const nodes = gatedFetch()
+    const { id, chats, other, idle } = setUp(environments["with rules"], nodes.fetch)
+    await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
+    await other.delete(id)
+    nodes.open()
+    await idle()
+    assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
+    await chats.start(question(id, "q"), answer("a"))
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q", "a"])
+  })
+
+  it("reports a question that the history of a deleted chat with a fork cannot take", async () => {
+    const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
+    const chats = createChats(mainstem, { history: true, onError: (error) => errors.push(error) })
+    await mainstem.create(`chats/${id}/messages`)
+    await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/chats/${id}/messages` } })
+    await chats.delete(id)
+    await chats.start(question(id, "q"), answer("a"))
+    assert.ok(errors.length === 1 && errors[0] instanceof ConflictError)
+  })
+
+  it("tolerates a malformed part", async () => {
+    const { id, chats, other, idle } = setUp()
+    const parts = [{ type: "text", text: "q1", toolCallId: "c", state: "approval-responded" }] as never
+    await chats.start({ id, messages: [{ id: "q1", role: "user", parts }] }, answer("a1"))
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1"])
+  })
+
   it("gives a tool call that a stop has interrupted a result", async () => {
     const { id, other, model, page, idle } = setUp()
     model.generate = (signal) => streamOf<UIMessageChunk>({ type: "start" }, toolCall, aborted(signal))
@@ -118,8 +216,7 @@ describe("history", { concurrency: true, timeout }, () => {
 
   it("keeps the order when a question stops the answer before it, and stores a repeated request once", async () => {
     const { id, chats, other, idle } = setUp()
-    const request = (text: string) =>
-      ({ id, messages: [{ id: text, role: "user", parts: [{ type: "text", text }] }] }) satisfies ChatRequest
+    const request = (text: string) => question(id, text)
     await chats.start(request("q1"), (signal) => streamOf<UIMessageChunk>(...say("cut"), aborted(signal)))
     await chats.start(request("q2"), answer("first"))
     await chats.start(request("q2"), answer("second"))
@@ -169,6 +266,8 @@ describe("history", { concurrency: true, timeout }, () => {
       { id, messages: [] },
       { id, messages: [null] },
       { id, messages: [{ id: "q", parts: [1] }] },
+      { id, messages: [{ id: "q", role: "system", parts: [] }] },
+      question("\ud800", "q"),
     ]
     for (const body of invalid)
       await assert.rejects(

@@ -5,9 +5,10 @@ import type { Reader } from "../reader.ts"
 import { readableOf } from "../streams.ts"
 import { Answers, now, startOf } from "./ai-sdk/answers.ts"
 import { type ChatRequest, History, type HistoryPage, type PageOptions, settleEarlierTools } from "./ai-sdk/history.ts"
+import { chunksOf } from "./ai-sdk/replay.ts"
 import { type Answer, type ChatsOptions, Run } from "./ai-sdk/run.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
-import { readForUser, recheck } from "./shared.ts"
+import { readForUser, recheck, recheckAfterWrites } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export type { Answer, ChatRequest, ChatsOptions, HistoryPage, PageOptions }
@@ -41,7 +42,7 @@ export interface Chats {
   /** Returns the last messages of a chat, or those before an earlier page. It needs the option `history`. */
   history: <M extends UIMessage = UIMessage>(chatId: string, options?: PageOptions) => Promise<HistoryPage<M>>
   /** Stops the current answer, deletes all streams of the chat, and returns status 204. */
-  delete: (chatId: string) => Promise<Response>
+  delete: (chatId: string, options?: { erase?: boolean }) => Promise<Response>
 }
 
 const directType = "application/vnd.mainstem.answer+json"
@@ -54,6 +55,16 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     options.direct
       ? Response.json({ stream: name }, { headers: { "Content-Type": directType } })
       : responseOf((signal) => mainstem.messages(name, { signal }), options)
+
+  async function replay(answers: Answers, id: string) {
+    const name = answers.nameOf(id)
+    const continued = options.history && !options.direct && (await new History(mainstem, answers).continuedBy(id))
+    if (!continued) return respond(name)
+    return responseOf(async function* (signal) {
+      yield* chunksOf(continued)
+      yield* mainstem.messages<UIMessageChunk>(name, { signal })
+    }, options)
+  }
 
   async function run<M extends UIMessage>(
     chat: string | ChatRequest<M>,
@@ -88,12 +99,12 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       await settleHere(mainstem, answers.list)
       const id = await answers.lastId()
       const info = id ? await mainstem.info(answers.nameOf(id)) : undefined
-      if (id && info && (ended || !info.closed)) return respond(answers.nameOf(id))
+      if (id && info && (ended || !info.closed)) return replay(answers, id)
       const findNewer = () => answers.lastId().then((last) => (last === id ? undefined : last))
-      let newer = await recheck(findNewer)
+      let newer = await recheckAfterWrites(mainstem, answers.list, findNewer)
       // The first answer of a chat has created the list, and is about to enter it.
       if (!newer && !id && (await mainstem.info(answers.list))) newer = await recheck(findNewer, true)
-      return newer && startOf(newer) < askedAt ? respond(answers.nameOf(newer)) : noContent()
+      return newer && startOf(newer) < askedAt ? replay(answers, newer) : noContent()
     },
     async lastAnswer(chatId) {
       const answers = answersOf(chatId)
@@ -105,11 +116,13 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       if (!options.history) throw new InvalidRequestError("The chats have no history. Set the option history.")
       const answers = answersOf(chatId)
       await settleHere(mainstem, answers.list)
-      return (await new History(mainstem, answers).page(page)) as HistoryPage<M>
+      const result = (await new History(mainstem, answers).page(page)) as HistoryPage<M>
+      // The resumed response has the earlier part of a continued answer.
+      if (result.isAnswering && !options.direct && result.messages.at(-1)?.role === "assistant") result.messages.pop()
+      return result
     },
-    async delete(chatId) {
-      await stop(chatId)
-      await mainstem.deletePrefix(answersOf(chatId).folder)
+    async delete(chatId, { erase } = {}) {
+      await answersOf(chatId).delete(() => stop(chatId), { erase })
       return noContent()
     },
   }
@@ -135,10 +148,16 @@ function requestOf<M extends UIMessage>(chat: string | ChatRequest<M>, { history
     typeof message?.id === "string" &&
     Array.isArray(message.parts) &&
     message.parts.every((part) => typeof part?.type === "string")
-  if (Array.isArray(messages) && messages.length && messages.every(isMessage)) return chat as ChatRequest<M>
-  throw new InvalidRequestError(
-    "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
-  )
+  if (!Array.isArray(messages) || !messages.length || !messages.every(isMessage)) {
+    throw new InvalidRequestError(
+      "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
+    )
+  }
+  const { role } = messages.at(-1)!
+  if (history && role !== "user" && role !== "assistant") {
+    throw new InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
+  }
+  return chat as ChatRequest<M>
 }
 
 // A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
@@ -151,7 +170,9 @@ function responseOf(read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>
     }
   })
   const response = createUIMessageStreamResponse({ stream })
-  return new Response(keepAlive(response.body!, (options.keepAliveSeconds ?? 15) * 1000), response)
+  const intervalMs = (options.keepAliveSeconds ?? 15) * 1000
+  // A timer with another interval would fire each millisecond.
+  return intervalMs > 0 && intervalMs < 2 ** 31 ? new Response(keepAlive(response.body!, intervalMs), response) : response
 }
 
 // The option keepAliveMs of the AI SDK does not exist in its earlier versions.

@@ -3,9 +3,10 @@ import { fromBase64, toBase64 } from "../base64.ts"
 import { ClosedError, ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
-import { sleep } from "../streams.ts"
+import { noop, sleep } from "../streams.ts"
 import type { Writer } from "../writer.ts"
 import { abortMs, Delivery } from "./delivery.ts"
+import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
 import {
   type AnswerOptions,
@@ -20,6 +21,7 @@ import {
 } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
+export { newId } from "./new-ids.ts"
 
 export type StoreOptions = AnswerOptions & DeliveryOptions & Pick<BackgroundOptions, "onError">
 
@@ -37,7 +39,8 @@ type Message = string | { error?: string }
 interface Producer {
   lease: ResumableStreamLease
   delivery: Delivery<Message>
-  writer: Writer<Message>
+  /** With a new ID, the producer starts without it. */
+  writer: Writer | undefined
   /** The user who asks reads the delivery, so `append` need not wait for the store. */
   hasUser: boolean
   hasChunks: boolean
@@ -51,6 +54,7 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
   const nameOf = (streamId: string) => (options.prefix ?? "assistant-ui/") + path`${streamId}`
   const producers = new Map<string, Producer>()
   const stopped = new WeakSet<ResumableStreamLease>()
+  const failed = new WeakSet<ResumableStreamLease>()
   const producerOf = (streamId: string, lease?: ResumableStreamLease) => {
     const producer = producers.get(streamId)
     return !lease || lease.token === producer?.lease.token ? producer : undefined
@@ -64,29 +68,32 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
     const name = nameOf(streamId)
     const ttl = ttlMs === undefined ? ttlOf(options) : { ttlSeconds: Math.ceil(ttlMs / 1000) }
     const lease = { leaseSeconds: options.leaseSeconds, will: { error: incompleteText } }
-    const writer = await elect<Message>(mainstem, name, {}, { ...ttl, ...lease })
-    if (!writer) return { role: "consumer" }
+    const isNew = takeNew(streamId) && !options.storedOnly
+    const elected = elect<unknown>(mainstem, name, {}, { ...ttl, ...lease })
+    const writer = isNew ? undefined : await elected
+    if (!writer && !isNew) return { role: "consumer" }
     // Without a binding, the writer of a deleted stream with this ID notices the new stream only at an append.
-    void producers.get(streamId)?.writer.write({})
-    const open = () => Promise.resolve(writer as Writer)
+    void producers.get(streamId)?.writer?.write({})
     const delivery = new Delivery<Message>(mainstem, {
       ...options,
       name,
       key: name,
       firstIndex: 1,
-      open,
+      open: () => confirmNew(mainstem, name, elected),
+      stopsWithoutWriter: true,
       isInterruption: isError,
     })
     const producer = { lease: { token: crypto.randomUUID() }, delivery, writer, hasUser: false, hasChunks: false }
     producers.set(streamId, producer)
+    delivery.recording.opened.then((opened) => (producer.writer = opened), noop)
     delivery.recording.signal.addEventListener("abort", () => void interrupt(streamId, producer))
     return { role: "producer", lease: producer.lease }
   }
 
   // A producer that follows its signal ends as it would without a store. One that goes on gets an error from append.
   async function interrupt(streamId: string, producer: Producer) {
-    const { aborted, reason } = producer.writer.signal as { aborted: boolean; reason: unknown }
-    if (producer.hasUser && !producer.delivery.recording.failure && (!aborted || reason instanceof ClosedError)) {
+    const reason: unknown = producer.writer?.signal.reason
+    if (producer.hasUser && !producer.delivery.recording.failure && (!reason || reason instanceof ClosedError)) {
       stopped.add(producer.lease)
       await sleep(abortMs)
     }
@@ -108,7 +115,7 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
         return void (await mainstem.append(nameOf(streamId), toBase64(chunk), { create: false }).catch(fail(streamId)))
       producer.hasChunks = true
       if (producer.hasUser) await producer.delivery.add(toBase64(chunk))
-      else await producer.writer.write(toBase64(chunk)).catch(fail(streamId))
+      else await write(producer, toBase64(chunk)).catch(fail(streamId))
     },
     async finalize(streamId, status, error = "Stream errored", lease) {
       const producer = producerOf(streamId, lease)
@@ -118,11 +125,16 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
         if (lease && stopped.has(lease)) return status === "done"
         if (producer) {
           const { failure } = producer.delivery.recording
-          if (failure) throw forUser(failure)
-          return await producer.writer.close().then(() => true)
+          if (failure) {
+            failed.add(producer.lease)
+            throw forUser(failure)
+          }
+          await producer.writer?.close()
+          return !!producer.writer
         }
         if (!lease) return await mainstem.stop(nameOf(streamId), last)
-        if (await mainstem.info(nameOf(streamId))) return false
+        // After a failure, assistant-ui calls finalize again. That call must not wait for the nodes too.
+        if (failed.has(lease) || (await mainstem.info(nameOf(streamId)))) return false
         throw notFound(streamId)
       } catch (error) {
         if (error instanceof ClosedError || error instanceof ConflictError) return false
@@ -141,10 +153,14 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
     delete: (streamId) => mainstem.delete(nameOf(streamId)),
     signal: (streamId) => producers.get(streamId)?.delivery.recording.signal ?? AbortSignal.abort(),
     stop: (streamId) =>
-      stopAnswer(mainstem, nameOf(streamId), options, () =>
-        mainstem.stop(nameOf(streamId)).catch(ignore(NotFoundError)),
-      ),
+      stopAnswer(mainstem, nameOf(streamId), options, () => stopStream(mainstem, nameOf(streamId), ttlOf(options))),
   }
+}
+
+async function write(producer: Producer, message: Message): Promise<void> {
+  const writer = producer.writer ?? (await producer.delivery.recording.opened)
+  if (!writer) throw new ClosedError("The stream was stopped.")
+  await writer.write(message)
 }
 
 async function* readStored(mainstem: Mainstem, name: string, streamId: string, cursor: string, signal: AbortSignal) {
@@ -169,7 +185,7 @@ async function* chunksOf(entries: AsyncIterable<[number, Message]>, cursor: stri
 }
 
 async function statusOf(mainstem: Mainstem, name: string) {
-  const info = await mainstem.info(name)
+  const info = await findStream(mainstem, name)
   if (!info?.closed) return info ? "streaming" : "missing"
   const page = await mainstem.page<Message>(name, { limit: 1 }).catch(ignore(NotFoundError))
   if (!page) return "missing"

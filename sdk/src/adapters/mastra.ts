@@ -17,6 +17,7 @@ import type { Batch, Position } from "../reader.ts"
 import { noop, within } from "../streams.ts"
 import type { Writer } from "../writer.ts"
 import { endMs } from "./delivery.ts"
+import { takeNew } from "./new-ids.ts"
 import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
 import {
   type AnswerOptions,
@@ -26,10 +27,12 @@ import {
   forUser,
   incompleteText,
   numbered,
+  report,
   ttlOf,
 } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
+export { newId } from "./new-ids.ts"
 
 export interface MainstemPubSubOptions extends AnswerOptions, DeliveryOptions {
   /** Carries the topics of workflows and threads, which need consumer groups and locks. Default: this process only. */
@@ -42,6 +45,8 @@ export interface MainstemPubSubOptions extends AnswerOptions, DeliveryOptions {
 
 type Stored = Omit<Event, "createdAt"> & { createdAt: string }
 
+type Start = "start" | "now" | number
+
 interface Subscriber {
   end: AbortController
   /** The subscriber has all stored events, so it can get those of this process before they are stored. */
@@ -51,6 +56,8 @@ interface Subscriber {
   /** The IDs of the events that it has got directly, and that the store has not yet returned. */
   ahead: Set<string>
   nextIndex: number
+  /** Is called when this process has started or ended the run. */
+  onRun: () => void
 }
 
 // The events of a run that this process stores in the background.
@@ -62,11 +69,14 @@ interface Backlog {
 }
 
 const runTopic = "agent.stream."
+const controlTopic = "agent.control."
 const willPrefix = "writer-lost-"
-const isAgentTopic = (topic: string) => topic.startsWith(runTopic) || topic.startsWith("agent.control.")
+const isAgentTopic = (topic: string) => topic.startsWith(runTopic) || topic.startsWith(controlTopic)
 // A process holds the lease of a run between these events. A suspended run has no writer.
 const startTypes = new Set(["iteration-start", "step-start"])
 const endTypes = new Set(["finish", "error", "abort", "suspended"])
+// If the store fails before the first step of a new run, its subscriber waits this long for the step.
+const firstStepMs = 30_000
 
 /**
  * The `PubSub` of Mastra for the events and the abort requests of durable agents. Each such topic is a stream, and the
@@ -88,7 +98,7 @@ export class MainstemPubSub extends PubSub {
     this.#mainstem = mainstem
     this.#options = { ...options, ttlSeconds: options.ttlSeconds === undefined ? 7 * 86_400 : options.ttlSeconds }
     this.#others = options.others ?? new EventEmitterPubSub()
-    this.#onError = options.onError ?? console.error
+    this.#onError = (error) => report(error, options)
   }
 
   override get supportsOffsets(): boolean {
@@ -224,6 +234,7 @@ export class MainstemPubSub extends PubSub {
     for (const [callback, subscriber] of direct) {
       if (!backlog.hasFailed) subscriber.ahead.add(event.id)
       this.#deliver(callback, eventOf(JSON.parse(json.text) as Stored, subscriber.nextIndex++))
+      if (backlog.isRunning || isEnd) subscriber.onRun()
     }
     void stored.then(() => {
       const isIdle = !backlog.isRunning && !backlog.hasFailed && !backlog.length
@@ -274,24 +285,43 @@ export class MainstemPubSub extends PubSub {
     await writer?.release().catch(ignore(NotFoundError)).catch(ignore(ClosedError)).catch(this.#onError)
   }
 
-  // Returns when the stored events are delivered.
-  async #subscribe(topic: string, callback: EventCallback, start: "start" | "now" | number): Promise<void> {
+  #register(topic: string, callback: EventCallback, nextIndex: number): Subscriber {
     this.#subscriptions.get(topic)?.get(callback)?.end.abort()
-    const first = typeof start === "number" ? start : 0
     const end = new AbortController()
     const isBehind = [...this.#publishing.values()].includes(topic)
-    const subscriber: Subscriber = { end, isDirect: false, isBehind, ahead: new Set(), nextIndex: first }
+    const subscriber: Subscriber = { end, isDirect: false, isBehind, ahead: new Set(), nextIndex, onRun: noop }
     const subscribers = this.#subscriptions.get(topic) ?? new Map<EventCallback, Subscriber>()
     this.#subscriptions.set(topic, subscribers.set(callback, subscriber))
     end.signal.addEventListener("abort", () => {
       subscribers.delete(callback)
       if (!subscribers.size) this.#subscriptions.delete(topic)
+      subscriber.onRun()
     })
+    return subscriber
+  }
+
+  // Mastra starts a model only after two subscriptions, which therefore return at once where they can. A new run has no
+  // stored events. The abort requests of a run of this process can arrive later, because the stream keeps them.
+  #needsNoWait(topic: string, start: Start): boolean {
+    if (this.#options.storedOnly || start !== "start") return false
+    if (topic.startsWith(runTopic)) return takeNew(topic.slice(runTopic.length))
+    const subscribers = this.#subscriptions.get(runTopic + topic.slice(controlTopic.length))
+    return [...(subscribers?.values() ?? [])].some(({ isDirect }) => isDirect)
+  }
+
+  // Returns when the stored events are delivered.
+  async #subscribe(topic: string, callback: EventCallback, start: Start): Promise<void> {
+    const first = typeof start === "number" ? start : 0
+    const subscriber = this.#register(topic, callback, first)
+    const { end } = subscriber
+    let isLive = this.#needsNoWait(topic, start)
+    const isNew = isLive && topic.startsWith(runTopic)
+    const firstStep = isNew ? new Promise<void>((resolve) => (subscriber.onRun = resolve)) : undefined
+    subscriber.isDirect = isNew
 
     // While this process runs the topic, its direct subscribers need neither the store nor the will.
     const getsRunDirectly = () => subscriber.isDirect && !!this.#backlogs.get(topic)?.isRunning
     let last: Event | undefined
-    let isLive = false
     const receive = ({ messages, index, upToDate }: Batch<Stored>) => {
       for (const [i, stored] of messages.entries()) {
         last = eventOf(stored, numbered(index) + i)
@@ -304,6 +334,7 @@ export class MainstemPubSub extends PubSub {
       subscriber.isDirect ||= isLive && !subscriber.isBehind && storedEnd >= first && !this.#options.storedOnly
     }
     await new Promise<void>((resolve, reject) => {
+      if (isLive) resolve()
       const follow = async () => {
         const from = typeof start === "number" ? await this.#at(topic, start) : start
         for await (const batch of this.#read(this.#nameOf(topic), from, end.signal)) {
@@ -311,12 +342,13 @@ export class MainstemPubSub extends PubSub {
           if (isLive) resolve()
         }
       }
-      const fail = (error: Error) => {
+      const fail = async (error: Error) => {
         if (!(error instanceof NotFoundError)) this.#onError(error)
         if (!isLive) return reject(forUser(error))
+        await within(firstStepMs, firstStep)
         // The interface cannot report the end of a subscription, and an observer would wait for ever.
         const waits = topic.startsWith(runTopic) && !endTypes.has(last?.type ?? "") && !getsRunDirectly()
-        if (waits) this.#deliver(callback, errorEvent(topic))
+        if (waits && !end.signal.aborted) this.#deliver(callback, errorEvent(topic))
       }
       void follow()
         .then(resolve, fail)
@@ -327,7 +359,7 @@ export class MainstemPubSub extends PubSub {
   // A subscriber can precede the first event, so it creates the stream.
   async *#read(name: string, from: Position, signal: AbortSignal): AsyncGenerator<Batch<Stored>> {
     const exists = await this.#mainstem.info(name)
-    if (!exists) await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignore(ConflictError))
+    if (!exists && !signal.aborted) await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignore(ConflictError))
     yield* this.#mainstem.read<Stored>(name, { from: exists ? from : "start", signal })
   }
 

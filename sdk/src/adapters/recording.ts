@@ -10,6 +10,8 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
   key: string
   /** Creates the stream. Without a writer, nothing is stored. */
   open: () => Promise<Writer | undefined>
+  /** No writer means that a stop has preceded the stream. */
+  stopsWithoutWriter?: boolean
   /** The last message after a stop. */
   stopMessage?: T
 }
@@ -22,9 +24,12 @@ export const messageOverhead = 256
 const stallMs = 3000
 /** Other requests of this process wait at most this long until the store has the state of an answer. */
 export const settleMs = 5000
+// During an outage, an answer waits this long for the one before it. The limit exceeds the default of retrySeconds.
+const orderMs = 90_000
 
 interface Running {
   stop: () => void
+  opened: Promise<unknown>
   settled: () => Promise<unknown>
 }
 
@@ -35,6 +40,15 @@ const running = new WeakMap<Mainstem, Map<string, Running>>()
 export async function settleHere(mainstem: Mainstem, key: string): Promise<void> {
   const answer = running.get(mainstem)?.get(key)
   if (answer) await within(settleMs, answer.settled())
+}
+
+/** Stops the answer of this client, if any, and waits until the store has it, so that the next one follows it. */
+export async function replaceHere(mainstem: Mainstem, key: string): Promise<void> {
+  const answer = running.get(mainstem)?.get(key)
+  if (!answer) return
+  answer.stop()
+  await within(orderMs, answer.opened)
+  await within(settleMs, answer.settled())
 }
 
 /** Stops an answer through the store. If this client is recording it, the stop does not depend on the store. */
@@ -78,7 +92,8 @@ export class Recording<T> {
     this.opened = options.open()
     this.opened.then(
       (writer) => {
-        if (writer?.signal.aborted) this.#interrupt(writer.signal.reason as Error)
+        if (!writer && options.stopsWithoutWriter) this.stop()
+        else if (writer?.signal.aborted) this.#interrupt(writer.signal.reason as Error)
         else writer?.signal.addEventListener("abort", () => this.#interrupt(writer.signal.reason as Error))
       },
       (error: Error) => this.#fail(error),
@@ -87,10 +102,15 @@ export class Recording<T> {
     // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
     let stop!: () => void
     void new Promise<void>((resolve) => (stop = resolve)).then(() => this.stop())
-    const entry = { stop, settled: () => this.#closed ?? this.opened.catch(noop) }
+    const entry = { stop, opened: this.opened, settled: () => this.#closed ?? this.opened.catch(noop) }
     const answers = running.get(mainstem) ?? new Map<string, Running>()
     running.set(mainstem, answers.set(options.key, entry))
     this.#unregister = () => answers.get(options.key) === entry && answers.delete(options.key)
+  }
+
+  /** The answer is complete or stopped, or is no longer stored. */
+  get hasEnded(): boolean {
+    return !!this.#closed
   }
 
   /** Queues a message. The caller waits only while the buffer is full. */

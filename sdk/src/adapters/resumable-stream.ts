@@ -1,9 +1,10 @@
-import { ignore, MainstemError, NotFoundError } from "../errors.ts"
+import { ConflictError, MainstemError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { readableOf, within } from "../streams.ts"
 import { pullerOf, type Writer } from "../writer.ts"
 import { Delivery, endMs } from "./delivery.ts"
+import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
 import { settleHere, settleMs, stopAnswer } from "./recording.ts"
 import {
   type AnswerOptions,
@@ -17,6 +18,7 @@ import {
 } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
+export { newId } from "./new-ids.ts"
 
 export type ResumableStreamOptions = AnswerOptions & BackgroundOptions & DeliveryOptions
 
@@ -52,6 +54,8 @@ export interface ResumableStreamContext {
 type Message = string | { error: string }
 
 const will = { error: incompleteText }
+// Concurrent callers delete the streams of each other.
+const replaceAttemptsMax = 16
 // The source can be the response of the AI SDK, which calls onFinish after this event.
 const isAbort = (message: Message) => typeof message === "string" && message.startsWith('data: {"type":"abort"')
 
@@ -65,6 +69,7 @@ export function createResumableStreamContext(
 ): ResumableStreamContext {
   const { prefix = "resumable-stream/", leaseSeconds } = options
   const nameOf = (id: string) => prefix + path`${id}`
+  const isNew = (id: string) => takeNew(id) && !options.storedOnly
   const claim = (id: string) => elect(mainstem, nameOf(id), "", { ...ttlOf(options), leaseSeconds, will })
 
   const textOf = (read: (signal: AbortSignal) => AsyncIterable<Message>, skip = 0) =>
@@ -77,14 +82,16 @@ export function createResumableStreamContext(
     })
 
   async function replace(id: string): Promise<Writer> {
-    for (;;) {
+    for (let attempt = 0; attempt < replaceAttemptsMax; attempt++) {
       const writer = await claim(id)
       if (writer) return writer
       await mainstem.delete(nameOf(id))
     }
+    throw new ConflictError(`${nameOf(id)} cannot be replaced. It may have forks. Use a new ID.`)
   }
 
-  async function produce(id: string, open: () => Promise<Writer>, makeStream: MakeStream, start?: StartOptions) {
+  // Without `open`, the ID is new, and nothing waits for the stream.
+  async function produce(id: string, makeStream: MakeStream, start?: StartOptions, open?: () => Promise<Writer>) {
     const name = nameOf(id)
     const isInterruption = (message: Message) => typeof message !== "string"
     const delivery = new Delivery<Message>(mainstem, {
@@ -92,7 +99,8 @@ export function createResumableStreamContext(
       name,
       key: name,
       firstIndex: 1,
-      open,
+      open: open ?? (() => confirmNew(mainstem, name, claim(id))),
+      stopsWithoutWriter: true,
       isInterruption,
     })
     const { signal, opened } = delivery.recording
@@ -107,7 +115,7 @@ export function createResumableStreamContext(
       throw error
     }
     // As with the original, the caller can then tell other servers of the stream. The source is already running.
-    await (options.storedOnly ? opened : within(settleMs, opened))
+    if (open) await (options.storedOnly ? opened : within(settleMs, opened))
     return textOf(async function* (cancelled) {
       for await (const [, message] of delivery.entries(cancelled)) yield message
     })
@@ -115,7 +123,7 @@ export function createResumableStreamContext(
 
   async function hasExistingStream(id: string) {
     await settleHere(mainstem, nameOf(id))
-    const info = await mainstem.info(nameOf(id))
+    const info = await findStream(mainstem, nameOf(id))
     return info ? !info.closed || "DONE" : null
   }
 
@@ -130,16 +138,17 @@ export function createResumableStreamContext(
     resumeExistingStream,
     async resumableStream(id, makeStream, given) {
       const start = startOptionsOf(given)
+      if (isNew(id)) return produce(id, makeStream, start)
       const writer = await claim(id)
-      if (writer) return produce(id, () => Promise.resolve(writer), makeStream, start)
+      if (writer) return produce(id, makeStream, start, () => Promise.resolve(writer))
       return (await resumeExistingStream(id, start?.skipCharacters)) ?? null
     },
     async createNewResumableStream(id, makeStream, given) {
+      if (isNew(id)) return produce(id, makeStream, startOptionsOf(given))
       const previous = settleHere(mainstem, nameOf(id))
-      return produce(id, () => previous.then(() => replace(id)), makeStream, startOptionsOf(given))
+      return produce(id, makeStream, startOptionsOf(given), () => previous.then(() => replace(id)))
     },
-    stopStream: (id) =>
-      stopAnswer(mainstem, nameOf(id), options, () => mainstem.stop(nameOf(id)).catch(ignore(NotFoundError))),
+    stopStream: (id) => stopAnswer(mainstem, nameOf(id), options, () => stopStream(mainstem, nameOf(id), ttlOf(options))),
   }
 }
 

@@ -1,7 +1,7 @@
 import { ConflictError, ignore, MainstemError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
-import type { Reader } from "../reader.ts"
-import { sleep } from "../streams.ts"
+import { noRules, type Reader } from "../reader.ts"
+import { noop, sleep } from "../streams.ts"
 import type { LeaseOptions, Writer } from "../writer.ts"
 
 export interface StorageOptions {
@@ -35,18 +35,25 @@ export const incompleteText = "The answer is incomplete, because its writer has 
 
 // A request for an answer can reach another server before the answer has reached the store.
 const recheckDelaysMs = [50, 150, 300, 500, 500, 500, 1000, 1000]
+// A node responds to a write within this time.
+const writeMsMax = 10_000
 
 export function ttlOf({ ttlSeconds = 86_400 }: StorageOptions): { ttlSeconds: number | undefined } {
   return { ttlSeconds: ttlSeconds ?? undefined }
 }
 
+/** Calls `onError`. Its own failure must not end the answer or the process. */
 export function report(error: unknown, { onError = console.error }: BackgroundOptions): void {
-  onError(error)
+  new Promise((resolve) => resolve(onError(error))).catch(console.error)
 }
 
 export function inBackground(work: Promise<unknown>, options: BackgroundOptions): void {
   const handled = work.catch((error: unknown) => report(error, options))
-  options.waitUntil?.(handled)
+  try {
+    options.waitUntil?.(handled)
+  } catch (error) {
+    report(error, options) // The work is already running.
+  }
 }
 
 /** Returns a writer to the one caller whose `first` becomes the first message of the stream. */
@@ -60,6 +67,13 @@ export async function elect<T>(
   return (await writer?.claim(first)) ? writer : undefined
 }
 
+/** Closes a stream. An answer can start before its stream exists, so a missing stream is created and closed. */
+export async function stopOrPrevent(mainstem: Mainstem, name: string, options: CreateOptions, last?: unknown) {
+  if ((await mainstem.stop(name, last).catch(ignore(NotFoundError))) !== undefined) return
+  await mainstem.create(name, options).catch(ignore(ConflictError))
+  await mainstem.stop(name, last)
+}
+
 /** Repeats a check until it has a result: for half a second, or for four seconds if the result is expected. */
 export async function recheck<T>(check: () => Promise<T | undefined>, isExpected = false): Promise<T | undefined> {
   for (const delayMs of isExpected ? recheckDelaysMs : recheckDelaysMs.slice(0, 3)) {
@@ -67,6 +81,18 @@ export async function recheck<T>(check: () => Promise<T | undefined>, isExpected
     const result = await check()
     if (result !== undefined) return result
   }
+}
+
+/**
+ * Looks for an answer that another server may have just started. Its start takes two writes, and a slow disk delays
+ * them but no read. The last check therefore follows two writes of this client, which close a stream that never exists.
+ */
+export async function recheckAfterWrites<T>(reader: Reader, name: string, check: () => Promise<T | undefined>) {
+  const headers = { "Stream-Closed": "true", ...noRules }
+  const write = () =>
+    reader.fetch(reader.url(`${name}/none`), { method: "POST", headers, signal: AbortSignal.timeout(writeMsMax) })
+  const written = write().then(write).catch(noop)
+  return (await recheck(check)) ?? written.then(check)
 }
 
 /**

@@ -1,5 +1,5 @@
 import { EventType, resolveResumeRunId, RUN_CANCEL_REASON, type StreamChunk, type StreamDurability } from "@tanstack/ai"
-import { ClosedError, ConflictError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../errors.ts"
+import { ClosedError, ignore, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { noop, within } from "../streams.ts"
@@ -19,6 +19,7 @@ import {
   incompleteText,
   numbered,
   readForUser,
+  stopOrPrevent,
   ttlOf,
 } from "./shared.ts"
 
@@ -106,13 +107,7 @@ export function mainstemStream(
       }
       return stored
     },
-    stop: () =>
-      stopAnswer(mainstem, name, options, async () => {
-        if ((await mainstem.stop(name, stopChunk).catch(ignore(NotFoundError))) !== undefined) return
-        // The run can have started before its stream exists. It then finds the stream closed.
-        await mainstem.create(name, ttlOf(options)).catch(ignore(ConflictError))
-        await mainstem.stop(name, stopChunk)
-      }),
+    stop: () => stopAnswer(mainstem, name, options, () => stopOrPrevent(mainstem, name, ttlOf(options), stopChunk)),
   }
 }
 

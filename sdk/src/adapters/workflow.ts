@@ -1,12 +1,12 @@
 import type { Streamer } from "@workflow/world"
 import { fromBase64, toBase64 } from "../base64.ts"
-import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError } from "../errors.ts"
+import { InvalidRequestError, MainstemError } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import type { ReadOptions } from "../reader.ts"
 import { readableOf, sleep } from "../streams.ts"
 import { leaseHeaders } from "../writer.ts"
-import { entriesOf, forUser, incompleteText, numbered, type StorageOptions } from "./shared.ts"
+import { entriesOf, forUser, incompleteText, numbered, stopOrPrevent, type StorageOptions } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 
@@ -48,12 +48,7 @@ export function createStreams(mainstem: Mainstem, options: StreamsOptions = {}):
   return {
     writeMulti,
     write: (runId, name, value) => writeMulti(runId, name, [value]),
-    async close(runId, name) {
-      const stream = nameOf(runId, name)
-      if ((await mainstem.stop(stream).catch(ignore(NotFoundError))) !== undefined) return
-      await mainstem.create(stream, create).catch(ignore(ConflictError))
-      await mainstem.stop(stream)
-    },
+    close: (runId, name) => stopOrPrevent(mainstem, nameOf(runId, name), create),
     async get(runId, name, startIndex = 0) {
       const stream = nameOf(runId, name)
       let state = await stateOf(stream)

@@ -1,6 +1,6 @@
 import type { UIMessageChunk } from "ai"
-import { ConflictError, ignore, NotFoundError, PermissionError } from "../../errors.ts"
-import type { CreateOptions, Mainstem } from "../../mainstem.ts"
+import { ConflictError, ignore, InvalidRequestError, type MainstemError, NotFoundError, PermissionError } from "../../errors.ts"
+import type { CreateOptions, DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 
 export const abortChunk: UIMessageChunk = { type: "abort" }
@@ -30,16 +30,20 @@ export function startOf(id: string): number {
  *
  * A model starts before its answer is listed, so a stop can miss it. The stream `stops` therefore has the times of the
  * stops. A stop writes there and then reads the list, and an answer does the reverse, so one of them finds the other.
+ * The times of deletions work in the same way. Their stream lies beside the folder, so that it outlasts the deletion.
  */
 export class Answers {
   /** The prefix of all streams of the chat. */
   readonly folder: string
   readonly list: string
   readonly #stops: string
+  readonly #deletions: string
   readonly #mainstem: Mainstem
 
   constructor(mainstem: Mainstem, prefix: string, chatId: string) {
+    if (/\p{Surrogate}/u.test(chatId)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
     this.folder = prefix + path`${chatId}/`
+    this.#deletions = prefix + path`${chatId}.deleted`
     this.list = `${this.folder}answers`
     this.#stops = `${this.folder}stops`
     this.#mainstem = mainstem
@@ -47,8 +51,9 @@ export class Answers {
 
   readonly nameOf = (id: string): string => `${this.list}/${path`${id}`}`
 
-  async lastId(): Promise<string | undefined> {
-    return (await this.#mainstem.page<string>(this.list, { limit: 1 }).catch(ignore(NotFoundError)))?.messages.at(-1)
+  async lastId(signal?: AbortSignal): Promise<string | undefined> {
+    const page = await this.#mainstem.page<string>(this.list, { limit: 1, signal }).catch(ignore(NotFoundError))
+    return page?.messages.at(-1)
   }
 
   /** Creates the list, or renews its TTL. */
@@ -61,26 +66,35 @@ export class Answers {
     return (await this.#mainstem.append(this.list, id, { create: options })) === 0
   }
 
-  /** Each answer stops the one before it in the list, so only the last one runs, also after concurrent requests. */
-  async stopBefore(id: string): Promise<void> {
+  /** Returns the ID that precedes this one in the list. */
+  async before(id: string): Promise<string | undefined> {
     // After a lost response, the number of the ID is unknown.
     let before: string | undefined
     let isFound = false
     do {
-      const page = await this.#mainstem.page<string>(this.list, { before, limit: 8 })
-      for (const other of page.messages.reverse()) {
-        if (isFound) return this.#close(other)
+      const page = await this.#mainstem.page<string>(this.list, { before, limit: 8 }).catch(ignore(NotFoundError))
+      for (const other of page?.messages.reverse() ?? []) {
+        if (isFound) return other
         isFound = other === id
       }
-      before = page.before
+      before = page?.before
     } while (before)
   }
 
-  /** Reports whether the chat was stopped during this answer. A time in the future comes from a wrong clock. */
-  async wasStopped(id: string, signal?: AbortSignal): Promise<boolean> {
-    const read = this.#mainstem.page<number>(this.#stops, { limit: 8, signal })
-    const page = await read.catch(ignore(NotFoundError)).catch(ignore(PermissionError))
-    return !!page?.messages.some((time) => time > startOf(id) && time < now())
+  /** Makes an answer the last one again. A stop can have missed it in the meantime. */
+  async restore(id: string): Promise<void> {
+    await this.#mainstem.append(this.list, id, { create: false }).catch(ignore(NotFoundError))
+    if (await this.wasStopped(id)) await this.close(id)
+  }
+
+  /** Reports whether the chat was stopped during this answer. */
+  wasStopped(id: string, signal?: AbortSignal): Promise<boolean> {
+    return this.#hasTime(this.#stops, id, signal)
+  }
+
+  /** Reports whether the chat was deleted during this answer. */
+  wasDeleted(id: string, signal?: AbortSignal): Promise<boolean> {
+    return this.#hasTime(this.#deletions, id, signal)
   }
 
   /** Stops the last answer, and one that has started and is not yet listed. */
@@ -88,18 +102,57 @@ export class Answers {
     const time = now()
     const stopLast = async () => {
       const id = await this.lastId()
-      if (id) await this.#close(id)
+      if (id) await this.close(id)
       return id
     }
-    const stopUnlisted = async () => {
-      await this.#mainstem.append(this.#stops, time, { create: { ttlSeconds: stopsTtlSeconds } })
-      return this.lastId()
-    }
-    const [stopped, id] = await Promise.all([stopLast(), stopUnlisted().catch(ignore(PermissionError))])
-    if (id && id !== stopped && startOf(id) < time) await this.#close(id)
+    const [stopped, isNoted] = await Promise.all([stopLast(), this.#note(this.#stops, time)])
+    const id = await this.lastId()
+    if (id && id !== stopped && startOf(id) < time) await this.close(id)
+    if (stopped && isNoted === false) await this.#dropUnfinished(stopped)
   }
 
-  async #close(id: string): Promise<void> {
-    await this.#mainstem.stop(this.nameOf(id), abortChunk).catch(ignore(NotFoundError))
+  /** Deletes the folder, also if an answer has started and is not yet listed. `stop` ends the running answer. */
+  async delete(stop: () => Promise<unknown>, options: DeleteOptions): Promise<void> {
+    await Promise.all([this.#note(this.#deletions, now()), stop()])
+    await this.#mainstem.deletePrefix(this.folder, options)
   }
+
+  /** Closes an answer as a stop does. Without room for the last chunk, it closes the stream without it. */
+  async close(id: string): Promise<void> {
+    const close = (last?: UIMessageChunk) => this.#mainstem.stop(this.nameOf(id), last).catch(ignore(NotFoundError))
+    await close(abortChunk).catch((error: unknown) => {
+      if (!lacksRoom(error)) throw error
+      return close()
+    })
+  }
+
+  // Returns false without room, and undefined without the permission.
+  async #note(name: string, time: number): Promise<boolean | undefined> {
+    try {
+      await this.#mainstem.append(name, time, { create: { ttlSeconds: stopsTtlSeconds } })
+      return true
+    } catch (error) {
+      return lacksRoom(error) ? false : ignore(PermissionError)(error)
+    }
+  }
+
+  // A time in the future comes from a wrong clock.
+  async #hasTime(name: string, id: string, signal: AbortSignal | undefined): Promise<boolean> {
+    const read = this.#mainstem.page<number>(name, { limit: 8, signal })
+    const page = await read.catch(ignore(NotFoundError)).catch(ignore(PermissionError))
+    return !!page?.messages.some((time) => time > startOf(id) && time < now())
+  }
+
+  // Without room, an answer continues unstored. The deletion of its stream is the only stop that can reach it.
+  async #dropUnfinished(id: string): Promise<void> {
+    const page = await this.#mainstem.page<UIMessageChunk>(this.nameOf(id), { limit: 1 }).catch(ignore(NotFoundError))
+    const type = page?.messages.at(-1)?.type
+    if (page && type !== "finish" && type !== "abort") await this.#mainstem.delete(this.nameOf(id))
+  }
+}
+
+// A quota or a disk is full.
+function lacksRoom(error: unknown): boolean {
+  const { status } = error as MainstemError
+  return status === 413 || status === 507
 }

@@ -1,9 +1,9 @@
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
-import { ignore, InvalidRequestError, NotFoundError } from "../../errors.ts"
+import { ConflictError, ignore, InvalidRequestError, NotFoundError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { noop, valuesOf } from "../../streams.ts"
 import { jsonOf } from "../recording.ts"
-import type { Answers } from "./answers.ts"
+import { type Answers, startOf } from "./answers.ts"
 
 /** The body that `useChat` sends. */
 export interface ChatRequest<M extends UIMessage = UIMessage> {
@@ -23,7 +23,7 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
 }
 
 export interface PageOptions {
-  before?: string | undefined
+  before?: string | null | undefined
   /** The number of questions, each with its answer. Default: 25. */
   limit?: number
 }
@@ -34,6 +34,8 @@ interface Turn {
   message: UIMessage
   /** The chat already has a message with this ID. The turn replaces it and all later ones. */
   replaces?: boolean
+  /** Turns that have started later precede this one in the stream. */
+  isLate?: boolean
 }
 
 /** The finished answer of a turn. It can follow later turns, because a new question stops the answer before it. */
@@ -64,22 +66,30 @@ export class History {
   }
 
   /** Stores the last message of a request. */
-  async addTurn(id: string, { messages, trigger, messageId }: ChatRequest): Promise<void> {
+  async addTurn(id: string, { messages, trigger, messageId }: ChatRequest, isLate: boolean): Promise<void> {
     const message = messages.at(-1)!
     const mayReplace = trigger === "regenerate-message" || !!messageId || message.role === "assistant"
     const replaces = mayReplace && (await this.#has(message.id))
-    await this.#append({ turn: id, message, replaces })
+    if (!replaces) await this.#addResults(messages.at(-2))
+    await this.#append({ turn: id, message, replaces, ...(isLate && { isLate }) })
   }
 
   async addReply(id: string, message: UIMessage): Promise<void> {
     await this.#append({ replyTo: id, message })
   }
 
+  /** Returns the earlier answer that a recent answer continues, if any. */
+  async continuedBy(id: string): Promise<UIMessage | undefined> {
+    const page = await this.#mainstem.page<Turn | Reply>(this.name, { limit: 8 }).catch(ignore(NotFoundError))
+    const message = page?.messages.find((entry) => "turn" in entry && entry.turn === id)?.message
+    return message?.role === "assistant" ? message : undefined
+  }
+
   async page({ before, limit = 25 }: PageOptions): Promise<HistoryPage> {
     if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
     const steps: Step[] = []
     let hasOlder = false
-    for await (const step of this.#steps(before)) {
+    for await (const step of this.#steps(before || undefined)) {
       hasOlder = steps.length >= limit
       if (hasOlder) break
       steps.push(step)
@@ -103,7 +113,29 @@ export class History {
 
   // The end of an answer must not bring a deleted chat back.
   async #append(entry: Turn | Reply): Promise<void> {
-    await this.#mainstem.append(this.name, jsonOf(entry), { create: false }).catch(ignore(NotFoundError))
+    try {
+      await this.#mainstem.append(this.name, jsonOf(entry), { create: false })
+    } catch (error) {
+      // A deleted history that has forks keeps its name, so no question can create it again.
+      const isBlocked = "turn" in entry && error instanceof NotFoundError && error.reason === "STREAM_GONE"
+      if (isBlocked) throw new ConflictError(`${this.name} is deleted and has forks. Use a new chat.`, { cause: error })
+      ignore(NotFoundError)(error)
+    }
+  }
+
+  // The page can complete the tool calls of an answer without a request. They then arrive with the next question.
+  async #addResults(answer: UIMessage | undefined): Promise<void> {
+    const calls = new Map(answer?.parts.flatMap((part) => ("toolCallId" in part ? [[part.toolCallId, part]] : [])))
+    if (!calls.size) return
+    const last = await this.#steps().next()
+    const stored = last.done ? undefined : last.value.messages.at(-1)
+    if (last.done || !stored || stored.id !== answer?.id) return
+    const parts = stored.parts.map((part) => {
+      const isOpen = "toolCallId" in part && (part.state === "input-available" || part.state === "approval-requested")
+      const call = isOpen ? calls.get(part.toolCallId) : undefined
+      return isOpen && call && call.state !== part.state ? call : part
+    })
+    if (parts.some((part, i) => part !== stored.parts[i])) await this.addReply(last.value.turn.turn, { ...stored, parts })
   }
 
   async #has(messageId: string): Promise<boolean> {
@@ -113,14 +145,14 @@ export class History {
 
   // Returns the turns that no later one has replaced, newest first. A cursor has the last turn of a page, and an offset
   // after this turn and after the replies to all earlier ones.
-  async *#steps(cursor = "now"): AsyncGenerator<Step> {
+  async *#steps(cursor = "now"): AsyncGenerator<Step, void> {
     const [start, lastReturned] = cursor.split("~")
     const replies = new Map<string, { message: UIMessage; offset: string }>()
     let isSkipping = lastReturned !== undefined
     let next: Turn | undefined
     for await (const [entry, offset] of this.#entries(start)) {
       if ("replyTo" in entry) {
-        replies.set(entry.replyTo, { message: entry.message, offset })
+        if (!replies.has(entry.replyTo)) replies.set(entry.replyTo, { message: entry.message, offset })
         continue
       }
       const reply = replies.get(entry.turn)?.message
@@ -139,16 +171,23 @@ export class History {
     }
   }
 
-  // Returns the entries backwards, each with an offset after it.
+  // Returns the entries backwards, each with an offset after it and after all entries that are still to come.
   async *#entries(before: string | undefined): AsyncGenerator<[Turn | Reply, string]> {
+    const late: [Turn, string][] = []
     while (before !== undefined) {
       const page = await this.#mainstem
         .page<Turn | Reply>(this.name, { before, limit: 64 })
         .catch(ignore(NotFoundError))
       if (!page) return
-      for (const entry of page.messages.reverse()) yield [entry, page.offset]
+      for (const entry of page.messages.reverse()) {
+        while ("turn" in entry && late[0] && startOf(late[0][0].turn) > startOf(entry.turn)) yield late.shift()!
+        const offset = late[0]?.[1] ?? page.offset
+        if ("turn" in entry && entry.isLate) late.push([entry, offset])
+        else yield [entry, offset]
+      }
       before = page.before
     }
+    yield* late
   }
 
   async #readAnswer({ turn, message }: Turn): Promise<UIMessage | undefined> {
@@ -168,6 +207,8 @@ export class MessageBuilder {
   readonly id: string
   readonly #result: Promise<UIMessage>
   #chunks: ReadableStreamDefaultController<UIMessageChunk> | undefined
+  // The AI SDK copies the whole message for each chunk, so it gets consecutive deltas as one.
+  #last: UIMessageChunk | undefined
   #isInterrupted = false
 
   /** If the last message of the chat is an answer, the chunks continue it. */
@@ -188,16 +229,30 @@ export class MessageBuilder {
 
   add(chunk: UIMessageChunk): void {
     this.#isInterrupted ||= chunk.type === "abort" || chunk.type === "error"
+    if (this.#last && appendDelta(this.#last, chunk)) return
+    if (this.#last) this.#chunks?.enqueue(this.#last)
     // The AI SDK changes the chunks of data parts.
-    this.#chunks?.enqueue({ ...chunk })
+    this.#last = { ...chunk }
   }
 
   async end(isInterrupted = false): Promise<UIMessage> {
+    if (this.#last) this.#chunks?.enqueue(this.#last)
     this.#chunks?.close()
     this.#chunks = undefined
     const message = await this.#result
     return isInterrupted || this.#isInterrupted ? settleTools(message) : message
   }
+}
+
+function appendDelta(to: UIMessageChunk, chunk: UIMessageChunk): boolean {
+  if (to.type === "tool-input-delta" && chunk.type === to.type && chunk.toolCallId === to.toolCallId) {
+    to.inputTextDelta += chunk.inputTextDelta
+    return true
+  }
+  if (!("delta" in to && "delta" in chunk) || chunk.type !== to.type || chunk.id !== to.id) return false
+  to.delta += chunk.delta
+  to.providerMetadata = chunk.providerMetadata ?? to.providerMetadata
+  return true
 }
 
 /** Ends the tool calls without a result in all messages but the last, which the page can still complete. */
@@ -211,7 +266,7 @@ function settleTools<M extends UIMessage>(message: M): M {
     if (!("toolCallId" in part)) return [part]
     if (part.state === "input-streaming") return []
     const isRunning =
-      part.state === "input-available" || (part.state === "approval-responded" && part.approval.approved)
+      part.state === "input-available" || (part.state === "approval-responded" && part.approval?.approved)
     if (!isRunning) return [part]
     return [
       { ...part, state: "output-error", errorText: "The tool call was interrupted." } as UIMessage["parts"][number],

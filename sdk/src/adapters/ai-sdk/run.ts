@@ -4,7 +4,7 @@ import type { Mainstem } from "../../mainstem.ts"
 import { noop, sleep, within } from "../../streams.ts"
 import { type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
 import { Delivery, endMs } from "../delivery.ts"
-import { settleHere } from "../recording.ts"
+import { replaceHere } from "../recording.ts"
 import {
   type AnswerOptions,
   type BackgroundOptions,
@@ -14,7 +14,7 @@ import {
   report,
   ttlOf,
 } from "../shared.ts"
-import { abortChunk, type Answers, newAnswerId } from "./answers.ts"
+import { abortChunk, type Answers, newAnswerId, startOf } from "./answers.ts"
 import { type ChatRequest, History, MessageBuilder } from "./history.ts"
 
 export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions {
@@ -22,7 +22,7 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   direct?: boolean
   /** Stores the questions and the finished answers. Without its own `ttlSeconds`, the history has no TTL. */
   history?: boolean | { ttlSeconds?: number }
-  /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15. */
+  /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
   keepAliveSeconds?: number
 }
 
@@ -43,6 +43,7 @@ export class Run {
   readonly #request: ChatRequest
   readonly #options: ChatsOptions
   readonly #history: History | undefined
+  #hasStream = false
   #hasTurn = false
 
   constructor(mainstem: Mainstem, answers: Answers, request: ChatRequest, options: ChatsOptions) {
@@ -85,11 +86,11 @@ export class Run {
   }
 
   async #open(): Promise<Writer> {
-    const [answers, history, id] = [this.#answers, this.#history, this.#id]
+    const [answers, history] = [this.#answers, this.#history]
     const { leaseSeconds, history: historyOptions } = this.#options
     const ttl = ttlOf(this.#options)
     // The list gets the answers of this process in the order of their questions.
-    const previous = settleHere(this.#mainstem, answers.list)
+    const previous = replaceHere(this.#mainstem, answers.list)
     const creating = this.#mainstem.writer(this.name, { ...ttl, leaseSeconds, will })
     const historyTtl = typeof historyOptions === "object" ? historyOptions : {}
     try {
@@ -99,13 +100,8 @@ export class Run {
         answers.createList(ttl),
         history && this.#mainstem.create(history.name, historyTtl).catch(ignore(ConflictError)),
       ])
-      const isFirst = await answers.add(id, ttl)
-      const [wasStopped] = await Promise.all([
-        answers.wasStopped(id),
-        isFirst || answers.stopBefore(id),
-        this.#addTurn(),
-      ])
-      if (wasStopped) this.delivery.recording.stop()
+      await this.#list()
+      this.#hasStream = true
       return writer
     } catch (error) {
       await creating.then((writer) => void writer.fail().catch(noop), noop)
@@ -113,10 +109,32 @@ export class Run {
     }
   }
 
+  // Each answer stops the one before it in the list, so only the last one runs, also after concurrent requests.
+  async #list(): Promise<void> {
+    const [answers, id, ttl] = [this.#answers, this.#id, ttlOf(this.#options)]
+    const { recording } = this.delivery
+    const isFirst = await answers.add(id, ttl)
+    const [wasStopped, wasDeleted, previous] = await Promise.all([
+      answers.wasStopped(id),
+      answers.wasDeleted(id),
+      isFirst ? undefined : answers.before(id),
+    ])
+    if (wasStopped || wasDeleted) recording.stop()
+    // This answer has created streams after the deletion. If it is not alone, a later question needs the others.
+    if (wasDeleted && !previous && (await answers.lastId()) === id) await this.#mainstem.deletePrefix(answers.folder)
+    if (wasDeleted) await this.#mainstem.delete(this.name)
+    // The next question has reached another server, and has overtaken this one.
+    const isLate = !!previous && recording.hasEnded && startOf(previous) > startOf(id)
+    await Promise.all([
+      previous && (isLate ? answers.restore(previous) : answers.close(previous)),
+      wasDeleted || this.#addTurn(isLate),
+    ])
+  }
+
   // A question that the nodes reject, for example because of its size, does not prevent the resuming.
-  async #addTurn(): Promise<void> {
+  async #addTurn(isLate: boolean): Promise<void> {
     try {
-      await this.#history?.addTurn(this.#id, this.#request)
+      await this.#history?.addTurn(this.#id, this.#request, isLate)
       this.#hasTurn = true
     } catch (error) {
       report(error, this.#options)
@@ -130,8 +148,9 @@ export class Run {
       // The page and the history must give the answer the same ID.
       if (builder && chunk.type === "start") chunk = { ...chunk, messageId: chunk.messageId ?? builder.id }
       builder?.add(chunk)
-      return chunk
+      return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
+    if (builder) source = withStart(source)
     let isComplete = false
     try {
       await this.delivery.pipe(source, { will, patienceMs, convert, isAbort: ({ type }) => type === "abort" })
@@ -143,7 +162,7 @@ export class Run {
   }
 
   // Renews the streams of the chat, which a long answer would outlast. After a failure, a stop cannot close the stream
-  // of the answer, so it also looks for stops.
+  // of the answer, so it also looks for stops, deletions and later questions.
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
     const { ttlSeconds, history } = this.#options
@@ -153,10 +172,30 @@ export class Run {
     for (let renewedAt = Date.now(); ;) {
       await sleep(Math.min(1000, renewMs), signal)
       if (signal.aborted) return
-      if (recording.failure && (await this.#answers.wasStopped(this.#id, signal).catch(noop))) recording.stop()
+      if (recording.failure && (await this.#findsStop(signal).catch(noop))) recording.stop()
       if (Date.now() - renewedAt < renewMs) continue
       renewedAt = Date.now()
       await Promise.all([this.#answers.list, this.name, this.#history?.name].map(async (name) => renew(name)))
     }
   }
+
+  async #findsStop(signal: AbortSignal): Promise<boolean> {
+    const [answers, id] = [this.#answers, this.#id]
+    if ((await answers.wasStopped(id, signal)) || (await answers.wasDeleted(id, signal))) return true
+    if (!this.#hasStream) return false
+    if (!(await this.#mainstem.info(this.name, { signal }))) return true
+    return startOf((await answers.lastId(signal)) ?? "") > startOf(id)
+  }
+}
+
+// Without the chunk start, the page would choose its own ID for the answer.
+function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+  let pull = async (): ReturnType<typeof next> => {
+    const first = await next()
+    pull = next
+    if (first.done || first.value.type === "start") return first
+    pull = () => ((pull = next), Promise.resolve(first))
+    return { value: { type: "start" } }
+  }
+  return { next: () => pull(), cancel }
 }
