@@ -44,7 +44,7 @@ interface Token {
 }
 
 // A node responds to a write within 10 s, sends a comment in SSE every 15 s, and ends a long-poll after 30 s.
-const requestSilenceMs = 15_000
+export const requestSilenceMs = 15_000
 const liveSilenceMs = 45_000
 // Without any response so far, a wrong URL is more probable than an outage.
 const firstContactSeconds = 2
@@ -209,8 +209,7 @@ export class Connection {
   async #attempt(node: number, path: string, init: RequestOptions): Promise<Response> {
     const url = this.nodes[node] + path
     const live = /[?&]live=(\w+)/.exec(path)?.[1]
-    const uploadMs = typeof init.body === "string" ? init.body.length / 50 : 0
-    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs + uploadMs)
+    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs)
     const attempt = childOf(init.signal)
     const { signal } = attempt
     let timer: ReturnType<typeof setTimeout>

@@ -1,4 +1,4 @@
-import type { Connection } from "./connection.ts"
+import { type Connection, requestSilenceMs } from "./connection.ts"
 import { InvalidRequestError, NotFoundError } from "./errors.ts"
 import { infoOf } from "./reader.ts"
 import { within } from "./streams.ts"
@@ -45,6 +45,8 @@ interface Append {
 
 // An append grows up to this number of characters. A larger message is sent alone.
 const appendLengthMax = 128 * 1024
+// A node is silent during an upload, which can be this slow.
+const uploadCharactersPerMs = 50
 // The caller that sends an append shows at this interval that it is alive.
 const pulseMs = 250
 
@@ -168,7 +170,8 @@ export class Producer {
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const keepsToken = !this.#options.isShared
-    const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body, keepsToken })
+    const silenceMs = requestSilenceMs + append.length / uploadCharactersPerMs
+    const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body, keepsToken, silenceMs })
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
       await create()
