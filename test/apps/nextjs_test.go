@@ -15,7 +15,7 @@ import (
 func TestNextjs(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	dir := filepath.Dir(harness.Need(t, "examples/nextjs/node_modules"))
-	harness.Need(t, "chromium") // before the build, which is expensive
+	harness.NeedChromium(t) // before the build, which is expensive
 	env := []string{"NEXT_TELEMETRY_DISABLED=1", "npm_config_update_notifier=false"}
 	outputAfterSuccess(t, startProgram(t, env, "npm", "run", "build", "--prefix", dir))
 
