@@ -25,9 +25,12 @@ const (
 	l0Compaction    = 32 // Pebble compacts L0 when half as many flushes overlap.
 	l0UseReserve    = 64 // see mayCompact
 	l0StopWrites    = 96
-	openTablesMax   = 4096
-	compactionsMin  = 1
-	compactionsMax  = 2
+	// l0FilesMax also starts a compaction. A flush can add a file for each cell, so with Pebble's default of 500, two
+	// flushes of a few bytes for each stream would rewrite all cells.
+	l0FilesMax     = 8 * cellsMax
+	openTablesMax  = 4096
+	compactionsMin = 1
+	compactionsMax = 2
 
 	memTablesMin    = 4        // All memtables together have memTablesMin * Config.MemTableBytes.
 	memTablesMax    = 64       // a read may have to search all of them
@@ -51,6 +54,7 @@ func (e *Engine) options() *pebble.Options {
 		MemTableSize:                uint64(size),
 		MemTableStopWritesThreshold: count,
 		L0CompactionThreshold:       l0Compaction,
+		L0CompactionFileThreshold:   l0FilesMax,
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               baseLevelBytes,
 		MaxOpenFiles:                openTablesMax,
