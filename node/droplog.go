@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -22,21 +23,21 @@ const (
 // dropLog replaces the snapshot, and deletes the files of the Raft log with the entries up to index, also on an idle
 // cluster. A member without these entries would need a whole snapshot, so only an erase deletes them in that case.
 // dropLog needs a leader, and can be repeated after an error.
-func (n *Node) dropLog(ctx context.Context, index uint64, isErase bool) (dropped bool, _ error) {
-	if slices.ContainsFunc(n.Cluster.Status(ctx).Members, isAwayVoter) {
-		if err := n.snapshot(ctx); err != nil || !isErase {
+func (r *reclaimer) dropLog(ctx context.Context, index uint64, isErase bool) (dropped bool, _ error) {
+	if slices.ContainsFunc(r.members(ctx), isAwayVoter) {
+		if err := r.snapshot(ctx); err != nil || !isErase {
 			return false, err
 		}
 	}
 	end := index
-	for isEnded := n.raftLog == nil; !isEnded; {
-		if end, isEnded = n.raftLog.EndSegment(index); !isEnded {
-			if err := n.writeEmptyEntry(ctx); err != nil {
+	for isEnded := r.raftLog == nil; !isEnded; {
+		if end, isEnded = r.raftLog.EndSegment(index); !isEnded {
+			if err := r.writeEmptyEntry(ctx); err != nil {
 				return false, err
 			}
 		}
 	}
-	if err := n.writeEmptyEntry(ctx); err != nil { // Raft keeps the last entry of a snapshot.
+	if err := r.writeEmptyEntry(ctx); err != nil { // Raft keeps the last entry of a snapshot.
 		return false, err
 	}
 	grace, began, isNeeded := lagGrace, time.Now(), false
@@ -44,17 +45,31 @@ func (n *Node) dropLog(ctx context.Context, index uint64, isErase bool) (dropped
 		grace = eraseGrace
 	}
 	err := waitUntil(ctx, func() (bool, error) {
-		isNeeded = slices.ContainsFunc(n.Cluster.Status(ctx).Members, func(m cluster.Member) bool { return needsLog(m, end, isErase) })
+		isNeeded = slices.ContainsFunc(r.members(ctx), func(m cluster.Member) bool { return needsLog(m, end, isErase) })
 		return !isNeeded || time.Since(began) > grace, nil
 	})
 	switch {
 	case err != nil:
 		return false, err
 	case isNeeded && !isErase:
-		return false, n.snapshot(ctx)
+		return false, r.snapshot(ctx)
 	}
-	err = n.Cluster.Group().DropLog(end)
+	err = r.Cluster.Group().DropLog(end)
 	return err == nil, err
+}
+
+// members returns the members. A voter that has never reported counts as away since the start of this node.
+func (r *reclaimer) members(ctx context.Context) []cluster.Member {
+	return awaySinceStart(r.Cluster.Status(ctx).Members, time.Since(r.startedAt))
+}
+
+func awaySinceStart(members []cluster.Member, uptime time.Duration) []cluster.Member {
+	for i, m := range members {
+		if isAwayVoter(m) && m.UnreachableSeconds == 0 {
+			members[i].UnreachableSeconds = int64(uptime.Seconds())
+		}
+	}
+	return members
 }
 
 func isAwayVoter(m cluster.Member) bool { return !m.Reachable && !m.ReadReplica }
@@ -102,18 +117,8 @@ func waitUntil(ctx context.Context, condition func() (bool, error)) error {
 		if isMet, err := condition(); isMet || err != nil {
 			return err
 		}
-		if err := sleep(ctx, conditionPause); err != nil {
+		if err := tasks.Sleep(ctx, conditionPause); err != nil {
 			return err
 		}
-	}
-}
-
-// sleep returns an error if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

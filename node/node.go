@@ -82,11 +82,17 @@ func (n *Node) openScrubber() (err error) {
 type machineObserver struct {
 	*clusterRef
 	*scrub.Health
+	pacers pacers
+}
+
+func (o machineObserver) Committed(index, term uint64) {
+	o.clusterRef.Committed(index, term)
+	o.pacers.wake()
 }
 
 func (n *Node) openMachine() (err error) {
 	c := n.cfg.Machine
-	c.Log, c.Observer = n.cfg.Log, machineObserver{n.clusterRef, n.Health}
+	c.Log, c.Observer = n.cfg.Log, machineObserver{n.clusterRef, n.Health, n.pacers}
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/internal/diskspace"
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 )
 
@@ -18,7 +19,7 @@ import (
 // the picture.
 
 const (
-	// reclaimInterval is the time between two checks whether a round is due.
+	// reclaimInterval is the time between two checks whether a round is due. An idle node checks less often.
 	reclaimInterval = time.Second
 	// upkeepInterval is the time between two sweeps of the kept segments. Without work, a sweep only checks which
 	// segments the Raft log still has.
@@ -87,8 +88,9 @@ func (b backlog) nextRound() roundKind {
 // reclaimer runs the rounds of a node.
 type reclaimer struct {
 	*Node
-	tables storage.Reclaimer
-	erases *rate.Limiter
+	tables    storage.Reclaimer
+	erases    *rate.Limiter
+	startedAt time.Time
 
 	// The following fields describe the last check. removed only grows.
 	stored, removed uint64
@@ -98,15 +100,16 @@ type reclaimer struct {
 	removedAtFull, removedAtLast uint64
 	endedAt                      time.Time // of the last round, or the start of the node
 	keptLog                      bool      // The last round has not dropped the log.
+	lackedRoom                   bool      // The last round has ended with storage.ErrNoRoom.
 	holdsMemory                  bool      // The caches can have removed data.
 }
 
 // reclaim runs rounds until ctx ends.
 func (n *Node) reclaim(ctx context.Context) {
 	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
-		endedAt: time.Now()}
+		startedAt: time.Now(), endedAt: time.Now()}
 	warnings := loglimit.Limiter{Interval: time.Minute}
-	for pause := reclaimInterval; sleep(ctx, pause) == nil; {
+	for pause := reclaimInterval; n.pacers.rounds.rest(ctx, pause) == nil; {
 		compacted, err := r.check(ctx)
 		pause = pauseAfter(compacted, err != nil)
 		if err != nil && ctx.Err() == nil && warnings.Allow("") {
@@ -141,8 +144,11 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	if kind == noRound || kind == eraseRound && !r.erases.Allow() {
 		return 0, nil
 	}
+	if kind == eraseRound && r.lackedRoom && r.Space != nil { // An erase cannot wait until the disk is full or has room.
+		defer r.Space.Borrow()()
+	}
 	compacted, err = r.round(ctx, kind, purge)
-	r.endedAt = time.Now()
+	r.endedAt, r.lackedRoom = time.Now(), errors.Is(err, storage.ErrNoRoom)
 	if err != nil {
 		return compacted, err
 	}
@@ -180,7 +186,7 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 	return backlog{
 		hasErase: tables.HasErase || purge > tables.Purged,
 		stored:   stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
-		canDropLog: r.keptLog && !slices.ContainsFunc(r.Cluster.Status(ctx).Members, isAwayOrBehind),
+		canDropLog: r.keptLog && !slices.ContainsFunc(r.members(ctx), isAwayOrBehind),
 		disk:       r.diskLevel(), rested: rested, isIdle: time.Since(r.changedAt) >= idleTime,
 	}, purge, errors.Join(purgesErr, err)
 }
@@ -230,7 +236,7 @@ func (r *reclaimer) compact(ctx context.Context, round *storage.Round) (compacte
 		if done || err != nil {
 			return compacted, err
 		}
-		if err := errors.Join(r.snapshot(ctx), sleep(ctx, took)); err != nil {
+		if err := errors.Join(r.snapshot(ctx), tasks.Sleep(ctx, took)); err != nil {
 			return compacted, err
 		}
 	}
@@ -257,7 +263,7 @@ func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) erro
 // snapshot whose tables or log take the room that the disk lacks.
 func (n *Node) upkeep(ctx context.Context) {
 	wasFull := false
-	for pause := upkeepInterval; sleep(ctx, pause) == nil; {
+	for pause := upkeepInterval; n.pacers.upkeep.rest(ctx, pause) == nil; {
 		isFull := n.diskLevel() == diskspace.Full
 		if isFull && !wasFull || n.isShortOfRoom() {
 			n.Cluster.RequestSnapshot()

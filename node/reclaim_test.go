@@ -2,6 +2,7 @@ package node
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mainstem/cluster"
@@ -72,4 +73,33 @@ func TestThePauseFollowsTheWorkOfARound(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
+}
+
+func TestTheGraceOfAVoterWithoutAReportBeginsAtTheStart(t *testing.T) {
+	for uptime, want := range map[time.Duration]bool{time.Second: true, eraseGrace: false} {
+		if got := needsLog(awaySinceStart([]cluster.Member{{}}, uptime)[0], 10, true); got != want {
+			t.Errorf("after %v, the erase waits: %v, want %v", uptime, got, want)
+		}
+	}
+}
+
+func TestAPacerSleepsUntilActivity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPacer(time.Minute)
+		rest := func() time.Duration {
+			began := time.Now()
+			if err := p.rest(t.Context(), time.Second); err != nil {
+				t.Fatal(err)
+			}
+			return time.Since(began)
+		}
+		first := rest()
+		time.Sleep(time.Hour)
+		idle := rest()
+		time.AfterFunc(7*time.Second, p.wake)
+		got := [...]time.Duration{first, idle, rest(), rest()}
+		if want := [...]time.Duration{time.Second, time.Minute, 7 * time.Second, time.Second}; got != want {
+			t.Errorf("the rests take %v, want %v", got, want)
+		}
+	})
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 	"mainstem/node"
 	"mainstem/storage/datadir"
 	"mainstem/stream"
@@ -44,22 +46,28 @@ func TestOnlyRepeatedErasesAreDelayed(t *testing.T) {
 	})
 }
 
+// openWithDisk opens a node whose disk has 1 GiB, and so a hard watermark of 128 MiB.
+func openWithDisk(t *testing.T) (n *node.Node, free *atomic.Uint64) {
+	free = new(atomic.Uint64)
+	free.Store(1 << 30)
+	n = open(t, func(s *node.Storage) {
+		var err error
+		s.Space, err = datadir.OpenSpace(datadir.SpaceConfig{Dir: datadir.Dir(t.TempDir()), BallastBytes: -1,
+			Usage: func(string) (vfs.DiskUsage, error) {
+				return vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: free.Load()}, nil
+			}})
+		if err != nil {
+			t.Fatal(err)
+		}
+	})
+	go n.Space.Run(t.Context(), tasks.Sleep)
+	return n, free
+}
+
 // No compaction has room, but a snapshot releases the log and the kept segments.
 func TestAFullDiskTakesASnapshotAfterADelete(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var free atomic.Uint64
-		free.Store(1 << 30)
-		n := open(t, func(s *node.Storage) {
-			var err error
-			s.Space, err = datadir.OpenSpace(datadir.SpaceConfig{Dir: datadir.Dir(t.TempDir()), BallastBytes: -1,
-				Usage: func(string) (vfs.DiskUsage, error) {
-					return vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: free.Load()}, nil
-				}})
-			if err != nil {
-				t.Fatal(err)
-			}
-		})
-		go func() { _ = n.Space.Run(t.Context()) }()
+		n, free := openWithDisk(t)
 		snapshotIndex := func() uint64 {
 			time.Sleep(7 * time.Second)
 			list, err := n.Stores.Snapshots.List()
@@ -76,6 +84,21 @@ func TestAFullDiskTakesASnapshotAfterADelete(t *testing.T) {
 		submit(t, n, stream.Delete{Name: "s"})
 		if next := snapshotIndex(); next <= first {
 			t.Fatalf("the snapshot has the index %d before a delete and %d after it", first, next)
+		}
+	})
+}
+
+func TestAnEraseCompletesJustAboveTheHardWatermark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, free := openWithDisk(t)
+		time.Sleep(5 * time.Second) // for the feature level
+		submit(t, n, stream.Create{Name: "s", ContentType: "text/plain", Body: stream.Payload{Data: []byte("data")}})
+		free.Store(129 << 20)
+		submit(t, n, stream.Delete{Name: "s"})
+		submit(t, n, stream.Purge{})
+		time.Sleep(30 * time.Second)
+		if purged, level := n.Engine.Reclaimer().Backlog().Purged, n.Space.Status().Level; purged == 0 || level != diskspace.Low {
+			t.Fatalf("the last complete erase is %d, and the disk is %v", purged, level)
 		}
 	})
 }

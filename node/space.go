@@ -3,8 +3,7 @@ package node
 import (
 	"context"
 	"math"
-
-	"golang.org/x/sync/errgroup"
+	"sync"
 
 	"mainstem/cluster"
 	"mainstem/internal/diskspace"
@@ -28,6 +27,7 @@ type spaceUser struct{ *Storage }
 
 // LevelChanged reports the new level to the other members. The cluster.Node reads the first level itself.
 func (s spaceUser) LevelChanged(datadir.SpaceStatus) {
+	s.pacers.wake()
 	if n := s.clusterRef.node.Load(); n != nil {
 		n.DiskChanged()
 	}
@@ -48,11 +48,12 @@ func (s *Storage) monitorSpace() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	var monitor errgroup.Group
-	monitor.Go(func() error { return s.Space.Run(ctx) })
+	var monitor sync.WaitGroup
+	monitor.Go(func() { s.Space.Run(ctx, s.pacers.disk.rest) })
 	s.opened.Push("disk space monitor", func() error {
 		cancel()
-		return monitor.Wait()
+		monitor.Wait()
+		return nil
 	})
 }
 

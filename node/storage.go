@@ -30,6 +30,7 @@ type Storage struct {
 	raftLog    *raftlog.Log  // nil in memory
 	files      []scrub.Store // with checksums that the scrub verifies
 	clusterRef *clusterRef
+	pacers     pacers
 	opened     closers.Stack
 }
 
@@ -40,7 +41,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	s = &Storage{cfg: cfg, clusterRef: newClusterRef()}
+	s = &Storage{cfg: cfg, clusterRef: newClusterRef(), pacers: newPacers()}
 	s.opened.Progress = cfg.Progress
 	defer func() {
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"mainstem/httpapi"
+	"mainstem/internal/tasks"
 	"mainstem/test/harness"
 )
 
@@ -92,7 +93,7 @@ func eraseAndWait(t *testing.T, n *harness.Node, folder string) {
 }
 
 // startWithDisks starts nodes with a disk of their own for each.
-func startWithDisks(t *testing.T, nodes int, megabytes int64) *harness.Cluster {
+func startWithDisks(t *testing.T, nodes int, megabytes int64) (*harness.Cluster, []*harness.Disk) {
 	t.Helper()
 	harness.Require(t)
 	dir := harness.Dir(t)
@@ -106,14 +107,15 @@ func startWithDisks(t *testing.T, nodes int, megabytes int64) *harness.Cluster {
 	}
 	c.Start()
 	c.WaitReady()
-	return c
+	return c, disks
 }
 
 // The disk has less room than the tables, so neither an erase nor Pebble may rewrite them at once.
 func TestCompactionsOnATightDiskRefuseNoAppend(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	const users = 125
-	n := startWithDisks(t, 1, 256).Nodes[0]
+	cluster, _ := startWithDisks(t, 1, 256)
+	n := cluster.Nodes[0]
 	c, secret := n.Client(), rand.Text()
 	storeUsers(t, c, users)
 	for range 3 {
@@ -262,8 +264,8 @@ func TestTheCostOfAnEraseAtTenTimesTheSize(t *testing.T) {
 	}
 }
 
-// steadyLoad appends to the users and creates expiring streams for some time, and returns the p99 latency.
-func steadyLoad(ctx context.Context, t *testing.T, c *harness.Cluster, users int) time.Duration {
+// steadyLoad appends to the users and creates expiring streams until ctx ends. It returns the latencies of the appends.
+func steadyLoad(ctx context.Context, t *testing.T, c *harness.Cluster, users int, pause time.Duration) []time.Duration {
 	var writers sync.WaitGroup
 	latencies := make([][]time.Duration, 2*len(c.Nodes))
 	for w := range latencies {
@@ -280,49 +282,87 @@ func steadyLoad(ctx context.Context, t *testing.T, c *harness.Cluster, users int
 					t.Error(err)
 					return
 				}
-				time.Sleep(10 * time.Millisecond)
+				_ = tasks.Sleep(ctx, pause)
 			}
 		})
 	}
 	writers.Wait()
-	all := slices.Sorted(slices.Values(slices.Concat(latencies...)))
-	return all[len(all)*99/100]
+	return slices.Concat(latencies...)
 }
 
+// Each refused request fails the test, so also a 507.
 func TestErasesBesideASteadyLoad(t *testing.T) {
 	if harness.Require(t); !harness.Soak() {
 		t.Skip("needs -soak")
 	}
-	const megabytes, users, phase = 1024, 580, time.Minute // With the log, the disks are 60 % full.
-	c := startWithDisks(t, 3, megabytes)
-	client := c.Nodes[0].Client()
-	storeUsers(t, client, users)
-	var p99 [2]time.Duration // without and with erases, which alternate
+	const megabytes, erasesInPhase, eraseInterval = 1024, 3, 10 * time.Second
+	c, disks := startWithDisks(t, 3, megabytes)
+	client, data, users := c.Nodes[0].Client(), incompressible(1<<20), 0
+	usedPercent := func() (least int64) {
+		least = 100
+		for _, d := range disks {
+			used, err := d.Used()
+			if err != nil {
+				t.Fatal(err)
+			}
+			least = min(least, 100*used/(megabytes<<20))
+		}
+		return least
+	}
+	for ; usedPercent() < 60; eraseEverywhere(t, c, "nobody/") { // The erase drops the log.
+		for ; usedPercent() < 62; users++ {
+			storeInTables(t, client, userStream(users), data)
+		}
+	}
+	var latencies [2][]time.Duration // without and with erases, which alternate
 	for run := range 4 {
-		ctx, cancel := context.WithTimeout(t.Context(), phase)
+		ctx, cancel := context.WithCancel(t.Context())
 		var load sync.WaitGroup
-		load.Go(func() { p99[run%2] += steadyLoad(ctx, t, c, users) / 2 })
-		for i := 0; run%2 == 1 && ctx.Err() == nil; i++ {
+		load.Go(func() {
+			latencies[run%2] = append(latencies[run%2], steadyLoad(ctx, t, c, users, 10*time.Millisecond)...)
+		})
+		for i := range erasesInPhase {
 			folder := fmt.Sprintf("gone/%d-%d/", run, i)
-			err := refusal(client.Create(folder+"chat", binaryHeaders, rand.Text()))
-			time.Sleep(10 * time.Second)
-			if err = errors.Join(err, requestErase(t.Context(), client, folder)); err != nil {
+			err := refusal(client.Create(folder+"chat", binaryHeaders, data[:64<<10]))
+			if run%2 == 1 {
+				err = errors.Join(err, requestErase(t.Context(), client, folder))
+			}
+			if err != nil {
 				t.Error(err)
 			}
+			time.Sleep(eraseInterval)
 		}
-		load.Wait()
 		cancel()
+		load.Wait()
+		for _, n := range c.Nodes {
+			harness.Eventually(t, spaceTimeout, "the last erase is complete", func() error { return eraseIsComplete(n) })
+		}
 	}
-	for _, n := range c.Nodes {
-		harness.Eventually(t, spaceTimeout, "the last erase is complete", func() error { return eraseIsComplete(n) })
+	var p99 [2]time.Duration
+	for i, all := range latencies {
+		slices.Sort(all)
+		p99[i] = all[len(all)*99/100]
 	}
-	if t.Logf("the p99 latency is %v without erases and %v with them", p99[0], p99[1]); p99[1] > 2*p99[0] {
+	t.Logf("%d users, %d %% full; the p99 latency is %v without erases and %v with them", users, usedPercent(), p99[0], p99[1])
+	if p99[1] > 2*p99[0] {
 		t.Error("want at most twice as much")
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var load sync.WaitGroup
-	defer load.Wait()
-	defer cancel()
-	load.Go(func() { steadyLoad(ctx, t, c, users) })
-	checkSpaceReturns(t, c.Nodes, 120, time.Minute, func() error { return nil })
+	for name, pause := range map[string]time.Duration{"slow writers": 4 * time.Second, "fast writers": time.Millisecond} {
+		t.Run(name, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			var load sync.WaitGroup
+			defer load.Wait()
+			defer cancel()
+			load.Go(func() { steadyLoad(ctx, t, c, users, pause) })
+			checkSpaceReturns(t, c.Nodes, 120, time.Minute, func() error { return nil })
+		})
+	}
+}
+
+func eraseEverywhere(t *testing.T, c *harness.Cluster, folder string) {
+	t.Helper()
+	eraseAndWait(t, c.Nodes[0], folder)
+	for _, n := range c.Nodes[1:] {
+		harness.Eventually(t, spaceTimeout, "the erase is complete", func() error { return eraseIsComplete(n) })
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -100,8 +101,9 @@ const (
 // without the missing part of the ballast. Therefore the hard watermark is reached before a write
 // fails, and the removal of the ballast does not increase the available space.
 type Space struct {
-	cfg     SpaceConfig
-	ballast ballast
+	cfg        SpaceConfig
+	ballast    ballast
+	isBorrowed atomic.Bool // see Borrow
 
 	mu             sync.Mutex // guards the following fields
 	status         SpaceStatus
@@ -149,20 +151,23 @@ func (s *Space) Room(withReserve bool) int64 {
 // available returns the available space, the watermarks, and the size of the ballast.
 func (s *Space) available(usage vfs.DiskUsage) (w watermarks, available, ballast int64) {
 	w, ballast = s.cfg.watermarks(int64(usage.TotalBytes)), s.ballast.size()
+	if s.isBorrowed.Load() {
+		w.hard /= 2
+	}
 	return w, int64(usage.AvailBytes) - s.cfg.User.PendingBytes() - (w.ballast - ballast), ballast
 }
 
-// Run measures the disk periodically until ctx ends.
-func (s *Space) Run(ctx context.Context) error {
-	for {
-		timer := time.NewTimer(s.measure())
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
-		}
+// Run measures the disk periodically until rest returns an error. rest waits for at least its duration.
+func (s *Space) Run(ctx context.Context, rest func(context.Context, time.Duration) error) {
+	for rest(ctx, s.measure()) == nil {
 	}
+}
+
+// Borrow halves the hard watermark until the result is called, unless the disk is full. Compactions then have room
+// on a disk that is just above the watermark, and the space that they use for a moment refuses no append.
+func (s *Space) Borrow() (giveBack func()) {
+	s.isBorrowed.Store(s.Status().Level != diskspace.Full)
+	return func() { s.isBorrowed.Store(false) }
 }
 
 // measure updates the status and the ballast, and returns the time until the next measurement.

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 )
 
 const mib = int64(1 << 20)
@@ -257,8 +258,8 @@ func TestRunUpdatesLevel(t *testing.T) {
 		d := newFakeDisk(t, 512*mib, 500*mib)
 		s := d.open()
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- s.Run(ctx) }()
+		ended := make(chan struct{})
+		go func() { s.Run(ctx, tasks.Sleep); close(ended) }()
 		for i, step := range []struct {
 			free  int64
 			err   error
@@ -278,8 +279,6 @@ func TestRunUpdatesLevel(t *testing.T) {
 			}
 		}
 		cancel()
-		if err := <-ended; err != nil {
-			t.Fatal(err)
-		}
+		<-ended
 	})
 }

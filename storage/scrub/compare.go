@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"mainstem/internal/tasks"
 	"mainstem/storage/datadir"
 )
 
@@ -15,7 +16,7 @@ const slowNodeTime = 30 * time.Second
 
 // compareAll compares the checksums of this node with those of the other members until ctx ends.
 func (s *Scrubber) compareAll(ctx context.Context, members func() []Member) {
-	for sleep(ctx, s.cfg.Poll) {
+	for tasks.Sleep(ctx, s.cfg.Poll) == nil {
 		s.compare(members())
 	}
 }

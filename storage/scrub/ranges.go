@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -13,17 +14,17 @@ func (s *Scrubber) ProposeRanges(ctx context.Context, members func() []Member,
 	propose func(context.Context, stream.Command) error) {
 	for ctx.Err() == nil {
 		from, wait := s.nextRange()
-		if !sleep(ctx, wait) {
+		if tasks.Sleep(ctx, wait) != nil {
 			return
 		}
 		if len(members()) < 2 { // no other replica to compare with
-			sleep(ctx, s.cfg.Poll)
+			_ = tasks.Sleep(ctx, s.cfg.Poll)
 			continue
 		}
 		previous := s.newestIndex()
 		if err := propose(ctx, stream.ChecksumRange{From: from, Bytes: uint64(s.cfg.RangeBytes)}); err != nil {
 			s.cfg.Log.Debug("the scrub could not propose a range", "err", err)
-			sleep(ctx, s.cfg.Poll)
+			_ = tasks.Sleep(ctx, s.cfg.Poll)
 			continue
 		}
 		s.awaitChecksums(ctx, previous, members)
@@ -59,7 +60,7 @@ func (s *Scrubber) newestIndex() uint64 {
 // reachable members have sent theirs. It stops waiting when a healthy node should have been ready.
 func (s *Scrubber) awaitChecksums(ctx context.Context, previous uint64, members func() []Member) {
 	readTime := time.Duration(float64(s.cfg.RangeBytes) / float64(s.cfg.BytesPerSecond) * float64(time.Second))
-	for deadline := s.cfg.Now().Add(2*readTime + slowNodeTime); sleep(ctx, s.cfg.Poll); {
+	for deadline := s.cfg.Now().Add(2*readTime + slowNodeTime); tasks.Sleep(ctx, s.cfg.Poll) == nil; {
 		index := s.newestIndex()
 		if !s.cfg.Now().Before(deadline) || index > previous && s.haveChecksums(index, members()) {
 			return

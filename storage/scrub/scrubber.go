@@ -181,15 +181,3 @@ func (s *Scrubber) pace(ctx context.Context, bytes int) error {
 	}
 	return nil
 }
-
-// sleep returns false if ctx ends before the duration has passed.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -4,12 +4,13 @@ import (
 	"context"
 	"errors"
 
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 )
 
 // verifyAll verifies the files of all stores once per interval until ctx ends.
 func (s *Scrubber) verifyAll(ctx context.Context) {
-	for wait := s.cfg.Interval / firstPassDivisor; sleep(ctx, wait); {
+	for wait := s.cfg.Interval / firstPassDivisor; tasks.Sleep(ctx, wait) == nil; {
 		started := s.cfg.Now()
 		if s.verifyOnce(ctx) {
 			s.metrics.passes.Inc()
