@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"slices"
 	"sync"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 const (
@@ -27,16 +25,6 @@ type busyStreams struct {
 	mu     sync.Mutex     // guards the following fields
 	counts map[uint64]int // recently written bytes, by incarnation
 	bounds [][]byte       // sorted start and exclusive end keys of the busy streams; a slice is never modified
-}
-
-// install connects s to the flushes and compactions of a database.
-func (s *busyStreams) install(o *pebble.Options) {
-	o.Experimental.SpanPolicyFunc = s.tableEnd
-	previous := o.EventListener.FlushBegin
-	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
-		s.beginFlush()
-		previous(info)
-	}
 }
 
 // addRecord counts a new record.
@@ -70,15 +58,14 @@ func (s *busyStreams) beginFlush() {
 	slices.SortFunc(s.bounds, bytes.Compare)
 }
 
-// tableEnd is a pebble.SpanPolicyFunc. It returns the exclusive end key of a table that starts at first,
+// tableEnd returns the exclusive end key of a table that starts at first,
 // or nil if the table has no such limit.
-func (s *busyStreams) tableEnd(first []byte) (_ pebble.SpanPolicy, end []byte, _ error) {
+func (s *busyStreams) tableEnd(first []byte) (end []byte) {
 	s.mu.Lock()
 	bounds := s.bounds
 	s.mu.Unlock()
-	next := slices.IndexFunc(bounds, func(bound []byte) bool { return bytes.Compare(bound, first) > 0 })
-	if next >= 0 && s.countTables() < databaseTablesMax {
+	if next := firstAfter(bounds, first); next < len(bounds) && s.countTables() < databaseTablesMax {
 		end = bounds[next]
 	}
-	return pebble.SpanPolicy{}, end, nil
+	return end
 }

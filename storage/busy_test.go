@@ -78,8 +78,8 @@ func TestOnlyBusyStreamsEndATable(t *testing.T) {
 			for range test.flushes {
 				s.beginFlush()
 			}
-			if _, got, err := s.tableEnd(test.start); !bytes.Equal(got, test.want) || err != nil {
-				t.Fatalf("got %x, %v; want %x", got, err, test.want)
+			if got := s.tableEnd(test.start); !bytes.Equal(got, test.want) {
+				t.Fatalf("got %x, want %x", got, test.want)
 			}
 		})
 	}

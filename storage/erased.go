@@ -2,7 +2,6 @@ package storage
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -51,27 +50,18 @@ func (e *erasures) copies(incarnations []uint64) (ranges []keyRange) {
 }
 
 // loadErasures adds the markers of a database to a set.
-func loadErasures(db *pebble.DB, to *erasures) (err error) {
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{prefixErased}, UpperBound: []byte{prefixErased + 1}})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	for ok := it.First(); ok; ok = it.Next() {
-		if len(it.Key()) != 1+8 {
-			return fmt.Errorf("%w: the key %x of an erased incarnation has the wrong length", ErrCorrupt, it.Key())
-		}
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return err
+func loadErasures(db *pebble.DB, to *erasures) error {
+	return eachWithPrefix(db, []byte{prefixErased}, func(incarnation, value []byte) (bool, error) {
+		if len(incarnation) != 8 {
+			return false, fmt.Errorf("%w: the key %x of an erased incarnation has the wrong length", ErrCorrupt, incarnation)
 		}
 		end := uint64(stream.AllErased)
 		if len(value) == 8 {
 			end = binary.BigEndian.Uint64(value)
 		}
-		to.add(binary.BigEndian.Uint64(it.Key()[1:]), end)
-	}
-	return it.Error()
+		to.add(binary.BigEndian.Uint64(incarnation), end)
+		return true, nil
+	})
 }
 
 // ErasedTo implements stream.View.ErasedTo.

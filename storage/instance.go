@@ -51,8 +51,7 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	}
 	opts := e.options()
 	opts.ErrorIfNotExists = x == mustExist
-	in.busy.install(opts)
-	in.cuts.install(opts)
+	in.cuts.install(opts, &in.busy)
 	db, err := pebble.Open(dir, opts)
 	switch {
 	case errors.Is(err, pebble.ErrDBDoesNotExist):

@@ -111,16 +111,16 @@ type tableCuts struct {
 	slices [][]byte   // sorted bounds of the slices that a Round compacts
 }
 
-// install adds the cuts to those that o already has.
-func (c *tableCuts) install(o *pebble.Options) {
-	flushBegin, policy := o.EventListener.FlushBegin, o.Experimental.SpanPolicyFunc
+// install connects the cuts, and those of the busy streams, to the flushes and compactions of a database.
+func (c *tableCuts) install(o *pebble.Options, busy *busyStreams) {
+	flushBegin := o.EventListener.FlushBegin
 	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
 		c.isCurrent.Store(false)
+		busy.beginFlush()
 		flushBegin(info)
 	}
 	o.Experimental.SpanPolicyFunc = func(first []byte) (pebble.SpanPolicy, []byte, error) {
-		p, end, err := policy(first)
-		return p, c.tableEnd(first, end), err
+		return pebble.SpanPolicy{}, c.tableEnd(first, busy.tableEnd(first)), nil
 	}
 }
 
