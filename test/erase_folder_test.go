@@ -122,6 +122,9 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	if !strings.Contains(report, "backup "+old.ID) || strings.Contains(report, "backup "+clean.ID) {
 		t.Errorf("the report does not name exactly the old backup:\n%s", report)
 	}
+	if report := a.run("stream", "erase-status", "--backups", later+"/misspelt"); !strings.Contains(report, "none found in") {
+		t.Errorf("the report for a wrong location is:\n%s", report)
+	}
 	a.check("")
 	a.WaitEqual()
 	a.run("backup", "delete", later, clean.ID) // It holds the objects of the other user.

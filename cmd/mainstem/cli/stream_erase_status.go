@@ -25,6 +25,8 @@ const eraseStatusInterval = 500 * time.Millisecond // between two requests of --
 type eraseReport struct {
 	client.EraseStatus
 	Backups []remainingBackup `json:"backups"` // nil without --backups
+	// EmptyLocations have no backup at all, so they can be misspelt.
+	EmptyLocations []string `json:"empty_locations,omitempty"`
 }
 
 // remainingBackup is a backup that can contain erased data.
@@ -112,6 +114,9 @@ func (r *eraseReport) addBackups(ctx context.Context, location string, stores ob
 	if err != nil {
 		return err
 	}
+	if len(backups)+len(invalid) == 0 {
+		r.EmptyLocations = append(r.EmptyLocations, describeLocation(location))
+	}
 	reasons := map[string]string{}
 	for id := range invalid {
 		reasons[id] = "it is incomplete or cannot be read"
@@ -156,8 +161,11 @@ func (s *streamCommands) printEraseReport(r eraseReport) error {
 		for _, hold := range r.Holds {
 			fmt.Fprintf(w, "hold %s\tits backup can keep the data in the tier\n", escapeControls(hold, ""))
 		}
-	case len(r.Backups) == 0:
+	case len(r.Backups)+len(r.EmptyLocations) == 0:
 		fmt.Fprintln(w, "backups\tnone contains the data")
+	}
+	for _, location := range r.EmptyLocations {
+		fmt.Fprintf(w, "backups\tnone found in %s; check this location\n", escapeControls(location, ""))
 	}
 	for _, b := range r.Backups {
 		fmt.Fprintf(w, "backup %s\tin %s can contain the data: %s\n", escapeControls(b.ID, ""), escapeControls(b.Location, ""), b.Reason)
