@@ -19,6 +19,8 @@ type Usage struct {
 	Streams     uint64    `json:"streams"`
 	SizeBytes   uint64    `json:"size_bytes"`
 	LastWriteAt time.Time `json:"last_write_at,omitzero"` // zero if no stream has data
+	// KeptBytes is the deleted and trimmed data that remains because forks inherit it.
+	KeptBytes uint64 `json:"kept_bytes,omitempty"`
 	// Quota is nil unless the prefix is a folder with a quota, and the client may read all its streams.
 	Quota *Quota `json:"quota,omitempty"`
 }
@@ -34,7 +36,7 @@ type Quota struct {
 
 func (u *Usage) add(part Usage) {
 	u.Name, u.Streams, u.SizeBytes = part.Name, u.Streams+part.Streams, u.SizeBytes+part.SizeBytes
-	u.Quota = part.Quota
+	u.Quota, u.KeptBytes = part.Quota, u.KeptBytes+part.KeptBytes
 	if part.LastWriteAt.After(u.LastWriteAt) {
 		u.LastWriteAt = part.LastWriteAt
 	}

@@ -2130,6 +2130,7 @@ components:
         name: {type: string}
         streams: {type: integer, format: int64}
         size_bytes: {type: integer, format: int64}
+        kept_bytes: {type: integer, format: int64, description: Deleted and trimmed data that forks inherit.}
         last_write_at: {type: string, format: date-time}
         quota: {$ref: '#/components/schemas/Quota'}
     Quota:

@@ -83,6 +83,12 @@ func streamBounds() map[string]bound {
 			to := w.state("long/2").OffsetAt(uint64(w.IntN(many)))
 			return stream.Trim{Name: "long/2", To: &to}
 		}},
+		"stream.ClearUnreadable": {reads: dropKeys, writes: dropKeys, random: func(w *largeState) any {
+			name := w.newName()
+			end := w.applyCounted(create(name, "x"), add(name, "y"))[0].Outcome.Next
+			w.applyCounted(stream.Trim{Name: name, To: &end})
+			return stream.ClearUnreadable{Name: name, Range: stream.Range{To: end.Pos}}
+		}},
 		"stream.Touch": {reads: stateKeys, writes: stateKeys, random: func(w *largeState) any {
 			name := w.leased()
 			w.now++

@@ -84,7 +84,10 @@ func (m *Machine) stage() {
 	t, c := m.txn, &m.staged
 	changed := t.stage()
 	m.removedBytes.Add(t.removedBytes)
-	t.removedBytes = 0
+	if t.hasLeftovers || t.tier.state.RecalledIndex > m.leftovers.lastCause.Load() {
+		m.leftovers.lastCause.Store(t.globals.Applied)
+	}
+	t.removedBytes, t.hasLeftovers = 0, false
 	c.writing.Wait()
 	*c.batch, *t.batch = *t.batch, *c.batch // Parts of the transaction keep the pointer.
 	c.records, t.finished = t.finished, t.recycle(c.records)

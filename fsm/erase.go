@@ -93,11 +93,11 @@ func (t *transaction) eraseCopy(c stream.Copy) (size int) {
 		size = len(first.Data)
 		first.Data, end = make([]byte, size), c.Pos+uint64(size)
 	}
-	var zeroed []byte
 	span := stream.Span{Incarnation: c.Fork, From: c.Pos, To: c.Pos + 1}
+	var zeroed []byte
 	mustRead(t.batch.Tier().Records(span, func(r stream.Record) bool {
 		if end = r.ChunkEnd(c.Pos, 0); !r.IsArchived() {
-			zeroed = r.WithoutCopy()
+			zeroed = r.Without(stream.Range{From: c.Pos, To: end})
 		}
 		return false
 	}))

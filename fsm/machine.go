@@ -49,6 +49,7 @@ type Machine struct {
 	skipEntries   []stream.EntryID
 	leases        leaseDeadlines
 	log           *slog.Logger
+	leftovers     leftovers
 	removedBytes  atomic.Uint64
 	folders       namewatch.Registry
 	tallies       folderTallies
@@ -107,6 +108,7 @@ func (m *Machine) load(cachedStreams int) error {
 	t, err := newTransaction(m.engine.After(m.staged.writing.Wait), cachedStreams)
 	if err == nil {
 		m.txn, m.staged.batch = t, t.engine.NewBatch()
+		m.leftovers.lastCause.Store(t.globals.Applied)
 	}
 	return err
 }

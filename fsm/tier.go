@@ -85,7 +85,7 @@ func (t *tierTables) recordObject(v stream.View, c stream.RecordObject) *stream.
 		o.DataBytes += e.Len()
 		used := false
 		if c.Replaces != (stream.ObjectID{}) {
-			used = t.move(e, c.Replaces)
+			used = t.move(e, c.Replaces, hasUnreadable(v, u))
 		} else if s := v.Stream(u.Name); s != nil && s.Incarnation == e.Incarnation && !s.IsCompacted() {
 			used = t.archive(e, &recordsLeft)
 		}
@@ -127,10 +127,11 @@ func (t *tierTables) archive(e stream.Extent, recordsLeft *int) bool {
 	return true
 }
 
-// move changes the location of an extent. It returns false if the object from has no such extent.
-func (t *tierTables) move(e stream.Extent, from stream.ObjectID) bool {
+// move changes the location of an extent. It returns false if the object from has no such extent. Its data must
+// be the same, unless the leader can have cleared a part of it.
+func (t *tierTables) move(e stream.Extent, from stream.ObjectID, mayDiffer bool) bool {
 	old, ok := t.firstExtent(e.Span)
-	if !ok || old.Span != e.Span || old.Checksum != e.Checksum || old.Object != from {
+	if !ok || old.Span != e.Span || old.Checksum != e.Checksum && !mayDiffer || old.Object != from {
 		return false
 	}
 	e.UsedBytes = old.UsedBytes
@@ -138,6 +139,14 @@ func (t *tierTables) move(e stream.Extent, from stream.ObjectID) bool {
 	t.shrinkObject(old, false)
 	t.removeLocalCopy(e.Span)
 	return true
+}
+
+func hasUnreadable(v stream.View, u stream.UploadedExtent) bool {
+	if v.FeatureLevel() < stream.ClearingFeatureLevel {
+		return false
+	}
+	s := v.Stream(u.Name)
+	return s != nil && s.Incarnation == u.Incarnation && s.Unreadable(stream.Range{From: u.From, To: u.To}) != nil
 }
 
 // removeLocalCopy removes the data from the records of an extent. They have data after the restore of

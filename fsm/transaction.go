@@ -31,6 +31,7 @@ type transaction struct {
 	proposedAt stream.Time // of the current envelope; it can be before the time of the log
 
 	removedBytes   uint64 // since the last commit; see Machine.RemovedBytes
+	hasLeftovers   bool   // since the last commit; see leftovers
 	branchedAt     uint64 // see stream.Branch
 	tier           tierTables
 	sessions       *sessions
@@ -123,6 +124,7 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 func (t *transaction) beginEnvelope(h stream.EnvelopeHeader) {
 	t.globals.Now, t.limits, t.level = max(t.globals.Now, h.At), h.Limits, h.FeatureLevel
 	t.proposedAt = h.At
+	t.hasLeftovers = t.hasLeftovers || t.level < stream.ClearingFeatureLevel
 	t.advanceCounter(h)
 }
 

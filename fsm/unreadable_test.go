@@ -1,9 +1,15 @@
 package fsm_test
 
 import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
 
 	"mainstem/fsm"
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -110,5 +116,137 @@ func TestAnEraseReachesWhatADeletedStreamHasFreedInTheTier(t *testing.T) {
 		if o, _, err := n.engine.Tier().Object(object.ID); err != nil || o.UsedBytes != 6 || !o.HasErased {
 			t.Errorf("%s: got %+v, %v, want 6 used bytes and erased data", name, o, err)
 		}
+	}
+}
+
+// clearLeftovers returns the number of commands that it needs.
+func (n *node) clearLeftovers() (commands int) {
+	n.t.Helper()
+	var mu sync.Mutex
+	err := n.ClearLeftovers(context.Background(), func(_ context.Context, c stream.Command) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if commands++; commands > 100 {
+			return errors.New("the commands do not end")
+		}
+		n.applyAt(stream.FeatureLevel, c)
+		return nil
+	})
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return commands
+}
+
+func TestLeftoversOfEarlierLevelsAreCleared(t *testing.T) {
+	for name, remove := range map[string]func(end *stream.Offset) stream.Command{
+		"trim":   func(end *stream.Offset) stream.Command { return stream.Trim{Name: "s", To: end} },
+		"delete": func(*stream.Offset) stream.Command { return stream.Delete{Name: "s"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			ends := n.sharedRecord()
+			n.mustAt(stream.PositionsFeatureLevel, forkOf("f", "s", &ends[0], 0))
+			n.clearLeftovers()
+			n.mustAt(stream.PositionsFeatureLevel, remove(&ends[1]))
+			if got := n.clearLeftovers(); got != 1 {
+				t.Errorf("got %d commands, want 1", got)
+			}
+			n.wantInNoRecord("second")
+			n.wantTexts(map[stream.Name]string{"f": "first"})
+			if got := n.withOwnMachine().clearLeftovers(); got != 0 {
+				t.Errorf("got %d commands after a restart, want none", got)
+			}
+		})
+	}
+}
+
+func TestLeftoversOfALargeEntryAreCleared(t *testing.T) {
+	n := newNode(t)
+	var trims []stream.Command
+	for _, size := range []int{64 << 20, 1} {
+		name := stream.Name(strconv.Itoa(size))
+		n.mustAt(stream.FeatureLevel, create(name, ""))
+		end := n.applyAt(stream.FeatureLevel, add(name, "secret"), add(name, strings.Repeat("x", size)))[0].Outcome.Next
+		trims = append(trims, stream.Trim{Name: name, To: &end})
+	}
+	n.clearLeftovers()
+	n.mustAt(stream.FeatureLevel, trims...)
+	if got := n.clearLeftovers(); got != 1 {
+		t.Errorf("got %d commands, want 1", got)
+	}
+	n.wantInNoRecord("secret")
+}
+
+func TestADeletedCompactedStreamKeepsOnlyWhatForksInherit(t *testing.T) {
+	for _, way := range []string{"compaction", "erase", "erase after an upgrade"} {
+		t.Run(way, func(t *testing.T) {
+			n := newNode(t)
+			n.mustAt(stream.PositionsFeatureLevel, createCompacted, appendChanges(setRow(1, 1), setRow(2, 1)))
+			n.compact(stream.Compact{})
+			n.mustAt(stream.PositionsFeatureLevel, appendChanges(setRow(3, 1)))
+			n.mustAt(stream.PositionsFeatureLevel, stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}})
+			n.mustAt(stream.PositionsFeatureLevel, appendChanges(setRow(1, 777), setRow(4, 777)))
+			n.compact(stream.Compact{})
+			tail := n.applyAt(stream.PositionsFeatureLevel, appendChanges(setRow(5, 777)))[0].Outcome.Next
+			level := byte(stream.FeatureLevel)
+			if way == "erase after an upgrade" {
+				level = stream.PositionsFeatureLevel
+			} else {
+				n.clearLeftovers()
+			}
+			n.mustAt(level, stream.Delete{Name: "s"})
+			if due, _ := n.engine.Due(storage.CompactionIndex, n.now, 1); way == "compaction" && len(due) == 1 {
+				n.mustAt(level, stream.Compact{Name: "s"})
+			} else if way != "compaction" {
+				n.clearLeftovers()
+			}
+			n.wantInNoRecord("777")
+			err := n.engine.Rows(tail.Incarnation, 0, func(r stream.Row) bool {
+				if strings.Contains(string(r.Message), "777") {
+					t.Errorf("the row %s remains", r.Message)
+				}
+				return true
+			})
+			due, _ := n.engine.Due(storage.CompactionIndex, n.now, 1)
+			if got, want := n.engine.Globals().Stored, uint64(3*len(setRow(1, 1)+",")); err != nil || got != want || len(due) > 0 {
+				t.Errorf("got %d stored bytes, %v and the schedule %v, want %d", got, err, due, want)
+			}
+			newStateReader("f").expect(n, map[string]int{"1": 1, "2": 1, "3": 1})
+		})
+	}
+}
+
+func TestAnEraseRemovesTheLastSeq(t *testing.T) {
+	n := newNode(t)
+	write := add("s", "data")
+	write.Seq = "secret"
+	n.mustAt(stream.FeatureLevel, create("s", ""), write, forkOf("f", "s", nil, 0), stream.Delete{Name: "s"}, stream.Erase{Name: "s"})
+	if s, err := n.engine.Stream("s"); err != nil || s.Seq != "" {
+		t.Fatalf("got %+v, %v", s, err)
+	}
+}
+
+func TestATrimOfAForkReleasesWhatItInherits(t *testing.T) {
+	for name, withTwin := range map[string]bool{"alone": false, "with another fork at the same point": true} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			ends := n.sharedRecord()
+			n.mustAt(stream.FeatureLevel, forkOf("f", "s", &ends[1], 0), add("f", "own"))
+			want := map[stream.Name]string{"s": "third", "f": "own", "g": "own"}
+			if withTwin {
+				n.mustAt(stream.FeatureLevel, forkOf("twin", "s", &ends[1], 0))
+				want["twin"] = "firstsecond"
+			}
+			n.mustAt(stream.FeatureLevel, stream.Trim{Name: "s", To: &ends[1]})
+			fork, _ := n.engine.Stream("f")
+			n.mustAt(stream.FeatureLevel, stream.Trim{Name: "f", To: new(fork.OffsetAt(fork.OwnStart))})
+			n.mustAt(stream.FeatureLevel, forkOf("g", "f", nil, 0), forkOf("empty", "f", new(fork.OffsetAt(fork.OwnStart)), 0))
+			if n.wantTexts(want); !withTwin {
+				n.wantInNoRecord("second")
+			}
+			n.mustAt(stream.FeatureLevel, stream.Delete{Name: "g"}, stream.Delete{Name: "empty"}, stream.Delete{Name: "f"})
+			n.wantTexts(map[stream.Name]string{"s": "third"})
+		})
 	}
 }

@@ -140,10 +140,11 @@ func TestUsageOfAFolder(t *testing.T) {
 		}
 		const at = `"last_write_at":"2000-01-01T00:00:01Z"`
 		const first, second = `{"name":"u/1/","streams":2,"size_bytes":11,` + at + `}`, `{"name":"u/2/","streams":1,"size_bytes":0}`
+		const kept = `{"name":"u/gone/","streams":0,"size_bytes":0,"kept_bytes":1}`
 		for query, want := range map[string]string{
-			"":                   `{"usage":{"name":"u/","streams":4,"size_bytes":15,` + at + `},"folders":[` + first + `,` + second + `]}`,
+			"":                   `{"usage":{"name":"u/","streams":4,"size_bytes":15,"kept_bytes":1,` + at + `},"folders":[` + first + `,` + second + `,` + kept + `]}`,
 			"&limit=1":           `{"usage":{"name":"u/","streams":3,"size_bytes":15,` + at + `},"folders":[` + first + `],"next":"u/2"}`,
-			"&limit=1&after=u/2": `{"usage":{"name":"u/","streams":1,"size_bytes":0},"folders":[` + second + `]}`,
+			"&limit=2&after=u/2": `{"usage":{"name":"u/","streams":1,"size_bytes":0,"kept_bytes":1},"folders":[` + second + `,` + kept + `]}`,
 		} {
 			if got := usage(query); got != want {
 				t.Errorf("%q: got\n%s\nwant\n%s", query, got, want)

@@ -13,15 +13,20 @@ type folderUsage struct {
 	Name        string      `json:"name"`
 	Streams     uint64      `json:"streams"`
 	SizeBytes   uint64      `json:"size_bytes"`
+	KeptBytes   uint64      `json:"kept_bytes,omitempty"` // only for forks
 	LastWriteAt string      `json:"last_write_at,omitempty"`
 	Quota       *quotaUsage `json:"quota,omitempty"`
 
 	lastWrite stream.Time
 }
 
-func (u *folderUsage) add(size uint64, lastWrite stream.Time) {
+func (u *folderUsage) add(s countedStream, lastWrite stream.Time) {
+	u.KeptBytes += s.kept
+	if s.isDeleted {
+		return
+	}
 	u.Streams++
-	u.SizeBytes += size
+	u.SizeBytes += s.size
 	if lastWrite > u.lastWrite {
 		u.lastWrite, u.LastWriteAt = lastWrite, formatTime(lastWrite)
 	}
@@ -29,10 +34,11 @@ func (u *folderUsage) add(size uint64, lastWrite stream.Time) {
 
 // countedStream is what usageOf keeps of a stream until it may read the database again.
 type countedStream struct {
-	folder    int // index in usagePage.Folders; -1 for a stream directly below the prefix
-	size      uint64
-	writtenAt stream.Time
-	ownTail   stream.Offset
+	folder     int // index in usagePage.Folders; -1 for a stream directly below the prefix
+	size, kept uint64
+	isDeleted  bool
+	writtenAt  stream.Time
+	ownTail    stream.Offset
 }
 
 // usageOf adds up the next listScanMax streams that the client may read, in at most q.limit folders.
@@ -43,7 +49,7 @@ func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 	q.folders = true
 	err := s.listRanges(c.readableRanges(q.prefix), q.after, func(name stream.Name, state *stream.State) bool {
 		folder, n := string(q.folderOf(name)), len(page.Folders)
-		counts := q.selects(c, name, state)
+		counts := q.selects(c, name, state) || state.SoftDeleted && state.BytesForForks() > 0 && c.canRead(name)
 		isNew := counts && folder != "" && (n == 0 || page.Folders[n-1].Name != folder)
 		if scanned == listScanMax || isNew && n == q.limit {
 			page.Next = c.positionAfter(last)
@@ -53,7 +59,8 @@ func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 			page.Folders = append(page.Folders, folderUsage{Name: folder})
 		}
 		if counts {
-			counted := countedStream{folder: len(page.Folders) - 1, size: sizeOf(state)}
+			counted := countedStream{folder: len(page.Folders) - 1, size: sizeOf(state), kept: state.BytesForForks(),
+				isDeleted: state.SoftDeleted}
 			if counted.writtenAt, counted.ownTail = lastWriteOf(state); folder == "" {
 				counted.folder = -1
 			}
@@ -70,8 +77,8 @@ func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 			return page, err
 		}
 		at = max(at, counted.writtenAt)
-		if page.Usage.add(counted.size, at); counted.folder >= 0 {
-			page.Folders[counted.folder].add(counted.size, at)
+		if page.Usage.add(counted, at); counted.folder >= 0 {
+			page.Folders[counted.folder].add(counted, at)
 		}
 	}
 	for i := range page.Folders {

@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"slices"
 
 	"mainstem/stream"
 )
@@ -11,25 +13,43 @@ import (
 func (s *Server) readChunk(
 	ctx context.Context, name stream.Name, from stream.From, limit int, memory *memoryClaim,
 ) (stream.Chunk, error) {
-	chunk, err := readStored(s.database, name, from, limit, memory)
-	return s.completeChunk(ctx, chunk, err, memory)
+	return s.readWithTier(ctx, name, memory, func() (stream.Chunk, error) {
+		return readStored(s.database, name, from, limit, memory)
+	})
 }
 
 // readPage is like readChunk for a page.
 func (s *Server) readPage(ctx context.Context, q *readQuery, memory *memoryClaim) (stream.Chunk, error) {
-	chunk, err := s.database.ReadPage(q.name, s.pageOf(q), memory)
-	if errors.Is(err, stream.ErrNoMemory) {
-		err = errResponseMemory
-	}
-	return s.completeChunk(ctx, chunk, explainAwaitedNumbers(err), memory)
+	return s.readWithTier(ctx, q.name, memory, func() (stream.Chunk, error) {
+		chunk, err := s.database.ReadPage(q.name, s.pageOf(q), memory)
+		if errors.Is(err, stream.ErrNoMemory) {
+			err = errResponseMemory
+		}
+		return chunk, explainAwaitedNumbers(err)
+	})
 }
 
-// completeChunk returns the result of a read, after it has loaded the data that is archived.
-func (s *Server) completeChunk(ctx context.Context, chunk stream.Chunk, err error, memory *memoryClaim) (stream.Chunk, error) {
-	if archived, ok := err.(*stream.ArchivedChunk); ok {
-		return archived.Complete(func(span stream.Span) ([]byte, error) { return s.loadWithin(ctx, span, memory) })
+// readWithTier returns the result of read, after it has loaded the data that is archived. It reads again if a purge can
+// have cleared this data meanwhile.
+func (s *Server) readWithTier(
+	ctx context.Context, name stream.Name, memory *memoryClaim, read func() (stream.Chunk, error),
+) (stream.Chunk, error) {
+	for {
+		chunk, err := read()
+		archived, ok := err.(*stream.ArchivedChunk)
+		if !ok {
+			return chunk, err
+		}
+		first := archived.Missing[0].From
+		chunk, err = archived.Complete(func(span stream.Span) ([]byte, error) { return s.loadWithin(ctx, span, memory) })
+		if err != nil || !slices.ContainsFunc(chunk.Body, func(b []byte) bool { return bytes.IndexByte(b, 0) >= 0 }) {
+			return chunk, err
+		}
+		now, exists, err := s.database.Info(name)
+		if err != nil || exists && !now.SoftDeleted && now.Incarnation == chunk.Incarnation && now.RecordsStart <= first {
+			return chunk, err
+		}
 	}
-	return chunk, err
 }
 
 // readStored reads a chunk from the database. The error is a *stream.ArchivedChunk if it needs the tier.

@@ -137,3 +137,21 @@ func TestAForkWithArchivedBytesMustFitIntoTheLog(t *testing.T) {
 		"Stream-Forked-From", "/v1/stream/s",
 		"Stream-Fork-Offset", stream.Offset{}.String(), "Stream-Fork-Sub-Offset", fmt.Sprint(32<<20)).want(t, 413)
 }
+
+func TestAReadReturnsNoZerosThatAPurgeWritesDuringItsLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, store := newNode(t), &textTier{data: "oldnew", hangs: make(chan struct{})}
+		second := n.apply(true, create("s", text, "old"))
+		store.archive(n, n.apply(true, appendTo("s", text, "new")))
+		r, leave := start(n.serve(httpapi.Config{Tier: store}), http.MethodGet, "/v1/stream/s?offset=-1")
+		defer leave()
+		synctest.Wait()
+		n.apply(true, stream.Trim{Name: "s", To: &second})
+		store.data = "\x00\x00\x00new"
+		close(store.hangs)
+		synctest.Wait()
+		if got := r.text(); got != "new" {
+			t.Fatalf("got %q", got)
+		}
+	})
+}

@@ -103,9 +103,14 @@ func (n *Node) snapshot(ctx context.Context) error {
 	})
 }
 
-// writeEmptyEntry commits a command without an effect, and waits until this node has applied it.
+// writeEmptyEntry commits a command without an effect.
 func (n *Node) writeEmptyEntry(ctx context.Context) error {
-	if _, err := n.Cluster.Submit(ctx, stream.Touch{Name: "__ds"}); err != nil { // No stream has this name.
+	return n.apply(ctx, stream.Touch{Name: "__ds"}) // No stream has this name.
+}
+
+// apply commits a command, and waits until this node has applied it.
+func (n *Node) apply(ctx context.Context, c stream.Command) error {
+	if _, err := n.Cluster.Submit(ctx, c); err != nil {
 		return err
 	}
 	return n.Cluster.WaitCurrent(ctx)

@@ -127,7 +127,7 @@ func (c tierCluster) DiskIsLow() bool {
 
 func (n *Node) openTier() (err error) {
 	c := n.cfg.Tier
-	c.FS, c.CacheDir = n.cfg.FS, n.cfg.dataDir().TierCache()
+	c.FS, c.CacheDir, c.ClearLeftovers = n.cfg.FS, n.cfg.dataDir().TierCache(), n.clearLeftovers
 	c.Now, c.Log, c.Metrics = n.agreedNow, n.cfg.Log, n.cfg.Metrics
 	if c.Store != nil && !n.cfg.inMemory() {
 		c.Original = n.findOriginal

@@ -12,6 +12,7 @@ import (
 	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
 	"mainstem/storage"
+	"mainstem/stream"
 )
 
 // Removed data leaves the disk of a node in rounds. Deletes, expiries, trims, uploads to the tier and erases differ
@@ -193,6 +194,11 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 
 // round removes data from each place of the node that keeps data of streams. A new place needs a step here.
 func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (compacted time.Duration, _ error) {
+	if kind == eraseRound {
+		if _, err := r.clearLeftovers(ctx); err != nil {
+			return 0, err
+		}
+	}
 	round, err := r.tables.Begin(kind == largeRound)
 	if err != nil {
 		return 0, err
@@ -218,6 +224,14 @@ func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (co
 		return compacted, err
 	}
 	return compacted, round.Finish(purge)
+}
+
+// clearLeftovers removes the data that is unreadable but still stored. ok is false during an upgrade to the level that can.
+func (n *Node) clearLeftovers(ctx context.Context) (ok bool, _ error) {
+	if !n.Cluster.Supports(stream.ClearingFeatureLevel) {
+		return false, nil
+	}
+	return true, n.Machine.ClearLeftovers(ctx, n.apply)
 }
 
 // compact rewrites the tables in steps that fit into the free space. After each step, a snapshot releases the replaced

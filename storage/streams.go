@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,6 +56,25 @@ func (e *Engine) EachStream(prefix, after string, fn func(name stream.Name, s *s
 			return fn(name, s.SkipErased(e.ErasedTo)), nil
 		})
 	})
+}
+
+// EachStreamInPages visits all streams until fn returns an error. No iterator is open during fn, so fn may wait.
+func (e *Engine) EachStreamInPages(ctx context.Context, fn func(name stream.Name, s *stream.State) error) error {
+	const pageLen = 1024
+	for after := ""; ; {
+		var names []stream.Name
+		var states []*stream.State
+		err := e.EachStream("", after, func(name stream.Name, s *stream.State) bool {
+			names, states, after = append(names, name), append(states, s), string(name)
+			return len(names) < pageLen
+		})
+		for i := 0; err == nil && i < len(names); i++ {
+			err = cmp.Or(fn(names[i], states[i]), ctx.Err())
+		}
+		if err != nil || len(names) < pageLen {
+			return err
+		}
+	}
 }
 
 // EachName is EachStream without the states, which is faster.

@@ -49,7 +49,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"create-lease", "heartbeat", "renew-lease", "expire-lease", "probe",
 		"fork-loaded", "claim", "confirm", "begin-uploads", "record-object", "reclaim", "forget",
 		"hold", "seal", "release", "mode", "recall", "unclaim", "branch",
-		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if"}
+		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if", "clear-unreadable"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
@@ -68,17 +68,18 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"recall":  TierCommand{RecallExtent{Span{1, 2, 3}, []byte("x")}},
 		"unclaim": TierCommand{DropClaim{"t"}},
 
-		"create-lease":   Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
-		"heartbeat":      Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
-		"renew-lease":    RenewLease{"a"},
-		"expire-lease":   ExpireLease{"a", LeaseVersion{7, 300, 2}, 5},
-		"compact":        Compact{Name: "s", MinAge: 1000, DeleteRetention: 2},
-		"create-compact": Create{Name: "s", ContentType: "application/json", Compact: true},
-		"branch":         Branch{Skip: 1 << 20},
-		"purge":          Purge{},
-		"advance purge":  AdvancePurge{ID: 300, IsComplete: true},
-		"probe":          Probe{},
-		"rewind time":    RewindTime{},
+		"create-lease":     Create{Name: "a", Lease: &LeaseRequest{Seconds: 30, Will: "gone"}},
+		"heartbeat":        Append{Name: "a", Producer: &Producer{"p", 1, 2}, Lease: &LeaseRequest{Seconds: 30, RenewOnly: true}},
+		"renew-lease":      RenewLease{"a"},
+		"expire-lease":     ExpireLease{"a", LeaseVersion{7, 300, 2}, 5},
+		"compact":          Compact{Name: "s", MinAge: 1000, DeleteRetention: 2},
+		"create-compact":   Create{Name: "s", ContentType: "application/json", Compact: true},
+		"branch":           Branch{Skip: 1 << 20},
+		"purge":            Purge{},
+		"advance purge":    AdvancePurge{ID: 300, IsComplete: true},
+		"clear-unreadable": ClearUnreadable{"s", Range{5, 300}},
+		"probe":            Probe{},
+		"rewind time":      RewindTime{},
 
 		"create-if":     Create{Name: "a", If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
 		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Condition{Incarnation: 7}},

@@ -117,7 +117,7 @@ type SubscriptionCommand struct{ Encoded []byte }
 // Trim removes the oldest data of a stream: everything before To, and everything that the retention
 // of the stream does not keep.
 //
-// Bound: one state, and one record for each step of a binary search. Storage needs a limited number of
+// Bound: two states, and one record for each step of a binary search. Storage needs a limited number of
 // keys for each freed range, and writes the records at its ends again.
 type Trim struct {
 	Name Name
@@ -209,6 +209,7 @@ const (
 	kindSetPolicy
 	kindPurge
 	kindAdvancePurge
+	kindClearUnreadable
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -217,7 +218,7 @@ const (
 func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
-		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge:
+		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable:
 		return false
 	}
 	return true

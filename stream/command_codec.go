@@ -51,6 +51,8 @@ func appendFields(b []byte, c Command) []byte {
 		return b
 	case AdvancePurge:
 		return c.appendTo(b)
+	case ClearUnreadable:
+		return appendNumbers(b, c.From, c.To)
 	case Branch:
 		return binary.AppendUvarint(b, c.Skip)
 	case ExpireLease:
@@ -118,6 +120,8 @@ func decodeCommand(d decoder) (Command, error) {
 		c = Purge{}
 	case kindAdvancePurge:
 		c = AdvancePurge{d.uvarint(), d.flags(1) != 0}
+	case kindClearUnreadable:
+		c = ClearUnreadable{name, Range{d.uvarint(), d.uvarint()}}
 	case kindBranch:
 		c = Branch{Skip: d.uvarint()}
 	case kindSetPolicy:

@@ -143,6 +143,8 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 		out, rej = d.compact(cmd)
 	case Erase:
 		out, rej = d.erase(cmd)
+	case ClearUnreadable:
+		d.clear(cmd)
 	case RenewLease:
 		d.renewLease(cmd.Name)
 	case ExpireLease:

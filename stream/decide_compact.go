@@ -16,6 +16,10 @@ const (
 // compact executes one bounded step of compaction and schedules the next one. A step either
 // cleans or adds rows, because the view does not include the changes of the current command.
 func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
+	if s := d.unexpired(cmd.Name); s != nil && s.HasUninherited() && d.view.FeatureLevel() >= ClearingFeatureLevel {
+		d.clear(ClearUnreadable{Name: cmd.Name})
+		return Outcome{}, nil
+	}
 	current, rej := d.existing(cmd.Name)
 	if rej != nil || !current.IsCompacted() {
 		return Outcome{}, rej
@@ -29,12 +33,12 @@ func (d *decision) compact(cmd Compact) (Outcome, *Rejection) {
 		canClean = c.Turns%2 == 0
 	}
 	if canClean {
-		cleanRows(d.view, d.change, c, d.now-cmd.DeleteRetention)
+		cleanRows(d.view, d.change, c, d.now-cmd.DeleteRetention, false)
 	} else {
 		d.addRows(&s, d.now-cmd.MinAge)
 		s.Earliest = c.End
 	}
-	d.free(&s)
+	d.freeAndClear(&s)
 	if !d.isBounded() && current.Compaction.HiddenBytes == 0 { // Earlier levels do not store it.
 		c.HiddenBytes = 0
 	}
@@ -109,24 +113,24 @@ func (d *decision) nextMessages(s *State, cutoff Time) (rows []Row, ids []RowID,
 }
 
 // cleanRows removes the delete messages that were compacted up to cutoff, and the hidden rows that
-// no fork reads.
-func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
+// no fork reads. With all, it also removes the current rows. It reports whether it has reached the last row.
+func cleanRows(v View, change *Change, c *Compaction, cutoff Time, all bool) (done bool) {
 	count, size := 0, 0
 	for row := range v.Rows(c.Owner, c.CleanFrom) {
 		c.CleanFrom = row.Pos
 		switch {
 		case count >= compactMessagesMax || size >= compactBytesMax:
-			return
+			return false
 		case row.HiddenFrom != 0:
 			if row.Pos >= c.ForksEnd {
 				c.Bytes -= uint64(len(row.Message))
 				c.HiddenBytes -= min(c.HiddenBytes, uint64(len(row.Message)))
 				change.Rows = append(change.Rows, RowChange{RemoveHiddenRow, c.Owner, RowID{}, Row{Pos: row.Pos}})
 			}
-		case row.IsDelete && row.CompactedAt > cutoff:
+		case !all && row.IsDelete && row.CompactedAt > cutoff:
 			c.RetentionStart = row.CompactedAt
-			return
-		case row.IsDelete:
+			return false
+		case all || row.IsDelete:
 			message, _ := parseStateChange(row.Message)
 			change.removeOrHideRow(c, row.Range(), message.id())
 			c.DeletesRemovedTo = row.AppendEnd
@@ -134,6 +138,7 @@ func cleanRows(v View, change *Change, c *Compaction, cutoff Time) {
 		count, size = count+1, size+len(row.Message)
 	}
 	c.RetentionStart = 0
+	return true
 }
 
 // removeOrHideRow removes a current row, or hides it if forks can read it.

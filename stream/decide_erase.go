@@ -54,6 +54,9 @@ func (d *decision) erase(c Erase) (Outcome, *Rejection) {
 	next := *s
 	next.Earliest, next.FreedTo, next.RetainedForForks, next.Pins = s.End, s.End, Range{}, nil
 	next.Compaction = nil
+	if d.view.FeatureLevel() >= ClearingFeatureLevel {
+		next.Seq, next.Checkpoints = "", nil
+	}
 	d.put(c.Name, next)
 	d.change.Dropped = append(d.change.Dropped, s.Incarnation)
 	d.change.ErasedIncarnation = s.Incarnation

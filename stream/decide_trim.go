@@ -29,6 +29,7 @@ func (d *decision) trim(c Trim) (Outcome, *Rejection) {
 	if !next.EqualExceptEnd(s) {
 		d.put(c.Name, next)
 	}
+	d.releaseTrimmedPin(&next)
 	return Outcome{Next: next.Tail(), Closed: next.Closed, Earliest: next.EarliestOffset()}, nil
 }
 

@@ -65,8 +65,8 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		if !c.Policy.isInRange() {
 			return errOutOfRange
 		}
-	case Expire:
-		if c.Name.IsRetired() {
+	case Expire, ClearUnreadable:
+		if c.streamName().IsRetired() {
 			return nil
 		}
 	case Trim:

@@ -45,6 +45,8 @@ func RequiredFeatureLevel(c Command) byte {
 		return BoundsFeatureLevel
 	case ContinueNumbering, Purge, AdvancePurge:
 		return PositionsFeatureLevel
+	case ClearUnreadable:
+		return ClearingFeatureLevel
 	case Compact:
 		return compactionFeatureLevel
 	case RewindTime:

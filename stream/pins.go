@@ -86,11 +86,43 @@ func (d *decision) removeFork(s, fork *State) {
 	}
 }
 
-func (d *decision) unpin(s *State, fork uint64) {
+// pinOf returns the index of the pin of a fork.
+func (s *State) pinOf(fork uint64) int {
 	i := len(s.Pins) - 1
 	for s.Pins[i].FirstFork > fork {
 		i--
 	}
+	return i
+}
+
+// releaseTrimmedPin empties the pin of a fork whose trims have passed all that it inherits, unless other forks need the pin.
+func (d *decision) releaseTrimmedPin(fork *State) {
+	isPassed := fork.Origin != nil && fork.Earliest >= fork.OwnStart && fork.Compaction == nil && !fork.AwaitsNumbers()
+	if !isPassed || fork.ForkCount > 0 || d.view.FeatureLevel() < ClearingFeatureLevel {
+		return
+	}
+	name := fork.Origin.SourceName(d.stream)
+	source := *d.stream(name)
+	if source.Pins == nil {
+		return
+	}
+	source.Pins = slices.Clone(source.Pins)
+	if pin := &source.Pins[source.pinOf(fork.Incarnation)]; pin.Forks == 1 && pin.From < pin.To {
+		released := pin.Range
+		pin.From = pin.To
+		d.freeReleased(&source, released)
+		d.put(name, source)
+	}
+}
+
+// freeReleased removes the unreadable data in a range that a pin has covered.
+func (d *decision) freeReleased(s *State, r Range) {
+	d.freeUnpinned(s, Range{r.From, min(r.To, s.FreedTo)})
+	d.clearUnreadable(s, r)
+}
+
+func (d *decision) unpin(s *State, fork uint64) {
+	i := s.pinOf(fork)
 	s.Pins = slices.Clone(s.Pins)
 	if s.Pins[i].Forks--; s.Pins[i].Forks > 0 {
 		return
@@ -99,11 +131,17 @@ func (d *decision) unpin(s *State, fork uint64) {
 	if s.Pins = slices.Delete(s.Pins, i, i+1); len(s.Pins) == 0 {
 		s.Pins = nil
 	}
-	d.freeUnpinned(s, Range{released.From, min(released.To, s.FreedTo)})
-	d.clearUnreadable(s, released)
-	if s.IsCompacted() && !s.SoftDeleted && s.Pins != nil && s.Pins[0].FirstFork != 0 {
+	d.freeReleased(s, released)
+	if !s.SoftDeleted {
+		s.releaseUnpinnedRows(d.now)
+	}
+}
+
+// releaseUnpinnedRows calls releaseRows for the end of the last pin.
+func (s *State) releaseUnpinnedRows(now Time) {
+	if s.IsCompacted() && s.Pins != nil && s.Pins[0].FirstFork != 0 {
 		last := slices.MaxFunc(s.Pins, func(a, b Pin) int { return cmp.Compare(a.To, b.To) })
-		s.releaseRows(last.To, d.now)
+		s.releaseRows(last.To, now)
 	}
 }
 
@@ -134,7 +172,7 @@ func (s *State) releaseRows(pos uint64, now Time) {
 
 // freeUnpinned removes the records that begin in r and in no pin.
 func (d *decision) freeUnpinned(s *State, r Range) {
-	isErasable := s.SoftDeleted && d.view.FeatureLevel() >= clearingFeatureLevel
+	isErasable := s.SoftDeleted && d.view.FeatureLevel() >= ClearingFeatureLevel
 	for _, gap := range s.unpinned(r) {
 		d.change.Freed = append(d.change.Freed, FreedRange{s.Incarnation, gap, isErasable})
 	}

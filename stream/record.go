@@ -161,18 +161,10 @@ func (r *Record) WithData(data []byte) []byte {
 	return append(r.header(recordVersion), data...)
 }
 
-// WithoutCopy returns the encoding of the record with zeros in place of its first append. The record
-// must not be archived.
-func (r *Record) WithoutCopy() []byte { return r.Without(Range{r.Start, r.ChunkEnd(r.Start, 0)}) }
-
 // Without returns the encoding of the record with zeros in the ranges. The record must not be archived.
 func (r *Record) Without(ranges ...Range) []byte {
 	b := r.WithData(r.Data)
-	for _, c := range ranges {
-		if from, to := max(c.From, r.Start), min(c.To, r.End()); from < to {
-			clear(b[len(b)-len(r.Data):][from-r.Start : to-r.Start])
-		}
-	}
+	Clear(b[len(b)-len(r.Data):], r.Start, ranges...)
 	return b
 }
 

@@ -1,8 +1,28 @@
 package stream
 
-// clearingFeatureLevel added the removal of all data that no reader can reach: trimmed appends that share a record with
-// a retained one, and the data of a soft-deleted stream that no fork inherits.
-const clearingFeatureLevel = 7
+import (
+	"bytes"
+	"math"
+)
+
+// ClearingFeatureLevel added the removal of all data that no reader can reach: trimmed appends that share a record or an
+// extent with a retained one, and the data of a soft-deleted stream that no fork inherits.
+const ClearingFeatureLevel = 7
+
+// allRowsCleaned is the Compaction.CleanFrom of a soft-deleted stream that has no rows from ForksEnd on.
+const allRowsCleaned = math.MaxUint64
+
+// ClearUnreadable removes the unreadable data in a range that an earlier command has left, and continues to remove the data
+// of a soft-deleted stream that no fork inherits.
+//
+// Bound: the freed and cleared records of a Delete, and the rows of a Compact.
+type ClearUnreadable struct {
+	Name Name
+	Range
+}
+
+func (ClearUnreadable) kind() commandKind  { return kindClearUnreadable }
+func (c ClearUnreadable) streamName() Name { return c.Name }
 
 // ClearedRange is data that nothing reads any more, in a record that remains. Storage overwrites it with zeros.
 type ClearedRange struct {
@@ -10,18 +30,72 @@ type ClearedRange struct {
 	Range         // can exceed the record
 }
 
-// Unreadable returns the parts of r with own data of s that neither s nor a fork can read. It is empty for a compacted
-// stream, whose rows have their own rules.
-func (s *State) Unreadable(r Range) []Range {
-	if s.IsCompacted() {
-		return nil
+// Clear writes zeros to the ranges of data, which begins at the position start. It reports whether data has changed.
+func Clear(data []byte, start uint64, ranges ...Range) (hasChanged bool) {
+	for _, r := range ranges {
+		if from, to := max(r.From, start), min(r.To, start+uint64(len(data))); from < to {
+			part := data[from-start : to-start]
+			hasChanged = hasChanged || len(bytes.TrimLeft(part, "\x00")) > 0
+			clear(part)
+		}
 	}
+	return hasChanged
+}
+
+// Unreadable returns the parts of r with own records of s that neither s nor a fork can read.
+func (s *State) Unreadable(r Range) []Range {
 	return s.unpinned(Range{max(r.From, s.OwnStart, s.RetainedForForks.To), min(r.To, s.Earliest)})
 }
 
-// keepOnlyInherited removes the data of a soft-deleted stream that no fork inherits.
+// HasUninherited reports whether s is soft-deleted, and can have records or rows that no fork inherits.
+func (s *State) HasUninherited() bool {
+	return s.SoftDeleted && (s.Earliest < s.End || s.IsCompacted() && s.Compaction.CleanFrom != allRowsCleaned)
+}
+
+// BytesForForks returns the part of StoredBytes that s keeps only for its forks.
+func (s *State) BytesForForks() uint64 {
+	switch {
+	case s.SoftDeleted:
+		return s.StoredBytes()
+	case s.IsCompacted():
+		return s.keptForForks(s.Earliest) + s.Compaction.HiddenBytes
+	}
+	return s.keptForForks(s.Earliest)
+}
+
+// clear executes a ClearUnreadable.
+func (d *decision) clear(c ClearUnreadable) {
+	current := d.unexpired(c.Name)
+	if current == nil {
+		return
+	}
+	s := *current
+	d.keepOnlyInherited(&s)
+	d.clearUnreadable(&s, c.Range)
+	if s.HasUninherited() {
+		rows := s.editCompaction()
+		rows.CleanFrom = max(rows.CleanFrom, rows.ForksEnd)
+		if cleanRows(d.view, d.change, rows, d.now, true) {
+			rows.CleanFrom, rows.DueAt = allRowsCleaned, 0
+		}
+	}
+	if !s.EqualExceptEnd(current) {
+		d.put(c.Name, s)
+	}
+}
+
+// keepOnlyInherited removes the records of a soft-deleted stream that no fork inherits, and schedules the same for its rows.
 func (d *decision) keepOnlyInherited(s *State) {
-	if s.SoftDeleted && !s.IsCompacted() && s.Earliest < s.End && d.view.FeatureLevel() >= clearingFeatureLevel {
+	if !s.SoftDeleted || d.view.FeatureLevel() < ClearingFeatureLevel {
+		return
+	}
+	s.releaseUnpinnedRows(d.now)
+	if s.IsCompacted() && s.HasUninherited() {
+		c := s.editCompaction()
+		c.ForkRecordBytes += min(s.End, s.RetainedForForks.To) - min(c.End, s.RetainedForForks.To)
+		c.End, c.DueAt = s.End, max(d.now, 1)
+	}
+	if s.Earliest < s.End {
 		s.Earliest = s.End
 		d.freeAndClear(s)
 	}
@@ -38,7 +112,7 @@ func (d *decision) freeAndClear(s *State) {
 
 // clearUnreadable clears the records at both ends of each unreadable part of r. The records between them are freed.
 func (d *decision) clearUnreadable(s *State, r Range) {
-	if d.view.FeatureLevel() < clearingFeatureLevel {
+	if d.view.FeatureLevel() < ClearingFeatureLevel {
 		return
 	}
 	for _, gap := range s.Unreadable(r) {

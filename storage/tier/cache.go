@@ -33,8 +33,8 @@ type cache struct {
 	paused    func() bool // reports whether the disk is low on space
 	writeRate *rate.Limiter
 
-	mu    sync.Mutex // guards files and bytes
-	files *simplelru.LRU[stream.Span, struct{}]
+	mu    sync.Mutex                          // guards files and bytes
+	files *simplelru.LRU[stream.Span, uint32] // has the checksums; 0 for the files of an earlier process
 	bytes int64
 }
 
@@ -50,7 +50,7 @@ func openCache(cfg Config, m *metrics, paused func() bool) (c *cache, err error)
 	for _, name := range names {
 		var s stream.Span
 		if _, err := fmt.Sscanf(name, cacheNameFormat, &s.Incarnation, &s.From, &s.To); err == nil {
-			c.add(s)
+			c.add(s, 0)
 		}
 	}
 	return c, err
@@ -82,7 +82,6 @@ func (c *cache) read(e stream.Extent) []byte {
 		defer f.Close()
 		data := make([]byte, e.Len())
 		if _, err := io.ReadFull(f, data); err == nil && matches(e, data) {
-			c.metrics.cacheHits.Inc()
 			return data
 		}
 	}
@@ -108,34 +107,37 @@ func (c *cache) write(s stream.Span, data []byte) {
 		_ = c.cfg.FS.Remove(c.path(s))
 		return
 	}
-	c.add(s)
+	c.add(s, stream.ExtentChecksum(0, data))
 }
 
-// sweep removes the extents that no stream uses, or all extents while the cache is paused.
+// sweep removes the extents without records and those that a rewrite has cleared, or all extents while the cache is paused.
 func (c *cache) sweep(tables storage.Tier) error {
 	c.mu.Lock()
-	spans := c.files.Keys()
+	spans, checksums := c.files.Keys(), c.files.Values()
 	c.mu.Unlock()
-	for _, s := range spans {
+	for i, s := range spans {
 		e, _, err := tables.FirstExtent(s)
-		if err != nil {
+		isUsed := false
+		err = errors.Join(err, tables.Records(s, func(stream.Record) bool { isUsed = true; return false }))
+		switch {
+		case err != nil:
 			return err
-		}
-		if e.Span != s || c.paused() {
+		case e.Span != s || !isUsed || c.paused():
 			c.remove(s)
+		case e.Checksum != checksums[i] && c.read(e) != nil: // read removes a file with other data.
+			c.add(s, e.Checksum)
 		}
 	}
 	return nil
 }
 
-func (c *cache) add(s stream.Span) {
+func (c *cache) add(s stream.Span, checksum uint32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.files.Contains(s) {
-		return
+	if !c.files.Contains(s) {
+		c.bytes += fileBytes(s)
 	}
-	c.bytes += fileBytes(s)
-	c.files.Add(s, struct{}{})
+	c.files.Add(s, checksum)
 	for c.bytes > c.cfg.CacheBytes {
 		c.files.RemoveOldest()
 	}
@@ -149,7 +151,7 @@ func (c *cache) remove(s stream.Span) {
 }
 
 // evicted is called with the lock held.
-func (c *cache) evicted(s stream.Span, _ struct{}) {
+func (c *cache) evicted(s stream.Span, _ uint32) {
 	c.bytes -= fileBytes(s)
 	c.metrics.cacheBytes.Set(float64(c.bytes))
 	if err := c.cfg.FS.Remove(c.path(s)); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -30,9 +30,12 @@ type Config struct {
 	// Original returns the path of the data directory that this one was copied from, if both use the same
 	// store, and otherwise "". Default: none.
 	Original func() string
-	Now      func() time.Time      // time.Now
-	Log      *slog.Logger          // nothing is logged
-	Metrics  prometheus.Registerer // a new registry
+	// ClearLeftovers removes unreadable data from the local records, so that no later upload has it. ok is false below
+	// stream.ClearingFeatureLevel. Default: none, and purges leave the unreadable parts of extents.
+	ClearLeftovers func(context.Context) (ok bool, err error)
+	Now            func() time.Time      // time.Now
+	Log            *slog.Logger          // nothing is logged
+	Metrics        prometheus.Registerer // a new registry
 }
 
 // Store stores objects by name. objectstore.Bucket implements it. After an error, the store can still

@@ -153,7 +153,11 @@ func (r *fetcher) readCached(ctx context.Context, e stream.Extent) ([]byte, erro
 		return nil, err
 	}
 	defer release()
-	return r.cache.read(e), nil
+	data := r.cache.read(e)
+	if data != nil {
+		r.metrics.cacheHits.Inc()
+	}
+	return data, nil
 }
 
 // requestAlone reads an extent from the store. It finds the extent in the table again, because a rewrite can
@@ -164,19 +168,25 @@ func (r *fetcher) requestAlone(ctx context.Context, s stream.Span) ([]byte, erro
 		return nil, err
 	}
 	defer release()
-	e, _, err := r.tables.FirstExtent(s)
-	if err != nil || e.Span != s {
-		return nil, cmp.Or(err, errMoved)
-	}
-	o, ok, err := r.tables.Object(e.Object)
-	if err != nil || !ok {
-		return nil, cmp.Or(err, errMoved)
-	}
-	data, err := ReadExtent(ctx, r.store, o.Owner, e)
+	data, _, err := r.readCurrent(ctx, s)
 	if err == nil {
 		r.keepOnDisk(s, data)
 	}
-	return data, r.countDamage(err)
+	return data, err
+}
+
+// readCurrent reads an extent from the object in which the table has it now.
+func (r *replica) readCurrent(ctx context.Context, s stream.Span) ([]byte, stream.ObjectID, error) {
+	e, _, err := r.tables.FirstExtent(s)
+	if err != nil || e.Span != s {
+		return nil, e.Object, cmp.Or(err, errMoved)
+	}
+	o, ok, err := r.tables.Object(e.Object)
+	if err != nil || !ok {
+		return nil, e.Object, cmp.Or(err, errMoved)
+	}
+	data, err := ReadExtent(ctx, r.store, o.Owner, e)
+	return data, e.Object, r.countDamage(err)
 }
 
 // keepOnDisk writes received data to the disk cache if the write rate permits it. It ignores the rate if the

@@ -10,8 +10,14 @@ import (
 	"mainstem/stream"
 )
 
-// A stream.Purge has three steps in the tier. The leader marks the objects with unused data, rewrites
-// them at once, and completes the purge when the collector has deleted them.
+// A stream.Purge has four steps in the tier. The leader clears the unreadable parts of the extents that remain, marks
+// the objects with unused data, rewrites them at once, and completes the purge when the collector has deleted them.
+
+// unreadable lists the extents that the leader must clear before it marks a purge.
+type unreadable struct {
+	purge  uint64
+	ranges map[stream.Span][]stream.Range
+}
 
 // openPurges returns the purges that are not complete in the tier, oldest first.
 func (r *replica) openPurges() ([]stream.PurgeState, error) {
@@ -35,8 +41,64 @@ func (u *uploader) markPurges(ctx context.Context) error {
 	if err != nil || len(purges) == 0 || purges[len(purges)-1].MarkedIndex != 0 {
 		return err
 	}
+	isSearched := func(p stream.PurgeState) bool { return p.ID == u.unreadable.purge && p.MarkedIndex == 0 }
+	if !slices.ContainsFunc(purges, isSearched) {
+		ranges, err := u.findUnreadable(ctx)
+		if err != nil {
+			return err
+		}
+		u.unreadable = unreadable{purges[len(purges)-1].ID, ranges}
+	}
+	if len(u.unreadable.ranges) > 0 {
+		return nil
+	}
 	u.rewrites.searchAt = time.Time{}
-	_, err = u.cluster.Submit(ctx, stream.AdvancePurge{ID: purges[len(purges)-1].ID})
+	_, err = u.cluster.Submit(ctx, stream.AdvancePurge{ID: u.unreadable.purge})
+	return err
+}
+
+// findUnreadable returns the extents that are unreadable only in part.
+func (r *replica) findUnreadable(ctx context.Context) (map[stream.Span][]stream.Range, error) {
+	if r.cfg.ClearLeftovers == nil {
+		return nil, nil
+	}
+	if ok, err := r.cfg.ClearLeftovers(ctx); err != nil || !ok {
+		return nil, err
+	}
+	ranges := map[stream.Span][]stream.Range{}
+	return ranges, r.engine.EachStreamInPages(ctx, func(_ stream.Name, s *stream.State) error {
+		for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
+			for _, edge := range [...]uint64{gap.From, gap.To} {
+				e, ok, err := r.tables.FirstExtent(stream.Span{Incarnation: s.Incarnation, From: edge, To: edge})
+				if err != nil {
+					return err
+				}
+				if ok {
+					ranges[e.Span] = append(ranges[e.Span], gap)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// clearNext rewrites the object of one extent in u.unreadable, unless an earlier rewrite has cleared the extent. It skips
+// damaged data, which would delay the purge for all other objects.
+func (u *uploader) clearNext(ctx context.Context, s stream.TierState) error {
+	var span stream.Span
+	for span = range u.unreadable.ranges {
+		break
+	}
+	data, object, err := u.readCurrent(ctx, span)
+	if err == nil && stream.Clear(data, span.From, u.unreadable.ranges[span]...) {
+		err = u.rewrite(ctx, s, object)
+	}
+	if errors.Is(err, errMoved) {
+		err = nil
+	}
+	if err == nil || errors.Is(err, ErrDamaged) && u.last.Epoch != 0 { // A failed upload has reset u.last.
+		delete(u.unreadable.ranges, span)
+	}
 	return err
 }
 
@@ -97,22 +159,5 @@ func (t *Tier) PurgeCaches() error {
 		return nil
 	}
 	t.reader.memory.clear()
-	c := t.reader.cache
-	c.mu.Lock()
-	spans := c.files.Keys()
-	c.mu.Unlock()
-	for _, s := range spans {
-		isUsed := false
-		err := t.tables.Records(s, func(stream.Record) bool {
-			isUsed = true
-			return false
-		})
-		if err != nil {
-			return err
-		}
-		if !isUsed {
-			c.remove(s)
-		}
-	}
-	return nil
+	return t.reader.cache.sweep(t.tables)
 }

@@ -37,21 +37,31 @@ func (u *uploader) rewriteNext(ctx context.Context, s stream.TierState, onlyEras
 	if q.onlyErased != onlyErased {
 		q.due, q.searchAt, q.onlyErased = nil, time.Time{}, onlyErased
 	}
+	if len(u.unreadable.ranges) > 0 && !time.Now().Before(q.retryAt) && !q.isReady() {
+		if err := u.clearNext(ctx, s); err != nil {
+			u.rewriteFailed(ctx, stream.ObjectID{}, err)
+		}
+	}
 	if !q.isReady() {
 		return u.searchRewrites(ctx, s)
 	}
 	id := q.due[0]
 	q.due = q.due[1:]
 	if err := u.rewrite(ctx, s, id); err != nil {
-		q.failed, q.problem = id, fmt.Errorf("rewrite an object: %w", err)
-		q.retryAt = time.Now().Add(retryPause)
-		if ctx.Err() == nil && q.warnings.Allow("") {
-			u.cfg.Log.Warn("an object was not rewritten and can still contain deleted or erased data", "err", err)
-		}
+		u.rewriteFailed(ctx, id, err)
 	} else if id == q.failed {
 		q.problem = nil
 	}
 	return nil
+}
+
+func (u *uploader) rewriteFailed(ctx context.Context, id stream.ObjectID, err error) {
+	q := &u.rewrites
+	q.failed, q.problem = id, fmt.Errorf("rewrite an object: %w", err)
+	q.retryAt = time.Now().Add(retryPause)
+	if ctx.Err() == nil && q.warnings.Allow("") {
+		u.cfg.Log.Warn("an object was not rewritten and can still contain deleted or erased data", "err", err)
+	}
 }
 
 func (u *uploader) searchRewrites(ctx context.Context, s stream.TierState) error {
@@ -97,6 +107,11 @@ func (u *uploader) rewrite(ctx context.Context, s stream.TierState, id stream.Ob
 	if errors.Is(err, ErrDamaged) && !errors.Is(err, errDamagedData) {
 		parts, err = u.rebuildParts(ctx, o)
 	}
+	for i := range parts {
+		if p := &parts[i]; stream.Clear(p.Data, p.Span.From, u.unreadable.ranges[p.Span]...) {
+			p.Checksum = stream.ExtentChecksum(0, p.Data)
+		}
+	}
 	return errors.Join(err, u.upload(ctx, s, parts, o.ID))
 }
 
@@ -131,22 +146,15 @@ func (r *replica) rebuildParts(ctx context.Context, o stream.Object) (intact []P
 func (r *replica) findExtents(
 	ctx context.Context, id stream.ObjectID,
 ) (parts []Part, extents []stream.Extent, err error) {
-	after := ""
-	for visited := pageLen; visited == pageLen && err == nil; {
-		visited = 0
-		listErr := r.engine.EachStream("", after, func(name stream.Name, s *stream.State) bool {
-			err = r.tables.Extents(s.Incarnation, 0, func(e stream.Extent) bool {
-				if e.Object == id {
-					extents = append(extents, e)
-					parts = append(parts, Part{Name: name, ContentType: s.ContentType, Inherited: s.Inherited,
-						Span: e.Span, Checksum: e.Checksum})
-				}
-				return ctx.Err() == nil
-			})
-			after, visited = string(name), visited+1
-			return err == nil && visited < pageLen
+	err = r.engine.EachStreamInPages(ctx, func(name stream.Name, s *stream.State) error {
+		return r.tables.Extents(s.Incarnation, 0, func(e stream.Extent) bool {
+			if e.Object == id {
+				extents = append(extents, e)
+				parts = append(parts, Part{Name: name, ContentType: s.ContentType, Inherited: s.Inherited,
+					Span: e.Span, Checksum: e.Checksum})
+			}
+			return ctx.Err() == nil
 		})
-		err = cmp.Or(err, listErr, ctx.Err())
-	}
+	})
 	return parts, extents, err
 }

@@ -16,11 +16,12 @@ import (
 // uploader writes objects, one at a time, while its node is the leader.
 type uploader struct {
 	*replica
-	last     stream.ObjectID // of the last upload; zero if the next one needs a new epoch
-	scanner  scanner
-	scanAt   time.Time // the scanner pauses until this time
-	rewrites rewrites
-	checked  bool // the receipts were checked in this term
+	last       stream.ObjectID // of the last upload; zero if the next one needs a new epoch
+	scanner    scanner
+	scanAt     time.Time // the scanner pauses until this time
+	rewrites   rewrites
+	unreadable unreadable
+	checked    bool // the receipts were checked in this term
 	// buffer holds the selected data until the object is encoded, and then the object that is read back.
 	buffer []byte
 }
@@ -79,7 +80,7 @@ func (u *uploader) write(ctx context.Context, s stream.TierState) (pause time.Du
 		return 0, nil
 	case u.prepareScan(u.localBytes(s)):
 		return u.archive(ctx, s)
-	case u.rewrites.isReady():
+	case u.rewrites.isReady(), len(u.unreadable.ranges) > 0 && time.Now().After(u.rewrites.retryAt):
 		return 0, nil
 	}
 	return pollInterval, nil

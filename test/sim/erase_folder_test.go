@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http/httptest"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"mainstem/httpapi"
+	"mainstem/internal/durable"
 	"mainstem/storage/tier"
 	"mainstem/stream"
 )
@@ -88,4 +90,57 @@ func TestAnEraseNamesAMemberThatIsAway(t *testing.T) {
 			t.Errorf("after a restart, the last purge is %d instead of %d", purged, status.ID)
 		}
 	})
+}
+
+func TestAnEraseRemovesTheTrimmedPartOfAnExtent(t *testing.T) {
+	for _, mode := range []stream.TierMode{stream.TierOn, stream.TierOff} {
+		inBubble(t, func(t *testing.T, dir string) {
+			b := newBucket(1)
+			b.down.Store(true)
+			c := New(t, Options{Dir: dir, Tier: b.configure})
+			n := c.WaitLeader()
+			created, err := n.Cluster.Submit(t.Context(),
+				stream.Create{Name: "kept", ContentType: "text/plain", Body: stream.Payload{Data: []byte("password")}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			request(t, n, "POST", "kept", text, archivedText, 204)
+			b.down.Store(false)
+			mustSettle(t, c, b)
+			n.Cluster.Submit(t.Context(), stream.Trim{Name: "kept", To: &created.Outcome.Next})
+			wantRead(t, n, "") // fills the cache
+			if b.find("password"+archivedText) == "" {
+				t.Fatal("the appends share no extent")
+			}
+			if setTierMode(t, c, mode); mode == stream.TierOff && !c.Eventually(func() bool { return b.find("password") == "" }) {
+				t.Fatal("the data has not returned to the nodes")
+			}
+			eraseFolder(t, n)
+			for deadline := time.Now().Add(10 * tierDeleteAfter); ; time.Sleep(200 * time.Millisecond) {
+				if status, _ := lastErase(t, n); status.Complete {
+					break
+				} else if time.Now().After(deadline) {
+					t.Fatalf("the status remains %+v", status)
+				}
+			}
+			if name := b.find("password"); name != "" {
+				t.Errorf("mode %v: the data is in the object %q", mode, name)
+			}
+			n.Engine.Records(created.Outcome.Next.Incarnation, 0, func(_ uint64, value []byte) bool {
+				if bytes.Contains(value, []byte("password")) {
+					t.Errorf("mode %v: the data is in a record", mode)
+				}
+				return true
+			})
+			disk, cache := c.disks[n.ID].fs(), c.DataDir(n.ID).TierCache()
+			files, _ := disk.List(cache)
+			for _, name := range files {
+				if data, _ := durable.ReadFile(disk, disk.PathJoin(cache, name), 1<<20); bytes.Contains(data, []byte("password")) {
+					t.Errorf("mode %v: the data is in the cache", mode)
+				}
+			}
+			wantRead(t, n, "")
+			c.WaitEqual()
+		})
+	}
 }

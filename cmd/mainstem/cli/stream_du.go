@@ -41,8 +41,12 @@ func (s *streamCommands) du(ctx context.Context, c *client.Client, prefix string
 		if !u.LastWriteAt.IsZero() {
 			lastWrite = u.LastWriteAt.Format(time.RFC3339)
 		}
+		size := formatBytes(int64(u.SizeBytes))
+		if u.KeptBytes > 0 {
+			size += " + " + formatBytes(int64(u.KeptBytes)) + " for forks"
+		}
 		_, err := fmt.Fprintf(table, "%s\t%d\t%s\t%s%s\n", cmp.Or(label, nameFor(s.out, u.Name)), u.Streams,
-			formatBytes(int64(u.SizeBytes)), lastWrite, formatQuota(u.Quota))
+			size, lastWrite, formatQuota(u.Quota))
 		if err == nil && rows%listPageSize == 0 { // limits the memory of the table
 			err = table.Flush()
 		}
