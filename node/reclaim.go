@@ -274,7 +274,7 @@ func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) erro
 }
 
 // upkeep frees the space that needs no round, also while a round waits: it sweeps the kept segments, and replaces a
-// snapshot whose tables or log take the room that the disk lacks.
+// snapshot whose tables or log take the room that the disk lacks. It also keeps L0 small, so that rounds stay cheap.
 func (n *Node) upkeep(ctx context.Context) {
 	wasFull := false
 	for pause := upkeepInterval; n.pacers.upkeep.rest(ctx, pause) == nil; {
@@ -287,6 +287,11 @@ func (n *Node) upkeep(ctx context.Context) {
 			n.cfg.Log.Warn("removed data stays on the disk until the next attempt", "err", err)
 			pause = retryPause
 		}
+		settling, cancel := context.WithTimeout(ctx, time.Second) // It can wait for long compactions.
+		if err := n.Engine.Reclaimer().Settle(settling); err != nil {
+			n.cfg.Log.Debug("tables stay in L0 until the next attempt", "err", err)
+		}
+		cancel()
 	}
 }
 

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"context"
 	"slices"
 	"sort"
 	"sync"
@@ -15,6 +16,8 @@ const (
 	// beyond this. Cells are larger if there would be more than cellsMax, because a flush creates a file for each.
 	cellBytes = tableBytesBase
 	cellsMax  = 256
+	// settledBytesMin is the size from which Settle moves a table. Smaller ones wait for a compaction, which joins them.
+	settledBytesMin = 1 << 20
 )
 
 // keyRange contains the keys from its first key to before its second key.
@@ -100,11 +103,41 @@ func (l layout) cellEnds() [][]byte {
 	return ends
 }
 
+// Settle moves the tables of records that overlap no other table out of L0, which rewrites nothing. Pebble would leave them
+// there. Each flush of a round would then add a file above each of them, until Pebble rewrites them all.
+func (r Reclaimer) Settle(ctx context.Context) error {
+	in, err := r.engine.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	if !in.cuts.hasFlushed.Swap(false) {
+		return nil
+	}
+	levels, err := in.db.SSTables()
+	if err != nil {
+		return wrapError("list tables", in.dir, err)
+	}
+	l := newLayout(levels)
+	for _, t := range levels[0] {
+		from, to := t.Smallest.UserKey, keyAfter(t.Largest.UserKey)
+		isAlone := l.cost(keyRange{from, to}) == int64(t.Size)
+		if isAlone && t.Size >= settledBytesMin && from[0] == prefixData {
+			if err := in.db.Compact(ctx, from, to, false); err != nil {
+				in.cuts.hasFlushed.Store(true)
+				return wrapError("move a table", in.dir, err)
+			}
+		}
+	}
+	return nil
+}
+
 // tableCuts ends the tables of flushes and compactions at certain keys, so that each compaction stays small. One
 // flush with a few bytes for many streams would otherwise join all their tables into one compaction.
 type tableCuts struct {
-	db        atomic.Pointer[pebble.DB] // nil while it is opened
-	isCurrent atomic.Bool               // cells is of the running or the last flush
+	db         atomic.Pointer[pebble.DB] // nil while it is opened
+	isCurrent  atomic.Bool               // cells is of the running or the last flush
+	hasFlushed atomic.Bool               // since the last complete Settle
 
 	mu     sync.Mutex // guards the following fields
 	cells  [][]byte   // see layout.cellEnds
@@ -113,7 +146,11 @@ type tableCuts struct {
 
 // install connects the cuts, and those of the busy streams, to the flushes and compactions of a database.
 func (c *tableCuts) install(o *pebble.Options, busy *busyStreams) {
-	flushBegin := o.EventListener.FlushBegin
+	flushBegin, flushEnd := o.EventListener.FlushBegin, o.EventListener.FlushEnd
+	o.EventListener.FlushEnd = func(info pebble.FlushInfo) {
+		c.hasFlushed.Store(true)
+		flushEnd(info)
+	}
 	o.EventListener.FlushBegin = func(info pebble.FlushInfo) {
 		c.isCurrent.Store(false)
 		busy.beginFlush()

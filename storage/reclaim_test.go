@@ -295,3 +295,24 @@ func TestACompactionWithoutRoomEndsAtOnce(t *testing.T) {
 		t.Fatalf("got %v, want an error and a delay before the next compaction only", err)
 	}
 }
+
+func TestSettleMovesTablesWithoutARewrite(t *testing.T) {
+	e := must1[*Engine](t)(Open(Config{Dir: "database", FS: vfs.NewMem()}))
+	defer e.Close()
+	data := make([]byte, settledBytesMin)
+	rand.NewChaCha8([32]byte{}).Read(data)
+	for i := range uint64(3) {
+		b := e.NewBatch()
+		b.PutRecord(1+i, 0, data)
+		b.PutRecord(1+i, settledBytesMin, data[:1])
+		if err := errors.Join(e.Commit(b, Globals{Applied: 1 + i}), e.Flush()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := e.Reclaimer().Settle(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if m := e.metrics(); m.Levels[0].TablesSize >= settledBytesMin || m.Compact.MoveCount != 3 || m.Compact.DefaultCount != 0 {
+		t.Fatalf("L0 has %d bytes after %+v", m.Levels[0].TablesSize, m.Compact)
+	}
+}
