@@ -347,6 +347,14 @@ func TestErasesBesideASteadyLoad(t *testing.T) {
 	if p99[1] > 2*p99[0] {
 		t.Error("want at most twice as much")
 	}
+	const large = 120 // MiB; they take the place of as many users, so that each delete finds the disks 60 % full
+	for range large {
+		users--
+		if err := refusal(client.Do(t.Context(), http.MethodDelete, harness.StreamPath(userStream(users)), nil, nil)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	eraseEverywhere(t, c, "nobody/")
 	for name, pause := range map[string]time.Duration{"slow writers": 4 * time.Second, "fast writers": time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -354,7 +362,7 @@ func TestErasesBesideASteadyLoad(t *testing.T) {
 			defer load.Wait()
 			defer cancel()
 			load.Go(func() { steadyLoad(ctx, t, c, users, pause) })
-			checkSpaceReturns(t, c.Nodes, 120, time.Minute, func() error { return nil })
+			checkSpaceReturns(t, c.Nodes, large, time.Minute, func() error { return nil })
 		})
 	}
 }
