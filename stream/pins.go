@@ -109,7 +109,7 @@ func (d *decision) releaseTrimmedPin(fork *State) {
 	source.Pins = slices.Clone(source.Pins)
 	if pin := &source.Pins[source.pinOf(fork.Incarnation)]; pin.Forks == 1 && pin.From < pin.To {
 		released := pin.Range
-		pin.From = pin.To
+		pin.To = pin.From // From must not change, because unpinned relies on its order.
 		d.freeReleased(&source, released)
 		d.put(name, source)
 	}

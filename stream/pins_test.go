@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -87,6 +88,120 @@ func TestPinsKeepWhatRandomForksInherit(t *testing.T) {
 	}
 	if got := r.StoredBytes(); got > 90 || mostPins != pinsMax {
 		t.Fatalf("got %d bytes after at most %d pins, want at most 90 after %d", got, mostPins, pinsMax)
+	}
+}
+
+// The pins of the two trimmed forks are the closest ones, so the last fork joins them.
+func TestJoinedPinsOfTrimmedForksReleaseNoDataOfOthers(t *testing.T) {
+	r := newReplica(t)
+	r.must(text("source", ""))
+	for i := range pinsMax + 1 {
+		body := thirtyBytes
+		if i < 2 {
+			body = "abc"
+		}
+		r.must(add("source", body))
+		tail := r.must(fork(chainName(i), "source", nil, 0)).Next
+		if i < 2 {
+			r.must(Trim{Name: chainName(i), To: &tail})
+		}
+	}
+	r.must(Delete{Name: "source"})
+	if got, want := r.text(chainName(2)), "abcabc"+thirtyBytes; got != want {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+// forkModel has the text of each live stream from position 0, and the position from which a reader gets it.
+type forkModel struct {
+	*replica
+	random *rand.Rand
+	live   []*modelledStream
+}
+
+type modelledStream struct {
+	name     Name
+	text     string
+	earliest uint64
+}
+
+// someOffset returns the tail in half of the calls.
+func (m *forkModel) someOffset(s *modelledStream) *Offset {
+	offsets := m.offsets(m.streams[s.name])
+	return &offsets[min(m.random.IntN(2*len(offsets)), len(offsets)-1)]
+}
+
+func (m *forkModel) append(s *modelledStream) {
+	body := strings.Repeat(string(rune('a'+m.random.IntN(26))), 1+m.random.IntN(1+m.random.IntN(40)))
+	m.must(add(s.name, body))
+	s.text += body
+}
+
+func (m *forkModel) fork(s *modelledStream, name Name) {
+	at := m.someOffset(s)
+	m.must(fork(name, s.name, at, 0))
+	m.live = append(m.live, &modelledStream{name, s.text[:at.Pos], s.earliest})
+}
+
+func (m *forkModel) trim(s *modelledStream) {
+	to := m.someOffset(s)
+	m.must(Trim{Name: s.name, To: to})
+	s.earliest = to.Pos
+}
+
+func (m *forkModel) delete(i int) {
+	m.must(Delete{Name: m.live[i].name})
+	m.live = slices.Delete(m.live, i, i+1)
+}
+
+func (m *forkModel) compare() {
+	m.t.Helper()
+	for _, s := range m.live {
+		if got, want := m.text(s.name), s.text[s.earliest:]; got != want {
+			m.t.Fatalf("%s: got %q, want %q", s.name, got, want)
+		}
+	}
+}
+
+// changeSomeFork leaves the first stream alone, unless it is the only one.
+func (m *forkModel) changeSomeFork(newName Name) {
+	i := len(m.live) - 1 - m.random.IntN(max(len(m.live)-1, 1))
+	switch s := m.live[i]; m.random.IntN(10) {
+	case 0:
+		m.delete(i)
+	case 1:
+		m.fork(s, newName)
+	case 2, 3:
+		m.append(s)
+	default:
+		m.trim(s)
+	}
+}
+
+func TestTrimsAndDeletesOfRandomForksKeepAllReachableBytes(t *testing.T) {
+	for seed := range uint64(2) {
+		source := &modelledStream{name: "source"}
+		m := forkModel{newReplica(t), rand.New(rand.NewPCG(seed, 2)), []*modelledStream{source}}
+		m.must(text(source.name, ""))
+		for i, stepsWithAllPins := 0, 0; stepsWithAllPins < 12; i++ {
+			m.append(source)
+			m.fork(source, chainName(i))
+			m.changeSomeFork(chainName(i) + "/fork")
+			if i%20 == 19 {
+				m.trim(source)
+			}
+			if m.compare(); len(m.streams[source.name].Pins) == pinsMax {
+				stepsWithAllPins++
+			}
+		}
+		for m.delete(0); len(m.live) > 0; m.compare() {
+			if m.changeSomeFork(Name(fmt.Sprint("late", m.lastAllocated))); len(m.live) > 0 {
+				m.delete(m.random.IntN(len(m.live)))
+			}
+		}
+		if len(m.streams) > 0 {
+			t.Fatalf("seed %d: %d streams remain", seed, len(m.streams))
+		}
 	}
 }
 

@@ -183,7 +183,14 @@ func (r *replica) apply(change *Change) {
 		if f.From >= f.To {
 			r.t.Fatalf("empty range: %+v", f)
 		}
-		r.data[f.Incarnation] = slices.DeleteFunc(r.data[f.Incarnation], func(w Write) bool { return w.Pos >= f.From && w.Pos < f.To })
+		r.data[f.Incarnation] = slices.DeleteFunc(r.data[f.Incarnation], func(w Write) bool {
+			return w.Pos >= f.From && r.recordOf(f.Incarnation, w.Pos) < f.To
+		})
+	}
+	for _, c := range change.Cleared {
+		for _, w := range r.data[c.Record.Incarnation] {
+			Clear(w.Append.Data, w.Pos, c.Range)
+		}
 	}
 	if change.ErasedIncarnation != 0 {
 		r.erased[change.ErasedIncarnation] = true
@@ -259,6 +266,8 @@ func (r *replica) checkOwn(name Name, s *State, fail func(Name, *State, string))
 		fail(name, s, "data was removed that can be read")
 	case s.ForkCount == 0 && (s.RetainedForForks != Range{} || s.Pins != nil):
 		fail(name, s, "data retained without forks")
+	case !slices.IsSortedFunc(s.Pins, func(a, b Pin) int { return cmp.Compare(a.From, b.From) }):
+		fail(name, s, "the start of the pins decreases")
 	case s.SoftDeleted && s.TrimAt != 0:
 		fail(name, s, "soft-deleted with a trim time")
 	case s.Retention.Age > 0 && s.RetainedBytes() > 0 && s.TrimAt == 0 && !s.SoftDeleted:
