@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,15 +43,10 @@ const exitCodeHelp = `Exit codes:
     6  the outcome is unknown: an append may or may not have been stored
     7  the output may be stale, because the node has no contact with a quorum`
 
-// exitCodes has the reasons whose status suggests another exit code. For example, a read of trimmed data gets 410
-// although the stream exists, and a limit for subscriptions gets 403 although the credentials are sufficient.
-var exitCodes = map[string]int{
-	"NO_ROUTE": 1, "RESERVED": 1, "TRIMMED": 1, "ERASED": 1, "COMPACTED": 1, "FOREIGN_OFFSET": 1, "INVALID_OFFSET": 1,
-	"FORK_TOO_DEEP": 1, "TOO_MANY_SUBSCRIPTIONS": 1, "UNKNOWN_HOST": 1, "FOREIGN_ORIGIN": 1,
-
-	"FORK_SOURCE_DELETED": exitNotFound,
-	"PRODUCER_FENCED":     exitConflict,
-	"OUTCOME_UNKNOWN":     exitOutcomeUnknown,
+// otherErrors are the reasons whose status would give an exit code with a false meaning. A wrong path or a read of
+// removed data does not show that the stream is missing, and other credentials would not help against the last two.
+var otherErrors = []string{
+	"NO_ROUTE", "TRIMMED", "ERASED", "COMPACTED", "FOREIGN_OFFSET", "TOO_MANY_SUBSCRIPTIONS", "UNKNOWN_HOST",
 }
 
 // exitCode returns the exit code for the error of a command. The status decides for all other reasons, and for
@@ -62,13 +58,13 @@ func exitCode(err error) int {
 		return exitStale
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return exitOutcomeUnknown
-	case !errors.As(err, &e):
+	case !errors.As(err, &e) || slices.Contains(otherErrors, e.Reason):
 		return 1
-	case exitCodes[e.Reason] != 0:
-		return exitCodes[e.Reason]
+	case e.Reason == "OUTCOME_UNKNOWN": // after the last attempt of a request that the client has repeated
+		return exitOutcomeUnknown
 	case e.Status == http.StatusNotFound || e.Status == http.StatusGone:
 		return exitNotFound
-	case e.Status == http.StatusConflict || e.Status == http.StatusPreconditionFailed:
+	case e.Status == http.StatusConflict || e.Status == http.StatusPreconditionFailed || e.Reason == "PRODUCER_FENCED":
 		return exitConflict
 	case e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden:
 		return exitUnauthorized
