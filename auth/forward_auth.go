@@ -32,6 +32,9 @@ type ForwardAuthConfig struct {
 	// AdminHeader grants the permission Admin if a positive response has this header with the value
 	// "true". If it is "", no client gets the permission.
 	AdminHeader string
+	// UserHeader names the user in a positive response. Each user has own limits; see Principal.IsUser. Without a
+	// name, a client counts by its address.
+	UserHeader  string
 	Timeout     time.Duration // of a request to the service, waiting included; 5 s if 0
 	Concurrency int           // maximum number of requests to the service at a time; 64 if 0
 	CacheTTL    time.Duration // how long a positive response applies to equal requests; 0 disables the cache
@@ -55,9 +58,9 @@ type ForwardAuth struct {
 
 // grantedRequest is the positive response of the service to a request.
 type grantedRequest struct {
-	headers http.Header // to copy into the request
-	admin   bool
-	expires time.Time // in the cache
+	headers   http.Header // to copy into the request
+	principal *Principal
+	expires   time.Time // in the cache
 }
 
 // NewForwardAuth validates the configuration. It sends no request.
@@ -122,7 +125,7 @@ func (f *ForwardAuth) authenticate(r *http.Request) (*Principal, *Rejection) {
 			Detail: "the authorisation service rejected the request", Response: &Response{endToEndHeaders(res.Header), body}}
 	}
 	granted := grantedRequest{
-		headers: http.Header{}, admin: f.grantsAdmin(res.Header), expires: f.cfg.Now().Add(f.cfg.CacheTTL),
+		headers: http.Header{}, principal: f.principalOf(res.Header), expires: f.cfg.Now().Add(f.cfg.CacheTTL),
 	}
 	for _, name := range f.cfg.CopyHeaders {
 		name = http.CanonicalHeaderKey(name)
@@ -136,12 +139,16 @@ func (f *ForwardAuth) authenticate(r *http.Request) (*Principal, *Rejection) {
 	return f.accept(r, granted), nil
 }
 
-func (f *ForwardAuth) grantsAdmin(response http.Header) bool {
-	if f.cfg.AdminHeader == "" {
-		return false
+// principalOf returns the client that a positive response describes. No response has a header with the name "".
+func (f *ForwardAuth) principalOf(response http.Header) *Principal {
+	if slices.Equal(response.Values(f.cfg.AdminHeader), []string{"true"}) {
+		return forwardAuthAdmin
 	}
-	values := response.Values(f.cfg.AdminHeader)
-	return len(values) == 1 && values[0] == "true"
+	p := *forwardAuthClient
+	if user := response.Get(f.cfg.UserHeader); user != "" {
+		p.ClientID, p.isUser = "user "+user, true
+	}
+	return &p
 }
 
 // rejectWithoutResponse returns the rejection for a failed request to the service. It logs only the
@@ -172,10 +179,7 @@ func (f *ForwardAuth) accept(r *http.Request, granted grantedRequest) *Principal
 			r.Header[name] = slices.Clone(values)
 		}
 	}
-	if granted.admin {
-		return forwardAuthAdmin
-	}
-	return forwardAuthClient
+	return granted.principal
 }
 
 var (

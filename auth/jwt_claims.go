@@ -102,8 +102,15 @@ func (c jwtClaims) principal(grants []grant) (p *Principal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.isUser = subject != "" && !p.Can(Admin, "")
+	p.isUser = subject != "" && !c.isOfBackend(p)
 	return p, nil
+}
+
+// isOfBackend reports whether the rights of a token are too wide for one user. A backend works for all users, so
+// the share of one user would be too small for it. A grant to read all streams is no sign of a backend, because it can
+// apply to each user.
+func (c jwtClaims) isOfBackend(p *Principal) bool {
+	return p.Can(Admin, "") || p.CanAll(Append, allStreams) || c.has("streams") && p.CanAll(Read, allStreams)
 }
 
 // subject returns the claim sub. A number keeps all its digits.

@@ -27,13 +27,12 @@ type permission struct {
 	streams []stream.Pattern
 }
 
+// allStreams is the pattern **. Its text is constant and valid.
+var allStreams, _ = stream.ParsePattern("**")
+
 // onAllStreams returns the permission for actions on all streams.
 func onAllStreams(actions actionSet) []permission {
-	all, err := stream.ParsePattern("**")
-	if err != nil {
-		panic(err) // The text is constant.
-	}
-	return []permission{{actions: actions, streams: []stream.Pattern{all}}}
+	return []permission{{actions: actions, streams: []stream.Pattern{allStreams}}}
 }
 
 // Can reports whether the principal may perform an action on a stream. Admin applies to no stream,
@@ -82,8 +81,8 @@ func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 // stream.
 func (p *Principal) RequestOnly() bool { return p.requestOnly }
 
-// IsUser reports whether the client is one of the signed-in users of an application: its credential is a JWT
-// with a subject and without the permission admin.
+// IsUser reports whether the client is one of the signed-in users of an application: the subject of a JWT
+// without the rights of a backend, or a user whom the authorisation service names.
 func (p *Principal) IsUser() bool { return p.isUser }
 
 // Expires returns the time when the credential expires, or the zero time.

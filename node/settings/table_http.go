@@ -221,6 +221,10 @@ func forwardAuthSettings(c *Config) []setting {
 			usage: "Header with which the authorisation service grants administrator rights: its response must contain " +
 				"the header with the value true. Without this setting, no client gets these rights from the " +
 				"service."},
+		{key: "auth.forward.user_header", flag: "auth-forward-user-header",
+			value: headerName(&c.Auth.Forward.UserHeader),
+			usage: "Header in which the authorisation service names the user of a request. Each user then has the " +
+				"shares of a signed-in user and own rates. Without it, clients count by their address."},
 		{key: "auth.forward.timeout", flag: "auth-forward-timeout", def: "5s",
 			value: duration(&c.Auth.Forward.Timeout),
 			usage: "Maximum time for a response of the authorisation service. Then the node rejects the request of the " +
