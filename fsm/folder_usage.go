@@ -35,6 +35,13 @@ type tally struct {
 	counting chan struct{} // closed at the end of the scan; nil afterwards
 }
 
+// growth is what a tally needs of the changes to a stream in one commit. Only a stream in a folder with a tally
+// causes further work.
+type growth struct {
+	from          *stream.State // before the first change; nil for a new stream
+	producerBytes uint64        // wraps around if the producers shrink
+}
+
 // KnownFolderUsage is FolderUsage without a scan. ok is false if one is needed.
 func (m *Machine) KnownFolderUsage(folder stream.Name) (u stream.Usage, ok bool) {
 	f := &m.tallies
@@ -120,7 +127,9 @@ func (f *folderTallies) update(changed []committedStream) {
 			segment, _, _ := strings.Cut(string(s.name[end+1:]), "/")
 			end += 1 + len(segment)
 			if t := f.tallies[s.name[:end]]; t != nil {
-				t.usage.Add(s.growth)
+				t.usage.Add(s.state.StoredUsage(s.name))
+				t.usage.Subtract(s.growth.from.StoredUsage(s.name))
+				t.usage.Bytes += s.growth.producerBytes
 			}
 		}
 	}
@@ -133,16 +142,14 @@ func (f *folderTallies) clear() {
 	f.tallies, f.bytes, f.depthMax = nil, 0, 0
 }
 
-// countGrowth records how the current command changes the stored usage of a stream and of its producers.
-func (t *transaction) countGrowth(s *cachedStream, previous *stream.State) {
-	s.growth.Add(s.current.StoredUsage(s.name))
-	s.growth.Subtract(previous.StoredUsage(s.name))
+// countProducerGrowth records how the current command changes the usage of the producers of a stream.
+func (t *transaction) countProducerGrowth(s *cachedStream, previous *stream.State) {
 	for i := range t.change.Producers {
 		if p := &t.change.Producers[i]; p.IsNew && s.current != nil && p.Incarnation == s.current.Incarnation {
-			s.growth.Bytes += stream.UsageOfProducer(p.ID).Bytes
+			s.growth.producerBytes += stream.UsageOfProducer(p.ID).Bytes
 		}
 	}
 	if previous != nil && slices.Contains(t.change.Dropped, previous.Incarnation) {
-		s.growth.Bytes -= t.ProducerUsage(previous.Incarnation).Bytes
+		s.growth.producerBytes -= t.ProducerUsage(previous.Incarnation).Bytes
 	}
 }

@@ -38,7 +38,7 @@ type cacheShard struct {
 type committedStream struct {
 	name   stream.Name
 	state  *stream.State
-	growth stream.Usage // of State.StoredUsage and the producers; wraps around if they shrink
+	growth growth
 }
 
 // publishedStream is what a reader sees of a stream at one moment: its committed state and its

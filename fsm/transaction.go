@@ -179,7 +179,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		s, previous := t.setStream(&t.change.Streams[i])
 		t.globals.Stored += s.current.StoredBytes() - previous.StoredBytes()
 		t.countStream(s.name, previous, s.current)
-		t.countGrowth(s, previous)
+		t.countProducerGrowth(s, previous)
 		t.countRemoved(s.name, previous, s.current)
 		t.noteUnnumbered(previous, s.current)
 		t.previous = append(t.previous, previousState{s, previous})
@@ -278,7 +278,7 @@ func (t *transaction) setStream(c *stream.StreamChange) (s *cachedStream, previo
 	s = t.streams.get(c.Name)
 	previous = s.current
 	if !s.dirty {
-		s.dirty = true
+		s.dirty, s.growth.from = true, previous
 		t.dirty = append(t.dirty, s)
 	}
 	s.current = nil
@@ -415,7 +415,7 @@ func (t *transaction) stage() []committedStream {
 	for _, s := range t.dirty {
 		t.stageStream(s)
 		changed = append(changed, committedStream{s.name, s.current, s.growth})
-		s.growth = stream.Usage{}
+		s.growth = growth{}
 	}
 	t.dirty = t.dirty[:0]
 	for key, p := range t.producers {

@@ -14,7 +14,7 @@ type cachedStream struct {
 	current        *stream.State // nil if the stream does not exist; replaced, never changed
 	indexed        indexEntries  // as stored
 	dirty          bool          // changed since the last commit
-	growth         stream.Usage  // since the last commit; see folderTallies
+	growth         growth        // since the last commit
 	changedInEntry bool          // the current entry has changed more than the end of the data
 	mustStore      bool          // toStore must be written by the next commit
 	toStore        *stream.State // the state after the last entry that changed more than the end
