@@ -23,9 +23,9 @@ var errRevoked = &authError{&auth.Rejection{
 // errCutOff ends a live read on a node that may miss new data, so that the client moves to another node.
 var errCutOff = noLeaderError(errIsolated)
 
-// watchCredentials wakes all live reads after each change of the accepted credentials, while the gate is
-// closed, and while the node is cut off, until ctx ends.
-func (s *Server) watchCredentials(ctx context.Context) {
+// triggerAccessChecks lets all live reads repeat their accessCheck: after each change of the accepted credentials,
+// while the gate is closed, and while the node is cut off. It returns when ctx ends.
+func (s *Server) triggerAccessChecks(ctx context.Context) {
 	for last := uint64(0); ; {
 		revision := last
 		if s.cfg.Authenticator != nil {
@@ -33,7 +33,7 @@ func (s *Server) watchCredentials(ctx context.Context) {
 		}
 		if revision != last || s.isGateClosed() || s.isCutOff() {
 			last = revision
-			s.keysReplaced.notify()
+			s.accessChanged.notify()
 			s.fanOut.wakeAll()
 		}
 		select {
@@ -55,7 +55,7 @@ type accessCheck struct {
 	principal *auth.Principal // nil without access control
 	server    *Server
 	local     bool            // the client has requested the local data, which needs no leader
-	changed   <-chan struct{} // closed if the credentials have changed since the last check; nil before the first one
+	changed   <-chan struct{} // closed when the next check is due; nil before the first one
 }
 
 func (c *requestContext) accessCheck() accessCheck {
@@ -72,7 +72,7 @@ func (a *accessCheck) check() error {
 			return nil
 		}
 	}
-	a.changed = a.server.keysReplaced.wait() // before the check, so that no change is missed
+	a.changed = a.server.accessChanged.wait() // before the check, so that no change is missed
 	switch {
 	case a.server.isGateClosed() || a.principal != nil && a.principal.Revoked():
 		return errRevoked

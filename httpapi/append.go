@@ -12,20 +12,27 @@ import (
 // seqBytesMax limits the length of Stream-Seq, because the last value is stored with the stream.
 const seqBytesMax = 1024
 
+// appendRequest is a POST of a stream.
+type appendRequest struct {
+	*requestContext
+	cmd stream.Append // uses the buffer of the body
+}
+
 // append responds to POST of a stream (§5.2, §5.2.1, §5.3). docs/ARCHITECTURE.md describes the way
 // of an append to the readers on all nodes.
 func (s *Server) append(c *requestContext) error {
 	defer c.recycleBody()
-	cmd, err := c.parseAppend()
-	if err != nil {
+	a := appendRequest{requestContext: c}
+	if err := a.parse(); err != nil {
 		return err
 	}
-	out, err := c.submitAppend(cmd)
+	cmd := &a.cmd
+	out, err := a.submitByRule()
 	if cmd.Producer != nil {
 		s.metrics.producerAppend(out, err)
 	}
 	if err != nil {
-		return c.explainTypeMismatch(err, cmd.Name, cmd.ContentType)
+		return a.explainTypeMismatch(err)
 	}
 	h := c.Response().Header()
 	setTailHeaders(h, &out)
@@ -50,13 +57,13 @@ func (s *Server) append(c *requestContext) error {
 
 // explainTypeMismatch adds both content types to the rejection of an append with a wrong one, and returns other
 // errors unchanged. Only a client that may read the stream receives its type.
-func (c *requestContext) explainTypeMismatch(err error, name stream.Name, sent stream.ContentType) error {
+func (a *appendRequest) explainTypeMismatch(err error) error {
 	if !errors.Is(err, &stream.Rejection{Code: stream.ContentTypeMismatch}) {
 		return err
 	}
-	advice := err.Error()
-	info, ok, readErr := c.server.database.Info(name) // This replica may not have the stream yet.
-	if own := string(info.ContentType); readErr == nil && ok && info.ContentType != sent && c.canRead(name) {
+	advice, sent := err.Error(), a.cmd.ContentType
+	info, ok, readErr := a.server.database.Info(a.name) // This replica may not have the stream yet.
+	if own := string(info.ContentType); readErr == nil && ok && info.ContentType != sent && a.canRead(a.name) {
 		advice = "the content type of this stream is " + own + "; send it as Content-Type"
 		if sent == "application/x-www-form-urlencoded" { // the default of curl
 			advice += ", with curl: -H 'Content-Type: " + strings.ReplaceAll(own, "'", `'\''`) + "'"
@@ -65,53 +72,55 @@ func (c *requestContext) explainTypeMismatch(err error, name stream.Name, sent s
 	return &stream.Rejection{Code: stream.ContentTypeMismatch, Detail: "you sent " + string(sent) + "; " + advice}
 }
 
-// parseAppend returns a command that uses the buffer of the body.
-func (c *requestContext) parseAppend() (cmd stream.Append, err error) {
-	h := c.Request().Header
-	if cmd.Name, err = c.streamName(); err != nil {
-		return cmd, err
+func (a *appendRequest) parse() (err error) {
+	cmd, h := &a.cmd, a.Request().Header
+	if cmd.Name, err = a.streamName(); err != nil {
+		return err
 	}
 	if cmd.Close, err = parseClosed(h); err != nil {
-		return cmd, err
+		return err
 	}
 	if cmd.Seq, err = parseSeq(h); err != nil {
-		return cmd, err
+		return err
 	}
 	if cmd.Producer, err = parseProducer(h); err != nil {
-		return cmd, err
+		return err
 	}
-	if err = parseAppendCondition(c.Request(), &cmd); err != nil {
-		return cmd, err
+	if err = parseAppendCondition(a.Request(), cmd); err != nil {
+		return err
 	}
 	if cmd.Checkpoint, err = parseCheckpoint(h); err != nil {
-		return cmd, err
+		return err
 	}
-	if cmd.Lease, err = c.parseLease(cmd.Name); err != nil {
-		return cmd, err
+	if cmd.Lease, err = a.parseLease(cmd.Name); err != nil {
+		return err
 	}
-	body, err := c.readBody()
+	body, err := a.readBody()
 	if err != nil {
-		return cmd, err
+		return err
 	}
 	if len(body) == 0 {
 		if !cmd.Close && cmd.Lease == nil {
-			return cmd, &stream.Rejection{Code: stream.EmptyBody}
+			return &stream.Rejection{Code: stream.EmptyBody}
 		}
-		return cmd, nil // §5.3: Without data, Content-Type is ignored.
+		if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
+			cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so submit must evaluate it for them.
+		}
+		return nil // §5.3: Without data, Content-Type is ignored.
 	}
 	if cmd.ContentType, err = parseContentType(h); err != nil {
-		return cmd, err
+		return err
 	}
 	if cmd.ContentType == "" {
-		return cmd, &stream.Rejection{Code: stream.MissingContentType}
+		return &stream.Rejection{Code: stream.MissingContentType}
 	}
 	if cmd.Body, err = frameBody(cmd.ContentType, body); err != nil {
-		return cmd, err
+		return err
 	}
 	if cmd.Body.Empty() {
-		return cmd, &stream.Rejection{Code: stream.EmptyArray}
+		return &stream.Rejection{Code: stream.EmptyArray}
 	}
-	return cmd, nil
+	return nil
 }
 
 func parseSeq(h http.Header) (string, error) {

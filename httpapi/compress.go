@@ -87,14 +87,6 @@ func (k coding) etag(uncodedTag string) string {
 	return "W/" + strings.TrimSuffix(uncodedTag, `"`) + ":" + string(k) + `"`
 }
 
-// acceptedCoding returns the coding for the response to a read.
-func (c *requestContext) acceptedCoding() coding {
-	if c.server.cfg.DisableCompression {
-		return uncoded
-	}
-	return preferredCoding(c.Request().Header[headerAcceptEncoding])
-}
-
 // mayCompress reports whether any request can get a chunk compressed. The chunk of a 304 may have no data.
 func (s *Server) mayCompress(chunk *stream.Chunk) bool {
 	return !s.cfg.DisableCompression && max(uint64(chunk.Len()), chunk.Next.Pos-chunk.From.Pos) >= compressedBytesMin
@@ -111,17 +103,16 @@ func addVaryEncoding(h http.Header) {
 
 // compressChunk returns the compressed body of a chunk. The body then replaces the chunk in memory and
 // in the claim of the request. It returns uncoded if compression saves too little or has no memory.
-func (c *requestContext) compressChunk(k coding, chunk *stream.Chunk) (coding, []byte, error) {
+func (r *readRequest) compressChunk(chunk *stream.Chunk) (coding, []byte, error) {
+	k := r.query.coding
 	if k == uncoded || chunk.Len() < compressedBytesMin || !seemsCompressible(chunk) {
 		return uncoded, nil, nil
 	}
-	s, key := c.server, compressionKeyOf(k, chunk)
+	s, key := r.server, compressionKeyOf(k, chunk)
 	body, found := s.compressed.get(key)
 	if !found {
-		err := s.limits.compressions.use(c.Request().Context(), c.client, func() (err error) {
-			body, err = s.compressOnce(key, chunk, &c.responseMemory)
-			return err
-		})
+		var err error
+		body, err = withUnit(r.requestContext, s.limits.compressions, func() ([]byte, error) { return r.compressOnce(key, chunk) })
 		if err != nil {
 			return uncoded, nil, err
 		}
@@ -133,7 +124,7 @@ func (c *requestContext) compressChunk(k coding, chunk *stream.Chunk) (coding, [
 		chunk.Release()
 	}
 	chunk.Body, chunk.Release = nil, nil
-	if !c.responseMemory.share(body, cap(body)) {
+	if !r.responseMemory.share(body, cap(body)) {
 		return uncoded, nil, errResponseMemory
 	}
 	return k, body, nil
@@ -141,11 +132,12 @@ func (c *requestContext) compressChunk(k coding, chunk *stream.Chunk) (coding, [
 
 // compressOnce returns the compressed body of a chunk, or nil. Another reader can have compressed it while this
 // one has waited for a compressor.
-func (s *Server) compressOnce(key compressionKey, chunk *stream.Chunk, memory *memoryClaim) ([]byte, error) {
+func (r *readRequest) compressOnce(key compressionKey, chunk *stream.Chunk) ([]byte, error) {
+	s := r.server
 	if body, found := s.compressed.get(key); found {
 		return body, nil
 	}
-	out := claimedBuffer{memory: memory, bytesMax: chunk.Len() - chunk.Len()/8}
+	out := claimedBuffer{memory: &r.responseMemory, bytesMax: chunk.Len() - chunk.Len()/8}
 	switch err := s.pools.compressors.compress(key.coding, &out, chunk); {
 	case errors.Is(err, stream.ErrNoMemory):
 		return nil, nil
@@ -196,9 +188,9 @@ func (w *claimedBuffer) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// compressors holds the compressors that are not in use. A request uses one only while it computes, and
+// compressors keeps the compressors that are not in use. A request uses one only while it computes, and
 // never while it waits for its client.
-type compressors chan map[coding]compressor
+type compressors map[coding]chan compressor
 
 type compressor interface {
 	io.WriteCloser
@@ -208,14 +200,16 @@ type compressor interface {
 func compressorCount() int { return min(runtime.GOMAXPROCS(0), compressorsMax) }
 
 func newCompressors() compressors {
-	p := make(compressors, compressorCount())
-	for range cap(p) {
-		p <- map[coding]compressor{}
-	}
-	return p
+	return compressors{gzipCoding: make(chan compressor, compressorsMax), zstdCoding: make(chan compressor, compressorsMax)}
 }
 
-func newCompressor(k coding) (compressor, error) {
+// take returns an idle compressor, or a new one.
+func (p compressors) take(k coding) (compressor, error) {
+	select {
+	case w := <-p[k]:
+		return w, nil
+	default:
+	}
 	if k == gzipCoding {
 		return gzip.NewWriterLevel(nil, gzip.BestSpeed)
 	}
@@ -223,19 +217,14 @@ func newCompressor(k coding) (compressor, error) {
 		zstd.WithWindowSize(zstdWindowBytes))
 }
 
-// compress writes the compressed body of a chunk to out. The caller holds a unit of limits.compressions, so a
-// compressor is free.
+// compress writes the compressed body of a chunk to out. The caller holds a unit of limits.compressions, which limits
+// the number of compressors.
 func (p compressors) compress(k coding, out io.Writer, chunk *stream.Chunk) error {
-	byCoding := <-p
-	defer func() { p <- byCoding }()
-	w := byCoding[k]
-	if w == nil {
-		var err error
-		if w, err = newCompressor(k); err != nil {
-			return err
-		}
-		byCoding[k] = w
+	w, err := p.take(k)
+	if err != nil {
+		return err
 	}
+	defer func() { p[k] <- w }()
 	target := &struct{ io.Writer }{out}
 	defer func() { target.Writer = nil }() // The idle compressor must not keep the response in memory.
 	w.Reset(target)

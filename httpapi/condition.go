@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -27,10 +26,14 @@ var errUnexpectedOffset = &problem{
 		"read up to Stream-Next-Offset, then try again with this offset",
 }
 
-// parseCondition returns the condition of a request for a stream, or nil if it has none.
-func parseCondition(r *http.Request) (*stream.Condition, error) {
-	c, err := parseConditionHeaders(r)
-	return optionalCondition(c), err
+// streamAndCondition returns the stream of a request and its condition, which is nil if there is none.
+func (c *requestContext) streamAndCondition() (stream.Name, *stream.Condition, error) {
+	name, err := c.streamName()
+	if err != nil {
+		return "", nil, err
+	}
+	condition, err := parseConditionHeaders(c.Request())
+	return name, optionalCondition(condition), err
 }
 
 func optionalCondition(c stream.Condition) *stream.Condition {
@@ -42,8 +45,8 @@ func optionalCondition(c stream.Condition) *stream.Condition {
 }
 
 // parseAppendCondition sets the condition of an append. An offset and * need no stream.Condition, so they are
-// atomic at each feature level: an append to a missing stream fails anyway, unless submitAppend lets it create one.
-// submitTimed handles the offset of a heartbeat.
+// atomic at each feature level: an append to a missing stream fails anyway, unless submitByRule lets it create one.
+// appendRequest.parse handles the offset of a heartbeat.
 func parseAppendCondition(r *http.Request, cmd *stream.Append) error {
 	c, err := parseConditionHeaders(r)
 	if c.Match.Kind == stream.OffsetTag {
@@ -157,21 +160,10 @@ func checkCondition(condition *stream.Condition, info *stream.Info) error {
 	return nil
 }
 
-// checkCondition evaluates the condition of a read with the state of the stream.
-func (r *readSession) checkCondition(ctx context.Context, name stream.Name, condition *stream.Condition) error {
-	if condition == nil {
-		return nil
-	}
-	info, err := r.info(ctx, name)
-	if err != nil {
-		return err
-	}
-	return checkCondition(condition, &info)
-}
-
 // checkCondition evaluates the condition of a read with its chunk. The ETag of this chunk matches too.
-func (q *readQuery) checkCondition(h http.Header, condition stream.Condition, chunk *stream.Chunk) error {
-	if h.Get(headerIfMatch) == q.chunkETag(chunk) {
+func (r *readRequest) checkCondition(chunk *stream.Chunk) error {
+	condition := *r.condition
+	if r.Request().Header.Get(headerIfMatch) == r.query.chunkETag(chunk) {
 		condition.Match = stream.Tag{}
 	}
 	return checkCondition(&condition, &chunk.Info)
@@ -185,12 +177,12 @@ func refuseCondition(r *http.Request) error {
 	return nil
 }
 
-// submit proposes a command for the stream of the request.
+// submitWithCondition proposes a command that can have a condition.
 //
 // While a member has a version without conditions, this node evaluates the condition and then proposes the
 // command without it. Another change can come between the two steps. But a refusal would stop the programs
 // whose conditions the older version has ignored.
-func (c *requestContext) submit(cmd stream.Command) (stream.Outcome, error) {
+func (c *requestContext) submitWithCondition(cmd stream.Command) (stream.Outcome, error) {
 	out, err := c.submitWithTiming(cmd)
 	if p, ok := err.(*problem); !ok || p.reason != reasonUpgradeUnfinished || stream.ConditionOf(cmd) == nil {
 		return out, err
@@ -208,11 +200,8 @@ func (c *requestContext) submit(cmd stream.Command) (stream.Outcome, error) {
 
 // checkConditionLocally evaluates the condition of a command with the current state of this replica.
 func (c *requestContext) checkConditionLocally(cmd stream.Command) error {
-	ctx, session := c.Request().Context(), readSession{server: c.server}
-	info, err := session.info(ctx, c.name)
-	if err == nil {
-		err = session.confirmNotExpired(ctx, c.name, &info)
-	}
+	session := readSession{server: c.server}
+	info, err := session.checkedInfo(c.Request().Context(), c.name, nil)
 	_, creates := cmd.(stream.Create)
 	if a, ok := cmd.(stream.Append); ok {
 		creates = a.Create != nil

@@ -75,7 +75,7 @@ func (s *Server) waitForOwnWrites(ctx context.Context) {
 func (r *readSession) mustWait() bool { return !r.local && !r.current }
 
 // waitUntilCurrent waits until the local database contains everything that was committed before the
-// call, unless the session need not wait. It returns an error if no leader responds in time or if
+// call, unless the session need not wait. It returns a noLeaderError if no leader responds in time or if
 // ctx ends.
 func (r *readSession) waitUntilCurrent(ctx context.Context) error {
 	if !r.mustWait() {
@@ -88,10 +88,24 @@ func (r *readSession) waitUntilCurrent(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.server.leaderTimeout())
 	defer cancel()
 	if err := r.server.consensus.WaitCurrent(ctx); err != nil {
-		return err
+		return noLeaderError(err)
 	}
 	r.current = true
 	return nil
+}
+
+// waitUntilCurrent is readSession.waitUntilCurrent for a request that cannot ask for local data.
+func (s *Server) waitUntilCurrent(ctx context.Context) error {
+	return (&readSession{server: s}).waitUntilCurrent(ctx)
+}
+
+// waitAsRequested is readSession.waitUntilCurrent for a request that reads no stream.
+func (c *requestContext) waitAsRequested() error {
+	session, err := c.newReadSession()
+	if err != nil {
+		return err
+	}
+	return session.waitUntilCurrent(c.Request().Context())
 }
 
 // waitAgainAfterAbsence waits until the local database is current if the node has lost or changed its
@@ -159,7 +173,7 @@ func noLeaderError(err error) error {
 // info returns the current state of a stream.
 func (r *readSession) info(ctx context.Context, name stream.Name) (stream.Info, error) {
 	if err := r.waitUntilCurrent(ctx); err != nil {
-		return stream.Info{}, noLeaderError(err)
+		return stream.Info{}, err
 	}
 	info, ok, err := r.server.database.Info(name)
 	switch {
@@ -171,6 +185,18 @@ func (r *readSession) info(ctx context.Context, name stream.Name) (stream.Info, 
 		return info, &stream.Rejection{Code: stream.Gone}
 	}
 	return info, nil
+}
+
+// checkedInfo is info for a stream that has not expired and that meets a condition, which can be nil.
+func (r *readSession) checkedInfo(ctx context.Context, name stream.Name, condition *stream.Condition) (stream.Info, error) {
+	info, err := r.info(ctx, name)
+	if err == nil {
+		err = r.confirmNotExpired(ctx, name, &info)
+	}
+	if err == nil {
+		err = checkCondition(condition, &info)
+	}
+	return info, err
 }
 
 // read returns the first chunk for a GET.

@@ -39,16 +39,13 @@ func (s *Server) create(c *requestContext) error {
 
 func (c *requestContext) parseCreate() (cmd stream.Create, err error) {
 	h := c.Request().Header
-	if cmd.Name, err = c.streamName(); err != nil {
+	if cmd.Name, cmd.If, err = c.streamAndCondition(); err != nil {
 		return cmd, err
 	}
 	if err := c.server.checkNewName(cmd.Name); err != nil {
 		return cmd, err
 	}
 	if cmd.ContentType, err = parseContentType(h); err != nil {
-		return cmd, err
-	}
-	if cmd.If, err = parseCondition(c.Request()); err != nil {
 		return cmd, err
 	}
 	p, err := parsePolicy(h)

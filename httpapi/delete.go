@@ -11,11 +11,7 @@ import (
 
 // delete responds to DELETE of a stream (§5.4).
 func (s *Server) delete(c *requestContext) error {
-	name, err := c.streamName()
-	if err != nil {
-		return err
-	}
-	condition, err := parseCondition(c.Request())
+	name, condition, err := c.streamAndCondition()
 	if err != nil {
 		return err
 	}
@@ -45,11 +41,7 @@ const eraseStepsMax = 2048
 // before an offset. With a lifetime or a retention, it changes what is removed later. The protocol
 // does not define PATCH, so other servers reject it.
 func (s *Server) patch(c *requestContext) error {
-	name, err := c.streamName()
-	if err != nil {
-		return err
-	}
-	condition, err := parseCondition(c.Request())
+	name, condition, err := c.streamAndCondition()
 	if err != nil {
 		return err
 	}

@@ -129,13 +129,17 @@ func (s *Server) deleteFolder(c *requestContext) error {
 			return err
 		}
 	}
-	streams, next, err := d.scan(c)
+	if err := s.waitUntilCurrent(ctx); err != nil {
+		return err
+	}
+	page, err := withUnit(c, s.limits.scans, func() (deletionPage, error) { return d.scan(c) })
 	if err != nil {
 		return err
 	}
-	page := deletionPage{Streams: []deletedStream{}, Next: next}
+	streams := page.Streams
+	page.Streams = []deletedStream{}
 	if !d.dryRun {
-		if page.EraseID, err = d.execute(ctx, s, streams, next == ""); err != nil {
+		if page.EraseID, err = d.execute(ctx, s, streams, page.Next == ""); err != nil {
 			return deletionError(err)
 		}
 	}
@@ -153,24 +157,21 @@ func (s *Server) deleteFolder(c *requestContext) error {
 	return c.writeJSON(http.StatusOK, page)
 }
 
-// scan returns the next streams of the folder, including the deleted ones that forks still use.
-func (d folderDeletion) scan(c *requestContext) (streams []deletedStream, next string, err error) {
-	if err := (&readSession{server: c.server}).waitUntilCurrent(c.Request().Context()); err != nil {
-		return nil, "", noLeaderError(err)
-	}
+// scan returns a page with all the next streams of the folder, including the deleted ones that forks still use.
+func (d folderDeletion) scan(c *requestContext) (page deletionPage, err error) {
 	size, isPermitted := 0, true
 	visit := func(name stream.Name, s *stream.State) bool {
-		if len(streams) == d.limit {
-			next = c.positionAfter(streams[len(streams)-1].Name)
+		if len(page.Streams) == d.limit {
+			page.Next = c.positionAfter(page.Streams[len(page.Streams)-1].Name)
 			return false
 		}
-		streams = append(streams, deletedStream{name, sizeOf(s), s.SoftDeleted, s.ForkCount > 0 && s.StoredBytes() > 0})
+		page.Streams = append(page.Streams, deletedStream{name, sizeOf(s), s.SoftDeleted, s.ForkCount > 0 && s.StoredBytes() > 0})
 		size += listedStreamBytes + 2*len(name)
 		// After %2F, the pattern of the folder does not cover the names with a further slash.
 		isPermitted = c.principal == nil || c.principal.Can(auth.Delete, name)
 		return isPermitted
 	}
-	err = c.scanNames(func() error { return c.server.database.List(d.prefix, d.after, visit) })
+	err = c.server.database.List(d.prefix, d.after, visit)
 	switch {
 	case err == nil && !isPermitted:
 		err = &problem{problemType: problemType{http.StatusForbidden, codeForbidden, "NOT_ALLOWED"},
@@ -178,7 +179,7 @@ func (d folderDeletion) scan(c *requestContext) (streams []deletedStream, next s
 	case err == nil && !c.responseMemory.Reserve(size):
 		err = errResponseMemory
 	}
-	return streams, next, err
+	return page, err
 }
 
 // execute deletes streams and updates their HasForks. After the last page of an erase, it returns its ID.
@@ -190,7 +191,7 @@ func (d folderDeletion) execute(ctx context.Context, s *Server, streams []delete
 		return withoutRejection(err, stream.NotFound, stream.Gone)
 	})
 	if err == nil {
-		err = (&readSession{server: s}).waitUntilCurrent(ctx)
+		err = s.waitUntilCurrent(ctx)
 	}
 	if err != nil {
 		return 0, err

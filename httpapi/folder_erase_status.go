@@ -41,20 +41,20 @@ func parseEraseID(text string) (uint64, error) {
 	return id, nil
 }
 
-func (s *Server) showEraseStatus(c *requestContext, id uint64) (err error) {
-	status, ok := EraseStatus{}, false
+func (s *Server) eraseStatus(ctx context.Context, id uint64) (status EraseStatus, err error) {
+	ok := false
 	if s.cfg.EraseProgress != nil {
-		if status, ok, err = s.cfg.EraseProgress.EraseStatus(c.Request().Context(), id); err != nil {
-			return err
+		if status, ok, err = s.cfg.EraseProgress.EraseStatus(ctx, id); err != nil {
+			return status, err
 		}
 	}
 	if !ok {
-		return &problem{problemType: problemType{http.StatusNotFound, codeNotFound, "ERASE_NOT_FOUND"},
+		return status, &problem{problemType: problemType{http.StatusNotFound, codeNotFound, "ERASE_NOT_FOUND"},
 			detail: "this cluster has no such erase; use the erase_id that the deletion of a folder with erase=true has returned"}
 	}
 	status.Complete = status.TierComplete && len(status.Members) > 0
 	for _, m := range status.Members {
 		status.Complete = status.Complete && m.Complete
 	}
-	return c.writeJSON(http.StatusOK, status)
+	return status, nil
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -33,8 +34,7 @@ var errFolderReaders = &problem{
 // stream and not a difference, so a repeated or merged one does no harm, and each connection begins with a listing.
 type folderReader struct {
 	*liveReader
-	request *requestContext
-	query   listQuery
+	request *listRequest
 	watch   *namewatch.Watch
 	writer  eventWriter
 
@@ -47,18 +47,19 @@ type folderReader struct {
 }
 
 // follow responds to GET /v1/streams?live=sse.
-func (s *Server) follow(c *requestContext, q listQuery) error {
-	if err := addReader(s.limits.folderReaders, c.client, errFolderReaders); err != nil {
+func (l *listRequest) follow() error {
+	s, q := l.server, &l.query
+	if err := s.limits.folderReaders.try(l.client, errUserReaders, errFolderReaders); err != nil {
 		return err
 	}
-	defer s.limits.folderReaders.release(c.client, 1)
-	live, err := c.addLiveReader(s.metrics.sseConns)
+	defer s.limits.folderReaders.release(l.client, 1)
+	live, err := l.addLiveReader(s.metrics.sseConns)
 	if err != nil {
 		return err
 	}
 	// The watch begins before the listing, so that no change is between them.
-	watch := s.database.WatchFolder(commonPrefix(c.readableRanges(q.prefix)), func(name string) string {
-		if n := stream.Name(name); n.IsRetired() || !c.canRead(n) {
+	watch := s.database.WatchFolder(commonPrefix(l.readableRanges(q.prefix)), func(name string) string {
+		if n := stream.Name(name); n.IsRetired() || !l.canRead(n) {
 			return ""
 		} else if folder := q.folderOf(n); folder != "" {
 			return string(folder)
@@ -66,19 +67,19 @@ func (s *Server) follow(c *requestContext, q listQuery) error {
 		return name
 	})
 	live.stop = watch.Close
-	r := &folderReader{liveReader: live, request: c, query: q, watch: watch, seed: maphash.MakeSeed()}
+	r := &folderReader{liveReader: live, request: l, watch: watch, seed: maphash.MakeSeed()}
 	defer r.close()
 	_, _, changed := watch.Take()
 	listing, err := r.appendListing(append([]byte(nil), retryField...))
 	if err != nil {
 		return err
 	}
-	c.user.endTurn() // The later rounds wait for a scan instead.
+	l.user.endTurn() // The later rounds wait for a scan instead.
 	r.begin()
-	if c.Request().Method == http.MethodHead {
+	if l.Request().Method == http.MethodHead {
 		return nil
 	}
-	ctx := c.Request().Context()
+	ctx := l.Request().Context()
 	if err = r.run(ctx, listing, changed); ctx.Err() != nil {
 		return nil
 	}
@@ -87,13 +88,10 @@ func (s *Server) follow(c *requestContext, q listQuery) error {
 
 // begin writes the header of the response.
 func (r *folderReader) begin() {
-	c, h := r.request, r.request.Response().Header()
+	c, h := r.request.requestContext, r.request.Response().Header()
 	r.writer, r.closeAt = newHTTPEventWriter(c), r.access.limit(r.server.cfg.Now().Add(r.server.sseLifetime()))
-	h[headerContentType], h[headerContentSecurity], h[headerAccelBuffering] = valEventStream, valSandbox, valNo
+	setEventStreamHeaders(h, c.Request())
 	h[headerCacheControl] = []string{"no-store, no-transform"}
-	if r := c.Request(); r.ProtoMajor == 1 && r.ProtoMinor >= 1 { // see writeSSEHeader
-		h["Transfer-Encoding"], h[headerConnection] = valIdentity, valClose
-	}
 	c.Response().WriteHeader(http.StatusOK)
 }
 
@@ -114,12 +112,9 @@ func (r *folderReader) run(ctx context.Context, events []byte, changed <-chan st
 		changed, events, pause = next, nil, mergeInterval
 		var err error
 		if !all && len(names) > 0 {
-			err = r.request.scanNames(func() (err error) {
-				events, all, err = r.changeEvents(names)
-				return err
-			})
+			events, err = withUnit(r.request.requestContext, r.server.limits.scans, func() ([]byte, error) { return r.changeEvents(names) })
 		}
-		if all {
+		if all || errors.Is(err, errRelist) {
 			events, err = r.appendListing(nil)
 			pause = relistInterval
 		}
@@ -158,7 +153,7 @@ func (r *folderReader) send(events []byte) error {
 }
 
 func (r *folderReader) appendListing(events []byte) ([]byte, error) {
-	page, err := r.query.page(r.request)
+	page, err := withUnit(r.request.requestContext, r.server.limits.scans, r.request.page)
 	if err != nil {
 		return nil, err
 	}
@@ -177,24 +172,26 @@ type namedEntry struct {
 	Name stream.Name `json:"name"`
 }
 
-// changeEvents returns the events for changed streams and folders. With relist, they need more work than a listing.
-func (r *folderReader) changeEvents(names []string) (events []byte, relist bool, err error) {
-	c, scanned := r.request, 0
+var errRelist = errors.New("the changes need more work than a listing")
+
+// changeEvents returns the events for changed streams and folders, or errRelist.
+func (r *folderReader) changeEvents(names []string) (events []byte, err error) {
+	l, scanned := r.request, 0
 	for _, text := range names {
 		name := stream.Name(text)
-		isFolder := strings.HasSuffix(text, "/") && r.query.folderOf(name) == name
+		isFolder := strings.HasSuffix(text, "/") && l.query.folderOf(name) == name
 		var found []listedStream
-		err = r.server.listRanges(c.readableRanges(text), "", func(first stream.Name, s *stream.State) bool {
-			if scanned++; (isFolder || first == name) && r.query.selects(c, first, s) {
-				found = append(found, c.describeStream(first, s))
+		err = r.server.listRanges(l.readableRanges(text), "", func(first stream.Name, s *stream.State) bool {
+			if scanned++; (isFolder || first == name) && l.selects(first, s) {
+				found = append(found, l.describeStream(first, s))
 			}
 			return isFolder && found == nil && scanned < listScanMax
 		})
 		if err == nil && !isFolder {
-			err = r.query.complete(c, found)
+			err = l.complete(found)
 		}
 		if err != nil || scanned >= listScanMax {
-			return nil, err == nil, err
+			return nil, cmp.Or(err, errRelist)
 		}
 		before := len(events)
 		switch {
@@ -206,10 +203,10 @@ func (r *folderReader) changeEvents(names []string) (events []byte, relist bool,
 			events = r.appendIfNew(events, name, "stream", found[0])
 		}
 		if !r.memory.Reserve(len(events) - before) {
-			return nil, false, errResponseMemory
+			return nil, errResponseMemory
 		}
 	}
-	return events, false, nil
+	return events, nil
 }
 
 // appendIfNew appends an event unless it is the last one that the client has received for a name.

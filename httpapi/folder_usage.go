@@ -32,7 +32,7 @@ func (u *folderUsage) add(s countedStream, lastWrite stream.Time) {
 	}
 }
 
-// countedStream is what usageOf keeps of a stream until it may read the database again.
+// countedStream is what usage keeps of a stream until it may read the database again.
 type countedStream struct {
 	folder     int // index in usagePage.Folders; -1 for a stream directly below the prefix
 	size, kept uint64
@@ -41,18 +41,19 @@ type countedStream struct {
 	ownTail    stream.Offset
 }
 
-// usageOf adds up the next listScanMax streams that the client may read, in at most q.limit folders.
-func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
+// usage adds up the next listScanMax streams that the client may read, in at most q.limit folders.
+func (l *listRequest) usage() (usagePage, error) {
+	s, q := l.server, l.query
 	page := usagePage{Usage: folderUsage{Name: q.prefix}, Folders: []folderUsage{}}
 	var streams []countedStream
 	scanned, last := 0, stream.Name("")
 	q.folders = true
-	err := s.listRanges(c.readableRanges(q.prefix), q.after, func(name stream.Name, state *stream.State) bool {
+	err := s.listRanges(l.readableRanges(q.prefix), q.after, func(name stream.Name, state *stream.State) bool {
 		folder, n := string(q.folderOf(name)), len(page.Folders)
-		counts := q.selects(c, name, state) || state.SoftDeleted && state.BytesForForks() > 0 && c.canRead(name)
+		counts := l.selects(name, state) || state.SoftDeleted && state.BytesForForks() > 0 && l.canRead(name)
 		isNew := counts && folder != "" && (n == 0 || page.Folders[n-1].Name != folder)
 		if scanned == listScanMax || isNew && n == q.limit {
-			page.Next = c.positionAfter(last)
+			page.Next = l.positionAfter(last)
 			return false
 		}
 		if scanned, last = scanned+1, name; isNew {
@@ -82,11 +83,11 @@ func (s *Server) usageOf(c *requestContext, q listQuery) (usagePage, error) {
 		}
 	}
 	for i := range page.Folders {
-		if page.Folders[i].Quota, err = c.describeQuota(page.Folders[i].Name); err != nil {
+		if page.Folders[i].Quota, err = l.describeQuota(page.Folders[i].Name); err != nil {
 			return page, err
 		}
 	}
-	page.Usage.Quota, err = c.describeQuota(q.prefix)
+	page.Usage.Quota, err = l.describeQuota(q.prefix)
 	return page, err
 }
 

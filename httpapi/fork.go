@@ -104,9 +104,8 @@ func strippedPrefix(r *http.Request) string {
 // again. They count for the limits like a body.
 func (c *requestContext) submitCreate(cmd stream.Create) (stream.Outcome, error) {
 	s, ctx := c.server, c.Request().Context()
-	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), mayCreate: true, isPut: true}
 	for loads := 0; ; loads++ {
-		out, err := c.withinQuotas(w, func() (stream.Outcome, error) { return c.submit(cmd) })
+		out, err := c.submit(cmd)
 		needs, ok := err.(*stream.Rejection)
 		switch {
 		case !ok || needs.Code != stream.NeedsBytes || loads == forkLoadsMax:
@@ -124,16 +123,14 @@ func (c *requestContext) submitCreate(cmd stream.Create) (stream.Outcome, error)
 			return out, err
 		}
 		cmd.Fork.Loaded = &stream.LoadedBytes{At: at, Data: data}
-		w.dataBytes = cmd.Body.Len() + uint64(len(data))
 	}
 }
 
 // loadForkBytes reads a span from the database or from the tier. If the span was removed, the result is
 // empty or the error is temporary, and the next attempt tells the client why.
 func (s *Server) loadForkBytes(ctx context.Context, span stream.Span) ([]byte, error) {
-	session := readSession{server: s}
-	if err := session.waitUntilCurrent(ctx); err != nil { // This node must have the record or the extent.
-		return nil, noLeaderError(err)
+	if err := s.waitUntilCurrent(ctx); err != nil { // This node must have the record or the extent.
+		return nil, err
 	}
 	data, err := s.database.ReadSpan(span)
 	if data != nil || err != nil || s.cfg.Tier == nil {

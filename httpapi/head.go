@@ -11,11 +11,7 @@ import (
 func (s *Server) head(c *requestContext) error {
 	ctx, h := c.Request().Context(), c.Response().Header()
 	h[headerExtensions] = s.extensions
-	name, err := c.streamName()
-	if err != nil {
-		return err
-	}
-	condition, err := parseCondition(c.Request())
+	name, condition, err := c.streamAndCondition()
 	if err != nil {
 		return err
 	}
@@ -23,13 +19,7 @@ func (s *Server) head(c *requestContext) error {
 	if err != nil {
 		return err
 	}
-	info, err := session.info(ctx, name)
-	if err == nil {
-		err = session.confirmNotExpired(ctx, name, &info)
-	}
-	if err == nil {
-		err = checkCondition(condition, &info)
-	}
+	info, err := session.checkedInfo(ctx, name, condition)
 	if err != nil {
 		return err
 	}

@@ -70,8 +70,7 @@ func (c *requestContext) setEffectiveLease(requested *stream.LeaseRequest, close
 	case closed:
 		seconds = 0
 	case repeated:
-		session := readSession{server: c.server}
-		if session.waitUntilCurrent(c.Request().Context()) != nil {
+		if c.server.waitUntilCurrent(c.Request().Context()) != nil {
 			return
 		}
 		info, _, err := c.server.database.Info(c.name)

@@ -34,27 +34,18 @@ func newShare(total, ofUser, ofOther int) *share {
 	return s
 }
 
-// shortage names the limit that has refused a unit.
-type shortage uint8
-
-const (
-	noShortage shortage = iota
-	partExhausted
-	totalExhausted
-)
-
-// try takes one unit without waiting. After noShortage, the caller must call release.
-func (s *share) try(who client) shortage {
-	p := s.partOf(who, +1)
-	if p != nil && !p.TryAcquire(1) {
+// try takes one unit without waiting. It returns partFull or totalFull if there is none. Unless it fails, the
+// caller must call release.
+func (s *share) try(who client, partFull, totalFull error) error {
+	if p := s.partOf(who, +1); p != nil && !p.TryAcquire(1) {
 		s.partOf(who, -1)
-		return partExhausted
+		return partFull
 	}
 	if s.total != nil && !s.total.TryAcquire(1) {
 		s.releasePart(who, 1)
-		return totalExhausted
+		return totalFull
 	}
-	return noShortage
+	return nil
 }
 
 // acquire waits for n units until ctx ends. Unless it fails, the caller must call release.
@@ -77,12 +68,12 @@ func (s *share) release(who client, n int64) {
 	s.releasePart(who, n)
 }
 
-// use runs work while the client holds one unit. work must not wait for the client.
-func (s *share) use(ctx context.Context, who client, work func() error) error {
-	if err := s.acquire(ctx, who, 1); err != nil {
-		return err
+// withUnit runs work while the client of a request holds one unit. work must not wait for the client.
+func withUnit[T any](c *requestContext, s *share, work func() (T, error)) (result T, err error) {
+	if err := s.acquire(c.Request().Context(), c.client, 1); err != nil {
+		return result, err
 	}
-	defer s.release(who, 1)
+	defer s.release(c.client, 1)
 	return work()
 }
 

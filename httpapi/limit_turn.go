@@ -42,8 +42,8 @@ type userRequest struct {
 
 // admit counts a request of a user, and waits for its turn.
 func (u *userRequest) admit(l *limits, user client, op operation, r *http.Request) error {
-	if l.openRequests.try(user) != noShortage {
-		return errUserRequests
+	if err := l.openRequests.try(user, errUserRequests, errUserRequests); err != nil {
+		return err
 	}
 	u.limits, u.user, u.hasPlace, u.weight = l, user, true, turnUnits
 	switch length := r.ContentLength; {

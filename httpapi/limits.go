@@ -103,17 +103,6 @@ func memoryOf(r *http.Request) int64 {
 	return max(requestMemoryMin, requestMemoryMin/2+int64(headers))
 }
 
-// addReader takes a place among the live readers or the folder readers. full is the error if the node has none left.
-func addReader(readers *share, who client, full error) error {
-	switch readers.try(who) {
-	case partExhausted:
-		return errUserReaders
-	case totalExhausted:
-		return full
-	}
-	return nil
-}
-
 // ipv6NetworkLen is the length of the IPv6 networks that count as one client. A customer of a
 // provider usually controls a whole /64 network.
 const ipv6NetworkLen = 64

@@ -6,7 +6,6 @@ import (
 	"crypto/hkdf"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -71,7 +70,7 @@ type listedStream struct {
 	Horizon  string   `json:"horizon,omitempty"` // older name of Earliest
 	Actions  []string `json:"actions,omitempty"`
 
-	ownTail stream.Offset // zero unless addLastWrites must read the last append
+	ownTail stream.Offset // zero unless complete must read the last append
 }
 
 // listQuery is the query of a listing.
@@ -88,92 +87,68 @@ type listQuery struct {
 	eraseID     *uint64 // selects the status of an erase
 }
 
+// listRequest is a GET of /v1/streams.
+type listRequest struct {
+	*requestContext
+	query listQuery
+}
+
 // list responds to GET /v1/streams. The listing does not contain deleted streams that forks still
 // use.
 func (s *Server) list(c *requestContext) error {
-	ctx := c.Request().Context()
 	q, err := s.parseListQuery(c.Request())
 	if err != nil {
 		return err
 	}
-	session, err := c.newReadSession()
-	if err != nil {
+	if err := c.waitAsRequested(); err != nil {
 		return err
 	}
-	if err := session.waitUntilCurrent(ctx); err != nil {
-		return noLeaderError(err)
-	}
+	l := &listRequest{c, q}
+	var body any
 	switch {
-	case q.eraseID != nil:
-		return s.showEraseStatus(c, *q.eraseID)
-	case q.name != "":
-		return showScan(c, func() (streamDetails, error) { return s.detailsOf(c, q.name) })
-	case q.usage:
-		return showScan(c, func() (usagePage, error) { return s.usageOf(c, q) })
 	case q.live:
-		return s.follow(c, q)
+		return l.follow()
+	case q.eraseID != nil:
+		body, err = s.eraseStatus(c.Request().Context(), *q.eraseID)
+	case q.name != "":
+		body, err = withUnit(c, s.limits.scans, l.details)
+	case q.usage:
+		body, err = withUnit(c, s.limits.scans, l.usage)
+	default:
+		body, err = withUnit(c, s.limits.scans, l.page)
 	}
-	page, err := q.page(c)
 	if err != nil {
 		return err
 	}
-	body, err := json.Marshal(page)
+	return c.writeJSON(http.StatusOK, body)
+}
+
+// page returns a complete page, and reserves its memory. The caller holds a unit of limits.scans.
+func (l *listRequest) page() (listPage, error) {
+	page, err := l.scan()
 	if err != nil {
-		return err
+		return page, err
 	}
-	if body = append(body, '\n'); !c.holdBody(body) {
-		return errResponseMemory
+	if !l.responseMemory.Reserve(page.memory()) {
+		return page, errResponseMemory
 	}
-	h := c.Response().Header()
-	h[headerContentType] = valJSON
-	h[headerCacheControl] = valNoStore
-	c.writeBytes(http.StatusOK, body)
-	return nil
+	return page, l.complete(page.Streams)
 }
 
-// showScan responds with the result of a scan.
-func showScan[T any](c *requestContext, scan func() (T, error)) error {
-	result, err := scanned(c, scan)
-	if err != nil {
-		return err
-	}
-	return c.writeJSON(http.StatusOK, result)
-}
-
-// page returns a complete page, and reserves its memory.
-func (q listQuery) page(c *requestContext) (page listPage, err error) {
-	err = c.scanNames(func() (err error) {
-		if page, err = q.scan(c); err != nil {
-			return err
-		}
-		if !c.responseMemory.Reserve(page.memory()) {
-			return errResponseMemory
-		}
-		return q.complete(c, page.Streams)
-	})
-	return page, err
-}
-
-// complete adds the fields that describeStream leaves out.
-func (q listQuery) complete(c *requestContext, streams []listedStream) error {
-	if q.actions {
-		for i, l := range streams {
-			streams[i].Actions = permittedActions(c.principal, l.Name)
-		}
-	}
-	return c.server.addLastWrites(streams)
-}
-
-// addLastWrites reads the time of the last append of each stream whose state does not contain it.
-// Such an append is small, unless it was stored before feature level 5.
-func (s *Server) addLastWrites(streams []listedStream) error {
+// complete adds the fields that describeStream leaves out. It reads the time of the last append of each stream
+// whose state does not contain it. Such an append is small, unless it was stored before feature level 5.
+func (l *listRequest) complete(streams []listedStream) error {
 	for i := range streams {
-		at, err := s.database.LastWrite(streams[i].ownTail)
+		listed := &streams[i]
+		if l.query.actions {
+			listed.Actions = permittedActions(l.principal, listed.Name)
+		}
+		at, err := l.server.database.LastWrite(listed.ownTail)
 		if err != nil {
 			return err
 		}
 		if at != 0 {
-			streams[i].LastWriteAt = formatTime(at)
+			listed.LastWriteAt = formatTime(at)
 		}
 	}
 	return nil
@@ -182,32 +157,32 @@ func (s *Server) addLastWrites(streams []listedStream) error {
 func formatTime(t stream.Time) string { return time.UnixMilli(int64(t)).UTC().Format(time.RFC3339Nano) }
 
 // describeStream includes the source of a fork only if the client may read the source.
-func (c *requestContext) describeStream(name stream.Name, s *stream.State) listedStream {
-	l := listedStream{
+func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedStream {
+	listed := listedStream{
 		Name: name, ContentType: string(s.ContentType), NextOffset: s.Tail().String(), Closed: s.Closed,
 		CreatedAt: formatTime(s.CreatedAt), ExpiresAt: s.Lifetime.ExpiresAtText(),
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
 		TTLAfterClose: s.TTLAfterClose,
 	}
 	at, tail := lastWriteOf(s)
-	if l.SizeBytes, l.ownTail = sizeOf(s), tail; at != 0 {
-		l.LastWriteAt = formatTime(at)
+	if listed.SizeBytes, listed.ownTail = sizeOf(s), tail; at != 0 {
+		listed.LastWriteAt = formatTime(at)
 	}
 	if ttl, ok := s.Lifetime.TTL(); ok {
 		seconds := uint64(ttl / time.Second)
-		l.TTL = &seconds
+		listed.TTL = &seconds
 	}
 	if s.IsCompacted() {
-		l.Compact = stream.CompactState
+		listed.Compact = stream.CompactState
 	}
 	if s.IsTrimmed() {
-		l.Earliest = s.EarliestOffset().String()
-		l.Horizon = l.Earliest
+		listed.Earliest = s.EarliestOffset().String()
+		listed.Horizon = listed.Earliest
 	}
-	if s.Origin != nil && c.canRead(s.Origin.Source) {
-		l.ForkedFrom = s.Origin.Source
+	if s.Origin != nil && l.canRead(s.Origin.Source) {
+		listed.ForkedFrom = s.Origin.Source
 	}
-	return l
+	return listed
 }
 
 func sizeOf(s *stream.State) uint64 {
@@ -343,32 +318,34 @@ func (q listQuery) folderOf(name stream.Name) stream.Name {
 }
 
 // selects reports whether a stream belongs to the result for this client.
-func (q listQuery) selects(c *requestContext, name stream.Name, s *stream.State) bool {
-	if q.forkedFrom != "" && (s.Origin == nil || s.Origin.SourceIncarnation != q.source || !c.canRead(q.forkedFrom)) {
+func (l *listRequest) selects(name stream.Name, s *stream.State) bool {
+	q := &l.query
+	if q.forkedFrom != "" && (s.Origin == nil || s.Origin.SourceIncarnation != q.source || !l.canRead(q.forkedFrom)) {
 		return false
 	}
-	return !s.SoftDeleted && c.canRead(name)
+	return !s.SoftDeleted && l.canRead(name)
 }
 
 // scan returns one page. It lists a folder at the first stream in it that the client may read, and then continues
 // after the folder.
-func (q listQuery) scan(c *requestContext) (page listPage, err error) {
+func (l *listRequest) scan() (page listPage, err error) {
+	q := &l.query
 	page.Streams = []listedStream{}
 	if q.forkedFrom != "" {
-		source, _, err := c.server.database.Info(q.forkedFrom)
+		source, _, err := l.server.database.Info(q.forkedFrom)
 		if err != nil {
 			return page, err
 		}
 		q.source = source.Incarnation
 	}
 	scanned, last, encryptLast := 0, stream.Name(""), true
-	ranges := c.readableRanges(q.prefix)
+	ranges := l.readableRanges(q.prefix)
 	for from, restart := q.after, true; restart && err == nil; {
 		restart = false
-		err = c.server.listRanges(ranges, from, func(name stream.Name, state *stream.State) bool {
+		err = l.server.listRanges(ranges, from, func(name stream.Name, state *stream.State) bool {
 			if len(page.Streams)+len(page.Prefixes) == q.limit || scanned == listScanMax {
 				if page.Next = string(last); encryptLast {
-					page.Next = encryptPosition(c.server.cfg.ListingSecret(), last)
+					page.Next = encryptPosition(l.server.cfg.ListingSecret(), last)
 				}
 				return false
 			}
@@ -376,11 +353,11 @@ func (q listQuery) scan(c *requestContext) (page listPage, err error) {
 			scanned++
 			last = name
 			// after=a/ skips the folder a/. The position of a stream with the name a/ is therefore encrypted.
-			encryptLast = !c.canRead(name) || name == folder || name.IsRetired()
+			encryptLast = !l.canRead(name) || name == folder || name.IsRetired()
 			switch {
-			case !q.selects(c, name, state):
+			case !l.selects(name, state):
 			case folder == "":
-				page.Streams = append(page.Streams, c.describeStream(name, state))
+				page.Streams = append(page.Streams, l.describeStream(name, state))
 			default:
 				page.Prefixes = append(page.Prefixes, folder)
 				last, encryptLast = folder, false

@@ -35,18 +35,19 @@ type linkedSubscription struct {
 	LagBytes    uint64  `json:"lag_bytes"`
 }
 
-// detailsOf returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
+// details returns the body of GET /v1/streams?name=NAME. Like the listing, it treats a stream that the client may not
 // read as missing.
-func (s *Server) detailsOf(c *requestContext, name stream.Name) (d streamDetails, err error) {
+func (l *listRequest) details() (d streamDetails, err error) {
+	s, name := l.server, l.query.name
 	state, err := listedState(s.database, name)
 	if err != nil {
 		return d, err
 	}
-	if state == nil || !c.canRead(name) {
+	if state == nil || !l.canRead(name) {
 		return d, &stream.Rejection{Code: stream.NotFound}
 	}
-	listed, p := []listedStream{c.describeStream(name, state)}, c.principal
-	if err := s.addLastWrites(listed); err != nil {
+	listed, p := []listedStream{l.describeStream(name, state)}, l.principal
+	if err := l.complete(listed); err != nil {
 		return d, err
 	}
 	d = streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}

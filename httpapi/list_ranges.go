@@ -30,12 +30,12 @@ func rangesOf(p stream.Pattern) []nameRange {
 }
 
 // readableRanges returns sorted, disjoint ranges with all names below a prefix that the client may read.
-func (c *requestContext) readableRanges(prefix string) (ranges []nameRange) {
-	if c.principal == nil {
+func (l *listRequest) readableRanges(prefix string) (ranges []nameRange) {
+	if l.principal == nil {
 		return []nameRange{{prefix: prefix}}
 	}
 	var all []nameRange
-	for _, pattern := range c.principal.Patterns(auth.Read) {
+	for _, pattern := range l.principal.Patterns(auth.Read) {
 		for _, r := range rangesOf(pattern) {
 			if !r.exact && strings.HasPrefix(prefix, r.prefix) {
 				return []nameRange{{prefix: prefix}}
@@ -68,20 +68,6 @@ func commonPrefix(ranges []nameRange) string {
 		n++
 	}
 	return first[:n]
-}
-
-// scanNames runs all reads of one listing while the client holds a unit of limits.scans.
-func (c *requestContext) scanNames(scan func() error) error {
-	return c.server.limits.scans.use(c.Request().Context(), c.client, scan)
-}
-
-// scanned is scanNames for a scan with a result.
-func scanned[T any](c *requestContext, scan func() (T, error)) (result T, err error) {
-	err = c.scanNames(func() (err error) {
-		result, err = scan()
-		return err
-	})
-	return result, err
 }
 
 // listRanges is Database.List for the result of readableRanges. The streams of other users thus neither fill the

@@ -41,20 +41,20 @@ type liveReader struct {
 }
 
 // newLiveReader returns an error if there are too many live readers. close must be called.
-func (c *requestContext) newLiveReader(name stream.Name, info *stream.Info, gauge prometheus.Gauge) (*liveReader, error) {
-	r, err := c.addLiveReader(gauge)
+func (r *readRequest) newLiveReader(info *stream.Info, gauge prometheus.Gauge) (*liveReader, error) {
+	live, err := r.addLiveReader(gauge)
 	if err != nil {
 		return nil, err
 	}
-	r.renewal = c.server.newLiveRenewal(name, info)
-	r.readStream, r.stop = c.server.database.Watch(name)
-	return r, nil
+	live.renewal = r.server.newLiveRenewal(r.name, info)
+	live.readStream, live.stop = r.server.database.Watch(r.name)
+	return live, nil
 }
 
 // addLiveReader counts the request as a live reader. The caller sets stop, and calls close.
 func (c *requestContext) addLiveReader(gauge prometheus.Gauge) (*liveReader, error) {
 	s := c.server
-	if err := addReader(s.limits.liveReaders, c.client, errLiveReaders); err != nil {
+	if err := s.limits.liveReaders.try(c.client, errUserReaders, errLiveReaders); err != nil {
 		return nil, err
 	}
 	c.user.leavePlace()

@@ -31,31 +31,31 @@ func isNotFound(err error) bool {
 	return err != nil && errors.Is(err, &stream.Rejection{Code: stream.NotFound})
 }
 
-// submitAppend proposes an append, which creates its stream if the rule and the permissions allow that.
+// submitByRule proposes an append, which creates its stream if the rule and the permissions allow that.
 // Only an append to a missing stream carries the rule. The others need neither its bytes and its feature
 // level, nor a second decision of an authorisation service.
-func (c *requestContext) submitAppend(cmd stream.Append) (stream.Outcome, error) {
-	r, err := c.ruleFor(cmd.Name)
+func (a *appendRequest) submitByRule() (stream.Outcome, error) {
+	r, err := a.ruleFor(a.cmd.Name)
 	switch {
 	case err != nil:
 		return stream.Outcome{}, err
-	case !r.createOnAppend || c.Request().Header.Get(headerIfMatch) == "*":
-		return c.submitTimed(cmd)
-	case !cmd.CanBeFirst():
-		return c.submitLaterAppend(cmd)
+	case !r.createOnAppend || a.Request().Header.Get(headerIfMatch) == "*":
+		return a.submit(a.cmd)
+	case !a.cmd.CanBeFirst():
+		return a.submitLater()
 	}
-	info, exists, err := c.server.database.Info(cmd.Name)
+	info, exists, err := a.server.database.Info(a.cmd.Name)
 	if exists && !info.SoftDeleted || err != nil {
-		if out, err := c.submitTimed(cmd); !isNotFound(err) {
+		if out, err := a.submit(a.cmd); !isNotFound(err) {
 			return out, err
 		}
 	}
-	refusal := c.checkCreation(cmd.Name)
+	refusal := a.checkCreation()
 	if refusal == nil {
 		defaults := r.defaults
-		cmd.Create = &defaults
+		a.cmd.Create = &defaults
 	}
-	out, err := c.submitTimed(cmd) // also after a refusal, because this replica may only be behind
+	out, err := a.submit(a.cmd) // also after a refusal, because this replica may only be behind
 	if isNotFound(err) && refusal != nil {
 		return out, refusal
 	}
@@ -63,24 +63,24 @@ func (c *requestContext) submitAppend(cmd stream.Append) (stream.Outcome, error)
 }
 
 // checkCreation returns an error if the client cannot create the stream of an append.
-func (c *requestContext) checkCreation(name stream.Name) error {
-	if err := c.checkServiceAcceptsPut("this missing stream"); err != nil {
+func (a *appendRequest) checkCreation() error {
+	if err := a.checkServiceAcceptsPut("this missing stream"); err != nil {
 		return err
 	}
-	if c.principal != nil && !c.principal.Can(auth.Create, name) {
-		return c.notAllowed(requirement{action: auth.Create, target: "this missing stream"})
+	if a.principal != nil && !a.principal.Can(auth.Create, a.name) {
+		return a.notAllowed(requirement{action: auth.Create, target: "this missing stream"})
 	}
-	return c.server.checkNewName(name)
+	return a.server.checkNewName(a.name)
 }
 
-// submitLaterAppend proposes an append that cannot create its stream.
-func (c *requestContext) submitLaterAppend(cmd stream.Append) (stream.Outcome, error) {
-	out, err := c.submitTimed(cmd)
-	if p := cmd.Producer; isNotFound(err) && p != nil && p.Seq > 0 && p.Seq <= overtakingSeqMax {
-		ctx, cancel := context.WithTimeout(c.Request().Context(), overtakingWait)
+// submitLater proposes an append that cannot create its stream.
+func (a *appendRequest) submitLater() (stream.Outcome, error) {
+	out, err := a.submit(a.cmd)
+	if p := a.cmd.Producer; isNotFound(err) && p != nil && p.Seq > 0 && p.Seq <= overtakingSeqMax {
+		ctx, cancel := context.WithTimeout(a.Request().Context(), overtakingWait)
 		defer cancel()
-		if c.server.awaitStream(ctx, cmd.Name) {
-			return c.submitTimed(cmd)
+		if a.server.awaitStream(ctx, a.cmd.Name) {
+			return a.submit(a.cmd)
 		}
 	}
 	if isNotFound(err) {
@@ -109,26 +109,26 @@ func (s *Server) awaitStream(ctx context.Context, name stream.Name) bool {
 
 // readMissing continues a read whose stream does not exist. It returns the empty chunk for a live read that
 // must wait. Any other read waits here. A client with an offset has seen the stream, and does not wait.
-func (c *requestContext) readMissing(session *readSession, q *readQuery, notFound error) (stream.Chunk, error) {
-	r, err := c.ruleFor(q.name)
+func (r *readRequest) readMissing(notFound error) (stream.Chunk, error) {
+	rule, err := r.ruleFor(r.query.name)
 	if err != nil {
 		return stream.Chunk{}, err
 	}
-	if at, _ := q.from.Offset(); !r.waitForCreation || !at.IsZero() || !q.hasOffset {
+	if at, _ := r.query.from.Offset(); !rule.waitForCreation || !at.IsZero() || !r.query.hasOffset {
 		return stream.Chunk{}, notFound
 	}
-	session.current = false // The log can have expired a stream that this replica still has.
-	if err := session.waitUntilCurrent(c.Request().Context()); err != nil {
-		return stream.Chunk{}, noLeaderError(err)
+	r.session.current = false // The log can have expired a stream that this replica still has.
+	if err := r.session.waitUntilCurrent(r.Request().Context()); err != nil {
+		return stream.Chunk{}, err
 	}
-	if q.mode != catchUp {
+	if r.query.mode != catchUp {
 		return stream.Chunk{}, nil
 	}
-	chunk, err := c.server.waitForChunk(c, session, q, stream.Chunk{})
+	chunk, err := r.waitForChunk(stream.Chunk{})
 	switch {
 	case err != nil || !chunk.Next.IsZero():
 		return chunk, err
-	case c.server.isDraining():
+	case r.server.isDraining():
 		return chunk, errWaitEnded
 	}
 	return chunk, notFound

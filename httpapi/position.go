@@ -85,35 +85,36 @@ func (s *Server) pageOf(q *readQuery) stream.Page {
 
 // redirectToOffset responds to a read from a position. The client repeats the request with the offset, so
 // the position is resolved once, and caches see only URLs whose meaning does not change.
-func (c *requestContext) redirectToOffset(session *readSession, q *readQuery) error {
-	if err := session.waitUntilCurrent(c.Request().Context()); err != nil {
-		return noLeaderError(err)
+func (r *readRequest) redirectToOffset() error {
+	if err := r.session.waitUntilCurrent(r.Request().Context()); err != nil {
+		return err
 	}
-	offset, err := c.server.database.Resolve(q.name, *q.position)
+	offset, err := r.server.database.Resolve(r.query.name, *r.query.position)
 	target := offset.String()
-	if errors.Is(err, &stream.Rejection{Code: stream.NotFound}) && c.waitsAtStart(q) {
+	if errors.Is(err, &stream.Rejection{Code: stream.NotFound}) && r.waitsAtStart() {
 		target, err = "-1", nil
 	}
 	if err != nil {
 		return explainAwaitedNumbers(err)
 	}
 	key := "offset"
-	if q.isPage() {
+	if r.query.isPage() {
 		key = "before"
 	}
 	// A reference without a path keeps the alias, and each prefix that a proxy has removed.
-	h := c.Response().Header()
-	h[headerLocation] = []string{"?" + replaceParameter(c.Request().URL.RawQuery, key, target)}
+	h := r.Response().Header()
+	h[headerLocation] = []string{"?" + replaceParameter(r.Request().URL.RawQuery, key, target)}
 	h[headerCacheControl], h[headerContentLength] = valNoStore, valZero
-	c.Response().WriteHeader(http.StatusTemporaryRedirect)
+	r.Response().WriteHeader(http.StatusTemporaryRedirect)
 	return nil
 }
 
 // waitsAtStart reports whether a read from a position waits for the creation of its stream. Each position
 // except a later number is the start of a stream without data.
-func (c *requestContext) waitsAtStart(q *readQuery) bool {
-	r, err := c.ruleFor(q.name)
-	return err == nil && r.waitForCreation && !q.isPage() && (q.position.Kind != stream.IndexPosition || q.position.Number == 0)
+func (r *readRequest) waitsAtStart() bool {
+	rule, err := r.ruleFor(r.name)
+	p := r.query.position
+	return err == nil && rule.waitForCreation && !r.query.isPage() && (p.Kind != stream.IndexPosition || p.Number == 0)
 }
 
 // replaceParameter replaces the value of one parameter. All others keep their order and their escapes.
@@ -146,16 +147,12 @@ type appendView struct {
 }
 
 // describePage responds with the appends of a page, without their data. Like HEAD, it renews no TTL.
-func (c *requestContext) describePage(session *readSession, q *readQuery) error {
-	ctx, s := c.Request().Context(), c.server
-	info, err := session.info(ctx, q.name)
-	if err == nil {
-		err = session.confirmNotExpired(ctx, q.name, &info)
-	}
-	if err != nil {
+func (r *readRequest) describePage() error {
+	ctx, s := r.Request().Context(), r.server
+	if _, err := r.session.checkedInfo(ctx, r.name, r.condition); err != nil {
 		return err
 	}
-	appends, err := s.database.PageAppends(q.name, s.pageOf(q))
+	appends, err := s.database.PageAppends(r.query.name, s.pageOf(&r.query))
 	if err != nil {
 		return explainAwaitedNumbers(err)
 	}
@@ -169,12 +166,12 @@ func (c *requestContext) describePage(session *readSession, q *readQuery) error 
 		return err
 	}
 	chunk := stream.Chunk{Body: [][]byte{body}} // without a content type, so that it is sent as it is
-	if !c.responseMemory.holdChunk(&chunk) {
+	if !r.responseMemory.holdChunk(&chunk) {
 		return errResponseMemory
 	}
-	h := c.Response().Header()
+	h := r.Response().Header()
 	h[headerContentType], h[headerCacheControl] = valJSON, valNoStore
-	c.writeChunkBody(&chunk)
+	r.writeChunkBody(&chunk)
 	return nil
 }
 

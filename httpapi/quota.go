@@ -131,17 +131,17 @@ type quotaUsage struct {
 
 // describeQuota returns the quota of a prefix. The result is nil if the prefix is no folder with a quota, or if
 // the client may not read the whole folder. The caller holds a unit of limits.scans.
-func (c *requestContext) describeQuota(prefix string) (*quotaUsage, error) {
+func (l *listRequest) describeQuota(prefix string) (*quotaUsage, error) {
 	name, isFolder := strings.CutSuffix(prefix, "/")
-	for folder, q := range c.server.quotas.of(stream.Name(name)) {
+	for folder, q := range l.server.quotas.of(stream.Name(name)) {
 		if !isFolder || string(folder) != name {
 			break
 		}
 		all, err := stream.ParsePattern(stream.ExactPattern(folder).String() + "/*/**")
-		if c.principal != nil && (err != nil || !c.principal.CanAll(auth.Read, all)) {
+		if l.principal != nil && (err != nil || !l.principal.CanAll(auth.Read, all)) {
 			break
 		}
-		used, err := c.server.database.FolderUsage(folder)
+		used, err := l.server.database.FolderUsage(folder)
 		return &quotaUsage{q.BytesMax, q.StreamsMax, used.Bytes, used.Count}, err
 	}
 	return nil, nil

@@ -57,6 +57,22 @@ type quotaWrite struct {
 	isPut     bool
 }
 
+// quotaWriteOf returns the zero value for a command that adds nothing to a folder.
+func quotaWriteOf(cmd stream.Command) (w quotaWrite) {
+	switch c := cmd.(type) {
+	case stream.Append:
+		if !c.Body.Empty() { // A close without data always works, and a heartbeat stores no producer.
+			w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), producer: c.Producer, mayCreate: c.Create != nil}
+		}
+	case stream.Create:
+		w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), mayCreate: true, isPut: true}
+		if c.Fork != nil && c.Fork.Loaded != nil {
+			w.dataBytes += uint64(len(c.Fork.Loaded.Data))
+		}
+	}
+	return w
+}
+
 // emptyState is never changed. On the stack, it would enlarge that of each append.
 var emptyState stream.State
 
@@ -162,7 +178,7 @@ func (k *quotaCheck) admitByEstimate() (ok bool, err error) {
 // settle decides with the exact usage. No other write of this node to the folder is running.
 func (k *quotaCheck) settle() error {
 	c, q, growth := k.request, k.quota, k.write.growth()
-	if err := (&readSession{server: c.server}).waitUntilCurrent(c.Request().Context()); err != nil {
+	if err := c.server.waitUntilCurrent(c.Request().Context()); err != nil {
 		return submitError(err)
 	}
 	k.writes.streams.Store(0)
@@ -191,11 +207,11 @@ func (k *quotaCheck) exceeded(limit, remedy string) error {
 }
 
 func (k *quotaCheck) usage() (used stream.Usage, err error) {
-	database, folder := k.request.server.database, k.folder
-	if used, ok := database.KnownFolderUsage(folder); ok {
+	s, folder := k.request.server, k.folder
+	if used, ok := s.database.KnownFolderUsage(folder); ok {
 		return used, nil
 	}
-	return scanned(k.request, func() (stream.Usage, error) { return database.FolderUsage(folder) })
+	return withUnit(k.request, s.limits.scans, func() (stream.Usage, error) { return s.database.FolderUsage(folder) })
 }
 
 // exactGrowth is quotaWrite.growth with the current state of the stream. A write that the log rejects, or

@@ -23,6 +23,14 @@ var (
 	valVaryAll        = []string{"Origin, Authorization, Cookie"}
 )
 
+// readRequest is a GET of a stream. It ends when an SSE connection begins.
+type readRequest struct {
+	*requestContext
+	query     readQuery
+	condition *stream.Condition // nil if the request has none
+	session   readSession
+}
+
 // read responds to GET of a stream (§5.6), also for live reads (§5.7, §5.8).
 //
 // An idle SSE connection keeps the stack of its goroutine. startRead therefore returns before the
@@ -46,61 +54,66 @@ func (s *Server) read(c *requestContext) error {
 // startRead responds to reads without SSE. For SSE, it sends the response header and returns the
 // connection. The caller must run and close the connection.
 func (s *Server) startRead(c *requestContext) (*sseConn, error) {
-	ctx := c.Request().Context()
-	name, err := c.streamName()
-	if err != nil {
+	r := readRequest{requestContext: c}
+	if err := r.parse(); err != nil {
 		return nil, err
 	}
-	q, err := parseReadQuery(c.Request())
-	if err != nil {
-		return nil, err
-	}
-	q.name, q.stateOffsets, q.coding = name, s.cfg.StateOffsets, c.acceptedCoding()
-	condition, err := parseCondition(c.Request())
-	if err != nil {
-		return nil, err
-	}
-	session, err := c.newReadSession()
-	if err != nil {
-		return nil, err
-	}
-	c.operation = q.mode.operation()
 	switch {
-	case q.position != nil:
-		return nil, c.redirectToOffset(&session, &q)
-	case q.describes:
-		if err := session.checkCondition(ctx, name, condition); err != nil {
-			return nil, err
-		}
-		return nil, c.describePage(&session, &q)
+	case r.query.position != nil:
+		return nil, r.redirectToOffset()
+	case r.query.describes:
+		return nil, r.describePage()
 	}
-	chunk, err := session.read(ctx, &q)
-	if q.mode == sse && errors.Is(err, errResponseMemory) {
-		return c.refuseSSE(&session, &q)
+	chunk, err := r.firstChunk()
+	switch mode := r.query.mode; {
+	case mode == sse && errors.Is(err, errResponseMemory):
+		return r.refuseSSE()
+	case err != nil:
+		return nil, err
+	case mode == catchUp:
+		return nil, r.writeChunk(&chunk)
+	case mode == longPoll:
+		return nil, r.longPoll(chunk)
+	case r.query.resumed && chunk.EndOfStream() && chunk.Len() == 0:
+		r.setPositionHeaders(&chunk)
+		return nil, c.writeNoContent() // An EventSource does not reconnect after 204.
 	}
-	if err == nil && condition != nil {
-		err = q.checkCondition(c.Request().Header, *condition, &chunk)
+	return r.startSSE(chunk)
+}
+
+func (r *readRequest) parse() error {
+	name, condition, err := r.streamAndCondition()
+	if err != nil {
+		return err
+	}
+	if r.query, err = parseReadQuery(r.Request()); err != nil {
+		return err
+	}
+	r.query.name, r.query.stateOffsets, r.condition = name, r.server.cfg.StateOffsets, condition
+	if !r.server.cfg.DisableCompression {
+		r.query.coding = preferredCoding(r.Request().Header[headerAcceptEncoding])
+	}
+	if r.session, err = r.newReadSession(); err != nil {
+		return err
+	}
+	r.operation = r.query.mode.operation()
+	return nil
+}
+
+// firstChunk reads at the offset of the request, evaluates its condition, and renews the TTL.
+func (r *readRequest) firstChunk() (stream.Chunk, error) {
+	ctx := r.Request().Context()
+	chunk, err := r.session.read(ctx, &r.query)
+	if err == nil && r.condition != nil {
+		err = r.checkCondition(&chunk)
 	}
 	if err == nil {
-		err = session.renewTTL(ctx, &q, &chunk)
+		err = r.session.renewTTL(ctx, &r.query, &chunk)
 	}
-	if isNotFound(err) && condition == nil {
-		chunk, err = c.readMissing(&session, &q, err)
+	if isNotFound(err) && r.condition == nil {
+		return r.readMissing(err)
 	}
-	if err != nil {
-		return nil, err
-	}
-	switch q.mode {
-	case longPoll:
-		return nil, s.longPoll(c, &session, &q, chunk)
-	case sse:
-		if q.resumed && chunk.EndOfStream() && chunk.Len() == 0 {
-			setPositionHeaders(c.Response().Header(), &session, &chunk)
-			return nil, c.writeNoContent() // An EventSource does not reconnect after 204.
-		}
-		return c.startSSE(&session, &q, chunk)
-	}
-	return nil, c.writeChunk(&session, &q, &chunk)
+	return chunk, err
 }
 
 // readLimit returns the maximum size of a chunk with several appends.
@@ -112,50 +125,50 @@ func (s *Server) readLimit(mode readMode) int {
 }
 
 // writeChunk responds with a chunk, or with 304 if the client already has it.
-func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *stream.Chunk) error {
-	k, notModified := q.storedCoding(chunk)
-	notModified = notModified && !session.stale
-	varies := c.server.mayCompress(chunk)
+func (r *readRequest) writeChunk(chunk *stream.Chunk) error {
+	k, notModified := r.query.storedCoding(chunk)
+	notModified = notModified && !r.session.stale
+	varies := r.server.mayCompress(chunk)
 	var compressed []byte
 	if !notModified {
-		err := c.addStateOffsets(q.name, chunk)
+		err := r.addStateOffsets(chunk)
 		if err != nil {
 			return err
 		}
-		if !c.responseMemory.holdChunk(chunk) {
+		if !r.responseMemory.holdChunk(chunk) {
 			return errResponseMemory
 		}
 		if k = uncoded; varies {
-			if k, compressed, err = c.compressChunk(q.coding, chunk); err != nil {
+			if k, compressed, err = r.compressChunk(chunk); err != nil {
 				return err
 			}
 		}
 	}
-	h := c.Response().Header()
-	if !session.stale {
-		c.setCacheHeaders(q, chunk, k)
+	h := r.Response().Header()
+	if !r.session.stale {
+		r.setCacheHeaders(chunk, k)
 	}
 	if varies {
 		addVaryEncoding(h)
 	}
-	setPositionHeaders(h, session, chunk)
+	r.setPositionHeaders(chunk)
 	h[headerContentType] = []string{string(chunk.ContentType)}
-	if q.isPage() {
+	if r.query.isPage() {
 		h[headerStartOffset] = []string{chunk.From.String()}
 	}
-	if q.mode == longPoll && !chunk.EndOfStream() {
-		h[headerCursor] = []string{strconv.FormatUint(c.server.nextCursor(q.cursor), 10)}
+	if r.query.mode == longPoll && !chunk.EndOfStream() {
+		h[headerCursor] = []string{strconv.FormatUint(r.server.nextCursor(r.query.cursor), 10)}
 	}
-	session.setStaleness(h)
+	r.session.setStaleness(h)
 	switch {
 	case notModified:
-		c.Response().WriteHeader(http.StatusNotModified)
+		r.Response().WriteHeader(http.StatusNotModified)
 	case compressed != nil:
 		h[headerContentEncoding] = []string{string(k)}
-		c.server.limits.rates.addBytes(c, len(compressed))
-		c.writeBytes(http.StatusOK, compressed)
+		r.server.limits.rates.addBytes(r.requestContext, len(compressed))
+		r.writeBytes(http.StatusOK, compressed)
 	default:
-		c.writeChunkBody(chunk)
+		r.writeChunkBody(chunk)
 	}
 	return nil
 }
@@ -163,7 +176,8 @@ func (c *requestContext) writeChunk(session *readSession, q *readQuery, chunk *s
 // setPositionHeaders sets the headers that describe the position of the client in the stream. It
 // also prevents browsers from running scripts in the response, which would have the rights of the
 // server's origin.
-func setPositionHeaders(h http.Header, session *readSession, chunk *stream.Chunk) {
+func (r *readRequest) setPositionHeaders(chunk *stream.Chunk) {
+	h := r.Response().Header()
 	h[headerContentSecurity] = valSandbox
 	h[headerNextOffset] = []string{chunk.Next.String()}
 	setIndex(h, headerIndex, chunk.FromIndex)
@@ -171,7 +185,7 @@ func setPositionHeaders(h http.Header, session *readSession, chunk *stream.Chunk
 	if chunk.Trimmed {
 		setEarliestOffset(h, chunk.Earliest)
 	}
-	if session.stale {
+	if r.session.stale {
 		return
 	}
 	if chunk.UpToDate() {
@@ -184,14 +198,14 @@ func setPositionHeaders(h http.Header, session *readSession, chunk *stream.Chunk
 
 // setCacheHeaders sets Cache-Control, ETag and Vary. Responses to reads from "now" are not cached,
 // because their meaning changes with time.
-func (c *requestContext) setCacheHeaders(q *readQuery, chunk *stream.Chunk, k coding) {
-	s, h := c.server, c.Response().Header()
-	if q.from.Now() {
+func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
+	s, h := r.server, r.Response().Header()
+	if r.query.from.Now() {
 		h[headerCacheControl] = valNoStore
 		return
 	}
-	h[headerETag] = []string{k.etag(q.chunkETag(chunk))}
-	private := c.isPrivate()
+	h[headerETag] = []string{k.etag(r.query.chunkETag(chunk))}
+	private := r.isPrivate()
 	if private {
 		addVaryCredential(h)
 	}
@@ -210,8 +224,8 @@ func (c *requestContext) setCacheHeaders(q *readQuery, chunk *stream.Chunk, k co
 }
 
 // isPrivate reports whether the response may depend on a credential.
-func (c *requestContext) isPrivate() bool {
-	return c.server.cfg.Authenticator != nil || len(c.Request().Header[headerAuthorization]) > 0
+func (r *readRequest) isPrivate() bool {
+	return r.server.cfg.Authenticator != nil || len(r.Request().Header[headerAuthorization]) > 0
 }
 
 // addVaryCredential prevents a cache from returning a response to a request with another credential
@@ -240,8 +254,8 @@ var (
 
 // writeChunkBody writes the data of a chunk. Stored JSON messages end with a comma. The response is
 // an array of them (§9.1.5).
-func (c *requestContext) writeChunkBody(chunk *stream.Chunk) {
-	res := c.Response()
+func (r *readRequest) writeChunkBody(chunk *stream.Chunk) {
+	res := r.Response()
 	n, isJSON := chunk.Len(), chunk.ContentType.JSON()
 	if isJSON {
 		n += len("[]")
@@ -250,13 +264,13 @@ func (c *requestContext) writeChunkBody(chunk *stream.Chunk) {
 		}
 	}
 	res.Header()[headerContentLength] = []string{strconv.Itoa(n)}
-	c.server.limits.rates.addBytes(c, n)
+	r.server.limits.rates.addBytes(r.requestContext, n)
 	res.WriteHeader(http.StatusOK)
 	var sent bool
-	if n <= unclaimedBytesMax && !c.responseMemory.hasClaimed { // It fits into the buffers of the network.
+	if n <= unclaimedBytesMax && !r.responseMemory.hasClaimed { // It fits into the buffers of the network.
 		sent = writeData(res, chunk.Body, isJSON) == nil
 	} else {
-		w := c.newWatchedWriter()
+		w := r.newWatchedWriter()
 		sent = w.send(func() error { return writeData(w, chunk.Body, isJSON) })
 	}
 	if sent && chunk.Release != nil {

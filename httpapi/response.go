@@ -15,7 +15,11 @@ func (c *requestContext) writeJSON(status int, v any) error {
 	if err != nil {
 		return err
 	}
-	if !c.holdBody(body) {
+	if _, isPage := v.(listPage); isPage { // People read it in a terminal.
+		body = append(body, '\n')
+	}
+	// The claim of the body replaces what the handler has reserved.
+	if (len(body) > unclaimedBytesMax || c.responseMemory.hasClaimed) && !c.responseMemory.resize(cap(body)) {
 		return errResponseMemory
 	}
 	h := c.Response().Header()
@@ -29,11 +33,6 @@ func (c *requestContext) writeNoContent() error {
 	c.Response().Header()[headerCacheControl] = valNoStore
 	c.Response().WriteHeader(http.StatusNoContent)
 	return nil
-}
-
-// holdBody replaces what a handler has reserved with the claim of its response.
-func (c *requestContext) holdBody(body []byte) bool {
-	return len(body) <= unclaimedBytesMax && !c.responseMemory.hasClaimed || c.responseMemory.resize(cap(body))
 }
 
 func (c *requestContext) writeBytes(status int, body []byte) {

@@ -41,8 +41,8 @@ type Server struct {
 	renewals      *renewals // of TTLs
 	leaseRenewals *renewals
 
-	drain        *drain
-	keysReplaced *broadcast // notifies live reads after a change of the accepted credentials
+	drain         *drain
+	accessChanged *broadcast // see triggerAccessChecks
 
 	memoLocks  memoLocks
 	compressed compressedBodies
@@ -64,13 +64,13 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 	s := &Server{
 		cfg: cfg, base: cfg.BasePath + "/", aliases: aliasPrefixes(cfg), origins: cors.New(cfg.CORSOrigins),
 		consensus: consensus, database: checkedDatabase{database, cfg.Damaged}, cluster: cluster,
-		extensions:   extensionsOf(&cfg),
-		echo:         echo.New(),
-		metrics:      newMetrics(cfg.Metrics),
-		limits:       limits,
-		pools:        newPools(),
-		drain:        newDrain(cfg.Jitter),
-		keysReplaced: newBroadcast(),
+		extensions:    extensionsOf(&cfg),
+		echo:          echo.New(),
+		metrics:       newMetrics(cfg.Metrics),
+		limits:        limits,
+		pools:         newPools(),
+		drain:         newDrain(cfg.Jitter),
+		accessChanged: newBroadcast(),
 	}
 	if s.rules, err = compileRules(cfg.Rules); err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	running.Go(func() { s.drainWhenDamaged(ctx) })
-	running.Go(func() { s.watchCredentials(ctx) })
+	running.Go(func() { s.triggerAccessChecks(ctx) })
 	running.Go(func() { _ = s.leaseRenewals.run(ctx) }) // returns nil when ctx ends
 	defer running.Wait()
 	return s.renewals.run(ctx)

@@ -19,21 +19,21 @@ var (
 
 // startSSE sends the response header of an SSE connection (§5.8) and returns the connection, which
 // continues with chunk.
-func (c *requestContext) startSSE(session *readSession, q *readQuery, chunk stream.Chunk) (*sseConn, error) {
-	s := c.server
-	reader, err := c.newLiveReader(q.name, &chunk.Info, s.metrics.sseConns)
+func (r *readRequest) startSSE(chunk stream.Chunk) (*sseConn, error) {
+	s := r.server
+	reader, err := r.newLiveReader(&chunk.Info, s.metrics.sseConns)
 	if err != nil {
 		return nil, err
 	}
 	now := s.cfg.Now()
 	conn := &sseConn{
 		liveReader:  reader,
-		writer:      newHTTPEventWriter(c),
-		log:         c.log,
+		writer:      newHTTPEventWriter(r.requestContext),
+		log:         r.log,
 		chunk:       chunk,
 		unsent:      true, // also if the chunk is empty, because the first event contains the position of the client
 		encoding:    encodingOf(chunk.ContentType),
-		cursor:      s.nextCursor(q.cursor),
+		cursor:      s.nextCursor(r.query.cursor),
 		closeAt:     reader.access.limit(now.Add(s.sseLifetime())),
 		keepAliveAt: now.Add(s.cfg.SSEKeepAlive),
 	}
@@ -41,25 +41,25 @@ func (c *requestContext) startSSE(session *readSession, q *readQuery, chunk stre
 		conn.encoding = textLines
 	}
 	conn.utf8 = conn.encoding == textLines && isUTF8(chunk.ContentType)
-	c.writeSSEHeader(session, conn)
+	r.writeSSEHeader(conn)
 	return conn, nil
 }
 
 // refuseSSE returns a connection that ends without an event, because there is no memory for the
 // first chunk. Clients reconnect after that.
-func (c *requestContext) refuseSSE(session *readSession, q *readQuery) (*sseConn, error) {
-	info, err := session.info(c.Request().Context(), q.name)
+func (r *readRequest) refuseSSE() (*sseConn, error) {
+	info, err := r.session.info(r.Request().Context(), r.query.name)
 	if err != nil {
 		return nil, err
 	}
-	from, named := q.from.Offset()
+	from, named := r.query.from.Offset()
 	if !named {
 		from = info.Earliest
 	}
-	conn, err := c.startSSE(session, q, stream.Chunk{Info: info, From: from, Next: from})
+	conn, err := r.startSSE(stream.Chunk{Info: info, From: from, Next: from})
 	if err == nil {
 		conn.unsent, conn.closeAt = false, time.Time{}
-		c.server.metrics.disconnectedForMemory.Inc()
+		r.server.metrics.disconnectedForMemory.Inc()
 	}
 	return conn, err
 }
@@ -71,12 +71,10 @@ func (s *Server) sseLifetime() time.Duration {
 	return interval - time.Duration(s.cfg.Jitter(100))*interval/1000
 }
 
-func (c *requestContext) writeSSEHeader(session *readSession, conn *sseConn) {
+func (r *readRequest) writeSSEHeader(conn *sseConn) {
 	chunk := &conn.chunk
-	h := c.Response().Header()
-	h[headerContentType] = valEventStream
-	h[headerContentSecurity] = valSandbox
-	h[headerAccelBuffering] = valNo
+	h := r.Response().Header()
+	setEventStreamHeaders(h, r.Request())
 	if conn.encoding == base64Line {
 		h[headerSSEEncoding] = valBase64
 	}
@@ -85,18 +83,25 @@ func (c *requestContext) writeSSEHeader(session *readSession, conn *sseConn) {
 	if chunk.EndOfStream() && chunk.Len() == 0 {
 		h[headerUpToDate], h[headerClosed] = valTrue, valTrue
 	}
-	conn.writer.(*httpEventWriter).detachable = c.server.fanOut.accepts(c.Request())
-	if r := c.Request(); r.ProtoMajor == 1 && r.ProtoMinor >= 1 {
+	conn.writer.(*httpEventWriter).detachable = r.server.fanOut.accepts(r.Request())
+	r.session.setStaleness(h)
+	h[headerCacheControl] = valCacheEvents
+	if r.isPrivate() {
+		h[headerCacheControl] = valCachePrivateEvents
+		addVaryCredential(h)
+	}
+	r.Response().WriteHeader(http.StatusOK)
+	_, _ = r.Response().Write(retryField) // The write of the first event flushes it and reports errors.
+}
+
+// setEventStreamHeaders sets the headers that the events of streams and of folders have in common.
+func setEventStreamHeaders(h http.Header, r *http.Request) {
+	h[headerContentType] = valEventStream
+	h[headerContentSecurity] = valSandbox
+	h[headerAccelBuffering] = valNo
+	if r.ProtoMajor == 1 && r.ProtoMinor >= 1 {
 		// The body ends with the connection, because the official JavaScript client fails if a chunked body breaks.
 		// net/http does not send the value identity.
 		h["Transfer-Encoding"], h[headerConnection] = valIdentity, valClose
 	}
-	session.setStaleness(h)
-	h[headerCacheControl] = valCacheEvents
-	if c.isPrivate() {
-		h[headerCacheControl] = valCachePrivateEvents
-		addVaryCredential(h)
-	}
-	c.Response().WriteHeader(http.StatusOK)
-	_, _ = c.Response().Write(retryField) // The write of the first event flushes it and reports errors.
 }

@@ -72,15 +72,15 @@ func (s *Server) appendRecordsWithOffsets(body []byte, name stream.Name, chunk *
 }
 
 // addStateOffsets keeps only the claim of the new body.
-func (c *requestContext) addStateOffsets(name stream.Name, chunk *stream.Chunk) error {
-	changed, err := c.server.addStateOffsets(name, chunk, &c.responseMemory)
+func (r *readRequest) addStateOffsets(chunk *stream.Chunk) error {
+	changed, err := r.server.addStateOffsets(r.name, chunk, &r.responseMemory)
 	if err != nil && errors.Is(err, &stream.Rejection{Code: stream.Compacted}) {
 		return unavailable("COMPACTING", "the data was compacted during the read; try again", nil)
 	}
 	if err != nil || !changed {
 		return err
 	}
-	if !c.responseMemory.resize(cap(chunk.Body[0])) {
+	if !r.responseMemory.resize(cap(chunk.Body[0])) {
 		return errResponseMemory
 	}
 	return nil

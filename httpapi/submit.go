@@ -18,19 +18,12 @@ func (s *Server) submit(ctx context.Context, cmd stream.Command) (stream.Outcome
 	return outcomeOf(s.consensus.Submit(ctx, cmd))
 }
 
-// submitTimed is like submit for an append that must fit into the quotas of its stream.
-func (c *requestContext) submitTimed(cmd stream.Append) (stream.Outcome, error) {
-	w := quotaWrite{name: cmd.Name, dataBytes: cmd.Body.Len(), producer: cmd.Producer, mayCreate: cmd.Create != nil}
-	if w.dataBytes == 0 { // A close without data always works, and a heartbeat stores no producer.
-		w.producer = nil
-	}
-	if cmd.IsHeartbeat() && cmd.IfMatch != nil && cmd.If == nil {
-		cmd.If = &stream.Condition{} // Lower feature levels ignore this offset, so submit must evaluate it for them.
-	}
-	return c.withinQuotas(w, func() (stream.Outcome, error) { return c.submit(cmd) })
+// submit proposes a command for the stream of the request, if it fits into the quotas of the stream.
+func (c *requestContext) submit(cmd stream.Command) (stream.Outcome, error) {
+	return c.withinQuotas(quotaWriteOf(cmd), func() (stream.Outcome, error) { return c.submitWithCondition(cmd) })
 }
 
-// submitWithTiming is like submit. If an append has the header Stream-Timing: true, the response
+// submitWithTiming is like Server.submit. If an append has the header Stream-Timing: true, the response
 // contains the duration of each stage in the header Server-Timing.
 func (c *requestContext) submitWithTiming(cmd stream.Command) (stream.Outcome, error) {
 	r := c.Request()

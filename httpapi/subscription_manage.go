@@ -223,12 +223,8 @@ type signingBody struct {
 
 // show responds to GET (§6.3).
 func (a *subscriptionAPI) show(c *requestContext, id subs.ID) error {
-	session, err := c.newReadSession()
-	if err != nil {
+	if err := c.waitAsRequested(); err != nil {
 		return err
-	}
-	if err := session.waitUntilCurrent(c.Request().Context()); err != nil {
-		return noLeaderError(err)
 	}
 	sub, err := a.findLocal(id)
 	if err != nil {
@@ -316,12 +312,8 @@ type listedSubscription struct {
 // The value of next is the parameter after for the next page.
 func (a *subscriptionAPI) list(c *requestContext) error {
 	r := c.Request()
-	session, err := c.newReadSession()
-	if err != nil {
+	if err := c.waitAsRequested(); err != nil {
 		return err
-	}
-	if err := session.waitUntilCurrent(r.Context()); err != nil {
-		return noLeaderError(err)
 	}
 	after, _ := strconv.ParseUint(r.URL.Query().Get("after"), 10, 64)
 	page := struct {

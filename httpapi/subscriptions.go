@@ -148,12 +148,8 @@ func (a *subscriptionAPI) serve(c *requestContext) error {
 }
 
 // links is Subscriptions.Links for a few requests at a time, because one result can have 10 MB.
-func (a *subscriptionAPI) links(c *requestContext, number uint64, limit int) (links []subs.LinkInfo, err error) {
-	err = a.server.limits.linkReads.use(c.Request().Context(), c.client, func() (err error) {
-		links, err = a.subscriptions.Links(number, limit)
-		return err
-	})
-	return links, err
+func (a *subscriptionAPI) links(c *requestContext, number uint64, limit int) ([]subs.LinkInfo, error) {
+	return withUnit(c, a.server.limits.linkReads, func() ([]subs.LinkInfo, error) { return a.subscriptions.Links(number, limit) })
 }
 
 // pathOf returns the path below __ds.
@@ -232,9 +228,8 @@ func (a *subscriptionAPI) submit(ctx context.Context, cmd subs.Command) (subs.Ou
 // find returns the current state of a subscription. The error is a *subs.Rejection if there is none
 // with this ID.
 func (a *subscriptionAPI) find(ctx context.Context, id subs.ID) (*subs.Subscription, error) {
-	session := readSession{server: a.server}
-	if err := session.waitUntilCurrent(ctx); err != nil {
-		return nil, noLeaderError(err)
+	if err := a.server.waitUntilCurrent(ctx); err != nil {
+		return nil, err
 	}
 	return a.findLocal(id)
 }

@@ -12,7 +12,7 @@ var httpMutants = []mutant{
 	{
 		name:   "204 without a last read",
 		breaks: "a long-poll returns up-to-date although there is new data",
-		edits:  []edit{{"httpapi/long_poll.go", "return s.readAtTimeout(ctx, session, q, chunk)", "return chunk, nil"}},
+		edits:  []edit{{"httpapi/long_poll.go", "return r.readAtTimeout(chunk.Next)", "return chunk, nil"}},
 		caught: []catcher{inUnit("httpapi", "TestA204AfterTheTimeoutIsCurrent")},
 	},
 	{
