@@ -80,31 +80,53 @@ func (c *adminClient) addDataDirFlag(flags *pflag.FlagSet) {
 			"by default, the node reports it")
 }
 
-// fetch sends a request to a node, which it identifies by its URL or by HOST:PORT. It returns the
-// body of the response. If the status is not a success, the error is a *statusError, and the body
-// is valid, too.
-func (c *adminClient) fetch(ctx context.Context, timeout time.Duration, method, node, path string,
-	body []byte) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+// open sends a request to a node, which it identifies by its URL or by HOST:PORT. If the status is not a
+// success, the error is a *statusError. Otherwise, the caller must close the body of the response.
+func (c *adminClient) open(ctx context.Context, method, node, path, contentType string, body []byte) (*http.Response, error) {
 	req, err := newNodeRequest(ctx, method, node, path, body)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Content-Type", contentType)
 	res, err := c.do(req)
 	if err != nil {
 		return nil, explainConnectionError(err, req.URL)
 	}
+	if res.StatusCode >= 200 && res.StatusCode <= 299 {
+		return res, nil
+	}
+	content, err := readResponse(res)
+	if err != nil {
+		return nil, err
+	}
+	message := fmt.Sprintf("%s responded %s: %s", withoutPassword(node), res.Status, problemDetail(content))
+	return nil, &statusError{status: res.StatusCode, message: message, body: content}
+}
+
+// fetch is like open for JSON, and returns the body of the response. It also returns that of a *statusError.
+func (c *adminClient) fetch(ctx context.Context, timeout time.Duration, method, node, path string,
+	body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	res, err := c.open(ctx, method, node, path, jsonType, body)
+	if refused, ok := errors.AsType[*statusError](err); ok {
+		return refused.body, err
+	}
+	if err != nil {
+		return nil, err
+	}
+	return readResponse(res)
+}
+
+// readResponse reads and closes the body of a response.
+func readResponse(res *http.Response) ([]byte, error) {
 	defer res.Body.Close()
 	content, err := io.ReadAll(io.LimitReader(res.Body, responseBytesMax+1))
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read %s: %w", req.URL.Redacted(), err)
+		return nil, fmt.Errorf("read %s: %w", res.Request.URL.Redacted(), err)
 	case len(content) > responseBytesMax:
-		return nil, fmt.Errorf("the response to %s is longer than %d MiB", req.URL.Redacted(), responseBytesMax>>20)
-	case res.StatusCode < 200 || res.StatusCode > 299:
-		return content, newStatusError(node, res, content)
+		return nil, fmt.Errorf("the response to %s is longer than %d MiB", res.Request.URL.Redacted(), responseBytesMax>>20)
 	}
 	return content, nil
 }
@@ -122,14 +144,10 @@ func newNodeRequest(ctx context.Context, method, node, path string, body []byte)
 type statusError struct {
 	status  int
 	message string
+	body    []byte
 }
 
 func (e *statusError) Error() string { return e.message }
-
-func newStatusError(node string, res *http.Response, body []byte) *statusError {
-	message := fmt.Sprintf("%s responded %s: %s", withoutPassword(node), res.Status, problemDetail(body))
-	return &statusError{status: res.StatusCode, message: message}
-}
 
 // problemDetail returns the detail of a problem document, or the beginning of another body.
 func problemDetail(body []byte) string {
@@ -237,13 +255,13 @@ func (c *adminClient) findToken(req *http.Request, rejected string) (string, err
 		}
 		needs := fmt.Sprintf("%s://%s needs the admin token", req.URL.Scheme, req.URL.Host)
 		if err != nil {
-			return "", &statusError{http.StatusUnauthorized, fmt.Sprintf(
+			return "", &statusError{status: http.StatusUnauthorized, message: fmt.Sprintf(
 				"%s: %v; run this command as the user that runs the node, or set %s to the content of this file", needs,
 				err, wire.TokenVariable)}
 		}
 		token, err := wire.ParseToken(content)
 		if err != nil {
-			return "", &statusError{http.StatusUnauthorized, fmt.Sprintf(
+			return "", &statusError{status: http.StatusUnauthorized, message: fmt.Sprintf(
 				"%s: %s is damaged: %v; restart the node, which replaces the file", needs, file, err)}
 		}
 		c.token = token

@@ -197,28 +197,16 @@ func (c *backupCreate) Open(ctx context.Context, base backup.Request) (io.ReadCl
 	if err != nil {
 		return nil, err
 	}
-	req, err := newNodeRequest(ctx, http.MethodPost, node, wire.BackupPath+"?"+query.Encode(), base.Records)
-	if err != nil {
-		return nil, err
-	}
-	req.Header.Set("Content-Type", "application/octet-stream")
-	res, err := c.do(req)
-	if err != nil {
-		return nil, explainConnectionError(err, req.URL)
-	}
-	if res.StatusCode == http.StatusOK {
+	res, err := c.open(ctx, http.MethodPost, node, wire.BackupPath+"?"+query.Encode(), "application/octet-stream", base.Records)
+	if err == nil {
 		return c.limitRate(ctx, res.Body), nil
 	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(res.Body, responseBytesMax))
-	if err != nil {
-		return nil, err
-	}
 	var p struct{ Reason string }
-	if json.Unmarshal(body, &p) == nil && p.Reason == wire.ReasonBaseMismatch {
-		return nil, fmt.Errorf("%w: %s", backup.ErrBaseMismatch, problemDetail(body))
+	refused, ok := errors.AsType[*statusError](err)
+	if ok && json.Unmarshal(refused.body, &p) == nil && p.Reason == wire.ReasonBaseMismatch {
+		return nil, fmt.Errorf("%w: %s", backup.ErrBaseMismatch, problemDetail(refused.body))
 	}
-	return nil, newStatusError(node, res, body)
+	return nil, err
 }
 
 func (c *backupCreate) limitRate(ctx context.Context, body io.ReadCloser) io.ReadCloser {

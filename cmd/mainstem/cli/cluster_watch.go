@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"time"
@@ -67,7 +66,7 @@ func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 func (w *statusWatch) print(out io.Writer, status string, failure error) error {
 	if failure != nil {
 		if w.node.json {
-			return json.NewEncoder(textWriter{out}).Encode(map[string]string{"error": failure.Error()})
+			return printJSON(out, map[string]string{"error": failure.Error()})
 		}
 		status = fmt.Sprintf("no status: %v\n", escapeControls(failure.Error(), "\n"))
 	}

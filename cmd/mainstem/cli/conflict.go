@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -57,11 +56,10 @@ func (p conflictPolicy) create(ctx context.Context, c *client.Client, s migrate.
 // streamExists returns false for a deleted stream, and an error if such a stream blocks the name.
 func streamExists(ctx context.Context, c *client.Client, name string) (bool, error) {
 	_, err := c.Head(ctx, name)
-	var response *client.Error
-	switch {
-	case errors.As(err, &response) && response.Status == http.StatusGone:
+	switch rejectionOf(err).Status {
+	case http.StatusGone:
 		return false, migrate.CheckDeleted(ctx, c, name)
-	case errors.As(err, &response) && response.Status == http.StatusNotFound:
+	case http.StatusNotFound:
 		return false, nil
 	}
 	return err == nil, err

@@ -46,8 +46,7 @@ func explainContext(err error, name string) error {
 
 // explainNoLeader adds the solution to the error of a node without a leader. It returns other errors unchanged.
 func explainNoLeader(err error) error {
-	var e *client.Error
-	if errors.As(err, &e) && e.Reason == client.ReasonNoLeader {
+	if rejectionOf(err).Reason == client.ReasonNoLeader {
 		// phase.Report would omit the text around a wrapped list of errors.
 		return errors.New(err.Error() + "; check it with `mainstem cluster status`")
 	}

@@ -157,12 +157,10 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) (err erro
 				e.bar.set(e.bytes)
 			}))
 	}
-	var response *client.Error
-	switch {
+	switch status := rejectionOf(err).Status; {
 	case err == nil:
 		return nil
-	case e.file.Streams() == written && errors.As(err, &response) &&
-		(response.Status == http.StatusNotFound || response.Status == http.StatusGone):
+	case e.file.Streams() == written && (status == http.StatusNotFound || status == http.StatusGone):
 		e.note("%s was deleted meanwhile", info.Name)
 		return nil
 	}

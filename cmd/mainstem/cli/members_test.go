@@ -10,14 +10,14 @@ import (
 )
 
 func TestIsRejection(t *testing.T) {
-	forbidden, starting, refused := &statusError{403, "no"}, &statusError{503,
-		"starting"}, errors.New("connection refused")
+	forbidden, starting, refused := &statusError{status: 403, message: "no"}, &statusError{status: 503,
+		message: "starting"}, errors.New("connection refused")
 	for name, c := range map[string]struct {
 		err  error
 		want bool
 	}{
 		"success":                         {nil, false},
-		"HTTP to a node with TLS":         {&statusError{400, "no"}, false},
+		"HTTP to a node with TLS":         {&statusError{status: 400, message: "no"}, false},
 		"no response":                     {refused, false},
 		"forbidden":                       {forbidden, true},
 		"unavailable":                     {starting, false},

@@ -42,8 +42,7 @@ func replaceStream(ctx context.Context, c *client.Client, s migrate.Stream, warn
 		return kept(err)
 	}
 	previous, err := saveStream("mainstem-replaced-*.json", migrate.Describe(old, time.Now()), messagesOf(ctx, c, old))
-	var response *client.Error
-	if errors.As(err, &response) && response.Reason == "TIER_DAMAGED" {
+	if rejectionOf(err).Reason == "TIER_DAMAGED" {
 		warn(fmt.Errorf("%s: the archived data of the existing stream is damaged; replacing it without a file "+
 			"to undo this", s.Name))
 	} else if err != nil {
@@ -62,10 +61,9 @@ func checkReplaceable(ctx context.Context, c *client.Client, name string) (clien
 		return &client.Error{Status: http.StatusConflict, Reason: "STREAM_EXISTS",
 			Detail: cause + "; delete the forks first, or use --on-conflict skip or another name"}
 	}
-	var response *client.Error
 	info, err := c.Head(ctx, name)
 	switch {
-	case errors.As(err, &response) && response.Status == http.StatusGone:
+	case rejectionOf(err).Status == http.StatusGone:
 		return info, blocked("the stream is deleted, and its forks block the name")
 	case err != nil:
 		return info, err
@@ -74,7 +72,7 @@ func checkReplaceable(ctx context.Context, c *client.Client, name string) (clien
 	switch {
 	case hasForks:
 		return info, blocked("the stream has forks, which would block its name after a deletion")
-	case errors.As(err, &response) && response.Status == http.StatusNotFound && response.Reason != "STREAM_NOT_FOUND":
+	case rejectionOf(err).Status == http.StatusNotFound && rejectionOf(err).Reason != "STREAM_NOT_FOUND":
 		return info, nil // Other servers do not list streams.
 	case err != nil:
 		return info, fmt.Errorf("check whether the stream has forks: %w", err)

@@ -49,16 +49,23 @@ var otherErrors = []string{
 	"NO_ROUTE", "TRIMMED", "ERASED", "COMPACTED", "FOREIGN_OFFSET", "TOO_MANY_SUBSCRIPTIONS", "UNKNOWN_HOST",
 }
 
+// rejectionOf returns the response of the server in an error, or the zero value if there is none.
+func rejectionOf(err error) client.Error {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return *e
+	}
+	return client.Error{}
+}
+
 // exitCode returns the exit code for the error of a command. The status decides for all other reasons, and for
 // responses without one: those to HEAD, and those of other servers.
 func exitCode(err error) int {
-	var e *client.Error
-	switch {
+	switch e := rejectionOf(err); {
 	case errors.Is(err, client.ErrStale):
 		return exitStale
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return exitOutcomeUnknown
-	case !errors.As(err, &e) || slices.Contains(otherErrors, e.Reason):
+	case slices.Contains(otherErrors, e.Reason):
 		return 1
 	case e.Reason == "OUTCOME_UNKNOWN": // after the last attempt of a request that the client has repeated
 		return exitOutcomeUnknown

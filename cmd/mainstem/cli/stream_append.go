@@ -171,8 +171,8 @@ func (a *streamAppend) prepareStream(ctx context.Context, c *client.Client, name
 // explainMissingStream returns an error with a solution for the command line if the stream does not
 // exist, and other errors unchanged.
 func explainMissingStream(err error, name, solution string) error {
-	var e *client.Error
-	if !errors.As(err, &e) || e.Status != http.StatusNotFound || e.Reason == "NO_ROUTE" {
+	e := rejectionOf(err)
+	if e.Status != http.StatusNotFound || e.Reason == "NO_ROUTE" {
 		return err
 	}
 	detail := fmt.Sprintf("the stream %s does not exist; %s", name, solution)

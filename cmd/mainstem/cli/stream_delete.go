@@ -78,11 +78,10 @@ func (s *streamCommands) deleteStream(ctx context.Context, c *client.Client, nam
 	ctx, cancel := context.WithTimeout(ctx, forkCheckTimeout)
 	defer cancel()
 	_, err := c.Head(ctx, name)
-	var e *client.Error
 	result := struct {
 		client.Info
 		HasForks bool `json:"has_forks,omitempty"`
-	}{client.Info{Name: name}, errors.As(err, &e) && e.Status == http.StatusGone}
+	}{client.Info{Name: name}, rejectionOf(err).Status == http.StatusGone}
 	if result.HasForks {
 		return s.printResult(result, "deleted %s; forks keep its data until you run `mainstem stream erase` for it", name)
 	}

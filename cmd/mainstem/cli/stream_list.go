@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -34,7 +33,6 @@ func (s *streamCommands) listCommand() *cobra.Command {
 }
 
 func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix string, long bool) error {
-	encoder := json.NewEncoder(textWriter{s.out})
 	table := newTable(withColours(s.out, s.environ, tableHeader(), cells(green, "open"), cells(yellow, "closed")))
 	rows := 0
 	for info, err := range c.List(ctx, prefix, listPageSize) {
@@ -43,7 +41,7 @@ func (s *streamCommands) list(ctx context.Context, c *client.Client, prefix stri
 		}
 		switch {
 		case s.json:
-			err = encoder.Encode(info)
+			err = printJSON(s.out, info)
 		case long:
 			if rows == 0 {
 				fmt.Fprintln(table, "NAME\tTYPE\tSTATE\tSIZE\tLAST WRITE\tCREATED\tTAIL")

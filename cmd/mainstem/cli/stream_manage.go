@@ -2,8 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -22,7 +20,7 @@ func (s *streamCommands) showCommand() *cobra.Command {
 				return err
 			}
 			if s.json {
-				return json.NewEncoder(textWriter{s.out}).Encode(info)
+				return printJSON(s.out, info)
 			}
 			return s.printInfo(info)
 		}),
@@ -97,8 +95,7 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 			"to them. Reads of the erased data return the status 410. This cannot be undone.",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			err := c.Erase(ctx, args[0])
-			var e *client.Error
-			if errors.As(err, &e) && e.Status == http.StatusNotFound {
+			if rejectionOf(err).Status == http.StatusNotFound {
 				return fmt.Errorf("there is no data of %s: %w", args[0], err)
 			}
 			if err != nil {
@@ -118,7 +115,7 @@ func (s *streamCommands) producersCommand() *cobra.Command {
 				return err
 			}
 			if s.json {
-				return json.NewEncoder(textWriter{s.out}).Encode(list)
+				return printJSON(s.out, list)
 			}
 			w := newTable(s.out)
 			fmt.Fprintln(w, "ID\tEPOCH\tLAST SEQUENCE")

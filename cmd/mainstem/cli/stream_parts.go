@@ -75,8 +75,8 @@ func (u *upload) appendParts(ctx context.Context, b partsBatch) (stored int, err
 
 // rejectsContent reports whether the server may accept a part of the data that it has rejected with err.
 func rejectsContent(err error) bool {
-	var e *client.Error
-	return migrate.IsBodyTooLarge(err) || errors.As(err, &e) && (e.Reason == "NOT_STATE_CHANGE" || e.Reason == "INVALID_JSON")
+	reason := rejectionOf(err).Reason
+	return migrate.IsBodyTooLarge(err) || reason == "NOT_STATE_CHANGE" || reason == "INVALID_JSON"
 }
 
 func (u *upload) counterID() string { return fmt.Sprintf("%s#%d", u.producer, u.epoch) }

@@ -121,7 +121,7 @@ func (r *readStart) lastMessages(ctx context.Context, c *client.Client, name str
 	r.firstIndex = *info.NextIndex - min(n, *info.NextIndex)
 	position := client.AtIndex(r.firstIndex)
 	if info.Earliest != "" {
-		if e, ok := errors.AsType[*client.Error](checkReadable(ctx, c, name, position)); ok && e.Status == http.StatusGone {
+		if rejectionOf(checkReadable(ctx, c, name, position)).Status == http.StatusGone {
 			return client.Start, nil
 		}
 	}

@@ -73,19 +73,11 @@ func (n *nodeClient) verifyTier(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	req, err := newNodeRequest(ctx, http.MethodPost, node, wire.TierVerifyPath, nil)
+	res, err := n.open(ctx, http.MethodPost, node, wire.TierVerifyPath, jsonType, nil)
 	if err != nil {
 		return err
 	}
-	res, err := n.do(req)
-	if err != nil {
-		return explainConnectionError(err, req.URL)
-	}
 	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		body, _ := io.ReadAll(io.LimitReader(res.Body, responseBytesMax)) // The status is enough for the error.
-		return newStatusError(node, res, body)
-	}
 	if n.json {
 		return printVerification(io.Discard, io.TeeReader(res.Body, n.out))
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,7 +19,7 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 	mode := func(use string, m stream.TierMode, short, long string) *cobra.Command {
 		return &cobra.Command{Use: use, Short: short, Long: short + ". " + long, Args: noArgs,
 			RunE: func(cmd *cobra.Command, _ []string) error {
-				return n.changeTier(cmd.Context(), wire.TierChange{Mode: m.String()},
+				return n.change(cmd.Context(), http.MethodPost, wire.TierChangePath, wire.TierChange{Mode: m.String()},
 					"the mode is set to "+m.String()+"; `mainstem tier status` shows the progress")
 			}}
 	}
@@ -35,7 +34,7 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 			Long: "Remove the hold of a backup that no longer exists. The cluster can then delete archived data that " +
 				"this backup needs. `mainstem backup list --json` shows the holds of existing backups.",
 			RunE: func(cmd *cobra.Command, args []string) error {
-				return n.changeTier(cmd.Context(), wire.TierChange{Release: args[0]},
+				return n.change(cmd.Context(), http.MethodPost, wire.TierChangePath, wire.TierChange{Release: args[0]},
 					"the cluster now has no hold "+args[0])
 			},
 		},
@@ -49,18 +48,6 @@ func (n *nodeClient) tierChangeCommands(environ []string) []*cobra.Command {
 			},
 		},
 	}
-}
-
-func (n *nodeClient) changeTier(ctx context.Context, change wire.TierChange, done string) error {
-	body, err := n.request(ctx, http.MethodPost, wire.TierChangePath, change)
-	if err != nil {
-		return err
-	}
-	if !n.json {
-		body = []byte(done + "\n")
-	}
-	_, err = n.out.Write(body)
-	return err
 }
 
 func (n *nodeClient) copyTier(ctx context.Context, fromURL, toURL string, access objectstore.Config) (err error) {
@@ -79,7 +66,7 @@ func (n *nodeClient) copyTier(ctx context.Context, fromURL, toURL string, access
 		return err
 	}
 	if n.json {
-		return json.NewEncoder(n.out).Encode(map[string]int{"copied": copied})
+		return printJSON(n.out, map[string]int{"copied": copied})
 	}
 	_, err = fmt.Fprintf(n.out, "copied %d objects\n", copied)
 	return err
