@@ -75,6 +75,31 @@ func TestAFullFolderRefusesOnlyGrowth(t *testing.T) {
 	write("POST", "users/bob/a", 8000).want(t, 204)
 }
 
+func TestTheRepetitionOfAConditionalAppendIsNoExcessOfTheQuota(t *testing.T) {
+	for header, c := range map[string]struct {
+		value  string
+		status int
+	}{"Stream-Seq": {"5", 409}, "If-Match": {`"-1"`, 412}, "Stream-Expected-Offset": {"-1", 409}} {
+		write := textWriter(newNode(t).serve(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", BytesMax: 10_000}}}))
+		write("PUT", "bob/a", 0).want(t, 201)
+		wantQuotaExceeded(t, write("POST", "bob/a", 11_000, header, c.value), "bob/")
+		write("POST", "bob/a", 9000, header, c.value).want(t, 204)
+		write("POST", "bob/a", 9000, header, c.value).want(t, c.status)
+	}
+}
+
+func TestUsageShowsAFolderThatOnlyForksKeepFull(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", BytesMax: 10_000}}})
+	write := textWriter(s)
+	write("PUT", "ann/a", 9000).want(t, 201)
+	write("PUT", "eve", 0, "Stream-Forked-From", "/v1/stream/ann/a").want(t, 201)
+	write("DELETE", "ann/a", 0).want(t, 204)
+	const want = `{"name":"ann/","streams":0,"size_bytes":0,"quota":{"max_bytes":10000,"used_bytes":9`
+	if got := do(s, "GET", "/v1/streams?usage=true", "").text(); !strings.Contains(got, want) {
+		t.Fatalf("got %s, want %s", got, want)
+	}
+}
+
 func TestWakeEventsCannotOverfillAFolder(t *testing.T) {
 	const bytesMax, config = 2000, `{"type":"pull-wake","pattern":"events/*","wake_stream":"users/bob/wakes"}`
 	n := newNode(t)

@@ -54,7 +54,7 @@ type quotaWrite struct {
 	dataBytes uint64
 	producer  *stream.Producer
 	mayCreate bool
-	isPut     bool
+	cmd       stream.Command // nil for a wake event
 }
 
 // quotaWriteOf returns the zero value for a command that adds nothing to a folder.
@@ -62,10 +62,10 @@ func quotaWriteOf(cmd stream.Command) (w quotaWrite) {
 	switch c := cmd.(type) {
 	case stream.Append:
 		if !c.Body.Empty() { // A close without data always works, and a heartbeat stores no producer.
-			w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), producer: c.Producer, mayCreate: c.Create != nil}
+			w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), producer: c.Producer, mayCreate: c.Create != nil, cmd: cmd}
 		}
 	case stream.Create:
-		w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), mayCreate: true, isPut: true}
+		w = quotaWrite{name: c.Name, dataBytes: c.Body.Len(), mayCreate: true, cmd: cmd}
 		if c.Fork != nil && c.Fork.Loaded != nil {
 			w.dataBytes += uint64(len(c.Fork.Loaded.Data))
 		}
@@ -192,18 +192,28 @@ func (k *quotaCheck) settle() error {
 	case err != nil:
 		return err
 	case !q.fitsStreams(used, exact):
-		return k.exceeded(fmt.Sprintf("%d streams", q.StreamsMax), "delete streams")
+		return k.exceeded(fmt.Sprintf("%d streams", q.StreamsMax), "delete streams in this folder, and the forks of deleted ones")
 	case !q.fitsBytes(used, exact):
-		return k.exceeded(fmt.Sprintf("%d bytes", q.BytesMax), "delete or trim streams")
+		return k.exceeded(fmt.Sprintf("%d bytes", q.BytesMax), "delete or trim streams in this folder, and erase deleted ones that have forks")
 	}
 	k.writes.streams.Store(growth.Count)
 	k.writes.bytes.Store(growth.Bytes)
 	return nil
 }
 
+// exceeded returns the error of a write that does not fit. The repetition of an append with If-Match or Stream-Seq
+// gets the rejection of the log instead, because its first attempt can be stored. It is not proposed, because its
+// condition could become true on the way.
 func (k *quotaCheck) exceeded(limit, remedy string) error {
+	if repeated, ok := k.write.cmd.(stream.Append); ok {
+		if s, _ := listedState(k.request.server.database, repeated.Name); s != nil { // exactGrowth reports errors.
+			if rej := repeated.CheckExpectations(s); rej != nil {
+				return rej
+			}
+		}
+	}
 	return &problem{problemType: quotaExceeded, detail: fmt.Sprintf("the folder %s/ has a quota of %s (streams.quotas), which "+
-		"this request would exceed; nothing was written; %s in this folder, or ask for a larger quota", k.folder, limit, remedy)}
+		"this request would exceed; nothing was written; %s, or ask for a larger quota", k.folder, limit, remedy)}
 }
 
 func (k *quotaCheck) usage() (used stream.Usage, err error) {
@@ -225,7 +235,8 @@ func (k *quotaCheck) exactGrowth() (growth stream.Usage, err error) {
 	case s == nil:
 		return growth, nil
 	}
-	addsNothing := w.isPut || s.Closed
+	_, isPut := w.cmd.(stream.Create)
+	addsNothing := isPut || s.Closed
 	if p := w.producer; p != nil && !addsNothing {
 		last, known, err := c.server.database.Producer(w.name, p.ID)
 		if err != nil {

@@ -43,14 +43,8 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 		}
 		isNewProducer = !known
 	}
-	if rej := c.If.checkState(s); rej != nil {
+	if rej := c.CheckExpectations(s); rej != nil {
 		return Outcome{}, rej
-	}
-	if c.IfMatch != nil && !s.isTail(*c.IfMatch) {
-		return Outcome{}, &Rejection{Code: TailMoved, Next: s.Tail()}
-	}
-	if c.Seq != "" && c.Seq <= s.Seq {
-		return Outcome{}, &Rejection{Code: SeqConflict}
 	}
 	next := *s
 	if next.Lease, rej = requestedLease(s, c.Lease); rej != nil {
@@ -64,6 +58,19 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	return d.accept(c, next, isNewProducer), nil
+}
+
+// CheckExpectations evaluates the conditions and the Stream-Seq of an append.
+func (c *Append) CheckExpectations(s *State) *Rejection {
+	switch rej := c.If.checkState(s); {
+	case rej != nil:
+		return rej
+	case c.IfMatch != nil && !s.isTail(*c.IfMatch):
+		return &Rejection{Code: TailMoved, Next: s.Tail()}
+	case c.Seq != "" && c.Seq <= s.Seq:
+		return &Rejection{Code: SeqConflict}
+	}
+	return nil
 }
 
 // checkSize rejects an append for which the stream or the store has no room. lease is the lease after the
