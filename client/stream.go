@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 
 	"mainstem/stream"
@@ -187,7 +188,7 @@ type AppendOptions struct {
 	ContentType string    // must match the stream; required if there is data
 	Producer    *Producer // makes the append safe to repeat; nil for none
 	Seq         string    // Stream-Seq; "" for none
-	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; "" for any
+	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; also Info.ETag; "" for any
 	Close       bool      // close the stream after the append
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 }
@@ -224,7 +225,7 @@ func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, o
 		h.Set("Producer-Seq", strconv.FormatUint(p.Seq, 10))
 	}
 	if options.IfMatch != "" {
-		h.Set("If-Match", strconv.Quote(options.IfMatch))
+		h.Set("If-Match", strconv.Quote(strings.Trim(options.IfMatch, `"`)))
 	}
 	if options.Close {
 		h.Set("Stream-Closed", "true")

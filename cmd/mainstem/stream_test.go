@@ -70,6 +70,8 @@ func TestExitCodes(t *testing.T) {
 	must(t, base, "", "", "create", "open", "--content-type=text/plain")
 	// each chunk must follow the previous one
 	must(t, base, "a\nb\nc\n", "appended", "append", "open", "--lines", "--batch-size=2", "--if-match=-1")
+	_, tag, _ := strings.Cut(must(t, base, "", "ETag", "show", "open"), "ETag")
+	must(t, base, "", "appended", "append", "open", "d", "--if-match", strings.TrimSpace(tag))
 	file := filepath.Join(t.TempDir(), "keys.toml")
 	reader := addKey(t, file, "--name=r", "--scopes=read")
 	_, guarded := dev(t, "--auth-keys="+file)

@@ -69,7 +69,7 @@ func (s *streamCommands) appendCommand() *cobra.Command {
 	f.StringVar(&a.batchSize, "batch-size", "1MiB", "largest `SIZE` of one append; a longer line is sent in one append")
 	f.BoolVar(&a.close, "close", false, "close the stream after the last append")
 	f.StringVar(&a.ifMatch, "if-match", "",
-		"append only if the tail is at this `OFFSET`, or -1 for an empty stream; otherwise, the exit code is 4")
+		"append only if the tail is at this `OFFSET`, or -1 for an empty stream, or if the stream has this ETag; otherwise, the exit code is 4")
 	f.StringVar(&a.checkpoint, "checkpoint", "", "`NAME` for the offset at which the data begins; readers can begin there")
 	f.StringVar(&a.producer, "producer", "", "`ID` of this producer")
 	f.Uint64Var(&a.epoch, "epoch", 0, "epoch of the producer, a `NUMBER`; the server rejects lower epochs from then on")
