@@ -58,7 +58,8 @@ also have a flag. A value in a later source of this list overrides the earlier o
 5. environment variables
 6. flags
 
-` + "`mainstem config check`" + ` checks the settings and the files that they name, without starting a node.
+` + "`mainstem config check`" + ` checks the settings and the files that they name, without starting a node. A relative
+path begins in the working directory, also if it stands in a file.
 ` + "`mainstem config show --sources`" + ` prints all values and where each comes from.
 
 If a setting is invalid or unknown, the node does not start: it prints all errors, creates no files, and ends with the exit

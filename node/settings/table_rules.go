@@ -33,9 +33,9 @@ func quotaColumns(q *httpapi.FolderQuota) []column {
 		{name: "folders", value: text(&q.Folders), required: true,
 			usage: "Folders of which each has this quota, such as `users/*/`. `*` stands for one segment."},
 		{name: "max_bytes", value: size(&q.BytesMax, 0, stream.IntegerMax),
-			usage: "Maximum size of the data and the state of all streams in the folder."},
+			usage: "Maximum size of the data and the state of all streams in the folder. 0 means no limit."},
 		{name: "max_streams", value: count(&q.StreamsMax, 0, 2_000_000_000),
-			usage: "Maximum number of streams in the folder."},
+			usage: "Maximum number of streams in the folder. 0 means no limit."},
 	}
 }
 

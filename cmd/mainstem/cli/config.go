@@ -27,9 +27,9 @@ func configCheckCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check",
 		Short: "Check the settings",
-		Long: "Check the settings, load the keys, tokens and certificates that they name, and print all errors. Run the " +
-			"command as the user of the node. It opens no port and does not check the data. The exit code is 0 if there " +
-			"are no errors, and 1 otherwise.",
+		Long: "Check the settings, and print all their errors. If they are valid, load the keys, tokens and certificates " +
+			"that they name. Run the command as the user of the node. It opens no port and does not check the data, so " +
+			"any --data-dir completes the settings of `mainstem dev`. The exit code is 0 if there are no errors, and 1 otherwise.",
 		Example: "  mainstem config check --config /etc/mainstem.toml",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -17,8 +17,9 @@ func (s *streamCommands) duCommand() *cobra.Command {
 		Use:   "du [PREFIX]",
 		Short: "Show the number, the size and the last write of the streams in folders (Mainstem only)",
 		Long: "Show the number, the size and the last write of the streams that begin with PREFIX: a line for each folder " +
-			"directly below it, and then the total. Only streams that you may read count. Data that forks share counts " +
-			"for each of them, so the size is not the space on disk. A folder with a quota also shows how much of it is used.",
+			"directly below it, and then the total, which includes the streams outside these folders. Only streams that " +
+			"you may read count. Data that forks share counts for each of them, so the size is not the space on disk. " +
+			"A folder with a quota also shows how much of it is used. This figure includes the state of the streams.",
 		Example:    "  mainstem stream du users/",
 		SuggestFor: []string{"usage", "size"},
 		Args:       argCount(0, 1),
