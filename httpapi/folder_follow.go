@@ -98,7 +98,7 @@ func (r *folderReader) begin() {
 // run sends the first events, and then those of all changes, until the connection must end.
 func (r *folderReader) run(ctx context.Context, events []byte, changed <-chan struct{}) error {
 	never := make(chan struct{})
-	for pause := mergeInterval; ; {
+	for pause := time.Duration(0); ; { // A page often changes its folder as soon as it has the first listing.
 		if err := r.send(events); err != nil {
 			return err
 		}

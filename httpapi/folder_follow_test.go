@@ -93,10 +93,15 @@ func TestFolderEvents(t *testing.T) {
 		n := newNode(t)
 		n.apply(true, create("users/42/a", text, "x"), withTTL(create("users/42/ttl", text, ""), 10))
 		v := followFolder(t, n.serve(httpapi.Config{}), "prefix=users/42/")
-		for range 50 { // within the pause after the listing
+		n.apply(true, create("users/42/first", text, ""))
+		synctest.Wait()
+		if !strings.Contains(v.response.text(), "users/42/first") {
+			t.Fatal("the first change has waited for a pause")
+		}
+		for range 50 { // within the pause after its event
 			n.apply(true, appendTo("users/42/a", text, "y"))
 		}
-		v.want("listing", "stream users/42/a")
+		v.want("listing", "stream users/42/first", "stream users/42/a")
 		if entry := v.entries["users/42/a"]; !strings.Contains(entry, `"size_bytes":51`) {
 			t.Errorf("the merged entry is %s", entry)
 		}
@@ -148,10 +153,12 @@ func TestTooManyChangesOfAFolderCauseAListing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		v := followFolder(t, n.serve(httpapi.Config{}), "prefix=a/")
-		for i := range namewatch.NamesMax + 1 {
+		n.apply(true, create("a/first", text, ""))
+		synctest.Wait()
+		for i := range namewatch.NamesMax + 1 { // within the pause after the first event
 			n.apply(true, create(stream.Name(fmt.Sprint("a/", i)), text, ""))
 		}
-		if v.want("listing", "listing"); len(v.entries) != namewatch.NamesMax+1 {
+		if v.want("listing", "stream a/first", "listing"); len(v.entries) != namewatch.NamesMax+2 {
 			t.Errorf("the client has %d streams", len(v.entries))
 		}
 	})
