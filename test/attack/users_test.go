@@ -23,8 +23,10 @@ import (
 
 const (
 	greedyConnections = 500
-	// greedyTime is the duration of each kind of request in make soak, and of their mixture.
+	// greedyTime is the shortest duration of each kind of request in make soak, and of their mixture.
 	greedyTime = 3 * time.Second
+	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
+	modestSamplesMin = 200
 	// modestLatencyMax limits the p99 latency of the other user in make soak.
 	modestLatencyMax = 250 * time.Millisecond
 	modestInterval   = 10 * time.Millisecond
@@ -86,7 +88,8 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 			stop()
 			t.Logf("the node used %v of CPU time, peak %d MiB", used, checkPeak(t, node)>>20)
 			for kind, r := range seen {
-				t.Logf("%d %s: median %v, p99 %v", len(r.latencies), kind, r.latencies[len(r.latencies)/2], r.p99())
+				n := len(r.latencies)
+				t.Logf("%d %s: median %v, p99 %v, maximum %v", n, kind, r.latencies[n/2], r.p99(), r.latencies[n-1])
 				if len(r.failures) > 0 {
 					t.Errorf("%d %s of the other user failed, the first one: %s", len(r.failures), kind, r.failures[0])
 				}
@@ -185,7 +188,7 @@ func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	} {
 		running.Go(func() {
 			var own report
-			for more := true; more; more = time.Now().Before(end) {
+			for more := true; more; more = time.Now().Before(end) || harness.Soak() && len(own.latencies) < modestSamplesMin {
 				begin := time.Now()
 				if err := step(); err != nil {
 					own.failures = append(own.failures, err.Error())
