@@ -94,7 +94,7 @@ func TestUsageShowsAFolderThatOnlyForksKeepFull(t *testing.T) {
 	write("PUT", "ann/a", 9000).want(t, 201)
 	write("PUT", "eve", 0, "Stream-Forked-From", "/v1/stream/ann/a").want(t, 201)
 	write("DELETE", "ann/a", 0).want(t, 204)
-	const want = `{"name":"ann/","streams":0,"size_bytes":0,"quota":{"max_bytes":10000,"used_bytes":9`
+	const want = `{"name":"ann/","streams":0,"size_bytes":0,"kept_bytes":9000,"quota":{"max_bytes":10000,"used_bytes":9`
 	if got := do(s, "GET", "/v1/streams?usage=true", "").text(); !strings.Contains(got, want) {
 		t.Fatalf("got %s, want %s", got, want)
 	}
