@@ -217,6 +217,24 @@ func TestADeletedCompactedStreamKeepsOnlyWhatForksInherit(t *testing.T) {
 	}
 }
 
+func TestADeletedStreamLosesTheRowsBeforeItsFirstDeleteMessage(t *testing.T) {
+	for _, level := range []byte{stream.PositionsFeatureLevel, stream.FeatureLevel} {
+		n := newNode(t)
+		n.mustAt(level, createCompacted, stream.Create{Name: "f", Fork: &stream.Fork{Source: "s"}})
+		tail := n.applyAt(level, appendChanges(setRow(1, 777), setRow(2, 0)))[0].Outcome.Next
+		n.mustAt(level, stream.Compact{Name: "s", DeleteRetention: 1000})
+		n.mustAt(level, stream.Delete{Name: "s"})
+		n.clearLeftovers()
+		err := n.engine.Rows(tail.Incarnation, 0, func(r stream.Row) bool {
+			t.Errorf("level %d: the row %s remains", level, r.Message)
+			return true
+		})
+		if stored := n.engine.Globals().Stored; err != nil || stored != 0 {
+			t.Errorf("level %d: got %d stored bytes, %v, want none", level, stored, err)
+		}
+	}
+}
+
 func TestAnEraseRemovesTheLastSeq(t *testing.T) {
 	n := newNode(t)
 	write := add("s", "data")

@@ -92,6 +92,9 @@ func (d *decision) keepOnlyInherited(s *State) {
 	s.releaseUnpinnedRows(d.now)
 	if s.IsCompacted() && s.HasUninherited() {
 		c := s.editCompaction()
+		if c.DueAt == 0 { // This is the first step. The cleaning of the live stream has skipped the current rows.
+			c.CleanFrom = 0
+		}
 		c.ForkRecordBytes += min(s.End, s.RetainedForForks.To) - min(c.End, s.RetainedForForks.To)
 		c.End, c.DueAt = s.End, max(d.now, 1)
 	}
