@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,23 @@ import (
 type unreadable struct {
 	purge  uint64
 	ranges map[stream.Span][]stream.Range
+	// cleared spares later purges the download of an extent. It has at most clearedPartsMax elements.
+	cleared map[clearedPart]bool
+	retryAt time.Time
+	problem error // of the last attempt to mark a purge
+}
+
+const clearedPartsMax = 1 << 18
+
+// clearedPart is a range that has only zeros while its extent has the checksum.
+type clearedPart struct {
+	extent   stream.Span
+	zeros    stream.Range
+	checksum uint32
+}
+
+func partOf(extent stream.Span, gap stream.Range, checksum uint32) clearedPart {
+	return clearedPart{extent, stream.Range{From: max(gap.From, extent.From), To: min(gap.To, extent.To)}, checksum}
 }
 
 // openPurges returns the purges that are not complete in the tier, oldest first.
@@ -35,6 +53,20 @@ func (r *replica) isMarked(o stream.Object, purges []stream.PurgeState) bool {
 	return len(purges) > 0 && purges[len(purges)-1].Marks(o, r.engine.Globals().Rewind, r.now())
 }
 
+// tryToMarkPurges reports a failure, which delays only the purges.
+func (u *uploader) tryToMarkPurges(ctx context.Context) {
+	if time.Now().Before(u.unreadable.retryAt) {
+		return
+	}
+	u.unreadable.problem = nil
+	if err := u.markPurges(ctx); err != nil {
+		u.unreadable.problem, u.unreadable.retryAt = fmt.Errorf("begin an erase: %w", err), time.Now().Add(retryPause)
+		if ctx.Err() == nil && u.rewrites.warnings.Allow("purge") {
+			u.cfg.Log.Warn("an erase has not begun in the tier", "err", err)
+		}
+	}
+}
+
 // markPurges is called between two uploads, because an upload can contain data that was deleted meanwhile.
 func (u *uploader) markPurges(ctx context.Context) error {
 	purges, err := u.openPurges()
@@ -43,11 +75,12 @@ func (u *uploader) markPurges(ctx context.Context) error {
 	}
 	isSearched := func(p stream.PurgeState) bool { return p.ID == u.unreadable.purge && p.MarkedIndex == 0 }
 	if !slices.ContainsFunc(purges, isSearched) {
-		ranges, err := u.findUnreadable(ctx)
-		if err != nil {
+		found := unreadable{purge: purges[len(purges)-1].ID,
+			ranges: map[stream.Span][]stream.Range{}, cleared: map[clearedPart]bool{}}
+		if err := u.findUnreadable(ctx, &found); err != nil {
 			return err
 		}
-		u.unreadable = unreadable{purges[len(purges)-1].ID, ranges}
+		u.unreadable = found
 	}
 	if len(u.unreadable.ranges) > 0 {
 		return nil
@@ -57,24 +90,25 @@ func (u *uploader) markPurges(ctx context.Context) error {
 	return err
 }
 
-// findUnreadable returns the extents that are unreadable only in part.
-func (r *replica) findUnreadable(ctx context.Context) (map[stream.Span][]stream.Range, error) {
-	if r.cfg.ClearLeftovers == nil {
-		return nil, nil
+// findUnreadable adds the extents that are unreadable only in part to found.
+func (u *uploader) findUnreadable(ctx context.Context, found *unreadable) error {
+	if u.cfg.ClearLeftovers == nil {
+		return nil
 	}
-	if ok, err := r.cfg.ClearLeftovers(ctx); err != nil || !ok {
-		return nil, err
+	if ok, err := u.cfg.ClearLeftovers(ctx); err != nil || !ok {
+		return err
 	}
-	ranges := map[stream.Span][]stream.Range{}
-	return ranges, r.engine.EachStreamInPages(ctx, func(_ stream.Name, s *stream.State) error {
+	return u.engine.EachStreamInPages(ctx, func(_ stream.Name, s *stream.State) error {
 		for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
 			for _, edge := range [...]uint64{gap.From, gap.To} {
-				e, ok, err := r.tables.FirstExtent(stream.Span{Incarnation: s.Incarnation, From: edge, To: edge})
+				e, ok, err := u.tables.FirstExtent(stream.Span{Incarnation: s.Incarnation, From: edge, To: edge})
 				if err != nil {
 					return err
 				}
-				if ok {
-					ranges[e.Span] = append(ranges[e.Span], gap)
+				if part := partOf(e.Span, gap, e.Checksum); ok && u.unreadable.cleared[part] {
+					found.cleared[part] = true
+				} else if ok {
+					found.ranges[e.Span] = append(found.ranges[e.Span], gap)
 				}
 			}
 		}
@@ -92,6 +126,11 @@ func (u *uploader) clearNext(ctx context.Context, s stream.TierState) error {
 	data, object, err := u.readCurrent(ctx, span)
 	if err == nil && stream.Clear(data, span.From, u.unreadable.ranges[span]...) {
 		err = u.rewrite(ctx, s, object)
+	}
+	for _, gap := range u.unreadable.ranges[span] {
+		if err == nil && len(u.unreadable.cleared) < clearedPartsMax {
+			u.unreadable.cleared[partOf(span, gap, stream.ExtentChecksum(0, data))] = true
+		}
 	}
 	if errors.Is(err, errMoved) {
 		err = nil

@@ -110,7 +110,7 @@ func (t *Tier) Lead(ctx context.Context) {
 	u.rewrites.warnings.Interval = time.Minute
 	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
 		pause, err := u.step(ctx)
-		problem := errors.Join(err, u.rewrites.problem)
+		problem := errors.Join(err, u.rewrites.problem, u.unreadable.problem)
 		t.uploadProblem.Store(&problem)
 		return pause, err
 	})

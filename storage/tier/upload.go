@@ -59,9 +59,7 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 		}
 		u.checked = true
 	}
-	if err := u.markPurges(ctx); err != nil {
-		return 0, err
-	}
+	u.tryToMarkPurges(ctx)
 	return u.write(ctx, s)
 }
 

@@ -92,6 +92,50 @@ func TestAnEraseNamesAMemberThatIsAway(t *testing.T) {
 	})
 }
 
+func eraseAndWait(t *testing.T, n *Node) {
+	t.Helper()
+	eraseFolder(t, n)
+	for deadline := time.Now().Add(10 * tierDeleteAfter); ; time.Sleep(200 * time.Millisecond) {
+		if status, _ := lastErase(t, n); status.Complete {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("the status remains %+v", status)
+		}
+	}
+}
+
+func TestAnEraseDownloadsNoExtentThatIsAlreadyCleared(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		b := newBucket(1)
+		b.down.Store(true)
+		c := New(t, Options{Dir: dir, Nodes: 1, Tier: b.configure})
+		n := c.WaitLeader()
+		created, err := n.Cluster.Submit(t.Context(),
+			stream.Create{Name: "kept", ContentType: "text/plain", Body: stream.Payload{Data: []byte("password")}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		request(t, n, "POST", "kept", text, "passport", 204)
+		request(t, n, "POST", "kept", text, archivedText, 204)
+		b.down.Store(false)
+		mustSettle(t, c, b)
+		to := created.Outcome.Next
+		for _, secret := range []string{"password", "passport"} {
+			if b.find(secret) != b.find(archivedText) {
+				t.Fatalf("%s is not in the object", secret)
+			}
+			n.Cluster.Submit(t.Context(), stream.Trim{Name: "kept", To: &to})
+			to.Pos += uint64(len(secret))
+			eraseAndWait(t, n)
+			b.reads.Store(0)
+			if eraseAndWait(t, n); b.reads.Load() != 0 || b.find(secret) != "" {
+				t.Errorf("the second erase has %d reads, and %s is in %q", b.reads.Load(), secret, b.find(secret))
+			}
+		}
+		wantRead(t, n, "")
+	})
+}
+
 func TestAnEraseRemovesTheTrimmedPartOfAnExtent(t *testing.T) {
 	for _, mode := range []stream.TierMode{stream.TierOn, stream.TierOff} {
 		inBubble(t, func(t *testing.T, dir string) {
@@ -115,14 +159,7 @@ func TestAnEraseRemovesTheTrimmedPartOfAnExtent(t *testing.T) {
 			if setTierMode(t, c, mode); mode == stream.TierOff && !c.Eventually(func() bool { return b.find("password") == "" }) {
 				t.Fatal("the data has not returned to the nodes")
 			}
-			eraseFolder(t, n)
-			for deadline := time.Now().Add(10 * tierDeleteAfter); ; time.Sleep(200 * time.Millisecond) {
-				if status, _ := lastErase(t, n); status.Complete {
-					break
-				} else if time.Now().After(deadline) {
-					t.Fatalf("the status remains %+v", status)
-				}
-			}
+			eraseAndWait(t, n)
 			if name := b.find("password"); name != "" {
 				t.Errorf("mode %v: the data is in the object %q", mode, name)
 			}
