@@ -288,7 +288,7 @@ func (n *Node) upkeep(ctx context.Context) {
 			pause = retryPause
 		}
 		settling, cancel := context.WithTimeout(ctx, time.Second) // It can wait for long compactions.
-		if err := n.Engine.Reclaimer().Settle(settling); err != nil {
+		if err := n.Engine.Reclaimer().Settle(settling, n.room(false)); err != nil {
 			n.cfg.Log.Debug("tables stay in L0 until the next attempt", "err", err)
 		}
 		cancel()

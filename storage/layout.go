@@ -103,9 +103,12 @@ func (l layout) cellEnds() [][]byte {
 	return ends
 }
 
-// Settle moves the tables of records that overlap no other table out of L0, which rewrites nothing. Pebble would leave them
-// there. Each flush of a round would then add a file above each of them, until Pebble rewrites them all.
-func (r Reclaimer) Settle(ctx context.Context) error {
+// Settle moves the tables of records that overlap no other table out of L0. Pebble would leave them there. Each flush of a
+// round would then add a file above each of them, until Pebble rewrites them all.
+//
+// If the memtable overlaps a table, Pebble flushes it and rewrites the cell of the table. Settle therefore needs room for that,
+// and ends after a flush, because the other tables may not be alone any more.
+func (r Reclaimer) Settle(ctx context.Context, room int64) error {
 	in, err := r.engine.acquire()
 	if err != nil {
 		return err
@@ -120,9 +123,12 @@ func (r Reclaimer) Settle(ctx context.Context) error {
 	}
 	l := newLayout(levels)
 	for _, t := range levels[0] {
+		if in.cuts.hasFlushed.Load() {
+			return nil
+		}
 		from, to := t.Smallest.UserKey, keyAfter(t.Largest.UserKey)
 		isAlone := l.cost(keyRange{from, to}) == int64(t.Size)
-		if isAlone && t.Size >= settledBytesMin && from[0] == prefixData {
+		if isAlone && t.Size >= settledBytesMin && int64(t.Size)+cellBytes <= room && from[0] == prefixData {
 			if err := in.db.Compact(ctx, from, to, false); err != nil {
 				in.cuts.hasFlushed.Store(true)
 				return wrapError("move a table", in.dir, err)

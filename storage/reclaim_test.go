@@ -296,23 +296,40 @@ func TestACompactionWithoutRoomEndsAtOnce(t *testing.T) {
 	}
 }
 
-func TestSettleMovesTablesWithoutARewrite(t *testing.T) {
+// openWithLoneTables opens a database with three tables in L0. Each has records at 0 and at size.
+func openWithLoneTables(t *testing.T, size uint64) *Engine {
 	e := must1[*Engine](t)(Open(Config{Dir: "database", FS: vfs.NewMem()}))
-	defer e.Close()
-	data := make([]byte, settledBytesMin)
+	t.Cleanup(func() { e.Close() })
+	data := make([]byte, size)
 	rand.NewChaCha8([32]byte{}).Read(data)
 	for i := range uint64(3) {
 		b := e.NewBatch()
-		b.PutRecord(1+i, 0, data)
-		b.PutRecord(1+i, settledBytesMin, data[:1])
-		if err := errors.Join(e.Commit(b, Globals{Applied: 1 + i}), e.Flush()); err != nil {
-			t.Fatal(err)
-		}
+		b.PutRecord(1+i, 0, data[:1])
+		b.PutRecord(1+i, size, data)
+		check(t, errors.Join(e.Commit(b, Globals{Applied: 1 + i}), e.Flush()))
 	}
-	if err := e.Reclaimer().Settle(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	return e
+}
+
+func TestSettleMovesTablesWithoutARewrite(t *testing.T) {
+	e := openWithLoneTables(t, settledBytesMin)
+	check(t, e.Reclaimer().Settle(t.Context(), 1<<30))
 	if m := e.metrics(); m.Levels[0].TablesSize >= settledBytesMin || m.Compact.MoveCount != 3 || m.Compact.DefaultCount != 0 {
 		t.Fatalf("L0 has %d bytes after %+v", m.Levels[0].TablesSize, m.Compact)
+	}
+}
+
+func TestSettleRewritesAtMostOneCellAndOnlyWithRoom(t *testing.T) {
+	for room, want := range map[int64]int64{cellBytes: 0, 1 << 30: 1} {
+		e := openWithLoneTables(t, cellBytes/2)
+		b := e.NewBatch()
+		for i := range uint64(3) {
+			b.PutRecord(1+i, 1, []byte("x"))
+		}
+		check(t, e.Commit(b, Globals{Applied: 4}))
+		check(t, e.Reclaimer().Settle(t.Context(), room))
+		if got := e.metrics().Compact; got.DefaultCount != want {
+			t.Errorf("room %d: got %+v, want %d rewrites", room, got, want)
+		}
 	}
 }
