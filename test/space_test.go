@@ -182,13 +182,18 @@ func TestAnEraseCompletesAfterKills(t *testing.T) {
 	for _, step := range []string{"", "database/db-000001", "log", "snapshots"} {
 		secret := rand.Text()
 		storeInTables(t, n.Client(), "users/bob/chat", secret)
-		if err := errors.Join(refusal(n.Client().Append("users/bob/chat", binaryHeaders, incompressible(32<<10)+secret)),
-			requestErase(t.Context(), n.Client(), "users/bob/")); err != nil {
+		if err := refusal(n.Client().Append("users/bob/chat", binaryHeaders, incompressible(32<<10)+secret)); err != nil {
 			t.Fatal(err)
 		}
 		list := func() []string { names, _ := filepath.Glob(filepath.Join(n.Dir, step, "*")); return names }
-		for before, end := list(), time.Now().Add(10*time.Second); step != "" && slices.Equal(list(), before) && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
+		before := list()
+		if err := requestErase(t.Context(), n.Client(), "users/bob/"); err != nil {
+			t.Fatal(err)
+		}
+		for end := time.Now().Add(harness.Limit(20 * time.Second)); step != "" && slices.Equal(list(), before); time.Sleep(time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("the erase has not changed the directory %q, which has %v", step, before)
+			}
 		}
 		n.Kill()
 		n.Start()
@@ -252,7 +257,10 @@ func TestTheCostOfAnEraseAtTenTimesTheSize(t *testing.T) {
 			return bytes
 		}
 		storeUsers(t, n.Client(), users)
+		// The first erase also pays for the flush and the compactions that the load has left, so it has no limit.
+		loaded := written()
 		eraseAndWait(t, n, "nobody/")
+		t.Logf("the first erase after a load of %d MiB writes %d MiB", users, (written()-loaded)>>20)
 		appendToUsers(t, n.Client(), users)
 		before := written()
 		eraseAndWait(t, n, fmt.Sprintf("users/%d/", users/2))
@@ -295,7 +303,7 @@ func TestErasesBesideASteadyLoad(t *testing.T) {
 	if harness.Require(t); !harness.Soak() {
 		t.Skip("needs -soak")
 	}
-	const megabytes, erasesInPhase, eraseInterval = 1024, 3, 10 * time.Second
+	const megabytes, erasesInPhase, eraseInterval = 1024, 20, 10 * time.Second
 	c, disks := startWithDisks(t, 3, megabytes)
 	client, data, users := c.Nodes[0].Client(), incompressible(1<<20), 0
 	usedPercent := func() (least int64) {
