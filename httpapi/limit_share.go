@@ -77,6 +77,16 @@ func withUnit[T any](c *requestContext, s *share, work func() (T, error)) (resul
 	return work()
 }
 
+// demand returns the number of requests of a client that hold units or wait for them.
+func (s *share) demand(who client) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.parts[who]; p != nil {
+		return p.requests
+	}
+	return 0
+}
+
 func (s *share) releasePart(who client, n int64) {
 	if p := s.partOf(who, -1); p != nil {
 		p.Release(n)

@@ -182,12 +182,15 @@ func TestRequestsOfAUserTakeTurns(t *testing.T) {
 		turns := httpapi.UserTurns()
 		s := n.serve(httpapi.Config{Authenticator: authenticator, UserRequestsMax: 3 * turns})
 		bob, leave := startMany(t, s, 3*turns+1, "/v1/stream/users/bob/chat", "Authorization", login("bob"))
-		bob[3*turns].want(t, 429)
+		if countUnfinished(bob) != 3*turns+1 {
+			t.Fatal("got a refusal without a pause, so a client can repeat it as fast as it likes")
+		}
 		do(s, "GET", "/v1/stream/users/ann/chat", "", "Authorization", login("ann")).want(t, 200)
 		if got := int(reads.Load()); got != turns {
 			t.Fatalf("got %d reads at a time, want %d", got, turns)
 		}
 		time.Sleep(300 * time.Millisecond) // A request that hangs loses its turn.
+		bob[3*turns].want(t, 429)
 		leave()
 		if int(reads.Load()) != 2*turns || countUnfinished(bob) != 2*turns {
 			t.Fatalf("got %d reads and %d requests, want %d", reads.Load(), countUnfinished(bob), 2*turns)
@@ -198,6 +201,34 @@ func TestRequestsOfAUserTakeTurns(t *testing.T) {
 			t.Fatalf("the server remembers %d parts of clients without requests", got)
 		}
 	})
+}
+
+func TestAUserWithManyRequestsRestsBetweenTurns(t *testing.T) {
+	for _, c := range []struct{ requests, setting, rounds int }{{100, 0, 5}, {200, 0, 2}, {200, 2000, 5}} {
+		synctest.Test(t, func(t *testing.T) {
+			authenticator, login := loginProvider(t)
+			n := newNode(t)
+			n.apply(true, create("users/bob/chat", text, "x"))
+			var reads atomic.Int32
+			disk, respond := context.WithCancel(t.Context())
+			n.beforeRead = map[stream.Name]func(){"users/bob/chat": func() {
+				reads.Add(1)
+				<-disk.Done()
+			}}
+			s := n.serve(httpapi.Config{Authenticator: authenticator, UserRequestsMax: c.setting})
+			_, leave := startMany(t, s, c.requests, "/v1/stream/users/bob/chat", "Authorization", login("bob"))
+			time.Sleep(1100 * time.Millisecond) // A turn takes 250 ms, and its rest 750 ms.
+			if got, want := int(reads.Load()), min(c.requests, c.rounds*httpapi.UserTurns()); got != want {
+				t.Errorf("%+v: got %d reads, want %d", c, got, want)
+			}
+			leave()
+			respond()
+			time.Sleep(time.Second)
+			if got := s.ClientsWithShares(); got != 0 {
+				t.Errorf("%+v: the server remembers %d parts of clients without requests", c, got)
+			}
+		})
+	}
 }
 
 func TestAbandonedLargeWritesOfAUserDoNotPileUp(t *testing.T) {

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"runtime"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 // A request of a signed-in user works only during its turn, and a user has few turns at a time. Each queue
@@ -25,6 +27,11 @@ const (
 	// smallAppendBytesMax and usualBodyBytesMax select the weight of a request by its body.
 	smallAppendBytesMax = 16 << 10
 	usualBodyBytesMax   = 1 << 20
+	// While more than crowdedRequests of a user need a turn, each turn is followed by a rest of restFactor times
+	// its duration. The turns of one user are enough to occupy all processors. Each step of another request would
+	// then wait for the scheduler of Go and for the garbage collector. A larger share of requests raises the number.
+	crowdedRequests = 100
+	restFactor      = 3
 )
 
 // userTurnUnits returns the weight of all requests that one user can run at a time.
@@ -38,11 +45,14 @@ type userRequest struct {
 	hasPlace bool
 	turn     *time.Timer // ends the turn; nil without a turn
 	weight   int64       // of the turn
+	began    time.Time   // of the turn
 }
 
 // admit counts a request of a user, and waits for its turn.
 func (u *userRequest) admit(l *limits, user client, op operation, r *http.Request) error {
 	if err := l.openRequests.try(user, errUserRequests, errUserRequests); err != nil {
+		// A client that repeats at once would otherwise keep the processors busy with refusals.
+		_ = tasks.Sleep(r.Context(), turnTimeMax) // The response is the same if the client has left.
 		return err
 	}
 	u.limits, u.user, u.hasPlace, u.weight = l, user, true, turnUnits
@@ -62,15 +72,16 @@ func (u *userRequest) beginTurn(ctx context.Context) error {
 	if u.limits == nil {
 		return nil
 	}
-	turns, user, weight := u.limits.turns, u.user, u.weight
-	if err := turns.acquire(ctx, user, weight); err != nil {
+	l, user, weight := u.limits, u.user, u.weight
+	if err := l.turns.acquire(ctx, user, weight); err != nil {
 		return err
 	}
 	limit := turnTimeMax
 	if weight > turnUnits {
 		limit = largeTurnTimeMax
 	}
-	u.turn = time.AfterFunc(limit, func() { turns.release(user, weight) })
+	u.began = time.Now()
+	u.turn = time.AfterFunc(limit, func() { l.releaseTurn(user, weight, limit) })
 	// A request that never blocks would end its turn before the next one starts. All requests of the user would
 	// then wait in the queue of the processors, in front of other users.
 	runtime.Gosched()
@@ -80,9 +91,18 @@ func (u *userRequest) beginTurn(ctx context.Context) error {
 // endTurn ends the turn, if the request still has one.
 func (u *userRequest) endTurn() {
 	if u.turn != nil && u.turn.Stop() {
-		u.limits.turns.release(u.user, u.weight)
+		u.limits.releaseTurn(u.user, u.weight, time.Since(u.began))
 	}
 	u.turn = nil
+}
+
+// releaseTurn lets the next request of a user begin, at once or after a rest.
+func (l *limits) releaseTurn(user client, weight int64, took time.Duration) {
+	if l.turns.demand(user) <= max(crowdedRequests, int(l.openRequests.ofUser)/10) {
+		l.turns.release(user, weight)
+		return
+	}
+	time.AfterFunc(restFactor*took, func() { l.turns.release(user, weight) })
 }
 
 // finish is called at the end of the request. An abandoned write keeps its turn for the whole time, because its
