@@ -68,8 +68,8 @@ func greedyRequests() map[string]userRequest {
 		"creates":           {"PUT", ownStream + "new/{n}", messages(16 << 10), nil, 201},
 		"forks":             {"PUT", ownStream + "new/fork{n}", "", []string{"Stream-Forked-From", ownStream + "large"}, 201},
 		"patches":           {"PATCH", ownStream + "many/{n}", "", []string{"Stream-TTL", "9999{n}"}, 204},
-		"deletes":           {"DELETE", ownStream + "new/gone{n}", "", nil, 404},
-		"erases of folders": {"DELETE", ownList + "erased/&erase=true", "", nil, 200},
+		"missing deletes":   {"DELETE", ownStream + "new/gone{n}", "", nil, 404},
+		"erases of nothing": {"DELETE", ownList + "erased/&erase=true", "", nil, 200},
 		"subscriptions": {"PUT", "/v1/stream/__ds/subscriptions/bob",
 			`{"type":"pull-wake","pattern":"users/bob/many/*","wake_stream":"users/bob/short"}`, nil, 201},
 	}
@@ -171,7 +171,8 @@ func (u *user) prepareGreed(t *testing.T, kinds map[string]userRequest) {
 }
 
 // repeat sends requests without a pause until ctx ends. Each fourth connection abandons its requests early.
-func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, connection int) {
+// It returns the number of responses with the usual status.
+func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, connection int) (served int64) {
 	t.Helper()
 	for ctx.Err() == nil {
 		limit := patience
@@ -184,9 +185,13 @@ func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, co
 			if res.StatusCode == http.StatusInternalServerError {
 				t.Errorf("%s %s: %s", r.method, r.target, res.Status)
 			}
+			if res.StatusCode == r.status || res.StatusCode == http.StatusOK { // A repeated PUT gets 200.
+				served++
+			}
 			_, _ = io.Copy(io.Discard, res.Body)
 			res.Body.Close()
 		}
 		cancel()
 	}
+	return served
 }

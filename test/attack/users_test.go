@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,10 +27,12 @@ const (
 	// greedyTime is the shortest duration of each kind of request in make soak, and of their mixture.
 	greedyTime = 3 * time.Second
 	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
-	modestSamplesMin = 200
+	modestSamplesMin = 101
 	// modestLatencyMax limits the p99 latency of the other user in make soak.
 	modestLatencyMax = 250 * time.Millisecond
 	modestInterval   = 10 * time.Millisecond
+	// mergeInterval is the time for which a live list can hold back a change, also on an idle node.
+	mergeInterval = 100 * time.Millisecond
 )
 
 // usersSettings are those of an application with many users. The store is too small for a user without a quota.
@@ -64,7 +67,8 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	if err := os.WriteFile(settings, []byte(usersSettings), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cluster := harness.NewCluster(t, 1, "--config", settings, "--auth-jwks-url", provider.url)
+	cluster := harness.NewCluster(t, 1, "--config", settings, "--auth-jwks-url", provider.url,
+		"--sse-reconnect-interval=1h") // The live reads of the other user last for a whole phase.
 	node := cluster.Nodes[0]
 	node.Wrap = likeContainer
 	cluster.Start()
@@ -74,6 +78,7 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	}
 	bob, ann := signIn("bob"), signIn("ann")
 	bob.prepareGreed(t, greedyRequests())
+	ann.createStreams(t, "shown", 1)
 	ann.createStreams(t, "s", 100)
 	phases := []string{allKinds}
 	if harness.Soak() {
@@ -93,8 +98,12 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 				if len(r.failures) > 0 {
 					t.Errorf("%d %s of the other user failed, the first one: %s", len(r.failures), kind, r.failures[0])
 				}
-				if harness.Soak() && r.p99() > modestLatencyMax {
-					t.Errorf("the p99 latency of the other user's %s is %v, want at most %v", kind, r.p99(), modestLatencyMax)
+				limit := modestLatencyMax
+				if kind == listEvents {
+					limit += mergeInterval
+				}
+				if harness.Soak() && r.p99() > limit {
+					t.Errorf("the p99 latency of the other user's %s is %v, want at most %v", kind, r.p99(), limit)
 				}
 			}
 		})
@@ -110,13 +119,21 @@ const (
 	countVariable = "GREEDY_STREAMS"
 )
 
-const allKinds = "all kinds"
+const (
+	allKinds   = "all kinds"
+	listEvents = "events of lists"
+)
 
 // greedyPhases returns the kinds of requests that the greedy user sends together.
 func greedyPhases() map[string][]userRequest {
 	kinds := greedyRequests()
+	deletes := userRequest{"DELETE", ownStream + "new/{n}", "", nil, 204}
+	erases := userRequest{"DELETE", ownList + "new/&erase=true", "", nil, 200}
 	phases := map[string][]userRequest{
-		allKinds: slices.Collect(maps.Values(kinds)),
+		allKinds: append(slices.Collect(maps.Values(kinds)), deletes, erases),
+		// These two follow the creates, and make room in the quota for the forks.
+		"creates and deletes": {kinds["creates"], deletes},
+		"creates and erases":  {kinds["creates"], erases},
 		// A connection that has begun a live read stays with it, so few connections append for many readers.
 		"followed large appends": {kinds["large appends"], kinds["SSE at the tail"]},
 	}
@@ -129,7 +146,8 @@ func greedyPhases() map[string][]userRequest {
 // startGreed starts the process of the greedy user, and returns when it sends requests.
 func (u *user) startGreed(t *testing.T, phase string) (stop func()) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestAGreedyUserDoesNotHoldUpAnother$")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestAGreedyUserDoesNotHoldUpAnother$",
+		fmt.Sprint("-soak=", harness.Soak()))
 	cmd.Env = append(os.Environ(), phaseVariable+"="+phase, urlVariable+"="+u.base, tokenVariable+"="+u.token,
 		fmt.Sprint(countVariable, "=", u.streams))
 	in, inErr := cmd.StdinPipe()
@@ -158,42 +176,58 @@ func actGreedily(t *testing.T, phase string) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var greed sync.WaitGroup
+	var served atomic.Int64
 	for i := range greedyConnections {
-		greed.Go(func() { bob.repeat(ctx, t, kinds, i) })
+		greed.Go(func() { served.Add(bob.repeat(ctx, t, kinds, i)) })
 	}
 	fmt.Println("started")
 	_, _ = io.Copy(io.Discard, os.Stdin) // Each end of the input ends the phase.
 	cancel()
 	greed.Wait()
+	if harness.Soak() && served.Load() == 0 {
+		t.Error("the node has refused all requests, so they have tested nothing")
+	}
 }
 
 // work appends, reads, lists and reads live for some time, all at once. It returns a report for each kind.
 func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	t.Helper()
 	ctx, end := t.Context(), time.Now().Add(d)
+	var unfinished atomic.Int64 // kinds that lack samples
 	expect := func(r userRequest) func() error { return func() error { return u.expect(ctx, r, 0) } }
 	appendTo := func(name string) userRequest { return userRequest{"POST", ownStream + name, `"hello"`, nil, 204} }
+	begin := func(target string) func() error { return expect(userRequest{"GET", target, "", nil, 200}) }
 	follow := func(target, kind, text, name string) func() error {
-		return func() error { return u.awaitEvent(ctx, target, kind, text, appendTo(name)) }
+		events := u.follow(t, target)
+		return func() error { return u.awaitEvent(ctx, events, kind, text, appendTo(name)) }
 	}
 	all := map[string]report{}
 	var mu sync.Mutex // guards all
 	var running sync.WaitGroup
 	for name, step := range map[string]func() error{
-		"appends":    expect(appendTo("s/0")),
-		"reads":      expect(userRequest{"GET", ownStream + "s/0?offset=-1", "", acceptsCompression, 200}),
-		"lists":      expect(userRequest{"GET", ownList, "", nil, 200}),
-		"live reads": follow(ownStream+"s/1?offset=now&live=sse", "data", "", "s/1"),
-		"live lists": follow(ownList+"&live=sse", "stream", `/s/2"`, "s/2"),
+		"appends":           expect(appendTo("s/0")),
+		"reads":             expect(userRequest{"GET", ownStream + "s/0?offset=-1", "", acceptsCompression, 200}),
+		"lists":             expect(userRequest{"GET", ownList, "", nil, 200}),
+		"new live reads":    begin(ownStream + "s/1?offset=now&live=sse"),
+		"new live lists":    begin(ownList + "&live=sse"),
+		"events of streams": follow(ownStream+"s/1?offset=now&live=sse", "data", "", "s/1"),
+		listEvents:          follow(ownList+"shown/&live=sse", "stream", `/shown/0"`, "shown/0"),
 	} {
+		unfinished.Add(1)
 		running.Go(func() {
 			var own report
-			for more := true; more; more = time.Now().Before(end) || harness.Soak() && len(own.latencies) < modestSamplesMin {
-				begin := time.Now()
+			for more := true; more; more = time.Now().Before(end) || harness.Soak() && unfinished.Load() > 0 {
+				start := time.Now()
 				if err := step(); err != nil {
 					own.failures = append(own.failures, err.Error())
 				}
-				own.latencies = append(own.latencies, time.Since(begin))
+				own.latencies = append(own.latencies, time.Since(start))
+				if len(own.latencies) == modestSamplesMin {
+					unfinished.Add(-1)
+				}
+				if name == listEvents {
+					time.Sleep(mergeInterval)
+				}
 				time.Sleep(modestInterval)
 			}
 			slices.Sort(own.latencies)
@@ -206,27 +240,28 @@ func (u *user) work(t *testing.T, d time.Duration) map[string]report {
 	return all
 }
 
-// awaitEvent begins a live read, sends a write, and reads up to the first event of a kind whose data has a text.
-func (u *user) awaitEvent(ctx context.Context, target, kind, text string, write userRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	res, err := u.open(ctx, userRequest{method: "GET", target: target}, 0)
-	if err != nil {
-		return err
+// follow begins a live read that ends with the test, and returns its lines.
+func (u *user) follow(t *testing.T, target string) *bufio.Scanner {
+	t.Helper()
+	res, err := u.open(t.Context(), userRequest{method: "GET", target: target}, 0)
+	if err != nil || res.StatusCode != http.StatusOK {
+		t.Fatalf("GET %s: got %v, %v", target, res, err)
 	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("GET %s: %s", target, res.Status)
-	}
+	t.Cleanup(func() { res.Body.Close() })
+	lines := bufio.NewScanner(res.Body)
+	lines.Buffer(nil, 1<<20) // A listing is one line.
+	return lines
+}
+
+// awaitEvent sends a write, and reads up to the next event of a kind whose data has a text.
+func (u *user) awaitEvent(ctx context.Context, lines *bufio.Scanner, kind, text string, write userRequest) error {
 	if err := u.expect(ctx, write, 0); err != nil {
 		return err
 	}
-	lines := bufio.NewScanner(res.Body)
-	lines.Buffer(nil, 1<<20) // A listing is one line.
 	for lines.Scan() {
 		if strings.TrimSpace(lines.Text()) == "event: "+kind && lines.Scan() && strings.Contains(lines.Text(), text) {
 			return nil
 		}
 	}
-	return errors.Join(fmt.Errorf("GET %s has ended without the event %s", target, kind), lines.Err())
+	return errors.Join(errors.New("the live read has ended without the event "+kind), lines.Err())
 }
