@@ -46,7 +46,7 @@ docs: ## generate docs/command-line.md, docs/configuration.md and the pages of t
 
 VULNERABILITIES := https://vuln.go.dev
 GOLANGCI_LINT   := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
-check: ## check the format of the code, run the linters, and search for known vulnerabilities
+check: ## check the format and the types of the code, run the linters, and search for known vulnerabilities
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(GO) run $(GOLANGCI_LINT) run --timeout 20m ./...
@@ -71,7 +71,7 @@ unshare = $(shell unshare $(1) --propagation private true 2>/dev/null && echo un
 # go test prints its results in the order of the packages. The two parts that mostly wait therefore run beside it.
 STARTED := $(shell date +%s)
 .PHONY: basic-packages basic-commands basic-nodes
-test: build ## run the tests that need only Go and Node.js (at most five minutes)
+test: build ## run the tests that need no further programs than Go, Node.js, bash, git and curl (at most five minutes)
 	@test/conformance/setup.sh
 	@echo "Testing all packages, a short simulation, the conformance suite, a killed leader and the README."
 	@$(MAKE) --no-print-directory --keep-going -j 3 basic-packages basic-commands basic-nodes
