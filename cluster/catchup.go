@@ -39,6 +39,7 @@ func (c *catchUp) isCaughtUp() bool {
 // change of the leader.
 func (c *catchUp) run(ctx context.Context) {
 	for {
+		tick := tasks.NextTick(c.cfg.StatusInterval) // After a slow comparison, the next one follows at once.
 		leader := c.group.Leader()
 		if leader.ID != "" && leader.ID != c.cfg.NodeID && c.reach(ctx, leader.ID) {
 			c.mu.Lock()
@@ -46,7 +47,7 @@ func (c *catchUp) run(ctx context.Context) {
 			c.mu.Unlock()
 		}
 		select {
-		case <-tasks.NextTick(c.cfg.StatusInterval):
+		case <-tick:
 		case <-leader.Changed:
 		case <-ctx.Done():
 			return
