@@ -6,6 +6,13 @@ cd "$(dirname "$0")/.."
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 
+# A target is removed from this directory when it has passed, so one that never ends or starts has failed too.
+mkdir "$logs/open"
+touch "$logs"/open/{check,test-{sdk,release,race,e2e,apps,s3,chaos,attack,chart,monitor,sim}}
+
+# macOS has no timeout. Each suite also has limits of its own.
+limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 45m)
+
 # Runs targets one after another. The last line of each has its elapsed time and its CPU time.
 lane() { # NICENESS TARGET…
   local niceness=$1 target TIMEFORMAT
@@ -13,8 +20,8 @@ lane() { # NICENESS TARGET…
   for target; do
     echo "make $target starts after $SECONDS s"
     TIMEFORMAT="make $target took %0R s, with %0U + %0S s of CPU time"
-    { time nice -n "$niceness" make --no-print-directory -o build -o npm-packages "$target"; } >"$logs/$target" 2>&1 ||
-      echo "$target" >>"$logs/failed"
+    { time nice -n "$niceness" $limit make --no-print-directory -o build -o npm-packages "$target"; } >"$logs/$target" 2>&1 &&
+      rm "$logs/open/$target"
     cat "$logs/$target"
   done
 }
@@ -35,6 +42,7 @@ lane 19 check &
 trap 'trap - INT; kill 0' INT
 wait
 
-[ -e "$logs/failed" ] || exit 0
-echo "These targets have failed:" $(cat "$logs/failed")
+failed=$(ls "$logs/open")
+[ -n "$failed" ] || exit 0
+echo "These targets have failed:" $failed
 exit 1

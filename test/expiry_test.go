@@ -41,6 +41,7 @@ func frameworkRun(c *harness.Client, number int, answer string) error {
 	if number%10 != 0 {
 		steps = append(steps, func() (harness.Answer, error) { return c.Append(name, harness.Headers("Stream-Closed", "true"), "") })
 	}
+	began := time.Now()
 	for _, step := range steps {
 		a, err := step()
 		for tries := 0; err == nil && a.Status == http.StatusServiceUnavailable && tries < 100; tries++ {
@@ -50,8 +51,8 @@ func frameworkRun(c *harness.Client, number int, answer string) error {
 		switch {
 		case err != nil:
 			return err
-		case a.Status == http.StatusNotFound && !harness.Soak(): // It has stalled for longer than the short TTL.
-			return nil
+		case a.Status == http.StatusNotFound && !harness.Soak() && time.Since(began) > time.Second:
+			return nil // It has stalled for as long as the short TTL.
 		case a.Status >= http.StatusMultipleChoices:
 			return &harness.Refused{Answer: a}
 		}
