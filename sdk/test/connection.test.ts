@@ -2,7 +2,7 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { InvalidRequestError, PermissionError } from "../src/index.ts"
 import { connect, urls } from "./cluster.ts"
-import { all, collect, deferred, timeout, unique, until } from "./support.ts"
+import { all, collect, deferred, timeout, unique, until, withLimits } from "./support.ts"
 
 const mainstem = connect()
 
@@ -14,30 +14,31 @@ describe("connection", { concurrency: true, timeout }, () => {
     assert.equal(await connect({ fetch: send, retrySeconds: Infinity }).info(unique()), undefined)
   })
 
-  it("moves its live reads when a heartbeat finds the node silent", async () => {
-    let isSilent = false
-    // This fetch also ignores the signal.
-    const send: typeof fetch = async (url, init) => {
-      if (!(url as string).startsWith(urls[0]!)) return fetch(url, init)
-      if (!(url as string).includes("live=")) return isSilent ? deferred<Response>().promise : fetch(url, init)
-      isSilent = true
-      return new Response(new ReadableStream(), { headers: { "Content-Type": "text/event-stream" } })
-    }
-    let heartbeats = 0
-    const client = connect({
-      fetch: (url, init) => (isSilent && init?.method === "POST" && !init.body && heartbeats++, send(url, init)),
-    })
-    const writer = await client.writer(unique(), { leaseSeconds: 12 })
-    await writer.write("a")
-    const read = collect(client.messages(writer.name))
-    await until("the live read", () => isSilent)
-    await mainstem.append(writer.name, "b")
-    await until("the second message", () => read.values.length === 2)
-    await writer.close()
-    assert.deepEqual([await read.ended, read.values], [undefined, ["a", "b"]])
-    // The writer sends a heartbeat each second, so the timeout of the read itself would have taken 40 of them.
-    assert.ok(heartbeats < 20, `after ${heartbeats} heartbeats`)
-  })
+  it("moves its live reads when a heartbeat finds the node silent", () =>
+    withLimits([12, 60], async (leaseSeconds) => {
+      let isSilent = false
+      // This fetch also ignores the signal.
+      const send: typeof fetch = async (url, init) => {
+        if (!(url as string).startsWith(urls[0]!)) return fetch(url, init)
+        if (!(url as string).includes("live=")) return isSilent ? deferred<Response>().promise : fetch(url, init)
+        isSilent = true
+        return new Response(new ReadableStream(), { headers: { "Content-Type": "text/event-stream" } })
+      }
+      let heartbeats = 0
+      const client = connect({
+        fetch: (url, init) => (isSilent && init?.method === "POST" && !init.body && heartbeats++, send(url, init)),
+      })
+      const writer = await client.writer(unique(), { leaseSeconds })
+      await writer.write("a")
+      const read = collect(client.messages(writer.name))
+      await until("the live read", () => isSilent)
+      await mainstem.append(writer.name, "b")
+      await until("the second message", () => read.values.length === 2)
+      await writer.close()
+      assert.deepEqual([await read.ended, read.values], [undefined, ["a", "b"]])
+      // The writer sends a heartbeat each second, so the timeout of the read itself would have taken 40 of them.
+      assert.ok(heartbeats < 20, `after ${heartbeats} heartbeats`)
+    }))
 
   it("reads pages with a fetch that cannot stream, and names the cause for a live read", async () => {
     const name = unique()

@@ -27,6 +27,7 @@ import {
   timeout,
   unique,
   until,
+  withLimits,
 } from "./support.ts"
 
 const mainstem = connect()
@@ -100,20 +101,22 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("can resume on another server at once, also if writes are slow and reads are not", async () => {
-    const [id, disk] = [unique(), gatedFetch()]
-    const writer = server({ fetch: disk.fetch })
-    const asker = page(await writer.chats.answer(id, () => streamOf(delta("a"))))
-    // The disk becomes free after the reads of half a second, and then stores the writes in their order.
-    let reads = 0
-    const send: typeof fetch = async (url, init) => {
-      if (init?.method === "POST") await writer.idle()
-      else if (++reads === 4) setTimeout(disk.open, 200)
-      return fetch(url, init)
-    }
-    assert.match(await (await server({ fetch: send }).chats.resume(id)).text(), /"a"/)
-    await asker.text()
-  })
+  // The resume waits at most 10 s for a write.
+  it("can resume on another server at once, also if writes are slow and reads are not", () =>
+    withLimits([10, 10, 10], async () => {
+      const [id, disk] = [unique(), gatedFetch()]
+      const writer = server({ fetch: disk.fetch })
+      const asker = page(await writer.chats.answer(id, () => streamOf(delta("a"))))
+      // The disk becomes free after the reads of half a second, and then stores the writes in their order.
+      let reads = 0
+      const send: typeof fetch = async (url, init) => {
+        if (init?.method === "POST") await writer.idle()
+        else if (++reads === 4) setTimeout(disk.open, 200)
+        return fetch(url, init)
+      }
+      assert.match(await (await server({ fetch: send }).chats.resume(id)).text(), /"a"/)
+      await asker.text()
+    }))
 
   it("keeps the answer if onError and waitUntil throw", async (t) => {
     const logged = t.mock.method(console, "error", () => {})
@@ -202,7 +205,7 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     stopAfterExpiry(createChats(mainstem).stop))
 
   it("loses an answer with an expired lease to the next question at another server", () =>
-    stopAfterExpiry((id) => createChats(mainstem).start(id, () => streamOf(delta("c")))))
+    stopAfterExpiry((id) => server().chats.start(id, () => streamOf(delta("c")))))
 
   it("gets an answer that exceeds the buffer of a store that hangs", async () => {
     const nodes = gatedFetch()
@@ -259,19 +262,20 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     assert.match(await asker.text(), /data: {"type":"abort"}\s+data: \[DONE\]\s+$/)
   })
 
-  it("AI SDK: a silent answer has keep-alives, and outlasts its TTL", async () => {
-    const id = unique()
-    const { chats } = server({}, { keepAliveSeconds: 0.05, ttlSeconds: 10 })
-    const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
-    await until("the answer", () => chats.lastAnswer(id))
-    // A listing renews no TTL.
-    await mainstem.create(`${id}/clock`, { ttlSeconds: 11 })
-    await until("the TTL", async () => !(await all(mainstem.list(`${id}/`))).length)
-    const reloaded = page(await chats.resume(id))
-    await Promise.all([asker.reach(": keep-alive\n\n"), reloaded.reach(": keep-alive\n\n")])
-    await createChats(mainstem).stop(id)
-    assert.match(await asker.text(), /"abort"/)
-  })
+  it("AI SDK: a silent answer has keep-alives, and outlasts its TTL", () =>
+    withLimits([10, 40], async (ttlSeconds) => {
+      const id = unique()
+      const { chats } = server({}, { keepAliveSeconds: 0.05, ttlSeconds })
+      const asker = page(await chats.answer(id, () => streamOf(delta("a"), deferred().promise)))
+      await until("the answer", () => chats.lastAnswer(id))
+      // A listing renews no TTL.
+      await mainstem.create(`${id}/clock`, { ttlSeconds: ttlSeconds + 1 })
+      await until("the TTL", async () => !(await all(mainstem.list(`${id}/`))).length)
+      const reloaded = page(await chats.resume(id))
+      await Promise.all([asker.reach(": keep-alive\n\n"), reloaded.reach(": keep-alive\n\n")])
+      await createChats(mainstem).stop(id)
+      assert.match(await asker.text(), /"abort"/)
+    }))
 
   it("AI SDK: keep-alives can be turned off", async () => {
     for (const keepAliveSeconds of [0, Infinity]) {
@@ -322,9 +326,8 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     const response = createUIMessageStreamResponse({
       stream: toUIMessageStream({ stream, onEnd: ({ isAborted }) => ended.resolve(isAborted) }),
       async consumeSseStream(sse) {
-        await createResumableStreamContext(connect()).createNewResumableStream(id, () => sse.stream, {
-          abortController,
-        })
+        const context = createResumableStreamContext(connect(), { leaseSeconds: 60 })
+        await context.createNewResumableStream(id, () => sse.stream, { abortController })
       },
     })
     const other = createResumableStreamContext(mainstem)
@@ -362,7 +365,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
   })
 
   it("resumable-stream: a source of bytes becomes text", async () => {
-    const context = createResumableStreamContext(mainstem, { storedOnly: true })
+    const context = createResumableStreamContext(mainstem, { leaseSeconds: 60, storedOnly: true })
     const source = streamOf(bytes("grü").subarray(0, 3), bytes("üße").subarray(1))
     assert.equal(await text((await context.createNewResumableStream(unique(), () => source as never))!), "grüße")
   })

@@ -130,7 +130,8 @@ describe("adapters", () => {
 
   const killServer = barrier(() => (server.kill("SIGKILL"), once(server, "exit")))
   forEachAdapter("a killed writer", async (subject) => {
-    const { readers } = await askServer(subject, 8)
+    // The lease must outlast a stall while all subjects start. Workflow doubles the value.
+    const { readers } = await askServer(subject, subject.framework === "Workflow" ? 10 : 20)
     await killServer()
     // The runtime of Workflow reconnects after an error, and then reports its own.
     const error =

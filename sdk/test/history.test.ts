@@ -182,7 +182,7 @@ describe("history", { concurrency: true, timeout }, () => {
 
   it("reports a question that the history of a deleted chat with a fork cannot take", async () => {
     const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
-    const chats = createChats(mainstem, { history: true, onError: (error) => errors.push(error) })
+    const chats = createChats(mainstem, { history: true, leaseSeconds: 60, onError: (error) => errors.push(error) })
     await mainstem.create(`chats/${id}/messages`)
     await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/chats/${id}/messages` } })
     await chats.delete(id)

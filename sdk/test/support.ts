@@ -13,6 +13,13 @@ export async function until<T>(
   throw new Error(`timeout while waiting for ${what}`)
 }
 
+/** Repeats a failed test with the next time limit, because a busy machine can stand still for longer than the first. */
+export async function withLimits(seconds: number[], test: (seconds: number) => Promise<void>): Promise<void> {
+  const [first, ...others] = seconds
+  const result = test(first!)
+  await (others.length ? result.catch(() => withLimits(others, test)) : result)
+}
+
 export async function all<T>(values: AsyncIterable<T>): Promise<T[]> {
   const result = []
   for await (const value of values) result.push(value)

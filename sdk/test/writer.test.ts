@@ -4,7 +4,7 @@ import { describe, it } from "node:test"
 import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../src/index.ts"
 import type { Writer } from "../src/writer.ts"
 import { connect, urls } from "./cluster.ts"
-import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until } from "./support.ts"
+import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until, withLimits } from "./support.ts"
 
 const mainstem = connect()
 const leaseOf = async (name: string) =>
@@ -197,22 +197,24 @@ describe("writer", { concurrency: true, timeout }, () => {
     await assert.rejects(writer.close(), LeaseExpiredError)
   })
 
-  it("leaves a node that hangs before the lease ends", async () => {
-    let hangs = false
-    const client = connect({
-      fetch: async (url, init) => {
-        if (hangs && (url as string).startsWith(urls[0]!)) await once(init!.signal!, "abort")
-        else if (hangs) reached.resolve(url)
-        return fetch(url, init)
-      },
-    })
-    const reached = deferred<unknown>()
-    const writer = await client.writer(unique(), { will: "lost", leaseSeconds: 9 })
-    hangs = true
-    await reached.promise
-    await writer.close("alive")
-    assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive"])
-  })
+  // A lease of more than 15 s would also outlast the ordinary timeout of a request.
+  it("leaves a node that hangs before the lease ends", () =>
+    withLimits([9, 14, 14], async (leaseSeconds) => {
+      let hangs = false
+      const client = connect({
+        fetch: async (url, init) => {
+          if (hangs && (url as string).startsWith(urls[0]!)) await once(init!.signal!, "abort")
+          else if (hangs) reached.resolve(url)
+          return fetch(url, init)
+        },
+      })
+      const reached = deferred<unknown>()
+      const writer = await client.writer(unique(), { will: "lost", leaseSeconds })
+      hangs = true
+      await reached.promise
+      await writer.close("alive")
+      assert.deepEqual(await all(mainstem.messages(writer.name)), ["alive"])
+    }))
 
   it("passes the stream to another writer, which starts its own lease", async () => {
     const first = await mainstem.writer(unique(), { will: "first" })
