@@ -37,9 +37,7 @@ export interface RequestOptions extends RequestInit {
 
 interface Token {
   text: string
-  /** When the token function was called. */
-  start: number
-  /** When it has returned the token. */
+  /** When the token function has returned it. */
   end: number
 }
 
@@ -56,6 +54,7 @@ const slowTokenAgeMsMax = 60_000
 const slowTokenMs = 50
 // The other operations wait this long for a running call, whose incoming request can have ended in Cloudflare Workers.
 const tokenWaitMs = 3000
+const keyOrJwt = /^\s*(ms_|eyJ)/
 
 /**
  * Sends requests to the node that responded last, and repeats failed requests at the next one.
@@ -73,14 +72,17 @@ export class Connection {
   #contacted = false
   #cannotStream = false
   #token: Token | undefined
+  // The start of the last call of the token function that has returned a token or has ended the session.
+  #decidedAt = 0
   // The start of the running call of the token function, or 0.
   #askedAt = 0
 
   constructor(options: ConnectionOptions) {
     this.#options = options
     this.basePath = `/${options.basePath ?? "v1/stream"}/`.replace(/\/+/g, "/")
-    this.nodes = [options.url].flat().map((url) => addressOf(url, this.basePath))
-    if (!this.nodes.length) throw new WrongUrlError(`url is empty. ${urlRemedy}`)
+    // An empty list gets the error of a missing URL.
+    const [first, ...others] = [options.url].flat()
+    this.nodes = [first!, ...others].map((url) => addressOf(url, this.basePath))
   }
 
   /** Sends a request for a stream, and throws unless it succeeds. */
@@ -170,13 +172,13 @@ export class Connection {
       signal?.throwIfAborted()
       const last = this.#token === rejected ? undefined : this.#token
       // With the token of another user, a listing gets no 403, but omits streams.
-      const keeps = last && last.end - last.start > slowTokenMs && path.startsWith(this.basePath)
+      const keeps = last && last.end - this.#decidedAt > slowTokenMs && path.startsWith(this.basePath)
       if (last && Date.now() - last.end < (keeps ? slowTokenAgeMsMax : tokenAgeMsMax)) return last
       if (Date.now() - this.#askedAt >= tokenWaitMs) return this.#newToken(signal, last)
     }
   }
 
-  async #newToken(signal: AbortSignal | null | undefined, last: Token | undefined): Promise<Token> {
+  async #newToken(signal: AbortSignal | null | undefined, last?: Token): Promise<Token> {
     const { token } = this.#options
     const end = childOf(signal)
     const start = (this.#askedAt = Date.now())
@@ -191,9 +193,14 @@ export class Connection {
         const Type = isOutage ? UnavailableError : AuthenticationError
         throw new Type('The token is not one word. Pass it without "Bearer".')
       }
+      // Such a text can also be one word.
+      if (last && keyOrJwt.test(last.text) && !keyOrJwt.test(text)) text = last.text
     } catch (error) {
       // An outage of the application does not end a token that the nodes still accept. The end of the session does.
-      if (error instanceof AuthenticationError) this.#token = last = undefined
+      if (error instanceof AuthenticationError) {
+        this.#token = last = undefined
+        this.#decidedAt = start
+      }
       if (!last) throw error
       text = last.text
     } finally {
@@ -201,8 +208,9 @@ export class Connection {
       end.abort()
     }
     // A late result can belong to the previous user.
-    if (this.#token && this.#token.start > start) return this.#token
-    return (this.#token = { text: text.trim(), start, end: Date.now() })
+    if (this.#decidedAt > start) return this.#token ?? this.#newToken(signal)
+    this.#decidedAt = start
+    return (this.#token = { text: text.trim(), end: Date.now() })
   }
 
   // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.

@@ -74,7 +74,7 @@ export class InvalidRequestError extends MainstemError {
   override name = "InvalidRequestError"
 }
 
-export const urlRemedy = "Set url to the address of a node, such as http://127.0.0.1:4437."
+export const urlRemedy = "Set url to the address of a node."
 
 /** Returns the error for a failed response. `request` names the method and the URL, without the query. */
 export async function errorOf(response: Response, request: string): Promise<MainstemError> {

@@ -15,6 +15,8 @@ export interface CreateOptions {
 export interface AppendOptions extends WriteOptions {
   /** Creates the stream if it does not exist. With `false`, a rule with `create_on_append` does not create it either. */
   create?: boolean | CreateOptions
+  /** Further headers of the POST, such as `Stream-Seq`. They also apply to concurrent calls that share the request. */
+  headers?: Record<string, string>
 }
 
 export interface DeleteOptions extends Abortable {
@@ -76,7 +78,7 @@ export class Mainstem extends Reader {
     const texts = messages.map(encode)
     // A rule would create the stream without the settings of `create`.
     const followsRules = options.create === undefined || options.create === true
-    const headers = { ...headersOf(options), ...(!followsRules && noRules) }
+    const headers = { ...options.headers, ...headersOf(options), ...(!followsRules && noRules) }
     // Two spellings of one name must share the producer, or its epochs would fence each other.
     const key = escapeName(name).split("/").map(unescape).map(encodeURIComponent).join("/")
     let producer = this.#producers.get(key)

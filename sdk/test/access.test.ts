@@ -106,6 +106,29 @@ describe("tokens", { concurrency: true, timeout }, () => {
     assert.deepEqual(new Set(sent), new Set(["Bearer second"]))
   })
 
+  it("discards a token whose call has begun before the end of the session", async () => {
+    const late = deferred<string>()
+    let calls = 0
+    const reader = connect({ token: () => (calls++ ? Promise.reject(new sdk.AuthenticationError("Out.")) : late.promise) })
+    const first = assert.rejects(reader.info("a"), sdk.AuthenticationError)
+    await assert.rejects(reader.info("a"), /Out/)
+    late.resolve(apiKey)
+    await first
+    await assert.rejects(reader.info("a"), /Out/)
+  })
+
+  it("keeps a valid token after an error text of one word, but not after the token of another user", async () => {
+    let [result, returned] = [apiKey, ""]
+    const reader = connect({ token: () => (returned = result) })
+    const list = () => all(reader.list(`${unique()}/`))
+    for (result of [apiKey, "Error", '{"error":"x"}']) await until(result, async () => (await list(), returned === result))
+    result = await createToken({ privateKey, streams: "**", expiresInSeconds: -100 })
+    await assert.rejects(
+      until("the rejection", async () => (await list(), false)),
+      sdk.TokenExpiredError,
+    )
+  })
+
   it("uses the token of a new user", async () => {
     const root = unique()
     for (const user of "ab") await mainstem.create(`${root}/${user}`)

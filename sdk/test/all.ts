@@ -1,4 +1,4 @@
-// Runs all tests in one process, with one cluster. The last file kills its leader.
+// Runs all tests in one process, with one cluster. The last file kills its nodes.
 import "./writer.test.ts"
 import "./reader.test.ts"
 import "./access.test.ts"

@@ -107,4 +107,13 @@ export function leader() {
   })
 }
 
+/** Kills the nodes that still run. */
+export async function killNodes(): Promise<void> {
+  for (const { child } of nodes.filter(({ child }) => !child.killed)) {
+    child.ref()
+    child.kill("SIGKILL")
+    await once(child, "exit")
+  }
+}
+
 await leader()

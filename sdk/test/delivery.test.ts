@@ -11,7 +11,7 @@ import { createResumableStreamStore } from "../src/adapters/assistant-ui.ts"
 import { newId } from "../src/adapters/new-ids.ts"
 import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
 import { mainstemStream } from "../src/adapters/tanstack-ai.ts"
-import { ConflictError, type ConnectionOptions, LeaseExpiredError } from "../src/index.ts"
+import { ConflictError, type ConnectionOptions, LeaseExpiredError, UnavailableError } from "../src/index.ts"
 import { readableOf, valuesOf } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
@@ -156,6 +156,10 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     await until("onError", () => errors.length)
     await other.stop(id)
     assert.match(await asker.text(), /"b".*"abort"/s)
+    const failed = await server().chats.start(id, () => streamOf<UIMessageChunk>({ type: "error", errorText: "busy" }))
+    await all(mainstem.messages(failed))
+    await other.stop(id)
+    assert.ok(await mainstem.info(failed), "a stop keeps an answer that has ended with an error")
     await other.delete(id)
     assert.deepEqual(await all(mainstem.list(`chats/${id}/`)), [])
   })
@@ -170,6 +174,33 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
     gate.resolve()
     await idle()
     assert.deepEqual(await all(mainstem.messages(name)), [delta("a")])
+  })
+
+  it("gets no address from a method that fails, and onError gets it once", async () => {
+    const errors: unknown[] = []
+    const client = connect({ fetch: () => Promise.resolve(new Response(null, { status: 503 })), retrySeconds: 0 })
+    const options = { storedOnly: true, onError: (error: unknown) => errors.push(error) }
+    const [chats, context] = [createChats(client, options), createResumableStreamContext(client, options)]
+    const methods: ((id: string) => Promise<unknown>)[] = [
+      (id) => chats.answer(id, () => streamOf()),
+      chats.resume,
+      chats.stop,
+      chats.lastAnswer,
+      chats.delete,
+      createChats(client, { ...options, history: true }).history,
+      (id) => context.resumableStream(id, () => streamOf()),
+      (id) => context.createNewResumableStream(id, () => streamOf()),
+      context.resumeExistingStream,
+      context.stopStream,
+      createResumableStreamStore(client, options).stop,
+      (runId) => mainstemStream(client, { runId }, options).stop(),
+    ]
+    for (const method of methods) {
+      const error = await method(unique()).catch((error: unknown) => error)
+      assert.ok(error instanceof UnavailableError)
+      assert.deepEqual([error.message, error.status], ["The answer is not available. Try again.", 503])
+      assert.deepEqual(errors.splice(0), [error.cause])
+    }
   })
 
   it("can stop without any node", async () => {

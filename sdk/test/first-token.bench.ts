@@ -9,8 +9,10 @@ import { range, slowFetch, unique } from "./support.ts"
 
 const rounds = Number(process.env.ROUNDS || 11)
 const delayMsMax = 10
-const subjects: { framework: keyof typeof frameworks; variant?: "newId" | "another ID" | "storedOnly" }[] = [
+type Variant = "history" | "newId" | "another ID" | "storedOnly"
+const subjects: { framework: keyof typeof frameworks; variant?: Variant }[] = [
   { framework: "AI SDK" },
+  { framework: "AI SDK", variant: "history" },
   { framework: "TanStack AI" },
   { framework: "resumable-stream", variant: "newId" },
   { framework: "assistant-ui", variant: "newId" },
@@ -22,7 +24,7 @@ const subjects: { framework: keyof typeof frameworks; variant?: "newId" | "anoth
 ]
 
 const model: Model = async function* () {
-  yield await sleep(20, "first")
+  yield "first" // A slower model would hide a wait of the adapter.
   yield await sleep(80, "second")
 }
 const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1]!
@@ -32,12 +34,13 @@ async function firstTokenMs(tokens: () => AsyncIterable<string>): Promise<number
   const start = performance.now()
   let end: number | undefined
   for await (const token of tokens()) if (token) end ??= performance.now()
-  return end! - start
+  if (end === undefined) throw new Error("no token has arrived")
+  return end - start
 }
 
 console.log(`| adapter | alone | with the adapter | difference |\n|---|---|---|---|`)
 for (const { framework, variant } of subjects) {
-  const settings = { leaseSeconds: 10, storedOnly: variant === "storedOnly" }
+  const settings = { leaseSeconds: 10, storedOnly: variant === "storedOnly", history: variant === "history" }
   const idOf = variant === "newId" ? newId : unique
   const times = { alone: [] as number[], adapted: [] as number[] }
   for (const round of range(-2, rounds)) {
@@ -50,6 +53,6 @@ for (const { framework, variant } of subjects) {
   const [alone, adapted] = [median(times.alone), median(times.adapted)]
   const cells = [alone, adapted, adapted - alone].map((ms) => `${ms.toFixed(1)} ms`)
   console.log(`| ${framework}${variant ? `, ${variant}` : ""} | ${cells.join(" | ")} |`)
-  if ((!variant || variant === "newId") && adapted - alone > delayMsMax) process.exitCode = 1
+  if (variant !== "another ID" && variant !== "storedOnly" && adapted - alone > delayMsMax) process.exitCode = 1
 }
 process.exit()

@@ -4,7 +4,7 @@ import { type ChildProcess, fork } from "node:child_process"
 import { once } from "node:events"
 import { after, before, describe, it } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
-import { apiKey, connect, environments, leader, urls } from "./cluster.ts"
+import { apiKey, connect, environments, killNodes, leader, urls } from "./cluster.ts"
 import { type Application, frameworks, isStored } from "./frameworks.ts"
 import type { Answer } from "./server.ts"
 import { collect, range, slowFetch, timeout, tokenPause, unique, until } from "./support.ts"
@@ -163,6 +163,22 @@ describe("adapters", () => {
     await Promise.all(readers.map((reader) => reader.reach(count + 3)))
     finish()
     for (const reader of readers) {
+      assert.equal(await reader.ended, undefined)
+      assert.deepEqual(reader.numbers(), range(0, state.last))
+    }
+  })
+
+  it("all nodes killed: the user who asks gets every token", { timeout }, async (t) => {
+    const askers = subjects
+      .filter(({ framework, prefix }) => prefix === "plain/" && !/direct|Workflow/.test(framework))
+      .map((subject) => {
+        const { model, ...rest } = counter(t.signal)
+        return { ...rest, reader: read(subject.connect().ask(unique(), model)) }
+      })
+    await Promise.all(askers.map(({ reader }) => reader.reach(3)))
+    await killNodes()
+    for (const { finish } of askers) finish()
+    for (const { reader, state } of askers) {
       assert.equal(await reader.ended, undefined)
       assert.deepEqual(reader.numbers(), range(0, state.last))
     }

@@ -29,7 +29,7 @@ import { MockLanguageModelV3 } from "ai/test"
 import { AssistantStream, DataStreamDecoder } from "assistant-stream"
 import * as assistant from "assistant-stream/resumable"
 import * as original from "resumable-stream/generic"
-import { type Chats, createChats, directFetch, type Generate } from "../src/adapters/ai-sdk.ts"
+import { type ChatRequest, type Chats, createChats, directFetch, type Generate } from "../src/adapters/ai-sdk.ts"
 import { createResumableStreamStore } from "../src/adapters/assistant-ui.ts"
 import { MainstemPubSub } from "../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
@@ -56,6 +56,7 @@ export interface Settings {
   leaseSeconds: number
   prefix?: string
   storedOnly?: boolean
+  history?: boolean
   onError?: (error: unknown) => void
   /** Receives each chunk that the page gets, and each call of a callback of the application. */
   observe?: (who: "page" | "application", what: unknown) => void
@@ -147,7 +148,10 @@ function aiSdk(mainstem: Mainstem | undefined, settings: Settings, direct = fals
   }
   return {
     ask(chatId, model) {
-      const post = () => chats.answer(chatId, (abortSignal) => generate(model, abortSignal))
+      const start: Generate = (abortSignal) => generate(model, abortSignal)
+      const body: ChatRequest = { id: chatId, messages: [{ id: "q", role: "user", parts: [] }] }
+      const post = () =>
+        mainstem && settings.history ? (chats as Chats).answer(body, start) : chats.answer(chatId, start)
       const request = { chatId, messages: [], messageId: undefined, abortSignal: undefined }
       return tokens(transport(post).sendMessages({ ...request, trigger: "submit-message" }))
     },

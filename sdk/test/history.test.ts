@@ -10,6 +10,7 @@ import {
   type UIMessageChunk,
 } from "ai"
 import { type ChatRequest, createChats, type GenerateFrom } from "../src/adapters/ai-sdk.ts"
+import { newAnswerId } from "../src/adapters/ai-sdk/answers.ts"
 import { ConflictError, InvalidRequestError } from "../src/index.ts"
 import { connect, environments } from "./cluster.ts"
 import { aborted, all, deferred, gatedFetch, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
@@ -165,6 +166,93 @@ describe("history", { concurrency: true, timeout }, () => {
     const newer = await other.history(id, { before: null, limit: 1 })
     const older = await other.history(id, { before: newer.before, limit: 1 })
     assert.deepEqual(summary([...older.messages, ...newer.messages]), ["q1", "cut", "q2", "a2"])
+  })
+
+  for (const order of ["132", "213", "231", "312", "321"]) {
+    it(`lets the last of three running questions win if they reach the nodes in the order ${order}`, async () => {
+      const [{ id, other }, servers] = [setUp(), range(0, 3).map(() => gatedFetch())]
+      const runs = []
+      for (const [i, nodes] of servers.entries()) {
+        const { chats, idle } = setUp(environments.plain, nodes.fetch)
+        const started = deferred<AbortSignal>()
+        const name = chats.start(question(id, `q${i + 1}`), (signal) => {
+          started.resolve(signal)
+          return streamOf(...say(`a${i + 1}`), aborted(signal))
+        })
+        runs.push({ nodes, name, idle, signal: await started.promise })
+      }
+      for (const digit of order) {
+        const { nodes, name } = runs[Number(digit) - 1]!
+        nodes.open()
+        await name
+      }
+      for (const { idle } of runs.slice(0, 2)) await idle()
+      assert.deepEqual([await other.lastAnswer(id), runs[2]!.signal.aborted], [await runs[2]!.name, false])
+      await other.stop(id)
+      await runs[2]!.idle()
+      const got: string[] = []
+      let before: string | undefined
+      do {
+        const page = await other.history(id, { before, limit: 1 })
+        got.unshift(...summary(page.messages))
+        before = page.before
+      } while (before)
+      assert.deepEqual(got, ["q1", "a1", "q2", "a2", "q3", "a3"])
+    })
+  }
+
+  it("takes questions after one from a clock in the future", async () => {
+    const { id, other, page, step } = setUp()
+    const future = newAnswerId().replace(/^./, "z")
+    await connect().append(`plain/${id}/answers`, future, { create: true, headers: { "Stream-Seq": future } })
+    for (const i of [1, 2]) await step(answer(`a${i}`), () => page.sendMessage({ text: `q${i}` }))
+    assert.match(await (await other.resume(id, { ended: true })).text(), /"a2"/)
+  })
+
+  it("keeps the question that follows the deletion of one that has not reached the nodes", async () => {
+    const late = gatedFetch()
+    let send = late.fetch
+    const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
+    await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
+    await other.delete(id)
+    send = fetch
+    await (await chats.answer(question(id, "q2"), answer("a2"))).text()
+    late.open()
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
+  })
+
+  it("resumes, stops and continues a chat in the layout of the release d9fb790", async () => {
+    const [{ id, chats, other, idle }, mainstem] = [setUp(), connect()]
+    async function answerAsReleased() {
+      const [answerId, create] = [unique(), { ttlSeconds: 86_400 }]
+      const name = `plain/${id}/answers/${answerId}`
+      await mainstem.appendAll(name, say("old"), { create })
+      await mainstem.append(`plain/${id}/answers`, answerId, { create })
+      return name
+    }
+    await answerAsReleased()
+    const resumed = await other.resume(id)
+    await other.stop(id)
+    assert.match(await resumed.text(), /"old".*"abort"/s)
+    for (const text of ["a1", "a2"]) {
+      const old = await answerAsReleased()
+      await chats.start(question(id, `q${text}`), answer(text))
+      await idle()
+      assert.deepEqual((await all(mainstem.messages(old))).at(-1), { type: "abort" })
+      assert.match(await (await other.resume(id, { ended: true })).text(), new RegExp(`"${text}"`))
+    }
+  })
+
+  it("renews a history that can have a TTL from a rule", async () => {
+    let isRenewed = false
+    const { id, chats, idle } = setUp(environments["with rules"], (url, init) => {
+      isRenewed ||= (url as string).includes("/messages") && init?.method !== "PUT" && !init?.body
+      return fetch(url, init)
+    })
+    const renewed = until("the renewal", () => isRenewed).then(() => {})
+    await chats.start(question(id, "q"), () => streamOf<UIMessageChunk>(renewed))
+    await renewed.then(idle)
   })
 
   it("deletes a chat whose first question has not reached the nodes", async () => {

@@ -8,7 +8,7 @@ import { type ChatRequest, History, type HistoryPage, type PageOptions, settleEa
 import { chunksOf } from "./ai-sdk/replay.ts"
 import { type Answer, type ChatsOptions, Run } from "./ai-sdk/run.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
-import { readForUser, recheck, recheckAfterWrites } from "./shared.ts"
+import { guarded, readForUser, recheck, recheckAfterWrites } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export type { Answer, ChatRequest, ChatsOptions, HistoryPage, PageOptions }
@@ -84,7 +84,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   }
 
   return {
-    stop,
+    stop: guarded(options, stop),
     start: async (chat, generate) => (await run(chat, generate, true)).name,
     async answer(chat, generate) {
       const { name, delivery } = await run(chat, generate, !!(options.storedOnly || options.direct))
@@ -93,7 +93,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
         for await (const [, chunk] of delivery.entries(signal)) yield chunk
       }, options)
     },
-    async resume(chatId, { ended } = {}) {
+    resume: guarded(options, async (chatId, { ended } = {}) => {
       const askedAt = now()
       const answers = answersOf(chatId)
       await settleHere(mainstem, answers.list)
@@ -105,26 +105,26 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       // The first answer of a chat has created the list, and is about to enter it.
       if (!newer && !id && (await mainstem.info(answers.list))) newer = await recheck(findNewer, true)
       return newer && startOf(newer) < askedAt ? replay(answers, newer) : noContent()
-    },
-    async lastAnswer(chatId) {
+    }),
+    lastAnswer: guarded(options, async (chatId) => {
       const answers = answersOf(chatId)
       await settleHere(mainstem, answers.list)
       const id = await answers.lastId()
       return id && answers.nameOf(id)
-    },
-    async history<M extends UIMessage>(chatId: string, page: PageOptions = {}) {
+    }),
+    history: guarded(options, async (chatId: string, page: PageOptions = {}) => {
       if (!options.history) throw new InvalidRequestError("The chats have no history. Set the option history.")
       const answers = answersOf(chatId)
       await settleHere(mainstem, answers.list)
-      const result = (await new History(mainstem, answers).page(page)) as HistoryPage<M>
+      const result = await new History(mainstem, answers).page(page)
       // The resumed response has the earlier part of a continued answer.
       if (result.isAnswering && !options.direct && result.messages.at(-1)?.role === "assistant") result.messages.pop()
       return result
-    },
-    async delete(chatId, { erase } = {}) {
+    }) as Chats["history"],
+    delete: guarded(options, async (chatId, { erase } = {}) => {
       await answersOf(chatId).delete(() => stop(chatId), { erase })
       return noContent()
-    },
+    }),
   }
 }
 

@@ -16,6 +16,7 @@ import {
   entriesFrom,
   failForUser,
   forUser,
+  guarded,
   incompleteText,
   ttlOf,
 } from "./shared.ts"
@@ -152,8 +153,9 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
     status: (streamId) => settleHere(mainstem, nameOf(streamId)).then(() => statusOf(mainstem, nameOf(streamId))),
     delete: (streamId) => mainstem.delete(nameOf(streamId)),
     signal: (streamId) => producers.get(streamId)?.delivery.recording.signal ?? AbortSignal.abort(),
-    stop: (streamId) =>
+    stop: guarded(options, (streamId) =>
       stopAnswer(mainstem, nameOf(streamId), options, () => stopStream(mainstem, nameOf(streamId), ttlOf(options))),
+    ),
   }
 }
 

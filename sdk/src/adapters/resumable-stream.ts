@@ -11,9 +11,11 @@ import {
   type BackgroundOptions,
   type DeliveryOptions,
   elect,
+  guarded,
   inBackground,
   incompleteText,
   readForUser,
+  throwToHandler,
   ttlOf,
 } from "./shared.ts"
 
@@ -115,17 +117,17 @@ export function createResumableStreamContext(
       throw error
     }
     // As with the original, the caller can then tell other servers of the stream. The source is already running.
-    if (open) await (options.storedOnly ? opened : within(settleMs, opened))
+    if (open) await (options.storedOnly ? opened.catch(throwToHandler) : within(settleMs, opened))
     return textOf(async function* (cancelled) {
       for await (const [, message] of delivery.entries(cancelled)) yield message
     })
   }
 
-  async function hasExistingStream(id: string) {
+  const hasExistingStream = guarded(options, async (id: string) => {
     await settleHere(mainstem, nameOf(id))
     const info = await findStream(mainstem, nameOf(id))
     return info ? !info.closed || "DONE" : null
-  }
+  })
 
   async function resumeExistingStream(id: string, skip?: number) {
     const state = await hasExistingStream(id)
@@ -139,7 +141,7 @@ export function createResumableStreamContext(
     async resumableStream(id, makeStream, given) {
       const start = startOptionsOf(given)
       if (isNew(id)) return produce(id, makeStream, start)
-      const writer = await claim(id)
+      const writer = await guarded(options, claim)(id)
       if (writer) return produce(id, makeStream, start, () => Promise.resolve(writer))
       return (await resumeExistingStream(id, start?.skipCharacters)) ?? null
     },
@@ -148,7 +150,9 @@ export function createResumableStreamContext(
       const previous = settleHere(mainstem, nameOf(id))
       return produce(id, makeStream, startOptionsOf(given), () => previous.then(() => replace(id)))
     },
-    stopStream: (id) => stopAnswer(mainstem, nameOf(id), options, () => stopStream(mainstem, nameOf(id), ttlOf(options))),
+    stopStream: guarded(options, (id) =>
+      stopAnswer(mainstem, nameOf(id), options, () => stopStream(mainstem, nameOf(id), ttlOf(options))),
+    ),
   }
 }
 

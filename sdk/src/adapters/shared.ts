@@ -1,4 +1,4 @@
-import { ConflictError, ignore, MainstemError, NotFoundError, UnavailableError } from "../errors.ts"
+import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError, UnavailableError } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
 import { noRules, type Reader } from "../reader.ts"
 import { noop, sleep } from "../streams.ts"
@@ -112,6 +112,24 @@ export function failForUser(options: BackgroundOptions): (error: unknown) => nev
     if (error instanceof MainstemError && !(error instanceof NotFoundError)) report(error, options)
     throw forUser(error)
   }
+}
+
+/** Throws the error of `forUser` with its status, for a handler of the application. A wrong argument keeps its text. */
+export function throwToHandler(error: unknown): never {
+  throw isOfStore(error) ? Object.assign(forUser(error), { status: error.status }) : error
+}
+
+/** Returns a method whose errors of the store go to `onError`, and through `throwToHandler` to its caller. */
+export function guarded<A extends unknown[], R>(options: BackgroundOptions, method: (...args: A) => Promise<R>) {
+  return (...args: A): Promise<R> =>
+    method(...args).catch((error: unknown) => {
+      if (isOfStore(error)) report(error, options)
+      return throwToHandler(error)
+    })
+}
+
+function isOfStore(error: unknown): error is MainstemError {
+  return error instanceof InvalidRequestError ? !!error.status : error instanceof MainstemError
 }
 
 /** Returns the values of a read. After a failure, `onError` gets the error, and the caller that of `forUser`. */

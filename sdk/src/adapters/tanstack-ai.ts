@@ -15,6 +15,7 @@ import {
   entriesOf,
   failForUser,
   forUser,
+  guarded,
   inBackground,
   incompleteText,
   numbered,
@@ -107,7 +108,9 @@ export function mainstemStream(
       }
       return stored
     },
-    stop: () => stopAnswer(mainstem, name, options, () => stopOrPrevent(mainstem, name, ttlOf(options), stopChunk)),
+    stop: guarded(options, () =>
+      stopAnswer(mainstem, name, options, () => stopOrPrevent(mainstem, name, ttlOf(options), stopChunk)),
+    ),
   }
 }
 

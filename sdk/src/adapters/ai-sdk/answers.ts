@@ -2,6 +2,7 @@ import type { UIMessageChunk } from "ai"
 import { ConflictError, ignore, InvalidRequestError, type MainstemError, NotFoundError, PermissionError } from "../../errors.ts"
 import type { CreateOptions, DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
+import { incompleteText } from "../shared.ts"
 
 export const abortChunk: UIMessageChunk = { type: "abort" }
 
@@ -27,6 +28,9 @@ export function startOf(id: string): number {
 /**
  * The answers of one chat. Each is the stream `answers/ID`, because a lease and a stop close a whole stream. The stream
  * `answers` lists the IDs, so the servers need no state.
+ *
+ * Of two questions, the one that has started later wins. Each ID is also the `Stream-Seq` of its append, so the nodes
+ * keep the list in this order: an answer either enters it and stops the one before it, or is late and stops itself.
  *
  * A model starts before its answer is listed, so a stop can miss it. The stream `stops` therefore has the times of the
  * stops. A stop writes there and then reads the list, and an answer does the reverse, so one of them finds the other.
@@ -61,9 +65,14 @@ export class Answers {
     await this.#mainstem.create(this.list, options).catch(ignore(ConflictError))
   }
 
-  /** Lists an answer, and returns whether it is the first one. */
-  async add(id: string, options: CreateOptions): Promise<boolean> {
-    return (await this.#mainstem.append(this.list, id, { create: options })) === 0
+  /** Lists an answer, unless it is late. It returns its place. */
+  async add(id: string, create: CreateOptions): Promise<"first" | "last" | "late"> {
+    const append = async (headers?: Record<string, string>) =>
+      (await this.#mainstem.append(this.list, id, { create, headers })) === 0 ? "first" : "last"
+    const place = await append({ "Stream-Seq": id }).catch(ignore(ConflictError))
+    if (place) return place
+    // A wrong clock must not block the chat.
+    return isDuring(startOf((await this.lastId()) ?? ""), id) ? "late" : append()
   }
 
   /** Returns the ID that precedes this one in the list. */
@@ -79,12 +88,6 @@ export class Answers {
       }
       before = page?.before
     } while (before)
-  }
-
-  /** Makes an answer the last one again. A stop can have missed it in the meantime. */
-  async restore(id: string): Promise<void> {
-    await this.#mainstem.append(this.list, id, { create: false }).catch(ignore(NotFoundError))
-    if (await this.wasStopped(id)) await this.close(id)
   }
 
   /** Reports whether the chat was stopped during this answer. */
@@ -136,19 +139,25 @@ export class Answers {
     }
   }
 
-  // A time in the future comes from a wrong clock.
   async #hasTime(name: string, id: string, signal: AbortSignal | undefined): Promise<boolean> {
     const read = this.#mainstem.page<number>(name, { limit: 8, signal })
     const page = await read.catch(ignore(NotFoundError)).catch(ignore(PermissionError))
-    return !!page?.messages.some((time) => time > startOf(id) && time < now())
+    return !!page?.messages.some((time) => isDuring(time, id))
   }
 
   // Without room, an answer continues unstored. The deletion of its stream is the only stop that can reach it.
   async #dropUnfinished(id: string): Promise<void> {
     const page = await this.#mainstem.page<UIMessageChunk>(this.nameOf(id), { limit: 1 }).catch(ignore(NotFoundError))
-    const type = page?.messages.at(-1)?.type
-    if (page && type !== "finish" && type !== "abort") await this.#mainstem.delete(this.nameOf(id))
+    const last = page?.messages.at(-1)
+    const hasFailed = last?.type === "error" && last.errorText !== incompleteText
+    const isFinished = last?.type === "finish" || last?.type === "abort" || hasFailed
+    if (page && !isFinished) await this.#mainstem.delete(this.nameOf(id))
   }
+}
+
+// A time in the future comes from a wrong clock.
+function isDuring(time: number, id: string): boolean {
+  return time > startOf(id) && time < now()
 }
 
 // A quota or a disk is full.

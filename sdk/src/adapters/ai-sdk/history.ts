@@ -180,10 +180,13 @@ export class History {
         .catch(ignore(NotFoundError))
       if (!page) return
       for (const entry of page.messages.reverse()) {
+        if ("turn" in entry && entry.isLate) {
+          late.push([entry, late[0]?.[1] ?? page.offset])
+          late.sort(([a], [b]) => startOf(b.turn) - startOf(a.turn))
+          continue
+        }
         while ("turn" in entry && late[0] && startOf(late[0][0].turn) > startOf(entry.turn)) yield late.shift()!
-        const offset = late[0]?.[1] ?? page.offset
-        if ("turn" in entry && entry.isLate) late.push([entry, offset])
-        else yield [entry, offset]
+        yield [entry, late[0]?.[1] ?? page.offset]
       }
       before = page.before
     }

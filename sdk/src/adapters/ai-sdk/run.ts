@@ -12,6 +12,7 @@ import {
   inBackground,
   incompleteText,
   report,
+  throwToHandler,
   ttlOf,
 } from "../shared.ts"
 import { abortChunk, type Answers, newAnswerId, startOf } from "./answers.ts"
@@ -32,6 +33,8 @@ export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Sourc
 const will: UIMessageChunk = { type: "error", errorText: incompleteText }
 // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
 const patienceMs = 5000
+// A stream without its own TTL can have one from a rule. The renewal assumes this one.
+const ruleTtlSeconds = 30
 
 /** One answer, from its question to its entry in the history. */
 export class Run {
@@ -82,21 +85,20 @@ export class Run {
       throw error
     }
     inBackground(finish(this.#pipe(source)), this.#options)
-    if (this.#options.storedOnly) await recording.opened
+    if (this.#options.storedOnly) await recording.opened.catch(throwToHandler)
   }
 
   async #open(): Promise<Writer> {
     const [answers, history] = [this.#answers, this.#history]
     const { leaseSeconds, history: historyOptions } = this.#options
     const ttl = ttlOf(this.#options)
-    // The list gets the answers of this process in the order of their questions.
-    const previous = replaceHere(this.#mainstem, answers.list)
+    // The answers of this process begin one after the other, because the previous one can still delete the folder.
+    await replaceHere(this.#mainstem, answers.list)
     const creating = this.#mainstem.writer(this.name, { ...ttl, leaseSeconds, will })
     const historyTtl = typeof historyOptions === "object" ? historyOptions : {}
     try {
       const [writer] = await Promise.all([
         creating,
-        previous,
         answers.createList(ttl),
         history && this.#mainstem.create(history.name, historyTtl).catch(ignore(ConflictError)),
       ])
@@ -113,22 +115,17 @@ export class Run {
   async #list(): Promise<void> {
     const [answers, id, ttl] = [this.#answers, this.#id, ttlOf(this.#options)]
     const { recording } = this.delivery
-    const isFirst = await answers.add(id, ttl)
+    const place = await answers.add(id, ttl)
     const [wasStopped, wasDeleted, previous] = await Promise.all([
       answers.wasStopped(id),
       answers.wasDeleted(id),
-      isFirst ? undefined : answers.before(id),
+      place === "last" ? answers.before(id) : undefined,
     ])
-    if (wasStopped || wasDeleted) recording.stop()
+    if (wasStopped || wasDeleted || place === "late") recording.stop()
     // This answer has created streams after the deletion. If it is not alone, a later question needs the others.
     if (wasDeleted && !previous && (await answers.lastId()) === id) await this.#mainstem.deletePrefix(answers.folder)
     if (wasDeleted) await this.#mainstem.delete(this.name)
-    // The next question has reached another server, and has overtaken this one.
-    const isLate = !!previous && recording.hasEnded && startOf(previous) > startOf(id)
-    await Promise.all([
-      previous && (isLate ? answers.restore(previous) : answers.close(previous)),
-      wasDeleted || this.#addTurn(isLate),
-    ])
+    await Promise.all([previous && answers.close(previous), wasDeleted || this.#addTurn(place === "late")])
   }
 
   // A question that the nodes reject, for example because of its size, does not prevent the resuming.
@@ -166,8 +163,9 @@ export class Run {
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
     const { ttlSeconds, history } = this.#options
-    const ttls = [ttlSeconds === null ? 30 : ttlSeconds, typeof history === "object" ? history.ttlSeconds : undefined]
-    const renewMs = (Math.min(...ttls.map((ttl) => ttl ?? 3600)) * 1000) / 4
+    const answerTtl = ttlSeconds === null ? ruleTtlSeconds : (ttlSeconds ?? Infinity)
+    const historyTtl = history ? ((history === true ? undefined : history.ttlSeconds) ?? ruleTtlSeconds) : Infinity
+    const renewMs = (Math.min(answerTtl, historyTtl, 3600) * 1000) / 4
     const renew = (name: string | undefined) => name && this.#mainstem.info(name, { signal }).catch(noop)
     for (let renewedAt = Date.now(); ;) {
       await sleep(Math.min(1000, renewMs), signal)
