@@ -125,7 +125,8 @@ export class Run {
     // This answer has created streams after the deletion. If it is not alone, a later question needs the others.
     if (wasDeleted && !previous && (await answers.lastId()) === id) await this.#mainstem.deletePrefix(answers.folder)
     if (wasDeleted) await this.#mainstem.delete(this.name)
-    await Promise.all([previous && answers.close(previous), wasDeleted || this.#addTurn(place === "late")])
+    const loser = place === "late" ? id : previous
+    await Promise.all([loser && answers.close(loser), wasDeleted || this.#addTurn(place === "late")])
   }
 
   // A question that the nodes reject, for example because of its size, does not prevent the resuming.
