@@ -47,7 +47,7 @@ func (u *Usage) add(part Usage) {
 func (c *Client) Usage(ctx context.Context, prefix string, visit func(Usage) error) (total Usage, err error) {
 	var folder Usage // It can continue on the next page.
 	finish := func() error {
-		if visit == nil || folder.Streams == 0 {
+		if visit == nil || folder.Name == "" {
 			return nil
 		}
 		return visit(folder)

@@ -19,4 +19,9 @@ func TestDuShowsTheQuotaOfTheSettings(t *testing.T) {
 	if got := must(t, base, "", "", "du", "users/", "--json"); !strings.Contains(got, `"quota":{"max_bytes":1048576,"max_streams":1,`) {
 		t.Errorf("du --json prints %q", got)
 	}
+	must(t, base, "", "", "fork", "users/ann/a", "copy")
+	must(t, base, "", "", "delete", "users/ann/a")
+	if got := must(t, base, "", "", "du", "users/"); strings.Count(got, "0 B + ") != 2 || strings.Count(got, " B for forks") != 2 {
+		t.Errorf("du prints %q for data that only a fork keeps", got)
+	}
 }
