@@ -38,6 +38,11 @@ func (m *Machine) Links(number uint64, limit int) ([]subs.LinkInfo, error) {
 	return infos[:min(limit, len(infos))], nil
 }
 
+// EachLinked calls visit with the names of the streams of a subscription until visit returns false.
+func (m *Machine) EachLinked(number uint64, visit func(stream.Name) bool) error {
+	return m.engine.Linked(number, "", visit)
+}
+
 // linkInfo returns one link with the state of its stream. ok is false if the link was removed in
 // the meantime.
 func (m *Machine) linkInfo(number uint64, name stream.Name) (info subs.LinkInfo, ok bool, err error) {

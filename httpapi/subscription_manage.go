@@ -46,6 +46,11 @@ func (a *subscriptionAPI) create(c *requestContext, id subs.ID) error {
 	}
 	owner, quota := c.subscriptionQuota()
 	cmd := subs.Create{ID: id, Config: *config, BaseURL: a.publicBase(c.Request()), Owner: owner, Quota: quota}
+	done, err := a.admitGrowth(c, id, config, config.Streams)
+	if err != nil {
+		return err
+	}
+	defer done()
 	out, err := a.submit(ctx, cmd)
 	if err != nil {
 		return err
@@ -367,6 +372,11 @@ func (a *subscriptionAPI) addStreams(c *requestContext, id subs.ID) error {
 	if err != nil {
 		return err
 	}
+	done, err := a.admitGrowth(c, id, nil, names)
+	if err != nil {
+		return err
+	}
+	defer done()
 	_, quota := c.subscriptionQuota()
 	if _, err := a.submit(c.Request().Context(), subs.AddStreams{ID: id, Streams: names, Quota: quota}); err != nil {
 		return err

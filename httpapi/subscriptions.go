@@ -19,6 +19,8 @@ type Subscriptions interface {
 	// Links returns the linked streams of a subscription. If there are more than limit, it returns
 	// only those with pending data.
 	Links(number uint64, limit int) ([]subs.LinkInfo, error)
+	// EachLinked visits the streams of a subscription until visit returns false.
+	EachLinked(number uint64, visit func(stream.Name) bool) error
 	// EachLinkOf visits the subscriptions of a stream until visit returns false.
 	EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error
 }

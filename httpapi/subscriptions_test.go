@@ -22,6 +22,10 @@ func (n *testNode) Subscription(id subs.ID) (*subs.Subscription, bool) {
 func (n *testNode) EachSubscription(fn func(*subs.Subscription) bool) {
 	n.database().EachSubscription(fn)
 }
+func (n *testNode) EachLinked(number uint64, visit func(stream.Name) bool) error {
+	return n.database().EachLinked(number, visit)
+}
+
 func (n *testNode) EachLinkOf(name stream.Name, visit func(*subs.Subscription, subs.Link) bool) error {
 	return n.database().EachLinkOf(name, visit)
 }
