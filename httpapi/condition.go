@@ -117,7 +117,8 @@ func parseRequiredState(h http.Header) (stream.Tag, error) {
 	return expected, nil
 }
 
-// parseTag parses If-Match or If-None-Match.
+// parseTag parses If-Match or If-None-Match. Unlike RFC 9110 §13.1.1, it accepts a weak ETag: only the bytes of a
+// compressed read can vary, and its tag states the stream exactly. A browser cannot ask for another one.
 func parseTag(h http.Header, name string) (stream.Tag, error) {
 	value, ok, err := singleHeader(h, name)
 	switch {
@@ -128,12 +129,13 @@ func parseTag(h http.Header, name string) (stream.Tag, error) {
 	}
 	const remedy = `send one offset of this stream in quotes, such as "0000000000000001_0000000000000042", ` +
 		`"-1" for an empty stream, the ETag that HEAD returns, or *`
+	value, isWeak := strings.CutPrefix(value, "W/")
 	text, hasOpening := strings.CutPrefix(value, `"`)
 	text, hasClosing := strings.CutSuffix(text, `"`)
 	if !hasOpening || !hasClosing || strings.Contains(text, `"`) {
-		return stream.Tag{}, malformed(name, "is not one strong tag in quotes", remedy)
+		return stream.Tag{}, malformed(name, "is not one tag in quotes", remedy)
 	}
-	if tag, ok := parseOffsetTag(text); ok {
+	if tag, ok := parseOffsetTag(text); ok && !isWeak {
 		return tag, nil
 	}
 	if tag, ok := parseETag(text); ok {
@@ -163,7 +165,8 @@ func checkCondition(condition *stream.Condition, info *stream.Info) error {
 // checkCondition evaluates the condition of a read with its chunk. The ETag of this chunk matches too.
 func (r *readRequest) checkCondition(chunk *stream.Chunk) error {
 	condition := *r.condition
-	if r.Request().Header.Get(headerIfMatch) == r.query.chunkETag(chunk) {
+	match, own := r.Request().Header[headerIfMatch], r.query.chunkETag(chunk)
+	if condition.Match.Kind == stream.EntityTag && (matchesETag(match, own) || matchesETag(match, r.query.coding.etag(own))) {
 		condition.Match = stream.Tag{}
 	}
 	return checkCondition(&condition, &chunk.Info)
@@ -232,13 +235,17 @@ func checkHeartbeatOffset(database Database, heartbeat *stream.Append) error {
 	return nil
 }
 
-// explainUnexpectedOffset returns errUnexpectedOffset if Stream-Expected-Offset has caused a rejection, and
-// other errors unchanged.
-func (c *requestContext) explainUnexpectedOffset(err error) error {
-	var rej *stream.Rejection
-	if !errors.As(err, &rej) || rej.Code != stream.TailMoved || len(c.Request().Header[headerExpectedOffset]) == 0 {
-		return err
+// explainCondition replaces a rejection whose usual form does not suit Stream-Expected-Offset or
+// Stream-Incarnation. It returns other errors unchanged.
+func (c *requestContext) explainCondition(err error) error {
+	rej, ok := errors.AsType[*stream.Rejection](err)
+	switch h := c.Request().Header; {
+	case ok && rej.Code == stream.TailMoved && len(h[headerExpectedOffset]) > 0:
+		setRejectionHeaders(c.Response().Header(), rej)
+		return errUnexpectedOffset
+	case ok && rej.Code == stream.NotFound && len(h[headerIncarnation]) > 0 && c.Request().Method != http.MethodPut:
+		return &stream.Rejection{Code: stream.NotFound,
+			Detail: "the stream that Stream-Incarnation names was deleted or has expired; stop using it"}
 	}
-	setRejectionHeaders(c.Response().Header(), rej)
-	return errUnexpectedOffset
+	return err
 }

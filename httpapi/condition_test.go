@@ -233,3 +233,55 @@ func TestLiveReadsEndOnANodeWithoutALeader(t *testing.T) {
 		})
 	})
 }
+
+func TestAChangeOfThePolicyReplacesTheETag(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, _ *testNode) {
+		for _, method := range []string{"HEAD", "GET"} {
+			path := base + method
+			do(s, "PUT", path, "x").want(t, 201)
+			for _, change := range [][]string{{"Stream-TTL", "5000"}, {"Stream-TTL", "6000"}, {"Stream-TTL-After-Close", "9"}} {
+				tag := do(s, method, path, "").header.Get("ETag")
+				do(s, "PATCH", path, "", append(change, "If-Match", tag)...).want(t, 204)
+				do(s, "PATCH", path, "", "Stream-TTL", "60", "If-Match", tag).wantReason(t, 412, "TAIL_MOVED")
+				do(s, "DELETE", path, "", "If-Match", tag).want(t, 412)
+				do(s, method, path, "", "If-Match", tag).want(t, 412)
+				do(s, method, path, "", "If-None-Match", tag).want(t, 200)
+			}
+			do(s, "DELETE", path, "", "If-Match", do(s, method, path, "").header.Get("ETag")).want(t, 204)
+		}
+	})
+}
+
+func TestTheETagOfACompressedReadIsACondition(t *testing.T) {
+	s, path := newNode(t).serve(httpapi.Config{ChunkBytes: 4000}), base+"a"
+	read := func(offset string, headers ...string) *response {
+		return do(s, "GET", path+"?offset="+offset, "", append(headers, "Accept-Encoding", "gzip")...)
+	}
+	do(s, "PUT", path, strings.Repeat("x", 3000), "Content-Type", "text/plain").want(t, 201)
+	do(s, "PATCH", path, "", "Stream-TTL", "5000").want(t, 204)
+	first := read("-1")
+	first.want(t, 200, "Content-Encoding", "gzip")
+	postText(s, path, strings.Repeat("y", 3000), "If-Match", first.header.Get("ETag")).want(t, 204)
+	do(s, "DELETE", path, "", "If-Match", first.header.Get("ETag")).want(t, 412)
+	read("-1", "If-Match", read("-1").header.Get("ETag")).want(t, 200)
+	do(s, "DELETE", path, "", "If-Match", read(first.header.Get("Stream-Next-Offset")).header.Get("ETag")).want(t, 204)
+}
+
+func TestListingsRefuseConditions(t *testing.T) {
+	n := newNode(t)
+	s := n.serve(httpapi.Config{Subscriptions: n, Webhooks: &fakeWebhooks{}})
+	do(s, "PUT", base+"a", "").want(t, 201)
+	for _, target := range []string{"/v1/streams", "/v1/streams?name=a", "/v1/streams?usage=true", base + "__ds/subscriptions"} {
+		for header, value := range map[string]string{"If-Match": `"-1"`, "Stream-Incarnation": "1", "Stream-Expected-Offset": "-1"} {
+			do(s, "GET", target, "", header, value).wantReason(t, 400, "MALFORMED")
+		}
+		do(s, "GET", target, "", "If-Match", "*", "If-None-Match", `"x"`).want(t, 200)
+	}
+}
+
+func TestABoundWriterIsNotToldToCreateItsStream(t *testing.T) {
+	got := postText(newNode(t).serve(httpapi.Config{}), base+"a", "x", "Stream-Incarnation", "1")
+	if got.wantReason(t, 404, "STREAM_NOT_FOUND"); !strings.Contains(got.text(), "stop using it") {
+		t.Fatalf("got %s", got.text())
+	}
+}

@@ -19,7 +19,7 @@ import (
 //	x   the rows begin with a reset
 //	o   the events contain their offsets
 //	lN  HEAD: a writer lease of N seconds
-//	pN  HEAD: the headers of a policy that has changed, with one bit for each
+//	pN  HEAD, and reads up to the tail: the hash of a policy that has changed
 //
 // coding.etag adds the name of a compression. Nodes with the same settings return the same tags.
 
@@ -45,17 +45,14 @@ func streamETag(i *stream.Info) string {
 	if i.LeaseSeconds > 0 {
 		tag = strconv.AppendUint(append(tag, ":l"...), i.LeaseSeconds, 10)
 	}
-	if i.PolicyChanged {
-		var headers uint64
-		for bit, present := range []bool{i.Lifetime.TTLText() != "", i.Lifetime.ExpiresAtText() != "",
-			i.TTLAfterClose > 0, i.Retention.Bytes > 0, i.Retention.Age > 0} {
-			if present {
-				headers |= 1 << bit
-			}
-		}
-		tag = strconv.AppendUint(append(tag, ":p"...), headers, 10)
+	return string(append(appendPolicyMark(tag, i), '"'))
+}
+
+func appendPolicyMark(b []byte, i *stream.Info) []byte {
+	if !i.PolicyChanged {
+		return b
 	}
-	return string(append(tag, '"'))
+	return strconv.AppendUint(append(b, ":p"...), i.PolicyHash(), 10)
 }
 
 // parseETag returns the state that a tag without its quotes describes.
@@ -67,8 +64,14 @@ func parseETag(text string) (tag stream.Tag, ok bool) {
 	number, isNumber := stream.ParseInteger(parts[0])
 	start, isStart := stream.ParseInteger(parts[1])
 	end, isEnd := stream.ParseInteger(parts[2])
-	return stream.Tag{Kind: stream.EntityTag, Tail: stream.Offset{Incarnation: number, Pos: end}, Start: start,
-		Closed: len(parts) > 3 && parts[3] == "c"}, isNumber && isStart && isEnd
+	tag = stream.Tag{Kind: stream.EntityTag, Tail: stream.Offset{Incarnation: number, Pos: end}, Start: start,
+		Closed: len(parts) > 3 && parts[3] == "c"}
+	ok = isNumber && isStart && isEnd
+	if _, marks, hasPolicy := strings.Cut(text, ":p"); hasPolicy && ok {
+		hash, _, _ := strings.Cut(marks, ":")
+		tag.Policy, ok = stream.ParseInteger(hash)
+	}
+	return tag, ok
 }
 
 // matchesETag reports whether the values of If-None-Match contain a tag. The comparison is weak

@@ -96,6 +96,9 @@ type listRequest struct {
 // list responds to GET /v1/streams. The listing does not contain deleted streams that forks still
 // use.
 func (s *Server) list(c *requestContext) error {
+	if err := refuseCondition(c.Request()); err != nil {
+		return err
+	}
 	q, err := s.parseListQuery(c.Request())
 	if err != nil {
 		return err

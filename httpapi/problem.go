@@ -127,7 +127,7 @@ func (c *requestContext) writeError(err error) {
 		log.Error("response aborted", "operation", r.Method, "err", err)
 		return
 	}
-	err = c.explainUnexpectedOffset(err)
+	err = c.explainCondition(err)
 	var unauthenticated *authError
 	var subscriptionRejection *subs.Rejection
 	var rejection *stream.Rejection

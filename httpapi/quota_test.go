@@ -213,3 +213,14 @@ func TestInvalidQuotasNameTheRemedy(t *testing.T) {
 		}
 	}
 }
+
+func TestUsageOmitsAFolderThatStoresNoData(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "users/*/", BytesMax: 10_000}}})
+	write := textWriter(s)
+	write("PUT", "gone/a", 0).want(t, 201)
+	write("PUT", "eve", 0, "Stream-Forked-From", "/v1/stream/gone/a").want(t, 201)
+	write("DELETE", "gone/a", 0).want(t, 204)
+	if got := do(s, "GET", "/v1/streams?usage=true", "").text(); !strings.Contains(got, `"folders":[]`) {
+		t.Fatalf("got %s", got)
+	}
+}

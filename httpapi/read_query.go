@@ -124,6 +124,9 @@ func parseReadMode(live parameter) (readMode, error) {
 func (q *readQuery) chunkETag(c *stream.Chunk) string {
 	tag := beginETag(make([]byte, 0, 64), &c.Info, c.From.Pos, c.Next.Pos, c.EndOfStream())
 	tag = appendMark(tag, 'm', !c.UpToDate())
+	if c.UpToDate() { // Only such a tag can match in the condition of a change.
+		tag = appendPolicyMark(tag, &c.Info)
+	}
 	if c.From.Pos < c.RecordsStart { // Each compaction can change the rows in the range.
 		tag = strconv.AppendUint(append(tag, ":r"...), c.RecordsStart, 10)
 	}

@@ -84,7 +84,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"create-if":     Create{Name: "a", If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
 		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Condition{Incarnation: 7}},
 		"delete-if":     Delete{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag, Tail: sampleOffset}}},
-		"trim-if":       Trim{Name: "a", To: &sampleOffset, If: &Condition{Match: Tag{EntityTag, sampleOffset, 5, true}}},
+		"trim-if":       Trim{Name: "a", To: &sampleOffset, If: &Condition{Match: Tag{EntityTag, sampleOffset, 5, true, 0}}},
 		"erase-if":      Erase{Name: "a", If: &Condition{Incarnation: 300}},
 		"set-policy-if": SetPolicy{Name: "a", Parts: PartLifetime, If: &Condition{Match: Tag{Kind: AnyTag}}},
 

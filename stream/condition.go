@@ -1,6 +1,9 @@
 package stream
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"hash/fnv"
+)
 
 // Condition is what a request requires of its stream (RFC 9110 §13.1). A command with a false condition
 // changes nothing.
@@ -16,6 +19,18 @@ type Tag struct {
 	Tail   Offset // the zero offset means an empty stream; an EntityTag has the newest number of the stream
 	Start  uint64 // EntityTag: the position of the first data
 	Closed bool   // EntityTag
+	Policy uint64 // EntityTag: see Info.PolicyHash
+}
+
+// PolicyHash identifies the policy in entity tags. It is 0 unless the policy has changed. Commands contain it, so
+// its computation must stay the same.
+func (i *Info) PolicyHash() uint64 {
+	if !i.PolicyChanged {
+		return 0
+	}
+	h := fnv.New32a()
+	_, _ = h.Write(appendPolicy(make([]byte, 0, 96), Policy{i.Lifetime, i.TTLAfterClose, i.Retention}))
+	return uint64(h.Sum32()) + 1
 }
 
 // TagKind is the form of a Tag.
@@ -39,6 +54,9 @@ func (c *Condition) Check(i *Info) *Rejection {
 			Detail: "the stream does not exist, and If-Match requires it; nothing was written; omit the header to create it"}
 	case i == nil:
 		return nil
+	case c.Match.Kind == EntityTag && c.Match.Policy != i.PolicyHash():
+		return &Rejection{Code: TailMoved, Next: i.Tail, Detail: "the lifetime or the retention has changed since the " +
+			"ETag in If-Match; nothing was written; get the current ETag with HEAD"}
 	case c.Match.Kind != NoTag && !c.Match.matches(i):
 		return &Rejection{Code: TailMoved, Next: i.Tail}
 	case c.NoneMatch.matches(i):
@@ -53,7 +71,7 @@ func (t Tag) matches(i *Info) bool {
 		return t.Tail.Pos == i.Tail.Pos && (t.Tail.IsZero() || t.Tail.Incarnation == i.Tail.Incarnation)
 	case EntityTag:
 		return t.Tail.Pos == i.Tail.Pos && t.Tail.Incarnation == max(i.Incarnation, i.Tail.Incarnation) &&
-			t.Closed == i.Closed && t.Start >= i.Earliest.Pos
+			t.Closed == i.Closed && t.Start >= i.Earliest.Pos && t.Policy == i.PolicyHash()
 	}
 	return t.Kind == AnyTag
 }
@@ -138,11 +156,11 @@ func appendCondition(b []byte, c *Condition) []byte {
 			continue
 		}
 		b = binary.AppendUvarint(appendOffset(b, t.Tail), t.Start)
+		policyAndClosed := t.Policy << 1
 		if t.Closed {
-			b = append(b, 1)
-		} else {
-			b = append(b, 0)
+			policyAndClosed |= 1
 		}
+		b = binary.AppendUvarint(b, policyAndClosed)
 	}
 	return b
 }
@@ -154,7 +172,9 @@ func (d *decoder) condition() Condition {
 func (d *decoder) tag() Tag {
 	t := Tag{Kind: TagKind(d.flags(byte(EntityTag)))}
 	if t.Kind >= OffsetTag {
-		t.Tail, t.Start, t.Closed = d.offset(), d.uvarint(), d.flags(1) != 0
+		t.Tail, t.Start = d.offset(), d.uvarint()
+		policyAndClosed := d.uvarint()
+		t.Policy, t.Closed = policyAndClosed>>1, policyAndClosed&1 != 0
 	}
 	return t
 }

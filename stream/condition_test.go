@@ -129,3 +129,15 @@ func TestCheckEnvelopeRequiresTheLevelOfConditions(t *testing.T) {
 		t.Fatal("a Touch can have a condition")
 	}
 }
+
+func TestThePolicyInATagIsStable(t *testing.T) {
+	info := Info{PolicyChanged: true, TTLAfterClose: 5, Retention: Retention{Bytes: 7}}
+	if got := info.PolicyHash(); got != 1393037458 {
+		t.Errorf("the hash is %d, so stored commands get other results", got)
+	}
+	want := Condition{Match: Tag{Kind: EntityTag, Closed: true, Policy: info.PolicyHash()}}
+	d := decoder{b: appendCondition(nil, &want)[1:]}
+	if got := d.condition(); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
