@@ -38,7 +38,7 @@ func (m *Machine) ExpireLeases(
 	defer tick.Stop()
 	for last := now(); ; {
 		if applied := m.AppliedIndex(); m.leases.count() == 0 {
-			m.rest(ctx, applied)
+			m.rest(ctx, applied, now())
 		}
 		select {
 		case <-ctx.Done():

@@ -34,7 +34,7 @@ func (m *Machine) Sweep(
 		applied := m.AppliedIndex()
 		err := m.sweep(ctx, m.dueTime(now()), submit)
 		if err == nil && applied == before && !m.hasDue(m.dueTime(now()).Add(restMax)) {
-			m.rest(ctx, applied)
+			m.rest(ctx, applied, now())
 		}
 		before = applied
 		return err
@@ -51,8 +51,8 @@ func (m *Machine) hasDue(at stream.Time) bool {
 
 // rest pauses a task that has no work until an entry after index is applied, but at most until the next multiple
 // of restMax. The other periodic checks of the node run at this time too.
-func (m *Machine) rest(ctx context.Context, index uint64) {
-	ctx, cancel := context.WithDeadline(ctx, time.Now().Truncate(restMax).Add(restMax))
+func (m *Machine) rest(ctx context.Context, index uint64, now time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, restMax-now.Sub(now.Truncate(restMax)))
 	defer cancel()
 	_ = m.applied.wait(ctx, index+1) // The caller checks for work in both cases.
 }

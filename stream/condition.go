@@ -2,7 +2,7 @@ package stream
 
 import (
 	"encoding/binary"
-	"hash/fnv"
+	"hash/crc32"
 )
 
 // Condition is what a request requires of its stream (RFC 9110 §13.1). A command with a false condition
@@ -28,9 +28,8 @@ func (i *Info) PolicyHash() uint64 {
 	if !i.PolicyChanged {
 		return 0
 	}
-	h := fnv.New32a()
-	_, _ = h.Write(appendPolicy(make([]byte, 0, 96), Policy{i.Lifetime, i.TTLAfterClose, i.Retention}))
-	return uint64(h.Sum32()) + 1
+	policy := appendPolicy(make([]byte, 0, 96), Policy{i.Lifetime, i.TTLAfterClose, i.Retention})
+	return uint64(crc32.ChecksumIEEE(policy)) + 1
 }
 
 // TagKind is the form of a Tag.
