@@ -227,6 +227,7 @@ func TestChartContainsAlertsAndDashboard(t *testing.T) {
 func TestNodesAuthenticateByDefault(t *testing.T) {
 	tokens := func(values string) (secrets []object) {
 		t.Helper()
+		delete(renderings, values) // Each run of helm creates another token.
 		for _, o := range parse(t, render(t, values)) {
 			if o["kind"] == "Secret" && o.at("metadata", "name") == release+"-join" {
 				secrets = append(secrets, o)
