@@ -32,6 +32,7 @@ type logTruncater struct {
 	requested atomic.Bool   // a snapshot was requested
 	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
+	limiting  tasks.Mutex // held by limitTrailing, so that a periodic check cannot undo the limit of DropLog
 }
 
 func (t *logTruncater) diskLevel() diskspace.Level {
@@ -81,6 +82,8 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 // limitTrailing sets the number of entries that Raft keeps after a snapshot, so that they have at
 // most TrailingBytes.
 func (t *logTruncater) limitTrailing(r *instance, divisor uint64) error {
+	t.limiting.Lock()
+	defer t.limiting.Unlock()
 	now := r.ReloadableConfig()
 	keep := max(1, r.log.newest(t.cfg.TrailingBytes/divisor, t.cfg.TrailingLogs/divisor))
 	if keep = t.entriesAfterDrop(r, keep); keep == now.TrailingLogs {

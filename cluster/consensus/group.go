@@ -94,7 +94,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 	g.node = &raftNode{cfg: cfg, log: cfg.Log, streams: newStreams(cfg.NodeID, peers, address)}
 	g.candidacy = &candidacy{cfg: cfg, log: cfg.Log, node: g.node, leader: g.leader, peers: peers,
 		suspects: make(chan string, 1)}
-	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, submit: g.Submit}
+	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, submit: g.Submit, limiting: tasks.NewMutex()}
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
 	g.entries.forwarded.max = cfg.ForwardedBytes
