@@ -51,7 +51,7 @@ check: ## check the format and the types of the code, run the linters, and searc
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(GO) run $(GOLANGCI_LINT) run --timeout 40m ./...
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-	sdk/check.sh
+	sdk/js/check.sh
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -112,7 +112,7 @@ test-apps: build npm-packages ##   the examples and the console, in Node.js and 
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
 test-sdk: build ##   the npm package and its adapters against three nodes
-	@node=$$(sdk/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/test/all.ts
+	@node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
 
 test-s3: build ##   tiered storage and backups with real S3 servers
 	@$(call suite,test/s3,-e2e -timeout 40m)
@@ -171,7 +171,7 @@ benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS
 bench: build ## install other servers, measure for half an hour, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))')
-	@test -n "$(ROWS)" || { node=$$(sdk/setup.sh node) && ROUNDS= "$$node" sdk/test/first-token.bench.ts; }
+	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
 
 bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=path/to/mainstem
 	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
@@ -201,4 +201,4 @@ rename-module: ## change the module path: make rename-module MODULE=example.org/
 	echo "the module is now $(MODULE); it was $$old"
 
 clean: ## delete bin, dist and .data
-	rm -rf bin dist sdk/dist .data
+	rm -rf bin dist sdk/js/dist .data

@@ -61,10 +61,10 @@ licences() {
 step "tools; the first run compiles nfpm and cyclonedx-gomod"
 for tool in $nfpm $cyclonedx; do GOBIN=$work go install -trimpath -ldflags '-s -w' "$tool"; done
 
-# This step also builds sdk/dist, which the manual contains for its examples.
+# This step also builds sdk/js/dist, which the manual contains for its examples.
 step "npm package"
-(cd sdk && npm pack --silent --pack-destination "$DIST" >/dev/null)
-[ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/package.json is not $VERSION; correct it"
+(cd sdk/js && npm pack --silent --pack-destination "$DIST" >/dev/null)
+[ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/js/package.json is not $VERSION; correct it"
 
 step "man pages"
 go run -trimpath -ldflags "-X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"

@@ -29,7 +29,7 @@ lane() { # NICENESS TARGET…
 # In parentheses, wait waits only for the lanes of one stage.
 (
   # One process runs all tests of the npm package, so it needs a larger share than the many of the race detector.
-  # It and the release both write sdk/dist, which the later suites read.
+  # It and the release both write sdk/js/dist, which the later suites read.
   (lane 0 test-sdk test-release & lane 3 test-race & wait)
   # These suites share the slots of harness.Parallel.
   (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)

@@ -29,7 +29,7 @@ func TestLinksInThePackagedManual(t *testing.T) {
 	}
 	for file, want := range map[string]bool{
 		"docs/runbooks/NoLeader.md": true, "docs/console/stream-light.webp": true,
-		"sdk/package.json": true, "examples/chat/.npmrc": true, "examples/chat/.data": false, "examples/chat/dist": false,
+		"sdk/js/package.json": true, "examples/chat/.npmrc": true, "examples/chat/.data": false, "examples/chat/dist": false,
 		"docs/ARCHITECTURE.md": false, "docs/design": false, "docs/doc.go": false, "examples/node_modules": false,
 	} {
 		if _, err := os.Lstat(filepath.Join(dir, file)); (err == nil) != want {

@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	// exportForm matches a line of sdk/test/exports.ts, which explains the lines.
+	// exportForm matches a line of sdk/js/test/exports.ts, which explains the lines.
 	exportForm = regexp.MustCompile(`^js (\S+ \S+ (accepts|gives|requires|has)) (.+)$`)
 	numberForm = regexp.MustCompile(`^-?\d`)
 )
@@ -23,7 +23,7 @@ func isJavaScriptName(name string) bool { return strings.HasPrefix(name, "js ") 
 // checkJavaScript checks that today's JavaScript package has the recorded exports of the releases, with types that
 // their programs can use.
 func checkJavaScript(t *testing.T, releases []*release) {
-	today := parseExports(t, listExports(t, filepath.Join(harness.Root(t), "sdk")))
+	today := parseExports(t, listExports(t, filepath.Join(harness.Root(t), "sdk", "js")))
 	for _, r := range releases {
 		r.checkNothingMissing(t, today.broken(t, r.names(t, isJavaScriptName)), isJavaScriptName)
 	}
@@ -34,21 +34,24 @@ func (r *release) javaScriptNames(t *testing.T) []string {
 	if !r.since(t, "d9fb790") {
 		return nil
 	}
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join(r.source, "sdk"))); err != nil {
+	dir, source := t.TempDir(), filepath.Join(r.source, "sdk")
+	if _, err := os.Stat(filepath.Join(source, "js")); err == nil { // d9fb790 has the package directly in sdk.
+		source = filepath.Join(source, "js")
+	}
+	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(harness.Need(t, "sdk/node_modules"), filepath.Join(dir, "node_modules")); err != nil {
+	if err := os.Symlink(harness.Need(t, "sdk/js/node_modules"), filepath.Join(dir, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
 	return listExports(t, dir, "--promised")
 }
 
-// listExports runs sdk/test/exports.ts for the package in a directory. esbuild removes the types, which Node.js 20
+// listExports runs sdk/js/test/exports.ts for the package in a directory. esbuild removes the types, which Node.js 20
 // cannot do.
 func listExports(t *testing.T, dir string, flags ...string) (names []string) {
 	t.Helper()
-	node, modules := harness.Need(t, "node"), harness.Need(t, "sdk/node_modules")
+	node, modules := harness.Need(t, "node"), harness.Need(t, "sdk/js/node_modules")
 	sdk := filepath.Dir(modules)
 	script := mustOutput(t, sdk, filepath.Join(modules, ".bin", "esbuild"), "test/exports.ts")
 	// With --eval, the arguments have no name of a script.

@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 conformance/setup.sh
-../sdk/setup.sh
+../sdk/js/setup.sh
 ../examples/setup.sh
 ln -sfn ../../examples/node_modules apps/node_modules
 bench/rival/setup.sh # the source of a migration test

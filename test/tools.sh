@@ -31,8 +31,8 @@ elif [ ${#missing[@]} != 0 ]; then
 fi
 
 ./setup.sh
-../sdk/setup.sh node >/dev/null
-../sdk/setup.sh runtimes
+../sdk/js/setup.sh node >/dev/null
+../sdk/js/setup.sh runtimes
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 s3/setup.sh >/dev/null
 deploy/setup.sh

@@ -11,7 +11,7 @@ import { openPage } from "./chromium.mjs"
 
 const [count, ...nodes] = process.argv.slice(2)
 const bundle = await build({
-  entryPoints: ["../../sdk/src/mainstem.ts"], nodePaths: ["node_modules"], bundle: true, globalName: "sdk", write: false,
+  entryPoints: ["../../sdk/js/src/mainstem.ts"], nodePaths: ["node_modules"], bundle: true, globalName: "sdk", write: false,
 })
 const script = `${bundle.outputFiles[0].text}
   async function withFetch(origin, token) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The ports are above those of sdk/test, and below those of outgoing connections. The kernel never uses them between
+// The ports are above those of sdk/js/test, and below those of outgoing connections. The kernel never uses them between
 // FreeAddr and the start of the node, or between two processes of a node.
 const (
 	portFirst = 20000

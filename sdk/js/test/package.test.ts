@@ -58,8 +58,8 @@ describe("the packed file", { timeout: 600_000 }, () => {
   })
 
   it("has the version of the program", () => {
-    assert.equal(manifest.version, read("../VERSION").trim())
-    assert.ok(read("../docs/javascript.md").includes(`npm install ./mainstem-sdk-${manifest.version}.tgz`))
+    assert.equal(manifest.version, read("../../VERSION").trim())
+    assert.ok(read("../../docs/javascript.md").includes(`npm install ./mainstem-sdk-${manifest.version}.tgz`))
   })
 
   it("runs the program of the README without a framework, with the Node.js on the PATH", async () => {
@@ -91,7 +91,7 @@ describe("the packed file", { timeout: 600_000 }, () => {
 
   it("compiles and runs the chat of the manual", async () => {
     await install(`ai@${manifest.devDependencies.ai}`)
-    write("route.ts", firstBlock("../docs/javascript.md", "ts"))
+    write("route.ts", firstBlock("../../docs/javascript.md", "ts"))
     write("model.ts", model)
     write("main.ts", main)
     const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]

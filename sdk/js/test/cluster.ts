@@ -9,7 +9,7 @@ import { join } from "node:path"
 import { type ConnectionOptions, Mainstem } from "../src/index.ts"
 import { until } from "./support.ts"
 
-const program = join(import.meta.dirname, "../../bin/mainstem")
+const program = join(import.meta.dirname, "../../../bin/mainstem")
 export const directory = mkdtempSync(join(tmpdir(), "mainstem-sdk-"))
 
 export const privateKeys = {

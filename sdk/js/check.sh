@@ -2,13 +2,13 @@
 # Runs tsc and ESLint on the TypeScript projects of the repository, for make check. Further arguments, such as --fix,
 # go to ESLint.
 set -euo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/../.."
 
 # Each project is a directory with a tsconfig.json.
-projects=(sdk examples/chat examples/nextjs)
+projects=(sdk/js examples/chat examples/nextjs)
 
-sdk/setup.sh
+sdk/js/setup.sh
 examples/setup.sh
 # Of the console, tsc checks the files that begin with @ts-check.
-for project in "${projects[@]}" httpapi/console; do sdk/node_modules/.bin/tsc --project "$project"; done
-sdk/node_modules/.bin/eslint --config sdk/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"
+for project in "${projects[@]}" httpapi/console; do sdk/js/node_modules/.bin/tsc --project "$project"; done
+sdk/js/node_modules/.bin/eslint --config sdk/js/eslint.config.js --max-warnings 0 "$@" "${projects[@]}"

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-fail() { echo "sdk/setup.sh: $*" >&2; exit 1; }
+fail() { echo "sdk/js/setup.sh: $*" >&2; exit 1; }
 command -v npm >/dev/null || fail "npm is missing; install Node.js 20.19 or later"
 
 [ "${1:-}" != runtimes ] || cd test/runtimes
