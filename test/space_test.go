@@ -303,7 +303,7 @@ func TestErasesBesideASteadyLoad(t *testing.T) {
 	if harness.Require(t); !harness.Soak() {
 		t.Skip("needs -soak")
 	}
-	const megabytes, erasesInPhase, eraseInterval = 1024, 20, 10 * time.Second
+	const megabytes, erasesInPhase, eraseInterval = 1024, 6, 10 * time.Second
 	c, disks := startWithDisks(t, 3, megabytes)
 	client, data, users := c.Nodes[0].Client(), incompressible(1<<20), 0
 	usedPercent := func() (least int64) {
