@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/internal/namewatch"
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -93,6 +94,7 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		ranges:      cfg.Ranges,
 		skipEntries: cfg.SkipEntries,
 		log:         cfg.Log,
+		leftovers:   leftovers{searching: tasks.NewMutex()},
 
 		backgroundCommits: cfg.BackgroundCommits,
 	}

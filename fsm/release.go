@@ -5,11 +5,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -44,15 +44,17 @@ func (t *transaction) clearRecords() {
 type leftovers struct {
 	lastCause atomic.Uint64 // index of an entry; set before its commit
 
-	searching  sync.Mutex // guards searchedTo
-	searchedTo uint64     // no leftover of the entries up to this index remains
+	searching  tasks.Mutex // guards searchedTo
+	searchedTo uint64      // no leftover of the entries up to this index remains
 }
 
 // ClearLeftovers removes the unreadable data that the applied entries have left in the records and rows. submit must
 // return after this replica has applied the command. The cluster must have stream.ClearingFeatureLevel.
 func (m *Machine) ClearLeftovers(ctx context.Context, submit func(context.Context, stream.Command) error) error {
 	l := &m.leftovers
-	l.searching.Lock()
+	if err := l.searching.LockContext(ctx); err != nil {
+		return err
+	}
 	defer l.searching.Unlock()
 	applied := m.engine.Globals().Applied
 	if l.lastCause.Load() <= l.searchedTo {
@@ -98,16 +100,14 @@ func (m *Machine) nextLeftover(name stream.Name) (_ stream.Range, found bool, _ 
 	if err != nil || s == nil || s.HasUninherited() {
 		return stream.Range{}, s != nil, err
 	}
-	for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
-		for _, edge := range [...]uint64{gap.From, gap.To} {
-			err := m.engine.Records(s.Incarnation, edge, func(start uint64, value []byte) bool {
-				r, err := stream.ParseRecord(start, value) // The scrub reports a damaged record.
-				found = err == nil && start < edge && edge < r.End() && stream.Clear(bytes.Clone(r.Data), start, gap)
-				return false
-			})
-			if err != nil || found {
-				return gap, found, err
-			}
+	for edge, gap := range s.UnreadableEdges(stream.Range{To: s.End}) {
+		err := m.engine.Records(s.Incarnation, edge, func(start uint64, value []byte) bool {
+			r, err := stream.ParseRecord(start, value) // The scrub reports a damaged record.
+			found = err == nil && start < edge && edge < r.End() && stream.Clear(bytes.Clone(r.Data), start, gap)
+			return false
+		})
+		if err != nil || found {
+			return gap, found, err
 		}
 	}
 	return stream.Range{}, false, nil

@@ -245,6 +245,18 @@ func TestAnEraseRemovesTheLastSeq(t *testing.T) {
 	}
 }
 
+func TestTheLastForkOfATrimmedForkReleasesWhatBothInherit(t *testing.T) {
+	n := newNode(t)
+	ends := n.sharedRecord()
+	n.mustAt(stream.FeatureLevel, forkOf("f", "s", &ends[1], 0), add("f", "own"), forkOf("g", "f", nil, 0))
+	fork, _ := n.engine.Stream("f")
+	n.mustAt(stream.FeatureLevel, stream.Trim{Name: "s", To: &ends[1]}, stream.Trim{Name: "f", To: new(fork.OffsetAt(fork.OwnStart))})
+	n.wantTexts(map[stream.Name]string{"s": "third", "f": "own", "g": "firstsecondown"})
+	n.mustAt(stream.FeatureLevel, stream.Delete{Name: "g"})
+	n.wantInNoRecord("second")
+	n.wantTexts(map[stream.Name]string{"s": "third", "f": "own"})
+}
+
 func TestATrimOfAForkReleasesWhatItInherits(t *testing.T) {
 	for name, withTwin := range map[string]bool{"alone": false, "with another fork at the same point": true} {
 		t.Run(name, func(t *testing.T) {

@@ -55,6 +55,9 @@ func (d *decision) deleteOrKeepForForks(name Name, s *State) {
 		}
 		d.keepOnlyInherited(&source)
 		d.put(name, source)
+		if !source.SoftDeleted { // Its trims have released nothing while it had forks.
+			d.releaseTrimmedPin(&source)
+		}
 		return
 	}
 }

@@ -2,6 +2,7 @@ package stream
 
 import (
 	"bytes"
+	"iter"
 	"math"
 )
 
@@ -45,6 +46,18 @@ func Clear(data []byte, start uint64, ranges ...Range) (hasChanged bool) {
 // Unreadable returns the parts of r with own records of s that neither s nor a fork can read.
 func (s *State) Unreadable(r Range) []Range {
 	return s.unpinned(Range{max(r.From, s.OwnStart, s.RetainedForForks.To), min(r.To, s.Earliest)})
+}
+
+// UnreadableEdges yields both ends of each result of Unreadable, with the result. Only the record or the extent at such
+// a position can have both readable and unreadable data.
+func (s *State) UnreadableEdges(r Range) iter.Seq2[uint64, Range] {
+	return func(yield func(uint64, Range) bool) {
+		for _, gap := range s.Unreadable(r) {
+			if !yield(gap.From, gap) || !yield(gap.To, gap) {
+				return
+			}
+		}
+	}
 }
 
 // HasUninherited reports whether s is soft-deleted, and can have records or rows that no fork inherits.
@@ -118,11 +131,9 @@ func (d *decision) clearUnreadable(s *State, r Range) {
 	if d.view.FeatureLevel() < ClearingFeatureLevel {
 		return
 	}
-	for _, gap := range s.Unreadable(r) {
-		for _, edge := range [...]uint64{gap.From, gap.To} {
-			if start := d.view.FreeableEnd(s.Incarnation, edge); start < edge {
-				d.change.Cleared = append(d.change.Cleared, ClearedRange{Offset{Incarnation: s.Incarnation, Pos: start}, gap})
-			}
+	for edge, gap := range s.UnreadableEdges(r) {
+		if start := d.view.FreeableEnd(s.Incarnation, edge); start < edge {
+			d.change.Cleared = append(d.change.Cleared, ClearedRange{Offset{Incarnation: s.Incarnation, Pos: start}, gap})
 		}
 	}
 }

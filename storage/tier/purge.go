@@ -99,17 +99,15 @@ func (u *uploader) findUnreadable(ctx context.Context, found *unreadable) error 
 		return err
 	}
 	return u.engine.EachStreamInPages(ctx, func(_ stream.Name, s *stream.State) error {
-		for _, gap := range s.Unreadable(stream.Range{To: s.End}) {
-			for _, edge := range [...]uint64{gap.From, gap.To} {
-				e, ok, err := u.tables.FirstExtent(stream.Span{Incarnation: s.Incarnation, From: edge, To: edge})
-				if err != nil {
-					return err
-				}
-				if part := partOf(e.Span, gap, e.Checksum); ok && u.unreadable.cleared[part] {
-					found.cleared[part] = true
-				} else if ok {
-					found.ranges[e.Span] = append(found.ranges[e.Span], gap)
-				}
+		for edge, gap := range s.UnreadableEdges(stream.Range{To: s.End}) {
+			e, ok, err := u.tables.FirstExtent(stream.Span{Incarnation: s.Incarnation, From: edge, To: edge})
+			if err != nil {
+				return err
+			}
+			if part := partOf(e.Span, gap, e.Checksum); ok && u.unreadable.cleared[part] {
+				found.cleared[part] = true
+			} else if ok {
+				found.ranges[e.Span] = append(found.ranges[e.Span], gap)
 			}
 		}
 		return nil
