@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 
 	"github.com/hashicorp/raft"
 
@@ -33,7 +31,8 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 		return errors.Join(fmt.Errorf("fsm: snapshot sink %T does not accept a checkpoint", sink),
 			sink.Cancel())
 	}
-	if term, index, ok := parseSnapshotID(sink.ID()); ok {
+	var term, index uint64
+	if _, err := fmt.Sscanf(sink.ID(), "%d-%d-", &term, &index); err == nil { // The ID is TERM-INDEX-SEQUENCE.
 		s.machine.advanceToSnapshot(index, term)
 	}
 	if err := a.Adopt(s.machine.engine.Checkpoint); err != nil {
@@ -51,18 +50,6 @@ func (m *Machine) advanceToSnapshot(index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.advanceTo(index, term)
-}
-
-// parseSnapshotID returns the term and the index in the ID of a snapshot, which has the form
-// TERM-INDEX-SEQUENCE.
-func parseSnapshotID(id string) (term, index uint64, ok bool) {
-	parts := strings.Split(id, "-")
-	if len(parts) != 3 {
-		return 0, 0, false
-	}
-	term, err := strconv.ParseUint(parts[0], 10, 64)
-	index, err2 := strconv.ParseUint(parts[1], 10, 64)
-	return term, index, err == nil && err2 == nil
 }
 
 // Restore implements raft.FSM. It replaces the database with the snapshot.

@@ -1,11 +1,14 @@
 package storage
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -84,94 +87,80 @@ func isArchiveName(name string) bool {
 	return true
 }
 
-// archiver reads a checkpoint as an archive.
+// archiver reads a checkpoint as an archive. The first Read starts a goroutine that writes it.
 type archiver struct {
-	fs    vfs.FS
-	dir   string
-	files []archiveFile // that follow the current one
-	count uint32        // of all files
-
+	fs       vfs.FS
+	dir      string
+	files    []archiveFile
 	segments *segmentSource // nil if there are none
 
-	header []byte // unread bytes before the content of file
-	file   io.ReadCloser
-	left   int64  // unread bytes of file
-	crc    uint32 // of file
-	crcAll uint32 // of the checksums of all files
-	done   bool
+	pipe    *io.PipeReader // nil before the first Read
+	writing sync.WaitGroup
 }
 
 func newArchiver(fs vfs.FS, dir string, files []archiveFile) *archiver {
-	return &archiver{fs: fs, dir: dir, files: files, count: uint32(len(files)), header: []byte(archiveMagic)}
+	return &archiver{fs: fs, dir: dir, files: files}
 }
 
 func (a *archiver) Read(p []byte) (int, error) {
-	for len(a.header) == 0 && a.left == 0 {
-		if a.done {
-			return 0, io.EOF
-		}
-		if err := a.next(); err != nil {
-			return 0, err
-		}
+	if a.pipe == nil {
+		r, w := io.Pipe()
+		a.pipe = r
+		a.writing.Go(func() { w.CloseWithError(a.writeAll(w)) })
 	}
-	if len(a.header) > 0 {
-		n := copy(p, a.header)
-		a.header = a.header[n:]
-		return n, nil
-	}
-	n, err := a.file.Read(p[:min(int64(len(p)), a.left)])
-	a.crc = durable.CRC32C(a.crc, p[:n])
-	a.left -= int64(n)
-	if n == 0 && err != nil {
-		return 0, durable.Corruptf(a.dir, "a file is too short or unreadable: %v", err)
-	}
-	return n, nil
+	return a.pipe.Read(p)
 }
 
-// next ends the current file and starts the next file or the trailer.
-func (a *archiver) next() error {
-	var header []byte
-	if a.file != nil {
-		header = binary.BigEndian.AppendUint32(header, a.crc)
-		a.crcAll = durable.CRC32C(a.crcAll, header)
-		if err := a.closeFile(); err != nil {
-			return err
+// Close ends the goroutine and closes all files.
+func (a *archiver) Close() error {
+	if a.pipe != nil {
+		_ = a.pipe.Close() // It cannot fail.
+	}
+	a.writing.Wait()
+	return a.segments.close()
+}
+
+func (a *archiver) writeAll(to io.Writer) error {
+	w := bufio.NewWriter(to) // Flush returns the first error of a write.
+	_, _ = w.WriteString(archiveMagic)
+	crc, crcAll := crc32.New(crc32.MakeTable(crc32.Castagnoli)), uint32(0)
+	content := io.MultiWriter(crc, w)
+	for _, file := range a.files {
+		crc.Reset()
+		_, _ = content.Write(appendFileHeader(nil, file))
+		if err := a.writeContent(content, file); err != nil {
+			return fmt.Errorf("archive %s: %w", a.dir, err)
 		}
+		_, _ = w.Write(crc.Sum(nil))
+		crcAll = durable.CRC32C(crcAll, crc.Sum(nil))
 	}
-	if len(a.files) == 0 {
-		header = append(header, 0, 0)
-		header = binary.BigEndian.AppendUint32(header, a.count)
-		crc := durable.CRC32C(a.crcAll, header[len(header)-4:])
-		a.header, a.done = binary.BigEndian.AppendUint32(header, crc), true
-		return nil
+	trailer := binary.BigEndian.AppendUint32([]byte{0, 0}, uint32(len(a.files)))
+	_, _ = w.Write(binary.BigEndian.AppendUint32(trailer, durable.CRC32C(crcAll, trailer[2:])))
+	return w.Flush()
+}
+
+func (a *archiver) writeContent(w io.Writer, file archiveFile) error {
+	if id, ok := parseSegmentName(file.name); ok {
+		return a.segments.eachBody(id, func(b body, packed []byte) error {
+			header := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, b.offset), b.length)
+			_, _ = w.Write(header) // The next write returns the same error.
+			_, err := w.Write(packed)
+			return err
+		})
 	}
-	next := a.files[0]
-	file, err := a.open(next.name)
+	f, err := a.fs.Open(a.fs.PathJoin(a.dir, file.name))
 	if err != nil {
-		return fmt.Errorf("archive %s: %w", a.dir, err)
+		return err
 	}
-	start := len(header)
-	header = appendFileHeader(header, next)
-	a.file, a.left, a.files = file, next.size, a.files[1:]
-	a.crc = durable.CRC32C(0, header[start:])
-	a.header = header
-	return nil
+	defer f.Close()
+	if _, err = io.CopyN(w, f, file.size); err != nil && !errors.Is(err, io.ErrClosedPipe) {
+		return durable.Corruptf(a.dir, "a file is too short or unreadable: %v", err)
+	}
+	return err
 }
 
 func appendFileHeader(b []byte, f archiveFile) []byte {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(f.name)))
 	b = append(b, f.name...)
 	return binary.BigEndian.AppendUint64(b, uint64(f.size))
-}
-
-// Close closes all files.
-func (a *archiver) Close() error { return errors.Join(a.closeFile(), a.segments.close()) }
-
-func (a *archiver) closeFile() error {
-	if a.file == nil {
-		return nil
-	}
-	err := a.file.Close()
-	a.file = nil
-	return err
 }

@@ -61,16 +61,14 @@ func (e *Engine) ContinueCensus(c Census, limit int, v CensusVisitor) (Census, e
 				continue
 			}
 			it.SetBounds([]byte(from), to)
-			for ok := it.First(); ok; ok = it.Next() {
+			err := eachPair(it, func(key, value []byte) (bool, error) {
 				if limit--; limit < 0 {
-					after.next = string(it.Key())
-					return nil
+					after.next = string(key)
+					return false, nil
 				}
-				if err := v.visit(it); err != nil {
-					return err
-				}
-			}
-			if err := it.Error(); err != nil {
+				return true, v.visit(key, value)
+			})
+			if err != nil || limit < 0 {
 				return err
 			}
 		}
@@ -79,13 +77,8 @@ func (e *Engine) ContinueCensus(c Census, limit int, v CensusVisitor) (Census, e
 	return after, wrapError("count the state", e.cfg.Dir, err)
 }
 
-func (v *CensusVisitor) visit(it *pebble.Iterator) error {
-	key := it.Key()
+func (v *CensusVisitor) visit(key, encoded []byte) error {
 	if key[0] == prefixStream {
-		encoded, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
 		name := stream.Name(key[1:])
 		s, err := decodeState(name, encoded)
 		if err == nil {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -62,6 +63,9 @@ func (c Config) Validate() error {
 	return nil
 }
 
+// reportDamage counts damaged data and calls Damaged.
+func (c *Config) reportDamage(err error) { c.Damaged(c.Metrics.countDamage(storeDatabase, err)) }
+
 func (c Config) withDefaults() Config {
 	if c.FS == nil {
 		c.FS = vfs.Default
@@ -78,7 +82,7 @@ func (c Config) withDefaults() Config {
 	if c.CountJob == nil {
 		c.CountJob = func(int) {}
 	}
-	c.Log = orDiscard(c.Log)
+	c.Log, c.Metrics = cmp.Or(c.Log, slog.New(slog.DiscardHandler)), c.Metrics.orUncounted()
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }
 	}
@@ -88,11 +92,4 @@ func (c Config) withDefaults() Config {
 		c.Damaged = func(err error) { log.Error("database is damaged", "err", err) }
 	}
 	return c
-}
-
-func orDiscard(log *slog.Logger) *slog.Logger {
-	if log == nil {
-		return slog.New(slog.DiscardHandler)
-	}
-	return log
 }

@@ -82,7 +82,5 @@ func parseCopy(b []byte) (stream.Copy, error) {
 }
 
 func copiesKey(table byte, numbers ...uint64) []byte {
-	key := tierKey(table, numbers...)
-	key[0] = prefixCopies
-	return key
+	return appendNumbers([]byte{prefixCopies, table}, numbers...)
 }

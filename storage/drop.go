@@ -75,7 +75,7 @@ func (b *Batch) FreeRecords(incarnation, from, to uint64) error {
 			b.delete()
 		}
 	}
-	b.engine.cfg.Metrics.freedBytes(to - from)
+	b.engine.cfg.Metrics.freed.Add(float64(to - from))
 	return nil
 }
 

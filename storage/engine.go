@@ -51,10 +51,7 @@ func Open(cfg Config) (*Engine, error) {
 	cfg = cfg.withDefaults()
 	e, err := open(cfg)
 	if err != nil {
-		if errors.Is(err, ErrCorrupt) {
-			cfg.Metrics.corruption(storeDatabase)
-		}
-		return nil, fmt.Errorf("open database: %w", err)
+		return nil, fmt.Errorf("open database: %w", cfg.Metrics.countDamage(storeDatabase, err))
 	}
 	return e, nil
 }

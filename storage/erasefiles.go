@@ -67,7 +67,7 @@ func (f *eraseFiles) add(incarnations []uint64) error {
 	}
 	file, err := f.fs.OpenReadWrite(f.fs.PathJoin(f.dir, pendingFile), vfs.WriteCategoryUnspecified)
 	if err == nil {
-		_, err = file.WriteAt(encodeNumbers(incarnations), at)
+		_, err = file.WriteAt(appendNumbers(nil, incarnations...), at)
 		err = errors.Join(err, file.Sync(), file.Close())
 	}
 	f.isSaved = err == nil
@@ -108,10 +108,5 @@ func (f *eraseFiles) copyTo(checkpoint string, erased *erasures) error {
 }
 
 func (f *eraseFiles) write(dir, name string, numbers ...uint64) error {
-	return durable.WriteFile(f.fs, f.fs.PathJoin(dir, name), encodeNumbers(numbers))
-}
-
-func encodeNumbers(numbers []uint64) []byte {
-	content, _ := binary.Append(nil, binary.BigEndian, numbers) // It fails only for other types.
-	return content
+	return durable.WriteFile(f.fs, f.fs.PathJoin(dir, name), appendNumbers(nil, numbers...))
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -36,16 +37,14 @@ func (v *View) Export(
 ) error {
 	x := &exporter{view: v, exported: exported, to: to, bodies: v.instance.segments.resolver()}
 	defer x.bodies.close()
-	for _, part := range []func() error{
-		func() error { return x.pairs(ctx, nil, []byte{prefixData}) },
-		func() error { return x.records(ctx) },
-		func() error { return x.pairs(ctx, []byte{prefixData + 1}, nil) },
-	} {
-		if err := part(); err != nil {
-			return wrapError("export the database", v.instance.dir, err)
-		}
+	err := x.pairs(ctx, nil, []byte{prefixData})
+	if err == nil {
+		err = x.records(ctx)
 	}
-	return nil
+	if err == nil {
+		err = x.pairs(ctx, RecordsEnd(), nil)
+	}
+	return wrapError("export the database", v.instance.dir, err)
 }
 
 // Globals returns the globals of the view.
@@ -56,14 +55,10 @@ func (v *View) Globals() (Globals, error) {
 
 // TierState returns the state of the tier in the view.
 func (v *View) TierState() (s stream.TierState, err error) {
-	value, closer, err := v.snap.Get(tierKey(tableState))
-	if errors.Is(err, pebble.ErrNotFound) {
-		return s, nil
-	}
-	if err == nil {
+	err = eachWithPrefix(v.snap, tierKey(tableState), func(_, value []byte) (_ bool, err error) {
 		s, err = stream.DecodeTierState(value)
-		err = errors.Join(err, closer.Close())
-	}
+		return false, err
+	})
 	return s, wrapError("read the state of the tier", v.instance.dir, err)
 }
 
@@ -79,29 +74,28 @@ type exporter struct {
 
 // pairs exports the pairs that are not records, from one key up to another.
 func (x *exporter) pairs(ctx context.Context, from, to []byte) error {
-	for from, more := from, true; more; {
+	for more := true; more; {
+		more = false
 		err := x.iterate(ctx, from, to, func(it *pebble.Iterator) (err error) {
 			var tails tailReader
 			defer func() { err = errors.Join(err, tails.close()) }()
-			read := 0
-			for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
-				value, err := it.ValueAndErr()
-				if err != nil {
-					return err
-				}
+			for ok, read := it.First(), 0; skipLocal(it, ok); ok = it.Next() {
 				if read >= exportIteratorBytes {
-					from = append([]byte(nil), it.Key()...)
+					from, more = bytes.Clone(it.Key()), true
 					return nil
 				}
-				if value, err = x.withTail(it, value, &tails); err != nil {
-					return err
+				value, err := it.ValueAndErr()
+				if err == nil {
+					value, err = x.withTail(it, value, &tails)
 				}
-				if err := x.to.Pair(it.Key(), value); err != nil {
+				if err == nil {
+					err = x.to.Pair(it.Key(), value)
+				}
+				if err != nil {
 					return err
 				}
 				read += len(it.Key()) + len(value)
 			}
-			more = false
 			return nil
 		})
 		if err != nil {
@@ -133,15 +127,7 @@ func (x *exporter) iterate(ctx context.Context, from, to []byte, fn func(*pebble
 	if err := ctx.Err(); err != nil {
 		return context.Cause(ctx)
 	}
-	it, err := x.view.snap.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
-	if err != nil {
-		return err
-	}
-	err = fn(it)
-	if err == nil {
-		err = it.Error()
-	}
-	return errors.Join(err, it.Close())
+	return iterate(x.view.snap, from, to, fn)
 }
 
 // records exports the records of all incarnations.

@@ -51,17 +51,11 @@ func (g Globals) appendTo(b []byte) []byte {
 	if g.Numbering.IsStarted {
 		version = globalsVersion
 	}
-	b = append(b, version)
-	b = binary.BigEndian.AppendUint64(b, g.Applied)
-	b = binary.BigEndian.AppendUint64(b, g.Term)
-	b = binary.BigEndian.AppendUint64(b, uint64(g.Now))
-	b = binary.BigEndian.AppendUint64(b, g.LastAllocated)
-	b = binary.BigEndian.AppendUint64(b, g.Stored)
+	b = appendNumbers(append(b, version), g.Applied, g.Term, uint64(g.Now), g.LastAllocated, g.Stored)
 	if g.Census.isStarted {
-		b = binary.BigEndian.AppendUint64(appendUsage(b, g.Usage), uint64(g.Rewind.From))
-		b = binary.BigEndian.AppendUint64(b, uint64(g.Rewind.To))
+		b = appendNumbers(appendUsage(b, g.Usage), uint64(g.Rewind.From), uint64(g.Rewind.To))
 		for _, s := range g.Rewind.Earlier {
-			b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(s.From)), uint64(s.To))
+			b = appendNumbers(b, uint64(s.From), uint64(s.To))
 		}
 		if g.Numbering.IsStarted {
 			b = g.Numbering.appendTo(b)
@@ -137,13 +131,9 @@ func durableGlobals(db *pebble.DB) (g Globals, err error) {
 	if err != nil {
 		return Globals{}, err
 	}
-	defer func() { err = errors.Join(err, it.Close()) }()
-	if !it.First() {
-		return Globals{}, it.Error()
-	}
-	v, err := it.ValueAndErr()
-	if err != nil {
-		return Globals{}, err
-	}
-	return parseGlobals(v)
+	err = eachPair(it, func(_, value []byte) (_ bool, err error) {
+		g, err = parseGlobals(value)
+		return false, err
+	})
+	return g, errors.Join(err, it.Close())
 }

@@ -54,14 +54,12 @@ func (i *Importer) start() error {
 		return err
 	}
 	i.path = cfg.FS.PathJoin(dir, "table"+tableSuffix)
-	it, err := i.engine.current.Load().db.NewIter(nil)
-	if err != nil {
-		return err
-	}
-	if it.Last() {
-		i.last = bytes.Clone(it.Key())
-	}
-	return errors.Join(it.Error(), it.Close())
+	return iterate(i.engine.current.Load().db, nil, nil, func(it *pebble.Iterator) error {
+		if it.Last() {
+			i.last = bytes.Clone(it.Key())
+		}
+		return nil
+	})
 }
 
 // Last returns the last key that was added, or nil. After an interruption, it is the last key that

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -96,22 +97,19 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 		return wrapError("list tables", dir, err)
 	}
 	var total, read int64
-	for _, level := range levels {
-		for _, table := range level {
-			total += int64(table.Size)
-		}
+	tables := slices.Concat(levels...)
+	for _, table := range tables {
+		total += int64(table.Size)
 	}
 	pace := func(_ context.Context, n int) error {
 		read += int64(n)
 		progress(min(read, total), total)
 		return nil
 	}
-	for _, level := range levels {
-		for _, table := range level {
-			path := filepath.Join(dir, table.BackingSSTNum.String()+tableSuffix)
-			if err := verifyTable(context.Background(), vfs.Default, path, pace); err != nil {
-				return missingIsCorrupt(path, err)
-			}
+	for _, table := range tables {
+		path := filepath.Join(dir, table.BackingSSTNum.String()+tableSuffix)
+		if err := verifyTable(context.Background(), vfs.Default, path, pace); err != nil {
+			return missingIsCorrupt(path, err)
 		}
 	}
 	return inspectSegments(db, dir, pace)
@@ -121,20 +119,17 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 // Only the second check detects a missing record at the end of a stream, because this record
 // determines the tail; see moveToTail.
 func checkStreams(db *pebble.DB, dir string, g Globals) error {
-	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{prefixStream}, UpperBound: []byte{prefixStream + 1}})
-	if err != nil {
-		return err
-	}
 	total := uint64(0)
-	err = eachState(it, tailReader{checksAll: true}, func(name stream.Name, s *stream.State, isShort bool) (more bool, err error) {
-		if isShort {
-			return false, durable.Corruptf(dir, "the last records of stream %q, which ends at %d, are missing",
-				name, s.End)
-		}
-		total += s.StoredBytes()
-		return true, nil
+	err := iterate(db, []byte{prefixStream}, []byte{prefixStream + 1}, func(it *pebble.Iterator) error {
+		return eachState(it, tailReader{checksAll: true}, func(name stream.Name, s *stream.State, isShort bool) (bool, error) {
+			if isShort {
+				return false, durable.Corruptf(dir, "the last records of stream %q, which ends at %d, are missing", name, s.End)
+			}
+			total += s.StoredBytes()
+			return true, nil
+		})
 	})
-	if err = errors.Join(err, it.Error(), it.Close()); err != nil {
+	if err != nil {
 		return err
 	}
 	if total != g.Stored {

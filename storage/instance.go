@@ -45,10 +45,6 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
 	in := &instance{name: name, fs: e.cfg.FS, dir: dir}
 	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
-	damaged := func(err error) {
-		e.cfg.Metrics.corruption(storeDatabase)
-		e.cfg.Damaged(err)
-	}
 	opts := e.options()
 	opts.ErrorIfNotExists = x == mustExist
 	in.cuts.install(opts, &in.busy)
@@ -61,7 +57,7 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	}
 	in.db = db
 	in.cuts.db.Store(db)
-	in.segments = keptSegments{cfg: &e.cfg, dir: dir, db: db, committing: &in.committing, damaged: damaged}
+	in.segments = keptSegments{cfg: &e.cfg, dir: dir, db: db, committing: &in.committing}
 	g, err := loadGlobals(db)
 	if err != nil {
 		return nil, errors.Join(wrapError("read globals of "+dir, dir, err), db.Close())

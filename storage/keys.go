@@ -78,8 +78,14 @@ func appendIncarnation(b []byte, prefix byte, incarnation uint64) []byte {
 }
 
 func appendDataKey(b []byte, incarnation, pos uint64) []byte {
-	b = appendIncarnation(b, prefixData, incarnation)
-	return binary.BigEndian.AppendUint64(b, pos)
+	return appendNumbers(append(b, prefixData), incarnation, pos)
+}
+
+func appendNumbers(b []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		b = binary.BigEndian.AppendUint64(b, n)
+	}
+	return b
 }
 
 // appendIncarnationEnd appends the first key after all keys of an incarnation.

@@ -1,8 +1,6 @@
 package storage
 
 import (
-	"github.com/cockroachdb/pebble/v2"
-
 	"mainstem/stream"
 )
 
@@ -18,13 +16,7 @@ func (b *Batch) SetLeased(name stream.Name, leased bool) {
 
 // EachLease calls fn with each stream that has a writer lease. It stops at the first error.
 func (e *Engine) EachLease(fn func(stream.Name) error) error {
-	err := e.scan([]byte{prefixLease}, []byte{prefixLease + 1}, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			if err := fn(stream.Name(it.Key()[1:])); err != nil {
-				return err
-			}
-		}
-		return nil
+	return e.each("read the index of writer leases", []byte{prefixLease}, []byte{prefixLease + 1}, func(key, _ []byte) (bool, error) {
+		return true, fn(stream.Name(key[1:]))
 	})
-	return wrapError("read the index of writer leases", e.cfg.Dir, err)
 }

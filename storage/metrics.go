@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,7 +15,7 @@ const (
 	storeSnapshots = "snapshots"
 )
 
-// Metrics counts the work of the database and the snapshots. A nil *Metrics counts nothing.
+// Metrics counts the work of the database and the snapshots.
 type Metrics struct {
 	corruptions map[string]prometheus.Counter // by store
 	freed       prometheus.Counter
@@ -52,30 +53,25 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	return m
 }
 
-func (m *Metrics) corruption(store string) {
-	if m != nil {
-		m.corruptions[store].Inc()
+// orUncounted returns unregistered metrics for nil.
+func (m *Metrics) orUncounted() *Metrics {
+	if m == nil {
+		return NewMetrics(prometheus.NewRegistry())
 	}
+	return m
 }
 
-func (m *Metrics) freedBytes(n uint64) {
-	if m != nil {
-		m.freed.Add(float64(n))
+// countDamage counts err for a store if it is about damaged data, and returns it.
+func (m *Metrics) countDamage(store string, err error) error {
+	if errors.Is(err, ErrCorrupt) {
+		m.corruptions[store].Inc()
 	}
+	return err
 }
 
 // snapshotCompleted counts a snapshot that was created or received.
 func (m *Metrics) snapshotCompleted(start time.Time, size int64) {
-	if m != nil {
-		m.snapshotSeconds.Observe(time.Since(start).Seconds())
-		m.snapshotBytes.Set(float64(size))
-		m.snapshotLatest.SetToCurrentTime()
-	}
-}
-
-// snapshotLoaded sets the size of the newest snapshot of an earlier process.
-func (m *Metrics) snapshotLoaded(size int64) {
-	if m != nil {
-		m.snapshotBytes.Set(float64(size))
-	}
+	m.snapshotSeconds.Observe(time.Since(start).Seconds())
+	m.snapshotBytes.Set(float64(size))
+	m.snapshotLatest.SetToCurrentTime()
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"mainstem/stream"
 )
 
@@ -86,17 +84,11 @@ func (b *Batch) RecordIndex(incarnation, start uint64) (first stream.Index, err 
 // set if no table has the record.
 func (e *Engine) RecordIndex(incarnation, start uint64) (first stream.Index, err error) {
 	lower, upper := appendNumbersKey(nil, incarnation, start+1), appendIncarnationEnd(nil, prefixNumbers, incarnation)
-	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
-		if !it.First() {
-			return nil
-		}
-		value, err := it.ValueAndErr()
-		if err == nil {
-			first, err = findNumber(value, start)
-		}
-		return err
+	err = e.each("read the number of a record", lower, upper, func(_, table []byte) (_ bool, err error) {
+		first, err = findNumber(table, start)
+		return false, err
 	})
-	return first, wrapError("read the number of a record", e.cfg.Dir, err)
+	return first, err
 }
 
 // findNumber searches an encoded table. Its first pair advances from position 0 to the first record.

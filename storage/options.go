@@ -66,8 +66,7 @@ func (e *Engine) options() *pebble.Options {
 			CompactionBegin: func(pebble.CompactionInfo) { e.cfg.CountJob(1) },
 			CompactionEnd:   e.compactionEnded,
 			DataCorruption: func(info pebble.DataCorruptionInfo) {
-				e.cfg.Metrics.corruption(storeDatabase)
-				e.cfg.Damaged(durable.Corruptf(info.Path, "%v", info.Details))
+				e.cfg.reportDamage(durable.Corruptf(info.Path, "%v", info.Details))
 			},
 		},
 		CompactionConcurrencyRange: func() (int, int) { return compactionsMin, compactionsMax },
@@ -138,8 +137,7 @@ func (e *Engine) backgroundError(err error) {
 	}
 	err = wrapError("flush or compact the database", e.cfg.Dir, err)
 	if errors.Is(err, ErrCorrupt) {
-		e.cfg.Metrics.corruption(storeDatabase)
-		e.cfg.Damaged(err)
+		e.cfg.reportDamage(err)
 		return
 	}
 	e.cfg.Fatal(err)

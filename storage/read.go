@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -18,21 +19,11 @@ func (e *Engine) Producer(incarnation uint64, id string) (encoded []byte, ok boo
 
 // EachProducer calls fn with the producers of an incarnation in the order of their IDs, until fn returns false.
 func (e *Engine) EachProducer(incarnation uint64, fn func(id string, p stream.ProducerState) bool) error {
-	lower := appendIncarnation(nil, prefixProducer, incarnation)
-	err := e.scan(lower, appendIncarnationEnd(nil, prefixProducer, incarnation), func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			encoded, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			p, err := stream.DecodeProducerState(encoded)
-			if err != nil || !fn(string(it.Key()[len(lower):]), p) {
-				return err
-			}
-		}
-		return nil
+	lower, upper := appendIncarnation(nil, prefixProducer, incarnation), appendIncarnationEnd(nil, prefixProducer, incarnation)
+	return e.each("list producers", lower, upper, func(key, encoded []byte) (bool, error) {
+		p, err := stream.DecodeProducerState(encoded)
+		return err == nil && fn(string(key[len(lower):]), p), err
 	})
-	return wrapError("list producers", e.cfg.Dir, err)
 }
 
 func (e *Engine) get(key []byte) (value []byte, ok bool, err error) {
@@ -121,6 +112,28 @@ func (e *Engine) records(in *instance, incarnation, pos uint64, convert func(sto
 	return wrapError(fmt.Sprintf("read records of incarnation %d", incarnation), e.cfg.Dir, err)
 }
 
+// pairVisitor receives a pair. It must not retain key and value.
+type pairVisitor = func(key, value []byte) (more bool, err error)
+
+// eachPair calls fn with the pairs within the bounds of it.
+func eachPair(it *pebble.Iterator, fn pairVisitor) error {
+	for more := it.First(); more; more = more && it.Next() {
+		value, err := it.ValueAndErr()
+		if err == nil {
+			more, err = fn(it.Key(), value)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return it.Error()
+}
+
+// each calls fn with the pairs from lower to before upper. operation describes the read in an error.
+func (e *Engine) each(operation string, lower, upper []byte, fn pairVisitor) error {
+	return wrapError(operation, e.cfg.Dir, e.scan(lower, upper, func(it *pebble.Iterator) error { return eachPair(it, fn) }))
+}
+
 // scan calls fn with an iterator over a consistent state of the database.
 func (e *Engine) scan(lower, upper []byte, fn func(*pebble.Iterator) error) error {
 	in, err := e.acquire()
@@ -136,13 +149,6 @@ func (e *Engine) scanInstance(in *instance, lower, upper []byte, fn func(*pebble
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if closeErr := e.cfg.closeIterator(it); err == nil {
-			err = closeErr
-		}
-	}()
-	if err := fn(it); err != nil {
-		return err
-	}
-	return it.Error()
+	defer func() { err = cmp.Or(err, e.cfg.closeIterator(it)) }() // Close returns an error of the iterator.
+	return fn(it)
 }

@@ -102,7 +102,7 @@ type resolver struct {
 
 // resolver returns a resolver for the records of an instance. The caller must have pinned their state.
 func (s *keptSegments) resolver() resolver {
-	return resolver{fs: s.cfg.FS, dir: s.dir, damaged: s.damaged}
+	return resolver{fs: s.cfg.FS, dir: s.dir, damaged: s.cfg.reportDamage}
 }
 
 // resolve returns the ordinary form of a stored record. The result is valid until the next call.

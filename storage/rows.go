@@ -88,17 +88,11 @@ func (e *Engine) StreamWithRows(name stream.Name, read func(*stream.State, RowRe
 
 func eachRow(it *pebble.Iterator, incarnation, from uint64, fn func(stream.Row) bool) error {
 	var parser RowParser
-	it.SetBounds(RowKeys(incarnation))
-	for ok := it.SeekGE(appendRowKey(nil, incarnation, from, rowHidden)); ok; ok = it.Next() {
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		if row, isRow, err := parser.Parse(it.Key(), value); err != nil || isRow && !fn(row) {
-			return err
-		}
-	}
-	return it.Error()
+	it.SetBounds(appendRowKey(nil, incarnation, from, rowHidden), appendIncarnationEnd(nil, prefixRow, incarnation))
+	return eachPair(it, func(key, value []byte) (bool, error) {
+		row, isRow, err := parser.Parse(key, value)
+		return err == nil && (!isRow || fn(row)), err
+	})
 }
 
 // RowKeys returns a key before and a key after the keys of all rows of an incarnation.

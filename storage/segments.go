@@ -76,7 +76,6 @@ type keptSegments struct {
 	dir        string
 	db         *pebble.DB
 	committing *sync.Mutex // of the instance
-	damaged    func(error) // reports a damaged segment
 
 	exist atomic.Bool // false until the instance has its first segment
 
@@ -280,16 +279,7 @@ func nextSegment(r pebble.Reader, after raftlog.SegmentID) (id raftlog.SegmentID
 // eachWithPrefix visits the pairs whose keys begin with prefix. fn receives the rest of the key.
 func eachWithPrefix(r pebble.Reader, prefix []byte, fn func(key, value []byte) (more bool, err error)) error {
 	return iterate(r, prefix, successor(slices.Clone(prefix)), func(it *pebble.Iterator) error {
-		for more := it.First(); more; more = more && it.Next() {
-			value, err := it.ValueAndErr()
-			if err == nil {
-				more, err = fn(it.Key()[len(prefix):], value)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
+		return eachPair(it, func(key, value []byte) (bool, error) { return fn(key[len(prefix):], value) })
 	})
 }
 
@@ -318,9 +308,7 @@ func segmentKey(table byte, id raftlog.SegmentID, offset uint32) []byte {
 }
 
 func numbersKey(table byte, numbers ...uint64) []byte {
-	key := tierKey(table, numbers...)
-	key[0] = prefixSegments
-	return key
+	return appendNumbers([]byte{prefixSegments, table}, numbers...)
 }
 
 func errSegmentKey(key []byte) error {

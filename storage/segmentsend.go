@@ -49,31 +49,18 @@ func (s *keptSegments) copyInto(checkpoint string, ids []raftlog.SegmentID) erro
 		err = source.copyTo(s.cfg.FS.PathJoin(checkpoint, segmentName(ids[i])), ids[i])
 	}
 	if errors.Is(err, ErrCorrupt) {
-		s.damaged(err)
+		s.cfg.reportDamage(err)
 	}
 	return errors.Join(err, source.close())
 }
 
-func (s *segmentSource) copyTo(path string, id raftlog.SegmentID) (err error) {
-	bodies, err := s.live.of(id)
-	if err != nil {
-		return err
-	}
-	f, err := s.resolver.fs.Create(path, vfs.WriteCategoryUnspecified)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	for _, b := range bodies {
-		packed, err := s.resolver.read(id, b.body)
-		if err == nil {
-			_, err = f.WriteAt(packed, int64(b.offset))
-		}
-		if err != nil {
+func (s *segmentSource) copyTo(path string, id raftlog.SegmentID) error {
+	return createSynced(s.resolver.fs, path, func(f vfs.File) error {
+		return s.eachBody(id, func(b body, packed []byte) error {
+			_, err := f.WriteAt(packed, int64(b.offset))
 			return err
-		}
-	}
-	return f.Sync()
+		})
+	})
 }
 
 // addSegments adds the bodies of the checkpoint to the sizes of the files, and returns their sum. Call it
@@ -103,14 +90,16 @@ func (a *archiver) addSegments() (size int64, err error) {
 	return size, nil
 }
 
-// open returns the content of a file of the archive.
-func (a *archiver) open(name string) (io.ReadCloser, error) {
-	id, ok := parseSegmentName(name)
-	if !ok {
-		return a.fs.Open(a.fs.PathJoin(a.dir, name))
+// eachBody calls fn with the live bodies of a segment, and verifies their checksums.
+func (s *segmentSource) eachBody(id raftlog.SegmentID, fn func(b body, packed []byte) error) error {
+	bodies, err := s.live.of(id)
+	for i := 0; err == nil && i < len(bodies); i++ {
+		var packed []byte
+		if packed, err = s.resolver.read(id, bodies[i].body); err == nil {
+			err = fn(bodies[i].body, packed)
+		}
 	}
-	bodies, err := a.segments.live.of(id)
-	return io.NopCloser(&bodyReader{resolver: &a.segments.resolver, segment: id, bodies: bodies}), err
+	return err
 }
 
 func (s *segmentSource) close() error {
@@ -119,33 +108,6 @@ func (s *segmentSource) close() error {
 	}
 	s.resolver.close()
 	return s.db.Close()
-}
-
-// bodyReader reads the bodies of one segment, and verifies their checksums.
-type bodyReader struct {
-	resolver *resolver
-	segment  raftlog.SegmentID
-	bodies   []keptBody // that follow the current one
-
-	header, content []byte // unread
-}
-
-func (r *bodyReader) Read(p []byte) (n int, err error) {
-	if len(r.content) == 0 {
-		if len(r.bodies) == 0 {
-			return 0, io.EOF
-		}
-		b := r.bodies[0].body
-		if r.content, err = r.resolver.read(r.segment, b); err != nil {
-			return 0, err
-		}
-		r.header = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, b.offset), b.length)
-		r.bodies = r.bodies[1:]
-	}
-	i := copy(p, r.header)
-	j := copy(p[i:], r.content)
-	r.header, r.content = r.header[i:], r.content[j:]
-	return i + j, nil
 }
 
 // copyBodies writes the bodies of a segment to their offsets.

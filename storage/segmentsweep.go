@@ -94,26 +94,22 @@ func (s *keptSegments) forgetBodies(from, to []byte) (next []byte, err error) {
 	batch := s.db.NewBatch()
 	defer func() { err = errors.Join(err, batch.Close()) }()
 	err = iterate(s.db, from, to, func(it *pebble.Iterator) error {
-		for n, ok := 0, it.First(); ok; n, ok = n+1, it.Next() {
-			key := it.Key()
-			if n == sweepBodiesMax {
+		count := 0
+		return eachPair(it, func(key, value []byte) (bool, error) {
+			if count++; count > sweepBodiesMax {
 				next = slices.Clone(key)
-				break
-			}
-			value, err := it.ValueAndErr()
-			if err != nil {
-				return err
+				return false, nil
 			}
 			if len(key) != 2+3*8 || len(value) != segmentIDLen {
-				return errSegmentKey(key)
+				return false, errSegmentKey(key)
 			}
 			id, offset := raftlog.SegmentID(value), binary.BigEndian.Uint32(key[len(key)-4:])
 			must(batch.Delete(key, nil))
 			must(batch.Delete(segmentKey(tableBodies, id, offset), nil))
 			must(batch.Set(segmentKey(tableGarbage, id, offset), nil, nil))
 			s.setGarbage(id, true)
-		}
-		return nil
+			return true, nil
+		})
 	})
 	if err != nil {
 		return nil, err

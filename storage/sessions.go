@@ -3,8 +3,6 @@ package storage
 import (
 	"encoding/binary"
 	"fmt"
-
-	"github.com/cockroachdb/pebble/v2"
 )
 
 const (
@@ -46,8 +44,7 @@ func (b *Batch) DeleteResults(id, sequence uint64) {
 }
 
 func appendResultsKey(b []byte, id, sequence uint64) []byte {
-	b = appendIncarnation(b, prefixSession, id)
-	return binary.BigEndian.AppendUint64(b, sequence)
+	return appendNumbers(append(b, prefixSession), id, sequence)
 }
 
 // Sessions receives the results of EachSession. Its methods must not retain encoded.
@@ -60,27 +57,15 @@ type Sessions interface {
 // EachSession calls the methods of to for every session, followed by its slots and its other
 // results.
 func (e *Engine) EachSession(to Sessions) error {
-	err := e.scan([]byte{prefixSession}, []byte{prefixSession + 1}, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			switch key := it.Key(); len(key) {
-			case sessionKeyLen:
-				err = to.Session(binary.BigEndian.Uint64(key[1:]), v)
-			case slotKeyLen:
-				err = to.Slot(binary.BigEndian.Uint64(key[1:]), v)
-			case resultsKeyLen:
-				err = to.Results(binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[sessionKeyLen:]), v)
-			default:
-				err = fmt.Errorf("%w: session key %x has the wrong length", ErrCorrupt, key)
-			}
-			if err != nil {
-				return err
-			}
+	return e.each("read sessions", []byte{prefixSession}, []byte{prefixSession + 1}, func(key, v []byte) (bool, error) {
+		switch len(key) {
+		case sessionKeyLen:
+			return true, to.Session(binary.BigEndian.Uint64(key[1:]), v)
+		case slotKeyLen:
+			return true, to.Slot(binary.BigEndian.Uint64(key[1:]), v)
+		case resultsKeyLen:
+			return true, to.Results(binary.BigEndian.Uint64(key[1:]), binary.BigEndian.Uint64(key[sessionKeyLen:]), v)
 		}
-		return nil
+		return false, fmt.Errorf("%w: session key %x has the wrong length", ErrCorrupt, key)
 	})
-	return wrapError("read sessions", e.cfg.Dir, err)
 }

@@ -23,20 +23,12 @@ type SnapshotSink struct {
 	dir   string
 	start time.Time
 
-	mu      sync.Mutex // guards the following fields
-	state   sinkState
-	archive *io.PipeWriter // to the goroutine that unpacks the archive; nil before the first Write
-	unpack  errgroup.Group
+	mu         sync.Mutex // guards the following fields
+	hasContent bool
+	isDone     bool
+	archive    *io.PipeWriter // to the goroutine that unpacks the archive; nil before the first Write
+	unpack     errgroup.Group
 }
-
-type sinkState uint8
-
-const (
-	sinkEmpty sinkState = iota
-	sinkAdopted
-	sinkWritten
-	sinkDone
-)
 
 var errHasContent = errors.New("the snapshot already has its content")
 
@@ -69,13 +61,13 @@ func (k *SnapshotSink) ID() string { return k.meta.ID }
 func (k *SnapshotSink) Adopt(checkpoint func(dir string) error) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.state != sinkEmpty {
+	if k.hasContent || k.isDone {
 		return fmt.Errorf("adopt snapshot %s: %w", k.meta.ID, errHasContent)
 	}
 	if err := checkpoint(k.store.databaseDir(k.meta.ID)); err != nil {
 		return fmt.Errorf("adopt snapshot %s: %w", k.meta.ID, err)
 	}
-	k.state = sinkAdopted
+	k.hasContent = true
 	return nil
 }
 
@@ -91,10 +83,10 @@ func (k *SnapshotSink) Write(p []byte) (int, error) {
 func (k *SnapshotSink) writer() (*io.PipeWriter, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	switch k.state {
-	case sinkWritten:
+	switch {
+	case k.archive != nil && !k.isDone:
 		return k.archive, nil
-	case sinkAdopted, sinkDone:
+	case k.hasContent, k.isDone:
 		return nil, errHasContent
 	}
 	fs, dir := k.store.cfg.FS, k.store.databaseDir(k.meta.ID)
@@ -107,7 +99,7 @@ func (k *SnapshotSink) writer() (*io.PipeWriter, error) {
 		r.CloseWithError(err) // makes Write return the error
 		return err
 	})
-	k.archive, k.state = w, sinkWritten
+	k.archive, k.hasContent = w, true
 	return w, nil
 }
 
@@ -116,11 +108,11 @@ func (k *SnapshotSink) writer() (*io.PipeWriter, error) {
 func (k *SnapshotSink) Close() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.state == sinkDone {
+	if k.isDone {
 		return nil
 	}
 	snap, err := k.finish()
-	k.state = sinkDone
+	k.isDone = true
 	if err != nil {
 		return errors.Join(fmt.Errorf("close snapshot %s: %w", k.meta.ID, err), k.store.cfg.FS.RemoveAll(k.dir))
 	}
@@ -132,10 +124,10 @@ func (k *SnapshotSink) Close() error {
 // finish waits for the content and writes the metadata last: a directory without metadata is not a
 // snapshot.
 func (k *SnapshotSink) finish() (*snapshot, error) {
-	switch k.state {
-	case sinkEmpty:
+	switch {
+	case !k.hasContent:
 		return nil, errors.New("it has no content")
-	case sinkWritten:
+	case k.archive != nil:
 		k.archive.Close()
 		if err := k.unpack.Wait(); err != nil {
 			return nil, err
@@ -162,14 +154,14 @@ var errCancelled = errors.New("the snapshot was cancelled")
 func (k *SnapshotSink) Cancel() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.state == sinkDone {
+	if k.isDone {
 		return nil
 	}
-	if k.state == sinkWritten {
+	if k.archive != nil {
 		k.archive.CloseWithError(errCancelled)
 		_ = k.unpack.Wait() // returns errCancelled
 	}
-	k.state = sinkDone
+	k.isDone = true
 	if err := k.store.cfg.FS.RemoveAll(k.dir); err != nil {
 		return fmt.Errorf("cancel snapshot %s: %w", k.meta.ID, err)
 	}

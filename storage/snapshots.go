@@ -7,8 +7,6 @@ import (
 	"io"
 	"log/slog"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -64,13 +62,11 @@ func OpenSnapshots(cfg SnapshotsConfig) (*Snapshots, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
 	}
-	cfg.FS, cfg.Log = durable.StrictFS(cfg.FS, cfg.Fatal), orDiscard(cfg.Log)
+	cfg.FS = durable.StrictFS(cfg.FS, cfg.Fatal)
+	cfg.Log, cfg.Metrics = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)), cfg.Metrics.orUncounted()
 	s := &Snapshots{cfg: cfg}
 	if err := s.load(); err != nil {
-		if errors.Is(err, ErrCorrupt) {
-			cfg.Metrics.corruption(storeSnapshots)
-		}
-		return nil, fmt.Errorf("open snapshots: %w", err)
+		return nil, fmt.Errorf("open snapshots: %w", cfg.Metrics.countDamage(storeSnapshots, err))
 	}
 	return s, nil
 }
@@ -106,7 +102,7 @@ func (s *Snapshots) load() error {
 	slices.SortFunc(s.complete, newestFirst)
 	s.removeOld()
 	if len(s.complete) > 0 {
-		s.cfg.Metrics.snapshotLoaded(s.diskBytes(s.complete[0]))
+		s.cfg.Metrics.snapshotBytes.Set(float64(s.diskBytes(s.complete[0])))
 	}
 	return nil
 }
@@ -148,30 +144,15 @@ func snapshotID(term, index, sequence uint64) string {
 }
 
 func parseSnapshotID(id string) (sequence uint64, ok bool) {
-	parts := strings.Split(id, "-")
-	if len(parts) != 3 {
-		return 0, false
-	}
-	for _, part := range parts {
-		n, err := strconv.ParseUint(part, 10, 64)
-		if err != nil {
-			return 0, false
-		}
-		sequence = n
-	}
-	return sequence, true
+	var term, index uint64
+	_, err := fmt.Sscanf(id, "%d-%d-%d", &term, &index, &sequence)
+	return sequence, err == nil && snapshotID(term, index, sequence) == id
 }
 
 func newestFirst(a, b *snapshot) int {
-	if a.meta.Index != b.meta.Index {
-		return cmp.Compare(b.meta.Index, a.meta.Index)
-	}
-	if a.meta.Term != b.meta.Term {
-		return cmp.Compare(b.meta.Term, a.meta.Term)
-	}
 	i, _ := parseSnapshotID(a.meta.ID)
 	j, _ := parseSnapshotID(b.meta.ID)
-	return cmp.Compare(j, i)
+	return cmp.Or(cmp.Compare(b.meta.Index, a.meta.Index), cmp.Compare(b.meta.Term, a.meta.Term), cmp.Compare(j, i))
 }
 
 // List returns the complete snapshots, newest first. Their sizes do not include kept segments.
@@ -188,14 +169,10 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 
 // withNewest calls fn with the newest snapshot if there is one. The snapshot is not removed meanwhile.
 func (s *Snapshots) withNewest(fn func(*snapshot) error) error {
-	s.mu.Lock()
-	if len(s.complete) == 0 {
-		s.mu.Unlock()
+	snap := s.acquire(func(*snapshot) bool { return true })
+	if snap == nil {
 		return nil
 	}
-	snap := s.complete[0]
-	snap.readers++
-	s.mu.Unlock()
 	defer s.release(snap)
 	return fn(snap)
 }
@@ -211,10 +188,12 @@ func (s *Snapshots) release(snap *snapshot) {
 // Open returns a snapshot as an archive of exactly meta.Size bytes. The reader is a
 // *SnapshotReader. The checkpoint is not removed before the reader is closed.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	r := s.reader(id)
-	if r == nil {
+	snap := s.acquire(func(snap *snapshot) bool { return snap.meta.ID == id })
+	if snap == nil {
 		return nil, nil, fmt.Errorf("open snapshot %s: it does not exist", id)
 	}
+	dir := s.databaseDir(id)
+	r := &SnapshotReader{store: s, snap: snap, dir: dir, archive: newArchiver(s.cfg.FS, dir, snap.files)}
 	bodies, err := r.archive.addSegments()
 	if err != nil {
 		return nil, nil, errors.Join(wrapError("open snapshot "+id, r.dir, err), r.Close())
@@ -224,19 +203,16 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &meta, r, nil
 }
 
-// reader returns nil if the snapshot does not exist.
-func (s *Snapshots) reader(id string) *SnapshotReader {
+// acquire returns the newest snapshot that matches, or nil. The snapshot stays until release.
+func (s *Snapshots) acquire(matches func(*snapshot) bool) *snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, snap := range s.complete {
-		if snap.meta.ID != id {
-			continue
-		}
-		snap.readers++
-		dir := s.databaseDir(id)
-		return &SnapshotReader{store: s, snap: snap, dir: dir, archive: newArchiver(s.cfg.FS, dir, snap.files)}
+	i := slices.IndexFunc(s.complete, matches)
+	if i < 0 {
+		return nil
 	}
-	return nil
+	s.complete[i].readers++
+	return s.complete[i]
 }
 
 // OldestIndex returns the index of the oldest snapshot that can still be read, or 0 if there is none.

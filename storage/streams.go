@@ -88,23 +88,14 @@ func (e *Engine) EachName(prefix, after string, fn func(name stream.Name) bool) 
 
 // CountStreams returns the number of streams that are not deleted. It reads the state of each stream.
 func (e *Engine) CountStreams(ctx context.Context) (n int64, err error) {
-	err = e.scanNames("", "", func(it *pebble.Iterator) error {
-		for ok := it.First(); ok && ctx.Err() == nil; ok = it.Next() {
-			encoded, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			s, err := stream.DecodeState(encoded)
-			if err != nil {
-				return err
-			}
-			if !s.SoftDeleted {
-				n++
-			}
+	err = e.each("list streams", []byte{prefixStream}, []byte{prefixStream + 1}, func(_, encoded []byte) (bool, error) {
+		s, err := stream.DecodeState(encoded)
+		if err == nil && !s.SoftDeleted {
+			n++
 		}
-		return ctx.Err()
+		return ctx.Err() == nil, err
 	})
-	return n, err
+	return n, cmp.Or(err, ctx.Err())
 }
 
 func (e *Engine) scanNames(prefix, after string, fn func(*pebble.Iterator) error) error {
@@ -120,26 +111,18 @@ func eachState(
 	it *pebble.Iterator, tails tailReader, fn func(name stream.Name, s *stream.State, isShort bool) (more bool, err error),
 ) (err error) {
 	defer func() { err = errors.Join(err, tails.close()) }()
-	more := true
-	for ok := it.First(); ok && more; ok = it.Next() {
-		encoded, err := it.ValueAndErr()
-		if err != nil {
-			return err
-		}
-		name := stream.Name(it.Key()[1:])
+	return eachPair(it, func(key, encoded []byte) (bool, error) {
+		name := stream.Name(key[1:])
 		s, err := decodeState(name, encoded)
 		if err != nil {
-			return err
+			return false, err
 		}
 		isShort, err := tails.move(it, s)
 		if err != nil {
-			return err
+			return false, err
 		}
-		if more, err = fn(name, s, isShort); err != nil {
-			return err
-		}
-	}
-	return nil
+		return fn(name, s, isShort)
+	})
 }
 
 // tailReader calls moveToTail while another iterator visits the streams. It reads the same state of

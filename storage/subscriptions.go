@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"mainstem/stream"
 )
 
@@ -73,64 +71,32 @@ func appendLinkedKey(b []byte, number uint64, name stream.Name) []byte {
 // EachSubscription calls fn with all subscriptions in the order of their numbers. fn must not
 // retain encoded.
 func (e *Engine) EachSubscription(fn func(number uint64, encoded []byte) error) error {
-	err := e.scan([]byte{prefixSubscription}, []byte{prefixSubscription + 1}, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			if key := it.Key(); len(key) != 9 {
-				return fmt.Errorf("%w: subscription key %x has the wrong length", ErrCorrupt, key)
-			}
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			if err := fn(binary.BigEndian.Uint64(it.Key()[1:]), v); err != nil {
-				return err
-			}
+	return e.each("read subscriptions", []byte{prefixSubscription}, []byte{prefixSubscription + 1}, func(key, v []byte) (bool, error) {
+		if len(key) != 9 {
+			return false, fmt.Errorf("%w: subscription key %x has the wrong length", ErrCorrupt, key)
 		}
-		return nil
+		return true, fn(binary.BigEndian.Uint64(key[1:]), v)
 	})
-	return wrapError("read subscriptions", e.cfg.Dir, err)
 }
 
 // EachFeed calls fn with all feeds in the order of the stream names. fn must not retain encoded.
 func (e *Engine) EachFeed(fn func(name stream.Name, encoded []byte) error) error {
-	err := e.scan([]byte{prefixFeed}, []byte{prefixFeed + 1}, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			if err := fn(stream.Name(it.Key()[1:]), v); err != nil {
-				return err
-			}
-		}
-		return nil
+	return e.each("read feeds", []byte{prefixFeed}, []byte{prefixFeed + 1}, func(key, v []byte) (bool, error) {
+		return true, fn(stream.Name(key[1:]), v)
 	})
-	return wrapError("read feeds", e.cfg.Dir, err)
 }
 
 // LinksOf calls fn with the links of a stream to subscriptions above a number, in ascending order,
 // until fn returns false. fn must not retain encoded.
 func (e *Engine) LinksOf(name stream.Name, above uint64, fn func(number uint64, encoded []byte) (bool, error)) error {
 	prefix := len(appendLinkPrefix(nil, name))
-	lower := append(appendLinkKey(nil, name, above), 0) // the first key after the link to above
-	upper := append(append(append([]byte{}, prefixLink), name...), 1)
-	err := e.scan(lower, upper, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			key := it.Key()
-			if len(key) != prefix+8 {
-				return fmt.Errorf("%w: link key %x has the wrong length", ErrCorrupt, key)
-			}
-			v, err := it.ValueAndErr()
-			if err != nil {
-				return err
-			}
-			if more, err := fn(binary.BigEndian.Uint64(key[prefix:]), v); err != nil || !more {
-				return err
-			}
+	lower, upper := keyAfter(appendLinkKey(nil, name, above)), successor(appendLinkPrefix(nil, name))
+	return e.each("read links of "+string(name), lower, upper, func(key, v []byte) (bool, error) {
+		if len(key) != prefix+8 {
+			return false, fmt.Errorf("%w: link key %x has the wrong length", ErrCorrupt, key)
 		}
-		return nil
+		return fn(binary.BigEndian.Uint64(key[prefix:]), v)
 	})
-	return wrapError("read links of "+string(name), e.cfg.Dir, err)
 }
 
 // Link returns the encoded cursor of a subscription on a stream.
@@ -142,20 +108,10 @@ func (e *Engine) Link(name stream.Name, number uint64) (encoded []byte, ok bool,
 // Linked calls fn with the streams that a subscription is linked to and that come after a name, in
 // ascending order, until fn returns false.
 func (e *Engine) Linked(number uint64, after stream.Name, fn func(name stream.Name) bool) error {
-	lower := appendIncarnation(nil, prefixLinked, number)
-	upper := appendIncarnationEnd(nil, prefixLinked, number)
-	if after != "" {
-		lower = append(append(lower, after...), 0)
-	}
-	err := e.scan(lower, upper, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			if !fn(stream.Name(it.Key()[9:])) {
-				return nil
-			}
-		}
-		return nil
+	lower, upper := keyAfter(appendLinkedKey(nil, number, after)), appendIncarnationEnd(nil, prefixLinked, number)
+	return e.each("list the streams of a subscription", lower, upper, func(key, _ []byte) (bool, error) {
+		return fn(stream.Name(key[9:])), nil
 	})
-	return wrapError("list the streams of a subscription", e.cfg.Dir, err)
 }
 
 // SigningKeys returns the encoded signing keys.

@@ -158,24 +158,18 @@ func (t Tier) Records(s stream.Span, fn func(stream.Record) bool) error {
 	bodies := in.segments.resolver()
 	defer bodies.close()
 	visit := func(it *pebble.Iterator) error {
-		for ok := it.First(); ok; ok = it.Next() {
-			value, err := it.ValueAndErr()
-			if err == nil {
-				value, err = bodies.resolve(value)
-			}
+		return eachPair(it, func(key, value []byte) (bool, error) {
+			value, err := bodies.resolve(value)
 			if err != nil {
-				return err
+				return false, err
 			}
-			_, start, _ := ParseRecordKey(it.Key())
+			_, start, _ := ParseRecordKey(key)
 			r, err := stream.ParseRecord(start, value)
 			if err != nil {
-				return fmt.Errorf("%w: key %x: %w", ErrCorrupt, it.Key(), err)
+				return false, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
 			}
-			if !fn(r) {
-				break
-			}
-		}
-		return nil
+			return fn(r), nil
+		})
 	}
 	lower, upper := appendDataKey(nil, s.Incarnation, s.From), appendDataKey(nil, s.Incarnation, s.To)
 	if t.batch != nil && t.batch.isIndexed() {
@@ -202,16 +196,12 @@ func eachValue[T any](t Tier, lower, upper []byte, decode func([]byte) (T, error
 // each visits pairs. An error of fn means that the pair is damaged.
 func (t Tier) each(lower, upper []byte, fn func(key, value []byte) (more bool, err error)) error {
 	return t.scan(lower, upper, func(it *pebble.Iterator) error {
-		for more := it.First(); more; more = more && it.Next() {
-			value, err := it.ValueAndErr()
-			if err != nil {
-				return err
+		return eachPair(it, func(key, value []byte) (more bool, err error) {
+			if more, err = fn(key, value); err != nil {
+				err = fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
 			}
-			if more, err = fn(it.Key(), value); err != nil {
-				return fmt.Errorf("%w: key %x: %w", ErrCorrupt, it.Key(), err)
-			}
-		}
-		return nil
+			return more, err
+		})
 	})
 }
 
@@ -228,11 +218,7 @@ func (t Tier) scan(lower, upper []byte, fn func(*pebble.Iterator) error) error {
 }
 
 func tierKey(table byte, numbers ...uint64) []byte {
-	key := append(make([]byte, 0, 3+8*len(numbers)), prefixTier, table)
-	for _, n := range numbers {
-		key = binary.BigEndian.AppendUint64(key, n)
-	}
-	return key
+	return appendNumbers(append(make([]byte, 0, 3+8*len(numbers)), prefixTier, table), numbers...)
 }
 
 // Purges returns the last purges, oldest first.

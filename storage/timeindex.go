@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"mainstem/stream"
 )
 
@@ -52,34 +50,18 @@ func (e *Engine) DueAfter(index TimeIndex, after Due, now stream.Time, limit int
 	}
 	lower := append(appendTimeKey(nil, byte(index), after.At, after.Name), 0)
 	upper := binary.BigEndian.AppendUint64([]byte{byte(index)}, uint64(now)+1)
-	err = e.scan(lower, upper, func(it *pebble.Iterator) error {
-		for ok := it.First(); ok && len(due) < limit; ok = it.Next() {
-			d, err := parseTimeKey(it.Key())
-			if err != nil {
-				return err
-			}
-			due = append(due, d)
+	err = e.each("read a time index", lower, upper, func(key, _ []byte) (bool, error) {
+		if len(key) < 9 {
+			return false, fmt.Errorf("%w: key %x of a time index is too short", ErrCorrupt, key)
 		}
-		return nil
+		due = append(due, Due{stream.Time(binary.BigEndian.Uint64(key[1:])), stream.Name(key[9:])})
+		return len(due) < limit, nil
 	})
-	if err != nil {
-		return nil, wrapError("read a time index", e.cfg.Dir, err)
-	}
-	return due, nil
+	return due, err
 }
 
 // appendTimeKey appends a key of a TimeIndex.
 func appendTimeKey(b []byte, prefix byte, at stream.Time, name stream.Name) []byte {
 	b = binary.BigEndian.AppendUint64(append(b, prefix), uint64(at))
 	return append(b, name...)
-}
-
-func parseTimeKey(key []byte) (Due, error) {
-	if len(key) < 9 {
-		return Due{}, fmt.Errorf("%w: key %x of a time index is too short", ErrCorrupt, key)
-	}
-	return Due{
-		At:   stream.Time(binary.BigEndian.Uint64(key[1:])),
-		Name: stream.Name(key[9:]),
-	}, nil
 }

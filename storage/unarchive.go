@@ -99,22 +99,13 @@ func (u *unarchiver) writeFile(nameLen int) error {
 		return fmt.Errorf("%w: it has a file %q of %d bytes after %q", errArchive, name, size, u.last)
 	}
 	u.last = name
-	f, err := u.fs.Create(u.fs.PathJoin(u.dir, name), vfs.WriteCategoryUnspecified)
+	err = createSynced(u.fs, u.fs.PathJoin(u.dir, name), func(f vfs.File) error {
+		if isSegmentName(name) {
+			return u.copyBodies(f, int64(size))
+		}
+		return u.copyContent(f, int64(size))
+	})
 	if err != nil {
-		return err
-	}
-	if isSegmentName(name) {
-		err = u.copyBodies(f, int64(size))
-	} else {
-		err = u.copyContent(f, int64(size))
-	}
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	if err := f.Sync(); err != nil {
-		return errors.Join(fmt.Errorf("sync %s: %w", name, err), f.Close())
-	}
-	if err := f.Close(); err != nil {
 		return err
 	}
 	crc := u.crc
@@ -128,6 +119,18 @@ func (u *unarchiver) writeFile(nameLen int) error {
 	}
 	u.crcAll = durable.CRC32C(u.crcAll, sum)
 	return nil
+}
+
+// createSynced creates a file, calls fill, and syncs the file.
+func createSynced(fs vfs.FS, path string, fill func(vfs.File) error) error {
+	f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	if err = fill(f); err == nil {
+		err = f.Sync()
+	}
+	return errors.Join(err, f.Close())
 }
 
 // copyContent writes directly from the buffer of the reader.

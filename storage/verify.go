@@ -20,11 +20,7 @@ import (
 // Verify reads every table and large append of the database from its file, without the block cache, and
 // verifies the checksums. The error wraps ErrCorrupt if a table is damaged or missing.
 func (e *Engine) Verify(ctx context.Context, pace Pace) error {
-	err := e.verify(ctx, pace)
-	if errors.Is(err, ErrCorrupt) {
-		e.cfg.Metrics.corruption(storeDatabase)
-	}
-	return err
+	return e.cfg.Metrics.countDamage(storeDatabase, e.verify(ctx, pace))
 }
 
 func (e *Engine) verify(ctx context.Context, pace Pace) error {
@@ -70,10 +66,8 @@ func (e *Engine) tables() (dir string, names []string, err error) {
 	if err != nil {
 		return "", nil, wrapError("list tables", in.dir, err)
 	}
-	for _, level := range levels {
-		for _, table := range level {
-			names = append(names, table.BackingSSTNum.String()+tableSuffix)
-		}
+	for _, table := range slices.Concat(levels...) {
+		names = append(names, table.BackingSSTNum.String()+tableSuffix)
 	}
 	return in.dir, names, nil
 }
@@ -82,11 +76,7 @@ func (e *Engine) tables() (dir string, names []string, err error) {
 // reads tables that are hard links to tables of the database. If a newer snapshot appears, Verify continues
 // there, so that the old one does not keep deleted data on the disk.
 func (s *Snapshots) Verify(ctx context.Context, pace Pace) error {
-	err := s.verifyNewest(ctx, pace)
-	if errors.Is(err, ErrCorrupt) {
-		s.cfg.Metrics.corruption(storeSnapshots)
-	}
-	return err
+	return s.cfg.Metrics.countDamage(storeSnapshots, s.verifyNewest(ctx, pace))
 }
 
 func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {

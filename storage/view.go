@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"errors"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -106,18 +105,14 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 	if err != nil {
 		return RangeSum{}, wrapError(operation, v.instance.dir, err)
 	}
-	bounds := new(pebble.IterOptions)
+	var lower []byte
 	if from != "" { // pebble treats an empty bound differently
-		bounds.LowerBound = []byte(from)
-	}
-	it, err := v.snap.NewIter(bounds)
-	if err != nil {
-		return RangeSum{}, wrapError(operation, v.instance.dir, err)
+		lower = []byte(from)
 	}
 	bodies := v.instance.segments.resolver()
 	defer bodies.close()
 	h, unpaced := sha256.New(), 0
-	err = func() error {
+	err = iterate(v.snap, lower, nil, func(it *pebble.Iterator) error {
 		for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
 			key := it.Key()
 			if sum.Keys > 0 && sum.Bytes >= limit {
@@ -141,9 +136,9 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 				unpaced = 0
 			}
 		}
-		return it.Error()
-	}()
-	if err = errors.Join(err, it.Close()); err != nil {
+		return nil
+	})
+	if err != nil {
 		return RangeSum{}, wrapError(operation, v.instance.dir, err)
 	}
 	sum.Hash = hex.EncodeToString(h.Sum(nil))

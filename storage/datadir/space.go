@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -105,8 +104,9 @@ type Space struct {
 	ballast    ballast
 	isBorrowed atomic.Bool // see Borrow
 
-	mu             sync.Mutex // guards the following fields
-	status         SpaceStatus
+	status atomic.Pointer[SpaceStatus]
+
+	// Only measure uses the following fields.
 	measureFailed  bool      // the last measurement failed
 	ballastRetryAt time.Time // after an error
 }
@@ -118,7 +118,8 @@ func OpenSpace(cfg SpaceConfig) (*Space, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	s := &Space{cfg: cfg, ballast: ballast{path: cfg.Dir.ballast()}, status: SpaceStatus{Level: diskspace.OK}}
+	s := &Space{cfg: cfg, ballast: ballast{path: cfg.Dir.ballast()}}
+	s.status.Store(&SpaceStatus{Level: diskspace.OK})
 	if _, err := cfg.Usage(string(cfg.Dir)); err != nil {
 		return nil, fmt.Errorf("measure the disk of %s: %w", cfg.Dir, err)
 	}
@@ -127,11 +128,7 @@ func OpenSpace(cfg SpaceConfig) (*Space, error) {
 }
 
 // Status returns the result of the last measurement.
-func (s *Space) Status() SpaceStatus {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.status
-}
+func (s *Space) Status() SpaceStatus { return *s.status.Load() }
 
 // Room returns the number of bytes that compactions may write. They leave a margin above the hard watermark, so that
 // they cause no refused append. With withReserve or on a full disk, they may use most of the space below it. Room measures
@@ -174,7 +171,10 @@ func (s *Space) Borrow() (giveBack func()) {
 func (s *Space) measure() time.Duration {
 	usage, err := s.cfg.Usage(string(s.cfg.Dir))
 	if err != nil {
-		s.reportError(err)
+		if !s.measureFailed { // The level does not change.
+			s.cfg.Log.Warn("free disk space cannot be measured", "dir", s.cfg.Dir, "err", err)
+		}
+		s.measureFailed = true
 		return fastInterval
 	}
 	w, available, ballast := s.available(usage)
@@ -183,16 +183,15 @@ func (s *Space) measure() time.Duration {
 	switch {
 	case available < w.hard/ballastShareOfHard && ballast > 0:
 		ballast = s.removeBallast(ballast, available)
-	case level == diskspace.OK && ballast < w.ballast:
+	case level == diskspace.OK && ballast < w.ballast && !time.Now().Before(s.ballastRetryAt):
 		ballast = s.createBallast(w.ballast)
 	}
 	status := SpaceStatus{Level: level, Free: int64(usage.AvailBytes), Total: int64(usage.TotalBytes), Ballast: ballast}
 	if level != diskspace.OK {
 		status.Required = w.toLeave(level) + status.Free - available
 	}
-	s.mu.Lock()
-	s.status, s.measureFailed = status, false
-	s.mu.Unlock()
+	s.status.Store(&status)
+	s.measureFailed = false
 	s.cfg.Metrics.observe(status)
 	if level != before {
 		s.logLevel(status, available)
@@ -202,17 +201,6 @@ func (s *Space) measure() time.Duration {
 		return slowInterval
 	}
 	return fastInterval
-}
-
-// reportError logs the first of several failed measurements. The level does not change.
-func (s *Space) reportError(err error) {
-	s.mu.Lock()
-	repeated := s.measureFailed
-	s.measureFailed = true
-	s.mu.Unlock()
-	if !repeated {
-		s.cfg.Log.Warn("free disk space cannot be measured", "dir", s.cfg.Dir, "err", err)
-	}
 }
 
 func (s *Space) logLevel(status SpaceStatus, available int64) {
@@ -242,17 +230,9 @@ func (s *Space) removeBallast(size, available int64) int64 {
 }
 
 func (s *Space) createBallast(size int64) int64 {
-	s.mu.Lock()
-	wait := time.Now().Before(s.ballastRetryAt)
-	s.mu.Unlock()
-	if wait {
-		return s.ballast.size()
-	}
 	if err := s.ballast.create(size); err != nil {
 		s.cfg.Log.Warn("ballast not created", "file", s.ballast.path, "bytes", size, "err", err)
-		s.mu.Lock()
 		s.ballastRetryAt = time.Now().Add(ballastRetryDelay)
-		s.mu.Unlock()
 	}
 	return s.ballast.size()
 }

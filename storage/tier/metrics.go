@@ -23,6 +23,9 @@ const (
 	opList   = "list"
 )
 
+// oneIf has the values of a gauge for a condition.
+var oneIf = map[bool]float64{true: 1}
+
 func newMetrics(r prometheus.Registerer, engine *storage.Engine) *metrics {
 	byOperation := func(name, help string) *prometheus.CounterVec {
 		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{"operation"})

@@ -34,13 +34,11 @@ func (r *replica) recallExtent(ctx context.Context, e stream.Extent) error {
 	if r.cluster.DiskIsLow() {
 		return errDiskLow
 	}
-	o, ok, err := r.tables.Object(e.Object)
-	if err != nil || !ok {
+	data, _, err := r.readCurrent(ctx, e.Span)
+	if errors.Is(err, errMoved) {
+		return nil
+	} else if err != nil {
 		return err
-	}
-	data, err := ReadExtent(ctx, r.store, o.Owner, e)
-	if err != nil {
-		return r.countDamage(err)
 	}
 	used := false // Erased data must not enter the log again.
 	if err := r.tables.Records(e.Span, func(stream.Record) bool { used = true; return false }); err != nil || !used {

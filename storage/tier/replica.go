@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 	"mainstem/stream"
 )
@@ -54,10 +55,7 @@ func (r *replica) repeat(ctx context.Context, warning string, task func(context.
 				r.cfg.Log.Warn(warning, "err", err)
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = tasks.Sleep(ctx, pause)
 	}
 }
 

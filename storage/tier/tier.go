@@ -140,17 +140,11 @@ func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
 	}
 	err = t.confirm(ctx, s, m.NodeID)
 	t.markerProblem.Store(&err)
+	isCopy := t.copyProblem() != nil
+	t.metrics.copyFound.Set(oneIf[err == nil && isCopy])
+	t.metrics.ready.Set(oneIf[err == nil && !isCopy])
 	if err != nil {
-		t.metrics.copyFound.Set(0)
-		t.metrics.ready.Set(0)
 		return 0, err
-	}
-	if t.copyProblem() != nil {
-		t.metrics.copyFound.Set(1)
-		t.metrics.ready.Set(0)
-	} else {
-		t.metrics.copyFound.Set(0)
-		t.metrics.ready.Set(1)
 	}
 	return t.cfg.upkeepInterval(), nil
 }
