@@ -51,7 +51,7 @@ await once(server.stdout, "data")
 
 async function openTab(context, address) {
   const page = await context.newPage()
-  page.setDefaultTimeout(90_000)
+  page.setDefaultTimeout(180_000)
   page.on("pageerror", (error) => problems.push(error))
   page.on("console", (message) => /Content.Security.Policy/.test(message.text()) && problems.push(message.text()))
   await page.goto(address)

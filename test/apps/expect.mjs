@@ -1,9 +1,10 @@
 // These functions work in Node.js and in a page.
 export const sleep = (milliseconds) => new Promise((resolve) => setTimeout(resolve, milliseconds))
 
-// until waits up to a minute for a condition.
+// until waits for a condition. On an overloaded machine, one request of a page can take seconds. The limit is below
+// stepTimeout of the Go tests, so that the error names the condition.
 export async function until(description, condition) {
-  for (const deadline = Date.now() + 60_000; !condition(); await sleep(20)) {
+  for (const deadline = Date.now() + 240_000; !condition(); await sleep(20)) {
     if (Date.now() > deadline) throw new Error(`timeout while waiting for ${description}`)
   }
 }

@@ -7,7 +7,7 @@ import { YjsProvider } from "@durable-streams/y-durable-streams"
 import { Reader } from "@mainstem/sdk/browser"
 import * as Y from "yjs"
 import { z } from "zod"
-import { expectNumbers, until } from "./expect.mjs"
+import { expectNumbers, sleep, until } from "./expect.mjs"
 
 const writers = [] // Each function writes one number.
 const readers = {} // Each function returns the numbers that a reader has.
@@ -22,15 +22,18 @@ export async function start({ origin, yjsOrigin }) {
   await startEditors(yjsOrigin)
   timer = setInterval(() => {
     // The limit prevents a growing queue of appends on a loaded machine.
-    if (Object.values(readers).some((received) => written - received().length > 10)) return
+    if (Object.values(readers).some((received) => written - received().length > 4)) return
     for (const write of writers) write(written)
     written++
   }, 100)
 }
 
-// progress waits for more than a second of new messages. The official client stops after three
-// consecutive connections that are shorter.
-export const progress = () => expectAll(written + 12)
+// progress waits for new messages. The connections then last for more than a second, because the official client
+// stops after three consecutive ones that are shorter.
+export async function progress() {
+  await expectAll(written + 1)
+  await sleep(1200)
+}
 
 export async function finish() {
   clearInterval(timer)

@@ -13,7 +13,7 @@ export const nodes = env.NODES.split(","), adminToken = readFileSync(env.TOKEN_F
 const desktop = { width: 1280, height: 800 }, errors = []
 export const page = await browser.newPage({ viewport: desktop, locale: "en-GB", timezoneId: "UTC" })
 export const devtools = await page.context().newCDPSession(page)
-page.setDefaultTimeout(60_000)
+page.setDefaultTimeout(180_000)
 page.on("pageerror", (error) => errors.push(error.stack))
 page.on("request", (request) => {
   const url = decodeURIComponent(request.url()), { origin } = new URL(url)

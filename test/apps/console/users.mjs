@@ -64,7 +64,7 @@ const ann = new User(page), other = new User(await browser.newPage())
 for (const user of [ann, other]) {
   await user.page.addInitScript(record)
   await user.page.goto(`${nodes[0]}/ui/`)
-  user.page.setDefaultTimeout(60_000)
+  user.page.setDefaultTimeout(180_000)
   await user.see("This server requires a key")
 }
 await ann.signIn("ann")
