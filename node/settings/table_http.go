@@ -169,7 +169,7 @@ func authSettings(c *Config) []setting {
 		{key: "auth.signed_url.secret_path", flag: "auth-signed-url-secrets",
 			value: text(&c.Auth.SignedURLSecretPath),
 			usage: "File with secrets for signed URLs, one per line: text, `hex:…` or `base64:…`. The node " +
-				"accepts all of them."},
+				"accepts all of them. It reads the file only at its start."},
 		{key: "auth.jwt.key_path", flag: "auth-jwt-key",
 			value: text(&c.Auth.JWTs.KeyPath),
 			usage: "PEM file with the public keys or certificates that verify JWTs, or with shared secrets in blocks " +
@@ -316,8 +316,8 @@ func loadLimitSettings(c *Config) []setting {
 		{key: "limits.max_client_requests", flag: "max-client-requests", def: "0",
 			value: count(&c.HTTP.ClientRequestsPerSecond, 0, 10_000_000),
 			usage: "Maximum number of requests per second that one client can send to one node. Further requests get " +
-				"status 429. 0 means no limit. A client is an API key, the subject of a JWT, or an IP address (for " +
-				"IPv6, its first 64 bits)."},
+				"status 429. 0 means no limit. A client is an API key, the subject of a JWT, a user whom the " +
+				"authorisation service names, or an IP address (for IPv6, its first 64 bits)."},
 		{key: "limits.max_client_bytes", flag: "max-client-bytes", def: "0",
 			value: size(&c.HTTP.ClientBytesPerSecond, 0, 1<<40),
 			usage: "Maximum number of bytes per second in the request and response bodies of one client, without SSE " +

@@ -103,7 +103,7 @@ func newStreamCommand(in Invocation) *cobra.Command {
 		Use:   "stream",
 		Short: "Create, append to, read and delete streams",
 		Long: "Create, append to, read and delete streams. The commands work with every server that implements the " +
-			"Durable Streams protocol; list, update, trim and erase need a Mainstem server. If the server becomes " +
+			"Durable Streams protocol, except list and those with the note \"Mainstem only\". If the server becomes " +
 			"unavailable while a command runs, the command repeats its request for up to 30 s if that is safe.\n\n" +
 			exitCodeHelp,
 		Example: "  mainstem stream create chat --content-type json\n" +

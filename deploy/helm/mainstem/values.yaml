@@ -97,7 +97,7 @@ tls:
     caKey: ca.crt
 
 auth:
-  # -- Secret with the files below. Nodes read changed files without a restart. Without this Secret, every client that can connect to a node can read, write and delete all streams.
+  # -- Secret with the files below. Nodes read changed files without a restart, except the secrets for signed URLs. Without this Secret, every client that can connect to a node can read, write and delete all streams.
   existingSecret: ""
   # -- Key of the TOML file with API keys in that Secret (auth.api_keys_path).
   apiKeys: ""
