@@ -26,6 +26,12 @@ const read = (file: string) => readFileSync(join(root, file), "utf8")
 const write = (file: string, text: string) => writeFileSync(join(project, file), text)
 const firstBlock = (page: string, language: string) => read(page).split(`\`\`\`${language}\n`)[1]!.split("```")[0]!
 
+function compile(file: string): Promise<string> {
+  const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]
+  const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", ...types]
+  return run(join(root, "node_modules/.bin/tsc"), [...options, file])
+}
+
 const model = `
 import { MockLanguageModelV3 } from "ai/test"
 const chunks = [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "Hello" }] as const
@@ -67,6 +73,14 @@ describe("the packed file", { timeout: 600_000 }, () => {
     assert.equal(await run("node", ["readme.js"]), "{ text: 'Hello' }\n{ text: ' world' }\n")
   })
 
+  it("compiles and runs the five lines of the README of the project", async () => {
+    const node = "process.env.STREAMS_URL!, token: process.env.STREAMS_KEY"
+    const lines = firstBlock("../../README.md", "ts").replace('"http://127.0.0.1:4437"', node)
+    write("five.ts", `${lines}async function* model() { yield* ["Hello", "world"] }`)
+    await compile("five.ts")
+    assert.equal(await run("node", ["five.js"]), "Hello\nworld\n")
+  })
+
   it("adds at most 5 KB with gzip to the official client in a browser", async (t) => {
     const size = async (contents: string) => {
       const stdin = { contents, resolveDir: project }
@@ -94,9 +108,7 @@ describe("the packed file", { timeout: 600_000 }, () => {
     write("route.ts", firstBlock("../../docs/javascript.md", "ts"))
     write("model.ts", model)
     write("main.ts", main)
-    const types = ["--typeRoots", join(root, "node_modules/@types"), "--types", "node"]
-    const options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", ...types]
-    await run(join(root, "node_modules/.bin/tsc"), [...options, "main.ts"])
+    await compile("main.ts")
     assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\].*"Hi".*"Hello"/s)
   })
 })
