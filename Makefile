@@ -175,12 +175,12 @@ release: ## build programs, packages, image, chart and npm package in dist; docs
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
 bench: build ## install other servers, measure for half an hour, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
-	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))')
+	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
 	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
 
-bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=path/to/mainstem
-	@test -x "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=path/to/mainstem [ROWS=pattern]"; exit 1; }
-	@$(call benchmark,-run '^TestCompareWithBaseline$$/($(ROWS))' -baseline "$(abspath $(BASELINE))")
+bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=COMMIT, or the path of a program
+	@test -n "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=COMMIT|PROGRAM [ROWS=pattern] [SERVERS=pattern]"; exit 1; }
+	@$(call benchmark,-run '^TestCompareWithBaseline$$/($(ROWS))/($(SERVERS))' -baseline "$(or $(realpath $(BASELINE)),$(BASELINE))")
 
 bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	@$(call benchmark,-e2e -run '^TestCompareWithTier$$/$(ROWS)')

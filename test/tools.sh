@@ -8,7 +8,7 @@ PATH=$PATH:/usr/sbin:/sbin
 
 missing=()
 need() { command -v "$1" >/dev/null || missing+=("${2:-$1}"); } # PROGRAM [PACKAGE]
-for program in buildah curl gcc haproxy nginx openssl python3 rpm ruby strace zsh; do need $program; done
+for program in buildah curl gcc haproxy nginx openssl python3 redis-server rpm ruby strace zsh; do need $program; done
 if grep -qx ID=debian /etc/os-release 2>/dev/null; then need chromium-headless-shell; else need chromium; fi
 python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 need ip iproute2
@@ -26,7 +26,7 @@ elif [ ${#missing[@]} != 0 ]; then
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}"
   for package in "${missing[@]}"; do
     case $package in # These packages start a service, which the tests do not need.
-      haproxy | nginx) as_root systemctl disable --now "$package" 2>/dev/null || true ;;
+      haproxy | nginx | redis-server) as_root systemctl disable --now "$package" 2>/dev/null || true ;;
     esac
   done
 fi

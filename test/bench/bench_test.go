@@ -21,7 +21,9 @@ var (
 // TestBenchmarks measures all loads, and writes the page and the figures in the README. With -short, it only
 // checks that all loads run. After a check, without root, without one of the servers, or with selected rows, it only prints the results.
 func TestBenchmarks(t *testing.T) {
-	harness.Require(t)
+	if !harness.EndToEnd() {
+		t.Skip("run make bench")
+	}
 	p := page{start: time.Now(), machine: machine(), rounds: roundsOr(3), results: map[string][]series{}}
 	long := *longRun
 	if testing.Short() {
@@ -67,15 +69,9 @@ func measureRow(t *testing.T, row row, rounds int, starts map[string]startFunc) 
 	if row.once {
 		rounds = 1
 	}
-	if testing.Short() {
-		row.config = shorten(row.config)
-	}
 	var list []server
 	for _, name := range row.servers {
 		list = append(list, server{name, starts[name]})
-		if released, ok := baselines[name]; ok && row.run == nil && !row.long {
-			list = append(list, server{released, starts[released]})
-		}
 	}
 	return alternate(t, row, rounds, list...)
 }

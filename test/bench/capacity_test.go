@@ -33,7 +33,7 @@ func runProfiled(t *testing.T, s running, c bench.Config) (*bench.Result, error)
 		if step == "measure" && profile == nil {
 			profile = make(chan []byte, 1)
 			go func() {
-				profile <- download(t, s, fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", c.Duration.Seconds()))
+				profile <- download(t, s.nodes[0], fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", c.Duration.Seconds()))
 			}()
 		}
 	}
@@ -86,7 +86,7 @@ func runExpiries(t *testing.T, s running, c bench.Config) (*bench.Result, error)
 	if _, err := bench.Run(t.Context(), c); err != nil {
 		return nil, err
 	}
-	stored := func() float64 { return metricSum(t, s, "mainstem_stored_streams") }
+	stored := func() float64 { return metricSum(t, s.nodes[0], "mainstem_stored_streams") }
 	if n := stored(); n < float64(c.Streams) || time.Now().After(expiry) {
 		return nil, fmt.Errorf("only %v streams exist before their expiry", n)
 	}
@@ -117,15 +117,15 @@ func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error
 	long := fillStream(t, client, "long", c.Megabytes*1e6/positionBytes, 500)
 	short := fillStream(t, client, "short", 100, 1)
 	harness.Eventually(t, 2*time.Minute, "the end of the uploads", func() error {
-		before := metricSum(t, s, "mainstem_tier_archived_bytes")
+		before := metricSum(t, s.nodes[0], "mainstem_tier_archived_bytes")
 		time.Sleep(2 * time.Second)
-		if n := metricSum(t, s, "mainstem_tier_archived_bytes"); n != before || n < float64(c.Megabytes)*1e6/2 {
+		if n := metricSum(t, s.nodes[0], "mainstem_tier_archived_bytes"); n != before || n < float64(c.Megabytes)*1e6/2 {
 			return fmt.Errorf("%v bytes are archived", n)
 		}
 		return nil
 	})
 	r := &bench.Result{OK: true, Rates: map[string]float64{}}
-	before := metricSum(t, s, "mainstem_tier_requests_total")
+	before := metricSum(t, s.nodes[0], "mainstem_tier_requests_total")
 	for kind, position := range map[string]func(positionStream) string{
 		"tail":       func(p positionStream) string { return strconv.Itoa(rand.IntN(min(p.messages, 100_000))) },
 		"checkpoint": func(positionStream) string { return "last" },
@@ -143,7 +143,7 @@ func runPositions(t *testing.T, s running, c bench.Config) (*bench.Result, error
 		slices.Sort(times[1])
 		r.Rates[kind] = float64(times[0][requests/2]) / float64(times[1][requests/2])
 	}
-	r.Rates["requests to the store"] = metricSum(t, s, "mainstem_tier_requests_total") - before
+	r.Rates["requests to the store"] = metricSum(t, s.nodes[0], "mainstem_tier_requests_total") - before
 	return r, nil
 }
 
@@ -180,8 +180,8 @@ func timeRedirect(t *testing.T, url string) time.Duration {
 }
 
 // metricSum returns the sum of all series of a metric.
-func metricSum(t *testing.T, s running, name string) (sum float64) {
-	for line := range strings.Lines(string(download(t, s, "/metrics"))) {
+func metricSum(t *testing.T, n node, name string) (sum float64) {
+	for line := range strings.Lines(string(download(t, n, "/metrics"))) {
 		if strings.HasPrefix(line, name+" ") || strings.HasPrefix(line, name+"{") {
 			fields := strings.Fields(line)
 			v, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
@@ -192,13 +192,13 @@ func metricSum(t *testing.T, s running, name string) (sum float64) {
 }
 
 // download returns a page of the admin port. Any goroutine can call it.
-func download(t *testing.T, s running, path string) []byte {
-	token, err := os.ReadFile(filepath.Join(s.dir, harness.AdminTokenFile))
+func download(t *testing.T, n node, path string) []byte {
+	token, err := os.ReadFile(filepath.Join(n.dir, harness.AdminTokenFile))
 	if err != nil {
 		t.Error(err)
 		return nil
 	}
-	c := harness.NewClient(s.admin)
+	c := harness.NewClient(n.admin)
 	defer c.CloseIdle()
 	a, err := c.Do(t.Context(), http.MethodGet, path, harness.Headers("Authorization", "Bearer "+strings.TrimSpace(string(token))), nil)
 	if err != nil || a.Status != http.StatusOK {
@@ -215,7 +215,7 @@ func runForDiskSpace(t *testing.T, s running, c bench.Config) (*bench.Result, er
 	}
 	takeSnapshot(t, s)
 	s.stop()
-	used, err := bytesInFiles(filepath.Join(s.dir, "database"))
+	used, err := bytesInFiles(filepath.Join(s.nodes[0].dir, "database"))
 	r.Rates["bytes on disk per byte"] = float64(used) / float64(r.Check.Expected) / float64(c.Size)
 	return r, err
 }

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -41,26 +44,35 @@ type series struct {
 
 // alternate measures a row on several servers in turn. Each round reverses their order. The test
 // fails if Mainstem returns an error or wrong data. For another server, this is only its result.
+// The result omits the servers that the flag -run does not select.
 func alternate(t *testing.T, row row, rounds int, servers ...server) []series {
+	if testing.Short() {
+		row.config = shorten(row.config)
+	}
 	all, order := make([]series, len(servers)), make([]int, len(servers))
 	for i, s := range servers {
 		all[i].server, order[i] = s.name, i
 	}
 	for range rounds {
+		var runs sync.WaitGroup
 		for _, i := range order {
 			if s := &all[i]; s.problem == "" {
-				s.problem = unavailable // remains if the subtest ends early
 				// The end of the subtest stops the server.
-				t.Run(s.server, func(t *testing.T) { s.addRun(t, row, servers[i].start) })
+				runs.Go(func() { t.Run(s.server, func(t *testing.T) { s.addRun(t, row, servers[i].start) }) })
+			}
+			if !row.together {
+				runs.Wait()
 			}
 		}
+		runs.Wait()
 		slices.Reverse(order)
 	}
-	return all
+	return slices.DeleteFunc(all, func(s series) bool { return s.problem == "" && len(s.samples) == 0 })
 }
 
 // addRun starts a server and measures it once.
 func (s *series) addRun(t *testing.T, row row, start startFunc) {
+	s.problem = unavailable // remains if the subtest ends early
 	server := start(t)
 	c := row.config
 	c.Label, c.Pids, c.Blind, c.Targets = s.server, server.pids, server.blind, server.writes
@@ -89,13 +101,13 @@ func (s *series) addRun(t *testing.T, row row, start startFunc) {
 	}
 	if err != nil {
 		s.problem = problem
-		if t.Log(err); isMainstem(s.server) || isBaseline(s.server) {
+		if t.Log(err); isMainstem(s.server) {
 			t.Fail()
 		}
 		return
 	}
 	s.samples, s.problem = append(s.samples, sample{r, bytesOnDisk() - before}), ""
-	t.Log(row.values[0].describe(row.values[0].of(r)))
+	t.Log(row.describe(func(v value) float64 { return v.of(r) }))
 }
 
 // median returns the median of a value.
@@ -121,19 +133,55 @@ func (s series) ratio(v value, other series) string {
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", s.median(v)/other.median(v), slices.Min(ratios), slices.Max(ratios))
 }
 
-// bytesOnDisk syncs all files and returns how many bytes the disk of the servers has written since its start. It
-// returns NaN if the file system has no block device. The counter of a process would be too high, because it includes
-// the unchanged blocks of a large page.
+// bytesOnDisk syncs all files and returns how many bytes the disk of the servers has written since its start. The
+// counter of a process would be too high, because it includes the unchanged blocks of a large page.
 func bytesOnDisk() float64 {
-	const sectorsField, sectorBytes = 6, 512
+	const sectorBytes = 512
 	unix.Sync()
+	return diskCounter(writtenSectorsField) * sectorBytes
+}
+
+// Positions in the statistics of a block device.
+const (
+	writtenSectorsField = 6
+	flushesField        = 15
+)
+
+// diskCounter returns a counter of the disk of the servers, or NaN if the file system has no block device.
+func diskCounter(field int) float64 {
 	var dir unix.Stat_t
 	_ = unix.Stat(os.TempDir(), &dir) // After an error, the device is not found.
 	device := uint64(dir.Dev)         // Its type depends on the system.
-	text, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
-	if err != nil {
+	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(device), unix.Minor(device)))
+	fields := strings.Fields(string(text))
+	if field >= len(fields) {
 		return math.NaN()
 	}
-	sectors, _ := strconv.ParseFloat(strings.Fields(string(text))[sectorsField], 64)
-	return sectors * sectorBytes
+	n, _ := strconv.ParseFloat(fields[field], 64)
+	return n
+}
+
+// cpuTimeOf returns the CPU time of processes, or 0 without /proc. The unit of /proc/PID/stat would be too coarse.
+func cpuTimeOf(pids []int) (sum time.Duration) {
+	for _, pid := range pids {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
+		for _, path := range threads {
+			var running time.Duration
+			text, _ := os.ReadFile(path) // A thread that has ended counts as 0.
+			_, _ = fmt.Sscan(string(text), &running)
+			sum += running
+		}
+	}
+	return sum
+}
+
+// residentMiB returns the memory of processes, or 0 without /proc.
+func residentMiB(pids []int) (sum float64) {
+	for _, pid := range pids {
+		var pages, residentPages int
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+		_, _ = fmt.Sscan(string(text), &pages, &residentPages)
+		sum += float64(residentPages*os.Getpagesize()) / (1 << 20)
+	}
+	return sum
 }

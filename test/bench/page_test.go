@@ -20,6 +20,7 @@ const introduction = `# Benchmarks
 
 All figures on this page come from one run of ´make bench´, which also writes the page.
 [Measure the performance](guides/performance.md) explains how to measure on your machine.
+´make bench-compare´ compares two versions of Mainstem.
 
 | | |
 |---|---|
@@ -49,7 +50,7 @@ delay of a network. Connections use HTTP/1.1 without TLS or credentials.
 |---|---|---|
 | Mainstem | default settings, without a tier | after an fsync; with three nodes, on a quorum |
 | Mainstem with slow disks | built with a pause of 1.5 ms after each fsync, as on a common cloud volume | the same |
-| 51a6fae | the release of Mainstem with this commit | as Mainstem |
+| Redis with a relay | Debian's redis-server with an append-only file; one node. A minimal Go program turns ´XREAD´ into SSE. They have no replication, no check of producers and no access control | with ´appendfsync always´, after an fsync; with ´everysec´, up to a second before it |
 | Rust server | the crate durable-streams 0.1.5 with ´--durability wal´; one node | after an fsync |
 | reference server | the server of the protocol's authors, in Node.js; one node | with files, after a write to disk; in memory, at once |
 | etcd | three nodes; one key for each message, through its own client | after an fsync on a quorum |
@@ -72,16 +73,7 @@ func (p page) markdown() string {
 	fmt.Fprintf(&b, introduction, p.start.UTC().Format(time.DateOnly), p.took.Round(time.Second), p.rounds, p.machine,
 		measured)
 	for _, s := range sections() {
-		head := []string{"load", "server", "result", "Mainstem / this server"}
-		if s.costs {
-			head = append(head, "CPU µs per append", "bytes written per appended byte")
-		}
-		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s|%s\n", s.title, s.text, tableLine(head), strings.Repeat("---|", len(head)))
-		for _, row := range s.rows {
-			for _, cells := range row.lines(p.results[row.name]) {
-				b.WriteString(tableLine(cells[:len(head)]))
-			}
-		}
+		fmt.Fprintf(&b, "\n## %s\n\n%s\n\n%s", s.title, s.text, s.table(p.results))
 	}
 	if p.soak != nil {
 		b.WriteString(p.soak.markdown())
@@ -90,11 +82,10 @@ func (p page) markdown() string {
 }
 
 // summary returns only the measured rows.
-func (p page) summary() string {
-	text := tableLine([]string{"load", "server", "result", "Mainstem / this server"})
-	for _, row := range allRows() {
-		for _, cells := range row.lines(p.results[row.name]) {
-			text += tableLine(cells[:4])
+func (p page) summary() (text string) {
+	for _, s := range sections() {
+		if slices.ContainsFunc(s.rows, func(r row) bool { return len(p.results[r.name]) > 0 }) {
+			text += "\n" + s.table(p.results)
 		}
 	}
 	if p.soak != nil {
@@ -107,12 +98,10 @@ func (p page) summary() string {
 const unavailable = "not available on this machine"
 
 func (p page) isComplete() bool {
-	for _, all := range p.results {
-		if slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable }) {
-			return false
-		}
-	}
-	return len(p.results) == len(allRows())
+	return !slices.ContainsFunc(allRows(), func(r row) bool {
+		all := p.results[r.name]
+		return len(all) < len(r.servers) || slices.ContainsFunc(all, func(s series) bool { return s.problem == unavailable })
+	})
 }
 
 // headlineForm matches the table of figures in the README.
@@ -134,50 +123,76 @@ func (p page) headlines() string {
 
 func tableLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
-// lines returns the cells of a row, with one line for each server.
-func (r row) lines(all []series) (lines [][]string) {
-	load := "**" + r.name + "**"
-	if r.once {
-		load += ", one round"
-	}
-	for _, s := range all {
-		result, ratio, cpu, written := s.problem, "", "", ""
-		if s.problem == "" {
-			var figures []string
-			for _, v := range r.values {
-				figures = append(figures, v.describe(s.median(v)))
-			}
-			result = strings.Join(figures, ", ")
-			cpu, written = cost("%.0f", s.medianOf(cpuPerAppend)), cost("%.1f", s.medianOf(writtenPerByte))
-			at := slices.IndexFunc(all, func(ours series) bool { return ours.server == counterpart(s.server) })
-			if at >= 0 && all[at].problem == "" {
-				ratio = all[at].ratio(r.values[0], s)
-				if isBaseline(s.server) {
-					ratio += r.costRatios(all[at], s)
-				}
-			}
+// table returns the results of a section, with one line for each server of a row.
+func (s section) table(results map[string][]series) string {
+	head := []string{"load", "server", "result"}
+	if s.columns {
+		head = head[:2]
+		for _, v := range s.rows[0].values {
+			head = append(head, v.name)
 		}
-		lines, load = append(lines, []string{load, s.server, result, ratio, cpu, written}), ""
 	}
-	return lines
-}
-
-// costRatios compares the CPU time and the memory with those of the release, if the row has them.
-func (r row) costRatios(ours, released series) (text string) {
-	if r.config.Scenario == "append" {
-		text += fmt.Sprintf("; CPU time %.2f", ours.median(appendCPU)/released.median(appendCPU))
+	head = append(head, "Mainstem / this server")
+	if s.costs {
+		head = append(head, "CPU µs per append", "bytes written per appended byte")
 	}
-	if m := memory(); slices.ContainsFunc(r.values[1:], func(v value) bool { return v.name == m.name }) {
-		text += fmt.Sprintf("; memory %.2f", ours.median(m)/released.median(m))
+	text := tableLine(head) + "|" + strings.Repeat("---|", len(head)) + "\n"
+	for _, r := range s.rows {
+		load := "**" + r.name + "**"
+		if r.once {
+			load += ", one round"
+		}
+		for _, result := range results[r.name] {
+			cells := make([]string, len(head))
+			copy(cells, append([]string{load, result.server}, s.cells(r, result, results[r.name])...))
+			text, load = text+tableLine(cells), ""
+		}
 	}
 	return text
+}
+
+// cells returns the figures of one of all results of a row. The costs come last.
+func (s section) cells(r row, result series, all []series) []string {
+	if result.problem != "" {
+		return []string{result.problem}
+	}
+	cells := []string{r.describe(result.median)}
+	if s.columns {
+		cells = nil
+		for _, v := range r.values {
+			cells = append(cells, number(result.median(v), v.unit))
+		}
+	}
+	ratio := ""
+	if ours, found := resultOf(all, counterpart(result.server)); found {
+		ratio = ours.ratio(r.values[0], result)
+	}
+	return append(cells, ratio, cost("%.0f", result.medianOf(cpuPerAppend)), cost("%.1f", result.medianOf(writtenPerByte)))
+}
+
+// resultOf returns the series of a server, unless it has a problem.
+func resultOf(all []series, server string) (series, bool) {
+	at := slices.IndexFunc(all, func(s series) bool { return s.server == server && s.problem == "" })
+	if at < 0 {
+		return series{}, false
+	}
+	return all[at], true
+}
+
+// describe returns the values of a row that were measured.
+func (r row) describe(figureOf func(value) float64) string {
+	var figures []string
+	for _, v := range r.values {
+		if figure := figureOf(v); !math.IsNaN(figure) {
+			figures = append(figures, v.describe(figure))
+		}
+	}
+	return strings.Join(figures, ", ")
 }
 
 // counterpart returns the form of Mainstem with which the page compares a server, or "" for Mainstem.
 func counterpart(server string) string {
 	switch {
-	case server == baselineThree:
-		return threeNodes
 	case isMainstem(server) && server != fewStreams:
 		return ""
 	case server == etcd || server == nats || server == httpLimit:
@@ -216,6 +231,8 @@ func (v value) describe(figure float64) string {
 
 func number(v float64, unit string) string {
 	switch {
+	case math.IsNaN(v):
+		return ""
 	case v >= 1e6:
 		return fmt.Sprintf("%.2fM %s", v/1e6, unit)
 	case v >= 10_000:
@@ -225,7 +242,7 @@ func number(v float64, unit string) string {
 	case v >= 10:
 		return fmt.Sprintf("%.1f %s", v, unit)
 	}
-	return fmt.Sprintf("%.2f %s", v, unit)
+	return strings.TrimSpace(fmt.Sprintf("%.2f %s", v, unit))
 }
 
 // machine describes the machine and the program, as rows of a table.

@@ -1,9 +1,6 @@
 package bench
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -15,6 +12,7 @@ import (
 type section struct {
 	title, text string
 	costs       bool // The table shows the CPU time and the written bytes of appends.
+	columns     bool // Each value has its own column. All rows have the same values.
 	rows        []row
 }
 
@@ -26,10 +24,12 @@ type row struct {
 	values  []value // Ratios compare the first one.
 	follow  bool    // The clients of a cluster use only its followers.
 	cold    bool    // The server is restarted without cached files before the reads.
-	long    bool    // The load is slow, so the page omits the release.
 	once    bool    // The load is slow, so the page has only one round of it.
 
-	// run replaces bench.Run. The page compares such a row with the release only if servers names it.
+	together   bool // The servers of a round run at the same time, because they have no load.
+	withRivals bool // make bench-compare also measures the servers that are not Mainstem.
+
+	// run replaces bench.Run.
 	run func(*testing.T, running, bench.Config) (*bench.Result, error)
 }
 
@@ -43,6 +43,7 @@ type value struct {
 // sections returns all loads. Each server of a row adds about 4 s to each round.
 func sections() []section {
 	return []section{
+		pacedSection(),
 		{title: "Appends", costs: true, rows: appendRows(), text: "Each writer has its own stream, and waits for " +
 			"the response before its next append. The writers of a cluster\nuse all nodes, and a single writer uses a follower."},
 		{title: "Catch-up reads", rows: readRows(), text: "Each reader reads one stream from its start. " +
@@ -55,7 +56,8 @@ func sections() []section {
 			"1,000 of the streams have a reader. The CPU\ntimes come from a profile with 100 samples per second: *applying* is the " +
 			"goroutine that applies the log,\nand *background* is the goroutine that writes large groups of appends. The figures " +
 			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space is that of the database."},
-		{title: "Creates and memory", rows: streamRows(), text: "The memory is the highest resident size of the server."},
+		{title: "Creates and memory", rows: streamRows(), text: "The memory is the highest resident size of the server. " +
+			"The servers without requests run at the same time."},
 	}
 }
 
@@ -94,7 +96,7 @@ func readRows() []row {
 }
 
 func firstReads(name string, size, streams, megabytes int) row {
-	return row{name: "first reads from disk, appends of " + name, cold: true, long: true, values: []value{rate("MB/s")},
+	return row{name: "first reads from disk, appends of " + name, cold: true, values: []value{rate("MB/s")},
 		servers: []string{oneNode, rust},
 		config:  bench.Config{Scenario: "firstread", Size: size, Streams: streams, Connections: streams, Megabytes: megabytes}}
 }
@@ -106,7 +108,7 @@ func capacityRows() []row {
 			config: bench.Config{Scenario: "answers", Streams: streams, Readers: 1000, Duration: 6 * time.Second}}
 	}
 	return []row{
-		answers("1,000 answers", 1000, oneNode, baselineOne), answers("100,000 answers", 100_000, oneNode, fewStreams),
+		answers("1,000 answers", 1000, oneNode), answers("100,000 answers", 100_000, oneNode, fewStreams),
 		{name: "expiry of 20,000 streams, 256 creates at a time", run: runExpiries, servers: []string{oneNode},
 			values: []value{rate("expiries per create"), rate("expiries/s"), rate("streams created/s")},
 			config: bench.Config{Scenario: "create", Streams: 20_000, Connections: 256}},
@@ -115,7 +117,7 @@ func capacityRows() []row {
 				figure("checkpoint", "times"), rate("requests to the store")},
 			config: bench.Config{Megabytes: 100}},
 		{name: "disk space for 1 GB of text in appends of 64 KiB", run: runForDiskSpace,
-			servers: []string{oneNode, baselineOne}, values: []value{rate("bytes on disk per byte")},
+			servers: []string{oneNode}, values: []value{rate("bytes on disk per byte")},
 			config: bench.Config{Scenario: "firstread", Size: 64 << 10, Streams: 8, Megabytes: 1000}},
 	}
 }
@@ -152,33 +154,22 @@ func streamRows() []row {
 			values: []value{memory()}, servers: []string{oneNode}},
 		{name: "100,000 idle streams", config: bench.Config{Scenario: "create", Streams: 100_000, Connections: 64},
 			values: []value{memory()}, servers: []string{oneNode}},
-		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, once: true,
+		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, together: true,
 			values:  []value{figure("CPU time", "% of a core")},
-			servers: []string{oneNode, baselineOne, threeNodes, baselineThree}},
+			servers: []string{oneNode, threeNodes}},
 	}
 }
 
-// runIdle measures the CPU time of a server without clients. The unit of /proc/PID/stat would be too coarse.
+// runIdle measures the CPU time of a server without clients.
 func runIdle(t *testing.T, r running, c bench.Config) (*bench.Result, error) {
-	used := func() (sum time.Duration) {
-		for _, pid := range r.pids {
-			threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
-			for _, path := range threads {
-				var running time.Duration
-				text, _ := os.ReadFile(path) // A thread that has ended counts as 0.
-				_, _ = fmt.Sscan(string(text), &running)
-				sum += running
-			}
-		}
-		return sum
-	}
 	time.Sleep(c.Duration / 2) // for the work after the start
-	before := used()
+	before := cpuTimeOf(r.pids)
 	if before == 0 {
 		t.Skip("/proc has no CPU times of threads")
 	}
 	time.Sleep(c.Duration)
-	return &bench.Result{OK: true, Rates: map[string]float64{"CPU time": 100 * float64(used()-before) / float64(c.Duration)}}, nil
+	used := cpuTimeOf(r.pids) - before
+	return &bench.Result{OK: true, Rates: map[string]float64{"CPU time": 100 * float64(used) / float64(c.Duration)}}, nil
 }
 
 func allRows() (all []row) {

@@ -48,21 +48,28 @@ type running struct {
 	pids   []int
 	blind  bool // The server does not support reads.
 
-	admin string // URL of the metrics and profiles of a single node of Mainstem
-	dir   string // with the data of that node
-	stop  func() // stops that node
+	nodes []node // of Mainstem
+	stop  func() // stops a single node
+	sdk   string // directory of the package that belongs to the program; empty for that of this checkout
 
+	// create begins a paced answer in a server with another protocol.
+	create func(answer) (answerWriter, error)
+	// storedBytes returns the size of the data without the log.
+	storedBytes func() float64
 	// restartCold restarts the server and removes its files from the page cache.
 	restartCold func() error
 	// run measures the server. The default is bench.Run.
 	run func(context.Context, bench.Config) (*bench.Result, error)
 }
 
+// node is a node of Mainstem.
+type node struct {
+	admin string // URL of its metrics and profiles
+	dir   string // with its data
+}
+
 // url returns the address of the first node without a path.
 func (r running) url() string { return strings.TrimSuffix(r.writes[0], base) }
-
-// baselineCommit is the release with which the page compares this version.
-const baselineCommit = "51a6fae"
 
 // The names of the servers. The introduction of the page describes them.
 const (
@@ -71,8 +78,8 @@ const (
 	slowDisks       = "Mainstem, three nodes with slow disks"
 	withTier        = "Mainstem, one node with a tier"
 	fewStreams      = "Mainstem, one node with 1,000 streams" // the reference for a load with more streams
-	baselineOne     = baselineCommit + ", one node"
-	baselineThree   = baselineCommit + ", three nodes"
+	redisAlways     = "Redis (always) with a relay"
+	redisEverysec   = "Redis (everysec) with a relay"
 	rust            = "Rust server"
 	referenceFiles  = "reference server, files"
 	referenceMemory = "reference server, memory"
@@ -81,24 +88,11 @@ const (
 	httpLimit       = "HTTP limit"
 )
 
-// baselines has the form of the release for each form of Mainstem.
-var baselines = map[string]string{oneNode: baselineOne, threeNodes: baselineThree}
-
 func isMainstem(server string) bool { return strings.HasPrefix(server, "Mainstem") }
-
-func isBaseline(server string) bool { return server == baselineOne || server == baselineThree }
 
 // servers returns the functions that start the servers. The first use of another program builds it in dir.
 func servers(dir string) map[string]startFunc {
-	baseline, slow := *baselinePath, ""
-	startBaseline := func(form string) startFunc {
-		return func(t *testing.T) running {
-			if baseline == "" {
-				baseline = harness.BuildCommit(t, baselineCommit, t.TempDir(), filepath.Join(dir, "baseline"))
-			}
-			return starter(form, baseline)(t)
-		}
-	}
+	slow := ""
 	startSlow := func(t *testing.T) running {
 		if slow == "" {
 			slow = filepath.Join(dir, "slow")
@@ -113,8 +107,8 @@ func servers(dir string) map[string]startFunc {
 		fewStreams:      starter(oneNode, ""),
 		threeNodes:      starter(threeNodes, ""),
 		slowDisks:       startSlow,
-		baselineOne:     startBaseline(oneNode),
-		baselineThree:   startBaseline(threeNodes),
+		redisAlways:     func(t *testing.T) running { return startRedis(t, "always", dir) },
+		redisEverysec:   func(t *testing.T) running { return startRedis(t, "everysec", dir) },
 		withTier:        starter(withTier, ""),
 		rust:            startRust,
 		referenceFiles:  func(t *testing.T) running { return startReference(t, true) },
@@ -137,7 +131,8 @@ func startOne(t *testing.T, program string, args ...string) running {
 	n.Start()
 	n.WaitReady()
 	r := running{writes: []string{n.URL() + base}, reads: []string{n.URL() + base}, pids: []int{n.Pid()},
-		admin: "http://" + admin, dir: n.Dir, stop: n.Stop}
+		nodes: []node{{"http://" + admin, n.Dir}}, stop: n.Stop}
+	r.storedBytes = func() float64 { return tableBytes(t, r) }
 	r.restartCold = func() error {
 		takeSnapshot(t, r)
 		n.Stop()
@@ -152,7 +147,10 @@ func startOne(t *testing.T, program string, args ...string) running {
 // memory. An erase causes a snapshot.
 func takeSnapshot(t *testing.T, r running) {
 	const metric = "mainstem_snapshot_last_timestamp_seconds"
-	c, before := harness.NewClient(r.url()), metricSum(t, r, metric)
+	c, before := harness.NewClient(r.url()), map[node]float64{}
+	for _, n := range r.nodes {
+		before[n] = metricSum(t, n, metric)
+	}
 	must := func(a harness.Answer, err error) {
 		if err != nil || a.Status >= http.StatusMultipleChoices {
 			t.Fatal(a, err)
@@ -163,11 +161,33 @@ func takeSnapshot(t *testing.T, r running) {
 	must(c.Delete("erased"))
 	must(c.Do(t.Context(), http.MethodPatch, harness.StreamPath("erased"), harness.Headers("Stream-Erase", "true"), nil))
 	harness.Eventually(t, time.Minute, "a snapshot", func() error {
-		if metricSum(t, r, metric) == before {
+		if slices.ContainsFunc(r.nodes, func(n node) bool { return metricSum(t, n, metric) == before[n] }) {
 			return errors.New("there is no new snapshot")
 		}
 		return nil
 	})
+}
+
+// tableBytes returns the size of the tables of all nodes after a snapshot.
+func tableBytes(t *testing.T, r running) (sum float64) {
+	takeSnapshot(t, r)
+	for _, n := range r.nodes {
+		sum += sizeOfFiles(t, filepath.Join(n.dir, "database", "*", "*.sst"))
+	}
+	return sum
+}
+
+func sizeOfFiles(t *testing.T, pattern string) (sum float64) {
+	paths, _ := filepath.Glob(pattern)
+	if len(paths) == 0 {
+		t.Fatalf("no file matches %s", pattern)
+	}
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil { // A compaction can remove the file.
+			sum += float64(info.Size())
+		}
+	}
+	return sum
 }
 
 // dropPageCache follows the start of a server, because the start can read the data.
@@ -187,7 +207,9 @@ func startThree(t *testing.T, program string, args ...string) running {
 	}
 	c.Start()
 	c.WaitReady()
-	return runningCluster(c)
+	r := runningCluster(c)
+	r.storedBytes = func() float64 { return tableBytes(t, r) }
+	return r
 }
 
 // slowFsync adds a sleep after each fsync, so that it takes as long as on a common cloud volume. Delays by
@@ -224,7 +246,7 @@ func runningCluster(c *harness.Cluster) running {
 		if url := n.URL() + base; !slices.Contains(r.reads, url) {
 			r.writes = append(r.writes, url)
 		}
-		r.pids = append(r.pids, n.Pid())
+		r.pids, r.nodes = append(r.pids, n.Pid()), append(r.nodes, node{n.URL(), n.Dir})
 	}
 	return r
 }
