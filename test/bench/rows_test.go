@@ -154,9 +154,9 @@ func streamRows() []row {
 			values: []value{memory()}, servers: []string{oneNode}},
 		{name: "100,000 idle streams", config: bench.Config{Scenario: "create", Streams: 100_000, Connections: 64},
 			values: []value{memory()}, servers: []string{oneNode}},
-		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, together: true,
+		{name: "no requests", config: bench.Config{Duration: 10 * time.Second}, run: runIdle, together: true, withRivals: true,
 			values:  []value{figure("CPU time", "% of a core")},
-			servers: []string{oneNode, threeNodes}},
+			servers: []string{oneNode, threeNodes, redisAlways}},
 	}
 }
 
