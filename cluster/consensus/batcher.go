@@ -37,6 +37,7 @@ type batcher struct {
 	room             chan struct{} // closed when a batch leaves the queue
 	waiting          int           // callers that wait for room
 	inFlight         int           // number of batches
+	announced        int           // commands that are about to arrive
 	inFlightBytes    int
 	inFlightCommands int
 	starting         bool // the first batch is about to be sent, but still accepts envelopes
@@ -124,6 +125,7 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			b.envelopes = append(b.envelopes, envelope)
 			b.bytes += len(envelope)
 			b.commands += commands
+			q.announced = max(0, q.announced-commands)
 			if q.traced {
 				b.addTrace(ctx)
 			}
@@ -141,6 +143,13 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			return nil, 0, err
 		}
 	}
+}
+
+// announce lets the next batch wait for further commands.
+func (q *batcher) announce(commands int) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.announced += commands
 }
 
 // batchFor returns the batch that accepts an envelope, or nil if the queue is full. An envelope
@@ -228,6 +237,10 @@ func (q *batcher) due() bool {
 // run sends the first batch.
 func (q *batcher) run() {
 	q.mu.Lock()
+	if q.announced > 0 {
+		q.delay.waitFor(&q.mu, q.fill, q.queue[0].commands+q.announced)
+		q.announced = 0 // The missing ones may have been rejected.
+	}
 	if q.sender.expectsMore() {
 		if q.wasContended {
 			q.mu.Unlock()

@@ -275,3 +275,29 @@ func TestOnlyACallerThatCannotBeCancelledSendsItsBatch(t *testing.T) {
 		}
 	})
 }
+
+func TestAnnouncedCommandsShareABatch(t *testing.T) {
+	for name, c := range map[string]struct{ announced, batches int }{
+		"not announced": {0, 2}, "all arrive": {3, 1}, "one is missing": {4, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &slowSender{took: time.Millisecond, max: 1}
+			b := newBatching(1<<20, s)
+			b.announce(c.announced)
+			var callers sync.WaitGroup
+			for range 3 {
+				callers.Go(func() {
+					if err := b.do(t, "a"); err != nil {
+						t.Error(err)
+					}
+				})
+				time.Sleep(delayMax / 10)
+			}
+			callers.Wait()
+			b.loops.Wait()
+			if len(s.batches) != c.batches || b.announced != 0 {
+				t.Errorf("%s: got %v and %d announced, want %d batches and 0", name, s.batches, b.announced, c.batches)
+			}
+		})
+	}
+}

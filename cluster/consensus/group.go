@@ -166,6 +166,9 @@ func (g *Group) Submit(ctx context.Context, c stream.Command, stage StageFunc) (
 	return g.proposer.submit(ctx, c, stage)
 }
 
+// Announce lets the next batch wait up to delayMax for n further calls of Submit.
+func (g *Group) Announce(n int) { g.proposer.batches.announce(n) }
+
 // WaitCurrent returns nil when the local machine has applied everything that was committed before
 // the call. It waits for a leader until ctx ends, but not longer than SubmitTimeout.
 func (g *Group) WaitCurrent(ctx context.Context) error { return g.reader.waitCurrent(ctx) }
