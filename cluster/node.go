@@ -196,6 +196,12 @@ func (n *Node) SubmitTimed(ctx context.Context, c stream.Command, stage consensu
 	return n.group.Submit(ctx, c, stage)
 }
 
+// Announce reports that this many calls of Submit follow at once, so that they can share a batch.
+func (n *Node) Announce(commands int) { n.group.Announce(commands) }
+
+// ClusterID returns the ID of the cluster, or "" before this node is a member.
+func (n *Node) ClusterID() string { return n.identity.clusterID() }
+
 // WaitCurrent returns nil when the local machine has applied everything that was committed before the call.
 func (n *Node) WaitCurrent(ctx context.Context) error { return n.group.WaitCurrent(ctx) }
 

@@ -164,6 +164,10 @@ paths:
           in: header
           description: Must be greater than in the previous append, compared as text.
           schema: {type: string}
+        - name: Stream-Ticket
+          in: header
+          description: Requests a ticket for POST /v1/appends. Needs a body and Producer-Id.
+          schema: {type: string, enum: [new]}
         - name: Stream-Timing
           in: header
           description: Requests Server-Timing.
@@ -188,6 +192,7 @@ paths:
         '200':
           description: The append of a producer is stored.
           headers:
+            Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
@@ -198,6 +203,7 @@ paths:
         '204':
           description: The append is stored, the stream is closed, or the producer has repeated an append.
           headers:
+            Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
@@ -519,6 +525,36 @@ paths:
           headers:
             Stream-Extensions: {$ref: '#/components/headers/Stream-Extensions'}
             Allow: {$ref: '#/components/headers/Allow'}
+        default: {$ref: '#/components/responses/Error'}
+
+  /v1/appends:
+    post:
+      operationId: appendToStreams
+      tags: [streams]
+      summary: Append to many streams
+      description: Each part is an append with its own checks and result. The request is no transaction. Send a part that
+        has failed again as a single append. Needs the scope `append`, and is not for signed-in users.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: array, minItems: 1, maxItems: 256, items: {$ref: '#/components/schemas/AppendPart'}}
+      responses:
+        '200':
+          description: The results, in the order of the parts.
+          headers:
+            Cache-Control: {$ref: '#/components/headers/Cache-Control'}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [results]
+                properties:
+                  results: {type: array, items: {$ref: '#/components/schemas/AppendResult'}}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        '413': {$ref: '#/components/responses/TooLarge'}
         default: {$ref: '#/components/responses/Error'}
 
   /v1/streams:
@@ -1850,6 +1886,9 @@ components:
     Producer-Received-Seq:
       description: The number of the rejected append.
       schema: {type: integer, format: int64}
+    Stream-Ticket:
+      description: Lets this producer append to this stream with POST /v1/appends for 10 seconds.
+      schema: {type: string}
     Server-Timing:
       description: The duration of each stage, for Stream-Timing.
       schema: {type: string}
@@ -2010,6 +2049,28 @@ components:
         instance: {type: string, description: The path of the request.}
         error: {$ref: '#/components/schemas/SubscriptionError'}
         token_file: {type: string, description: 'The path of the admin token, for a client on the same machine.'}
+    AppendPart:
+      description: One append of a shared request.
+      type: object
+      required: [stream, ticket, producer_id, producer_epoch, producer_seq, body]
+      properties:
+        stream: {type: string, description: 'The name, with the escapes of a path.'}
+        ticket: {type: string, description: Stream-Ticket of a single append of this producer to this stream.}
+        producer_id: {type: string}
+        producer_epoch: {type: integer, format: int64, minimum: 0}
+        producer_seq: {type: integer, format: int64, minimum: 0}
+        incarnation: {type: string, description: As Stream-Incarnation.}
+        content_type: {type: string, description: 'The type of the stream, if it is not application/json.'}
+        body: {type: string, minLength: 1, description: The body of the single append.}
+    AppendResult:
+      description: The response that the part would get as a single append.
+      type: object
+      required: [status]
+      properties:
+        status: {type: integer, format: int64, description: '200 if the part is stored, and 204 for a repetition.'}
+        next_offset: {$ref: '#/components/schemas/Offset'}
+        next_index: {type: integer, format: int64}
+        problem: {$ref: '#/components/schemas/Problem'}
     SubscriptionError:
       description: The error of a subscription in the form of the protocol.
       type: object

@@ -129,8 +129,11 @@ func (c *requestContext) passGate() error {
 	return nil
 }
 
-// authenticate sets the principal of the request.
+// authenticate sets the principal of the request. A part has that of its shared request, and needs a ticket.
 func (c *requestContext) authenticate(needs requirements) error {
+	if c.part != nil {
+		return c.checkTicket()
+	}
 	if err := c.passGate(); err != nil {
 		return err
 	}

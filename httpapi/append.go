@@ -36,6 +36,7 @@ func (s *Server) append(c *requestContext) error {
 	}
 	h := c.Response().Header()
 	setTailHeaders(h, &out)
+	a.issueTicket()
 	if out.Closed {
 		h[headerClosed] = valTrue
 	}

@@ -65,6 +65,9 @@ func (immediateBackend) Leader() (string, time.Time, bool) {
 }
 func (immediateBackend) LatestClock() time.Time { return time.Now() }
 
+func (immediateBackend) Announce(int)      {}
+func (immediateBackend) ClusterID() string { return "" }
+
 func (immediateBackend) Supports(byte) bool { return true }
 
 // discardResponse is an http.ResponseWriter that discards the body.

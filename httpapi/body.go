@@ -44,9 +44,9 @@ func (c *requestContext) readBody() ([]byte, error) {
 	if canStall && !c.requestMemory.endTransfer() {
 		err = errStalledBody
 	}
-	s.metrics.bytesIn.Add(float64(len(data)))
-	if unannounced := len(data) - int(max(r.ContentLength, 0)); unannounced > 0 {
-		s.limits.rates.addBytes(c, unannounced)
+	if c.operation != opShared { // see readParts
+		s.metrics.bytesIn.Add(float64(len(data)))
+		s.limits.rates.addBytes(c, len(data)-int(max(r.ContentLength, 0)))
 	}
 	if err == nil && len(data) > 0 {
 		data = c.body.b[:len(data)] // The rest of the buffer has room for the comma after a JSON message.

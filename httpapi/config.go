@@ -87,7 +87,7 @@ type Config struct {
 	Authenticator Authenticator // nil permits everything to all clients
 	Gate          Gate          // nil: the node always serves clients
 	// ListingSecret returns a secret with at least 128 random bits. It encrypts positions in
-	// listings, so it must be the same on all nodes. By default it is random.
+	// listings and signs tickets, so it must be the same on all nodes. By default it is random.
 	ListingSecret func() string
 
 	Subscriptions Subscriptions // nil disables subscriptions

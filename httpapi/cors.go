@@ -19,7 +19,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
 		"Stream-TTL-After-Close", "Stream-Rules",
-		"Stream-Checkpoint", "Stream-Incarnation",
+		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket",
 	}, ", ")
 	corsResponseHeaders = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -29,6 +29,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
 		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
+		"Stream-Ticket",
 	}, ", ")
 )
 

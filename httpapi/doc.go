@@ -18,7 +18,7 @@
 //	               body.go (size of bodies), body_timeout.go
 //	quotas         quota.go (which folders have one), quota_write.go (the check of a write)
 //	writes         create.go, fork.go, append.go, delete.go (delete, trim and erase), lease.go,
-//	               condition.go (If-Match and other conditions)
+//	               condition.go (If-Match and other conditions), append_shared.go (many streams), ticket.go
 //	reads          read.go (GET), read_query.go, consistency.go (when a read waits for the leader),
 //	               etag.go, head.go, state_offsets.go, ttl_renewal.go, tier.go (archived data),
 //	               damage.go (damaged database), compress.go, compress_shared.go (once for all readers)

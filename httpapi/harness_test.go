@@ -134,6 +134,10 @@ func (n *testNode) SubmitTimed(ctx context.Context, c stream.Command, _ func(str
 	return n.Submit(ctx, c)
 }
 
+func (n *testNode) Announce(int) {}
+
+func (n *testNode) ClusterID() string { return fmt.Sprintf("%p", n.log) }
+
 func (n *testNode) IsCurrent() bool { return false }
 
 func (n *testNode) WaitCurrent(ctx context.Context) error {

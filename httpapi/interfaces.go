@@ -20,6 +20,9 @@ type Consensus interface {
 	// SubmitTimed is like Submit. It calls note with the duration of each stage.
 	SubmitTimed(ctx context.Context, c stream.Command, note func(stage string, took time.Duration)) (stream.Result, error)
 
+	// Announce reports that n calls of Submit follow at once, so that their commands can share a batch.
+	Announce(n int)
+
 	// IsCurrent reports without waiting whether WaitCurrent is unnecessary, as it can be on the only voter.
 	IsCurrent() bool
 
@@ -95,6 +98,9 @@ type Database interface {
 
 // Cluster reports the state of the other nodes.
 type Cluster interface {
+	// ClusterID returns the same text on all members, and another one in other clusters.
+	ClusterID() string
+
 	// LeaderContact returns the time of the last contact with a leader, or now if this node is the
 	// leader; ok is false if there was no contact yet.
 	LeaderContact() (at time.Time, ok bool)

@@ -63,14 +63,16 @@ func (l *rateLimits) admit(c *requestContext, who client) error {
 	}
 	c.rates = l.of(who)
 	now := l.now()
-	if r := c.rates.requests.ReserveN(now, 1); !isImmediate(r, now) {
-		return rateError("REQUEST_RATE", "requests", r.DelayFrom(now))
+	if c.part == nil || !c.part.isFirst {
+		if r := c.rates.requests.ReserveN(now, 1); !isImmediate(r, now) {
+			return rateError("REQUEST_RATE", "requests", r.DelayFrom(now))
+		}
 	}
 	length := max(c.Request().ContentLength, 0)
 	if length > int64(l.burst) {
 		return nil // The handler rejects the body as too large.
 	}
-	if length == 0 {
+	if length == 0 || c.operation == opShared { // The parts count their bodies.
 		length = 1 // so that a client without any remaining bytes is rejected
 	}
 	if r := c.rates.bytes.ReserveN(now, int(length)); !isImmediate(r, now) {
@@ -91,7 +93,7 @@ func isImmediate(r *rate.Reservation, now time.Time) bool {
 // addBytes counts bytes after they were transferred. If they exceed the limit, the next requests of
 // the client are rejected until the rate is below the limit again.
 func (l *rateLimits) addBytes(c *requestContext, n int) {
-	if l == nil || c.rates == nil {
+	if l == nil || c.rates == nil || n <= 0 {
 		return
 	}
 	for now := l.now(); n > 0; n -= l.burst {

@@ -28,6 +28,7 @@ const (
 	opSubscriptions
 	opList
 	opPatch
+	opShared
 	opOther
 	operationCount
 )
@@ -44,13 +45,14 @@ var operationNames = [operationCount]string{
 	opSubscriptions: "subscriptions",
 	opList:          "list",
 	opPatch:         "trim",
+	opShared:        "shared",
 	opOther:         "other",
 }
 
 // isWrite reports whether an operation proposes commands.
 func (op operation) isWrite() bool {
 	switch op {
-	case opCreate, opAppend, opDelete, opPatch, opSubscriptions:
+	case opCreate, opAppend, opDelete, opPatch, opSubscriptions, opShared:
 		return true
 	}
 	return false

@@ -21,6 +21,7 @@ type requestContext struct {
 	operation operation
 	principal *auth.Principal // nil if the route or the server needs no authentication
 	log       *requestLog     // nil if nothing is logged or traced
+	part      *appendPart     // nil unless the request is a part of a shared one
 
 	client         client // zero for an operation without limits
 	user           userRequest
@@ -47,6 +48,16 @@ func (s *Server) newRequestContext(ec echo.Context, op operation) *requestContex
 	c.Context, c.server, c.operation = ec, s, op
 	c.log = s.startRequestLog(c)
 	return c
+}
+
+// run does what all requests have in common: permissions, limits, errors, panics, metrics and the request log.
+func (c *requestContext) run(needs requirements, h handler) {
+	begin := time.Now()
+	defer func() { c.finish(begin, recover()) }()
+	if err := c.serve(needs, h); err != nil {
+		c.renewLeaseAfterLimit(err)
+		c.writeError(err)
+	}
 }
 
 // serve checks the permissions and limits of a request before the handler runs. The client is

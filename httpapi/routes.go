@@ -3,7 +3,6 @@ package httpapi
 import (
 	"errors"
 	"net/http"
-	"time"
 
 	"github.com/labstack/echo/v4"
 )
@@ -19,6 +18,7 @@ const pathStreams = "/v1/streams"
 //
 //	PUT            one body of BodyBytesMax; a fork adds a part of one append, up to forkBytesMax in all
 //	POST           one body of BodyBytesMax, and one command
+//	shared POST    one body of BodyBytesMax, and a POST for each of up to partsMax parts
 //	DELETE, PATCH  one command
 //	GET            one chunk: ChunkBytes, or one larger append; see limit_memory.go
 //	GET, live      one chunk at a time, for LongPollTimeout or SSEReconnectInterval; LiveReadersMax requests
@@ -40,6 +40,8 @@ func (s *Server) registerRoutes() {
 	e.DELETE(streams, s.handle(opDelete, needsDelete, s.delete))
 	e.PATCH(streams, s.handle(opPatch, needsPatch, s.patch))
 	e.OPTIONS(streams, s.handle(opPreflight, public, preflight))
+	e.POST(pathAppends, s.handle(opShared, needsAnyAppend, s.appendShared))
+	e.OPTIONS(pathAppends, s.handle(opPreflight, public, preflight))
 	s.registerSubscriptionRoutes()
 	e.GET(pathStreams, s.handle(opList, needsListing, s.list))
 	e.HEAD(pathStreams, s.handle(opList, needsListing, s.list))
@@ -76,18 +78,12 @@ func (s *Server) noRouteError() error {
 // response.
 type handler func(*requestContext) error
 
-// handle returns the echo handler of a route. It does for all routes what they have in common:
-// permissions, limits, errors, panics, metrics and the request log.
+// handle returns the echo handler of a route.
 func (s *Server) handle(op operation, needs requirements, h handler) echo.HandlerFunc {
 	return func(ec echo.Context) error {
-		begin := time.Now()
 		c := s.newRequestContext(ec, op)
-		defer func() { c.finish(begin, recover()) }()
 		c.setCommonHeaders()
-		if err := c.serve(needs, h); err != nil {
-			c.renewLeaseAfterLimit(err)
-			c.writeError(err)
-		}
+		c.run(needs, h)
 		return nil
 	}
 }

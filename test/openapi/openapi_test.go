@@ -54,7 +54,10 @@ func (n *node) callWrites() {
 
 	producer := []string{chat, "body=2", "Stream-Timing=true", "Producer-Id=p", "Producer-Epoch=1", "Producer-Seq=0"}
 	n.call("appendToStream", 200, producer...)
-	n.call("appendToStream", 204, producer...)
+	ticket := n.call("appendToStream", 204, append(producer, "Stream-Ticket=new")...).Header.Get("Stream-Ticket")
+	part := `{"stream":"users/1/chat","ticket":%q,"producer_id":"p","producer_epoch":1,"producer_seq":0,"body":"2"}`
+	n.call("appendToStreams", 200, fmt.Sprintf("body=["+part+","+part+"]", ticket, "wrong"))
+	n.call("appendToStreams", 400, "body=[]")
 	n.call("appendToStream", 409, append(producer, "Producer-Seq=5")...)
 	n.call("appendToStream", 403, append(producer, "Producer-Epoch=0")...)
 	n.call("appendToStream", 204, chat, "body=[3,4]", "Stream-Seq=b", "If-Match=*", "Stream-Lease=3600")

@@ -28,7 +28,7 @@ var schemaOfType = map[string]map[string]string{
 		"subscriptionError": "SubscriptionError", "appendView": "Append", "listPage": "StreamPage", "listedStream": "Stream",
 		"streamDetails": "StreamDetails", "listedProducer": "Producer", "linkedSubscription": "StreamSubscription",
 		"namedEntry": "NamedEntry", "usagePage": "UsagePage", "folderUsage": "FolderUsage", "deletionPage": "DeletionPage",
-		"quotaUsage":    "Quota",
+		"quotaUsage": "Quota", "appendPart": "AppendPart", "partResult": "AppendResult",
 		"deletedStream": "DeletedStream", "EraseStatus": "EraseStatus", "EraseMember": "EraseMember",
 		"subscriptionRequest": "SubscriptionConfig", "subscriptionBody": "Subscription", "wakeOptions": "", "linkBody": "Link",
 		"webhookBody": "Webhook", "signingBody": "WebhookSigning", "listedSubscription": "SubscriptionEntry",

@@ -1,0 +1,158 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"mainstem/httpapi"
+)
+
+// sharingWriter appends the numbers from 0 to several streams. It sends shared requests to random nodes, and falls back
+// to single appends like the JavaScript package.
+type sharingWriter struct {
+	t       *testing.T
+	cluster *Cluster
+	random  *rand.Rand
+	streams []*sharedStream
+	seq     int
+	counts  map[string]int
+}
+
+type sharedStream struct {
+	name, ticket string
+	data         string // all appends so far
+}
+
+type partResult struct {
+	Status     int
+	NextOffset string `json:"next_offset"`
+}
+
+// send returns nil if the request has failed. The client loses some responses, and ends some requests early.
+func (w *sharingWriter) send(body string) []partResult {
+	var parts []map[string]any
+	for _, s := range w.streams {
+		s.data += body
+		parts = append(parts, map[string]any{"stream": s.name, "ticket": s.ticket, "producer_id": "p", "producer_epoch": 0,
+			"producer_seq": w.seq, "content_type": "text/plain", "body": body})
+	}
+	request, _ := json.Marshal(parts) // It cannot fail for these types.
+	timeout := requestTimeout
+	if w.random.IntN(8) == 0 {
+		timeout = time.Duration(w.random.IntN(6000)) * time.Microsecond
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	n := w.cluster.Node(w.cluster.IDs[w.random.IntN(len(w.cluster.IDs))])
+	r, err := n.Call(ctx, "POST", "/v1/appends", nil, string(request))
+	var response struct{ Results []partResult }
+	if err != nil || w.random.IntN(8) == 0 {
+		return nil
+	}
+	if json.Unmarshal([]byte(r.Body), &response) != nil || len(response.Results) != len(parts) {
+		w.t.Errorf("got %v for %d parts", r, len(parts))
+		return nil
+	}
+	return response.Results
+}
+
+// appendToAll stores the next number in each stream.
+func (w *sharingWriter) appendToAll() {
+	body := fmt.Sprint(w.seq, ";")
+	results := w.send(body)
+	for i, s := range w.streams {
+		if results != nil && results[i].Status == 200 {
+			w.counts["shared"]++
+			if !strings.HasSuffix(results[i].NextOffset, fmt.Sprintf("_%016d", len(s.data))) {
+				w.t.Errorf("%s: got %+v after %d bytes", s.name, results[i], len(s.data))
+			}
+			continue
+		}
+		h := producerHeaders(w.seq)
+		h["Stream-Ticket"] = "new"
+		r := requestAnyNode(w.cluster, w.random, "POST", s.name, h, body)
+		if r.Status == 204 {
+			w.counts["repeated"]++
+		} else if r.Status != 200 {
+			w.t.Errorf("append %d to %s: %v", w.seq, s.name, r)
+		}
+		s.ticket = r.Header.Get("Stream-Ticket")
+	}
+	w.seq++
+}
+
+// withSharingWriters runs writers during faults, and checks that each node then has each append once and in order.
+func withSharingWriters(t *testing.T, seed uint64, faults func(*Cluster)) {
+	inBubble(t, func(t *testing.T, dir string) {
+		c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond,
+			HTTP: func(cfg *httpapi.Config) { cfg.ListingSecret = func() string { return "of all nodes" } }})
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		var writers []*sharingWriter
+		var running sync.WaitGroup
+		for i := range uint64(2) {
+			w := &sharingWriter{t: t, cluster: c, random: rand.New(rand.NewPCG(seed, i)), counts: map[string]int{}}
+			for j := range 6 {
+				w.streams = append(w.streams, &sharedStream{name: fmt.Sprint(i, "/", j)})
+				request(t, c.Node("n1"), "PUT", w.streams[j].name, text, "", 201)
+			}
+			writers = append(writers, w)
+			running.Go(func() {
+				for ; ctx.Err() == nil; time.Sleep(time.Duration(w.random.IntN(40)) * time.Millisecond) {
+					w.appendToAll()
+				}
+			})
+		}
+		faults(c)
+		c.WaitReady()
+		time.Sleep(time.Second)
+		stop()
+		running.Wait()
+		for _, w := range writers {
+			t.Logf("seed %d: %v", seed, w.counts)
+			if w.counts["shared"] == 0 || w.counts["repeated"] == 0 {
+				t.Errorf("got the counts %v, want shared and repeated appends", w.counts)
+			}
+			for _, s := range w.streams {
+				for _, n := range c.Running() {
+					if got := request(t, n, "GET", s.name+"?offset=-1", nil, "", 200).Body; got != s.data {
+						t.Fatalf("%s on %s: got %q, want %q", s.name, n.ID, got, s.data)
+					}
+				}
+			}
+		}
+		c.WaitEqual()
+	})
+}
+
+func TestSharedAppendsSurviveKilledLeaders(t *testing.T) {
+	withSharingWriters(t, 1, func(c *Cluster) {
+		for range 4 {
+			time.Sleep(time.Second)
+			leader := c.WaitLeader().ID
+			c.Crash(leader)
+			c.WaitLeader()
+			c.Start(leader)
+			c.WaitReady()
+		}
+	})
+}
+
+func TestSharedAppendsAreStoredOnceUnderRandomFaults(t *testing.T) {
+	list := seeds()
+	if *seedCount == 1 {
+		list = list[len(list)-1:]
+	}
+	for _, seed := range list {
+		withSharingWriters(t, seed, func(c *Cluster) {
+			time.Sleep(2 * time.Second)
+			NewFaults(c, seed).Run(15 * time.Second)
+		})
+	}
+}
