@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 )
 
 // An envelope is the encoded form of a batch of commands. Its header has a fixed length, so that the
@@ -187,6 +188,21 @@ func CommandCount(envelope []byte) (n int) {
 		}
 	}
 	return n
+}
+
+// CommandStreams returns the stream name of each command in an envelope, and whether the command is an append. It
+// ends before a malformed command.
+func CommandStreams(envelope []byte) iter.Seq2[[]byte, bool] {
+	return func(yield func([]byte, bool) bool) {
+		first, rest, err := cutCommand(envelope[min(len(envelope), envelopeHeaderLen):])
+		for ; err == nil; first, rest, err = cutCommand(rest) {
+			d := decoder{b: first}
+			isAppend := commandKind(d.byte()) == kindAppend
+			if !yield(d.bytes(), isAppend) {
+				return
+			}
+		}
+	}
 }
 
 // NextCommand decodes the first command and returns the rest. Payloads refer to the memory of

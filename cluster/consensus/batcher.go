@@ -64,6 +64,9 @@ type batch struct {
 	envelopes [][]byte
 	bytes     int
 	commands  int
+	paced     int                 // commands that are paced appends; see commitDelay
+	slots     []uint32            // of the streams in commitDelay.answered
+	inGap     bool                // the delay is that for paced appends
 	opened    time.Time           // when the first envelope was added
 	traced    []trace.SpanContext // see trace.go
 	timing    timing              // only of batches of the proposer
@@ -77,6 +80,8 @@ type batch struct {
 type batchResults interface {
 	result(i int) ([]stream.Result, error)
 }
+
+func (b *batch) isPaced() bool { return b.paced == b.commands }
 
 func (b *batch) finish(r batchResults) {
 	b.results = r
@@ -128,6 +133,9 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			q.announced = max(0, q.announced-commands)
 			if q.traced {
 				b.addTrace(ctx)
+			}
+			if q.sender.expectsMore() {
+				q.delay.classify(b, envelope)
 			}
 			q.delay.notify(q.fill)
 			position := len(b.envelopes) - 1
@@ -247,7 +255,7 @@ func (q *batcher) run() {
 			runtime.Gosched() // callers that are about to add an envelope run first
 			q.mu.Lock()
 		}
-		q.delay.wait(&q.mu, q.fill, q.inFlightCommands)
+		q.delay.wait(&q.mu, q.queue[0], q.fill, q.inFlightCommands)
 	}
 	b := q.take()
 	q.starting = false
@@ -262,6 +270,7 @@ func (q *batcher) run() {
 	defer q.mu.Unlock()
 	q.inFlight--
 	q.wasContended = len(b.envelopes) > 1 || q.inFlight > 0 || len(q.queue) > 0
+	q.delay.finished(b, q.queue)
 	q.inFlightBytes -= b.bytes
 	q.inFlightCommands -= b.commands
 	q.start()
@@ -271,7 +280,8 @@ func (q *batcher) run() {
 // fill returns the number of commands in the first batch, and whether it should be sent now. The
 // caller holds mu.
 func (q *batcher) fill() (commands int, complete bool) {
-	return q.queue[0].commands, len(q.queue) > 1 || q.queue[0].bytes >= q.limits.bytes || q.closed
+	b := q.queue[0]
+	return b.commands, len(q.queue) > 1 || b.bytes >= q.limits.bytes || q.closed || b.inGap && !b.isPaced()
 }
 
 // take removes the first batch from the queue. The caller holds mu.

@@ -250,7 +250,7 @@ func TestABatchIsDelayedOnlyForEnvelopesThatFit(t *testing.T) {
 				c.change(q)
 				q.mu.Lock()
 				start := time.Now()
-				q.delay.wait(&q.mu, q.fill, q.inFlightCommands)
+				q.delay.wait(&q.mu, q.queue[0], q.fill, q.inFlightCommands)
 				q.mu.Unlock()
 				if took := time.Since(start); took != c.want {
 					t.Fatalf("delayed for %v, want %v", took, c.want)

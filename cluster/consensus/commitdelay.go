@@ -1,8 +1,11 @@
 package consensus
 
 import (
+	"hash/crc32"
 	"sync"
 	"time"
+
+	"mainstem/stream"
 )
 
 const (
@@ -11,25 +14,35 @@ const (
 	// delayCommandsMin commands.
 	delayCommandsMax = 32
 	delayCommandsMin = 4
-	// delayMax is the longest delay. Clients that send the next command immediately need less.
+	// delayMax is the longest delay for clients that wait for each result. They need less to send the next command.
 	delayMax = time.Millisecond
 	// skipMax limits the number of batches that are not delayed after useless delays.
 	skipMax = 64
+	// answeredSlots is large enough that the streams of a few batches rarely share a slot. A shared slot only shortens
+	// a delay.
+	answeredSlots = 8192
 )
 
-// commitDelay delays a batch for clients that send the next command as soon as they have the result
-// of the last one. Without the delay, such clients split into groups, and each group needs its own
-// log entry. docs/design/raft.md has the measurements.
+// commitDelay delays a batch until it has as many commands as were recently processed together.
+// Without the delay, small groups of commands would each need their own log entry.
+// docs/design/raft.md has the measurements.
 //
-// The delay ends when as many commands have arrived as were recently processed together. If they do
-// not arrive within delayMax, the next batches are not delayed: one, three, seven, and so on. A
-// useful delay halves this number. The lock of the batcher guards all fields.
+// The limit of the delay depends on the writers. An append is paced if its stream had no result during the last gap, so
+// that its writer did not just wait for one. A batch of paced appends waits until one gap after the previous batch.
+//
+// Every other batch waits up to delayMax. If that is useless, the next such batches are not delayed: one, three, seven,
+// and so on. A useful delay halves this number. The lock of the batcher guards all fields.
 type commitDelay struct {
+	gap      time.Duration // no append is paced unless it is positive
 	expected int           // number of commands that were recently processed together
+	paced    int           // the same for batches of paced appends
+	sent     time.Time     // of the previous batch
 	skip     int           // batches that are not delayed
 	lastSkip int           // value of skip after the last delay
 	awaited  int           // commands for which the delayed batch waits; 0 if no batch is delayed
 	arrived  chan struct{} // receives a value when the delay can end; nil before the first delay
+
+	answered [answeredSlots]int64 // Unix time in nanoseconds of the last result, by the hash of the stream name
 }
 
 // fillFunc returns the number of commands in a batch, and whether it should not be delayed any longer.
@@ -38,6 +51,21 @@ type fillFunc func() (commands int, complete bool)
 func (f fillFunc) reached(want int) bool {
 	commands, complete := f()
 	return complete || commands >= want
+}
+
+// classify records the streams of a new envelope of b, and counts its paced appends.
+func (d *commitDelay) classify(b *batch, envelope []byte) {
+	if d.gap <= 0 {
+		return
+	}
+	before := time.Now().Add(-d.gap).UnixNano()
+	for name, isAppend := range stream.CommandStreams(envelope) {
+		slot := crc32.ChecksumIEEE(name) % answeredSlots
+		b.slots = append(b.slots, slot)
+		if isAppend && d.answered[slot] < before {
+			b.paced++
+		}
+	}
 }
 
 // notify is called after an arrival. It wakes the goroutine of a delayed batch only if the delay can end.
@@ -51,23 +79,38 @@ func (d *commitDelay) notify(fill fillFunc) {
 	}
 }
 
-// wait delays a batch. There is no delay while commands are in flight, because they delay the batch
+// wait delays b. There is no delay while commands are in flight, because they delay the batch
 // anyway. The caller holds mu, and wait releases it during the delay.
-func (d *commitDelay) wait(mu *sync.Mutex, fill fillFunc, inFlight int) {
+func (d *commitDelay) wait(mu *sync.Mutex, b *batch, fill fillFunc, inFlight int) {
 	want := min(d.expected, delayCommandsMax)
+	if b.isPaced() {
+		want = d.paced
+	}
 	switch {
 	case inFlight > 0 || want < delayCommandsMin || fill.reached(want):
+	case b.isPaced():
+		b.inGap = true
+		if !d.waitFor(mu, fill, want, d.gap-time.Since(d.sent)) {
+			d.paced = decayed(d.paced)
+		}
 	case d.skip > 0:
 		d.skip--
+	case d.waitFor(mu, fill, want, delayMax):
+		d.lastSkip /= 2
+		d.skip = d.lastSkip
 	default:
-		d.waitFor(mu, fill, want)
+		d.lastSkip = min(2*d.lastSkip+1, skipMax)
+		d.skip, d.expected = d.lastSkip, 0
 	}
-	commands, _ := fill()
-	d.expected = max(min(commands, delayCommandsMax)+inFlight, d.expected-(d.expected+7)/8)
+	d.expected = max(min(b.commands, delayCommandsMax)+inFlight, decayed(d.expected))
+	d.sent = time.Now()
 }
 
-func (d *commitDelay) waitFor(mu *sync.Mutex, fill fillFunc, want int) {
-	timer := time.NewTimer(delayMax)
+func decayed(commands int) int { return commands - (commands+7)/8 }
+
+// waitFor reports whether the batch has reached want commands within limit.
+func (d *commitDelay) waitFor(mu *sync.Mutex, fill fillFunc, want int, limit time.Duration) bool {
+	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	d.awaited = want
 	if d.arrived == nil {
@@ -84,11 +127,20 @@ func (d *commitDelay) waitFor(mu *sync.Mutex, fill fillFunc, want int) {
 		}
 		mu.Lock()
 		if expired {
-			d.lastSkip = min(2*d.lastSkip+1, skipMax)
-			d.skip, d.expected = d.lastSkip, 0
-			return
+			return false
 		}
 	}
-	d.lastSkip /= 2
-	d.skip = d.lastSkip
+	return true
+}
+
+// finished is called when b has its results. The paced appends that have arrived in the meantime raise the expected
+// number, so it grows until the gap limits the batches. It never exceeds the number of writers that wait for each result.
+func (d *commitDelay) finished(b *batch, queue []*batch) {
+	now := time.Now().UnixNano()
+	for _, slot := range b.slots {
+		d.answered[slot] = now
+	}
+	if b.isPaced() && len(queue) > 0 {
+		d.paced = max(d.paced, min(b.commands+queue[0].paced, delayCommandsMax))
+	}
 }

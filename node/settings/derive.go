@@ -48,6 +48,7 @@ func (l *Loaded) derive(command string) {
 	if c.Auth.JWTs.Leeway == 0 {
 		c.Auth.JWTs.Leeway = -1 // In JWTsConfig, 0 selects the default.
 	}
+	c.Cluster.BatchGap = cmp.Or(c.Cluster.BatchGap, -1) // In consensus.Config, 0 selects the default.
 	if len(c.TLS.ALPN) == 0 {
 		c.TLS.ALPN = c.TLS.alpnOfVersions()
 	}

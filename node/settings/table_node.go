@@ -187,6 +187,10 @@ func raftSettings(c *Config) []setting {
 		{key: "raft.commit_timeout", flag: "raft-commit-timeout", def: "50ms",
 			value: duration(&c.Cluster.CommitTimeout),
 			usage: "Time after which a leader without new entries sends the commit index again."},
+		{key: "raft.batch_gap", flag: "raft-batch-gap", def: "7ms",
+			value: durationOrZero(&c.Cluster.BatchGap),
+			usage: "Time for which a node collects appends for one fsync while many writers send at their own pace. " +
+				"It saves CPU time, and delays these appends by about half of this time. 0 disables it."},
 		{key: "raft.snapshot_interval", flag: "raft-snapshot-interval", def: "2m",
 			value: duration(&c.Cluster.SnapshotInterval),
 			usage: "Time between two checks whether a snapshot is due."},

@@ -1,0 +1,136 @@
+package consensus
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/stream"
+)
+
+const noGap = -1
+
+// writers is a group of clients. Each one pauses for a random time after a result, and then appends to its next stream.
+type writers struct {
+	count    int
+	streams  int // of each writer
+	pauseMin time.Duration
+	pauseMax time.Duration
+}
+
+var pacedWriters = writers{count: 100, streams: 1, pauseMin: 25 * time.Millisecond, pauseMax: 75 * time.Millisecond}
+
+func waitingWriters(count, streams int) writers {
+	return writers{count: count, streams: streams, pauseMin: 1, pauseMax: 300 * time.Microsecond}
+}
+
+// runWriters runs the groups for half a second of virtual time. It returns the number of appends of the first group, and
+// the number of batches. The gap 0 selects the default.
+func runWriters(t *testing.T, gap time.Duration, groups ...writers) (appends, batches int) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &slowSender{took: 400 * time.Microsecond, max: 1}
+		b := newBatching(1<<20, s)
+		b.delay.gap = Config{BatchGap: gap}.WithDefaults().BatchGap
+		end := time.Now().Add(500 * time.Millisecond)
+		counts := make([]atomic.Int64, len(groups))
+		var running sync.WaitGroup
+		for g, group := range groups {
+			for w := range group.count {
+				random := rand.New(rand.NewPCG(uint64(g), uint64(w)))
+				running.Go(func() {
+					for i := 0; time.Now().Before(end); i++ {
+						time.Sleep(group.pauseMin + time.Duration(random.Int64N(int64(group.pauseMax-group.pauseMin))))
+						name := stream.Name(fmt.Sprint(g, "/", w, "/", i%group.streams))
+						if err := b.do(t, appendTo(name)); err != nil {
+							t.Error(err)
+						}
+						counts[g].Add(1)
+					}
+				})
+			}
+		}
+		running.Wait()
+		b.loops.Wait()
+		appends, batches = int(counts[0].Load()), len(s.batches)
+	})
+	return appends, batches
+}
+
+func appendTo(name stream.Name) string {
+	return string(stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.Append{Name: name}))
+}
+
+func TestWritersWithTheirOwnPaceShareBatches(t *testing.T) {
+	for gap, shares := range map[time.Duration]bool{0: true, noGap: false} {
+		appends, batches := runWriters(t, gap, pacedWriters)
+		if (appends >= 5*batches) != shares {
+			t.Errorf("gap %v: %d appends in %d batches", gap, appends, batches)
+		}
+	}
+}
+
+func TestTheGapDoesNotSlowWritersThatWait(t *testing.T) {
+	for name, groups := range map[string][]writers{
+		"one":                       {waitingWriters(1, 1)},
+		"four":                      {waitingWriters(4, 1)},
+		"sixteen":                   {waitingWriters(16, 1)},
+		"one with many streams":     {waitingWriters(1, 1000)},
+		"four with many streams":    {waitingWriters(4, 1000)},
+		"sixteen with many streams": {waitingWriters(16, 1000)},
+		"one beside paced writers":  {waitingWriters(1, 1), pacedWriters},
+		"four beside paced writers": {waitingWriters(4, 1), pacedWriters},
+	} {
+		with, _ := runWriters(t, 0, groups...)
+		without, _ := runWriters(t, noGap, groups...)
+		if 100*with < 95*without {
+			t.Errorf("%s: %d appends, and %d without the gap", name, with, without)
+		}
+	}
+}
+
+func TestOnlyPacedAppendsWaitForTheGap(t *testing.T) {
+	const gap = 10 * time.Millisecond
+	create := string(stream.AppendToEnvelope(stream.NewEnvelope(nil), stream.Create{Name: "new"}))
+	for name, c := range map[string]struct {
+		pause     time.Duration // after the previous batch
+		envelopes []string      // arrive at intervals of 1 ms
+		want      time.Duration
+	}{
+		"paced appends":            {2 * time.Millisecond, []string{appendTo("a"), appendTo("b")}, 8 * time.Millisecond},
+		"the gap has passed":       {gap, []string{appendTo("a")}, 0},
+		"a waiting writer arrives": {0, []string{appendTo("a"), appendTo("previous")}, time.Millisecond},
+		"another command arrives":  {0, []string{appendTo("a"), create}, time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				b := newBatching(1<<20, &slowSender{max: 1})
+				b.delay.gap = gap
+				do := func(envelope string) {
+					if err := b.do(t, envelope); err != nil {
+						t.Error(err)
+					}
+				}
+				do(appendTo("previous"))
+				synctest.Wait()
+				b.delay.paced = 12
+				time.Sleep(c.pause)
+				start := time.Now()
+				var callers sync.WaitGroup
+				for i, envelope := range c.envelopes {
+					callers.Go(func() {
+						time.Sleep(time.Duration(i) * time.Millisecond)
+						do(envelope)
+					})
+				}
+				callers.Wait()
+				if took := time.Since(start); took != c.want {
+					t.Fatalf("delayed for %v, want %v", took, c.want)
+				}
+			})
+		})
+	}
+}
