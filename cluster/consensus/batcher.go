@@ -246,7 +246,7 @@ func (q *batcher) due() bool {
 func (q *batcher) run() {
 	q.mu.Lock()
 	if q.announced > 0 {
-		q.delay.waitFor(&q.mu, q.fill, q.queue[0].commands+q.announced)
+		q.delay.waitFor(&q.mu, q.fill, q.queue[0].commands+q.announced, delayMax)
 		q.announced = 0 // The missing ones may have been rejected.
 	}
 	if q.sender.expectsMore() {
