@@ -22,7 +22,7 @@ import (
 type checksumNode struct {
 	*node
 	views []func()
-	sums  map[uint64][]storage.RangeSum // by log index
+	sums  map[uint64][]storage.Sum // by log index
 }
 
 func (m *checksumNode) digest() {
@@ -35,7 +35,7 @@ func (m *checksumNode) digest() {
 func unpaced(context.Context, int) error { return nil }
 
 func newChecksumNode(t *testing.T, fs vfs.FS) *checksumNode {
-	m := &checksumNode{sums: map[uint64][]storage.RangeSum{}}
+	m := &checksumNode{sums: map[uint64][]storage.Sum{}}
 	m.node = openNode(t, fs, fsm.Config{Ranges: rangeFunc(func(index uint64, r stream.ChecksumRange, v *storage.View) {
 		t.Cleanup(func() { v.Close() })
 		m.views = append(m.views, func() {

@@ -56,7 +56,7 @@ func (m *Machine) CompactStreams(
 func (m *Machine) compactDue(
 	ctx context.Context, cfg CompactionConfig, dueBy stream.Time, submit func(context.Context, stream.Command) error,
 ) (bool, error) {
-	due, err := m.engine.Due(storage.CompactionIndex, dueBy, sweepBatch)
+	due, err := m.engine.Due(storage.CompactionIndex, storage.Due{}, dueBy, sweepBatch)
 	if err != nil {
 		return false, err
 	}

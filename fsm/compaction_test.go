@@ -105,7 +105,7 @@ func (n *node) compact(cmd stream.Compact) (steps int) {
 	cmd.Name = "s"
 	for due := []storage.Due{{}}; len(due) > 0; steps++ {
 		n.must(cmd)
-		due, _ = n.engine.Due(storage.CompactionIndex, n.now, 1)
+		due, _ = n.engine.Due(storage.CompactionIndex, storage.Due{}, n.now, 1)
 	}
 	return steps
 }

@@ -1,9 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
-	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -53,21 +50,12 @@ func (m *Machine) appendBefore(o stream.Offset, found func(start, end uint64, at
 	if o.Pos == 0 {
 		return nil
 	}
-	var parseErr error
-	err := m.engine.RecordHeaders(o.Incarnation, o.Pos-1, func(first uint64, value []byte) bool {
-		var r stream.Record
-		if r, parseErr = stream.ParseRecord(first, value); parseErr == nil {
-			r.EachAppend(func(start, end uint64, at stream.Time) bool {
-				if start < o.Pos && o.Pos <= end {
-					found(start, end, at)
-				}
-				return end < o.Pos
-			})
-		}
-		return false
-	})
-	if parseErr != nil {
-		err = fmt.Errorf("%w: record before offset %s: %w", storage.ErrCorrupt, o, parseErr)
-	}
-	return m.reportCorruption(err)
+	return m.reportCorruption(withHeader(m.engine, o.Incarnation, o.Pos-1, func(r *stream.Record) {
+		r.EachAppend(func(start, end uint64, at stream.Time) bool {
+			if start < o.Pos && o.Pos <= end {
+				found(start, end, at)
+			}
+			return end < o.Pos
+		})
+	}))
 }

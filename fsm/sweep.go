@@ -44,7 +44,7 @@ func (m *Machine) Sweep(
 // hasDue reports whether a stream may be due at a time.
 func (m *Machine) hasDue(at stream.Time) bool {
 	return slices.ContainsFunc([]storage.TimeIndex{storage.TrimIndex, storage.ExpiryIndex}, func(index storage.TimeIndex) bool {
-		due, err := m.engine.DueAfter(index, storage.Due{}, at, 1)
+		due, err := m.engine.Due(index, storage.Due{}, at, 1)
 		return err != nil || len(due) > 0
 	})
 }
@@ -109,7 +109,7 @@ func (m *Machine) sweep(
 // after the previous one, so that a stream that stays due cannot prolong the loop.
 func (m *Machine) eachDue(index storage.TimeIndex, now stream.Time, submit func(stream.Name) error) error {
 	for after := (storage.Due{}); ; {
-		due, err := m.engine.DueAfter(index, after, now, sweepBatch)
+		due, err := m.engine.Due(index, after, now, sweepBatch)
 		if err != nil {
 			return err
 		}

@@ -103,7 +103,7 @@ func TestTrimKeepsInheritedData(t *testing.T) {
 		t.Errorf("after its source was deleted g has %d bytes", len(all))
 	}
 	n.must(stream.Delete{Name: "g"})
-	due, err := n.engine.Due(storage.TrimIndex, n.now, 10)
+	due, err := n.engine.Due(storage.TrimIndex, storage.Due{}, n.now, 10)
 	if err != nil || len(due) != 1 || due[0].Name != "s" {
 		t.Fatalf("due trims: %v, %v", due, err)
 	}
@@ -111,7 +111,7 @@ func TestTrimKeepsInheritedData(t *testing.T) {
 	if freed := bytes - n.checksum().Bytes; freed < 4000 {
 		t.Errorf("%d bytes were removed with the last fork, want at least 4000", freed)
 	}
-	if due, err := n.engine.Due(storage.TrimIndex, 1<<50, 10); err != nil || len(due) != 0 {
+	if due, err := n.engine.Due(storage.TrimIndex, storage.Due{}, 1<<50, 10); err != nil || len(due) != 0 {
 		t.Errorf("the trim index still has %v, %v", due, err)
 	}
 }
@@ -188,15 +188,15 @@ func TestRetentionSurvivesARestart(t *testing.T) {
 		}
 	})
 	n := openNode(t, fs, fsm.Config{})
-	if due, _ := n.engine.Due(storage.TrimIndex, epoch+9_999, 10); len(due) != 0 {
+	if due, _ := n.engine.Due(storage.TrimIndex, storage.Due{}, epoch+9_999, 10); len(due) != 0 {
 		t.Fatalf("due too early: %v", due)
 	}
-	if due, _ := n.engine.Due(storage.TrimIndex, epoch+10_000, 10); len(due) != 1 {
+	if due, _ := n.engine.Due(storage.TrimIndex, storage.Due{}, epoch+10_000, 10); len(due) != 1 {
 		t.Fatalf("due: %v", due)
 	}
 	n.now += 10_000
 	n.must(stream.Trim{Name: "s"})
-	if due, _ := n.engine.Due(storage.TrimIndex, 1<<50, 10); len(due) != 0 {
+	if due, _ := n.engine.Due(storage.TrimIndex, storage.Due{}, 1<<50, 10); len(due) != 0 {
 		t.Fatalf("still due: %v", due)
 	}
 	if _, all := n.readAll("s", 10); all != "" {

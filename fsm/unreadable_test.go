@@ -196,7 +196,7 @@ func TestADeletedCompactedStreamKeepsOnlyWhatForksInherit(t *testing.T) {
 				n.clearLeftovers()
 			}
 			n.mustAt(level, stream.Delete{Name: "s"})
-			if due, _ := n.engine.Due(storage.CompactionIndex, n.now, 1); way == "compaction" && len(due) == 1 {
+			if due, _ := n.engine.Due(storage.CompactionIndex, storage.Due{}, n.now, 1); way == "compaction" && len(due) == 1 {
 				n.mustAt(level, stream.Compact{Name: "s"})
 			} else if way != "compaction" {
 				n.clearLeftovers()
@@ -208,7 +208,7 @@ func TestADeletedCompactedStreamKeepsOnlyWhatForksInherit(t *testing.T) {
 				}
 				return true
 			})
-			due, _ := n.engine.Due(storage.CompactionIndex, n.now, 1)
+			due, _ := n.engine.Due(storage.CompactionIndex, storage.Due{}, n.now, 1)
 			if got, want := n.engine.Globals().Stored, uint64(3*len(setRow(1, 1)+",")); err != nil || got != want || len(due) > 0 {
 				t.Errorf("got %d stored bytes, %v and the schedule %v, want %d", got, err, due, want)
 			}

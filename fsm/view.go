@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -154,27 +155,30 @@ func (t *transaction) uncommitted(incarnation uint64) iter.Seq[pendingRecord] {
 
 // readStored calls fn with the committed record that contains pos, if there is one.
 func (t *transaction) readStored(incarnation, pos uint64, fn func(*stream.Record)) {
-	readRecord(t.engine.Records, incarnation, pos, func(r *stream.Record) { t.tier.withRecalledData(incarnation, r, fn) })
-}
-
-// readHeader is readStored for a caller that uses no data.
-func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record)) {
-	readRecord(t.engine.RecordHeaders, incarnation, pos, fn)
-}
-
-func readRecord(records func(uint64, uint64, func(uint64, []byte) bool) error, incarnation, pos uint64,
-	fn func(*stream.Record)) {
-	err := records(incarnation, pos, func(start uint64, value []byte) bool {
+	mustRead(t.engine.Records(incarnation, pos, func(start uint64, value []byte) bool {
 		r, err := stream.ParseRecord(start, value)
 		if err != nil {
 			panic(fmt.Sprintf("fsm: record %d of incarnation %d: %v", start, incarnation, err))
 		}
 		if start <= pos && pos < r.End() {
-			fn(&r)
+			t.tier.withRecalledData(incarnation, &r, fn)
 		}
 		return false
+	}))
+}
+
+// readHeader is readStored for a caller that uses no data.
+func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record)) {
+	mustRead(withHeader(t.engine, incarnation, pos, fn))
+}
+
+// withHeader calls fn with the stored record that contains pos, if there is one. fn must not use its data.
+func withHeader(e *storage.Engine, incarnation, pos uint64, fn func(*stream.Record)) error {
+	return e.ReadHeaders(func(h storage.Headers) error {
+		r, ok, err := h.Containing(incarnation, pos)
+		if ok {
+			fn(&r)
+		}
+		return err
 	})
-	if err != nil {
-		panic(fmt.Sprintf("fsm: read records of incarnation %d: %v", incarnation, err))
-	}
 }

@@ -68,13 +68,17 @@ func (r *clusterRef) WaitCurrent(ctx context.Context) error {
 	return n.WaitCurrent(ctx)
 }
 
-// members returns the members of the cluster for the scrub, or none before the reference is set.
-func (r *clusterRef) members() (members []scrub.Member) {
-	n := r.node.Load()
-	if n == nil {
-		return nil
+// status returns the zero value before the reference is set.
+func (r *clusterRef) status() (st cluster.Status) {
+	if n := r.node.Load(); n != nil {
+		st = n.Status(context.Background())
 	}
-	for _, m := range n.Status(context.Background()).Members {
+	return st
+}
+
+// members returns the members of the cluster for the scrub.
+func (r *clusterRef) members() (members []scrub.Member) {
+	for _, m := range r.status().Members {
 		members = append(members, scrub.Member{ID: m.NodeID, Voter: m.Voter, Reachable: m.Reachable, Checksums: m.Note})
 	}
 	return members
@@ -82,11 +86,7 @@ func (r *clusterRef) members() (members []scrub.Member) {
 
 // IsLastReplica reports whether no other reachable voter has an undamaged replica.
 func (r *clusterRef) IsLastReplica() bool {
-	n := r.node.Load()
-	if n == nil {
-		return true
-	}
-	st := n.Status(context.Background())
+	st := r.status()
 	for _, m := range st.Members {
 		if m.NodeID != st.NodeID && m.Voter && m.Reachable && m.Damage == "" {
 			return false
@@ -95,13 +95,9 @@ func (r *clusterRef) IsLastReplica() bool {
 	return true
 }
 
-// Membership implements tier.Cluster. It returns the zero value before the reference is set.
+// Membership implements tier.Cluster.
 func (r *clusterRef) Membership() tier.Membership {
-	n := r.node.Load()
-	if n == nil {
-		return tier.Membership{}
-	}
-	st := n.Status(context.Background())
+	st := r.status()
 	view := tier.Membership{ClusterID: st.ClusterID, NodeID: st.NodeID, Applied: map[string]uint64{}}
 	for _, m := range st.Members {
 		if !m.ReadReplica { // It must delay neither uploads nor the deletion of objects.

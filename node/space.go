@@ -16,9 +16,10 @@ func (s *Storage) openSpace() (err error) {
 		return nil
 	}
 	c := *s.cfg.Space
-	c.Dir, c.Log, c.Metrics = s.cfg.Dir, s.cfg.Log, datadir.NewSpaceMetrics(s.cfg.Metrics)
-	c.User = spaceUser{s}
-	s.Space, err = datadir.OpenSpace(c)
+	c.Dir, c.Log, c.User = s.cfg.Dir, s.cfg.Log, spaceUser{s}
+	if s.Space, err = datadir.OpenSpace(c); err == nil {
+		s.Space.RegisterMetrics(s.cfg.Metrics)
+	}
 	return err
 }
 

@@ -19,8 +19,8 @@ type Batch struct {
 	engine *Engine
 	target *instance // that inner belongs to
 	inner  *pebble.Batch
-	key    []byte // buffer
-	end    []byte // buffer
+	key    [256]byte // buffer
+	value  []byte    // buffer
 
 	// The following fields list the additions since Reset. DropIncarnation and FreeRecords need
 	// them, because their iterators do not see this batch.
@@ -37,27 +37,23 @@ func (e *Engine) NewBatch() *Batch { return &Batch{engine: e} }
 
 // PutStream sets the encoded state of a stream.
 func (b *Batch) PutStream(name stream.Name, encoded []byte) {
-	b.key = appendStreamKey(b.key[:0], name)
-	b.put(encoded)
+	b.put(appendStreamKey(b.key[:0], name), encoded)
 }
 
 // DeleteStream removes the state of a stream. DropIncarnation removes its data.
 func (b *Batch) DeleteStream(name stream.Name) {
-	b.key = appendStreamKey(b.key[:0], name)
-	b.delete()
+	b.delete(appendStreamKey(b.key[:0], name))
 }
 
 // PutProducer sets the encoded state of a producer.
 func (b *Batch) PutProducer(incarnation uint64, id string, encoded []byte) {
-	b.key = appendProducerKey(b.key[:0], incarnation, id)
-	b.put(encoded)
+	b.put(appendProducerKey(b.key[:0], incarnation, id), encoded)
 	b.producers = append(b.producers, incarnation)
 }
 
 // PutRecord stores a record at pos. Its value is the concatenation of encoded.
 func (b *Batch) PutRecord(incarnation, pos uint64, encoded ...[]byte) {
-	b.key = appendDataKey(b.key[:0], incarnation, pos)
-	size := b.put(encoded...)
+	size := b.put(appendDataKey(b.key[:0], incarnation, pos), encoded...)
 	b.target.busy.addRecord(incarnation, size)
 	b.records = append(b.records, recordKey{incarnation, pos})
 }
@@ -99,12 +95,12 @@ func (b *Batch) Index() {
 func (b *Batch) isIndexed() bool { return b.inner != nil && b.inner.Indexed() }
 
 // put copies the values directly into the buffer of the pebble batch. It returns their size.
-func (b *Batch) put(values ...[]byte) (n int) {
+func (b *Batch) put(key []byte, values ...[]byte) (n int) {
 	for _, v := range values {
 		n += len(v)
 	}
-	op := b.open().SetDeferred(len(b.key), n)
-	copy(op.Key, b.key)
+	op := b.open().SetDeferred(len(key), n)
+	copy(op.Key, key)
 	at := 0
 	for _, v := range values {
 		at += copy(op.Value[at:], v)
@@ -113,7 +109,18 @@ func (b *Batch) put(values ...[]byte) (n int) {
 	return n
 }
 
-func (b *Batch) delete() { must(b.open().Delete(b.key, nil)) }
+func (b *Batch) delete(key []byte) { must(b.open().Delete(key, nil)) }
+
+func (b *Batch) deleteRange(r keyRange) { must(b.open().DeleteRange(r.from, r.to, nil)) }
+
+// putOrDelete stores a pair if it exists, and removes the key otherwise.
+func (b *Batch) putOrDelete(exists bool, key []byte, values ...[]byte) {
+	if exists {
+		b.put(key, values...)
+	} else {
+		b.delete(key)
+	}
+}
 
 // open returns the pebble batch. If Replace was called, an empty batch is created again for the new
 // instance. A batch with changes is not, because the changes depend on the old data; Commit rejects
@@ -150,9 +157,8 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 		return ErrClosed
 	}
 	b.finishReferences(g.Applied)
-	b.key = append(b.key[:0], prefixGlobals)
-	b.end = g.appendTo(b.end[:0])
-	b.put(b.end)
+	b.value = g.appendTo(b.value[:0])
+	b.put([]byte{prefixGlobals}, b.value)
 	if b.target != e.current.Load() {
 		return fmt.Errorf("commit index %d: the database was replaced after the batch was created", g.Applied)
 	}

@@ -102,32 +102,12 @@ func (v *CensusVisitor) visit(key, encoded []byte) error {
 
 // SetProducerUsage stores the usage of the producers of an incarnation. The zero value removes it.
 func (b *Batch) SetProducerUsage(incarnation uint64, u stream.Usage) {
-	b.key = appendIncarnation(b.key[:0], prefixUsage, incarnation)
-	if u == (stream.Usage{}) {
-		b.delete()
-		return
-	}
-	b.end = appendUsage(b.end[:0], u)
-	b.put(b.end)
+	b.value = appendNumbers(b.value[:0], u.Count, u.Bytes)
+	b.putOrDelete(u != stream.Usage{}, appendIncarnation(b.key[:0], prefixUsage, incarnation), b.value)
 }
 
 // ProducerUsage returns what SetProducerUsage has stored.
-func (e *Engine) ProducerUsage(incarnation uint64) (stream.Usage, error) {
-	value, ok, err := e.get(appendIncarnation(nil, prefixUsage, incarnation))
-	switch {
-	case err != nil || !ok:
-		return stream.Usage{}, wrapError("read the number of producers", e.cfg.Dir, err)
-	case len(value) != 16:
-		return stream.Usage{}, fmt.Errorf("%w: the number of producers of incarnation %d has the wrong length",
-			ErrCorrupt, incarnation)
-	}
-	return parseUsage(value), nil
-}
-
-func appendUsage(b []byte, u stream.Usage) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, u.Count), u.Bytes)
-}
-
-func parseUsage(b []byte) stream.Usage {
-	return stream.Usage{Count: binary.BigEndian.Uint64(b), Bytes: binary.BigEndian.Uint64(b[8:])}
+func (e *Engine) ProducerUsage(incarnation uint64) (u stream.Usage, err error) {
+	_, err = e.getNumbers("read the number of producers", appendIncarnation(nil, prefixUsage, incarnation), &u.Count, &u.Bytes)
+	return u, err
 }

@@ -1,8 +1,7 @@
 package storage
 
 import (
-	"encoding/binary"
-	"errors"
+	"slices"
 
 	"mainstem/stream"
 )
@@ -18,11 +17,7 @@ const (
 
 // ChangeCopy adds or removes a copy.
 func (b *Batch) ChangeCopy(c stream.CopyChange) {
-	if b.key = copiesKey(tableCopies, c.Holder, c.Pos, c.Fork); c.Removed {
-		b.delete()
-	} else {
-		b.put([]byte(c.Name))
-	}
+	b.putOrDelete(!c.Removed, copiesKey(tableCopies, c.Holder, c.Pos, c.Fork), []byte(c.Name))
 }
 
 // NextCopy returns the first copy of after.Holder that follows after and begins before end. It includes
@@ -33,24 +28,21 @@ func (b *Batch) NextCopy(after stream.Copy, end uint64) (c stream.Copy, ok bool,
 	}
 	lower := copiesKey(tableCopies, after.Holder, after.Pos, after.Fork+1)
 	err = b.Tier().each(lower, copiesKey(tableCopies, after.Holder, end), func(key, name []byte) (bool, error) {
-		c, err = parseCopy(key[2:])
 		c.Name, ok = stream.Name(name), true
-		return false, err
+		return false, parseNumbers(key[2:], &c.Holder, &c.Pos, &c.Fork)
 	})
 	return c, ok, err
 }
 
 // QueueErasure records that the copies of after.Holder that follow after must be erased.
 func (b *Batch) QueueErasure(after stream.Copy) {
-	b.key = copiesKey(tableErasures, after.Holder)
-	b.put(copiesKey(tableErasures, after.Pos, after.Fork)[2:])
+	b.put(copiesKey(tableErasures, after.Holder), appendNumbers(nil, after.Pos, after.Fork))
 }
 
 // TakeErasure removes the first argument of QueueErasure from the queue. It requires a call of Index.
 func (b *Batch) TakeErasure() (after stream.Copy, ok bool, err error) {
 	if after, ok, err = firstErasure(b.Tier()); ok {
-		b.key = copiesKey(tableErasures, after.Holder)
-		b.delete()
+		b.delete(copiesKey(tableErasures, after.Holder))
 	}
 	return after, ok, err
 }
@@ -66,19 +58,10 @@ func (e *Engine) Erasures() (exist, areQueued bool, err error) {
 
 func firstErasure(t Tier) (after stream.Copy, ok bool, err error) {
 	err = t.each(copiesKey(tableErasures), copiesKey(tableErasures+1), func(key, value []byte) (bool, error) {
-		after, err = parseCopy(append(append([]byte(nil), key[2:]...), value...))
-		ok = err == nil
-		return false, err
+		ok = true
+		return false, parseNumbers(slices.Concat(key[2:], value), &after.Holder, &after.Pos, &after.Fork)
 	})
-	return after, ok, err
-}
-
-func parseCopy(b []byte) (stream.Copy, error) {
-	if len(b) != 3*8 {
-		return stream.Copy{}, errors.New("the length is wrong")
-	}
-	number := binary.BigEndian.Uint64
-	return stream.Copy{Holder: number(b), Pos: number(b[8:]), Fork: number(b[16:])}, nil
+	return after, ok && err == nil, err
 }
 
 func copiesKey(table byte, numbers ...uint64) []byte {

@@ -363,7 +363,7 @@ func readAll(fs vfs.FS) error {
 	if err != nil || wrong != nil {
 		return errors.Join(err, wrong)
 	}
-	_, _, err = e.get(appendStreamKey(nil, "newest"))
+	_, _, err = e.get("read", appendStreamKey(nil, "newest"))
 	return err
 }
 

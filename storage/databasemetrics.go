@@ -5,25 +5,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// databaseMetrics reads the metrics of pebble at each scrape. Its counters start again at 0 when a
-// snapshot replaces the database.
-type databaseMetrics struct {
-	engine  *Engine
-	metrics []databaseMetric
-}
-
 type databaseMetric struct {
 	desc *prometheus.Desc
 	kind prometheus.ValueType
 	read func(*pebble.Metrics) float64
 }
 
-// NewDatabaseMetrics returns a collector for the metrics of a database. It returns no metrics after
-// Engine.Close.
+// NewDatabaseMetrics returns a collector for the metrics of a database. It reads those of pebble at each scrape, and
+// returns none after Engine.Close. Its counters start again at 0 when a snapshot replaces the database.
 func NewDatabaseMetrics(e *Engine) prometheus.Collector {
-	c := databaseMetrics{engine: e}
+	var metrics []databaseMetric
 	add := func(kind prometheus.ValueType, name, help string, read func(*pebble.Metrics) float64) {
-		c.metrics = append(c.metrics, databaseMetric{prometheus.NewDesc(name, help, nil, nil), kind, read})
+		metrics = append(metrics, databaseMetric{prometheus.NewDesc(name, help, nil, nil), kind, read})
 	}
 	gauge, counter := prometheus.GaugeValue, prometheus.CounterValue
 	add(gauge, "mainstem_database_disk_bytes", "Size of the database on disk, including files that will be deleted.",
@@ -48,25 +41,13 @@ func NewDatabaseMetrics(e *Engine) prometheus.Collector {
 		func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Hits) })
 	add(counter, "mainstem_database_cache_misses_total", "Table blocks that were read from disk.",
 		func(m *pebble.Metrics) float64 { return float64(m.BlockCache.Misses) })
-	return c
-}
-
-// Describe implements prometheus.Collector.
-func (c databaseMetrics) Describe(out chan<- *prometheus.Desc) {
-	for _, m := range c.metrics {
-		out <- m.desc
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c databaseMetrics) Collect(out chan<- prometheus.Metric) {
-	in, err := c.engine.acquire()
-	if err != nil {
-		return // closed
-	}
-	defer in.release()
-	values := in.db.Metrics()
-	for _, m := range c.metrics {
-		out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(values))
-	}
+	return prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
+		if e.current.Load() == nil {
+			return
+		}
+		values := e.metrics()
+		for _, m := range metrics {
+			out <- prometheus.MustNewConstMetric(m.desc, m.kind, m.read(values))
+		}
+	})
 }

@@ -25,36 +25,19 @@ type recordKey struct{ incarnation, pos uint64 }
 // DropIncarnation removes all records, rows and producers of an incarnation. This includes the records
 // and producers in this batch.
 func (b *Batch) DropIncarnation(incarnation uint64) error {
-	b.open() // sets target
-	b.releaseBodies(stream.Span{Incarnation: incarnation, To: math.MaxUint64})
-	err := b.engine.scan([]byte{prefixData}, []byte{prefixProducer + 1}, func(it *pebble.Iterator) error {
-		for _, prefix := range [...]byte{prefixNumbers, prefixData, prefixRowIndex, prefixRow, prefixProducer} {
-			b.key = appendIncarnation(b.key[:0], prefix, incarnation)
-			b.end = appendIncarnationEnd(b.end[:0], prefix, incarnation)
-			if err := b.deleteStored(it); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		return fmt.Errorf("drop incarnation %d: %w", incarnation, err)
+	var ranges []keyRange
+	for _, prefix := range [...]byte{prefixNumbers, prefixData, prefixRowIndex, prefixRow, prefixProducer} {
+		ranges = append(ranges, incarnationKeys(prefix, incarnation))
 	}
-	for _, r := range b.records {
-		if r.incarnation == incarnation {
-			b.key = appendDataKey(b.key[:0], r.incarnation, r.pos)
-			b.delete()
-		}
+	if err := b.deleteRecords(stream.Span{Incarnation: incarnation, To: math.MaxUint64}, ranges...); err != nil {
+		return fmt.Errorf("drop incarnation %d: %w", incarnation, err)
 	}
 	b.dropNewNumbers(incarnation, math.MaxUint64)
 	if b.target.erased.end(incarnation) > 0 { // no fork needs the marker any more
-		b.key = appendIncarnation(b.key[:0], prefixErased, incarnation)
-		b.delete()
+		b.delete(appendIncarnation(b.key[:0], prefixErased, incarnation))
 	}
 	if slices.Contains(b.producers, incarnation) {
-		b.key = appendIncarnation(b.key[:0], prefixProducer, incarnation)
-		b.end = appendIncarnationEnd(b.end[:0], prefixProducer, incarnation)
-		must(b.open().DeleteRange(b.key, b.end, nil))
+		b.deleteRange(incarnationKeys(prefixProducer, incarnation))
 	}
 	return nil
 }
@@ -62,41 +45,47 @@ func (b *Batch) DropIncarnation(incarnation uint64) error {
 // FreeRecords removes the records of an incarnation that start at or after from and before to,
 // including those in this batch.
 func (b *Batch) FreeRecords(incarnation, from, to uint64) error {
-	b.open() // sets target
-	b.releaseBodies(stream.Span{Incarnation: incarnation, From: from, To: to})
-	b.key = appendDataKey(b.key[:0], incarnation, from)
-	b.end = appendDataKey(b.end[:0], incarnation, to)
-	if err := b.engine.scan(b.key, b.end, b.deleteStored); err != nil {
+	s := stream.Span{Incarnation: incarnation, From: from, To: to}
+	if err := b.deleteRecords(s, recordKeys(s)); err != nil {
 		return fmt.Errorf("free incarnation %d from %d to %d: %w", incarnation, from, to, err)
-	}
-	for _, r := range b.records {
-		if r.incarnation == incarnation && from <= r.pos && r.pos < to {
-			b.key = appendDataKey(b.key[:0], r.incarnation, r.pos)
-			b.delete()
-		}
 	}
 	b.engine.cfg.Metrics.freed.Add(float64(to - from))
 	return nil
 }
 
-// deleteStored deletes the keys from b.key to b.end that are in the database. It uses a range
-// tombstone if they are many or large.
-func (b *Batch) deleteStored(it *pebble.Iterator) error {
-	it.SetBounds(b.key, b.end)
-	n, size := 0, 0
-	for ok := it.First(); ok && n < singleDeletesMax && size < singleDeleteBytesMax; ok = it.Next() {
-		value := it.LazyValue()
-		n, size = n+1, size+value.Len()
+// deleteRecords deletes the stored keys in the ranges, and the bodies and the uncommitted records of s.
+func (b *Batch) deleteRecords(s stream.Span, ranges ...keyRange) error {
+	b.releaseBodies(s)
+	for _, r := range b.records {
+		if r.isIn(s) {
+			b.delete(appendDataKey(b.key[:0], r.incarnation, r.pos))
+		}
 	}
-	if err := it.Error(); err != nil {
-		return err
-	}
-	if n == singleDeletesMax || size >= singleDeleteBytesMax {
-		must(b.inner.DeleteRange(b.key, b.end, nil))
+	return b.deleteStored(ranges...)
+}
+
+// deleteStored deletes the keys in the ranges that are in the database. It uses a range tombstone if they are
+// many or large.
+func (b *Batch) deleteStored(ranges ...keyRange) error {
+	return b.engine.scan(ranges[0].from, ranges[len(ranges)-1].to, func(it *pebble.Iterator) error {
+		for _, r := range ranges {
+			it.SetBounds(r.from, r.to)
+			n, size := 0, 0
+			for ok := it.First(); ok && n < singleDeletesMax && size < singleDeleteBytesMax; ok = it.Next() {
+				value := it.LazyValue()
+				n, size = n+1, size+value.Len()
+			}
+			if n == singleDeletesMax || size >= singleDeleteBytesMax {
+				b.deleteRange(r)
+			} else if it.Error() == nil {
+				for ok := it.First(); ok; ok = it.Next() {
+					b.delete(it.Key())
+				}
+			}
+			if err := it.Error(); err != nil {
+				return err
+			}
+		}
 		return nil
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		must(b.inner.Delete(it.Key(), nil))
-	}
-	return it.Error()
+	})
 }

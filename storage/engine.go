@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"sync"
@@ -69,29 +70,18 @@ func open(cfg Config) (*Engine, error) {
 	}
 	e := &Engine{database: &database{cfg: cfg, cache: pebble.NewCache(cfg.CacheBytes), closing: make(chan struct{})}}
 	e.flushDelay.closing, e.compactionDelay.closing = e.closing, e.closing
-	in, err := e.openCurrent(name)
+	in, err := e.openInstance(cmp.Or(name, instanceName(1)), name != "")
 	if err != nil {
 		e.cache.Unref()
 		return nil, err
 	}
 	e.current.Store(in)
+	if name == "" { // The first instance exists before the pointer to it.
+		if err := savePointer(cfg.FS, cfg.Dir, in.name); err != nil {
+			return nil, errors.Join(err, e.Close())
+		}
+	}
 	return e, nil
-}
-
-// openCurrent opens the instance with a name. If name is empty, it creates the first instance and
-// then the pointer to it.
-func (e *Engine) openCurrent(name string) (*instance, error) {
-	if name != "" {
-		return e.openInstance(name, mustExist)
-	}
-	in, err := e.openInstance(instanceName(1), mayCreate)
-	if err != nil {
-		return nil, err
-	}
-	if err := savePointer(e.cfg.FS, e.cfg.Dir, in.name); err != nil {
-		return nil, errors.Join(err, in.close())
-	}
-	return in, nil
 }
 
 // Close waits for readers and closes the database. It does not flush: Raft applies the missing

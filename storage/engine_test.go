@@ -86,7 +86,7 @@ func TestGlobalsOfAnUnknownVersionAreCorrupt(t *testing.T) {
 
 func wantStream(t testing.TB, e *Engine, name stream.Name, want string) {
 	t.Helper()
-	got, ok, err := e.get(appendStreamKey(nil, name)) // without the current tail
+	got, ok, err := e.get("read", appendStreamKey(nil, name)) // without the current tail
 	if err != nil || !ok || string(got) != want {
 		t.Fatalf("stream %s: got %q, %v, %v, want %q", name, got, ok, err, want)
 	}
@@ -182,7 +182,7 @@ func TestDueIsSortedByTimeAndLimited(t *testing.T) {
 		"end of times": {1<<63 - 1, 10, []Due{{5, "late in the alphabet: z"}, {200, "b"}, {300, "c"}, {70000, "a"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := e.Due(ExpiryIndex, tc.now, tc.limit)
+			got, err := e.Due(ExpiryIndex, Due{}, tc.now, tc.limit)
 			if err != nil || !reflect.DeepEqual(got, tc.want) {
 				t.Fatalf("got %v, %v, want %v", got, err, tc.want)
 			}

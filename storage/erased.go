@@ -43,7 +43,7 @@ func (e *erasures) each(visit func(incarnation uint64)) {
 func (e *erasures) copies(incarnations []uint64) (ranges []keyRange) {
 	for _, incarnation := range incarnations {
 		if end := e.end(incarnation); end != stream.AllErased {
-			ranges = append(ranges, keyRange{appendDataKey(nil, incarnation, 0), appendDataKey(nil, incarnation, end)})
+			ranges = append(ranges, recordKeys(stream.Span{Incarnation: incarnation, To: end}))
 		}
 	}
 	return ranges
@@ -76,11 +76,11 @@ func (e *Engine) ErasedTo(incarnation uint64) uint64 {
 // effect before the commit, because later decisions in the same batch depend on it. Readers may therefore
 // be rejected slightly early, which is harmless.
 func (b *Batch) PutErased(incarnation, end uint64) {
-	b.key, b.end = appendIncarnation(b.key[:0], prefixErased, incarnation), b.end[:0]
+	var value []byte
 	if end != stream.AllErased {
-		b.end = binary.BigEndian.AppendUint64(b.end, end)
+		value = appendNumbers(nil, end)
 	}
-	b.put(b.end)
+	b.put(appendIncarnation(b.key[:0], prefixErased, incarnation), value)
 	if b.target.erased.end(incarnation) < end { // A repeated erase causes no work.
 		b.erased = append(b.erased, incarnation)
 	}

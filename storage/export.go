@@ -37,14 +37,16 @@ func (v *View) Export(
 ) error {
 	x := &exporter{view: v, exported: exported, to: to, bodies: v.instance.segments.resolver()}
 	defer x.bodies.close()
-	err := x.pairs(ctx, nil, []byte{prefixData})
-	if err == nil {
-		err = x.records(ctx)
+	for from := []byte{0}; from != nil; {
+		err := iterate(v.snap, from, nil, func(it *pebble.Iterator) (err error) {
+			from, err = x.somePairs(ctx, it)
+			return err
+		})
+		if err != nil {
+			return wrapError("export the database", v.instance.dir, err)
+		}
 	}
-	if err == nil {
-		err = x.pairs(ctx, RecordsEnd(), nil)
-	}
-	return wrapError("export the database", v.instance.dir, err)
+	return nil
 }
 
 // Globals returns the globals of the view.
@@ -72,37 +74,64 @@ type exporter struct {
 	state  []byte // buffer
 }
 
-// pairs exports the pairs that are not records, from one key up to another.
-func (x *exporter) pairs(ctx context.Context, from, to []byte) error {
-	for more := true; more; {
-		more = false
-		err := x.iterate(ctx, from, to, func(it *pebble.Iterator) (err error) {
-			var tails tailReader
-			defer func() { err = errors.Join(err, tails.close()) }()
-			for ok, read := it.First(), 0; skipLocal(it, ok); ok = it.Next() {
-				if read >= exportIteratorBytes {
-					from, more = bytes.Clone(it.Key()), true
-					return nil
-				}
-				value, err := it.ValueAndErr()
-				if err == nil {
-					value, err = x.withTail(it, value, &tails)
-				}
-				if err == nil {
-					err = x.to.Pair(it.Key(), value)
-				}
-				if err != nil {
-					return err
-				}
-				read += len(it.Key()) + len(value)
-			}
-			return nil
-		})
+// somePairs exports up to exportIteratorBytes. It returns the key at which the next call must continue, or nil after
+// the last one.
+func (x *exporter) somePairs(ctx context.Context, it *pebble.Iterator) (next []byte, err error) {
+	var tails tailReader
+	defer func() { err = errors.Join(err, tails.close()) }()
+	for ok, read := it.First(), 0; skipLocal(it, ok); {
+		if read >= exportIteratorBytes || ctx.Err() != nil {
+			return bytes.Clone(it.Key()), context.Cause(ctx)
+		}
+		skipTo, err := x.advance(it.Key())
 		if err != nil {
-			return err
+			return nil, err
+		}
+		if skipTo != nil {
+			ok = it.SeekGE(skipTo)
+			continue
+		}
+		value, err := x.bodies.replicatedValue(it)
+		if err == nil {
+			value, err = x.withTail(it, value, &tails)
+		}
+		if err == nil {
+			err = x.to.Pair(it.Key(), value)
+		}
+		if err != nil {
+			return nil, err
+		}
+		read += len(it.Key()) + len(value)
+		ok = it.Next()
+	}
+	if err := it.Error(); err != nil {
+		return nil, err
+	}
+	return nil, x.endIncarnation()
+}
+
+// advance updates the current incarnation for the next key. If an earlier export has the key, it returns the key
+// after the records of that export.
+func (x *exporter) advance(key []byte) (skipTo []byte, err error) {
+	if key[0] != prefixData {
+		return nil, x.endIncarnation()
+	}
+	at, err := parseDataKey(key)
+	if err != nil {
+		return nil, err
+	}
+	if x.current == nil || x.current.Incarnation != at.Incarnation {
+		if err := x.endIncarnation(); err != nil {
+			return nil, err
+		}
+		x.current = new(at)
+		if last, known := x.exported(at.Incarnation); known && last >= at.First {
+			x.current.Last = last
+			return appendDataKey(nil, at.Incarnation, last+1), nil
 		}
 	}
-	return nil
+	x.current.Last = at.First
+	return nil, nil
 }
 
 // withTail returns the state of a stream with its current tail, and other values unchanged.
@@ -122,79 +151,13 @@ func (x *exporter) withTail(it *pebble.Iterator, value []byte, tails *tailReader
 	return x.state, nil
 }
 
-// iterate calls fn with a new iterator.
-func (x *exporter) iterate(ctx context.Context, from, to []byte, fn func(*pebble.Iterator) error) error {
-	if err := ctx.Err(); err != nil {
-		return context.Cause(ctx)
-	}
-	return iterate(x.view.snap, from, to, fn)
-}
-
-// records exports the records of all incarnations.
-func (x *exporter) records(ctx context.Context) error {
-	from, upper := []byte{prefixData}, []byte{prefixData + 1}
-	for from != nil {
-		err := x.iterate(ctx, from, upper, func(it *pebble.Iterator) (err error) {
-			from, err = x.someRecords(ctx, it, from)
-			return err
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// someRecords exports up to exportIteratorBytes of records, beginning at a key. It returns the key
-// at which the next call must continue, or nil after the last record.
-func (x *exporter) someRecords(ctx context.Context, it *pebble.Iterator, from []byte) (next []byte, err error) {
-	read := 0
-	for ok := it.SeekGE(from); ok; {
-		if read >= exportIteratorBytes {
-			return append([]byte(nil), it.Key()...), nil
-		}
-		at, err := parseDataKey(it.Key())
-		if err != nil {
-			return nil, err
-		}
-		if x.current == nil || x.current.Incarnation != at.Incarnation {
-			if err := x.endIncarnation(ctx); err != nil {
-				return nil, err
-			}
-			x.current = &at
-			if last, known := x.exported(at.Incarnation); known && last >= at.First {
-				at.Last = last
-				ok = it.SeekGE(appendDataKey(nil, at.Incarnation, last+1))
-				continue
-			}
-		}
-		value, err := x.bodies.replicatedValue(it)
-		if err != nil {
-			return nil, err
-		}
-		if err := x.to.Pair(it.Key(), value); err != nil {
-			return nil, err
-		}
-		x.current.Last = at.First
-		read += len(value)
-		ok = it.Next()
-	}
-	if err := it.Error(); err != nil {
-		return nil, err
-	}
-	return nil, x.endIncarnation(ctx)
-}
-
 // endIncarnation reports the current incarnation, if there is one.
-func (x *exporter) endIncarnation(ctx context.Context) error {
+func (x *exporter) endIncarnation() error {
 	if x.current == nil {
 		return nil
 	}
 	r := *x.current
 	x.current = nil
-	if err := ctx.Err(); err != nil {
-		return context.Cause(ctx)
-	}
 	return x.to.Range(r)
 }
 

@@ -13,16 +13,13 @@ func (e *Engine) Flush() error {
 }
 
 func (in *instance) flush() error {
+	g := in.globals.Load() // Commit sets them after its write, so the flush includes that write.
 	if err := in.db.Flush(); err != nil {
 		return wrapError("flush "+in.dir, in.dir, err)
 	}
-	g, err := durableGlobals(in.db)
-	if err != nil {
-		return wrapError("read globals after flush", in.dir, err)
-	}
 	for {
 		old := in.persisted.Load()
-		if g.Applied <= old.Applied || in.persisted.CompareAndSwap(old, &g) {
+		if g.Applied <= old.Applied || in.persisted.CompareAndSwap(old, g) {
 			return nil
 		}
 	}

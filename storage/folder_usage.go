@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"errors"
-	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -29,11 +28,10 @@ func (e *Engine) CountFolder(name stream.Name, opened func()) (total stream.Usag
 			if !producers.SeekGE(key) || string(producers.Key()) != string(key) {
 				return true, producers.Error()
 			}
-			if len(producers.Value()) != 16 {
-				return false, fmt.Errorf("%w: the number of producers of %q has the wrong length", ErrCorrupt, name)
-			}
-			total.Bytes += parseUsage(producers.Value()).Bytes
-			return true, nil
+			var u stream.Usage
+			err = parseNumbers(producers.Value(), &u.Count, &u.Bytes)
+			total.Bytes += u.Bytes
+			return true, err
 		}
 		if err := errors.Join(eachState(it, tailReader{}, count), it.Error()); err != nil {
 			return err

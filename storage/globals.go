@@ -37,10 +37,9 @@ const (
 	// so that it remains equal to the replicas of older programs.
 	uncountedVersion = 1
 
-	globalsLen        = 1 + 5*8
-	rewindAt          = globalsLen + 2*8 // after Usage
-	stepLen           = 2 * 8
-	countedGlobalsLen = rewindAt + (1+stream.EarlierRewinds)*stepLen // without Numbering and Census.next, which follow
+	globalsLen = 1 + 5*8
+	// countedGlobalsLen adds Usage and the steps of Rewind. Numbering and Census.next follow.
+	countedGlobalsLen = globalsLen + 2*8 + (1+stream.EarlierRewinds)*2*8
 )
 
 func (g Globals) appendTo(b []byte) []byte {
@@ -53,7 +52,7 @@ func (g Globals) appendTo(b []byte) []byte {
 	}
 	b = appendNumbers(append(b, version), g.Applied, g.Term, uint64(g.Now), g.LastAllocated, g.Stored)
 	if g.Census.isStarted {
-		b = appendNumbers(appendUsage(b, g.Usage), uint64(g.Rewind.From), uint64(g.Rewind.To))
+		b = appendNumbers(b, g.Usage.Count, g.Usage.Bytes, uint64(g.Rewind.From), uint64(g.Rewind.To))
 		for _, s := range g.Rewind.Earlier {
 			b = appendNumbers(b, uint64(s.From), uint64(s.To))
 		}
@@ -81,30 +80,27 @@ func parseGlobals(b []byte) (Globals, error) {
 	if !isCounted && (len(b) != globalsLen || b[0] != uncountedVersion) {
 		return Globals{}, fmt.Errorf("%w: the globals have %d bytes", ErrCorrupt, len(b))
 	}
-	g := Globals{
-		Applied:       binary.BigEndian.Uint64(b[1:]),
-		Term:          binary.BigEndian.Uint64(b[9:]),
-		Now:           stream.Time(binary.BigEndian.Uint64(b[17:])),
-		LastAllocated: binary.BigEndian.Uint64(b[25:]),
-		Stored:        binary.BigEndian.Uint64(b[33:]),
+	rest := b[1:]
+	next := func() (n uint64) {
+		n, rest = binary.BigEndian.Uint64(rest), rest[8:]
+		return n
 	}
-	if isCounted {
-		rest := b[countedGlobalsLen:]
-		if b[0] > unnumberedVersion {
-			var err error
-			if g.Numbering, rest, err = parseNumbering(rest); err != nil {
-				return Globals{}, err
-			}
-		}
-		g.Usage, g.Census = parseUsage(b[globalsLen:]), Census{isStarted: true, next: string(rest)}
-		g.Rewind.From = stream.Time(binary.BigEndian.Uint64(b[rewindAt:]))
-		g.Rewind.To = stream.Time(binary.BigEndian.Uint64(b[rewindAt+8:]))
-		for i := range g.Rewind.Earlier {
-			step := b[rewindAt+(1+i)*stepLen:]
-			g.Rewind.Earlier[i] = stream.RewindStep{
-				From: stream.Time(binary.BigEndian.Uint64(step)), To: stream.Time(binary.BigEndian.Uint64(step[8:]))}
+	g := Globals{Applied: next(), Term: next(), Now: stream.Time(next()), LastAllocated: next(), Stored: next()}
+	if !isCounted {
+		return g, nil
+	}
+	g.Usage = stream.Usage{Count: next(), Bytes: next()}
+	g.Rewind = stream.Rewind{From: stream.Time(next()), To: stream.Time(next())}
+	for i := range g.Rewind.Earlier {
+		g.Rewind.Earlier[i] = stream.RewindStep{From: stream.Time(next()), To: stream.Time(next())}
+	}
+	if b[0] > unnumberedVersion {
+		var err error
+		if g.Numbering, rest, err = parseNumbering(rest); err != nil {
+			return Globals{}, err
 		}
 	}
+	g.Census = Census{isStarted: true, next: string(rest)}
 	return g, nil
 }
 
@@ -119,21 +115,4 @@ func loadGlobals(r pebble.Reader) (Globals, error) {
 	}
 	defer closer.Close()
 	return parseGlobals(v)
-}
-
-// durableGlobals returns the globals that the database would have after a power cut.
-func durableGlobals(db *pebble.DB) (g Globals, err error) {
-	it, err := db.NewIter(&pebble.IterOptions{
-		LowerBound:                []byte{prefixGlobals},
-		UpperBound:                []byte{prefixGlobals + 1},
-		OnlyReadGuaranteedDurable: true,
-	})
-	if err != nil {
-		return Globals{}, err
-	}
-	err = eachPair(it, func(_, value []byte) (_ bool, err error) {
-		g, err = parseGlobals(value)
-		return false, err
-	})
-	return g, errors.Join(err, it.Close())
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -19,10 +20,7 @@ func (e *Engine) ReadHeaders(fn func(Headers) error) error {
 		fnErr = fn(Headers{it})
 		return nil
 	})
-	if err != nil {
-		return wrapError("search records", e.cfg.Dir, err)
-	}
-	return fnErr
+	return cmp.Or(wrapError("search records", e.cfg.Dir, err), fnErr)
 }
 
 // nearRecordBytes is the distance within which Containing searches first. With narrow bounds, Pebble skips the
@@ -41,7 +39,7 @@ func (h Headers) Containing(incarnation, pos uint64) (r stream.Record, ok bool, 
 	if !ok {
 		return r, false, h.it.Error()
 	}
-	r, err = currentHeader(h.it)
+	r, err = currentRecord(h.it, withoutBodies)
 	return r, err == nil && pos < r.End(), err
 }
 
@@ -49,22 +47,22 @@ func (h Headers) Containing(incarnation, pos uint64) (r stream.Record, ok bool, 
 func (h Headers) Each(incarnation, pos uint64, fn func(*stream.Record) bool) error {
 	h.it.SetBounds(appendDataKey(nil, incarnation, pos), appendIncarnationEnd(nil, prefixData, incarnation))
 	for ok := h.it.First(); ok; ok = h.it.Next() {
-		if r, err := currentHeader(h.it); err != nil || !fn(&r) {
+		if r, err := currentRecord(h.it, withoutBodies); err != nil || !fn(&r) {
 			return err
 		}
 	}
 	return h.it.Error()
 }
 
-// currentHeader returns the record at the position of it, for a caller that does not use its data.
-func currentHeader(it *pebble.Iterator) (r stream.Record, err error) {
+// currentRecord returns the record at the position of it. convert is withoutBodies or resolver.resolve.
+func currentRecord(it *pebble.Iterator, convert func(stored []byte) ([]byte, error)) (r stream.Record, err error) {
 	at, err := parseDataKey(it.Key())
 	if err != nil {
 		return r, err
 	}
 	value, err := it.ValueAndErr()
 	if err == nil {
-		value, err = withoutBodies(value)
+		value, err = convert(value)
 	}
 	if err != nil {
 		return r, err

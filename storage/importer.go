@@ -168,7 +168,7 @@ func (i *Importer) removeAgain() error {
 
 // clearSpan writes zeros to the parts of the stored records that are in r.
 func (b *Batch) clearSpan(incarnation uint64, r stream.Range) (err error) {
-	scanErr := b.engine.RecordHeaders(incarnation, r.From, func(start uint64, _ []byte) bool {
+	scanErr := b.engine.Records(incarnation, r.From, func(start uint64, _ []byte) bool {
 		if start < r.To {
 			_, err = b.ClearRecord(incarnation, start, r)
 		}

@@ -36,26 +36,14 @@ func InspectDatabase(dir string, progress func(read, total int64)) (Globals, err
 // InspectDatabase.
 func InspectSnapshots(dir string, progress func(read, total int64)) (
 	newest *raft.SnapshotMeta, applied uint64, err error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, 0, err
-	}
-	var found *snapshot
-	for _, entry := range entries {
-		if _, ok := parseSnapshotID(entry.Name()); !ok {
-			continue
-		}
-		snap, err := readSnapshot(vfs.Default, dir, entry.Name())
-		if err != nil {
-			return nil, 0, err
-		}
-		if snap != nil && (found == nil || newestFirst(snap, found) < 0) {
-			found = snap
-		}
-	}
-	if found == nil {
+	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, nil
 	}
+	complete, _, err := readSnapshots(vfs.Default, dir)
+	if err != nil || len(complete) == 0 {
+		return nil, 0, err
+	}
+	found := complete[0]
 	g, err := inspectTables(filepath.Join(dir, found.meta.ID, snapshotDatabaseDir), progress)
 	if err == nil && g.Applied < found.meta.Index {
 		err = durable.Corruptf(filepath.Join(dir, found.meta.ID), "its last entry is %d, but its index is %d",
@@ -70,16 +58,9 @@ func inspectTables(dir string, progress func(read, total int64)) (g Globals, err
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return g, durable.Corruptf(dir, "it is missing")
 	}
-	e := &Engine{database: &database{
-		cfg: Config{Dir: dir, FS: readOnlyFS{vfs.Default}}.withDefaults(), closing: make(chan struct{})}}
-	close(e.closing) // errors in the background are not fatal here
-	e.cache = pebble.NewCache(e.cfg.CacheBytes)
-	defer e.cache.Unref()
-	opts := e.options()
-	opts.ReadOnly, opts.ErrorIfNotExists = true, true
-	db, err := pebble.Open(dir, opts)
+	db, err := openToRead(vfs.Default, dir)
 	if err != nil {
-		return g, openError(dir, err)
+		return g, err
 	}
 	defer func() { err = errors.Join(err, db.Close()) }()
 	if g, err = loadGlobals(db); err != nil {
@@ -112,7 +93,11 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 			return missingIsCorrupt(path, err)
 		}
 	}
-	return inspectSegments(db, dir, pace)
+	live, err := newLiveBodies(db)
+	if err != nil {
+		return err
+	}
+	return verifySegments(context.Background(), vfs.Default, func(fn func(string, liveBodies) error) error { return fn(dir, live) }, pace)
 }
 
 // checkStreams compares the streams with their records, and the size of all streams with g.Stored.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -33,20 +34,13 @@ type instance struct {
 	committing sync.Mutex // held by Commit and by the writes of rounds and sweeps
 }
 
-// existence says whether openInstance may create a database.
-type existence bool
-
-const (
-	mustExist existence = false
-	mayCreate existence = true
-)
-
-func (e *Engine) openInstance(name string, x existence) (*instance, error) {
+// openInstance creates a missing database unless mustExist is set.
+func (e *Engine) openInstance(name string, mustExist bool) (*instance, error) {
 	dir := e.cfg.FS.PathJoin(e.cfg.Dir, name)
 	in := &instance{name: name, fs: e.cfg.FS, dir: dir}
 	in.busy.countTables = func() int64 { return in.db.Metrics().Total().TablesCount }
 	opts := e.options()
-	opts.ErrorIfNotExists = x == mustExist
+	opts.ErrorIfNotExists = mustExist
 	in.cuts.install(opts, &in.busy)
 	db, err := pebble.Open(dir, opts)
 	switch {
@@ -59,17 +53,11 @@ func (e *Engine) openInstance(name string, x existence) (*instance, error) {
 	in.cuts.db.Store(db)
 	in.segments = keptSegments{cfg: &e.cfg, dir: dir, db: db, committing: &in.committing}
 	g, err := loadGlobals(db)
+	if err == nil { // A database of a newer version can have other keys.
+		err = cmp.Or(loadErasures(db, &in.erased), in.erases.load(e.cfg.FS, dir, &in.erased), in.segments.load())
+	}
 	if err != nil {
-		return nil, errors.Join(wrapError("read globals of "+dir, dir, err), db.Close())
-	}
-	if err := loadErasures(db, &in.erased); err != nil {
-		return nil, errors.Join(wrapError("read erased incarnations of "+dir, dir, err), db.Close())
-	}
-	if err := in.erases.load(e.cfg.FS, dir, &in.erased); err != nil {
-		return nil, errors.Join(wrapError("read the pending erases of "+dir, dir, err), db.Close())
-	}
-	if err := in.segments.load(); err != nil {
-		return nil, errors.Join(wrapError("list the segments of "+dir, dir, err), db.Close())
+		return nil, errors.Join(wrapError("load the database "+dir, dir, err), db.Close())
 	}
 	in.globals.Store(&g)
 	in.persisted.Store(&g) // there is no write-ahead log, so everything in an opened database was flushed

@@ -2,6 +2,9 @@ package storage
 
 import (
 	"encoding/binary"
+	"fmt"
+
+	"mainstem/stream"
 )
 
 // The keys of the database. Do not change a prefix: snapshots of older versions must stay readable.
@@ -86,6 +89,27 @@ func appendNumbers(b []byte, numbers ...uint64) []byte {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
 	return b
+}
+
+// parseNumbers decodes the result of appendNumbers.
+func parseNumbers(b []byte, numbers ...*uint64) error {
+	if len(b) != 8*len(numbers) {
+		return fmt.Errorf("%w: %x has the wrong length for %d numbers", ErrCorrupt, b, len(numbers))
+	}
+	for i, n := range numbers {
+		*n = binary.BigEndian.Uint64(b[8*i:])
+	}
+	return nil
+}
+
+// incarnationKeys returns the range of all keys of an incarnation in a table.
+func incarnationKeys(prefix byte, incarnation uint64) keyRange {
+	return keyRange{appendIncarnation(nil, prefix, incarnation), appendIncarnationEnd(nil, prefix, incarnation)}
+}
+
+// recordKeys returns the range of the records that begin in a span.
+func recordKeys(s stream.Span) keyRange {
+	return keyRange{appendDataKey(nil, s.Incarnation, s.From), appendDataKey(nil, s.Incarnation, s.To)}
 }
 
 // appendIncarnationEnd appends the first key after all keys of an incarnation.

@@ -6,12 +6,7 @@ import (
 
 // SetLeased adds a stream to the index of writer leases, or removes it.
 func (b *Batch) SetLeased(name stream.Name, leased bool) {
-	b.key = append(append(b.key[:0], prefixLease), name...)
-	if leased {
-		b.put()
-	} else {
-		b.delete()
-	}
+	b.putOrDelete(leased, append(append(b.key[:0], prefixLease), name...))
 }
 
 // EachLease calls fn with each stream that has a writer lease. It stops at the first error.

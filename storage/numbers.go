@@ -40,20 +40,15 @@ func (b *Batch) AddNumbers(incarnation uint64, r *stream.Record, first uint64) {
 // StageNumbers writes the tables of AddNumbers to the batch. It is called once for each commit.
 func (b *Batch) StageNumbers() {
 	for _, t := range b.numbers {
-		b.key = appendNumbersKey(b.key[:0], t.incarnation, t.end)
-		b.put(t.value)
+		b.put(appendNumbersKey(b.key[:0], t.incarnation, t.end), t.value)
 	}
 }
 
 // FreeNumbers removes the tables of an incarnation that end at or before pos.
 func (b *Batch) FreeNumbers(incarnation, pos uint64) error {
-	b.open() // sets target
-	b.key, b.end = appendNumbersKey(b.key[:0], incarnation, 0), appendNumbersKey(b.end[:0], incarnation, pos+1)
-	if err := b.engine.scan(b.key, b.end, b.deleteStored); err != nil {
-		return fmt.Errorf("free the numbers of incarnation %d: %w", incarnation, err)
-	}
 	b.dropNewNumbers(incarnation, pos)
-	return nil
+	keys := keyRange{appendNumbersKey(nil, incarnation, 0), appendNumbersKey(nil, incarnation, pos+1)}
+	return wrapError("free the numbers of records", b.engine.cfg.Dir, b.deleteStored(keys))
 }
 
 // dropNewNumbers removes the tables in this batch that end at or before pos.
@@ -62,8 +57,7 @@ func (b *Batch) dropNewNumbers(incarnation, pos uint64) {
 		if t.incarnation != incarnation || t.end > pos {
 			return false
 		}
-		b.key = appendNumbersKey(b.key[:0], incarnation, t.end)
-		b.delete()
+		b.delete(appendNumbersKey(b.key[:0], incarnation, t.end))
 		return true
 	})
 }

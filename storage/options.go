@@ -58,7 +58,7 @@ func (e *Engine) options() *pebble.Options {
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               baseLevelBytes,
 		MaxOpenFiles:                openTablesMax,
-		Logger:                      pebbleLogger{e},
+		Logger:                      pebbleLogger{&e.cfg},
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,
 			FlushBegin:      func(pebble.FlushInfo) { e.cfg.CountJob(1) },
@@ -144,18 +144,18 @@ func (e *Engine) backgroundError(err error) {
 }
 
 // pebbleLogger forwards the messages of pebble to Config.Log.
-type pebbleLogger struct{ e *Engine }
+type pebbleLogger struct{ cfg *Config }
 
 func (l pebbleLogger) Infof(format string, args ...any) {
-	if log := l.e.cfg.Log; log.Enabled(context.Background(), slog.LevelDebug) {
+	if log := l.cfg.Log; log.Enabled(context.Background(), slog.LevelDebug) {
 		log.Debug("pebble", "message", fmt.Sprintf(format, args...))
 	}
 }
 
 func (l pebbleLogger) Errorf(format string, args ...any) {
-	l.e.cfg.Log.Warn("pebble", "message", fmt.Sprintf(format, args...))
+	l.cfg.Log.Warn("pebble", "message", fmt.Sprintf(format, args...))
 }
 
 func (l pebbleLogger) Fatalf(format string, args ...any) {
-	l.e.cfg.Fatal(fmt.Errorf("database %s: "+format, append([]any{l.e.cfg.Dir}, args...)...))
+	l.cfg.Fatal(fmt.Errorf("database %s: "+format, append([]any{l.cfg.Dir}, args...)...))
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -53,25 +54,25 @@ func loadPointer(fs vfs.FS, dir string) (string, error) {
 // checkNoTables returns an error if there are tables without a pointer: the pointer was lost. After
 // a crash during the creation of the first instance, there is no pointer, but also no table.
 func checkNoTables(fs vfs.FS, dir string) error {
+	names, err := listParsed(fs, dir, parseInstanceName)
+	for i := 0; err == nil && i < len(names); i++ {
+		var files []string
+		if files, err = fs.List(fs.PathJoin(dir, names[i])); slices.ContainsFunc(files, isTableName) {
+			return durable.Corruptf(fs.PathJoin(dir, pointerFile), "it is missing, but %s has tables", names[i])
+		}
+	}
+	return err
+}
+
+func isTableName(name string) bool { return strings.HasSuffix(name, tableSuffix) }
+
+// listParsed returns the names in a directory that parse accepts.
+func listParsed(fs vfs.FS, dir string, parse func(name string) (uint64, bool)) ([]string, error) {
 	names, err := fs.List(dir)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if _, ok := parseInstanceName(name); !ok {
-			continue
-		}
-		files, err := fs.List(fs.PathJoin(dir, name))
-		if err != nil {
-			return err
-		}
-		for _, file := range files {
-			if strings.HasSuffix(file, tableSuffix) {
-				return durable.Corruptf(fs.PathJoin(dir, pointerFile), "it is missing, but %s has tables", name)
-			}
-		}
-	}
-	return nil
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, ok := parse(name)
+		return !ok
+	}), err
 }
 
 func savePointer(fs vfs.FS, dir, name string) error {

@@ -13,8 +13,7 @@ import (
 // Producer returns the encoded state of a producer. The caller may keep it.
 func (e *Engine) Producer(incarnation uint64, id string) (encoded []byte, ok bool, err error) {
 	var buf [128]byte
-	encoded, ok, err = e.get(appendProducerKey(buf[:0], incarnation, id))
-	return encoded, ok, wrapError("read producer "+id, e.cfg.Dir, err)
+	return e.get("read a producer", appendProducerKey(buf[:0], incarnation, id))
 }
 
 // EachProducer calls fn with the producers of an incarnation in the order of their IDs, until fn returns false.
@@ -26,7 +25,8 @@ func (e *Engine) EachProducer(incarnation uint64, fn func(id string, p stream.Pr
 	})
 }
 
-func (e *Engine) get(key []byte) (value []byte, ok bool, err error) {
+// get returns a copy of a value. operation describes the read in an error.
+func (e *Engine) get(operation string, key []byte) (value []byte, ok bool, err error) {
 	in, err := e.acquire()
 	if err != nil {
 		return nil, false, err
@@ -38,10 +38,19 @@ func (e *Engine) get(key []byte) (value []byte, ok bool, err error) {
 		return nil, false, nil
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, false, wrapError(operation, e.cfg.Dir, err)
 	}
 	value = append(make([]byte, 0, len(v)), v...)
 	return value, true, closer.Close()
+}
+
+// getNumbers is get for a result of appendNumbers.
+func (e *Engine) getNumbers(operation string, key []byte, numbers ...*uint64) (ok bool, err error) {
+	value, ok, err := e.get(operation, key)
+	if ok && err == nil {
+		err = wrapError(operation, e.cfg.Dir, parseNumbers(value, numbers...))
+	}
+	return ok && err == nil, err
 }
 
 // successor returns the first key after all keys that begin with b. It may modify b. b must have a
@@ -58,58 +67,39 @@ func successor(b []byte) []byte {
 // begins with the last record that starts at or before pos, or with the first record. fn must not
 // retain value. All records are of the same state of the database.
 func (e *Engine) Records(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
+	var low, high, seek [dataKeyLen]byte
+	lower := appendIncarnation(low[:0], prefixData, incarnation)
+	upper := appendIncarnationEnd(high[:0], prefixData, incarnation)
+	err := e.withBodies(func(db pebble.Reader, bodies *resolver) error {
+		return e.scanReader(db, lower, upper, func(it *pebble.Iterator) error {
+			at := appendDataKey(seek[:0], incarnation, pos)
+			ok := it.SeekGE(at) && string(it.Key()) == string(at) // common: a read continues where the previous one ended
+			for ok = ok || it.SeekLT(at) || it.First(); ok; ok = it.Next() {
+				record, err := parseDataKey(it.Key())
+				if err != nil {
+					return err
+				}
+				if value, err := bodies.replicatedValue(it); err != nil || !fn(record.First, value) {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	return wrapError(fmt.Sprintf("read records of incarnation %d", incarnation), e.cfg.Dir, err)
+}
+
+// withBodies calls fn with the current database, and keeps the bodies of its records readable meanwhile.
+func (e *Engine) withBodies(fn func(db pebble.Reader, bodies *resolver) error) error {
 	in, err := e.acquire()
 	if err != nil {
 		return err
 	}
 	defer in.release()
 	defer e.pins.unpin(e.pins.pin(in))
-	r := in.segments.resolver()
-	defer r.close()
-	return e.records(in, incarnation, pos, r.resolve, fn)
-}
-
-// RecordHeaders is Records for a caller that needs no data. Records whose data needs a read of its own are in
-// their archived form.
-func (e *Engine) RecordHeaders(incarnation, pos uint64, fn func(start uint64, value []byte) (more bool)) error {
-	in, err := e.acquire()
-	if err != nil {
-		return err
-	}
-	defer in.release()
-	return e.records(in, incarnation, pos, withoutBodies, fn)
-}
-
-func (e *Engine) records(in *instance, incarnation, pos uint64, convert func(stored []byte) ([]byte, error),
-	fn func(start uint64, value []byte) (more bool)) error {
-	var low, high, seek [dataKeyLen]byte
-	lower := appendIncarnation(low[:0], prefixData, incarnation)
-	upper := appendIncarnationEnd(high[:0], prefixData, incarnation)
-	err := e.scanInstance(in, lower, upper, func(it *pebble.Iterator) error {
-		at := appendDataKey(seek[:0], incarnation, pos)
-		ok := it.SeekGE(at) && string(it.Key()) == string(at) // common: a read continues where the previous one ended
-		if !ok {
-			ok = it.SeekLT(at) || it.First()
-		}
-		for ; ok; ok = it.Next() {
-			record, err := parseDataKey(it.Key())
-			if err != nil {
-				return err
-			}
-			v, err := it.ValueAndErr()
-			if err == nil {
-				v, err = convert(v)
-			}
-			if err != nil {
-				return err
-			}
-			if !fn(record.First, v) {
-				return nil
-			}
-		}
-		return nil
-	})
-	return wrapError(fmt.Sprintf("read records of incarnation %d", incarnation), e.cfg.Dir, err)
+	bodies := in.segments.resolver()
+	defer bodies.close()
+	return fn(in.db, &bodies)
 }
 
 // pairVisitor receives a pair. It must not retain key and value.
@@ -141,11 +131,11 @@ func (e *Engine) scan(lower, upper []byte, fn func(*pebble.Iterator) error) erro
 		return err
 	}
 	defer in.release()
-	return e.scanInstance(in, lower, upper, fn)
+	return e.scanReader(in.db, lower, upper, fn)
 }
 
-func (e *Engine) scanInstance(in *instance, lower, upper []byte, fn func(*pebble.Iterator) error) (err error) {
-	it, err := in.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+func (e *Engine) scanReader(r pebble.Reader, lower, upper []byte, fn func(*pebble.Iterator) error) (err error) {
+	it, err := r.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 )
@@ -242,7 +241,7 @@ func (r *Round) UnusedFiles() ([]string, error) {
 	return slices.DeleteFunc(slices.Concat(instances, files), func(name string) bool {
 		_, isInstance := parseInstanceName(name)
 		isOld := isInstance && name < in.name
-		return !isOld && (used[name] || !strings.HasSuffix(name, tableSuffix))
+		return !isOld && (used[name] || !isTableName(name))
 	}), errors.Join(instancesErr, filesErr, err)
 }
 

@@ -3,9 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strings"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"mainstem/internal/durable"
 )
@@ -23,7 +20,7 @@ func (e *Engine) Replace(dir string) error {
 	if err := e.createFrom(dir, name); err != nil {
 		return fmt.Errorf("replace database by %s: %w", dir, err)
 	}
-	in, err := e.openInstance(name, mustExist)
+	in, err := e.openInstance(name, true)
 	if err != nil {
 		return fmt.Errorf("replace database by %s: %w", dir, err)
 	}
@@ -38,39 +35,31 @@ func (e *Engine) Replace(dir string) error {
 	return nil
 }
 
-// createFrom creates the directory of an instance from a checkpoint. The directory and its parent
-// are durable when it returns.
-func (e *Engine) createFrom(checkpoint, name string) error {
+// createFrom creates the directory of an instance from a checkpoint. It links the tables and the segments, and copies
+// the other files. The directory and its parent are durable when it returns.
+func (e *Engine) createFrom(checkpoint, instance string) error {
 	fs := e.cfg.FS
-	to := fs.PathJoin(e.cfg.Dir, name)
+	to := fs.PathJoin(e.cfg.Dir, instance)
 	if err := fs.RemoveAll(to); err != nil { // of a failed attempt
 		return err
 	}
 	if err := durable.MakeDir(fs, to); err != nil {
 		return err
 	}
-	if err := linkCheckpoint(fs, checkpoint, to); err != nil {
-		return err
-	}
-	return durable.SyncDir(fs, to)
-}
-
-// linkCheckpoint creates hard links to the tables and the segments, and copies the other files.
-func linkCheckpoint(fs vfs.FS, from, to string) error {
-	names, err := fs.List(from)
+	names, err := fs.List(checkpoint)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
-		src, dst := fs.PathJoin(from, name), fs.PathJoin(to, name)
-		if (strings.HasSuffix(name, tableSuffix) || isSegmentName(name)) && fs.Link(src, dst) == nil {
+		src, dst := fs.PathJoin(checkpoint, name), fs.PathJoin(to, name)
+		if (isTableName(name) || isSegmentName(name)) && fs.Link(src, dst) == nil {
 			continue
 		}
 		if err := durable.CopyFile(fs, src, dst); err != nil {
 			return fmt.Errorf("copy %s: %w", src, err)
 		}
 	}
-	return nil
+	return durable.SyncDir(fs, to)
 }
 
 // retire waits for the readers of a replaced instance, closes it and removes its files. If the

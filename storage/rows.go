@@ -17,46 +17,29 @@ const (
 
 // SetRow stores the row of a compacted stream at a position. nil removes it.
 func (b *Batch) SetRow(incarnation, pos uint64, row *stream.Row) {
-	b.key = appendRowKey(b.key[:0], incarnation, pos, rowContent)
-	if row == nil {
-		b.delete()
-		return
+	var value []byte
+	if row != nil {
+		value = stream.AppendRow(nil, row)
 	}
-	b.put(stream.AppendRow(nil, row))
+	b.putOrDelete(row != nil, appendRowKey(b.key[:0], incarnation, pos, rowContent), value)
 }
 
 // SetRowHidden stores stream.Row.HiddenFrom. It has its own key, so that the row is not written again.
 func (b *Batch) SetRowHidden(incarnation, pos, from uint64) {
-	b.key = appendRowKey(b.key[:0], incarnation, pos, rowHidden)
-	if from == 0 {
-		b.delete()
-		return
-	}
-	b.end = binary.BigEndian.AppendUint64(b.end[:0], from)
-	b.put(b.end)
+	b.value = appendNumbers(b.value[:0], from)
+	b.putOrDelete(from != 0, appendRowKey(b.key[:0], incarnation, pos, rowHidden), b.value)
 }
 
 // IndexRow stores the positions of the row with an ID. The zero Range removes the ID from the index.
 func (b *Batch) IndexRow(incarnation uint64, id stream.RowID, at stream.Range) {
-	b.key = appendRowIndexKey(b.key[:0], incarnation, id)
-	if at == (stream.Range{}) {
-		b.delete()
-		return
-	}
-	b.end = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b.end[:0], at.From), at.To)
-	b.put(b.end)
+	b.value = appendNumbers(b.value[:0], at.From, at.To)
+	b.putOrDelete(at != stream.Range{}, appendRowIndexKey(b.key[:0], incarnation, id), b.value)
 }
 
 // FindRow returns what IndexRow has stored.
 func (e *Engine) FindRow(incarnation uint64, id stream.RowID) (at stream.Range, ok bool, err error) {
-	value, ok, err := e.get(appendRowIndexKey(nil, incarnation, id))
-	switch {
-	case err != nil || !ok:
-		return at, false, wrapError("find a row", e.cfg.Dir, err)
-	case len(value) != 16:
-		return at, false, fmt.Errorf("%w: the index entry of row %x has the wrong length", ErrCorrupt, id)
-	}
-	return stream.Range{From: binary.BigEndian.Uint64(value), To: binary.BigEndian.Uint64(value[8:])}, true, nil
+	ok, err = e.getNumbers("find a row", appendRowIndexKey(nil, incarnation, id), &at.From, &at.To)
+	return at, ok, err
 }
 
 // Rows calls fn with the rows of an incarnation from a position on, until fn returns false. fn must

@@ -39,7 +39,7 @@ func (b *Batch) PutReferences(entry *raft.Log, incarnation, pos uint64, header [
 	if !slices.ContainsFunc(appends, isPacked) || slices.ContainsFunc(r.removed, isRemoved) || !b.keepEntry(entry) {
 		return false
 	}
-	value := append(append(b.end[:0], referenceVersion), r.place.Segment[:]...)
+	value := append(append(b.value[:0], referenceVersion), r.place.Segment[:]...)
 	value = append(binary.AppendUvarint(value, uint64(len(header))), header...)
 	for _, a := range appends {
 		at, ok := offsetIn(entry.Data, a.Packed)
@@ -54,7 +54,7 @@ func (b *Batch) PutReferences(entry *raft.Log, incarnation, pos uint64, header [
 		r.bytes += int(a.Len())
 	}
 	b.PutRecord(incarnation, pos, value)
-	b.end = value
+	b.value = value
 	return true
 }
 
@@ -76,8 +76,8 @@ func (b *Batch) keepEntry(entry *raft.Log) bool {
 	}
 	r.place, r.commands = place, countCommands(entry.Data)
 	if r.marked != place.Segment { // Everything except the bodies is garbage when the log releases the segment.
-		r.marked, b.key = place.Segment, segmentKey(tableGarbage, place.Segment, 0)
-		b.put()
+		r.marked = place.Segment
+		b.put(segmentKey(tableGarbage, place.Segment, 0))
 	}
 	return true
 }
@@ -93,10 +93,8 @@ func (b *Batch) putBodies() {
 			kept.lead = kept.offset - end
 		}
 		end = kept.offset + kept.length
-		b.key = segmentKey(tableBodies, r.place.Segment, kept.offset)
-		b.put(kept.encode())
-		b.key = numbersKey(tableRecords, kept.record.incarnation, kept.record.pos, uint64(kept.offset))
-		b.put(r.place.Segment[:])
+		b.put(segmentKey(tableBodies, r.place.Segment, kept.offset), kept.encode())
+		b.put(numbersKey(tableRecords, kept.record.incarnation, kept.record.pos, uint64(kept.offset)), r.place.Segment[:])
 	}
 	r.bodies = r.bodies[:0]
 }
@@ -122,8 +120,7 @@ func (b *Batch) releaseBodies(s stream.Span) {
 func (b *Batch) finishReferences(applied uint64) {
 	b.putBodies()
 	for _, s := range b.references.removed {
-		b.key = numbersKey(tableQueue, applied, s.Incarnation, s.From, s.To)
-		b.put()
+		b.put(numbersKey(tableQueue, applied, s.Incarnation, s.From, s.To))
 	}
 }
 

@@ -454,7 +454,7 @@ func TestDamagedBodyIsReportedAndNeverReturned(t *testing.T) {
 					damage(k, path)
 				}
 			}
-			k.check(k.RecordHeaders(1, 0, func(uint64, []byte) bool { return true }))
+			k.check(k.ReadHeaders(func(h Headers) error { return h.Each(1, 0, func(*stream.Record) bool { return true }) }))
 			readErr := k.Records(1, 0, func(uint64, []byte) bool { t.Error("got a record"); return false })
 			_, r := openReader(t, k.snapshots, listed(t, k.snapshots)[0])
 			_, sendErr := io.Copy(io.Discard, r)

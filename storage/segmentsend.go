@@ -29,10 +29,9 @@ type segmentSource struct {
 }
 
 func openSegmentSource(checkpoint string, r resolver) (*segmentSource, error) {
-	db, err := pebble.Open(checkpoint, &pebble.Options{FS: readOnlyFS{r.fs}, ReadOnly: true, ErrorIfNotExists: true,
-		Logger: quietLogger{}, EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}})
+	db, err := openToRead(r.fs, checkpoint)
 	if err != nil {
-		return nil, openError(checkpoint, err)
+		return nil, err
 	}
 	live, err := newLiveBodies(db)
 	if err != nil {
@@ -127,14 +126,4 @@ func (u *unarchiver) copyBodies(f vfs.File, size int64) error {
 		end = offset + length
 	}
 	return nil
-}
-
-// quietLogger drops the messages of a database that is only read. Its errors reach the caller.
-type quietLogger struct{}
-
-func (quietLogger) Infof(string, ...any)  {}
-func (quietLogger) Errorf(string, ...any) {}
-
-func (quietLogger) Fatalf(format string, args ...any) {
-	panic(errors.New("read a checkpoint: " + fmt.Sprintf(format, args...)))
 }

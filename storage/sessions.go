@@ -13,34 +13,26 @@ const (
 
 // PutSession sets the encoded state of a proposer's session.
 func (b *Batch) PutSession(id uint64, encoded []byte) {
-	b.key = appendIncarnation(b.key[:0], prefixSession, id)
-	b.put(encoded)
+	b.put(appendIncarnation(b.key[:0], prefixSession, id), encoded)
 }
 
 // DropSession removes a session with its slots and results.
-func (b *Batch) DropSession(id uint64) {
-	b.key = appendIncarnation(b.key[:0], prefixSession, id)
-	b.end = appendIncarnationEnd(b.end[:0], prefixSession, id)
-	must(b.open().DeleteRange(b.key, b.end, nil))
-}
+func (b *Batch) DropSession(id uint64) { b.deleteRange(incarnationKeys(prefixSession, id)) }
 
 // PutSlot sets a slot of a session. It contains the results of a batch and the state of the session
 // after it.
 func (b *Batch) PutSlot(id uint64, slot byte, encoded []byte) {
-	b.key = append(appendIncarnation(b.key[:0], prefixSession, id), slot)
-	b.put(encoded)
+	b.put(append(appendIncarnation(b.key[:0], prefixSession, id), slot), encoded)
 }
 
 // PutResults sets the encoded results of a batch that has no slot.
 func (b *Batch) PutResults(id, sequence uint64, encoded []byte) {
-	b.key = appendResultsKey(b.key[:0], id, sequence)
-	b.put(encoded)
+	b.put(appendResultsKey(b.key[:0], id, sequence), encoded)
 }
 
 // DeleteResults removes the results of a batch that has no slot.
 func (b *Batch) DeleteResults(id, sequence uint64) {
-	b.key = appendResultsKey(b.key[:0], id, sequence)
-	b.delete()
+	b.delete(appendResultsKey(b.key[:0], id, sequence))
 }
 
 func appendResultsKey(b []byte, id, sequence uint64) []byte {

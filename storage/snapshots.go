@@ -71,40 +71,43 @@ func OpenSnapshots(cfg SnapshotsConfig) (*Snapshots, error) {
 	return s, nil
 }
 
-func (s *Snapshots) load() error {
+func (s *Snapshots) load() (err error) {
 	fs := s.cfg.FS
 	if err := durable.MakeDir(fs, s.cfg.Dir); err != nil {
 		return err
 	}
-	names, err := fs.List(s.cfg.Dir)
-	if err != nil {
+	var ids []string
+	if s.complete, ids, err = readSnapshots(fs, s.cfg.Dir); err != nil {
 		return err
 	}
-	for _, name := range names {
-		sequence, ok := parseSnapshotID(name)
-		if !ok {
-			continue
-		}
+	for _, id := range ids {
+		sequence, _ := parseSnapshotID(id)
 		s.sequence = max(s.sequence, sequence)
-		snap, err := readSnapshot(fs, s.cfg.Dir, name)
-		if err != nil {
-			return err
-		}
-		if snap != nil {
-			s.complete = append(s.complete, snap)
-			continue
-		}
-		s.cfg.Log.Info("incomplete snapshot removed", "id", name)
-		if err := fs.RemoveAll(fs.PathJoin(s.cfg.Dir, name)); err != nil {
-			return err
+		if !slices.ContainsFunc(s.complete, func(snap *snapshot) bool { return snap.meta.ID == id }) {
+			s.cfg.Log.Info("incomplete snapshot removed", "id", id)
+			if err := fs.RemoveAll(fs.PathJoin(s.cfg.Dir, id)); err != nil {
+				return err
+			}
 		}
 	}
-	slices.SortFunc(s.complete, newestFirst)
 	s.removeOld()
 	if len(s.complete) > 0 {
 		s.cfg.Metrics.snapshotBytes.Set(float64(s.diskBytes(s.complete[0])))
 	}
 	return nil
+}
+
+// readSnapshots returns the complete snapshots, newest first, and the IDs of all.
+func readSnapshots(fs vfs.FS, dir string) (complete []*snapshot, ids []string, err error) {
+	ids, err = listParsed(fs, dir, parseSnapshotID)
+	for i := 0; err == nil && i < len(ids); i++ {
+		var snap *snapshot
+		if snap, err = readSnapshot(fs, dir, ids[i]); snap != nil {
+			complete = append(complete, snap)
+		}
+	}
+	slices.SortFunc(complete, newestFirst)
+	return complete, ids, err
 }
 
 // readSnapshot checks the files of a snapshot. It returns nil for an incomplete snapshot.

@@ -162,7 +162,7 @@ func moveToTail(it *pebble.Iterator, s *stream.State) (isShort bool, err error) 
 	it.SetBounds(appendDataKey(low[:0], s.Incarnation, s.FreedTo), appendIncarnationEnd(high[:0], prefixData, s.Incarnation))
 	var last stream.Record
 	if it.Last() {
-		last, err = currentHeader(it)
+		last, err = currentRecord(it, withoutBodies)
 	} else {
 		err = it.Error()
 	}

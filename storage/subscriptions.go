@@ -9,49 +9,37 @@ import (
 
 // PutSubscription sets the encoded state of a subscription.
 func (b *Batch) PutSubscription(number uint64, encoded []byte) {
-	b.key = appendIncarnation(b.key[:0], prefixSubscription, number)
-	b.put(encoded)
+	b.put(appendIncarnation(b.key[:0], prefixSubscription, number), encoded)
 }
 
 // DeleteSubscription removes a subscription. Its links must be removed before.
 func (b *Batch) DeleteSubscription(number uint64) {
-	b.key = appendIncarnation(b.key[:0], prefixSubscription, number)
-	b.delete()
+	b.delete(appendIncarnation(b.key[:0], prefixSubscription, number))
 }
 
 // PutLink sets the encoded cursor of a subscription on a stream. isNew must be true for the first
 // cursor.
 func (b *Batch) PutLink(name stream.Name, number uint64, encoded []byte, isNew bool) {
-	b.key = appendLinkKey(b.key[:0], name, number)
-	b.put(encoded)
+	b.put(appendLinkKey(b.key[:0], name, number), encoded)
 	if isNew {
-		b.key = appendLinkedKey(b.key[:0], number, name)
-		b.put()
+		b.put(appendLinkedKey(b.key[:0], number, name))
 	}
 }
 
 // DeleteLink removes the cursor of a subscription on a stream.
 func (b *Batch) DeleteLink(name stream.Name, number uint64) {
-	b.key = appendLinkKey(b.key[:0], name, number)
-	b.delete()
-	b.key = appendLinkedKey(b.key[:0], number, name)
-	b.delete()
+	b.delete(appendLinkKey(b.key[:0], name, number))
+	b.delete(appendLinkedKey(b.key[:0], number, name))
 }
 
 // PutFeed sets the encoded feed of a stream; nil removes it.
 func (b *Batch) PutFeed(name stream.Name, encoded []byte) {
-	b.key = append(append(b.key[:0], prefixFeed), name...)
-	if encoded == nil {
-		b.delete()
-		return
-	}
-	b.put(encoded)
+	b.putOrDelete(encoded != nil, append(append(b.key[:0], prefixFeed), name...), encoded)
 }
 
 // PutSigningKeys sets the encoded signing keys.
 func (b *Batch) PutSigningKeys(encoded []byte) {
-	b.key = append(b.key[:0], prefixSigning)
-	b.put(encoded)
+	b.put([]byte{prefixSigning}, encoded)
 }
 
 // appendLinkPrefix appends the prefix of all links of a stream. Names have no zero byte, therefore
@@ -101,8 +89,7 @@ func (e *Engine) LinksOf(name stream.Name, above uint64, fn func(number uint64, 
 
 // Link returns the encoded cursor of a subscription on a stream.
 func (e *Engine) Link(name stream.Name, number uint64) (encoded []byte, ok bool, err error) {
-	encoded, ok, err = e.get(appendLinkKey(nil, name, number))
-	return encoded, ok, wrapError("read a link of "+string(name), e.cfg.Dir, err)
+	return e.get("read a link of "+string(name), appendLinkKey(nil, name, number))
 }
 
 // Linked calls fn with the streams that a subscription is linked to and that come after a name, in
@@ -116,6 +103,5 @@ func (e *Engine) Linked(number uint64, after stream.Name, fn func(name stream.Na
 
 // SigningKeys returns the encoded signing keys.
 func (e *Engine) SigningKeys() (encoded []byte, ok bool, err error) {
-	encoded, ok, err = e.get([]byte{prefixSigning})
-	return encoded, ok, wrapError("read signing keys", e.cfg.Dir, err)
+	return e.get("read signing keys", []byte{prefixSigning})
 }

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -148,34 +147,21 @@ func (t Tier) Freed(limit int) (queue []Freed, err error) {
 
 // Records visits the records that start in a span. fn must not retain the memory of a record.
 func (t Tier) Records(s stream.Span, fn func(stream.Record) bool) error {
-	e := t.engine
-	in, err := e.acquire()
-	if err != nil {
-		return err
-	}
-	defer in.release()
-	defer e.pins.unpin(e.pins.pin(in))
-	bodies := in.segments.resolver()
-	defer bodies.close()
-	visit := func(it *pebble.Iterator) error {
-		return eachPair(it, func(key, value []byte) (bool, error) {
-			value, err := bodies.resolve(value)
-			if err != nil {
-				return false, err
+	keys := recordKeys(s)
+	err := t.engine.withBodies(func(db pebble.Reader, bodies *resolver) error {
+		if t.batch != nil && t.batch.isIndexed() {
+			db = t.batch.inner
+		}
+		return t.engine.scanReader(db, keys.from, keys.to, func(it *pebble.Iterator) error {
+			for ok := it.First(); ok; ok = it.Next() {
+				if r, err := currentRecord(it, bodies.resolve); err != nil || !fn(r) {
+					return err
+				}
 			}
-			_, start, _ := ParseRecordKey(key)
-			r, err := stream.ParseRecord(start, value)
-			if err != nil {
-				return false, fmt.Errorf("%w: key %x: %w", ErrCorrupt, key, err)
-			}
-			return fn(r), nil
+			return nil
 		})
-	}
-	lower, upper := appendDataKey(nil, s.Incarnation, s.From), appendDataKey(nil, s.Incarnation, s.To)
-	if t.batch != nil && t.batch.isIndexed() {
-		return t.scan(lower, upper, visit)
-	}
-	return wrapError("read records for the tier", e.cfg.Dir, e.scanInstance(in, lower, upper, visit))
+	})
+	return wrapError("read records for the tier", t.engine.cfg.Dir, err)
 }
 
 func getValue[T any](t Tier, key []byte, decode func([]byte) (T, error)) (value T, ok bool, err error) {
@@ -210,11 +196,7 @@ func (t Tier) scan(lower, upper []byte, fn func(*pebble.Iterator) error) error {
 	if t.batch == nil || !t.batch.isIndexed() {
 		return wrapError(operation, t.engine.cfg.Dir, t.engine.scan(lower, upper, fn))
 	}
-	it, err := t.batch.inner.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
-	if err == nil {
-		err = errors.Join(fn(it), t.engine.cfg.closeIterator(it))
-	}
-	return wrapError(operation, t.engine.cfg.Dir, err)
+	return wrapError(operation, t.engine.cfg.Dir, t.engine.scanReader(t.batch.inner, lower, upper, fn))
 }
 
 func tierKey(table byte, numbers ...uint64) []byte {

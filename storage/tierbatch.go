@@ -6,68 +6,57 @@ import (
 
 // PutTierState sets the state of the tier.
 func (b *Batch) PutTierState(s stream.TierState) {
-	b.key = tierKey(tableState)
-	b.put(stream.AppendTierState(nil, s))
+	b.put(tierKey(tableState), stream.AppendTierState(nil, s))
 }
 
 // PutPurges sets the result of Tier.Purges.
 func (b *Batch) PutPurges(purges []stream.PurgeState) {
-	b.key = append(b.key[:0], prefixPurges)
-	b.put(stream.AppendPurges(nil, purges))
+	b.put([]byte{prefixPurges}, stream.AppendPurges(nil, purges))
 }
 
 // PutExtent adds or replaces an extent.
 func (b *Batch) PutExtent(e stream.Extent) {
-	b.key = tierKey(tableExtents, e.Incarnation, e.To)
-	b.put(stream.AppendExtent(nil, e))
+	b.put(tierKey(tableExtents, e.Incarnation, e.To), stream.AppendExtent(nil, e))
 }
 
 // DeleteExtent removes an extent.
 func (b *Batch) DeleteExtent(e stream.Extent) {
-	b.key = tierKey(tableExtents, e.Incarnation, e.To)
-	b.delete()
+	b.delete(tierKey(tableExtents, e.Incarnation, e.To))
 }
 
 // PutObject adds or replaces an object.
 func (b *Batch) PutObject(o stream.Object) {
-	b.key = tierKey(tableObjects, o.ID.Epoch, o.ID.Sequence)
-	b.put(stream.AppendObject(nil, o))
+	b.put(tierKey(tableObjects, o.ID.Epoch, o.ID.Sequence), stream.AppendObject(nil, o))
 }
 
 // DeleteObject removes an object.
 func (b *Batch) DeleteObject(id stream.ObjectID) {
-	b.key = tierKey(tableObjects, id.Epoch, id.Sequence)
-	b.delete()
+	b.delete(tierKey(tableObjects, id.Epoch, id.Sequence))
 }
 
 // PutHold adds or replaces a hold.
 func (b *Batch) PutHold(h stream.Hold) {
-	b.key = append(tierKey(tableHolds), h.ID...)
-	b.put(stream.AppendHold(nil, h))
+	b.put(append(tierKey(tableHolds), h.ID...), stream.AppendHold(nil, h))
 }
 
 // DeleteHold removes a hold.
 func (b *Batch) DeleteHold(id string) {
-	b.key = append(tierKey(tableHolds), id...)
-	b.delete()
+	b.delete(append(tierKey(tableHolds), id...))
 }
 
 // PutConfirmedToken sets the token of the marker that a node has read.
 func (b *Batch) PutConfirmedToken(node, token string) {
-	b.key = append(tierKey(tableNodes), node...)
-	b.put([]byte(token))
+	b.put(append(tierKey(tableNodes), node...), []byte(token))
 }
 
 // PutFreed queues a range.
 func (b *Batch) PutFreed(f Freed) {
-	b.key = f.key()
-	b.put()
+	b.put(f.key())
 }
 
 // DeleteFreed removes a range from the queue.
 func (b *Batch) DeleteFreed(f Freed) {
-	b.key = f.key()
-	b.delete()
+	b.delete(f.key())
 }
 
 // replacedRangeBytesMin is the size from which ReplaceRecords adds a range tombstone. For its cost, see
@@ -80,15 +69,14 @@ func (b *Batch) ReplaceRecords(s stream.Span, starts []uint64, values [][]byte) 
 	b.releaseBodies(s)
 	// Pebble and a Round look for deleted data, but not for overwritten data.
 	if s.Len() >= replacedRangeBytesMin {
-		b.key, b.end = appendDataKey(b.key[:0], s.Incarnation, s.From), appendDataKey(b.end[:0], s.Incarnation, s.To)
-		must(b.open().DeleteRange(b.key, b.end, nil))
+		b.deleteRange(recordKeys(s))
 	}
 	for i, start := range starts {
-		b.key = appendDataKey(b.key[:0], s.Incarnation, start)
+		key := appendDataKey(b.key[:0], s.Incarnation, start)
 		if s.Len() < replacedRangeBytesMin {
-			b.delete()
+			b.delete(key)
 		}
-		b.put(values[i])
+		b.put(key, values[i])
 	}
 }
 

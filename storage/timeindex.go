@@ -23,12 +23,10 @@ func (b *Batch) Reschedule(index TimeIndex, name stream.Name, from, to stream.Ti
 		return
 	}
 	if from != 0 {
-		b.key = appendTimeKey(b.key[:0], byte(index), from, name)
-		b.delete()
+		b.delete(appendTimeKey(b.key[:0], byte(index), from, name))
 	}
 	if to != 0 {
-		b.key = appendTimeKey(b.key[:0], byte(index), to, name)
-		b.put()
+		b.put(appendTimeKey(b.key[:0], byte(index), to, name))
 	}
 }
 
@@ -38,13 +36,9 @@ type Due struct {
 	Name stream.Name
 }
 
-// Due returns the entries of an index up to now, oldest first, and at most limit.
-func (e *Engine) Due(index TimeIndex, now stream.Time, limit int) ([]Due, error) {
-	return e.DueAfter(index, Due{}, now, limit)
-}
-
-// DueAfter is like Due for the entries that follow another one. It does not pass the deleted entries before it.
-func (e *Engine) DueAfter(index TimeIndex, after Due, now stream.Time, limit int) (due []Due, err error) {
+// Due returns the entries of an index that follow after, up to now, oldest first, and at most limit. It does not pass
+// the deleted entries before after.
+func (e *Engine) Due(index TimeIndex, after Due, now stream.Time, limit int) (due []Due, err error) {
 	if now <= 0 || limit <= 0 {
 		return nil, nil
 	}

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
+	"hash/crc32"
 	"io"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -20,11 +22,12 @@ const unarchiveBuffer = 256 << 10
 // the directory are durable when it returns nil. It returns an error if r has anything else than
 // one complete archive with valid checksums.
 func unarchive(fs vfs.FS, dir string, r io.Reader) error {
-	u := &unarchiver{fs: fs, dir: dir, r: bufio.NewReaderSize(r, unarchiveBuffer)}
-	if err := u.run(); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = fmt.Errorf("%w: it is incomplete", errArchive)
-		}
+	u := &unarchiver{fs: fs, dir: dir, crc: crc32.New(crc32.MakeTable(crc32.Castagnoli)), buffer: make([]byte, unarchiveBuffer)}
+	u.r = io.TeeReader(bufio.NewReader(r), u.crc)
+	switch err := u.run(); {
+	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
+		return fmt.Errorf("%w: it is incomplete", errArchive)
+	case err != nil:
 		return err
 	}
 	return durable.SyncDir(fs, dir)
@@ -33,10 +36,11 @@ func unarchive(fs vfs.FS, dir string, r io.Reader) error {
 type unarchiver struct {
 	fs     vfs.FS
 	dir    string
-	r      *bufio.Reader
-	last   string // name of the previous file; names must ascend
-	crc    uint32 // of the current file
-	crcAll uint32 // of the checksums of all files
+	r      io.Reader // adds the bytes to crc
+	buffer []byte
+	last   string      // name of the previous file; names must ascend
+	crc    hash.Hash32 // of the current file
+	crcAll uint32      // of the checksums of all files
 }
 
 func (u *unarchiver) run() error {
@@ -53,7 +57,7 @@ func (u *unarchiver) run() error {
 		return fmt.Errorf("%w: it begins with %q; another version may have sent it", errArchive, magic)
 	}
 	for count := uint32(0); ; count++ {
-		u.crc = 0
+		u.crc.Reset()
 		b, err := u.read(2)
 		if err != nil {
 			return err
@@ -71,22 +75,10 @@ func (u *unarchiver) run() error {
 	}
 }
 
-// read reads n bytes and adds them to the checksum of the current file. At the end of the data, it
-// returns io.EOF.
 func (u *unarchiver) read(n int) ([]byte, error) {
 	b := make([]byte, n)
-	if _, err := io.ReadFull(u.r, b); err != nil {
-		return nil, unifyEOF(err)
-	}
-	u.crc = durable.CRC32C(u.crc, b)
-	return b, nil
-}
-
-func unifyEOF(err error) error {
-	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return io.EOF
-	}
-	return err
+	_, err := io.ReadFull(u.r, b)
+	return b, err
 }
 
 func (u *unarchiver) writeFile(nameLen int) error {
@@ -108,7 +100,7 @@ func (u *unarchiver) writeFile(nameLen int) error {
 	if err != nil {
 		return err
 	}
-	crc := u.crc
+	crc := u.crc.Sum32()
 	sum, err := u.read(4)
 	if err != nil {
 		return err
@@ -133,21 +125,10 @@ func createSynced(fs vfs.FS, path string, fill func(vfs.File) error) error {
 	return errors.Join(err, f.Close())
 }
 
-// copyContent writes directly from the buffer of the reader.
+// copyContent leaves an early end of the archive to the next read, because a checksum follows each content.
 func (u *unarchiver) copyContent(f io.Writer, size int64) error {
-	for size > 0 {
-		b, err := u.r.Peek(int(min(size, unarchiveBuffer)))
-		if len(b) == 0 {
-			return unifyEOF(err)
-		}
-		u.crc = durable.CRC32C(u.crc, b) // before Write, which may modify b
-		if _, err := f.Write(b); err != nil {
-			return err
-		}
-		size -= int64(len(b))
-		_, _ = u.r.Discard(len(b)) // cannot fail, because the bytes are buffered
-	}
-	return nil
+	_, err := io.CopyBuffer(f, io.LimitReader(u.r, size), u.buffer)
+	return err
 }
 
 func (u *unarchiver) checkTrailer(count uint32) error {
@@ -162,7 +143,7 @@ func (u *unarchiver) checkTrailer(count uint32) error {
 	if count == 0 {
 		return fmt.Errorf("%w: it is empty", errArchive)
 	}
-	if _, err := u.r.ReadByte(); err == nil {
+	if _, err := u.read(1); err == nil {
 		return fmt.Errorf("%w: there is more data after its end", errArchive)
 	} else if !errors.Is(err, io.EOF) {
 		return err

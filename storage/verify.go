@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
@@ -51,7 +50,7 @@ func (e *Engine) verify(ctx context.Context, pace Pace) error {
 			return durable.Corruptf(e.cfg.FS.PathJoin(dir, table), "the table is missing")
 		}
 	}
-	return e.verifySegments(ctx, pace)
+	return verifySegments(ctx, e.cfg.FS, e.withLiveBodies, pace)
 }
 
 // tables returns the files of the current tables. The directory can also have tables that are being
@@ -91,7 +90,7 @@ func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
 	}
 	for _, file := range files {
 		err := s.withNewest(func(snap *snapshot) error {
-			if !strings.HasSuffix(file.name, tableSuffix) || !slices.Contains(snap.files, file) {
+			if !isTableName(file.name) || !slices.Contains(snap.files, file) {
 				return nil
 			}
 			path := s.cfg.FS.PathJoin(s.databaseDir(snap.meta.ID), file.name)

@@ -1,24 +1,29 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
+	"errors"
+	"math"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// SumVersion identifies the algorithm of RangeSum. Only sums with the same version can be compared.
+// SumVersion identifies the algorithm of Sum. Only sums with the same version can be compared.
 const SumVersion = 1
 
-// RangeSum is a checksum of a range of keys. Nodes with the same data have the same RangeSum. It
-// does not depend on how commits were grouped or on the tables.
-type RangeSum struct {
-	Hash  string // SHA-256, hexadecimal
-	Next  string // the first key after the range, or "" at the end of the database
-	Keys  uint64
-	Bytes uint64 // of keys and values
+// Sum is a checksum of a range of keys. Nodes with the same data have the same Hash. It does not depend on how
+// commits were grouped or on the tables.
+type Sum struct {
+	Hash    string // SHA-256, hexadecimal
+	Next    string // the first key after the range, or "" at the end of the database
+	Applied uint64 // index of the state; set only by Engine.Checksum
+	Keys    uint64
+	Bytes   uint64 // of keys and values
 }
 
 // Pace limits the speed of a read in the background. It is called with a number of bytes that were
@@ -96,14 +101,26 @@ func (v *View) Close() error {
 	return v.closeErr
 }
 
+// Checksum returns the Sum of the whole database.
+func (e *Engine) Checksum(ctx context.Context) (Sum, error) {
+	v, err := e.View()
+	if err != nil {
+		return Sum{}, err
+	}
+	g, err := v.Globals()
+	sum, sumErr := v.Sum(ctx, "", math.MaxUint64, unpaced)
+	sum.Applied = g.Applied
+	return sum, errors.Join(cmp.Or(err, sumErr), v.Close())
+}
+
 // Sum returns the checksum of the keys from a key on. The range ends when it has at least limit
-// bytes, or at the end of the database. It has at least one key if there is one. Like Checksum, it
+// bytes, or at the end of the database. It has at least one key if there is one. The hash
 // does not include Globals.Applied and Globals.Term.
-func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (sum RangeSum, err error) {
+func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (sum Sum, err error) {
 	const operation = "compute the checksum of a range"
 	g, err := loadGlobals(v.snap)
 	if err != nil {
-		return RangeSum{}, wrapError(operation, v.instance.dir, err)
+		return Sum{}, wrapError(operation, v.instance.dir, err)
 	}
 	var lower []byte
 	if from != "" { // pebble treats an empty bound differently
@@ -112,6 +129,7 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 	bodies := v.instance.segments.resolver()
 	defer bodies.close()
 	h, unpaced := sha256.New(), 0
+	var lengths [12]byte
 	err = iterate(v.snap, lower, nil, func(it *pebble.Iterator) error {
 		for ok := it.First(); skipLocal(it, ok); ok = it.Next() {
 			key := it.Key()
@@ -126,7 +144,10 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 			if key[0] == prefixGlobals {
 				value = g.replicated()
 			}
-			hashPair(h, key, value)
+			// The lengths separate the key from the value.
+			h.Write(appendNumbers(binary.BigEndian.AppendUint32(lengths[:0], uint32(len(key))), uint64(len(value))))
+			h.Write(key)
+			h.Write(value)
 			sum.Keys++
 			sum.Bytes += uint64(len(key) + len(value))
 			if unpaced += len(key) + len(value); unpaced >= paceBytes {
@@ -139,8 +160,11 @@ func (v *View) Sum(ctx context.Context, from string, limit uint64, pace Pace) (s
 		return nil
 	})
 	if err != nil {
-		return RangeSum{}, wrapError(operation, v.instance.dir, err)
+		return Sum{}, wrapError(operation, v.instance.dir, err)
 	}
 	sum.Hash = hex.EncodeToString(h.Sum(nil))
-	return sum, pace(ctx, unpaced)
+	if unpaced > 0 {
+		err = pace(ctx, unpaced)
+	}
+	return sum, err
 }

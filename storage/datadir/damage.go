@@ -34,26 +34,18 @@ func SaveDamage(fs vfs.FS, dir Dir, d Damage) error {
 	return nil
 }
 
-// LoadDamage reads the file DAMAGED. found reports whether it exists.
-func LoadDamage(fs vfs.FS, dir Dir) (d Damage, found bool, err error) {
-	data, err := durable.ReadFile(fs, dir.damage(), damageBytesMax)
-	if oserror.IsNotExist(err) {
-		return Damage{}, false, nil
-	}
-	if err != nil {
-		return Damage{}, false, fmt.Errorf("read %s: %w", dir.damage(), err)
-	}
-	if json.Unmarshal(data, &d) != nil || d.What == "" {
-		d.What = "the file does not describe the damage"
-	}
-	return d, true, nil
-}
-
 // CheckUndamaged returns an error that wraps durable.ErrCorrupt if the file DAMAGED exists.
 func CheckUndamaged(fs vfs.FS, dir Dir) error {
-	d, found, err := LoadDamage(fs, dir)
-	if err != nil || !found {
-		return err
+	data, err := durable.ReadFile(fs, dir.damage(), damageBytesMax)
+	if oserror.IsNotExist(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("read %s: %w", dir.damage(), err)
+	}
+	var d Damage
+	if json.Unmarshal(data, &d) != nil || d.What == "" {
+		d.What = "the file does not describe the damage"
 	}
 	return fmt.Errorf("%w: according to %s, this was found at %s: %s",
 		durable.ErrCorrupt, dir.damage(), d.FoundAt.UTC().Format(time.RFC3339), d.What)

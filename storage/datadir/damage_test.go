@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -22,9 +23,10 @@ func TestDamageIsStored(t *testing.T) {
 	if err := SaveDamage(fs, dir, want); err != nil {
 		t.Fatal(err)
 	}
-	got, found, err := LoadDamage(fs, dir)
-	if err != nil || !found || got != want {
-		t.Fatalf("got %+v, %v, %v", got, found, err)
+	var got Damage
+	content, err := durable.ReadFile(fs, dir.damage(), damageBytesMax)
+	if err = errors.Join(err, json.Unmarshal(content, &got)); err != nil || got != want {
+		t.Fatalf("got %+v, %v", got, err)
 	}
 	if err := CheckUndamaged(fs, dir); !errors.Is(err, durable.ErrCorrupt) || !strings.Contains(err.Error(), "it differs") {
 		t.Fatalf("got %v", err)

@@ -7,34 +7,18 @@ import (
 )
 
 // watermarkValues has the values of mainstem_disk_watermark.
-var watermarkValues = map[diskspace.Level]float64{diskspace.OK: 0, diskspace.Low: 1, diskspace.Full: 2}
+var watermarkValues = map[diskspace.Level]int64{diskspace.OK: 0, diskspace.Low: 1, diskspace.Full: 2}
 
-// SpaceMetrics has the metrics of a Space. A nil *SpaceMetrics does nothing.
-type SpaceMetrics struct{ free, total, watermark, ballast prometheus.Gauge }
-
-// NewSpaceMetrics registers the metrics. Call it once per registry.
-func NewSpaceMetrics(r prometheus.Registerer) *SpaceMetrics {
-	gauge := func(name, help string) prometheus.Gauge {
-		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-		r.MustRegister(g)
-		return g
+// RegisterMetrics publishes the Status. Call it once per registry.
+func (s *Space) RegisterMetrics(r prometheus.Registerer) {
+	gauge := func(name, help string, value func() int64) {
+		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) }))
 	}
-	return &SpaceMetrics{
-		free:  gauge("mainstem_disk_free_bytes", "Free bytes on the disk of the data directory."),
-		total: gauge("mainstem_disk_total_bytes", "Size of the disk of the data directory."),
-		watermark: gauge("mainstem_disk_watermark",
-			"0 with enough disk space, 1 below the soft watermark, 2 below the hard watermark: appends are rejected."),
-		ballast: gauge("mainstem_ballast_bytes",
-			"Size of the file that reserves disk space; 0 if it was removed because the disk is full."),
-	}
-}
-
-func (m *SpaceMetrics) observe(s SpaceStatus) {
-	if m == nil {
-		return
-	}
-	m.free.Set(float64(s.Free))
-	m.total.Set(float64(s.Total))
-	m.watermark.Set(watermarkValues[s.Level])
-	m.ballast.Set(float64(s.Ballast))
+	gauge("mainstem_disk_free_bytes", "Free bytes on the disk of the data directory.", func() int64 { return s.Status().Free })
+	gauge("mainstem_disk_total_bytes", "Size of the disk of the data directory.", func() int64 { return s.Status().Total })
+	gauge("mainstem_disk_watermark",
+		"0 with enough disk space, 1 below the soft watermark, 2 below the hard watermark: appends are rejected.",
+		func() int64 { return watermarkValues[s.Status().Level] })
+	gauge("mainstem_ballast_bytes", "Size of the file that reserves disk space; 0 if it was removed because the disk is full.",
+		func() int64 { return s.Status().Ballast })
 }

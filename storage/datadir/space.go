@@ -25,8 +25,7 @@ type SpaceConfig struct {
 
 	User SpaceUser // nil: none
 
-	Log     *slog.Logger  // nil: no messages
-	Metrics *SpaceMetrics // nil: not measured
+	Log *slog.Logger // nil: no messages
 
 	// Usage measures the disk of a directory. nil: the operating system is asked.
 	Usage func(dir string) (vfs.DiskUsage, error)
@@ -192,7 +191,6 @@ func (s *Space) measure() time.Duration {
 	}
 	s.status.Store(&status)
 	s.measureFailed = false
-	s.cfg.Metrics.observe(status)
 	if level != before {
 		s.logLevel(status, available)
 		s.cfg.User.LevelChanged(status)

@@ -19,8 +19,8 @@ var storageMutants = []mutant{
 	{
 		name:   "applied index stored separately",
 		breaks: "after a power failure, the database has a later applied index than its data",
-		edits: []edit{{"storage/batch.go", "\tb.put(b.end)\n\tif b.target != e.current.Load() {",
-			"\tb.open()\n\tmust(b.target.db.Set(b.key, b.end, pebble.NoSync))\n\tif b.target != e.current.Load() {"}},
+		edits: []edit{{"storage/batch.go", "\tb.put([]byte{prefixGlobals}, b.value)\n\tif b.target != e.current.Load() {",
+			"\tb.open()\n\tmust(b.target.db.Set([]byte{prefixGlobals}, b.value, pebble.NoSync))\n\tif b.target != e.current.Load() {"}},
 		caught: []catcher{inUnit("storage", "TestPowerCutLeavesPrefixWithItsGlobals")},
 	},
 	{
