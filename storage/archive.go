@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -75,16 +76,8 @@ func listArchive(fs vfs.FS, dir string) (files []archiveFile, size int64, err er
 // isArchiveName reports whether an archive may have a file with this name. The name must not lead
 // to another directory.
 func isArchiveName(name string) bool {
-	if name == "" || name == "." || name == ".." || len(name) > archiveNameMax {
-		return false
-	}
-	for i := range len(name) {
-		c := name[i]
-		if c <= ' ' || c > '~' || c == '/' || c == '\\' {
-			return false
-		}
-	}
-	return true
+	isInvalid := func(c rune) bool { return c <= ' ' || c > '~' || c == '/' || c == '\\' }
+	return name != "" && name != "." && name != ".." && len(name) <= archiveNameMax && !strings.ContainsFunc(name, isInvalid)
 }
 
 // archiver reads a checkpoint as an archive. The first Read starts a goroutine that writes it.
@@ -96,10 +89,6 @@ type archiver struct {
 
 	pipe    *io.PipeReader // nil before the first Read
 	writing sync.WaitGroup
-}
-
-func newArchiver(fs vfs.FS, dir string, files []archiveFile) *archiver {
-	return &archiver{fs: fs, dir: dir, files: files}
 }
 
 func (a *archiver) Read(p []byte) (int, error) {

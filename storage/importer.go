@@ -114,10 +114,7 @@ func (i *Importer) ingest() error {
 		return fmt.Errorf("import database: finish a table: %w", err)
 	}
 	in := i.engine.current.Load()
-	if err := in.db.Ingest(context.Background(), []string{i.path}); err != nil {
-		return wrapError("ingest a table", in.dir, err)
-	}
-	return nil
+	return wrapError("ingest a table", in.dir, in.db.Ingest(context.Background(), []string{i.path}))
 }
 
 // Finish completes the import and returns the globals of the database. Close must still be called.
@@ -179,13 +176,11 @@ func (b *Batch) clearSpan(incarnation uint64, r stream.Range) (err error) {
 
 // Close closes the database. Pairs that are not durable yet are discarded. The next import must add
 // them again.
-func (i *Importer) Close() error {
-	var errs []error
+func (i *Importer) Close() (err error) {
 	if i.table != nil {
-		errs = append(errs, i.table.Close())
+		err = i.table.Close()
 		i.table = nil
 	}
 	fs := i.engine.cfg.FS
-	errs = append(errs, i.engine.Close(), fs.RemoveAll(fs.PathJoin(i.engine.cfg.Dir, importDir)))
-	return errors.Join(errs...)
+	return errors.Join(err, i.engine.Close(), fs.RemoveAll(fs.PathJoin(i.engine.cfg.Dir, importDir)))
 }

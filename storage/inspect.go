@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -73,22 +72,18 @@ func inspectTables(dir string, progress func(read, total int64)) (g Globals, err
 }
 
 func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) error {
-	levels, err := db.SSTables()
+	tables, total, err := tableFiles(db, dir)
 	if err != nil {
-		return wrapError("list tables", dir, err)
+		return err
 	}
-	var total, read int64
-	tables := slices.Concat(levels...)
-	for _, table := range tables {
-		total += int64(table.Size)
-	}
+	var read int64
 	pace := func(_ context.Context, n int) error {
 		read += int64(n)
 		progress(min(read, total), total)
 		return nil
 	}
 	for _, table := range tables {
-		path := filepath.Join(dir, table.BackingSSTNum.String()+tableSuffix)
+		path := filepath.Join(dir, table)
 		if err := verifyTable(context.Background(), vfs.Default, path, pace); err != nil {
 			return missingIsCorrupt(path, err)
 		}

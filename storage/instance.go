@@ -88,8 +88,5 @@ func (in *instance) release() { in.readers.Done() }
 // more.
 func (in *instance) close() error {
 	in.readers.Wait()
-	if err := in.db.Close(); err != nil {
-		return fmt.Errorf("close database %s: %w", in.dir, err)
-	}
-	return nil
+	return wrapError("close database "+in.dir, in.dir, in.db.Close())
 }

@@ -76,10 +76,7 @@ func listParsed(fs vfs.FS, dir string, parse func(name string) (uint64, bool)) (
 }
 
 func savePointer(fs vfs.FS, dir, name string) error {
-	if err := durable.WriteJSON(fs, fs.PathJoin(dir, pointerFile), pointer{Instance: name}); err != nil {
-		return fmt.Errorf("select database %s: %w", name, err)
-	}
-	return nil
+	return wrapError("select database "+name, dir, durable.WriteJSON(fs, fs.PathJoin(dir, pointerFile), pointer{Instance: name}))
 }
 
 // removeUnused removes all instances except the current one. They remain after a crash during

@@ -3,6 +3,8 @@ package storage
 import (
 	"sync"
 
+	"mainstem/stream"
+
 	"github.com/cockroachdb/pebble/v2"
 )
 
@@ -22,10 +24,8 @@ const (
 type readAhead struct {
 	mu        sync.Mutex // guards the following fields
 	running   int
-	requested [readAheadSlots]requestedSpan // by incarnation
+	requested [readAheadSlots]stream.Span // by incarnation
 }
-
-type requestedSpan struct{ incarnation, from, to uint64 }
 
 // ReadAhead loads the records between two positions into the caches in the background. It skips what the last
 // call for the incarnation has requested, and does less if the disk is busy. A later read reports errors.
@@ -38,16 +38,16 @@ func (e *Engine) ReadAhead(incarnation, from, to uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := &a.requested[incarnation%readAheadSlots]
-	if s.incarnation != incarnation || from < s.from || from > s.to {
-		s.incarnation, s.to = incarnation, from
+	if s.Incarnation != incarnation || from < s.From || from > s.To {
+		s.Incarnation, s.To = incarnation, from
 	}
-	for s.from = from; s.to < to && a.running < readAheadParts; a.running++ {
+	for s.From = from; s.To < to && a.running < readAheadParts; a.running++ {
 		in, err := e.acquire()
 		if err != nil {
 			return
 		}
-		span := requestedSpan{incarnation, s.to, min(s.to+part, to)}
-		s.to = span.to
+		span := stream.Span{Incarnation: incarnation, From: s.To, To: min(s.To+part, to)}
+		s.To = span.To
 		go func() { // Close waits for the release.
 			defer in.release()
 			e.load(in, span)
@@ -59,11 +59,11 @@ func (e *Engine) ReadAhead(incarnation, from, to uint64) {
 }
 
 // load reads the blocks of a span into the block cache, and starts the reads of its bodies.
-func (e *Engine) load(in *instance, s requestedSpan) {
+func (e *Engine) load(in *instance, s stream.Span) {
 	bodies := in.segments.resolver()
 	defer bodies.close()
-	key := appendDataKey(nil, s.incarnation, s.from)
-	_ = iterate(in.db, key, appendDataKey(nil, s.incarnation, s.to), func(it *pebble.Iterator) error {
+	keys := recordKeys(s)
+	_ = iterate(in.db, keys.from, keys.to, func(it *pebble.Iterator) error {
 		var next [dataKeyLen]byte
 		for ok := it.First(); ok; {
 			value, err := it.ValueAndErr()
@@ -76,7 +76,7 @@ func (e *Engine) load(in *instance, s requestedSpan) {
 				continue
 			}
 			_, pos, _ := ParseRecordKey(it.Key())
-			ok = it.SeekGE(appendDataKey(next[:0], s.incarnation, pos+readAheadStride))
+			ok = it.SeekGE(appendDataKey(next[:0], s.Incarnation, pos+readAheadStride))
 		}
 		it.Last() // The last stride can skip a block.
 		return nil

@@ -233,15 +233,13 @@ func (r *Round) UnusedFiles() ([]string, error) {
 	defer in.release()
 	instances, instancesErr := in.fs.List(r.engine.cfg.Dir)
 	files, filesErr := in.fs.List(in.dir)
-	levels, err := in.db.SSTables()
-	used := map[string]bool{}
-	for _, table := range slices.Concat(levels...) {
-		used[table.BackingSSTNum.String()+tableSuffix] = true
-	}
+	used, _, err := tableFiles(in.db, in.dir)
+	slices.Sort(used)
 	return slices.DeleteFunc(slices.Concat(instances, files), func(name string) bool {
 		_, isInstance := parseInstanceName(name)
+		_, isUsed := slices.BinarySearch(used, name)
 		isOld := isInstance && name < in.name
-		return !isOld && (used[name] || !isTableName(name))
+		return !isOld && (isUsed || !isTableName(name))
 	}), errors.Join(instancesErr, filesErr, err)
 }
 

@@ -162,8 +162,5 @@ func (k *SnapshotSink) Cancel() error {
 		_ = k.unpack.Wait() // returns errCancelled
 	}
 	k.isDone = true
-	if err := k.store.cfg.FS.RemoveAll(k.dir); err != nil {
-		return fmt.Errorf("cancel snapshot %s: %w", k.meta.ID, err)
-	}
-	return nil
+	return wrapError("cancel snapshot "+k.meta.ID, k.dir, k.store.cfg.FS.RemoveAll(k.dir))
 }

@@ -195,13 +195,16 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	if snap == nil {
 		return nil, nil, fmt.Errorf("open snapshot %s: it does not exist", id)
 	}
-	dir := s.databaseDir(id)
-	r := &SnapshotReader{store: s, snap: snap, dir: dir, archive: newArchiver(s.cfg.FS, dir, snap.files)}
-	bodies, err := r.archive.addSegments()
+	archive := &archiver{fs: s.cfg.FS, dir: s.databaseDir(id), files: snap.files}
+	r := &SnapshotReader{archive, sync.OnceValue(func() error {
+		defer s.release(snap)
+		return archive.Close()
+	})}
+	bodies, err := archive.addSegments()
 	if err != nil {
-		return nil, nil, errors.Join(wrapError("open snapshot "+id, r.dir, err), r.Close())
+		return nil, nil, errors.Join(wrapError("open snapshot "+id, archive.dir, err), r.Close())
 	}
-	meta := r.snap.meta
+	meta := snap.meta
 	meta.Size += bodies
 	return &meta, r, nil
 }
@@ -267,26 +270,15 @@ func (s *Snapshots) remove(id string) error {
 
 // SnapshotReader reads a snapshot as an archive.
 type SnapshotReader struct {
-	store   *Snapshots
-	snap    *snapshot
-	dir     string
 	archive *archiver
-
-	closeOnce sync.Once
-	closeErr  error
+	close   func() error
 }
 
 // Checkpoint returns the directory of the checkpoint, for Engine.Replace. It exists until Close and
 // must not be changed.
-func (r *SnapshotReader) Checkpoint() (dir string) { return r.dir }
+func (r *SnapshotReader) Checkpoint() (dir string) { return r.archive.dir }
 
 func (r *SnapshotReader) Read(p []byte) (int, error) { return r.archive.Read(p) }
 
 // Close releases the snapshot. It is safe to call it twice.
-func (r *SnapshotReader) Close() error {
-	r.closeOnce.Do(func() {
-		r.closeErr = r.archive.Close()
-		r.store.release(r.snap)
-	})
-	return r.closeErr
-}
+func (r *SnapshotReader) Close() error { return r.close() }

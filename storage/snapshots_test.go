@@ -329,7 +329,7 @@ func sampleArchive(t testing.TB) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	data, err := io.ReadAll(iotest.OneByteReader(newArchiver(fs, "from", list)))
+	data, err := io.ReadAll(iotest.OneByteReader(&archiver{fs: fs, dir: "from", files: list}))
 	if err != nil || int64(len(data)) != size {
 		t.Fatalf("got %d bytes, %v, want %d", len(data), err, size)
 	}
@@ -410,7 +410,7 @@ func FuzzArchive(f *testing.F) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		again, err := io.ReadAll(newArchiver(fs, "to", list))
+		again, err := io.ReadAll(&archiver{fs: fs, dir: "to", files: list})
 		if err != nil || size != int64(len(again)) || !bytes.Equal(again, archive) {
 			t.Fatalf("got %x, %v, want %x", again, err, archive)
 		}

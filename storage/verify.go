@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/errors/oserror"
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -32,43 +33,40 @@ func (e *Engine) verify(ctx context.Context, pace Pace) error {
 	}
 	for _, table := range tables {
 		err := verifyTable(ctx, e.cfg.FS, e.cfg.FS.PathJoin(dir, table), pace)
-		if !oserror.IsNotExist(err) {
-			if err != nil {
+		if oserror.IsNotExist(err) { // A compaction may have removed the table, or Replace the whole directory.
+			newDir, newTables, err := e.tables()
+			if err != nil || newDir != dir {
 				return err
 			}
-			continue
-		}
-		// A compaction may have removed the table, or Replace the whole directory.
-		newDir, newTables, err := e.tables()
-		if err != nil {
+			if slices.Contains(newTables, table) {
+				return durable.Corruptf(e.cfg.FS.PathJoin(dir, table), "the table is missing")
+			}
+		} else if err != nil {
 			return err
-		}
-		if newDir != dir {
-			return nil
-		}
-		if slices.Contains(newTables, table) {
-			return durable.Corruptf(e.cfg.FS.PathJoin(dir, table), "the table is missing")
 		}
 	}
 	return verifySegments(ctx, e.cfg.FS, e.withLiveBodies, pace)
 }
 
-// tables returns the files of the current tables. The directory can also have tables that are being
-// created or removed.
+// tables returns the directory and the tableFiles of the current database.
 func (e *Engine) tables() (dir string, names []string, err error) {
 	in, err := e.acquire()
 	if err != nil {
 		return "", nil, err
 	}
 	defer in.release()
-	levels, err := in.db.SSTables()
-	if err != nil {
-		return "", nil, wrapError("list tables", in.dir, err)
-	}
+	names, _, err = tableFiles(in.db, in.dir)
+	return in.dir, names, err
+}
+
+// tableFiles returns the names and the size of the tables in use. The directory can also have tables that are being
+// created or removed.
+func tableFiles(db *pebble.DB, dir string) (names []string, size int64, err error) {
+	levels, err := db.SSTables()
 	for _, table := range slices.Concat(levels...) {
-		names = append(names, table.BackingSSTNum.String()+tableSuffix)
+		names, size = append(names, table.BackingSSTNum.String()+tableSuffix), size+int64(table.Size)
 	}
-	return in.dir, names, nil
+	return names, size, wrapError("list tables", dir, err)
 }
 
 // Verify reads every table of the newest snapshot and verifies the checksum of each block. It also
@@ -123,7 +121,10 @@ func verifyTable(ctx context.Context, fs vfs.FS, path string, pace Pace) error {
 		return errors.Join(fmt.Errorf("verify %s: %w", path, err), f.Close())
 	}
 	table := &pacedTable{Readable: inner, pace: func(n int) error { return pace(ctx, n) }}
-	err = verifyBlocks(ctx, table)
+	r, err := sstable.NewReader(ctx, table, sstable.ReaderOptions{})
+	if err == nil {
+		err = r.ValidateBlockChecksums()
+	}
 	closeErr := table.Close()
 	switch {
 	case table.paceErr != nil:
@@ -134,14 +135,6 @@ func verifyTable(ctx context.Context, fs vfs.FS, path string, pace Pace) error {
 		return durable.Corruptf(path, "%v", err)
 	}
 	return closeErr
-}
-
-func verifyBlocks(ctx context.Context, table objstorage.Readable) error {
-	r, err := sstable.NewReader(ctx, table, sstable.ReaderOptions{})
-	if err != nil {
-		return err
-	}
-	return r.ValidateBlockChecksums()
 }
 
 // pacedTable calls pace before each read of a table.

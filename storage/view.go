@@ -38,11 +38,7 @@ const paceBytes = 256 << 10
 type View struct {
 	instance *instance
 	snap     *pebble.Snapshot
-	pins     *pins
-	pinned   uint64 // see pins.pin
-
-	closeOnce sync.Once
-	closeErr  error
+	close    func() error
 }
 
 // pins counts the open views and the reads that can follow references, by an index that their state has reached.
@@ -88,18 +84,16 @@ func (e *Engine) View() (*View, error) {
 		return nil, err
 	}
 	pinned := e.pins.pin(in)
-	return &View{instance: in, snap: in.db.NewSnapshot(), pins: &e.pins, pinned: pinned}, nil
+	snap := in.db.NewSnapshot()
+	return &View{in, snap, sync.OnceValue(func() error {
+		defer in.release()
+		defer e.pins.unpin(pinned)
+		return snap.Close()
+	})}, nil
 }
 
 // Close releases the view. It is safe to call it twice.
-func (v *View) Close() error {
-	v.closeOnce.Do(func() {
-		v.closeErr = v.snap.Close()
-		v.pins.unpin(v.pinned)
-		v.instance.release()
-	})
-	return v.closeErr
-}
+func (v *View) Close() error { return v.close() }
 
 // Checksum returns the Sum of the whole database.
 func (e *Engine) Checksum(ctx context.Context) (Sum, error) {

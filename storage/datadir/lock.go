@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,12 +24,9 @@ func LockDir(dir Dir) (io.Closer, error) {
 	if err := durable.MakeDir(vfs.Default, string(dir)); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
 	}
-	f, err := os.OpenFile(dir.lock(), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := openLocked(dir, os.O_CREATE|os.O_RDWR, unix.LOCK_EX)
 	if err != nil {
-		return nil, fmt.Errorf("lock data directory: %w", err)
-	}
-	if err := flock(dir, f, unix.LOCK_EX); err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, err
 	}
 	// The process ID is only information for people, so errors do not matter.
 	if err := f.Truncate(0); err == nil {
@@ -43,15 +41,12 @@ func LockDirToRead(dir Dir) (io.Closer, error) {
 	if err := checkVersion(dir); err != nil {
 		return nil, err
 	}
-	f, err := os.Open(dir.lock())
+	f, err := openLocked(dir, os.O_RDONLY, unix.LOCK_SH)
 	if errors.Is(err, os.ErrNotExist) {
 		return io.NopCloser(nil), nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("lock data directory: %w", err)
-	}
-	if err := flock(dir, f, unix.LOCK_SH); err != nil {
-		return nil, errors.Join(err, f.Close())
+		return nil, err
 	}
 	return f, nil
 }
@@ -67,24 +62,24 @@ func checkVersion(dir Dir) error {
 	return nil
 }
 
-func flock(dir Dir, f *os.File, how int) error {
-	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) {
-		return inUseError(dir, f)
-	}
+func openLocked(dir Dir, flag, how int) (*os.File, error) {
+	f, err := os.OpenFile(dir.lock(), flag, 0o600)
 	if err != nil {
-		return fmt.Errorf("lock data directory %s: %w", dir, err)
+		return nil, fmt.Errorf("lock data directory: %w", err)
 	}
-	return nil
+	switch err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); {
+	case errors.Is(err, unix.EWOULDBLOCK):
+		return nil, errors.Join(inUseError(dir, f), f.Close())
+	case err != nil:
+		return nil, errors.Join(fmt.Errorf("lock data directory %s: %w", dir, err), f.Close())
+	}
+	return f, nil
 }
 
 func inUseError(dir Dir, f *os.File) error {
 	var b [32]byte
 	n, _ := f.ReadAt(b[:], 0)
-	pid := strings.TrimSpace(string(b[:n]))
-	if pid == "" {
-		pid = "unknown"
-	}
+	pid := cmp.Or(strings.TrimSpace(string(b[:n])), "unknown")
 	return fmt.Errorf("the data directory %s is in use by another mainstem (process %s); stop it, or use another "+
 		"--data-dir", dir, pid)
 }

@@ -51,7 +51,7 @@ func (c *collector) step(ctx context.Context) (time.Duration, error) {
 	ends := s.Mode == stream.TierOff && s.Objects == 0
 	lists := c.listedEpoch != s.Last.Epoch || time.Since(c.listedAt) >= listingIntervals*pause ||
 		slices.ContainsFunc(slices.Collect(maps.Values(c.orphans)), time.Now().After)
-	if err != nil || len(expired) == 0 && !ends && !lists && !c.hasConflict() {
+	if err != nil || len(expired) == 0 && !ends && !lists && c.conflict.get() == nil {
 		return pause, err
 	}
 	receipts, err := c.checkReceipts(ctx, s)

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -142,14 +143,6 @@ func (t *Tier) verifyObject(ctx context.Context, o stream.Object, holds []stream
 	return t.countDamage(fmt.Errorf("%w; only backups need this object", problem))
 }
 
-func (t *Tier) problem() (err error) {
-	if err := t.copyProblem(); err != nil {
-		return err
-	}
-	for _, problem := range []*error{t.markerProblem.Load(), t.uploadProblem.Load()} {
-		if problem != nil {
-			err = errors.Join(err, *problem)
-		}
-	}
-	return err
+func (t *Tier) problem() error {
+	return cmp.Or(t.copyProblem(), errors.Join(t.markerProblem.get(), t.uploadProblem.get()))
 }

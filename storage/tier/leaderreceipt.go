@@ -69,7 +69,7 @@ func (d *copyDetector) step(ctx context.Context) (pause time.Duration, err error
 	if m := d.cluster.Membership(); err != nil || s.Owner == "" || s.Owner != m.ClusterID {
 		*d = copyDetector{replica: d.replica}
 		d.mayDelete.Store(false)
-		d.foreignLeader.Store(nil)
+		d.foreignLeader.set(nil)
 		return pollInterval, err
 	}
 	listedAt := time.Now()
@@ -96,7 +96,7 @@ func (d *copyDetector) check(ctx context.Context, s stream.TierState) error {
 		problem = fmt.Errorf("%w: this cluster has not written %s, so it deletes nothing; %s",
 			errCopied, foreign, copyRemedy)
 	}
-	d.foreignLeader.Store(&problem)
+	d.foreignLeader.set(problem)
 	isListed := slices.Contains(own, d.current)
 	if !isListed || foreign != "" {
 		d.aloneSince = time.Time{}
@@ -213,7 +213,7 @@ func (r *replica) deleteLeaderReceipts(ctx context.Context, receipts []listedRec
 func (r *replica) waitWhileOriginalExists(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer r.conflict.Store(nil)
+	defer r.conflict.set(nil)
 	r.repeat(ctx, "the leader neither archives data nor deletes objects", func(context.Context) (time.Duration, error) {
 		original := r.cfg.Original()
 		if original == "" {
@@ -222,7 +222,7 @@ func (r *replica) waitWhileOriginalExists(ctx context.Context) {
 		}
 		err := fmt.Errorf("the data directory is a copy of %s, so this leader uploads and deletes nothing; "+
 			"if you have moved the directory, remove the old one; otherwise %s", original, copyGuide)
-		r.conflict.Store(&err)
+		r.conflict.set(err)
 		return pollInterval, err
 	})
 }

@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,25 +67,13 @@ func (r *replica) checkReceipts(ctx context.Context, s stream.TierState) (map[st
 		return err
 	})
 	if err == nil {
-		r.conflict.Store(&conflict)
+		r.conflict.set(conflict)
 	}
 	return known, errors.Join(err, conflict)
 }
 
-func (r *replica) hasConflict() bool {
-	conflict := r.conflict.Load()
-	return conflict != nil && *conflict != nil
-}
-
 // copyProblem returns an error if this leader has found a copy or the original of its cluster.
-func (r *replica) copyProblem() error {
-	for _, problem := range []*error{r.conflict.Load(), r.foreignLeader.Load()} {
-		if problem != nil && *problem != nil {
-			return *problem
-		}
-	}
-	return nil
-}
+func (r *replica) copyProblem() error { return cmp.Or(r.conflict.get(), r.foreignLeader.get()) }
 
 // completeReceipts writes the receipts that are missing after a crash or a move to another store.
 func (r *replica) completeReceipts(ctx context.Context, owner string, known map[stream.ObjectID]bool) error {

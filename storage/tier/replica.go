@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,11 +26,17 @@ type replica struct {
 	cluster Cluster
 	metrics *metrics
 
-	conflict atomic.Pointer[error] // result of the last check of the receipts by this leader
+	conflict lastError // result of the last check of the receipts by this leader
 	// The copyDetector of the leader writes the following fields.
-	foreignLeader atomic.Pointer[error] // result of the last check of the leader receipts
-	mayDelete     atomic.Bool           // no copy of this cluster has answered, although it had the time
+	foreignLeader lastError   // result of the last check of the leader receipts
+	mayDelete     atomic.Bool // no copy of this cluster has answered, although it had the time
 }
+
+// lastError is the result of the last attempt of a task.
+type lastError struct{ err atomic.Pointer[error] }
+
+func (l *lastError) set(err error) { l.err.Store(&err) }
+func (l *lastError) get() error    { return *cmp.Or(l.err.Load(), new(error)) }
 
 // submit proposes a command. A rejection is an error.
 func (r *replica) submit(ctx context.Context, operation stream.TierOperation) (stream.Outcome, error) {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -19,8 +18,8 @@ import (
 // Tier is the tiered storage of one node. Its methods are safe for concurrent use.
 type Tier struct {
 	*replica
-	reader                       *reader               // nil without a store
-	markerProblem, uploadProblem atomic.Pointer[error] // results of the last attempts
+	reader                       *reader // nil without a store
+	markerProblem, uploadProblem lastError
 }
 
 // Open returns the tier of a node. It sends no request, so a node starts while the store fails.
@@ -90,8 +89,8 @@ func (t *Tier) Lead(ctx context.Context) {
 	if s, err := t.tables.State(); t.store == nil && err == nil && s.Owner == "" {
 		return
 	}
-	defer t.conflict.Store(nil)
-	defer t.foreignLeader.Store(nil)
+	defer t.conflict.set(nil)
+	defer t.foreignLeader.set(nil)
 	defer t.mayDelete.Store(false)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -110,11 +109,10 @@ func (t *Tier) Lead(ctx context.Context) {
 	u.rewrites.warnings.Interval = time.Minute
 	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
 		pause, err := u.step(ctx)
-		problem := errors.Join(err, u.rewrites.problem, u.unreadable.problem)
-		t.uploadProblem.Store(&problem)
+		t.uploadProblem.set(errors.Join(err, u.rewrites.problem, u.unreadable.problem))
 		return pause, err
 	})
-	t.uploadProblem.Store(nil)
+	t.uploadProblem.set(nil)
 }
 
 // Submit checks and proposes an operation, such as stream.HoldObjects. A rejection is an error.
@@ -135,11 +133,11 @@ func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
 	s, err := t.tables.State()
 	m := t.cluster.Membership()
 	if err != nil || s.Owner == "" || s.Owner != m.ClusterID {
-		t.markerProblem.Store(nil)
+		t.markerProblem.set(nil)
 		return pollInterval, err
 	}
 	err = t.confirm(ctx, s, m.NodeID)
-	t.markerProblem.Store(&err)
+	t.markerProblem.set(err)
 	isCopy := t.copyProblem() != nil
 	t.metrics.copyFound.Set(oneIf[err == nil && isCopy])
 	t.metrics.ready.Set(oneIf[err == nil && !isCopy])

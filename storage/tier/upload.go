@@ -51,7 +51,7 @@ func (u *uploader) step(ctx context.Context) (pause time.Duration, err error) {
 		u.last = stream.ObjectID{Epoch: out.Session, Sequence: rand.Uint64N(1 << 52)}
 		return pollInterval, err
 	}
-	if !u.checked || u.hasConflict() {
+	if !u.checked || u.conflict.get() != nil {
 		if _, err := u.checkReceipts(ctx, s); errors.Is(err, errCopied) {
 			return u.cfg.upkeepInterval(), err
 		} else if err != nil {
