@@ -89,6 +89,7 @@ func (f *family) maintain() {
 	case 5:
 		if f.level >= stream.ClearingFeatureLevel {
 			f.clearLeftovers()
+			f.wantNoUnreadable()
 		}
 	case 6:
 		if f.random.IntN(4) == 0 {
@@ -96,6 +97,26 @@ func (f *family) maintain() {
 			state, _ := f.engine.Tier().State()
 			f.last.Epoch = state.Last.Epoch
 		}
+	}
+}
+
+// wantNoUnreadable checks that the local records have only zeros before the earliest position and outside the pins.
+func (f *family) wantNoUnreadable() {
+	err := f.engine.EachStream("", "", func(name stream.Name, s *stream.State) bool {
+		gaps := s.Unreadable(stream.Range{To: s.End})
+		err := f.engine.Tier().Records(stream.Span{Incarnation: s.Incarnation, To: s.End}, func(r stream.Record) bool {
+			if stream.Clear(slices.Clone(r.Data), r.Start, gaps...) {
+				f.t.Errorf("%s at entry %d: the record at %d has data in %v", name, f.index, r.Start, gaps)
+			}
+			return true
+		})
+		if err != nil {
+			f.t.Error(err)
+		}
+		return true
+	})
+	if err != nil {
+		f.t.Fatal(err)
 	}
 }
 

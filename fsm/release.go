@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/internal/tasks"
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -99,6 +100,17 @@ func (m *Machine) nextLeftover(name stream.Name) (_ stream.Range, found bool, _ 
 	s, err := m.engine.Stream(name)
 	if err != nil || s == nil || s.HasUninherited() {
 		return stream.Range{}, s != nil, err
+	}
+	if unfreed := s.Unfreed(); unfreed.From < unfreed.To {
+		err := m.engine.ReadHeaders(func(h storage.Headers) error {
+			return h.Each(s.Incarnation, unfreed.From, func(r *stream.Record) bool {
+				found = r.End() <= unfreed.To
+				return false
+			})
+		})
+		if err != nil || found {
+			return unfreed, found, err
+		}
 	}
 	for edge, gap := range s.UnreadableEdges(stream.Range{To: s.End}) {
 		err := m.engine.Records(s.Incarnation, edge, func(start uint64, value []byte) bool {

@@ -280,3 +280,26 @@ func TestATrimOfAForkReleasesWhatItInherits(t *testing.T) {
 		})
 	}
 }
+
+// Below stream.BoundsFeatureLevel, a trim within the data of the forks frees nothing. A later fork turns this data into a pin.
+func TestTheDeletionOfOldAndNewForksFreesWhatAnOldTrimHasLeft(t *testing.T) {
+	for _, level := range []byte{stream.PositionsFeatureLevel, stream.FeatureLevel} {
+		n := newNode(t)
+		n.mustAt(levelBeforeBounds, create("s", "first"))
+		at := n.applyAt(levelBeforeBounds, add("s", "second"))[0].Outcome.Next
+		end := n.applyAt(levelBeforeBounds, add("s", "third"))[0].Outcome.Next
+		n.mustAt(levelBeforeBounds, forkOf("old", "s", &end, 0), stream.Trim{Name: "s", To: &at})
+		n.mustAt(level, forkOf("new", "s", &end, 0))
+		n.wantTexts(map[stream.Name]string{"s": "third", "old": "firstsecondthird", "new": "third"})
+		n.mustAt(level, stream.Delete{Name: "old"}, stream.Delete{Name: "new"})
+		if level < stream.ClearingFeatureLevel {
+			n.clearLeftovers()
+		}
+		n.wantInNoRecord("first")
+		n.wantInNoRecord("second")
+		n.wantTexts(map[stream.Name]string{"s": "third"})
+		if got := n.engine.Globals().Stored; got != uint64(len("third")) {
+			t.Errorf("level %d: got %d stored bytes, want 5", level, got)
+		}
+	}
+}

@@ -175,6 +175,16 @@ func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record
 // withHeader calls fn with the stored record that contains pos, if there is one. fn must not use its data.
 func withHeader(e *storage.Engine, incarnation, pos uint64, fn func(*stream.Record)) error {
 	return e.ReadHeaders(func(h storage.Headers) error {
+		isStart := false // Pebble copies a value if it searches backwards, as Containing does.
+		err := h.Each(incarnation, pos, func(r *stream.Record) bool {
+			if isStart = r.Start == pos; isStart {
+				fn(r)
+			}
+			return false
+		})
+		if err != nil || isStart {
+			return err
+		}
 		r, ok, err := h.Containing(incarnation, pos)
 		if ok {
 			fn(&r)

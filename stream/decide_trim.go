@@ -109,7 +109,7 @@ func (d *decision) appendContaining(s *State, pos uint64) AppendBounds {
 // free removes the stream's own data before the earliest position, except data that forks inherit.
 // Inherited data belongs to the source.
 func (d *decision) free(s *State) {
-	from := max(s.FreedTo, s.OwnStart, s.RetainedForForks.To)
+	from := s.Unfreed().From
 	if s.Earliest <= from {
 		return
 	}

@@ -118,6 +118,9 @@ func (d *decision) releaseTrimmedPin(fork *State) {
 // freeReleased removes the unreadable data in a range that a pin has covered.
 func (d *decision) freeReleased(s *State, r Range) {
 	d.freeUnpinned(s, Range{r.From, min(r.To, s.FreedTo)})
+	if d.view.FeatureLevel() >= ClearingFeatureLevel {
+		d.free(s) // See State.Unfreed.
+	}
 	d.clearUnreadable(s, r)
 }
 

@@ -48,6 +48,12 @@ func (s *State) Unreadable(r Range) []Range {
 	return s.unpinned(Range{max(r.From, s.OwnStart, s.RetainedForForks.To), min(r.To, s.Earliest)})
 }
 
+// Unfreed returns the trimmed own data whose records no command has freed or left to a pin. It is usually a part of one
+// record. It has whole records if a trim has ended within RetainedForForks, and that range has become a pin.
+func (s *State) Unfreed() Range {
+	return Range{max(s.FreedTo, s.OwnStart, s.RetainedForForks.To), s.Earliest}
+}
+
 // UnreadableEdges yields both ends of each result of Unreadable, with the result. Only the record or the extent at such
 // a position can have both readable and unreadable data.
 func (s *State) UnreadableEdges(r Range) iter.Seq2[uint64, Range] {
@@ -84,6 +90,7 @@ func (d *decision) clear(c ClearUnreadable) {
 	}
 	s := *current
 	d.keepOnlyInherited(&s)
+	d.free(&s)
 	d.clearUnreadable(&s, c.Range)
 	if s.HasUninherited() {
 		rows := s.editCompaction()
