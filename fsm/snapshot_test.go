@@ -134,7 +134,8 @@ func TestSnapshotRestoresAnotherNode(t *testing.T) {
 // Raft does not pass Noop and Barrier entries to the machine, so only the snapshot shows that they
 // are applied.
 func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
-	fs := vfs.NewMem()
+	fs := vfs.NewCrashableMem()
+	persisted := func() uint64 { return openNode(t, fs.CrashClone(vfs.CrashCloneCfg{}), fsm.Config{}).index }
 	var commits [][2]uint64
 	n := openNode(t, fs, fsm.Config{Observer: observer{onCommit: func(index, term uint64) {
 		commits = append(commits,
@@ -142,7 +143,7 @@ func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
 	}}})
 	n.must(create("a", "x"))
 	persist(t, n, openSnapshots(t, fs, "snapshots"), 9, 4)
-	if got := n.engine.Persisted().Applied; got != 9 || n.AppliedIndex() != 9 {
+	if got := persisted(); got != 9 || n.AppliedIndex() != 9 {
 		t.Fatalf("persisted up to %d, applied %d; want 9", got, n.AppliedIndex())
 	}
 	// The index and the term must belong to the same entry, because the commit notification uses
@@ -156,7 +157,7 @@ func TestSnapshotAdvancesTheAppliedIndex(t *testing.T) {
 		t.Fatalf("entry 9 has term %d, want 4", got)
 	}
 	persist(t, n, openSnapshots(t, fs, "snapshots"), 5, 4) // an older snapshot does not decrease the index
-	if got := n.engine.Persisted().Applied; got != 9 {
+	if got := persisted(); got != 9 {
 		t.Fatalf("persisted up to %d, want 9", got)
 	}
 }

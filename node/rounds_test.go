@@ -52,7 +52,7 @@ func openWithDisk(t *testing.T) (n *node.Node, free *atomic.Uint64) {
 	free.Store(1 << 30)
 	n = open(t, func(s *node.Storage) {
 		var err error
-		s.Space, err = datadir.OpenSpace(datadir.SpaceConfig{Dir: datadir.Dir(t.TempDir()), BallastBytes: -1,
+		s.Space, err = datadir.OpenSpace(datadir.SpaceConfig{Dir: datadir.Dir(t.TempDir()), BallastBytes: -1, User: idleUser{},
 			Usage: func(string) (vfs.DiskUsage, error) {
 				return vfs.DiskUsage{TotalBytes: 1 << 30, AvailBytes: free.Load()}, nil
 			}})
@@ -102,3 +102,9 @@ func TestAnEraseCompletesJustAboveTheHardWatermark(t *testing.T) {
 		}
 	})
 }
+
+// idleUser is a datadir.SpaceUser without pending writes.
+type idleUser struct{}
+
+func (idleUser) PendingBytes() int64              { return 0 }
+func (idleUser) LevelChanged(datadir.SpaceStatus) {}

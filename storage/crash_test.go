@@ -429,3 +429,6 @@ func TestFailedFsyncIsFatal(t *testing.T) {
 		t.Fatal("Fatal was not called")
 	}
 }
+
+// Persisted returns the globals of the last flush.
+func (e *Engine) Persisted() Globals { return *e.current.Load().persisted.Load() }

@@ -106,14 +106,6 @@ func (e *Engine) Globals() Globals {
 	return Globals{}
 }
 
-// Persisted returns the globals that are durable: those of the last Flush, or later ones.
-func (e *Engine) Persisted() Globals {
-	if in := e.current.Load(); in != nil {
-		return *in.persisted.Load()
-	}
-	return Globals{}
-}
-
 // UnflushedBytes returns the maximum number of bytes that a flush would write now.
 func (e *Engine) UnflushedBytes() int64 { return int64(e.metrics().MemTable.Size) }
 

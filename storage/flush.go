@@ -2,7 +2,7 @@ package storage
 
 import "fmt"
 
-// Flush makes all previous commits durable, and updates Persisted.
+// Flush makes all previous commits durable.
 func (e *Engine) Flush() error {
 	in, err := e.acquire()
 	if err != nil {

@@ -23,7 +23,7 @@ type SpaceConfig struct {
 	// disk. A negative value means no ballast.
 	BallastBytes int64
 
-	User SpaceUser // nil: none
+	User SpaceUser
 
 	Log *slog.Logger // nil: no messages
 
@@ -39,11 +39,6 @@ type SpaceUser interface {
 	// LevelChanged is called by OpenSpace and Run after each change of the level.
 	LevelChanged(status SpaceStatus)
 }
-
-type noSpaceUser struct{}
-
-func (noSpaceUser) PendingBytes() int64      { return 0 }
-func (noSpaceUser) LevelChanged(SpaceStatus) {}
 
 // Validate returns an error that names the first invalid field.
 func (c SpaceConfig) Validate() error {
@@ -62,9 +57,6 @@ func (c SpaceConfig) Validate() error {
 func (c SpaceConfig) withDefaults() SpaceConfig {
 	if c.Usage == nil {
 		c.Usage = vfs.Default.GetDiskUsage
-	}
-	if c.User == nil {
-		c.User = noSpaceUser{}
 	}
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
