@@ -1,7 +1,9 @@
+import type { ConnectionOptions } from "./connection.ts"
 import { ConflictError, ignore, NotFoundError } from "./errors.ts"
 import { escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
+import { Sharing } from "./sharing.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
@@ -52,6 +54,12 @@ export class Mainstem extends Reader {
   #producerId: string | undefined
   #epoch = 0
   readonly #webhooks = new WebhookVerifier(this.connection)
+  readonly #sharing: Sharing
+
+  constructor(options: ConnectionOptions) {
+    super(options)
+    this.#sharing = new Sharing(this.connection, options)
+  }
 
   /** Creates a stream. It also succeeds if an open stream with this configuration exists. */
   async create(name: string, options: CreateOptions = {}): Promise<StreamInfo> {
@@ -61,7 +69,7 @@ export class Mainstem extends Reader {
   /** Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it. */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
-    return new Writer(this.connection, name, options, response)
+    return new Writer(this.connection, this.#sharing, name, options, response)
   }
 
   /**
@@ -86,6 +94,7 @@ export class Mainstem extends Reader {
       producer = new Producer(this.connection, name, {
         id: (this.#producerId ??= crypto.randomUUID()),
         epoch: this.#epoch++,
+        sharing: this.#sharing,
         isShared: true,
         onIdle: () => this.#producers.delete(key),
       })

@@ -1,6 +1,6 @@
 import { type Connection, requestSilenceMs } from "./connection.ts"
 import { InvalidRequestError, NotFoundError } from "./errors.ts"
-import { infoOf } from "./reader.ts"
+import type { Sharing, Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
 
 export interface WriteOptions {
@@ -11,6 +11,7 @@ export interface WriteOptions {
 export interface ProducerOptions {
   id: string
   epoch: number
+  sharing: Sharing
   /** Headers of all appends. */
   headers?: Record<string, string>
   /** Other clients append to the stream too, and the callers can belong to different incoming requests. */
@@ -36,6 +37,7 @@ interface Append {
   headers: Record<string, string>
   /** Creates the stream if the append does not find it. */
   create?: (() => Promise<unknown>) | undefined
+  wasQueued: boolean
   isSent?: boolean
   /** `nextIndex` is the number of the message after this append. */
   outcome?: { nextIndex?: number | undefined; error?: Error }
@@ -92,7 +94,8 @@ export class Producer {
     let append = this.#appends.at(-1)
     // A checkpoint names the start of an append.
     if (!append || append.isSent || append.length + length > appendLengthMax || "Stream-Checkpoint" in headers) {
-      this.#appends.push((append = { messages: [], length: 0, headers: {}, waiters: new Set() }))
+      append = { messages: [], length: 0, headers: {}, wasQueued: !!append, waiters: new Set() }
+      this.#appends.push(append)
     }
     const position = append.messages.length
     for (const message of messages) append.messages.push(message)
@@ -144,7 +147,7 @@ export class Producer {
     const pulse = setInterval(() => this.#pulses++, pulseMs)
     const outcome: Append["outcome"] = await this.#post(append).then(
       // The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
-      (response) => (this.#options.isShared && response.status === 204 ? {} : infoOf(response)),
+      (stored) => (this.#options.isShared && stored.status === 204 ? {} : stored),
       async (error: Error) => ({ error: (await this.#options.explain?.(error)) ?? error }),
     )
     clearInterval(pulse)
@@ -164,14 +167,18 @@ export class Producer {
     append.waiters.forEach((wake) => wake())
   }
 
-  async #post(append: Append): Promise<Response> {
+  async #post(append: Append): Promise<Stored> {
     const create = this.#seq === 0 && append.create
     const headers = { "Content-Type": "application/json", ...append.headers, ...this.headers }
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const keepsToken = !this.#options.isShared
     const silenceMs = requestSilenceMs + append.length / uploadCharactersPerMs
-    const post = () => this.#connection.stream(this.#name, { method: "POST", headers, body, keepsToken, silenceMs })
+    const name = this.#name
+    const post = () =>
+      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued: append.wasQueued }, (headers) =>
+        this.#connection.stream(name, { method: "POST", headers, body, keepsToken, silenceMs }),
+      )
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error
       await create()

@@ -9,6 +9,7 @@ import {
 } from "./errors.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
+import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
 
 export interface LeaseOptions {
@@ -59,7 +60,7 @@ export class Writer<T = unknown> {
   // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
   #offset: string | undefined
 
-  constructor(connection: Connection, name: string, options: LeaseOptions, put: Response) {
+  constructor(connection: Connection, sharing: Sharing, name: string, options: LeaseOptions, put: Response) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
@@ -70,6 +71,7 @@ export class Writer<T = unknown> {
     this.#producer = new Producer(connection, name, {
       id: crypto.randomUUID(),
       epoch: 0,
+      sharing,
       headers: this.#binding,
       explain: (error) => this.#explain(error),
       onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),

@@ -1,5 +1,6 @@
 // Runs all tests in one process, with one cluster. The last file kills its nodes.
 import "./writer.test.ts"
+import "./sharing.test.ts"
 import "./reader.test.ts"
 import "./access.test.ts"
 import "./positions.test.ts"

@@ -1,0 +1,210 @@
+import type { Connection, ConnectionOptions } from "./connection.ts"
+import { escapeName } from "./names.ts"
+import { infoOf } from "./reader.ts"
+import { noop } from "./streams.ts"
+
+/** An append of a producer. */
+export interface Post {
+  name: string
+  headers: Record<string, string>
+  body: string | null
+  keepsToken: boolean
+  /** The append has waited for the previous one of its producer, so the caller does not await each write. */
+  wasQueued: boolean
+}
+
+/** The result of a successful append. Status 204 is a duplicate, or an append without messages. */
+export interface Stored {
+  status: number
+  nextIndex: number | undefined
+}
+
+/** What is known about one producer of one stream. The times are those of `performance.now`. */
+interface Lane {
+  ticket: string | null
+  /** Until this time, appends use the ticket, or go alone if there is none. Then one asks for a new ticket. */
+  renewAt: number
+  respondedAt: number
+  /** The number of appends in a row that have directly followed a response. */
+  streak: number
+}
+
+interface PartResult {
+  status: number
+  next_index?: number
+  problem?: { reason?: string }
+}
+
+interface Part {
+  post: Post
+  ticket: string
+  /** Gets no result if the whole request has failed. */
+  resolve: (result: PartResult | undefined) => void
+}
+
+const path = "/v1/appends"
+// The shortest time between two shared requests. An append waits for half of it on average.
+const gapMs = 10
+// With fewer streams in a second, a wait would save little.
+const streamsMin = 8
+// A ticket is valid for 10 s.
+const ticketMs = 8000
+// A caller that awaits each write sends the next one within this time. A wait would limit its rate.
+const followMs = 3
+// A node accepts 256 parts and 1 MiB. A character needs up to six bytes.
+const partsMax = 256
+const lengthMax = 128 * 1024
+const bodyLengthMax = 16 * 1024
+// After failures, the time without shared requests doubles between these values.
+const pauseMsMin = 1000
+const pauseMsMax = 60_000
+
+const runtime = globalThis as Partial<Pick<typeof globalThis, "process" | "navigator" | "setImmediate">>
+
+/**
+ * Sends the appends of many streams in shared requests. An append needs a ticket for that, which a node returns for a
+ * single append. Older nodes return none.
+ *
+ * A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
+ * make safe. Errors, repetitions and the choice of a node thus remain with the single requests.
+ */
+export class Sharing {
+  readonly #connection: Connection
+  readonly #isPossible: boolean
+  readonly #lanes = new Map<string, Lane>()
+  #activeLanes = 0
+  #countedAt = 0
+  #parts: Part[] = []
+  #length = 0
+  #timer: ReturnType<typeof setTimeout> | undefined
+  #isHurried = false
+  #sentAt = -Infinity
+  #pauseMs = 0
+  #pausedUntil = 0
+
+  constructor(connection: Connection, options: ConnectionOptions) {
+    this.#connection = connection
+    // In Cloudflare Workers, an incoming request cannot send for another. In a page, CORS can refuse Stream-Ticket.
+    const isServer = !!runtime.process?.versions?.node && runtime.navigator?.userAgent !== "Cloudflare-Workers"
+    const affectsAppends = Object.keys(options.headers ?? {}).some((name) => /^(stream|if)-/i.test(name))
+    this.#isPossible = isServer && !affectsAppends && !path.startsWith(connection.basePath)
+  }
+
+  /** Stores an append. `alone` sends it as a single request with the given headers. */
+  async store(post: Post, alone: (headers: Record<string, string>) => Promise<Response>): Promise<Stored> {
+    if (!this.#isPossible || !fitsPart(post)) return storedOf(await alone(post.headers))
+    const now = performance.now()
+    const lane = this.#laneOf(post, now)
+    lane.streak = !post.wasQueued && now - lane.respondedAt < followMs ? lane.streak + 1 : 0
+    const shares = this.#activeLanes >= streamsMin && now >= this.#pausedUntil
+    try {
+      if (shares && lane.ticket && now < lane.renewAt) {
+        const result = await this.#add(post, lane.ticket, lane.streak >= 2)
+        if (result?.status === 200 || result?.status === 204) {
+          return { status: result.status, nextIndex: result.next_index }
+        }
+        if (result) {
+          lane.ticket = null
+          // A proxy sends this stream to another cluster, or changes its name.
+          lane.renewAt = result.problem?.reason === "TICKET_INVALID" ? now + pauseMsMax : 0
+        }
+      }
+      if (!shares || now < lane.renewAt) return storedOf(await alone(post.headers))
+      const response = await alone({ ...post.headers, "Stream-Ticket": "new" })
+      lane.ticket = response.headers.get("Stream-Ticket")
+      lane.renewAt = now + ticketMs
+      return storedOf(response)
+    } finally {
+      lane.respondedAt = performance.now()
+    }
+  }
+
+  #laneOf({ name, headers }: Post, now: number): Lane {
+    if (now - this.#countedAt >= 1000) this.#countLanes(now)
+    const key = `${headers["Producer-Id"]} ${name}`
+    let lane = this.#lanes.get(key)
+    if (!lane) {
+      this.#lanes.set(key, (lane = { ticket: null, renewAt: 0, respondedAt: now, streak: 0 }))
+      this.#activeLanes++
+    }
+    return lane
+  }
+
+  #countLanes(now: number): void {
+    this.#countedAt = now
+    this.#activeLanes = 0
+    for (const [key, { respondedAt }] of this.#lanes) {
+      if (now - respondedAt < 1000) this.#activeLanes++
+      else if (now - respondedAt > ticketMs) this.#lanes.delete(key)
+    }
+  }
+
+  #add(post: Post, ticket: string, isUrgent: boolean): Promise<PartResult | undefined> {
+    return new Promise((resolve) => {
+      this.#parts.push({ post, ticket, resolve })
+      this.#length += post.body!.length + post.name.length
+      const waitMs = isUrgent ? 0 : this.#sentAt + gapMs - performance.now()
+      if (this.#parts.length === partsMax || this.#length >= lengthMax) this.#flush()
+      else if (waitMs > 0) this.#timer ??= setTimeout(() => this.#flush(), Math.ceil(waitMs))
+      else if (!this.#isHurried) {
+        this.#isHurried = true
+        const afterThisTurn = runtime.setImmediate ?? setTimeout
+        afterThisTurn(() => this.#isHurried && this.#flush())
+      }
+    })
+  }
+
+  #flush(): void {
+    const parts = this.#parts
+    clearTimeout(this.#timer)
+    this.#parts = []
+    this.#length = 0
+    this.#timer = undefined
+    this.#isHurried = false
+    this.#sentAt = performance.now()
+    if (parts.length === 1) parts[0]!.resolve(undefined)
+    else void this.#send(parts)
+  }
+
+  async #send(parts: Part[]): Promise<void> {
+    const response = await this.#connection
+      .json<{ results?: PartResult[] } | null>(path, {
+        method: "POST",
+        headers: { "Content-Type": "application/json" },
+        body: JSON.stringify(parts.map(fieldsOf)),
+        keepsToken: parts.every(({ post }) => post.keepsToken),
+        redirect: "manual",
+      })
+      .catch(noop)
+    const results = response?.results?.length === parts.length ? response.results : undefined
+    const now = performance.now()
+    if (results) this.#pauseMs = 0
+    else if (now >= this.#pausedUntil) {
+      this.#pauseMs = Math.min(2 * this.#pauseMs || pauseMsMin, pauseMsMax)
+      this.#pausedUntil = now + this.#pauseMs
+    }
+    parts.forEach(({ resolve }, i) => resolve(results?.[i]))
+  }
+}
+
+// Rules never apply to a part.
+function fitsPart({ headers, body }: Post): boolean {
+  if (!body || body.length > bodyLengthMax || headers["Content-Type"] !== "application/json") return false
+  return Object.keys(headers).every((name) => /^(Content-Type|Producer-\w+|Stream-(Incarnation|Rules))$/.test(name))
+}
+
+function fieldsOf({ post: { name, headers, body }, ticket }: Part): object {
+  return {
+    stream: escapeName(name),
+    ticket,
+    producer_id: headers["Producer-Id"],
+    producer_epoch: Number(headers["Producer-Epoch"]),
+    producer_seq: Number(headers["Producer-Seq"]),
+    incarnation: headers["Stream-Incarnation"],
+    body,
+  }
+}
+
+function storedOf(response: Response): Stored {
+  return { status: response.status, nextIndex: infoOf(response).nextIndex }
+}
