@@ -85,10 +85,23 @@ func (s *Server) appendShared(c *requestContext) error {
 	var running sync.WaitGroup
 	for i := range parts {
 		parts[i].isFirst, parts[i].ticketKey = i == 0, key
-		running.Go(func() { s.servePart(c, &parts[i], &results[i]) })
+		running.Go(func() {
+			growStack(i)
+			s.servePart(c, &parts[i], &results[i])
+		})
 	}
 	running.Wait()
 	return c.writeJSON(http.StatusOK, map[string][]partResult{"results": results})
+}
+
+// growStack gives a new goroutine the stack that an append needs. A stack that grows during the append is copied
+// several times with all its frames, which took a tenth of the CPU time in a profile. The index keeps the compiler from
+// removing the array.
+//
+//go:noinline
+func growStack(index int) byte {
+	var frame [12 << 10]byte
+	return frame[index]
 }
 
 // readParts reads the body of a shared request. It counts the bytes that the parts do not count themselves.
