@@ -44,7 +44,7 @@ interface Part {
 
 const path = "/v1/appends"
 // The shortest time between two shared requests. An append waits for half of it on average.
-const gapMs = 10
+const gapMs = 12
 // With fewer streams in a second, a wait would save little.
 const streamsMin = 8
 // A ticket is valid for 10 s.

@@ -126,7 +126,8 @@ describe("shared requests", { concurrency: true, timeout }, () => {
   })
 
   it("are not sent in Cloudflare Workers, or with headers for all appends", async (t) => {
-    const userAgent = t.mock.getter(Object.getPrototypeOf(navigator) as Navigator, "userAgent", () => "Cloudflare-Workers")
+    const prototype = Object.getPrototypeOf(navigator) as Navigator
+    const userAgent = t.mock.getter(prototype, "userAgent", () => "Cloudflare-Workers")
     const worker = behindProxy((parts, forward) => forward(parts))
     userAgent.mock.restore()
     const timed = behindProxy((parts, forward) => forward(parts), { headers: { "stream-timing": "true" } })
