@@ -52,6 +52,7 @@ check: ## check the format and the types of the code, run the linters, and searc
 	$(GO) run $(GOLANGCI_LINT) run --timeout 40m ./...
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	sdk/js/check.sh
+	sdk/python/run.sh ./check.sh
 	@if curl -fsS -m 5 -o /dev/null $(VULNERABILITIES)/index/db.json 2>/dev/null; then \
 	  $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...; \
 	else echo "govulncheck was skipped: $(VULNERABILITIES) is not reachable"; fi
@@ -86,9 +87,10 @@ basic-nodes:
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
 
-.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-s3 test-attack test-chaos test-backup
+.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos test-backup
 .PHONY: test-chart test-monitor test-release
 test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
+	@sdk/python/run.sh true
 	@test/all.sh
 
 npm-packages:
@@ -113,6 +115,9 @@ test-apps: build npm-packages ##   the examples and the console, in Node.js and 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.
 test-sdk: build ##   the npm package and its adapters against three nodes
 	@node=$$(sdk/js/setup.sh node) && "$$node" --test-reporter=spec --test-force-exit $(FLAGS) sdk/js/test/all.ts
+
+test-python: build ##   the Python package against three nodes
+	@sdk/python/run.sh pytest -q $(FLAGS)
 
 test-s3: build ##   tiered storage and backups with real S3 servers
 	@$(call suite,test/s3,-e2e -timeout 40m)

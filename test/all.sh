@@ -8,7 +8,7 @@ trap 'rm -rf "$logs"' EXIT
 
 # A target is removed from this directory when it has passed, so one that never ends or starts has failed too.
 mkdir "$logs/open"
-touch "$logs"/open/{check,test-{sdk,release,race,e2e,apps,s3,chaos,attack,backup,chart,monitor,sim}}
+touch "$logs"/open/{check,test-{sdk,python,release,race,e2e,apps,s3,chaos,attack,backup,chart,monitor,sim}}
 
 # macOS has no timeout. Each suite also has limits of its own.
 limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 45m)
@@ -35,7 +35,7 @@ lane() { # NICENESS TARGET…
   (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)
   lane 0 test-backup # It would stall the disk for the others.
 ) &
-lane 0 test-chart test-monitor &
+lane 0 test-chart test-monitor test-python &
 # These suites only compute, so they use the time in which the others wait.
 lane 19 test-sim &
 lane 19 check &

@@ -10,6 +10,7 @@ missing=()
 need() { command -v "$1" >/dev/null || missing+=("${2:-$1}"); } # PROGRAM [PACKAGE]
 for program in buildah curl gcc haproxy nginx openssl python3 redis-server rpm ruby strace zsh; do need $program; done
 if grep -qx ID=debian /etc/os-release 2>/dev/null; then need chromium-headless-shell; else need chromium; fi
+python3 -c 'import ensurepip' 2>/dev/null || missing+=(python3-venv)
 need ip iproute2
 need mkfs.ext4 e2fsprogs
 need nft nftables
@@ -33,6 +34,7 @@ fi
 ./setup.sh
 ../sdk/js/setup.sh node >/dev/null
 ../sdk/js/setup.sh runtimes
+../sdk/python/run.sh true
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 s3/setup.sh >/dev/null
 deploy/setup.sh

@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15]
-        target: [check, test]
+        target: [check, test, test-python]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
@@ -30,4 +30,6 @@ jobs:
         with: {go-version: "1.26", check-latest: true}
       - uses: actions/setup-node@v5
         with: {node-version: "24"}
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.10"}
       - run: make ${{ matrix.target }}

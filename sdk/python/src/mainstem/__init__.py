@@ -1,0 +1,54 @@
+"""The client of Mainstem for asyncio. `mainstem.blocking` has the same client for code without an event loop."""
+
+from ._client import Deletion, Mainstem
+from ._names import path
+from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
+from ._tokens import Scope, create_token
+from ._webhooks import Wake, WakeStream
+from ._writer import Writer
+from .errors import (
+    AuthenticationError,
+    ClosedError,
+    ConflictError,
+    GoneError,
+    InvalidRequestError,
+    LeaseExpiredError,
+    MainstemError,
+    NotFoundError,
+    TokenExpiredError,
+    UnavailableError,
+    WebhookError,
+    WrongUrlError,
+)
+
+# The name is not in __all__, so that `import *` does not replace the built-in error.
+from .errors import PermissionError as PermissionError
+
+__all__ = [
+    "AuthenticationError",
+    "Batch",
+    "ClosedError",
+    "ConflictError",
+    "Deletion",
+    "Folder",
+    "GoneError",
+    "InvalidRequestError",
+    "LeaseExpiredError",
+    "Mainstem",
+    "MainstemError",
+    "NotFoundError",
+    "Page",
+    "Position",
+    "Scope",
+    "StreamEntry",
+    "StreamInfo",
+    "TokenExpiredError",
+    "UnavailableError",
+    "Wake",
+    "WakeStream",
+    "WebhookError",
+    "Writer",
+    "WrongUrlError",
+    "create_token",
+    "path",
+]

@@ -1,0 +1,334 @@
+"""The client for asyncio."""
+
+import asyncio
+import itertools
+import uuid
+from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, replace
+from ssl import SSLContext
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
+
+from . import _reader
+from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
+from ._credentials import Token
+from ._messages import array_of, checkpoint_headers, encode
+from ._names import escape_name, key_of
+from ._producer import Producer
+from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
+from ._webhooks import Wake, WebhookVerifier
+from ._writer import Lease, Writer, WriterContext
+from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+
+@dataclass(frozen=True)
+class Deletion:
+    """The numbers omit the streams of a request whose response was lost."""
+
+    deleted: int
+    size_bytes: int
+    with_forks: int
+    """The number of streams whose data forks use. Only `erase` removes this data."""
+    erase_id: int | None
+    """The argument of `is_erased`, after an erase."""
+
+
+class _Local:
+    """The state of a client in one event loop. A forked process has another loop, and so its own producer ID."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.connection = Connection(cluster)
+        self.webhooks = WebhookVerifier(self.connection)
+        # Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each
+        # ID, and each has a higher epoch than the previous one, so it can begin at sequence number 0.
+        self._producers: dict[tuple[bytes, ...], Producer] = {}
+        self._producer_id = str(uuid.uuid4())
+        self._epochs = itertools.count()
+
+    def producer(self, name: str) -> Producer:
+        # Two spellings of one name must share the producer, or its epochs would fence each other.
+        key = key_of(name)
+        if key not in self._producers:
+            self._producers[key] = Producer(
+                self.connection,
+                self.connection.path_of(name),
+                headers={"Producer-Id": self._producer_id, "Producer-Epoch": str(next(self._epochs))},
+                on_idle=lambda _: self._producers.pop(key),
+                is_shared=True,
+            )
+        return self._producers[key]
+
+
+class Mainstem:
+    """Reads, writes and deletes JSON streams. Create one and share it, also between event loops.
+
+    Args:
+        url: The address of a node or load balancer, or a list with those of several nodes.
+        token: An API key or token, or a function that returns one. A result is used for a second, or for a minute
+            after a slow call. The function is also called after status 401 and 403. An `AuthenticationError` of it
+            ends the operation.
+        headers: Further headers of all requests, for example for an authorisation service.
+        base_path: The setting `http.stream_base_path` of the nodes.
+        retry_seconds: For how long a failed request is repeated. Default: 60, and 2 until a node has responded.
+        ssl: The context for HTTPS, for example with a private CA.
+    """
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        *,
+        token: Token | None = None,
+        headers: Mapping[str, str] | None = None,
+        base_path: str = "/v1/stream",
+        retry_seconds: float | None = None,
+        ssl: SSLContext | None = None,
+    ) -> None:
+        self._cluster = Cluster(url, token, headers, base_path, retry_seconds, ssl)
+        self._locals: dict[asyncio.AbstractEventLoop, _Local] = {}
+
+    async def __aenter__(self) -> "Mainstem":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+    async def aclose(self) -> None:
+        """Ends the operations, tasks and connections in the running event loop. A later call opens new ones."""
+        if local := self._locals.pop(asyncio.get_running_loop(), None):
+            await local.connection.close()
+
+    def url(self, name: str) -> str:
+        """Returns the URL of a stream at the first node."""
+        return self._cluster.nodes[0] + self._cluster.base_path + escape_name(name)
+
+    async def create(
+        self, name: str, *, ttl_seconds: int | None = None, headers: Mapping[str, str] | None = None
+    ) -> StreamInfo:
+        """Creates a stream. It also succeeds if an open stream with this configuration exists.
+
+        The server deletes the stream after `ttl_seconds` without a read or write. `headers` are further headers of
+        the PUT, such as `Stream-Retention-Age`.
+        """
+        return _reader.info_of(await _put(self._connection, name, _settings(ttl_seconds, headers)))
+
+    def writer(
+        self,
+        name: str,
+        *,
+        will: object = None,
+        lease_seconds: int = 10,
+        ttl_seconds: int | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> WriterContext:
+        """Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it.
+
+        The server appends `will` and closes the stream if the writer is dead for `lease_seconds`. Use 0 for a stream
+        that outlives its writer; only a write then notices a stop. The end of an `async with` block closes the
+        stream, after an exception with the will.
+        """
+        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), [] if will is None else [encode(will)])
+        settings = {**lease.headers(), **_settings(ttl_seconds, headers)}
+
+        async def create() -> Writer:
+            connection = self._connection
+            return Writer(connection, name, lease, await _put(connection, name, settings))
+
+        return WriterContext(create)
+
+    async def append(
+        self,
+        name: str,
+        message: object,
+        *,
+        create: bool | None = None,
+        ttl_seconds: int | None = None,
+        checkpoint: str | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> int | None:
+        """Appends a message exactly once, and returns its number. After a lost response, the number is None.
+
+        Concurrent calls for one stream keep their order and share requests. If one fails, those that wait behind it
+        fail too. A cancelled call can still store its message.
+
+        Args:
+            create: True creates a missing stream. With False, a rule with `create_on_append` does not create it.
+            ttl_seconds: The TTL of a stream that `create=True` creates.
+            checkpoint: A name for the position of the message.
+            headers: Further headers of the POST, such as `Stream-Seq`. They apply only to this call.
+        """
+        return await self.append_all(
+            name, [message], create=create, ttl_seconds=ttl_seconds, checkpoint=checkpoint, headers=headers
+        )
+
+    async def append_all(
+        self,
+        name: str,
+        messages: Iterable[object],
+        *,
+        create: bool | None = None,
+        ttl_seconds: int | None = None,
+        checkpoint: str | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> int | None:
+        """Appends all messages or none, and returns the number of the first one. The options are those of `append`."""
+        if isinstance(messages, str | bytes | Mapping) or hasattr(messages, "model_dump"):
+            raise InvalidRequestError("messages is one message. Pass a list, or use append.")
+        if not isinstance(messages, Iterable):
+            raise InvalidRequestError("messages is not iterable. Pass a list, or use append.")
+        if not isinstance(create, bool | None) or (ttl_seconds is not None and not create):
+            raise InvalidRequestError("To create a missing stream, pass create=True, and optionally ttl_seconds.")
+        settings = _settings(ttl_seconds, None)
+        texts = [encode(message) for message in messages]
+        if not texts:
+            return None
+        # A rule would create the stream without the settings.
+        rules = NO_RULES if create is False or settings else {}
+        all_headers = {**checked_headers(headers), **checkpoint_headers(checkpoint), **rules}
+        local = self._local
+
+        async def put() -> None:
+            with suppress(ConflictError):
+                await _put(local.connection, name, settings)
+
+        return await local.producer(name).add(texts, all_headers, create=put if create else None, alone=bool(headers))
+
+    async def stop(self, name: str, last: object = None) -> bool:
+        """Closes a stream with the message `last`, which aborts its writer. Returns False if it was already closed."""
+        # With producer headers, a repetition gets the same result.
+        producer = {"Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", "Producer-Seq": "0"}
+        headers = {**JSON, **NO_RULES, **producer, "Stream-Closed": "true"}
+        body = array_of([] if last is None else [encode(last)])
+        try:
+            await self._connection.stream(Request("POST", self._connection.path_of(name), headers, body))
+        except ClosedError:
+            return False
+        return True
+
+    async def messages(
+        self, name: str, *, live: bool = True, **position: "Unpack[Position]"
+    ) -> AsyncGenerator[Any, None]:
+        """Returns each message once and in order, until the stream is closed. `live=False` ends at the current end.
+
+        One of `offset`, `index`, `tail`, `time` and `checkpoint` selects the position. The default is the start.
+        """
+        async with aclosing(self.read(name, live=live, **position)) as batches:
+            async for batch in batches:
+                for message in batch.messages:
+                    yield message
+
+    async def read(
+        self, name: str, *, live: bool = True, **position: "Unpack[Position]"
+    ) -> AsyncGenerator[Batch, None]:
+        """Returns the messages in batches, which can be empty. The arguments are those of `messages`."""
+        first = position.get("index") or 0
+        async with aclosing(_reader.batches(self._connection, name, position, live)) as batches:
+            async for batch in batches:
+                if batch.index is None or batch.index >= first:
+                    yield batch
+                else:
+                    skipped = min(first - batch.index, len(batch.messages))
+                    yield replace(batch, messages=batch.messages[skipped:], index=batch.index + skipped)
+
+    async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
+        """Returns the whole appends with the last `limit` messages before `before` (the end), oldest first."""
+        path = f"{self._connection.path_of(name)}?before={quote(str(before or 'now'))}&limit={quote(str(limit))}"
+        return _reader.page_of(await self._connection.stream(Request("GET", path)), name)
+
+    async def info(self, name: str) -> StreamInfo | None:
+        """Returns the end of a stream, or None if it does not exist. Like each read, it renews the TTL."""
+        # The response to HEAD would not contain the reason of an error.
+        request = Request("GET", f"{self._connection.path_of(name)}?offset=now", NO_RULES)
+        try:
+            return _reader.info_of(await self._connection.stream(request))
+        except NotFoundError:
+            return None
+
+    async def list(self, prefix: str, *, shallow: bool = False) -> AsyncGenerator[StreamEntry, None]:
+        """Returns the streams that begin with `prefix` and that the token can read, sorted by name.
+
+        `shallow` omits the streams whose name has a slash after the prefix.
+        """
+        async with aclosing(_reader.listings(self._connection, _reader.list_path(prefix, shallow))) as pages:
+            async for page in pages:
+                for entry in page["streams"]:
+                    yield _reader.entry_of(entry)
+
+    async def follow(self, prefix: str, *, shallow: bool = False) -> AsyncGenerator[Folder, None]:
+        """Returns the whole list at first and after each change, without an end. It needs one connection."""
+        async with aclosing(_reader.folder_states(self._connection, _reader.list_path(prefix, shallow))) as folders:
+            async for folder in folders:
+                yield folder
+
+    async def delete(self, name: str) -> None:
+        """Deletes a stream. It also succeeds if the stream does not exist."""
+        with suppress(NotFoundError):
+            await self._connection.request(Request("DELETE", self._connection.path_of(name)))
+
+    async def delete_prefix(self, prefix: str, *, erase: bool = False, dry_run: bool = False) -> Deletion:
+        """Deletes all streams of a folder. The prefix must end with a slash. After a failure, call it again.
+
+        `erase` also removes the data that forks use, and the bytes on the disks and in the tier. `dry_run` only counts
+        the streams. Stop the writers first, because a stream that is created meanwhile can remain.
+        """
+        path = _reader.list_path(escape_name(prefix))
+        path += ("&erase=true" if erase else "") + ("&dry_run=true" if dry_run else "")
+        deleted = size_bytes = with_forks = 0
+        after = ""
+        while True:
+            page = (await self._connection.request(Request("DELETE", path + after))).json()
+            deleted += page["deleted"]
+            size_bytes += page["size_bytes"]
+            with_forks += page["with_forks"]
+            if not page.get("next"):
+                return Deletion(deleted, size_bytes, with_forks, page.get("erase_id"))
+            after = f"&after={quote(page['next'])}"
+
+    async def is_erased(self, erase_id: int) -> bool:
+        """Reports whether the bytes of an erase have left all nodes and the tier. Older backups can contain them."""
+        response = await self._connection.request(Request("GET", f"/v1/streams?erase_id={quote(str(erase_id))}"))
+        return bool(response.json()["complete"])
+
+    async def verify_webhook(self, *, body: bytes | str, signature: str | None) -> Wake:
+        """Returns the wake in a request if this cluster has signed it in the last five minutes.
+
+        Otherwise it raises `WebhookError`. `signature` is the header `Webhook-Signature`, and `body` is unparsed.
+        A wake can arrive more than once, so ignore a `generation` that you have processed.
+        """
+        return await self._local.webhooks.verify(body, signature)
+
+    @property
+    def _connection(self) -> Connection:
+        return self._local.connection
+
+    @property
+    def _local(self) -> _Local:
+        loop = asyncio.get_running_loop()
+        local = self._locals.get(loop)
+        if not local or local.connection.is_closed:
+            for other in self._locals.copy():
+                if other.is_closed():
+                    self._locals.pop(other, None)
+            local = self._locals[loop] = _Local(self._cluster)
+        return local
+
+
+async def _put(connection: Connection, name: str, settings: Mapping[str, str]) -> Response:
+    return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}))
+
+
+def _settings(ttl_seconds: int | None, headers: Mapping[str, str] | None) -> dict[str, str]:
+    settings = checked_headers(headers)
+    if ttl_seconds is not None:
+        settings["Stream-TTL"] = str(_whole_seconds("ttl_seconds", ttl_seconds))
+    return settings
+
+
+def _whole_seconds(option: str, value: object) -> int:
+    # `timedelta.total_seconds` returns a float.
+    if isinstance(value, int | float) and not isinstance(value, bool) and value >= 0 and value % 1 == 0:
+        return int(value)
+    raise InvalidRequestError(f"{option} is {value!r}. Pass a whole number of seconds that is not negative.")

@@ -1,0 +1,361 @@
+"""Sends requests to the node that responded last, and repeats failed requests at the next one.
+
+The HTTP library is aiohttp. With 100 concurrent appends, it needs 0.25 ms of CPU time for each, and httpx 4.6 ms.
+"""
+
+import asyncio
+import ctypes
+import json
+import os
+import random
+import re
+import time
+import weakref
+from collections.abc import AsyncGenerator, Coroutine, Mapping, Sequence
+from dataclasses import dataclass, field
+from ssl import SSLContext
+from typing import Any, TypeVar
+
+import aiohttp
+from yarl import URL
+
+from ._credentials import Credentials, Token, checked
+from ._names import escape_name
+from .errors import URL_REMEDY, InvalidRequestError, MainstemError, UnavailableError, WrongUrlError, error_of
+
+T = TypeVar("T")
+
+# A node responds to a write within 10 s, and sends a comment in SSE every 15 s.
+REQUEST_SILENCE_SECONDS = 15.0
+LIVE_SILENCE_SECONDS = 45.0
+# A node is silent during an upload, which can be this slow.
+_UPLOAD_BYTES_PER_SECOND = 50_000
+_RETRY_SECONDS = 60.0
+# Without any response so far, a wrong URL is more probable than an outage.
+_FIRST_CONTACT_SECONDS = 2.0
+
+JSON = {"Content-Type": "application/json"}
+# With this header, a rule of the server neither creates a missing stream nor waits for it.
+NO_RULES = {"Stream-Rules": "none"}
+
+
+@dataclass
+class Request:
+    """A request that can be repeated. Each POST therefore has producer headers or closes its stream."""
+
+    method: str
+    path: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+    body: bytes = b""
+    is_live: bool = False
+    # The request continues an operation, so the last result of the token function is sufficient.
+    keeps_token: bool = False
+    # How long one attempt can receive nothing.
+    silence_seconds: float | None = None
+
+
+@dataclass
+class Response:
+    url: str
+    status: int
+    headers: Mapping[str, str]
+    body: bytes = b""
+    # The open response of a live read. The caller passes it to `Connection.chunks`.
+    events: aiohttp.ClientResponse | None = None
+    node: int = 0
+
+    def json(self) -> Any:
+        try:
+            return json.loads(self.body)
+        except ValueError:
+            raise self.foreign() from None
+
+    def foreign(self) -> WrongUrlError:
+        return WrongUrlError(f"The response of {self.url} is not from Mainstem, or lacks headers. {URL_REMEDY}")
+
+
+class Cluster:
+    """The options of a client and the node that it uses. All event loops share this object."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        token: Token | None,
+        headers: Mapping[str, str] | None,
+        base_path: str,
+        retry_seconds: float | None,
+        ssl: SSLContext | None,
+    ) -> None:
+        self.base_path = re.sub("/+", "/", f"/{base_path}/")
+        # An empty list gets the error of a missing URL.
+        urls = (url or [""]) if isinstance(url, list | tuple) else [url]
+        self.nodes = [_address_of(str(one), self.base_path) for one in urls]
+        self.headers = checked_headers(headers)
+        self.token_function = token if callable(token) else None
+        if token and not callable(token):
+            self.headers["Authorization"] = f"Bearer {checked(token)}"
+        if retry_seconds is not None and not (isinstance(retry_seconds, int | float) and retry_seconds >= 0):
+            raise InvalidRequestError("retry_seconds is negative or no number. Pass 0 or more, or math.inf.")
+        self.retry_seconds = retry_seconds
+        self.ssl = ssl
+        self.current = 0
+        self.was_contacted = False
+
+    def leave(self, node: int) -> None:
+        if self.current == node:
+            self.current = (node + 1) % len(self.nodes)
+
+    def patience(self) -> float:
+        """Returns for how many seconds a failed request is repeated."""
+        if self.retry_seconds is not None:
+            return self.retry_seconds
+        return _RETRY_SECONDS if self.was_contacted else _FIRST_CONTACT_SECONDS
+
+
+class Connection:
+    """The sockets and tasks of a client in one event loop."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.loop = asyncio.get_running_loop()
+        self.is_closed = False
+        self._credentials = cluster.token_function and Credentials(cluster.token_function)
+        self._session: aiohttp.ClientSession | None = None
+        self._lifetime = self._live()
+        self._tasks: set[asyncio.Task[Any]] = set()
+        # The node of each attempt and of each live read.
+        self._attempts: dict[asyncio.Task[Response], int] = {}
+        self._live_reads: dict[aiohttp.ClientResponse, int] = {}
+        _connections.add(self)
+
+    def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        """Runs work that outlives its caller. `close` cancels it."""
+        task = self.loop.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._forget)
+        return task
+
+    async def close(self) -> None:
+        await self._end_work()
+        await self._lifetime.aclose()
+
+    def path_of(self, name: str) -> str:
+        return self.cluster.base_path + escape_name(name)
+
+    async def stream(self, request: Request) -> Response:
+        """Sends a request for a stream, and raises an error unless it succeeds."""
+        response = await self.request(request)
+        if not response.events and (request.is_live or "Stream-Next-Offset" not in response.headers):
+            raise response.foreign()
+        return response
+
+    async def request(self, request: Request) -> Response:
+        """Raises an error unless the request succeeds."""
+        response = await self.send(request)
+        if response.status >= 300:
+            raise error_of(f"{request.method} {response.url}", response.status, response.body)
+        return response
+
+    async def send(self, request: Request) -> Response:
+        """Returns the first response that a repetition would not change, or the last one."""
+        cluster = self.cluster
+        headers = {**cluster.headers, **request.headers}
+        failures, first_failure = 0, 0.0
+        token = rejected = None
+        while True:
+            node = cluster.current
+            outcome: Response | MainstemError
+            try:
+                if self._credentials:
+                    is_listing = not request.path.startswith(cluster.base_path)
+                    keeps = request.keeps_token or token is not None
+                    token = await self._credentials.get(keeps=keeps, is_listing=is_listing, rejected=rejected)
+                    headers["Authorization"] = f"Bearer {token}"
+                outcome = await self._attempt(node, request, headers)
+            except (UnavailableError, WrongUrlError) as error:
+                outcome = error
+            if isinstance(outcome, Response):
+                if outcome.status in (401, 403) and token and not rejected:
+                    rejected = token
+                    continue
+                if not is_temporary(outcome.status):
+                    return outcome
+
+            rejected = None
+            failures += 1
+            first_failure = first_failure or time.monotonic()
+            is_limited = isinstance(outcome, Response) and outcome.status == 429
+            if not is_limited:
+                cluster.leave(node)
+            tried_all = failures >= len(cluster.nodes)
+            if self.is_closed or (tried_all and time.monotonic() - first_failure >= cluster.patience()):
+                if isinstance(outcome, Response):
+                    return outcome
+                raise outcome
+            if tried_all or is_limited:
+                await asyncio.sleep(_pause(outcome, failures))
+
+    async def chunks(self, response: Response) -> AsyncGenerator[bytes, None]:
+        """Returns the body of a live read. A broken response becomes a normal end."""
+        events = response.events
+        assert events
+        self._live_reads[events] = response.node
+        try:
+            while chunk := await events.content.readany():
+                yield chunk
+        except asyncio.TimeoutError:
+            self._leave_silent(response.node)
+        except (aiohttp.ClientError, OSError):
+            pass
+        finally:
+            del self._live_reads[events]
+            events.close()
+
+    # An attempt is a task, so that another request can end it when it finds the node silent.
+    async def _attempt(self, node: int, request: Request, headers: Mapping[str, str]) -> Response:
+        if self.is_closed:
+            raise closed_client()
+        self._session = self._session or await anext(self._lifetime)
+        attempt = self.start(self._exchange(self._session, node, request, headers))
+        self._attempts[attempt] = node
+        try:
+            await asyncio.wait([attempt])
+        except BaseException:
+            attempt.cancel()
+            attempt.add_done_callback(_discard)
+            raise
+        finally:
+            del self._attempts[attempt]
+        if attempt.cancelled():
+            raise closed_client() if self.is_closed else self._unreachable("timeout")
+        try:
+            return attempt.result()
+        except asyncio.TimeoutError as cause:
+            self._leave_silent(node)
+            raise self._unreachable("timeout") from cause
+        except (aiohttp.ClientError, OSError) as cause:
+            # The text of a ClientResponseError would contain the query, and its repr the token.
+            if isinstance(cause, aiohttp.ClientResponseError):
+                raise self._unreachable("the response is not valid HTTP") from None
+            raise self._unreachable(str(cause) or type(cause).__name__) from cause
+
+    async def _exchange(
+        self, session: aiohttp.ClientSession, node: int, request: Request, headers: Mapping[str, str]
+    ) -> Response:
+        url = self.cluster.nodes[node] + request.path
+        is_read = request.method == "GET"
+        silence = request.silence_seconds or REQUEST_SILENCE_SECONDS
+        if is_read:
+            timeout = aiohttp.ClientTimeout(
+                connect=silence, sock_read=LIVE_SILENCE_SECONDS if request.is_live else silence
+            )
+        else:
+            timeout = aiohttp.ClientTimeout(total=silence + len(request.body) / _UPLOAD_BYTES_PER_SECOND)
+        # A position redirects. The redirect of a write could turn it into a GET, whose success would be false.
+        raw = await session.request(
+            request.method,
+            URL(url, encoded=True),
+            headers=headers,
+            data=request.body or None,
+            timeout=timeout,
+            allow_redirects=is_read,
+        )
+        self.cluster.was_contacted = True
+        response = Response(url.partition("?")[0], raw.status, raw.headers, node=node)
+        if request.is_live and raw.status == 200 and raw.content_type == "text/event-stream":
+            response.events = raw
+        else:
+            response.body = await raw.read()
+        return response
+
+    def _leave_silent(self, node: int) -> None:
+        self.cluster.leave(node)
+        # With one address, a new connection can reach another node behind a load balancer.
+        for events, its_node in self._live_reads.items():
+            if its_node == node:
+                events.close()
+        for attempt, its_node in self._attempts.items():
+            if its_node == node != self.cluster.current:
+                attempt.cancel()
+
+    def _unreachable(self, cause: str) -> MainstemError:
+        text = f"No node responds at {', '.join(self.cluster.nodes)} ({cause})."
+        if self.cluster.was_contacted:
+            return UnavailableError(f"{text} Run mainstem doctor.")
+        return WrongUrlError(f"{text} Check url, and start the node.")
+
+    def _forget(self, task: asyncio.Task[Any]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled():
+            task.exception()  # Its callers get the error, and asyncio must not log it if they have left.
+
+    # asyncio.run closes all generators at its end, so a client that is never closed leaves nothing behind either.
+    async def _live(self) -> AsyncGenerator[aiohttp.ClientSession, None]:
+        # Each live read has a socket. With a limit, readers would block the writers that they wait for.
+        connector = aiohttp.TCPConnector(limit=0, ssl=self.cluster.ssl or True)
+        session = aiohttp.ClientSession(
+            connector=connector, cookie_jar=aiohttp.DummyCookieJar(), requote_redirect_url=False
+        )
+        try:
+            yield session
+        finally:
+            await self._end_work()
+            await session.close()
+
+    async def _end_work(self) -> None:
+        self.is_closed = True
+        for events in self._live_reads:
+            events.close()
+        while self._tasks:
+            for task in self._tasks:
+                task.cancel()
+            await asyncio.wait(self._tasks)
+
+
+def closed_client() -> UnavailableError:
+    return UnavailableError("The client was closed during the operation. Close it after its readers and writers.")
+
+
+def checked_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
+    for name, value in (headers or {}).items():
+        if not (isinstance(value, str) and re.fullmatch(r"[\w-]+", str(name), re.ASCII) and value.isprintable()):
+            raise InvalidRequestError(f"The header {name!r} is invalid. Pass a name and a str with one line.")
+    # The names of this package have this form, so no header is sent twice.
+    return {name.title().replace("-Ttl", "-TTL"): value for name, value in (headers or {}).items()}
+
+
+def is_temporary(status: int) -> bool:
+    # A full disk (507) needs an operator, so the caller learns of it at once.
+    return status in (408, 429) or (status >= 500 and status not in (501, 507))
+
+
+def _pause(outcome: Response | MainstemError, failures: int) -> float:
+    retry_after = outcome.headers.get("Retry-After", "") if isinstance(outcome, Response) else ""
+    backoff = min(0.025 * (1 << min(failures, 6)), 1.0) * random.random()
+    return backoff + (min(int(retry_after), 10) if retry_after.isdecimal() else 0)
+
+
+def _discard(attempt: asyncio.Task[Response]) -> None:
+    if not attempt.cancelled() and not attempt.exception() and (events := attempt.result().events):
+        events.close()
+
+
+def _address_of(text: str, base_path: str) -> str:
+    try:
+        url = URL(text.strip())
+    except ValueError:
+        url = URL()
+    if url.scheme not in ("http", "https") or not url.host or url.user or url.password or url.query_string:
+        raise WrongUrlError(f"url is not an HTTP URL, or has a password or a query. {URL_REMEDY}")
+    folder = url.raw_path.rstrip("/") + "/"
+    return str(url.origin()) + folder.removesuffix(base_path if folder.endswith(base_path) else "/")
+
+
+def keep_forever(inherited: object) -> None:
+    """Prevents the finalizers of an object from a parent process. They would end the connections of the parent."""
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(inherited))
+
+
+_connections: "weakref.WeakSet[Connection]" = weakref.WeakSet()
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=lambda: keep_forever(list(_connections)))

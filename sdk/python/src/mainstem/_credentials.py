@@ -1,0 +1,88 @@
+"""The token of a client, which can come from a function of the application."""
+
+import asyncio
+import inspect
+import re
+import time
+from collections.abc import Awaitable, Callable
+
+from .errors import AuthenticationError, UnavailableError
+
+Token = str | Callable[[], str | Awaitable[str]]
+
+# A new user must take effect soon, but a slow function must not delay each operation or flood its server.
+_AGE_SECONDS_MAX = 1.0
+_SLOW_AGE_SECONDS_MAX = 60.0
+_SLOW_SECONDS = 0.05
+_CALL_SECONDS_MAX = 15.0
+_KEY_OR_JWT = ("ms_", "eyJ")
+
+
+def checked(token: object) -> str:
+    """Returns the token without the space around it. The error does not contain the token."""
+    if not isinstance(token, str) or not re.fullmatch(r"\s*[!-~]+\s*", token):
+        raise AuthenticationError('The token is not one word. Pass a str without "Bearer".')
+    return token.strip()
+
+
+class Credentials:
+    """Calls a token function, one call at a time, and keeps its last result."""
+
+    def __init__(self, function: Callable[[], str | Awaitable[str]]) -> None:
+        self._function = function
+        self._lock = asyncio.Lock()
+        self._last: str | None = None
+        self._failure: UnavailableError | None = None
+        self._returned_at = 0.0
+        self._is_slow = False
+
+    async def get(self, *, keeps: bool, is_listing: bool, rejected: str | None) -> str:
+        """Returns a token. With `keeps`, the request continues an operation, so the last token is sufficient."""
+        asked_at = time.monotonic()
+        # With the token of another user, a listing gets no 403, but omits streams.
+        age_max = _SLOW_AGE_SECONDS_MAX if self._is_slow and not is_listing else _AGE_SECONDS_MAX
+        if self._last and self._last != rejected and (keeps or asked_at - self._returned_at < age_max):
+            return self._last
+        async with self._lock:
+            if self._returned_at <= asked_at or not (self._last or self._failure):
+                await self._refresh()
+            if self._last and not (self._failure and self._last == rejected):
+                return self._last
+            raise self._failure or AssertionError
+
+    async def _refresh(self) -> None:
+        start = time.monotonic()
+        self._failure = None
+        try:
+            result = await asyncio.wait_for(self._call(), _CALL_SECONDS_MAX)
+        except AuthenticationError:
+            self._last = None
+            raise
+        except Exception as cause:
+            # An outage of the application does not end a token that the nodes still accept.
+            self._failure = UnavailableError(f"The token function has failed with {type(cause).__name__}. Check it.")
+            self._failure.__cause__ = cause
+        else:
+            self._accept(result)
+        self._returned_at = time.monotonic()
+        self._is_slow = self._returned_at - start > _SLOW_SECONDS
+
+    def _accept(self, result: object) -> None:
+        # A function can return the text of an error response, which must not replace a token.
+        try:
+            token = checked(result)
+        except AuthenticationError:
+            if not self._last and not (isinstance(result, str) and re.search(r"<|^(?!Bearer)\w+ ", result)):
+                raise
+            token = None
+        if not token or (self._last and self._last.startswith(_KEY_OR_JWT) and not token.startswith(_KEY_OR_JWT)):
+            self._failure = UnavailableError("The token function has returned no token. Check it.")
+        else:
+            self._last = token
+
+    async def _call(self) -> object:
+        if inspect.iscoroutinefunction(self._function):
+            return await self._function()
+        # A function that blocks must not delay the heartbeats of writers.
+        result = await asyncio.to_thread(self._function)
+        return await result if inspect.isawaitable(result) else result

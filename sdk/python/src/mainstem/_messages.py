@@ -1,0 +1,57 @@
+"""Turns the values of an application into JSON."""
+
+import dataclasses
+import datetime
+import decimal
+import enum
+import json
+import re
+import uuid
+from typing import Any
+
+from .errors import InvalidRequestError
+
+
+def encode(message: object) -> bytes:
+    try:
+        text = _encoder.encode(message)
+    except (TypeError, ValueError, RecursionError) as cause:
+        raise InvalidRequestError(f"A message is no JSON value ({cause}). Convert or remove this part.") from cause
+    # A model can split a surrogate pair between two tokens. Each half becomes an escape of JSON.
+    return text.encode("utf-8", "backslashreplace")
+
+
+def array_of(messages: list[bytes]) -> bytes:
+    """Returns the body of an append. The server splits the outer array, so a list remains one message."""
+    return b"[%b]" % b",".join(messages) if messages else b""
+
+
+def checkpoint_headers(checkpoint: str | None) -> dict[str, str]:
+    if checkpoint is None:
+        return {}
+    if isinstance(checkpoint, str) and re.fullmatch(r"[\w.-]{1,64}", checkpoint, re.ASCII):
+        return {"Stream-Checkpoint": checkpoint}
+    raise InvalidRequestError("The checkpoint is invalid. Use 1 to 64 letters, digits, dots, hyphens or underscores.")
+
+
+def _plain(value: Any) -> object:
+    if not isinstance(value, type):
+        if hasattr(value, "model_dump"):
+            # With aliases, as in FastAPI, `model_validate` accepts the message.
+            return value.model_dump(mode="json", by_alias=True)
+        if dataclasses.is_dataclass(value):
+            return {field.name: getattr(value, field.name) for field in dataclasses.fields(value)}
+    if isinstance(value, datetime.date | datetime.time):
+        return value.isoformat()
+    if isinstance(value, uuid.UUID | decimal.Decimal):
+        return str(value)
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, bytes | bytearray | memoryview):
+        raise InvalidRequestError("A message has bytes, which JSON cannot hold. Decode them, or use Base64.")
+    raise InvalidRequestError(
+        f"A message has a value of the type {type(value).__name__}. Pass JSON values, dataclasses or pydantic models."
+    )
+
+
+_encoder = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"), default=_plain)

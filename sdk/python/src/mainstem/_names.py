@@ -1,0 +1,51 @@
+"""Names of streams, as users write them and as URLs contain them."""
+
+import re
+from urllib.parse import quote, unquote_to_bytes
+from uuid import UUID
+
+from .errors import InvalidRequestError
+
+_DOTS = re.compile(r"(^|/)(\.|%2e){1,2}(/|\Z)", re.IGNORECASE)
+_UNSAFE = re.compile(r"%(?![\da-fA-F]{2})|[^\w\-.~:@!$&'()*+,;=/%]+", re.ASCII)
+
+
+def path(template: str, /, *ids: str | int | UUID, **named_ids: str | int | UUID) -> str:
+    """Builds the name of a stream or folder: `path("users/{}/chats/{}", user, chat)`.
+
+    Each ID becomes literal text within one segment, so it cannot select another folder or act as a pattern.
+    """
+    segments = [_segment(value) for value in ids]
+    named = {key: _segment(value) for key, value in named_ids.items()}
+    try:
+        return escape_name(template.format(*segments, **named))
+    except (LookupError, ValueError, AttributeError) as cause:
+        raise InvalidRequestError("The template does not fit the IDs. Pass one ID for each {}.") from cause
+
+
+def escape_name(name: str) -> str:
+    """Returns a name as the path of a URL. Escapes remain, so the names of a listing do not change."""
+    if not isinstance(name, str):
+        raise InvalidRequestError(f"The name has the type {type(name).__name__}. Pass a str.")
+    # A URL would resolve these segments, and address another stream.
+    if not name or _DOTS.search(name):
+        raise InvalidRequestError('The name is empty or has the segment "." or "..". Use another.')
+    return _UNSAFE.sub(lambda match: _quote(match[0]), name)
+
+
+def key_of(name: str) -> tuple[bytes, ...]:
+    """Returns a value that is equal for all spellings of one name."""
+    return tuple(unquote_to_bytes(segment) for segment in escape_name(name).split("/"))
+
+
+def _segment(value: object) -> str:
+    if not isinstance(value, str | int | UUID) or value == "":
+        raise InvalidRequestError("An ID in the name is empty or has another type. Pass a str, an int or a UUID.")
+    return _quote(str(value))
+
+
+def _quote(text: str) -> str:
+    try:
+        return quote(text, safe="!'()")
+    except UnicodeEncodeError as cause:
+        raise InvalidRequestError("The name has half of a surrogate pair. Pass valid Unicode.") from cause

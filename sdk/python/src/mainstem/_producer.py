@@ -1,0 +1,168 @@
+"""Stores the messages of one stream exactly once and in order."""
+
+import asyncio
+from collections import deque
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
+
+from ._connection import JSON, Connection, Request, Response, closed_client
+from ._messages import array_of
+from .errors import NotFoundError
+
+# An append grows up to this size. A larger message is sent alone.
+_APPEND_BYTES_MAX = 128 * 1024
+
+Stored = asyncio.Future[int | None]
+
+
+@dataclass
+class _Append:
+    messages: list[bytes] = field(default_factory=list)
+    size: int = 0
+    headers: dict[str, str] = field(default_factory=dict)
+    # Creates the stream if the append does not find it.
+    create: Callable[[], Awaitable[object]] | None = None
+    # The append takes no further messages.
+    is_complete: bool = False
+    # The result of each call, with the position of its first message.
+    callers: list[tuple[Stored, int]] = field(default_factory=list)
+
+
+class Producer:
+    """Has one append in flight at a time. The messages that arrive meanwhile form the next one.
+
+    A task sends the appends, so the cancellation of one caller does not affect the others.
+    """
+
+    def __init__(
+        self,
+        connection: Connection,
+        path: str,
+        *,
+        headers: Mapping[str, str],
+        on_idle: Callable[[Exception | None], object],
+        explain: Callable[[Exception], Awaitable[Exception]] | None = None,
+        is_shared: bool = False,
+    ) -> None:
+        """`headers` has the ID and the epoch. With `is_shared`, other clients append to the stream too.
+
+        `on_idle` is called when all appends are stored, or with the error after which the producer rejects all
+        messages. `explain` returns the error that the callers get for a failed append.
+        """
+        self.backlog = 0
+        """The bytes that are not yet stored."""
+        self._connection = connection
+        self._path = path
+        self._headers = headers
+        self._on_idle = on_idle
+        self._explain = explain
+        self._is_shared = is_shared
+        # The appends without an outcome. Only the first one can be in flight.
+        self._appends: deque[_Append] = deque()
+        self._sending: asyncio.Task[None] | None = None
+        self._seq = 0
+        self._error: Exception | None = None
+
+    @property
+    def headers(self) -> dict[str, str]:
+        return {**self._headers, "Producer-Seq": str(self._seq)}
+
+    def add(
+        self,
+        messages: list[bytes],
+        headers: Mapping[str, str],
+        *,
+        create: Callable[[], Awaitable[object]] | None = None,
+        alone: bool = False,
+    ) -> Stored:
+        """Queues messages for one append. The result is the number of the first one."""
+        stored: Stored = self._connection.loop.create_future()
+        if self._error:
+            return rejected(stored, self._error)
+        size = sum(map(len, messages))
+        append = self._appends[-1] if self._appends else None
+        # A checkpoint names the start of an append.
+        is_first = alone or "Stream-Checkpoint" in headers
+        if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
+            self._appends.append(append := _Append(is_complete=alone))
+        append.callers.append((stored, len(append.messages)))
+        append.messages += messages
+        append.size += size
+        append.headers.update(headers)
+        append.create = append.create or create
+        self.backlog += size
+        if not self._sending:
+            self._sending = self._connection.start(self._send())
+            self._sending.add_done_callback(self._on_sent)
+        return stored
+
+    async def stored(self) -> None:
+        """Waits until the messages of all earlier calls are stored."""
+        if self._appends:
+            stored: Stored = self._connection.loop.create_future()
+            self._appends[-1].callers.append((stored, 0))
+            await stored
+        if self._error:
+            raise self._error
+
+    def fail(self, error: Exception) -> None:
+        """Rejects the waiting messages and all later ones."""
+        self._error = self._error or error
+        self.backlog = 0
+        while self._appends:
+            for stored, _ in self._appends.popleft().callers:
+                rejected(stored, self._error)
+        if self._sending:
+            self._sending.cancel()
+
+    async def _send(self) -> None:
+        while self._appends:
+            append = self._appends[0]
+            append.is_complete = True
+            try:
+                response = await self._post(append)
+            except Exception as error:
+                cause = await self._explain(error) if self._explain else error
+                self._sending = None
+                self.fail(cause)
+                break
+            if self._error:
+                return
+            self._settle(self._appends.popleft(), response)
+        self._sending = None
+        self._on_idle(self._error)
+
+    def _on_sent(self, task: asyncio.Task[None]) -> None:
+        if task.cancelled() and not self._error:
+            self.fail(closed_client())
+            self._on_idle(self._error)
+
+    def _settle(self, append: _Append, response: Response) -> None:
+        self._seq += 1
+        self.backlog -= append.size
+        next_index = response.headers.get("Stream-Next-Index")
+        # The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
+        if self._is_shared and response.status == 204:
+            next_index = None
+        for stored, position in append.callers:
+            if not stored.done():
+                stored.set_result(int(next_index) - len(append.messages) + position if next_index else None)
+
+    async def _post(self, append: _Append) -> Response:
+        headers = {**JSON, **append.headers, **self.headers}
+        request = Request("POST", self._path, headers, array_of(append.messages), keeps_token=not self._is_shared)
+        try:
+            return await self._connection.stream(request)
+        except NotFoundError:
+            if self._seq or not append.create:
+                raise
+        await append.create()
+        return await self._connection.stream(request)
+
+
+def rejected(stored: Stored, error: Exception) -> Stored:
+    if not stored.done():
+        # An error that is raised again and again would collect all tracebacks.
+        stored.set_exception(error.with_traceback(None))
+        stored.exception()  # Nobody has to await the result, so asyncio must not log the error.
+    return stored

@@ -1,0 +1,227 @@
+"""Reads of streams and of folders."""
+
+import asyncio
+import json
+import random
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from dataclasses import dataclass, fields
+from datetime import datetime, timezone
+from typing import Any, TypedDict
+from urllib.parse import quote
+
+from ._connection import Connection, Request, Response
+from ._names import escape_name
+from .errors import InvalidRequestError
+
+
+class Position(TypedDict, total=False):
+    """Where a read begins. At most one key is set."""
+
+    offset: str | None
+    """After the batch that has returned this offset, or at the end of the stream with "now"."""
+    index: int | None
+    """Exactly at the message with this number."""
+    tail: int | None
+    """At the append that has the message with this distance from the end."""
+    time: datetime | None
+    """At the first append from this time on."""
+    checkpoint: str | None
+    """At the last append with this checkpoint."""
+
+
+@dataclass(frozen=True)
+class Batch:
+    messages: list[Any]
+    index: int | None
+    """The number of the first message, unless the stream has no numbers."""
+    offset: str
+    """The offset after the batch."""
+    up_to_date: bool
+    """The batch reaches the current end of the stream."""
+    closed: bool
+    """The stream is closed, and this is its last batch."""
+
+
+@dataclass(frozen=True)
+class Page:
+    messages: list[Any]
+    index: int | None
+    """The number of the first message."""
+    offset: str
+    """The offset after the page."""
+    before: str | None
+    """The argument `before` for the older page, or None if there is none."""
+
+
+@dataclass(frozen=True)
+class StreamInfo:
+    offset: str
+    """The offset at the end of the stream."""
+    next_index: int | None
+    """The number of the next message, unless the stream has no numbers."""
+    closed: bool
+
+
+@dataclass(frozen=True)
+class StreamEntry:
+    """An entry of the list of streams, with the fields of docs/http-api.md."""
+
+    name: str
+    content_type: str
+    next_offset: str
+    closed: bool
+    created_at: str
+    size_bytes: int
+    last_write_at: str | None = None
+    ttl_seconds: int | None = None
+    forked_from: str | None = None
+
+
+@dataclass(frozen=True)
+class Folder:
+    streams: list[StreamEntry]
+    """Sorted by name."""
+    folders: list[str]
+    """The names of the folders directly below the prefix, with the argument `shallow`."""
+
+
+async def batches(connection: Connection, name: str, position: Position, live: bool) -> AsyncGenerator[Batch, None]:
+    """Returns the batches from a position on. The first one begins at the start of an append."""
+    path, offset = connection.path_of(name), _offset_of(position)
+    # The stored data comes without SSE, because these responses are compressed and state the content type.
+    while True:
+        batch = batch_of(await connection.stream(Request("GET", f"{path}?offset={quote(offset)}")), name)
+        offset = batch.offset
+        yield batch
+        if batch.closed or (batch.up_to_date and not live):
+            return
+        if batch.up_to_date:
+            break
+    query = f"offset={quote(offset)}"
+    while True:
+        request = Request("GET", f"{path}?{query}&live=sse", is_live=True, keeps_token=True)
+        # The messages of a data event count only together with the control event that has their offset.
+        messages: list[Any] = []
+        async with aclosing(_events(connection, request)) as chunks:
+            async for events in chunks:
+                for kind, data in events:
+                    if kind == b"data":
+                        messages += data
+                    elif kind == b"control":
+                        batch, messages = _live_batch(messages, data), []
+                        query = f"offset={quote(batch.offset)}"
+                        if "streamCursor" in data:
+                            query += f"&cursor={quote(data['streamCursor'])}"
+                        yield batch
+                        if batch.closed:
+                            return
+        await asyncio.sleep(0.25 * random.random())
+
+
+async def listings(connection: Connection, path: str, after: str | None = "") -> AsyncGenerator[Any, None]:
+    while after is not None:
+        query = f"&limit=1000&after={quote(after)}" if after else "&limit=1000"
+        response = await connection.request(Request("GET", path + query))
+        page = response.json()
+        if not isinstance(page, dict) or "streams" not in page:
+            raise response.foreign()
+        yield page
+        after = page.get("next")
+
+
+async def folder_states(connection: Connection, path: str) -> AsyncGenerator[Folder, None]:
+    streams: dict[str, StreamEntry] = {}
+    folders: set[str] = set()
+    request = Request("GET", f"{path}&live=sse", is_live=True)
+    while True:
+        async with aclosing(_events(connection, request)) as chunks:
+            async for events in chunks:
+                for kind, data in events:
+                    if kind == b"stream":
+                        streams[data["name"]] = entry_of(data)
+                    elif kind == b"folder":
+                        folders.add(data["name"])
+                    elif kind == b"deleted" and not streams.pop(data["name"], None):
+                        folders.discard(data["name"])
+                    elif kind == b"listing":
+                        pages = [data, *[page async for page in listings(connection, path, data.get("next"))]]
+                        streams = {entry["name"]: entry_of(entry) for page in pages for entry in page["streams"]}
+                        folders = {name for page in pages for name in page.get("prefixes", ())}
+                yield Folder([streams[name] for name in sorted(streams)], sorted(folders))
+        request.keeps_token = True
+        await asyncio.sleep(0.5 * random.random())
+
+
+def list_path(prefix: str, shallow: bool = False) -> str:
+    query = "" if prefix == "" else quote(escape_name(prefix))
+    return f"/v1/streams?prefix={query}&delimiter=/" if shallow else f"/v1/streams?prefix={query}"
+
+
+def entry_of(data: Any) -> StreamEntry:
+    return StreamEntry(**{field.name: data.get(field.name) for field in fields(StreamEntry)})
+
+
+def info_of(response: Response) -> StreamInfo:
+    headers = response.headers
+    index = headers.get("Stream-Next-Index")
+    return StreamInfo(headers["Stream-Next-Offset"], int(index) if index else None, "Stream-Closed" in headers)
+
+
+def batch_of(response: Response, name: str) -> Batch:
+    if not response.headers.get("Content-Type", "").lower().startswith("application/json"):
+        raise InvalidRequestError(f"{name} is not a JSON stream. Read it with an HTTP client.")
+    info, index = info_of(response), response.headers.get("Stream-Index")
+    up_to_date = "Stream-Up-To-Date" in response.headers
+    return Batch(response.json(), int(index) if index else info.next_index, info.offset, up_to_date, info.closed)
+
+
+def page_of(response: Response, name: str) -> Page:
+    batch, start = batch_of(response, name), response.headers.get("Stream-Start-Offset")
+    is_oldest = not batch.messages or batch.index == 0 or start == response.headers.get("Stream-Earliest-Offset")
+    return Page(batch.messages, batch.index, batch.offset, None if is_oldest else start)
+
+
+def _live_batch(messages: list[Any], control: Any) -> Batch:
+    next_index, closed = control.get("streamNextIndex"), control.get("streamClosed", False)
+    index = None if next_index is None else next_index - len(messages)
+    return Batch(messages, index, control["streamNextOffset"], control.get("upToDate", closed), closed)
+
+
+# Returns the type and the JSON of the events that each chunk of one response completes. Mainstem ends lines with LF.
+async def _events(connection: Connection, request: Request) -> AsyncGenerator[list[tuple[bytes, Any]], None]:
+    buffer = bytearray()
+    async with aclosing(connection.chunks(await connection.stream(request))) as chunks:
+        async for chunk in chunks:
+            searched = max(len(buffer) - 1, 0)
+            buffer += chunk
+            end = buffer.rfind(b"\n\n", searched)
+            if end < 0:
+                continue
+            events = []
+            for event in bytes(buffer[:end]).split(b"\n\n"):
+                lines = event.split(b"\n")
+                kind = next((line[6:].strip() for line in lines if line.startswith(b"event:")), b"")
+                if data := b"\n".join(line[5:] for line in lines if line.startswith(b"data:")):
+                    events.append((kind, json.loads(data)))
+            del buffer[: end + 2]
+            if events:
+                yield events
+
+
+def _offset_of(position: Position) -> str:
+    kinds = {"offset": str, "index": int, "tail": int, "time": datetime, "checkpoint": str}
+    given = [(key, value) for key, value in position.items() if value is not None or key not in kinds]
+    if not given:
+        return "-1"
+    key, value = given[0]
+    if len(given) > 1 or key not in kinds:
+        raise InvalidRequestError(f"{' with '.join(dict(given))} is no position. Pass one of {', '.join(kinds)}.")
+    if not isinstance(value, kinds[key]):
+        raise InvalidRequestError(f"{key} has the type {type(value).__name__}. Pass {kinds[key].__name__}.")
+    if isinstance(value, datetime):
+        if value.utcoffset() is None:
+            raise InvalidRequestError("time has no zone. Pass one, as in datetime.now(timezone.utc).")
+        value = value.astimezone(timezone.utc).isoformat()
+    # The server checks the value.
+    return str(value) if key == "offset" else f"{key}:{value}"

@@ -1,0 +1,94 @@
+"""Tokens with which a page can use some streams."""
+
+import base64
+import functools
+import json
+import math
+import time
+from collections.abc import Sequence
+from typing import Literal, get_args
+
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec, ed25519, padding, rsa, utils
+
+from .errors import InvalidRequestError
+
+Scope = Literal["read", "append", "create", "delete", "subscribe"]
+_Key = ec.EllipticCurvePrivateKey | ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey
+
+
+def create_token(
+    *,
+    private_key: str | bytes,
+    streams: str | Sequence[str],
+    scopes: Sequence[Scope] = ("read",),
+    expires_in_seconds: float = 900,
+    subject: str | None = None,
+    issuer: str | None = None,
+    audience: str | None = None,
+    key_id: str | None = None,
+) -> str:
+    """Returns a JWT with which a browser can use some streams for a limited time.
+
+    Args:
+        private_key: A P-256, Ed25519 or RSA key in PEM. The nodes have its public key in `auth.jwt.key_path`.
+        streams: Names or patterns, in which `*` is one segment and `**` any number. Insert IDs with `path`.
+        scopes: A stop button needs "append".
+        subject: The user, for the log of the nodes.
+        issuer, audience: The values of `auth.jwt.issuer` and `auth.jwt.audience`, if the nodes have these settings.
+        key_id: The `kid` of the key, if the nodes have a key set.
+    """
+    patterns = [streams] if isinstance(streams, str) else list(streams or ())
+    if not patterns or not all(pattern and isinstance(pattern, str) for pattern in patterns):
+        raise InvalidRequestError('A token needs streams. Pass a name or a pattern, such as "users/42/**".')
+    if not scopes or not set(scopes) <= set(get_args(Scope)):
+        raise InvalidRequestError(f"scopes is invalid. Pass a list with some of {', '.join(get_args(Scope))}.")
+    if not isinstance(expires_in_seconds, int | float) or not math.isfinite(expires_in_seconds):
+        raise InvalidRequestError("A token must expire. Pass a finite number as expires_in_seconds.")
+    algorithm, key = _load(private_key if isinstance(private_key, bytes) else str(private_key).encode())
+    header = {"alg": algorithm, "typ": "JWT", "kid": key_id}
+    claims = {
+        "streams": patterns,
+        "scopes": list(scopes),
+        "exp": int(time.time() + expires_in_seconds),
+        "sub": None if subject is None else str(subject),
+        "iss": issuer,
+        "aud": audience,
+    }
+    parts = [{name: value for name, value in part.items() if value is not None} for part in (header, claims)]
+    text = b".".join(_base64(json.dumps(part, separators=(",", ":")).encode()) for part in parts)
+    return (text + b"." + _base64(_sign(key, text))).decode()
+
+
+# The check of an RSA key takes far longer than a signature.
+@functools.lru_cache(maxsize=4)
+def _load(pem: bytes) -> tuple[str, _Key]:
+    try:
+        # In an environment variable, the line breaks of a key are often written as \n.
+        key = serialization.load_pem_private_key(pem.replace(b"\\r", b"").replace(b"\\n", b"\n"), None)
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        key = None
+    if isinstance(key, ec.EllipticCurvePrivateKey) and isinstance(key.curve, ec.SECP256R1):
+        return "ES256", key
+    if isinstance(key, ed25519.Ed25519PrivateKey):
+        return "EdDSA", key
+    if isinstance(key, rsa.RSAPrivateKey):
+        return "RS256", key
+    raise InvalidRequestError(
+        "private_key is not the PEM text of a P-256, Ed25519 or RSA key without a password. "
+        'Create one with "openssl genpkey -algorithm ed25519".'
+    )
+
+
+def _sign(key: _Key, text: bytes) -> bytes:
+    if isinstance(key, ed25519.Ed25519PrivateKey):
+        return key.sign(text)
+    if isinstance(key, rsa.RSAPrivateKey):
+        return key.sign(text, padding.PKCS1v15(), hashes.SHA256())
+    r, s = utils.decode_dss_signature(key.sign(text, ec.ECDSA(hashes.SHA256())))
+    return r.to_bytes(32, "big") + s.to_bytes(32, "big")
+
+
+def _base64(data: bytes) -> bytes:
+    return base64.urlsafe_b64encode(data).rstrip(b"=")

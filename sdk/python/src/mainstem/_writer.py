@@ -1,0 +1,322 @@
+"""The writer of one answer, with its lease."""
+
+import asyncio
+import inspect
+import json
+import re
+import uuid
+from collections.abc import AsyncIterable, Callable, Coroutine, Generator
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from ._connection import JSON, NO_RULES, Connection, Request, Response, closed_client
+from ._messages import array_of, checkpoint_headers, encode
+from ._producer import Producer, Stored, rejected
+from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
+from .errors import PermissionError as DeniedError
+
+# A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
+_HEARTBEAT_SECONDS = 1.0
+# `pipe` reads its source only while fewer bytes wait for the server.
+BACKLOG_BYTES_MAX = 1024 * 1024
+# An abort waits at most this time for the reason why the stream is closed.
+_EXPLAIN_SECONDS = 3.0
+# An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
+_WILL_SECONDS = 5.0
+
+_CLOSED = {"Stream-Closed": "true"}
+
+Outcome = Literal["complete", "stopped"]
+
+
+@dataclass
+class Lease:
+    seconds: int
+    # The encoded will, or nothing.
+    will: list[bytes]
+
+    def headers(self) -> dict[str, str]:
+        if not self.seconds:
+            return {}
+        headers = {"Stream-Lease": str(self.seconds)}
+        if self.will:
+            text = array_of(self.will).decode()
+            headers["Stream-Will"] = re.sub("[^ -~]+", lambda match: json.dumps(match[0])[1:-1], text)
+        return headers
+
+
+class Writer:
+    """Writes one answer. `Mainstem.writer` creates it. It belongs to the event loop that has created it."""
+
+    def __init__(self, connection: Connection, name: str, lease: Lease, put: Response) -> None:
+        self.name = name
+        self.aborted = asyncio.Event()
+        """Is set when the stream takes no more messages of this writer: another client has closed or deleted it, or
+        a write has failed. A successful `close` does not set it."""
+        self.error: Exception | None = None
+        """The reason of `aborted`."""
+        self._connection = connection
+        self._path = connection.path_of(name)
+        self._lease = lease
+        incarnation = put.headers.get("Stream-Incarnation")
+        # These headers of all requests keep the writer away from a later stream with the same name.
+        self._binding = {"Stream-Incarnation": incarnation} if incarnation else NO_RULES
+        # An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
+        self._offset = None if incarnation else put.headers["Stream-Next-Offset"]
+        self._producer = Producer(
+            connection,
+            self._path,
+            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0"},
+            on_idle=self._on_idle,
+            explain=self._explain,
+        )
+        self._was_active = False
+        self._claiming: Stored | None = None
+        self._closing: asyncio.Task[None] | None = None
+        # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
+        self._is_reported = False
+        self._heartbeat: asyncio.Task[None] | None = None
+        self._renewing = connection.start(self._renew(put.status == 201)) if lease.seconds else None
+        if self._renewing:
+            self._renewing.add_done_callback(self._on_renewed)
+
+    @property
+    def backlog(self) -> int:
+        """The bytes that are written, but not yet stored."""
+        return self._producer.backlog
+
+    def write(self, message: object, *, checkpoint: str | None = None) -> asyncio.Future[int | None]:
+        """Appends a message. The result is its number, when it is stored.
+
+        You need not await the result: the order is that of the calls, and `close` reports a failure.
+        """
+        return self._add([encode(message)], checkpoint_headers(checkpoint))
+
+    async def flush(self) -> None:
+        """Waits until all messages are stored."""
+        await self._producer.stored()
+
+    async def claim(self, message: object) -> bool:
+        """Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends."""
+        # Status 201 of the PUT cannot elect a writer, because the repetition after a lost response gets 200.
+        self._claiming = self._add([encode(message)], {"If-Match": '"-1"'})
+        try:
+            await asyncio.shield(self._claiming)
+        except (ConflictError, ClosedError):
+            self._is_reported = True
+            return False
+        return True
+
+    async def close(self, last: object = None) -> None:
+        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure."""
+        await asyncio.shield(self._close([] if last is None else [encode(last)]))
+
+    async def fail(self) -> None:
+        """Closes the stream with the will, without waiting for the lease."""
+        await asyncio.shield(self._close(self._lease.will))
+
+    async def release(self) -> None:
+        """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
+        self._is_reported = True
+        self._closing = self._closing or self._connection.start(self._release())
+        await asyncio.shield(self._closing)
+
+    async def pipe(self, source: AsyncIterable[object]) -> Outcome:
+        """Writes all values of a source and closes the stream.
+
+        If another client closes the stream first, it cancels the source and returns "stopped". If the source raises
+        an exception, it appends the will and raises the same exception.
+        """
+        try:
+            if not isinstance(source, AsyncIterable):
+                raise InvalidRequestError(
+                    "The source is no async iterable. Await a coroutine first, or use mainstem.blocking."
+                )
+            await self._until_aborted(self._copy(source))
+            await self.close()
+        except BaseException as error:
+            if error is self.error and isinstance(error, ClosedError):
+                self._is_reported = True
+                return "stopped"
+            await self._give_up()
+            raise
+        return "complete"
+
+    async def __aenter__(self) -> "Writer":
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if self._is_reported:
+            return
+        await (self._give_up() if kind else self.close())
+
+    async def _copy(self, source: AsyncIterable[object]) -> None:
+        values = aiter(source)
+        try:
+            while not self.error:
+                try:
+                    value = await anext(values)
+                except StopAsyncIteration:
+                    return
+                stored = self.write(value)
+                if self.backlog > BACKLOG_BYTES_MAX or stored.done():
+                    await stored
+        finally:
+            # The streams of the OpenAI and Anthropic packages end their request only in `close`.
+            for part in (values,) if values is source else (values, source):
+                close = getattr(part, "aclose", None) or getattr(part, "close", None)
+                if close and inspect.isawaitable(closing := close()):
+                    await closing
+
+    # The source runs in one task from its first value to its cleanup, as the cancel scopes of anyio require.
+    async def _until_aborted(self, work: Coroutine[Any, Any, None]) -> None:
+        copying = asyncio.create_task(work)
+        aborted = asyncio.create_task(self.aborted.wait())
+        copying.add_done_callback(lambda task: task.cancelled() or task.exception())
+        try:
+            await asyncio.wait([copying, aborted], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            copying.cancel()
+            aborted.cancel()
+            await asyncio.wait([copying, aborted])
+        if self.error:
+            raise self.error
+        copying.result()
+
+    async def _give_up(self) -> None:
+        await asyncio.wait([self._close(self._lease.will)], timeout=_WILL_SECONDS)
+
+    def _add(self, messages: list[bytes], headers: dict[str, str]) -> Stored:
+        if self._closing and not self.error:
+            error = ClosedError(f"The writer of {self.name} has ended. Write before close.")
+            return rejected(self._connection.loop.create_future(), error)
+        return self._producer.add(messages, headers)
+
+    def _close(self, messages: list[bytes]) -> asyncio.Task[None]:
+        self._is_reported = True
+        self._closing = self._closing or self._connection.start(self._end(self._add(messages, _CLOSED)))
+        return self._closing
+
+    async def _end(self, closed: Stored) -> None:
+        try:
+            await closed
+        except InvalidRequestError:
+            # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
+            headers = {**JSON, **_CLOSED, **self._binding}
+            with suppress(MainstemError):
+                await self._request(Request("POST", self._path, headers, array_of(self._lease.will)))
+            raise
+        finally:
+            self._end_heartbeats()
+
+    async def _release(self) -> None:
+        await self._producer.stored()
+        if self._renewing:
+            self._renewing.cancel()
+        if self._heartbeat:
+            await asyncio.wait([self._heartbeat])  # A late heartbeat would start the lease again.
+        await self._request(Request("POST", self._path, {"Stream-Lease": "0", **self._producer.headers}))
+
+    def _on_idle(self, error: Exception | None) -> None:
+        if error:
+            self._abort(error)
+        else:
+            self._was_active = True
+
+    def _on_renewed(self, _: object) -> None:
+        if self._connection.is_closed and not self._closing:
+            self._abort(closed_client())
+
+    def _abort(self, error: Exception) -> None:
+        if self.error:
+            return
+        self.error = error
+        self._end_heartbeats()
+        self._producer.fail(error)
+        self.aborted.set()
+        if isinstance(error, InvalidRequestError) and not self._closing:
+            self._closing = self._connection.start(self._end(self._add([], _CLOSED)))
+
+    def _end_heartbeats(self) -> None:
+        for task in (self._renewing, self._heartbeat):
+            if task:
+                task.cancel()
+
+    # A stop and the end of the lease both close the stream. Only the latter appends the will.
+    async def _explain(self, error: Exception) -> Exception:
+        is_claim = self._claiming and not self._claiming.done()
+        if not isinstance(error, ClosedError) or not self._lease.will or is_claim:
+            return error
+        try:
+            page = await asyncio.wait_for(self._read("before=now&limit=1"), _EXPLAIN_SECONDS)
+            if page.json()[-1:] != [json.loads(self._lease.will[0])]:
+                return error
+        except (MainstemError, asyncio.TimeoutError):
+            return error
+        text = f"The lease of {self.name} has expired. If the event loop was blocked or offline, raise lease_seconds."
+        return LeaseExpiredError(text, status=error.status, reason=error.reason)
+
+    async def _renew(self, has_lease: bool) -> None:
+        interval = min(_HEARTBEAT_SECONDS, self._lease.seconds / 4)
+        # A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
+        await asyncio.sleep(interval if has_lease else 0)
+        if self._claiming and not has_lease:
+            await asyncio.wait([self._claiming])
+        while True:
+            if not (self._was_active and has_lease):
+                self._heartbeat = self._connection.start(self._beat(has_lease))
+                await asyncio.wait([self._heartbeat])
+                has_lease = True
+            self._was_active = False
+            await asyncio.sleep(interval)
+
+    async def _beat(self, has_lease: bool) -> None:
+        try:
+            if has_lease:
+                await self._check_stream()
+            headers = {**self._lease.headers(), **self._producer.headers}
+            # A node that hangs must leave time to reach another one.
+            await self._request(Request("POST", self._path, headers, silence_seconds=self._lease.seconds / 3))
+        except MainstemError as error:
+            cause = error if self._closing else await self._explain(error)
+            # After close, a heartbeat can find the stream closed before the response to the last append arrives.
+            if not self._closing:
+                self._abort(cause)
+
+    # Raises an error if the stream was deleted and created again. Without a binding, a heartbeat would give the lease
+    # and the will to the new stream. No other failure of this read may cost the lease.
+    async def _check_stream(self) -> None:
+        if not self._offset:
+            return
+        try:
+            await asyncio.wait_for(self._read(f"before={self._offset}&limit=1&view=appends"), self._lease.seconds / 10)
+        except DeniedError:
+            self._offset = None
+        except (MainstemError, asyncio.TimeoutError) as cause:
+            if getattr(cause, "reason", None) == "FOREIGN_OFFSET":
+                raise ConflictError(f"{self.name} was deleted and created again. Use a new writer.") from cause
+
+    async def _read(self, query: str) -> Response:
+        return await self._request(Request("GET", f"{self._path}?{query}"))
+
+    async def _request(self, request: Request) -> Response:
+        request.keeps_token = True
+        return await self._connection.stream(request)
+
+
+class WriterContext:
+    """The result of `Mainstem.writer`. Use it with `async with`, or await it and end the writer yourself."""
+
+    def __init__(self, create: Callable[[], Coroutine[Any, Any, Writer]]) -> None:
+        self._create = create
+
+    def __await__(self) -> Generator[Any, None, Writer]:
+        return self._create().__await__()
+
+    async def __aenter__(self) -> Writer:
+        self._writer = await self._create()
+        return self._writer
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        await self._writer.__aexit__(kind)

@@ -1,0 +1,101 @@
+"""The errors of this package. Each message states the cause and the remedy."""
+
+import json
+
+
+class MainstemError(Exception):
+    """The base of all errors of this package."""
+
+    def __init__(self, message: str, *, status: int | None = None, reason: str | None = None) -> None:
+        super().__init__(message)
+        self.status = status
+        """The HTTP status, if a response caused the error."""
+        self.reason = reason
+        """The `reason` of the response, such as `STREAM_CLOSED`. docs/errors.md lists all reasons."""
+
+
+class WrongUrlError(MainstemError):
+    """The URL is invalid, or no Mainstem node has ever responded at it."""
+
+
+class UnavailableError(MainstemError):
+    """No node could serve the request in time. A write may have been stored."""
+
+
+class AuthenticationError(MainstemError):
+    """The token is missing or invalid."""
+
+
+class TokenExpiredError(AuthenticationError):
+    """The token has expired, and no function returned a valid one."""
+
+
+class PermissionError(MainstemError):
+    """The token is valid, but lacks the right for the request. This is not the built-in error of this name."""
+
+
+class NotFoundError(MainstemError):
+    """The stream does not exist, has expired or was deleted."""
+
+
+class GoneError(MainstemError):
+    """The stream no longer has the data at this position."""
+
+
+class ClosedError(MainstemError):
+    """The stream is closed."""
+
+
+class LeaseExpiredError(ClosedError):
+    """The lease of this writer has expired, so the server has appended the will and closed the stream."""
+
+
+class ConflictError(MainstemError):
+    """The stream has another configuration or another writer."""
+
+
+class InvalidRequestError(MainstemError):
+    """An argument or a request is invalid, or exceeds a limit."""
+
+
+class WebhookError(MainstemError):
+    """The request is not a current webhook of this cluster. Respond with status 401."""
+
+
+URL_REMEDY = "Set url to the address of a node."
+
+
+def error_of(request: str, status: int, body: bytes) -> MainstemError:
+    """Returns the error for a failed response. `request` names the method and the URL, without the query."""
+    try:
+        problem = json.loads(body)
+        reason, detail = problem.get("reason"), problem.get("detail")
+    except (ValueError, AttributeError):
+        reason = detail = None
+    kind, remedy = _classify(status, reason)
+    cause = f"{request} got {status}: {detail}" if detail else f"{request} got {status}"
+    return kind(f"{cause}. {remedy}".strip(), status=status, reason=reason)
+
+
+def _classify(status: int, reason: str | None) -> tuple[type[MainstemError], str]:
+    if reason == "CREDENTIALS_EXPIRED":
+        return TokenExpiredError, "Set token to a function that returns a new token."
+    if status == 401:
+        return AuthenticationError, "Set token to a valid key or token."
+    if reason == "STREAM_CLOSED":
+        return ClosedError, "Write to a new stream."
+    if status in (409, 412) or reason == "PRODUCER_FENCED":
+        return ConflictError, ""
+    if status == 403:
+        return PermissionError, "Use a token with this scope and stream." if reason == "NOT_ALLOWED" else ""
+    if status < 400 or reason == "NO_ROUTE" or (not reason and status in (404, 405)):
+        return WrongUrlError, URL_REMEDY
+    if status == 404 or reason == "STREAM_GONE":
+        return NotFoundError, "Check the name, or create the stream."
+    if status == 410:
+        return GoneError, "Read again from the start."
+    if status in (408, 429):
+        return UnavailableError, ""
+    if status >= 500:
+        return UnavailableError, "Run mainstem doctor."
+    return InvalidRequestError, ""
