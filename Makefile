@@ -14,7 +14,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
 
 .PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
-.PHONY: image release bench bench-compare bench-tier rename-module clean
+.PHONY: image release bench bench-compare bench-tier bench-python rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -90,7 +90,6 @@ test-tools: ## install the programs that the other suites need; uses apt-get, an
 .PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos test-backup
 .PHONY: test-chart test-monitor test-release
 test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
-	@sdk/python/run.sh true
 	@test/all.sh
 
 npm-packages:
@@ -184,6 +183,9 @@ bench-compare: build ## compare the speed with another version (45 minutes): mak
 
 bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	@$(call benchmark,-e2e -run '^TestCompareWithTier$$/$(ROWS)')
+
+bench-python: build ## measure the CPU time of a Python process that writes 500 answers at once (a minute)
+	@sdk/python/run.sh python tests/bench.py
 
 fuzz: ## run each fuzz test for FUZZTIME (5s)
 	@set -euo pipefail; \

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Installs the npm packages of the end-to-end tests in the repository, unless they are current.
+# Installs the npm and Python packages of the end-to-end tests in the repository, unless they are current.
 set -euo pipefail
 cd "$(dirname "$0")"
 
 conformance/setup.sh
 ../sdk/js/setup.sh
+../sdk/python/run.sh true
 ../examples/setup.sh
 ln -sfn ../../examples/node_modules apps/node_modules
 bench/rival/setup.sh # the source of a migration test

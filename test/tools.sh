@@ -34,7 +34,6 @@ fi
 ./setup.sh
 ../sdk/js/setup.sh node >/dev/null
 ../sdk/js/setup.sh runtimes
-../sdk/python/run.sh true
 apps/traefik.sh install >/dev/null || echo "could not install Traefik with micromamba: its test is skipped" >&2
 s3/setup.sh >/dev/null
 deploy/setup.sh

@@ -2,6 +2,7 @@ package apps
 
 import (
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,13 +22,13 @@ func TestAppendsOfRealClientsTakeTheFastPath(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	keyPath, token := newServerToken(t)
 	open, guarded := harness.StartCluster(t, 1).Nodes[0], harness.StartCluster(t, 1, "--auth-jwt-key", keyPath).Nodes[0]
-	checkGoAndCurl(t, open, "")
-	checkGoAndCurl(t, guarded, "Bearer "+token)
+	checkGoCurlAndPython(t, open, "")
+	checkGoCurlAndPython(t, guarded, "Bearer "+token)
 	startWithChromium(t, nil, "appends.mjs", strconv.Itoa(appendCount), open.URL()+"=", guarded.URL()+"="+token).
 		waitOutput(t, "all checks passed")
 }
 
-func checkGoAndCurl(t *testing.T, n *harness.Node, authorization string) {
+func checkGoCurlAndPython(t *testing.T, n *harness.Node, authorization string) {
 	t.Helper()
 	curl := func(args ...string) string { // It omits a header without a value.
 		out, err := exec.Command(harness.Need(t, "curl"),
@@ -50,7 +51,14 @@ func checkGoAndCurl(t *testing.T, n *harness.Node, authorization string) {
 	for i := 0; err == nil && i < appendCount; i++ {
 		_, err = c.Append(t.Context(), "s", []byte("1"), client.AppendOptions{ContentType: "application/json"})
 	}
-	if err != nil || counter() == afterCurl {
+	afterGo := counter()
+	if err != nil || afterGo == afterCurl {
 		t.Errorf("no append of package client was fast: %q, %v", afterCurl, err)
+	}
+
+	script := filepath.Join(harness.Root(t), "test", "apps", "appends.py")
+	outputAfterSuccess(t, startProgram(t, nil, python, script, strconv.Itoa(appendCount), n.URL(), authorization))
+	if counter() == afterGo {
+		t.Errorf("no append of the Python package was fast: %q", afterGo)
 	}
 }

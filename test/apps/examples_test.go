@@ -93,7 +93,7 @@ func TestReadersGetTheWillOfAKilledWriter(t *testing.T) {
 func TestLostResponsesDuplicateNoTokens(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	node := harness.StartCluster(t, 3).Followers()[0]
-	python := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")
+	writer := startScript(t, startLossyProxy(t, node.Addr), "examples/writer.py")
 	for _, p := range []program{
 		startScript(t, startLossyProxy(t, node.Addr), "examples/ai-sdk/chat.mjs"),
 		startScript(t, startLossyProxy(t, node.Addr), "examples/tanstack-transport.mjs"),
@@ -103,7 +103,7 @@ func TestLostResponsesDuplicateNoTokens(t *testing.T) {
 		outputAfterSuccess(t, p)
 	}
 
-	a, err := node.Client().Read(submatch(t, outputAfterSuccess(t, python), `/v1/stream/([^?]+)`), "-1", nil)
+	a, err := node.Client().Read(submatch(t, outputAfterSuccess(t, writer), `/v1/stream/([^?]+)`), "-1", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,12 +168,15 @@ func startLossyProxy(t *testing.T, addr string) string {
 	return server.URL
 }
 
+// python is the interpreter that has the Python package.
+const python = "sdk/python/.venv/bin/python"
+
 // startScript starts a Node.js or Python program. command has its path in the repository and its arguments.
 func startScript(t *testing.T, origin, command string, env ...string) program {
 	t.Helper()
 	args, interpreter := strings.Fields(command), "node"
 	if filepath.Ext(args[0]) == ".py" {
-		interpreter = "python3"
+		interpreter = python
 	}
 	args[0] = filepath.Join(harness.Root(t), args[0])
 	return startProgram(t, append(env, "MAINSTEM_ORIGIN="+origin), interpreter, args...)

@@ -13,7 +13,7 @@ from urllib.parse import quote
 from . import _reader
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
 from ._credentials import Token
-from ._messages import array_of, checkpoint_headers, encode
+from ._messages import array_of, checkpoint_headers, encode, listed
 from ._names import escape_name, key_of
 from ._producer import Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
@@ -175,14 +175,10 @@ class Mainstem:
         headers: Mapping[str, str] | None = None,
     ) -> int | None:
         """Appends all messages or none, and returns the number of the first one. The options are those of `append`."""
-        if isinstance(messages, str | bytes | Mapping) or hasattr(messages, "model_dump"):
-            raise InvalidRequestError("messages is one message. Pass a list, or use append.")
-        if not isinstance(messages, Iterable):
-            raise InvalidRequestError("messages is not iterable. Pass a list, or use append.")
         if not isinstance(create, bool | None) or (ttl_seconds is not None and not create):
             raise InvalidRequestError("To create a missing stream, pass create=True, and optionally ttl_seconds.")
         settings = _settings(ttl_seconds, None)
-        texts = [encode(message) for message in messages]
+        texts = [encode(message) for message in listed(messages)]
         if not texts:
             return None
         # A rule would create the stream without the settings.
@@ -266,7 +262,9 @@ class Mainstem:
     async def delete(self, name: str) -> None:
         """Deletes a stream. It also succeeds if the stream does not exist."""
         with suppress(NotFoundError):
-            await self._connection.request(Request("DELETE", self._connection.path_of(name)))
+            response = await self._connection.request(Request("DELETE", self._connection.path_of(name)))
+            if response.status != 204:
+                raise response.foreign()
 
     async def delete_prefix(self, prefix: str, *, erase: bool = False, dry_run: bool = False) -> Deletion:
         """Deletes all streams of a folder. The prefix must end with a slash. After a failure, call it again.
@@ -279,7 +277,7 @@ class Mainstem:
         deleted = size_bytes = with_forks = 0
         after = ""
         while True:
-            page = (await self._connection.request(Request("DELETE", path + after))).json()
+            page = (await self._connection.request(Request("DELETE", path + after))).json("deleted")
             deleted += page["deleted"]
             size_bytes += page["size_bytes"]
             with_forks += page["with_forks"]
@@ -290,7 +288,7 @@ class Mainstem:
     async def is_erased(self, erase_id: int) -> bool:
         """Reports whether the bytes of an erase have left all nodes and the tier. Older backups can contain them."""
         response = await self._connection.request(Request("GET", f"/v1/streams?erase_id={quote(str(erase_id))}"))
-        return bool(response.json()["complete"])
+        return bool(response.json("complete")["complete"])
 
     async def verify_webhook(self, *, body: bytes | str, signature: str | None) -> Wake:
         """Returns the wake in a request if this cluster has signed it in the last five minutes.

@@ -33,6 +33,11 @@ _UPLOAD_BYTES_PER_SECOND = 50_000
 _RETRY_SECONDS = 60.0
 # Without any response so far, a wrong URL is more probable than an outage.
 _FIRST_CONTACT_SECONDS = 2.0
+# With one request for each token, 200 answers would use a whole core. The appends for which no caller waits therefore
+# take turns, and each carries the tokens that have arrived meanwhile.
+_TURN_SECONDS = 0.001
+_TURNS_AT_ONCE = 100
+_TURN_WAIT_SECONDS_MAX = 0.5
 
 JSON = {"Content-Type": "application/json"}
 # With this header, a rule of the server neither creates a missing stream nor waits for it.
@@ -64,11 +69,15 @@ class Response:
     events: aiohttp.ClientResponse | None = None
     node: int = 0
 
-    def json(self) -> Any:
+    def json(self, key: str | None = None) -> Any:
+        """Returns the body. With `key`, it must be an object with this field."""
         try:
-            return json.loads(self.body)
+            value = json.loads(self.body)
         except ValueError:
             raise self.foreign() from None
+        if key and not (isinstance(value, dict) and key in value):
+            raise self.foreign()
+        return value
 
     def foreign(self) -> WrongUrlError:
         return WrongUrlError(f"The response of {self.url} is not from Mainstem, or lacks headers. {URL_REMEDY}")
@@ -126,6 +135,7 @@ class Connection:
         # The node of each attempt and of each live read.
         self._attempts: dict[asyncio.Task[Response], int] = {}
         self._live_reads: dict[aiohttp.ClientResponse, int] = {}
+        self._last_turn = 0.0
         _connections.add(self)
 
     def start(self, work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -138,6 +148,13 @@ class Connection:
     async def close(self) -> None:
         await self._end_work()
         await self._lifetime.aclose()
+
+    def next_turn(self) -> float:
+        """Reserves a turn for an append, and returns the seconds until then."""
+        now = time.monotonic()
+        turn = max(self._last_turn + _TURN_SECONDS, now - _TURNS_AT_ONCE * _TURN_SECONDS)
+        self._last_turn = min(turn, now + _TURN_WAIT_SECONDS_MAX)
+        return max(self._last_turn - now, 0)
 
     def path_of(self, name: str) -> str:
         return self.cluster.base_path + escape_name(name)
@@ -233,6 +250,8 @@ class Connection:
         except asyncio.TimeoutError as cause:
             self._leave_silent(node)
             raise self._unreachable("timeout") from cause
+        except aiohttp.TooManyRedirects as cause:
+            return Response(self.cluster.nodes[node] + request.path.partition("?")[0], cause.history[-1].status, {})
         except (aiohttp.ClientError, OSError) as cause:
             # The text of a ClientResponseError would contain the query, and its repr the token.
             if isinstance(cause, aiohttp.ClientResponseError):
@@ -317,6 +336,8 @@ def closed_client() -> UnavailableError:
 
 
 def checked_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
+    if not isinstance(headers, Mapping | None):
+        raise InvalidRequestError(f"headers has the type {type(headers).__name__}. Pass a dict.")
     for name, value in (headers or {}).items():
         if not (isinstance(value, str) and re.fullmatch(r"[\w-]+", str(name), re.ASCII) and value.isprintable()):
             raise InvalidRequestError(f"The header {name!r} is invalid. Pass a name and a str with one line.")

@@ -7,18 +7,33 @@ import enum
 import json
 import re
 import uuid
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from .errors import InvalidRequestError
 
 
+class _Encoded(bytes):
+    """The JSON of a message."""
+
+
 def encode(message: object) -> bytes:
+    """Returns the JSON of a message. The result is a valid message itself, with the same JSON."""
+    if isinstance(message, _Encoded):
+        return message
     try:
         text = _encoder.encode(message)
     except (TypeError, ValueError, RecursionError) as cause:
         raise InvalidRequestError(f"A message is no JSON value ({cause}). Convert or remove this part.") from cause
     # A model can split a surrogate pair between two tokens. Each half becomes an escape of JSON.
-    return text.encode("utf-8", "backslashreplace")
+    return _Encoded(text, "utf-8", "backslashreplace")
+
+
+def listed(messages: Iterable[object]) -> list[object]:
+    is_one = isinstance(messages, str | bytes | Mapping) or hasattr(messages, "model_dump")
+    if is_one or not isinstance(messages, Iterable):
+        raise InvalidRequestError("messages is one message. Pass a list, or use append.")
+    return list(messages)
 
 
 def array_of(messages: list[bytes]) -> bytes:

@@ -1,6 +1,8 @@
 """Names of streams, as users write them and as URLs contain them."""
 
 import re
+import string
+from collections.abc import Mapping, Sequence
 from urllib.parse import quote, unquote_to_bytes
 from uuid import UUID
 
@@ -8,6 +10,13 @@ from .errors import InvalidRequestError
 
 _DOTS = re.compile(r"(^|/)(\.|%2e){1,2}(/|\Z)", re.IGNORECASE)
 _UNSAFE = re.compile(r"%(?![\da-fA-F]{2})|[^\w\-.~:@!$&'()*+,;=/%]+", re.ASCII)
+
+
+class _Template(string.Formatter):
+    # With an unused ID, all users would get the same name.
+    def check_unused_args(self, used: set[int | str], args: Sequence[object], kwargs: Mapping[str, object]) -> None:
+        if len(used) < len(args) + len(kwargs):
+            raise ValueError("an ID is unused")
 
 
 def path(template: str, /, *ids: str | int | UUID, **named_ids: str | int | UUID) -> str:
@@ -18,8 +27,8 @@ def path(template: str, /, *ids: str | int | UUID, **named_ids: str | int | UUID
     segments = [_segment(value) for value in ids]
     named = {key: _segment(value) for key, value in named_ids.items()}
     try:
-        return escape_name(template.format(*segments, **named))
-    except (LookupError, ValueError, AttributeError) as cause:
+        return escape_name(_Template().vformat(template, segments, named))
+    except (LookupError, ValueError, AttributeError, TypeError) as cause:
         raise InvalidRequestError("The template does not fit the IDs. Pass one ID for each {}.") from cause
 
 

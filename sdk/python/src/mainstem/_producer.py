@@ -4,6 +4,7 @@ import asyncio
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from ._connection import JSON, Connection, Request, Response, closed_client
 from ._messages import array_of
@@ -24,14 +25,26 @@ class _Append:
     create: Callable[[], Awaitable[object]] | None = None
     # The append takes no further messages.
     is_complete: bool = False
+    is_awaited: bool = False
     # The result of each call, with the position of its first message.
     callers: list[tuple[Stored, int]] = field(default_factory=list)
+
+
+class _Result(asyncio.Future[int | None]):
+    """A future that reports when a caller begins to wait for it."""
+
+    on_wait: Callable[[], None]
+
+    def add_done_callback(self, *args: Any, **kwargs: Any) -> None:
+        self.on_wait()
+        super().add_done_callback(*args, **kwargs)
 
 
 class Producer:
     """Has one append in flight at a time. The messages that arrive meanwhile form the next one.
 
-    A task sends the appends, so the cancellation of one caller does not affect the others.
+    A task sends the appends, so the cancellation of one caller does not affect the others. In a busy client, an append
+    waits for its turn, unless it is the first one or a caller waits for it.
     """
 
     def __init__(
@@ -51,6 +64,8 @@ class Producer:
         """
         self.backlog = 0
         """The bytes that are not yet stored."""
+        self.seq = 0
+        """The number of stored appends."""
         self._connection = connection
         self._path = path
         self._headers = headers
@@ -60,12 +75,13 @@ class Producer:
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
         self._sending: asyncio.Task[None] | None = None
-        self._seq = 0
+        # Ends the wait of the first append for its turn.
+        self._turn: asyncio.Future[None] | None = None
         self._error: Exception | None = None
 
     @property
     def headers(self) -> dict[str, str]:
-        return {**self._headers, "Producer-Seq": str(self._seq)}
+        return {**self._headers, "Producer-Seq": str(self.seq)}
 
     def add(
         self,
@@ -76,16 +92,15 @@ class Producer:
         alone: bool = False,
     ) -> Stored:
         """Queues messages for one append. The result is the number of the first one."""
-        stored: Stored = self._connection.loop.create_future()
         if self._error:
-            return rejected(stored, self._error)
+            return rejected(self._connection.loop.create_future(), self._error)
         size = sum(map(len, messages))
         append = self._appends[-1] if self._appends else None
         # A checkpoint names the start of an append.
         is_first = alone or "Stream-Checkpoint" in headers
         if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
             self._appends.append(append := _Append(is_complete=alone))
-        append.callers.append((stored, len(append.messages)))
+        stored = self._result(append)
         append.messages += messages
         append.size += size
         append.headers.update(headers)
@@ -99,9 +114,7 @@ class Producer:
     async def stored(self) -> None:
         """Waits until the messages of all earlier calls are stored."""
         if self._appends:
-            stored: Stored = self._connection.loop.create_future()
-            self._appends[-1].callers.append((stored, 0))
-            await stored
+            await self._result(self._appends[-1])
         if self._error:
             raise self._error
 
@@ -115,9 +128,25 @@ class Producer:
         if self._sending:
             self._sending.cancel()
 
+    def _result(self, append: _Append) -> Stored:
+        stored = _Result(loop=self._connection.loop)
+        stored.on_wait = self._hurry
+        append.callers.append((stored, len(append.messages)))
+        return stored
+
+    def _hurry(self) -> None:
+        if self._appends:
+            self._appends[-1].is_awaited = True
+        if self._turn and not self._turn.done():
+            self._turn.set_result(None)
+
     async def _send(self) -> None:
         while self._appends:
             append = self._appends[0]
+            can_wait = self.seq and len(self._appends) == 1 and not append.is_awaited
+            if can_wait and (seconds := self._connection.next_turn()):
+                self._turn = self._connection.loop.create_future()
+                await asyncio.wait([self._turn], timeout=seconds)
             append.is_complete = True
             try:
                 response = await self._post(append)
@@ -138,7 +167,7 @@ class Producer:
             self._on_idle(self._error)
 
     def _settle(self, append: _Append, response: Response) -> None:
-        self._seq += 1
+        self.seq += 1
         self.backlog -= append.size
         next_index = response.headers.get("Stream-Next-Index")
         # The response to a duplicate (204) has the current end of the stream, which other clients can have moved.
@@ -154,7 +183,7 @@ class Producer:
         try:
             return await self._connection.stream(request)
         except NotFoundError:
-            if self._seq or not append.create:
+            if self.seq or not append.create:
                 raise
         await append.create()
         return await self._connection.stream(request)

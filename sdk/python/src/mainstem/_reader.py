@@ -122,10 +122,7 @@ async def batches(connection: Connection, name: str, position: Position, live: b
 async def listings(connection: Connection, path: str, after: str | None = "") -> AsyncGenerator[Any, None]:
     while after is not None:
         query = f"&limit=1000&after={quote(after)}" if after else "&limit=1000"
-        response = await connection.request(Request("GET", path + query))
-        page = response.json()
-        if not isinstance(page, dict) or "streams" not in page:
-            raise response.foreign()
+        page = (await connection.request(Request("GET", path + query))).json("streams")
         yield page
         after = page.get("next")
 

@@ -78,7 +78,7 @@ class WebhookVerifier:
             async with self._lock:
                 if time.monotonic() - self._loaded_at > age_seconds_max:
                     request = Request("GET", self._connection.path_of("__ds/jwks.json"))
-                    keys = (await self._connection.request(request)).json()["keys"]
+                    keys = (await self._connection.request(request)).json("keys")["keys"]
                     self._keys = {key["kid"]: key["x"] for key in keys}
                     self._loaded_at = time.monotonic()
         return self._keys.get(key_id)

@@ -18,8 +18,10 @@ from .errors import PermissionError as DeniedError
 
 # A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
 _HEARTBEAT_SECONDS = 1.0
-# `pipe` reads its source only while fewer bytes wait for the server.
+# `pipe` waits for the server after this many bytes, which limits its memory.
 BACKLOG_BYTES_MAX = 1024 * 1024
+# A waiting message needs this memory beside its text.
+MESSAGE_BYTES = 256
 # An abort waits at most this time for the reason why the stream is closed.
 _EXPLAIN_SECONDS = 3.0
 # An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
@@ -71,7 +73,8 @@ class Writer:
             on_idle=self._on_idle,
             explain=self._explain,
         )
-        self._was_active = False
+        # The blocking writer sets its own event with it.
+        self._on_abort: Callable[[], None] = lambda: None
         self._claiming: Stored | None = None
         self._closing: asyncio.Task[None] | None = None
         # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
@@ -126,7 +129,7 @@ class Writer:
         """Writes all values of a source and closes the stream.
 
         If another client closes the stream first, it cancels the source and returns "stopped". If the source raises
-        an exception, it appends the will and raises the same exception.
+        an exception, it appends the will and raises the same exception. An expired lease raises `LeaseExpiredError`.
         """
         try:
             if not isinstance(source, AsyncIterable):
@@ -136,7 +139,7 @@ class Writer:
             await self._until_aborted(self._copy(source))
             await self.close()
         except BaseException as error:
-            if error is self.error and isinstance(error, ClosedError):
+            if self._is_stop(error):
                 self._is_reported = True
                 return "stopped"
             await self._give_up()
@@ -153,15 +156,19 @@ class Writer:
 
     async def _copy(self, source: AsyncIterable[object]) -> None:
         values = aiter(source)
+        size = 0
         try:
             while not self.error:
                 try:
                     value = await anext(values)
                 except StopAsyncIteration:
                     return
-                stored = self.write(value)
-                if self.backlog > BACKLOG_BYTES_MAX or stored.done():
+                text = encode(value)
+                stored = self._add([text], {})
+                size += len(text) + MESSAGE_BYTES
+                if size > BACKLOG_BYTES_MAX or stored.done():
                     await stored
+                    size = 0
         finally:
             # The streams of the OpenAI and Anthropic packages end their request only in `close`.
             for part in (values,) if values is source else (values, source):
@@ -183,6 +190,9 @@ class Writer:
         if self.error:
             raise self.error
         copying.result()
+
+    def _is_stop(self, error: BaseException) -> bool:
+        return error is self.error and isinstance(error, ClosedError) and not isinstance(error, LeaseExpiredError)
 
     async def _give_up(self) -> None:
         await asyncio.wait([self._close(self._lease.will)], timeout=_WILL_SECONDS)
@@ -221,8 +231,6 @@ class Writer:
     def _on_idle(self, error: Exception | None) -> None:
         if error:
             self._abort(error)
-        else:
-            self._was_active = True
 
     def _on_renewed(self, _: object) -> None:
         if self._connection.is_closed and not self._closing:
@@ -235,6 +243,7 @@ class Writer:
         self._end_heartbeats()
         self._producer.fail(error)
         self.aborted.set()
+        self._on_abort()
         if isinstance(error, InvalidRequestError) and not self._closing:
             self._closing = self._connection.start(self._end(self._add([], _CLOSED)))
 
@@ -263,12 +272,14 @@ class Writer:
         await asyncio.sleep(interval if has_lease else 0)
         if self._claiming and not has_lease:
             await asyncio.wait([self._claiming])
+        seq = 0
         while True:
-            if not (self._was_active and has_lease):
+            # An append has the effect of a heartbeat.
+            if seq == self._producer.seq or not has_lease:
                 self._heartbeat = self._connection.start(self._beat(has_lease))
                 await asyncio.wait([self._heartbeat])
                 has_lease = True
-            self._was_active = False
+            seq = self._producer.seq
             await asyncio.sleep(interval)
 
     async def _beat(self, has_lease: bool) -> None:

@@ -1,0 +1,340 @@
+"""The client for code without an event loop, such as Django, Flask, Celery and scripts.
+
+It runs the client for asyncio in a thread, so leases are renewed while the application blocks.
+"""
+
+import asyncio
+import functools
+import os
+import queue
+import threading
+import weakref
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
+from concurrent.futures import CancelledError, Future
+from contextlib import aclosing, closing, suppress
+from ssl import SSLContext
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+
+from . import _client, _writer
+from ._connection import closed_client, keep_forever
+from ._credentials import Token
+from ._messages import checkpoint_headers, encode, listed
+from ._reader import Position
+from .errors import InvalidRequestError
+
+if TYPE_CHECKING:
+    from typing_extensions import Unpack
+
+__all__ = ["Mainstem", "Writer"]
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+def _call(
+    method: Callable[Concatenate[_client.Mainstem, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate["Mainstem", P], T]:
+    @functools.wraps(method)
+    def call(self: "Mainstem", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return self._thread.run(method(self._client, *args, **kwargs))
+
+    return call
+
+
+def _iterate(
+    method: Callable[Concatenate[_client.Mainstem, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate["Mainstem", P], Generator[T, None, None]]:
+    @functools.wraps(method)
+    def iterate(self: "Mainstem", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        yield from self._thread.iterate(method(self._client, *args, **kwargs))
+
+    return iterate
+
+
+class Mainstem:
+    """Has the arguments and methods of `mainstem.Mainstem`. Threads and forked processes can share one client."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        *,
+        token: Token | None = None,
+        headers: Mapping[str, str] | None = None,
+        base_path: str = "/v1/stream",
+        retry_seconds: float | None = None,
+        ssl: SSLContext | None = None,
+    ) -> None:
+        self._client = _client.Mainstem(
+            url, token=token, headers=headers, base_path=base_path, retry_seconds=retry_seconds, ssl=ssl
+        )
+        # By process ID. A forked process must neither use nor finalize the event loop of its parent.
+        self._threads: dict[int, _Thread] = {}
+        weakref.finalize(self, _stop, self._threads)
+
+    def __enter__(self) -> "Mainstem":
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Ends the operations, the connections and the thread. A later call opens new ones."""
+        _stop(self._threads)
+
+    def url(self, name: str) -> str:
+        """Returns the URL of a stream at the first node."""
+        return self._client.url(name)
+
+    def writer(
+        self,
+        name: str,
+        *,
+        will: object = None,
+        lease_seconds: int = 10,
+        ttl_seconds: int | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> "Writer":
+        """Creates a stream with a lease, and returns its writer. Use it in a `with` block."""
+        context = self._client.writer(
+            name, will=will, lease_seconds=lease_seconds, ttl_seconds=ttl_seconds, headers=headers
+        )
+        thread = self._thread
+
+        async def create() -> Writer:
+            return Writer(self, thread, await context)
+
+        return thread.run(create())
+
+    def append_all(
+        self,
+        name: str,
+        messages: Iterable[object],
+        *,
+        create: bool | None = None,
+        ttl_seconds: int | None = None,
+        checkpoint: str | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> int | None:
+        """Appends all messages or none, and returns the number of the first one. The options are those of `append`."""
+        # An iterable can block or use the database connection of this thread.
+        values = listed(messages)
+        return self._thread.run(
+            self._client.append_all(
+                name, values, create=create, ttl_seconds=ttl_seconds, checkpoint=checkpoint, headers=headers
+            )
+        )
+
+    def messages(self, name: str, *, live: bool = True, **position: "Unpack[Position]") -> Generator[Any, None, None]:
+        """Returns each message once and in order, until the stream is closed. `live=False` ends at the current end."""
+        with closing(self.read(name, live=live, **position)) as batches:
+            for batch in batches:
+                yield from batch.messages
+
+    create = _call(_client.Mainstem.create)
+    append = _call(_client.Mainstem.append)
+    stop = _call(_client.Mainstem.stop)
+    read = _iterate(_client.Mainstem.read)
+    page = _call(_client.Mainstem.page)
+    info = _call(_client.Mainstem.info)
+    list = _iterate(_client.Mainstem.list)
+    follow = _iterate(_client.Mainstem.follow)
+    delete = _call(_client.Mainstem.delete)
+    delete_prefix = _call(_client.Mainstem.delete_prefix)
+    is_erased = _call(_client.Mainstem.is_erased)
+    verify_webhook = _call(_client.Mainstem.verify_webhook)
+
+    @property
+    def _thread(self) -> "_Thread":
+        return self._threads.get(os.getpid()) or self._threads.setdefault(os.getpid(), _Thread(self._client))
+
+
+class Writer:
+    """Writes one answer, like `mainstem.Writer`. It belongs to the process that has created it."""
+
+    def __init__(self, client: Mainstem, thread: "_Thread", writer: _writer.Writer) -> None:
+        self.name = writer.name
+        self.aborted = threading.Event()
+        """Is set when another client has closed or deleted the stream, or a write has failed."""
+        self._client = client  # The thread ends with the last reference to the client.
+        self._thread = thread
+        self._writer = writer
+        writer._on_abort = self.aborted.set
+
+    @property
+    def error(self) -> Exception | None:
+        """The reason of `aborted`."""
+        return self._writer.error
+
+    def write(self, message: object, *, checkpoint: str | None = None) -> Future[int | None]:
+        """Appends a message without blocking. The result is its number, and `close` reports a failure."""
+        # The caller gets the errors of the arguments, and can change the message after the call.
+        text = encode(message)
+        checkpoint_headers(checkpoint)
+
+        async def write() -> int | None:
+            return await self._writer.write(text, checkpoint=checkpoint)
+
+        return self._thread.start(write())
+
+    def flush(self) -> None:
+        """Waits until all messages are stored."""
+        self._thread.run(self._writer.flush())
+
+    def claim(self, message: object) -> bool:
+        """Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends."""
+        return self._thread.run(self._writer.claim(message))
+
+    def close(self, last: object = None) -> None:
+        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure."""
+        self._thread.run(self._writer.close(last))
+
+    def fail(self) -> None:
+        """Closes the stream with the will, without waiting for the lease."""
+        self._thread.run(self._writer.fail())
+
+    def release(self) -> None:
+        """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
+        self._thread.run(self._writer.release())
+
+    def pipe(self, source: Iterable[object]) -> _writer.Outcome:
+        """Writes all values of a source and closes the stream. The source runs in the calling thread.
+
+        If another client closes the stream first, it closes the source after its next value, and returns "stopped".
+        If the source raises an exception, it appends the will and raises the same exception.
+        """
+        try:
+            if not isinstance(source, Iterable):
+                raise InvalidRequestError("The source is not iterable. For an async source, use mainstem.Mainstem.")
+            self._copy(source)
+            self.close()
+        except BaseException as error:
+            self._give_up()
+            if self._writer._is_stop(error):
+                return "stopped"
+            raise
+        return "complete"
+
+    def __enter__(self) -> "Writer":
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind:
+            self._give_up()
+        elif not self._writer._is_reported:
+            self.close()
+
+    def _copy(self, source: Iterable[object]) -> None:
+        values = iter(source)
+        size = 0
+        try:
+            for value in () if self.error else values:
+                text = encode(value)
+                stored = self.write(text)
+                size += len(text) + _writer.MESSAGE_BYTES
+                if size > _writer.BACKLOG_BYTES_MAX or self.error or stored.done():
+                    _result(stored)
+                    size = 0
+        finally:
+            # The streams of the OpenAI and Anthropic packages end their request only in `close`.
+            for part in (values,) if values is source else (values, source):
+                if close := getattr(part, "close", None):
+                    close()
+
+    def _give_up(self) -> None:
+        # No error may replace that of the application.
+        with suppress(Exception):
+            self._thread.run(self._writer.__aexit__(Exception))
+
+
+class _Thread:
+    """An event loop in a thread, which begins with the first work."""
+
+    def __init__(self, client: _client.Mainstem) -> None:
+        self._client = client
+        self._pid = os.getpid()
+        self._thread = threading.Thread(target=self._serve, name="mainstem", daemon=True)
+        # It guards the next fields, so that no work arrives after the stop.
+        self._lock = threading.Lock()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._is_stopped = False
+
+    def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        if self._pid != os.getpid():
+            work.close()
+            raise InvalidRequestError("The writer belongs to the parent process. Create it after the fork.")
+        with self._lock:
+            if self._is_stopped:
+                work.close()
+                raise closed_client()
+            if not self._loop:
+                self._loop = asyncio.new_event_loop()
+                self._thread.start()
+            return asyncio.run_coroutine_threadsafe(work, self._loop)
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        future = self.start(work)
+        try:
+            return _result(future)
+        finally:
+            future.cancel()  # An exception such as KeyboardInterrupt ends the work.
+
+    def iterate(self, source: AsyncGenerator[T, None]) -> Generator[T, None, None]:
+        # Each value comes with the event that asks for the next one. None is the end.
+        values: queue.SimpleQueue[tuple[T, asyncio.Event] | None] = queue.SimpleQueue()
+
+        async def copy() -> None:
+            async with aclosing(source):
+                async for value in source:
+                    wanted = asyncio.Event()
+                    values.put((value, wanted))
+                    await wanted.wait()
+
+        future = self.start(copy())
+        future.add_done_callback(lambda _: values.put(None))
+        assert self._loop
+        try:
+            while item := values.get():
+                yield item[0]
+                with suppress(RuntimeError):  # The loop is closed, and has ended the future.
+                    self._loop.call_soon_threadsafe(item[1].set)
+            _result(future)
+        finally:
+            if self._pid == os.getpid():
+                future.cancel()
+            else:
+                keep_forever(future)
+
+    def stop(self) -> None:
+        with self._lock:
+            self._is_stopped = True
+        if self._loop:
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            # The garbage collector can run in any thread.
+            if self._thread is not threading.current_thread():
+                self._thread.join()
+
+    def _serve(self) -> None:
+        assert self._loop
+        with closing(self._loop) as loop:
+            loop.run_forever()
+            loop.run_until_complete(self._end_work())
+            loop.run_until_complete(loop.shutdown_asyncgens())
+
+    async def _end_work(self) -> None:
+        await self._client.aclose()
+        while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+            for task in tasks:
+                task.cancel()
+            await asyncio.wait(tasks)
+
+
+def _result(future: Future[T]) -> T:
+    try:
+        return future.result()
+    except CancelledError:
+        raise closed_client() from None
+
+
+def _stop(threads: dict[int, _Thread]) -> None:
+    if thread := threads.pop(os.getpid(), None):
+        thread.stop()

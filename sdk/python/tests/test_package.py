@@ -1,0 +1,65 @@
+"""Installs the package outside the checkout, and runs the programs of the manual."""
+
+import os
+import re
+import shutil
+import site
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from cluster import ROOT, Cluster
+
+PACKAGE = ROOT / "sdk" / "python"
+# The blocks of a page. A program can be followed by its output.
+PROGRAM = re.compile(r"^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```)?", re.MULTILINE | re.DOTALL)
+
+
+def run(*command: object, cwd: Path, **variables: str) -> str:
+    environment = {**os.environ, **variables}
+    result = subprocess.run(list(map(str, command)), cwd=cwd, env=environment, capture_output=True, text=True)
+    assert result.returncode == 0, result.stderr
+    return result.stdout + result.stderr
+
+
+def localized(program: str, cluster: Cluster, name: str) -> str:
+    """Gives the clients of a program the nodes, the key and a folder of their own."""
+    program = program.replace('"http://127.0.0.1:4437"', f'{cluster.urls}, token="{cluster.api_key}"')
+    return re.sub('"(answers|chats)/', rf'"{name}/\1/', program)
+
+
+def test_the_programs_of_the_manual_print_their_output(cluster: Cluster, name: str, tmp_path: Path) -> None:
+    (tmp_path / "private.pem").write_text(cluster.private_key)
+    programs = [pair for pair in PROGRAM.findall((ROOT / "docs" / "python.md").read_text()) if pair[1]]
+    assert len(programs) >= 4
+    for program, output in programs:
+        assert run(sys.executable, "-c", localized(program, cluster, name), cwd=tmp_path) == output
+
+
+@pytest.mark.parametrize("source", ["wheel", "git"])
+def test_installs_outside_the_checkout(cluster: Cluster, name: str, tmp_path: Path, source: str) -> None:
+    # The build and the dependencies use the pinned packages of this environment, so the test needs no registry.
+    uv = [Path(sys.executable).with_name("uv"), "--quiet", "--no-cache"]
+    options = ["--python", sys.executable, "--no-build-isolation", "--no-index"]
+    copy, target = tmp_path / "repository", tmp_path / "installed"
+    shutil.copytree(PACKAGE, copy / "sdk" / "python", ignore=shutil.ignore_patterns(".*", "__pycache__"))
+    if source == "wheel":
+        run(*uv, "build", *options, "--out-dir", tmp_path, "sdk/python", cwd=copy)
+        (requirement,) = tmp_path.glob("*.whl")
+    else:
+        git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"]
+        for arguments in ["init"], ["add", "."], ["commit", "-m", "test"]:
+            run(*git, *arguments, cwd=copy, GIT_CONFIG_GLOBAL=os.devnull)
+        requirement = f"git+{copy.as_uri()}#subdirectory=sdk/python"
+    run(*uv, "pip", "install", *options, "--no-deps", "--target", target, requirement, cwd=tmp_path)
+
+    version = (ROOT / "VERSION").read_text().strip()
+    assert (target / f"mainstem-{version}.dist-info" / "licenses" / "LICENSE").exists()
+    assert (target / "mainstem" / "py.typed").exists()
+    ((program, _),) = PROGRAM.findall((PACKAGE / "README.md").read_text())[:1]
+    # Without the module site, Python does not find the checkout.
+    paths = os.pathsep.join([str(target), *site.getsitepackages()])
+    output = run(sys.executable, "-S", "-c", localized(program, cluster, name), cwd=tmp_path, PYTHONPATH=paths)
+    assert output == "{'text': 'Hello'}\n"

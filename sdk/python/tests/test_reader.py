@@ -1,0 +1,164 @@
+import asyncio
+import itertools
+from contextlib import aclosing
+from datetime import datetime, timezone
+
+import pytest
+from aiohttp import web
+
+from mainstem import Folder, InvalidRequestError, NotFoundError, _reader, path
+
+from support import Connect, Proxy, collect, until
+
+
+async def test_begins_at_each_kind_of_position(connect: Connect, name: str) -> None:
+    client = connect()
+    await client.append_all(name, [0, 1, 2], create=True)
+    offset = (await client.info(name)).offset
+    await client.append_all(name, [3, 4], checkpoint="second")
+    await client.append(name, 5)
+    for position, first in [
+        ({}, 0),
+        ({"index": 0}, 0),
+        ({"index": 4}, 4),
+        ({"index": 6}, 6),
+        ({"offset": offset}, 3),
+        ({"offset": "now"}, 6),
+        ({"tail": 2}, 3),
+        ({"checkpoint": "second"}, 3),
+        ({"time": datetime(2000, 1, 1, tzinfo=timezone.utc)}, 0),
+    ]:
+        batches = await collect(client.read(name, live=False, **position))
+        assert (batches[0].index, batches[0].messages) == (first, list(range(first, 6))), position
+
+
+async def test_pages_backwards_and_continues_live(connect: Connect, name: str) -> None:
+    client = connect()
+    for i in range(5):
+        await client.append(name, i, create=True)
+    pages = [await client.page(name, limit=2)]
+    while pages[-1].before:
+        pages.append(await client.page(name, before=pages[-1].before, limit=2))
+    assert [(page.index, page.messages) for page in pages] == [(3, [3, 4]), (1, [1, 2]), (0, [0])]
+
+    reading = client.read(name, offset=pages[0].offset)
+    assert (await anext(reading)).up_to_date
+    index = await client.append(name, 5)
+    await client.stop(name)
+    batches = await collect(reading)
+    assert [(batch.index, batch.messages) for batch in batches if batch.messages] == [(index, [5])]
+    assert batches[-1].closed
+
+
+async def test_returns_each_message_once_wherever_a_response_breaks(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_reader.random, "random", lambda: 0)
+    limits, messages = itertools.count(0, 5), ["ä💥", "a\n\nevent: control\r\ndata: b", " c\u2028"]
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        return await proxy.forward(request, next(limits))
+
+    writer = await connect().writer(name, lease_seconds=0)
+    proxy.handle = handle
+    reading = connect(proxy.url).read(name)
+    assert (await anext(reading)).messages == []
+    for message in messages:
+        await writer.write(message)
+    await writer.close()
+    assert [message async for batch in reading for message in batch.messages] == messages
+    assert next(limits) > 100
+
+
+async def test_a_closed_stream_needs_one_request(connect: Connect, proxy: Proxy, name: str) -> None:
+    async with connect().writer(name, lease_seconds=0) as writer:
+        writer.write("a")
+    assert await collect(connect(proxy.url).messages(name)) == ["a"]
+    assert len(proxy.requests) == 1
+
+
+@pytest.mark.parametrize("end", ["break", "aclose", "cancel"])
+async def test_a_read_that_ends_early_closes_its_connection(
+    connect: Connect, proxy: Proxy, name: str, end: str
+) -> None:
+    client, other = connect(proxy.url), connect()
+    await other.create(name)
+
+    async def read() -> None:
+        if end == "aclose":
+            async with aclosing(client.messages(name)) as messages:
+                await anext(messages)
+        else:
+            async for _ in client.messages(name):
+                break
+
+    reading = asyncio.create_task(read())
+    await until(lambda: len(proxy.requests) == 2)
+    if end == "cancel":
+        reading.cancel()
+    else:
+        await other.append(name, "a")
+    await asyncio.wait([reading])
+    await until(lambda: not proxy.open)
+    assert reading.cancelled() or not reading.exception()
+
+
+async def test_fails_when_the_stream_is_deleted(connect: Connect, name: str) -> None:
+    client = connect()
+    await client.append(name, "a", create=True)
+    reading = client.messages(name)
+    assert await anext(reading) == "a"
+    await client.delete(name)
+    with pytest.raises(NotFoundError):
+        await anext(reading)
+
+
+async def test_refuses_a_stream_of_another_type(connect: Connect, name: str) -> None:
+    await connect().create(name, headers={"content-type": "text/plain"})
+    with pytest.raises(InvalidRequestError, match="not a JSON stream"):
+        await collect(connect().messages(name))
+
+
+async def test_follows_a_folder_across_a_new_connection(connect: Connect, proxy: Proxy, name: str) -> None:
+    client = connect()
+    following = connect(proxy.url).follow(f"{name}/", shallow=True)
+
+    async def expect(streams: str, folders: list[str]) -> Folder:
+        while True:
+            folder = await anext(following)
+            if [entry.name[-1] for entry in folder.streams] == list(streams) and folder.folders == folders:
+                return folder
+
+    await client.create(f"{name}/b")
+    assert [entry.name for entry in (await anext(following)).streams] == [f"{name}/b"]
+    await client.create(f"{name}/a")
+    await client.create(f"{name}/sub/c")
+    await expect("ab", [f"{name}/sub/"])
+    await client.delete(f"{name}/sub/c")
+    await expect("ab", [])
+    gate = proxy.hold()
+    proxy.requests[0].transport.close()
+    await client.delete(f"{name}/a")
+    await client.stop(f"{name}/b")
+    gate.set()
+    assert (await expect("b", [])).streams[0].closed
+    await following.aclose()
+
+
+async def test_lists_follows_and_deletes_all_pages_of_a_folder(connect: Connect, name: str) -> None:
+    client, folder = connect(), path(name + "/{}/", "a+b &c")
+    names = [f"{folder}{i:04}" for i in range(1005)]
+    await client.create(folder[:-1])
+    for start in range(0, len(names), 67):
+        await asyncio.gather(*map(client.create, names[start : start + 67]))
+    entries = await collect(client.list(folder))
+    assert [entry.name[-4:] for entry in entries] == [one[-4:] for one in names]
+    assert await client.info(entries[0].name)
+    async with aclosing(client.follow(folder)) as following:
+        assert (await anext(following)).streams == entries
+
+    assert (await client.delete_prefix(folder, dry_run=True)).deleted == 1005
+    deletion = await client.delete_prefix(folder, erase=True)
+    assert deletion.deleted == 1005
+    assert await client.is_erased(deletion.erase_id) in (False, True)
+    assert len(await collect(client.list(name))) == 1
