@@ -10,10 +10,13 @@ import (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the process at once
-	code := run(ctx, cli.Invocation{Args: os.Args[1:], Environ: os.Environ(),
-		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr})
-	stop()
-	os.Exit(code)
+	ctx, cancel := context.WithCancel(context.Background())
+	// The repetition of a signal ends the process at once. The two signals count separately, because the launcher of
+	// the npm package adds one of the other kind.
+	for _, kind := range []os.Signal{syscall.SIGINT, syscall.SIGTERM} {
+		received, reset := signal.NotifyContext(context.Background(), kind)
+		context.AfterFunc(received, func() { reset(); cancel() })
+	}
+	os.Exit(run(ctx, cli.Invocation{Args: os.Args[1:], Environ: os.Environ(),
+		Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}))
 }
