@@ -167,7 +167,7 @@ mutants: build npm-packages ## check that the tests detect deliberate bugs, and 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image
 	VERSION=$(VERSION) deploy/image.sh
 
-release: ## build programs, packages, image, chart and npm package in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
+release: ## build programs, packages, image, chart, wheels and npm packages in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
 # ROUNDS replaces the number of rounds. Each round of make bench takes about seven minutes.

@@ -21,7 +21,7 @@ step() { echo "[$SECONDS s] $*"; }
 can_build_image() { [ -z "$image_obstacle" ]; }
 pack() { tar --owner=0 --group=0 --numeric-owner -czf "$@"; }
 
-for program in go npm tar gzip; do command -v $program >/dev/null || fail "$program is missing; install it"; done
+for program in go npm tar gzip "${PYTHON:-python3}"; do command -v "$program" >/dev/null || fail "$program is missing; install it"; done
 [[ $REGISTRY =~ ^[a-z0-9][a-z0-9._:/-]*[a-z0-9]$ && $REGISTRY != *//* ]] ||
   fail "REGISTRY is $REGISTRY; use a host and a path in lower case, such as registry.example.com/team"
 for platform in $PLATFORMS; do
@@ -62,9 +62,16 @@ step "tools; the first run compiles nfpm and cyclonedx-gomod"
 for tool in $nfpm $cyclonedx; do GOBIN=$work go install -trimpath -ldflags '-s -w' "$tool"; done
 
 # This step also builds sdk/js/dist, which the manual contains for its examples.
-step "npm package"
+step "npm packages"
 (cd sdk/js && npm pack --silent --pack-destination "$DIST" >/dev/null)
 [ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/js/package.json is not $VERSION; correct it"
+deploy/npm/build.sh "$DIST"
+
+step "wheel of the client"
+sdk/python/setup.sh
+(cd sdk/python && [ "$(.venv/bin/hatchling version)" = "$VERSION" ]) ||
+  fail "the version in sdk/python/pyproject.toml is not $VERSION; correct it"
+(cd sdk/python && .venv/bin/hatchling build --target wheel --directory "$DIST")
 
 step "man pages"
 go run -trimpath -ldflags "-X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"
@@ -84,6 +91,10 @@ for platform in $PLATFORMS; do
     CHANGELOG.md docs examples sdk deploy
   GOOS=$os GOARCH=$arch "$work/cyclonedx-gomod" bin -json -std -version "v$VERSION" -output "$DIST/$name.cdx.json" \
     "$files/mainstem"
+
+  step "$platform: wheel and npm package"
+  deploy/pypi/build.sh "$platform" "$files" "$DIST"
+  deploy/npm/build.sh "$platform" "$files" "$DIST"
   [ "$os" = linux ] || continue
 
   step "$platform: packages"

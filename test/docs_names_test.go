@@ -31,6 +31,7 @@ var (
 	otherNames       = []string{"AWS_ROLE_ARN", "AWS_ENDPOINT_URL_STS", "http.request.method", "http.response.status_code",
 		"HTTP_PROXY", "NO_PROXY", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_TRACES_SAMPLER", "RUN_ERROR", // of libraries
 		"STREAMS_URL", "STREAMS_KEY", // of the examples
+		"mainstem_server", "mainstem_node", // of the wheel
 		"no space left on device", "input/output error", "freeze of the leader"}
 )
 
@@ -58,7 +59,7 @@ func TestNamesInTheDocumentationExist(t *testing.T) {
 			}
 		}
 		for _, name := range metricForm.FindAllString(text, -1) {
-			if !strings.Contains(metrics, "`"+name+"`") {
+			if !strings.Contains(metrics, "`"+name+"`") && !slices.Contains(otherNames, name) {
 				t.Errorf("%s: there is no metric %s", page, name)
 			}
 		}

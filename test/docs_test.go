@@ -37,6 +37,7 @@ var guidesThatCannotRun = []string{
 	"nextjs.md",         // needs Next.js; see test/apps
 	"object-stores.md",  // needs a bucket; see test/s3
 	"skip-entry.md",     // needs a defect in the program; see TestSkippedEntryChangesNothing
+	"without-go.md",     // needs the files of a release; see TestMakeRelease
 }
 
 // TestExamplesInTheDocumentation runs the commands of all pages, and compares their output with the page.

@@ -1,4 +1,4 @@
-# Tests a tag, builds the release, pushes the image and publishes the files. See CONTRIBUTING.md.
+# Tests a tag, builds the release, pushes the image and publishes the files and the packages. See CONTRIBUTING.md.
 name: release
 
 on:
@@ -65,3 +65,22 @@ jobs:
         run: |
           awk -v version="$(cat VERSION)" '/^## / { found = $2 == version; next } found' CHANGELOG.md |
             gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file - dist/*
+
+  # A separate job can be repeated with the same files if a registry fails.
+  packages:
+    needs: release
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Download the wheels and the npm packages
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release download "$GITHUB_REF_NAME" --dir dist --pattern '*.whl' --pattern '*.tgz'
+      - name: Publish them in each registry whose token is set
+        env:
+          PYPI_TOKEN: ${{ secrets.PYPI_TOKEN }}
+          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
+        run: deploy/publish.sh dist

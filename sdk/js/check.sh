@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 # Each project is a directory with a tsconfig.json.
-projects=(sdk/js examples/chat examples/nextjs)
+projects=(sdk/js deploy/npm examples/chat examples/nextjs)
 
 sdk/js/setup.sh
 examples/setup.sh

@@ -4,7 +4,8 @@ set -euo pipefail
 cd "$(dirname "$0")"
 
 shopt -s nullglob
-projects=(. ../../examples/{*.py,fastapi*/} ../../test/apps/*.py)
+projects=(. ../../deploy/pypi ../../examples/{*.py,fastapi*/} ../../test/apps/*.py)
 ruff check --quiet --config pyproject.toml "${projects[@]}"
 ruff format --quiet --diff --config pyproject.toml "${projects[@]}"
 mypy --no-error-summary
+mypy --no-error-summary ../../deploy/pypi

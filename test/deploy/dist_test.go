@@ -81,6 +81,8 @@ func TestMakeRelease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	t.Chdir(root)
+	checkServerPackages(t, dist, version)
 }
 
 // checkPackagedLinks unpacks each file of the release that contains pages, and follows their links.
