@@ -18,7 +18,7 @@ import (
 // introduction is the text before the tables. ´ stands for a backquote.
 const introduction = `# Benchmarks
 
-All figures on this page come from one run of ´make bench´, which also writes the page.
+´make bench´ measures all loads in one run, and writes this page.
 [Measure the performance](guides/performance.md) explains how to measure on your machine.
 ´make bench-compare´ compares two versions of Mainstem.
 
