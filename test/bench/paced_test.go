@@ -47,8 +47,8 @@ The answers begin at random times, and a writer does not wait for other writers.
 
 - **One request for each token:** each writer has a connection, and sends an append or an ´XADD´ for each token.
   Its stream has a TTL, and in Mainstem also a lease and a producer. The writers of a cluster use all nodes.
-- **Through the package:** one Node.js process writes all answers with ´writer.pipe´ of the [JavaScript
-  package](../sdk/js/README.md). In a cluster, it uses a follower. If the process falls behind, the package joins the
+- **Through the package:** one Node.js process writes all answers with ´writer.pipe´ of the JavaScript
+  package. In a cluster, it uses a follower. If the process falls behind, the package joins the
   tokens of an answer, and p50 rises. Redis has the same writers as in the first load.
 - The CPU time, the disk flushes and the disk space are for one token. They and the memory are sums over all nodes, or
   over Redis and its relay. The CPU time of the application includes the timers that simulate the model.
