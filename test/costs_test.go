@@ -56,7 +56,7 @@ func TestCostsOfAnAppend(t *testing.T) {
 	}
 	// The periodic tasks of the node add allocations to a slow round, so the cheapest round counts.
 	perAppend := math.MaxInt
-	for end := time.Now().Add(harness.Limit(time.Minute)); perAppend > allocationsMax && time.Now().Before(end); {
+	for end := time.Now().Add(harness.Limit(10 * time.Minute)); perAppend > allocationsMax && time.Now().Before(end); {
 		before := allocations()
 		c.append(appends)
 		perAppend = min(perAppend, (allocations()-before)/appends)

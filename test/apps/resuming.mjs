@@ -4,9 +4,6 @@ import assert from "node:assert/strict"
 import { stream } from "@durable-streams/client"
 import { Reader } from "@mainstem/sdk/browser"
 
-const prepared = [] // The next requests get these responses.
-const reader = new Reader({ url: process.argv[2], fetch: async (...args) => prepared.shift() ?? fetch(...args) })
-
 // cut returns a response with the first n bytes, in pieces that split lines and characters.
 function cut({ bytes, headers }, n, ending) {
   let sent = 0
@@ -22,8 +19,9 @@ async function record(url) {
   return { headers: response.headers, bytes: new Uint8Array(await response.arrayBuffer()) }
 }
 
-async function read(url, ...responses) {
-  prepared.push(...responses)
+// read gives the prepared responses to the first requests.
+async function read(url, ...prepared) {
+  const reader = new Reader({ url: process.argv[2], fetch: async (...args) => prepared.shift() ?? fetch(...args) })
   const response = await stream({ url, live: "sse", fetch: reader.fetch, sseResilience: { minConnectionDuration: 0 } })
   let got = ""
   for await (const text of response.textStream()) got += text
@@ -39,14 +37,15 @@ for (const [type, body] of Object.entries(bodies)) {
   await fetch(url, { method: "POST", body, headers: { "Content-Type": type, "Stream-Closed": "true" } })
   const events = await record(`${url}?offset=-1&live=sse`)
   for (const ending of ["close", "error"]) {
-    for (let n = 0; n <= events.bytes.length; n++) {
+    await Promise.all(Array.from({ length: events.bytes.length + 1 }, async (_, n) => {
       const got = await read(url, new Response("", { headers }), cut(events, n, ending))
       assert.equal(got, body, `${type}: got ${JSON.stringify(got)} with ${ending} after ${n} bytes`)
-    }
+    }))
   }
   assert.equal(await read(url, cut(await record(`${url}?offset=-1`), 2, "error")), body)
 }
 
+const reader = new Reader({ url: process.argv[2] })
 const live = `${process.argv[2]}/v1/stream/open?offset=-1&live=sse`
 assert.equal((await reader.fetch(live)).status, 404)
 await fetch(live.split("?")[0], { method: "PUT" })

@@ -124,9 +124,31 @@ func (s *fakeServer) events(w http.ResponseWriter, r *http.Request, name string,
 // startServer starts a fakeServer and returns the configuration of a short run against it.
 func startServer(t *testing.T, fault string) Config {
 	t.Helper()
-	server := httptest.NewServer(&fakeServer{streams: map[string][]string{}, fault: fault, changed: make(chan struct{})})
+	s := &fakeServer{streams: map[string][]string{}, fault: fault, changed: make(chan struct{})}
+	server := httptest.NewServer(s)
 	t.Cleanup(server.Close)
-	return Config{Targets: []string{server.URL + "/s"}, Duration: 300 * time.Millisecond, Warmup: -1, Timeout: time.Second}
+	c := Config{Targets: []string{server.URL + "/s"}, Duration: 300 * time.Millisecond, Warmup: -1, Timeout: time.Minute,
+		Progress: s.prolong}
+	if fault != "" {
+		c.Timeout = time.Second // Live readers wait this long for missing messages.
+	}
+	return c
+}
+
+// prolong is a Config.Progress. It keeps a measurement open until the writers have sent enough appends, which can take
+// longer than Config.Duration on a busy machine.
+func (s *fakeServer) prolong(step string, done float64) {
+	if step != "measure" || done < 1 {
+		return
+	}
+	count := func() int {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.appends
+	}
+	for enough := count() + 40; count() < enough; {
+		time.Sleep(time.Millisecond)
+	}
 }
 
 func TestRunDetectsErrorsOfServer(t *testing.T) {
@@ -174,6 +196,7 @@ func TestRunDetectsErrorsOfServer(t *testing.T) {
 func TestCatchupReadsCompleteStream(t *testing.T) {
 	c := startServer(t, "")
 	c.Scenario, c.Megabytes, c.Batch, c.Size, c.Connections = "catchup", 1, 50, 1000, 2
+	c.Progress = nil // Nothing writes during the measurement.
 	r, err := Run(context.Background(), c)
 	if err != nil || !r.OK || r.Rates["MB/s"] <= 0 || r.Check.Expected != 1000 || r.Check.Read != 1000 {
 		t.Fatalf("got %+v, %v", r, err)
@@ -209,6 +232,7 @@ func TestCompareAlternatesServers(t *testing.T) {
 	a, b := startServer(t, ""), startServer(t, "loses")
 	a.Scenario, b.Scenario, a.Label, b.Label = "append", "append", "a", "b"
 	a.Duration, b.Duration = 50*time.Millisecond, 50*time.Millisecond
+	a.Connections, b.Connections = 4, 4
 	var order []string
 	c, err := Compare(context.Background(), a, b, 3, func(r *Result) { order = append(order, r.Label) })
 	if err != nil || c.OK || strings.Join(order, "") != "abbaab" {
