@@ -1,0 +1,101 @@
+"""Server-sent events: their boundaries, their IDs, and the events that end an interrupted answer."""
+
+import re
+from dataclasses import dataclass
+from typing import Literal
+
+from ._http import BrokenResponseError, Headers, header
+
+# "raw" is any body without events. It passes unchanged.
+Format = Literal["raw", "sse", "vercel", "ag-ui"]
+Interruption = Literal["stopped", "incomplete"]
+
+ANSWER_ID = r"[A-Za-z0-9_-]{1,128}"
+VERCEL_HEADER = b"x-vercel-ai-ui-message-stream"
+
+_FIELDS = (b"data:", b"event:", b"id:", b"retry:", b":")
+
+# The clients of Vercel and AG-UI reject events that their protocols do not have. AG-UI permits RUN_FINISHED only after
+# the end of each message and tool call, so a stop is an error there.
+_CLOSING: dict[tuple[Format, Interruption], bytes] = {
+    ("sse", "stopped"): b"event: stopped\ndata: {}",
+    ("sse", "incomplete"): b'event: incomplete\ndata: {"error":"The answer is incomplete."}',
+    ("vercel", "stopped"): b'data: {"type":"abort"}\n\ndata: [DONE]',
+    ("vercel", "incomplete"): b'data: {"type":"error","errorText":"The answer is incomplete."}\n\ndata: [DONE]',
+    ("ag-ui", "stopped"): b'data: {"type":"RUN_ERROR","message":"The answer was stopped.","code":"stopped"}',
+    ("ag-ui", "incomplete"): b'data: {"type":"RUN_ERROR","message":"The answer is incomplete.","code":"incomplete"}',
+}
+
+
+@dataclass(frozen=True)
+class EventId:
+    answer: str
+    # Each request has its own, so a client never continues one run with the events of another.
+    run: str
+    # The count of the events up to this one. A closing event has None.
+    number: int | None
+
+    @staticmethod
+    def parse(text: str) -> "EventId | None":
+        match = re.fullmatch(rf"({ANSWER_ID})\.([0-9a-f]{{8}})\.([0-9]{{1,15}}|end)", text)
+        return EventId(match[1], match[2], None if match[3] == "end" else int(match[3])) if match else None
+
+    def line(self) -> bytes:
+        return f"id: {self.answer}.{self.run}.{'end' if self.number is None else self.number}".encode()
+
+
+class EventSplitter:
+    """Finds the events in the chunks of a body. A line can end with LF, CR or both."""
+
+    def __init__(self) -> None:
+        self._lines: list[bytes] = []
+        self._line = bytearray()
+        self._is_after_cr = False
+
+    def feed(self, chunk: bytes) -> list[list[bytes]]:
+        """Returns the lines of each event that the chunk completes, without the IDs of the handler."""
+        events = []
+        for part in chunk.splitlines(keepends=True):
+            was_after_cr, self._is_after_cr = self._is_after_cr, part.endswith(b"\r")
+            if was_after_cr and part == b"\n":
+                continue
+            self._line += part
+            if not part.endswith((b"\r", b"\n")):
+                continue
+            line, self._line = bytes(self._line).rstrip(b"\r\n"), bytearray()
+            if line and line.partition(b":")[0] != b"id":
+                self._lines.append(line)
+            elif not line and self._lines:
+                events.append(self._lines)
+                self._lines = []
+        return events
+
+    def rest(self) -> bytes:
+        """Returns the text after the last event."""
+        return b"\n".join([*self._lines, self._line])
+
+
+def format_of(headers: Headers) -> Format:
+    is_sse = header(headers, b"content-type").lower().startswith("text/event-stream")
+    if not is_sse or header(headers, b"content-encoding") not in ("", "identity"):
+        return "raw"
+    return "vercel" if header(headers, VERCEL_HEADER) else "sse"
+
+
+def begins_event(chunk: bytes) -> bool:
+    """Reports whether a body with this first chunk has events. Many handlers label plain text as an event stream."""
+    text = chunk.removeprefix(b"\xef\xbb\xbf").lstrip(b"\r\n")
+    return any(field.startswith(text[: len(field)]) for field in _FIELDS)
+
+
+def begins_ag_ui(event: bytes) -> bool:
+    return bool(re.search(rb'"type":\s*"RUN_STARTED"', event))
+
+
+def closing_event(format: Format, interruption: Interruption, answer: str, run: str) -> bytes:
+    """Returns the end of an interrupted answer. A raw body has no place for it, so its response breaks on a failure."""
+    if format != "raw":
+        return b"%b\n%b\n\n" % (_CLOSING[format, interruption], EventId(answer, run, None).line())
+    if interruption == "incomplete":
+        raise BrokenResponseError
+    return b""

@@ -1,0 +1,212 @@
+"""Stores an answer in the background, and stops stored answers.
+
+The stream of an answer has these messages. Later versions must read them, because workers are updated one by one.
+
+    {"run", "at", "headers", "format"}   the first message; "at" is the time of the request
+    {"format"}                           the format, if the body shows another one than the headers
+    "text"                               an event with its ID, or a chunk of a raw body
+    {"part"}                             the beginning of the next text, if that is long
+    {"end", "at"}                        why the answer was interrupted; only a stop has "at"
+
+Bytes that are not UTF-8 are stored as lone surrogates. The stream NAME.stop has the times of stops that found no
+running answer, because a stop can reach the store before its answer does.
+"""
+
+import asyncio
+import time
+from collections import deque
+from collections.abc import AsyncGenerator, Callable
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from typing import Any
+
+from .._client import Mainstem
+from .._writer import Writer
+from ..errors import ClosedError, ConflictError, LeaseExpiredError, MainstemError, NotFoundError
+from ._events import Interruption
+from ._http import log
+
+# The bytes of an answer that can wait for the store, and as many for the client that has asked.
+BUFFER_BYTES_MAX = 4 * 1024 * 1024
+# The memory of a waiting message, without its text.
+MESSAGE_OVERHEAD = 128
+# With a full buffer, the answer continues without the store when the store has taken nothing for this time.
+STALL_SECONDS = 3.0
+# A message stays far below the limit of the nodes for a request, even if each character needs an escape.
+_PART_LENGTH = 32 * 1024
+# An early stop waits this long for a handler that has not begun its response.
+_EARLY_STOP_SECONDS = 600
+_CLAIMS_MAX = 5
+
+_WILL = {"end": "incomplete"}
+
+
+@dataclass(frozen=True)
+class Place:
+    """Where an answer is stored."""
+
+    mainstem: Mainstem
+    name: str
+    answer_id: str
+    ttl_seconds: int
+    lease_seconds: int
+
+    @property
+    def stops(self) -> str:
+        return f"{self.name}.stop"
+
+
+class Recording:
+    """Unlike a `Writer`, it takes messages before its stream exists, and only logs a failure of the store."""
+
+    def __init__(self, place: Place, head: dict[str, Any], on_stop: Callable[[], None]) -> None:
+        self._place = place
+        self._head = head
+        self._on_stop = on_stop
+        self._queue: deque[tuple[object, int]] = deque()
+        self._size = 0
+        self._has_ended = False
+        self._has_failed = False
+        self._added = asyncio.Event()
+        self._taken = asyncio.Event()
+        self.task = asyncio.create_task(self._run())
+
+    @property
+    def is_active(self) -> bool:
+        return not (self._has_ended or self._has_failed or self.task.done())
+
+    def add(self, message: object, size: int = 0) -> None:
+        if self.is_active:
+            self._queue.append((message, size + MESSAGE_OVERHEAD))
+            self._size += size + MESSAGE_OVERHEAD
+            self._added.set()
+
+    def add_text(self, data: bytes) -> None:
+        text = data.decode("utf-8", "surrogateescape")
+        *parts, last = (text[i : i + _PART_LENGTH] for i in range(0, len(text), _PART_LENGTH))
+        for part in parts:
+            self.add({"part": part}, len(part))
+        self.add(last, len(last))
+
+    async def room(self) -> None:
+        """Waits while the buffer is full. If the store stalls, the recording fails."""
+        while self._size > BUFFER_BYTES_MAX and self.is_active:
+            self._taken.clear()
+            if not await is_set_within(STALL_SECONDS, self._taken):
+                self._fail("The store is slower than the answer.")
+                self.task.cancel()
+
+    def end(self, interruption: Interruption | None) -> None:
+        if interruption:
+            self.add(_stop_message(time.time()) if interruption == "stopped" else _WILL)
+        self._has_ended = True
+        self._added.set()
+
+    async def _run(self) -> None:
+        try:
+            writer = await self._open()
+            if not writer or not await self._write(writer):
+                self._on_stop()
+        except Exception as error:  # The token function of the application can raise anything.
+            self._fail(error)
+        finally:
+            self._queue.clear()
+            self._taken.set()
+
+    # Replaces an earlier answer with the same ID. It returns None if a later request or a stop has come first.
+    async def _open(self) -> Writer | None:
+        place, at = self._place, self._head["at"]
+        for _ in range(_CLAIMS_MAX):
+            with suppress(ConflictError, ClosedError, NotFoundError):
+                writer = await place.mainstem.writer(
+                    place.name, will=_WILL, lease_seconds=place.lease_seconds, ttl_seconds=place.ttl_seconds
+                )
+                try:
+                    if await writer.claim(self._head):
+                        return writer
+                except asyncio.CancelledError:
+                    # Without an end, the writer would renew its lease for ever.
+                    await writer.__aexit__(asyncio.CancelledError)
+                    raise
+            first = await _first_message(place)
+            if isinstance(first, dict) and first.get("at", 0) > at:
+                return None
+            if first is not None:
+                await place.mainstem.delete(place.name)
+        raise ConflictError("Other requests keep replacing the stream. Use each Answer-Id for one request at a time.")
+
+    # Returns False if a client has stopped, deleted or replaced the answer.
+    async def _write(self, writer: Writer) -> bool:
+        try:
+            await writer.pipe(self._messages())
+        except MainstemError as error:
+            if not is_removed(error):
+                raise
+            return False
+        if isinstance(writer.error, LeaseExpiredError):
+            raise writer.error
+        return not writer.error
+
+    async def _messages(self) -> AsyncGenerator[object, None]:
+        if await _last_stop(self._place) > self._head["at"]:
+            self._on_stop()
+        while self._queue or not self._has_ended:
+            if not self._queue:
+                self._added.clear()
+                await self._added.wait()
+                continue
+            message, size = self._queue.popleft()
+            self._size -= size
+            self._taken.set()
+            yield message
+
+    def _fail(self, cause: object) -> None:
+        if not self._has_failed:
+            log.error("The answer %s continues, but cannot be resumed. %s", self._place.name, cause)
+        self._has_failed = True
+
+
+async def stop_stored(place: Place, *, may_be_early: bool) -> None:
+    """Closes the stream of an answer. With `may_be_early`, it also stops an answer that is not yet stored."""
+    at = time.time()
+
+    async def close() -> bool:
+        with suppress(NotFoundError):
+            return await place.mainstem.stop(place.name, _stop_message(at))
+        return False
+
+    if not await close() and may_be_early:
+        # A recording creates its stream and then reads the stops, so one of both sides sees the other.
+        await place.mainstem.append(place.stops, at, create=True, ttl_seconds=_EARLY_STOP_SECONDS)
+        await close()
+
+
+def is_removed(error: MainstemError) -> bool:
+    """Reports whether the stream was deleted. Another one can have its name."""
+    return isinstance(error, NotFoundError) or error.reason in ("STREAM_REPLACED", "FOREIGN_OFFSET")
+
+
+async def is_set_within(seconds: float | None, event: asyncio.Event) -> bool:
+    with suppress(asyncio.TimeoutError):
+        await asyncio.wait_for(event.wait(), seconds)
+    return event.is_set()
+
+
+# Returns None if the stream is missing. Unlike a read, `info` ignores a rule with wait_for_creation.
+async def _first_message(place: Place) -> object:
+    with suppress(NotFoundError):
+        if await place.mainstem.info(place.name):
+            async with aclosing(place.mainstem.messages(place.name, live=False)) as messages:
+                return await anext(messages, {})
+    return None
+
+
+async def _last_stop(place: Place) -> float:
+    with suppress(NotFoundError):
+        if await place.mainstem.info(place.stops):
+            return float(max((await place.mainstem.page(place.stops, limit=1)).messages, default=0))
+    return 0
+
+
+def _stop_message(at: float) -> dict[str, object]:
+    return {"end": "stopped", "at": at}

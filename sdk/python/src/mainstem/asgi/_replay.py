@@ -1,0 +1,113 @@
+"""Turns the stream of an answer into the body of a response."""
+
+import asyncio
+import time
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+from typing import Any
+
+from .._reader import Batch
+from ..errors import MainstemError
+from ._events import Format, Interruption, closing_event
+from ._http import BrokenResponseError, Headers, log
+from ._recording import Place, is_removed
+
+# A client can know of an answer before the store does. A request waits this long if it names a run, or if it does not.
+KNOWN_RUN_SECONDS = 5.0
+ANY_RUN_SECONDS = 1.0
+_POLL_SECONDS = 0.1
+
+
+class Replay:
+    """Reads from the start and skips the known events, so that the run and its events come from the same stream."""
+
+    def __init__(self, place: Place, head: dict[str, Any], batches: AsyncGenerator[Batch, None], skip: int) -> None:
+        self.headers: Headers = [(key.encode(), value.encode("latin-1")) for key, value in head["headers"].items()]
+        self.format: Format = head["format"]
+        self._place = place
+        self._run: str = head["run"]
+        self._at: float = head["at"]
+        self._batches = batches
+        self._skip = skip
+        self._parts: list[str] = []
+        self._texts: list[str] = []
+        self._interruption: Interruption | None = None
+        self._has_ended = False
+
+    @staticmethod
+    async def open(place: Place, run: str | None = None, skip: int = 0) -> "Replay | None":
+        """Returns the answer after `skip` events, or None if the store lacks the answer or has another run."""
+        at = time.time()
+        deadline = time.monotonic() + (KNOWN_RUN_SECONDS if run else ANY_RUN_SECONDS)
+        replay = await Replay._find(place, run, skip)
+        while not replay and time.monotonic() < deadline:
+            await asyncio.sleep(_POLL_SECONDS)
+            replay = await Replay._find(place, run, skip)
+            # A page that asks while this request waits would show its answer twice.
+            if replay and not run and replay._at > at:
+                return None
+        return replay
+
+    @staticmethod
+    async def _find(place: Place, run: str | None, skip: int) -> "Replay | None":
+        # Unlike a read, `info` ignores a rule with wait_for_creation.
+        if not await place.mainstem.info(place.name):
+            return None
+        # Up to the current end of the stream, this generator holds no connection.
+        batches = place.mainstem.read(place.name)
+        try:
+            batch = await anext(batches)
+            head = batch.messages[0] if batch.messages else None
+            if not isinstance(head, dict) or "run" not in head or run not in (None, head["run"]):
+                return None
+            replay = Replay(place, head, batches, skip)
+            replay._take(batch)
+            while not (replay._texts or replay._has_ended or batch.up_to_date):
+                batch = await anext(batches)
+                replay._take(batch)
+        except MainstemError as error:
+            if is_removed(error):
+                return None
+            raise
+        return replay
+
+    @property
+    def is_empty(self) -> bool:
+        """The answer is complete, and the client has all of it."""
+        return self._has_ended and not self._texts and not self._interruption
+
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
+        async with aclosing(self._batches):
+            while self._texts or not self._has_ended:
+                if not self._texts:
+                    await self._read()
+                    continue
+                text, self._texts = "".join(self._texts), []
+                yield text.encode("utf-8", "surrogateescape")
+        if self._interruption:
+            yield closing_event(self.format, self._interruption, self._place.answer_id, self._run)
+
+    async def _read(self) -> None:
+        try:
+            self._take(await anext(self._batches))
+        except MainstemError as error:
+            if not is_removed(error):
+                log.error("A client cannot read the rest of the answer %s. %s", self._place.name, error)
+                raise BrokenResponseError from error
+            self._interruption, self._has_ended = "stopped", True
+
+    def _take(self, batch: Batch) -> None:
+        for message in batch.messages:
+            if isinstance(message, str):
+                if self._skip:
+                    self._skip -= 1
+                else:
+                    self._texts += [*self._parts, message]
+                self._parts = []
+            elif "part" in message:
+                self._parts.append(message["part"])
+            elif "format" in message:
+                self.format = message["format"]
+            elif "end" in message:
+                self._interruption = self._interruption or message["end"]
+        self._has_ended = batch.closed or bool(self._interruption)

@@ -1,0 +1,79 @@
+import asyncio
+import logging
+import re
+from collections.abc import AsyncIterator, Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import aiohttp
+import pytest
+from workers import Model, User, Worker, eventually
+
+import mainstem
+from mainstem import Mainstem
+from mainstem.asgi import Resumable
+
+from cluster import Cluster
+
+
+@pytest.fixture
+def model() -> Model:
+    return Model()
+
+
+@pytest.fixture
+def errors() -> Iterator[list[logging.LogRecord]]:
+    """The logged errors of the middleware, uvicorn and asyncio. A test removes those that it expects."""
+    records: list[logging.LogRecord] = []
+    handler = logging.Handler(logging.ERROR)
+    handler.emit = records.append
+    logging.root.addHandler(handler)
+    yield records
+    logging.root.removeHandler(handler)
+    assert not records
+
+
+@pytest.fixture
+async def start(cluster: Cluster, errors: object) -> AsyncIterator[Callable[..., str]]:
+    """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a live read."""
+    workers: list[Worker] = []
+    stores: list[Mainstem] = []
+
+    def start(app: Any, *, is_wrapped: bool = True, **options: Any) -> str:
+        stores.append(options.pop("mainstem", None) or Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=90))
+        options = {"paths": ["/chat"], "lease_seconds": 3600, **options}
+        workers.append(Worker(Resumable(app, mainstem=stores[-1], **options) if is_wrapped else app))
+        return workers[-1].url
+
+    yield start
+    try:
+        await eventually(lambda: not any(worker.server_state.tasks for worker in workers) and not _tasks_of_package())
+        await eventually(lambda: _have_no_live_reads(cluster))
+    finally:
+        for worker in workers:
+            worker.should_exit = worker.force_exit = True
+        await asyncio.gather(*(worker.task for worker in workers), *(store.aclose() for store in stores))
+
+
+@pytest.fixture
+async def user(start: object) -> AsyncIterator[User]:
+    """The user leaves before the workers end."""
+    timeout, cookies = aiohttp.ClientTimeout(), aiohttp.CookieJar(unsafe=True)
+    async with aiohttp.ClientSession(timeout=timeout, cookie_jar=cookies) as session:
+        yield User(session)
+
+
+def _tasks_of_package() -> list[asyncio.Task[Any]]:
+    package = str(Path(mainstem.__file__).parent)
+    codes = {task: getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks()}
+    return [task for task, code in codes.items() if code and code.co_filename.startswith(package)]
+
+
+async def _have_no_live_reads(cluster: Cluster) -> bool:
+    async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {cluster.api_key}"}) as session:
+        for node in cluster.nodes:
+            if node.process:
+                text = await (await session.get(f"{node.url}/metrics")).text()
+                if re.findall(r'^mainstem_live_readers\{mode="sse"\} (\d+)', text, re.MULTILINE) != ["0"]:
+                    return False
+    return True

@@ -1,0 +1,285 @@
+"""Bodies, routes, buffers and the versions of ASGI. The tests call the middleware as a server does."""
+
+import asyncio
+import gzip
+import logging
+import random
+import re
+import uuid
+from collections.abc import AsyncIterator, Iterable
+from typing import Any
+
+import pytest
+from starlette.middleware.gzip import GZipMiddleware
+from starlette.responses import JSONResponse, StreamingResponse
+from workers import Model, chat_app, eventually
+
+from mainstem import InvalidRequestError, Mainstem
+from mainstem.asgi import Resumable, _answer, _recording, _replay, stoppable
+from mainstem.asgi._events import EventSplitter
+
+from cluster import Cluster
+
+SSE = "text/event-stream"
+
+
+class Call:
+    """One request. The client reads the body only while `reads` is set."""
+
+    def __init__(
+        self, app: Any, line: str, headers: dict[str, str] | None = None, spec: str = "2.3", **scope: Any
+    ) -> None:
+        method, path = line.split()
+        raw = [(key.encode(), value.encode()) for key, value in (headers or {}).items()]
+        scope |= {"type": "http", "asgi": {"spec_version": spec}, "method": method, "path": path, "headers": raw}
+        self.status, self.headers, self.body, self.is_complete = 0, {}, b"", False
+        self.reads, self.left = asyncio.Event(), asyncio.Event()
+        self.reads.set()
+        self._spec, self._request = spec, [{"type": "http.request"}]
+        self.task = asyncio.create_task(app(scope, self._receive, self._send))
+
+    def __await__(self) -> Any:
+        yield from self.task.__await__()
+        return self
+
+    async def _receive(self) -> dict[str, Any]:
+        if self._request:
+            return self._request.pop()
+        await self.left.wait()
+        return {"type": "http.disconnect"}
+
+    async def _send(self, message: dict[str, Any]) -> None:
+        if self.left.is_set() and self._spec == "2.4":
+            raise OSError("the client has left")
+        if message["type"] == "http.response.start":
+            self.status, self.headers = message["status"], {k.decode(): v.decode() for k, v in message["headers"]}
+            return
+        await self.reads.wait()
+        self.body += message["body"]
+        self.is_complete = not message.get("more_body")
+
+
+def wrap(app: Any, client: Mainstem, **options: Any) -> Resumable:
+    owner = uuid.uuid4()
+    defaults = {"paths": ["/chat"], "owner": lambda _: owner, "lease_seconds": 3600}
+    return Resumable(app, mainstem=client, **defaults | options)
+
+
+def streaming(chunks: Iterable[bytes | Exception], media_type: str = SSE) -> StreamingResponse:
+    async def body() -> AsyncIterator[bytes]:
+        for chunk in chunks:
+            if isinstance(chunk, Exception):
+                raise chunk
+            yield chunk
+
+    return StreamingResponse(body(), media_type=media_type, headers={"Set-Cookie": "session=1"})
+
+
+def ask(app: Any, **options: Any) -> Call:
+    return Call(app, "POST /chat", {"answer-id": "a", "accept-encoding": "gzip"}, **options)
+
+
+def numbers(body: bytes) -> list[int]:
+    return [int(number) for number in re.findall(rb"<(\d+)>", body)]
+
+
+@pytest.fixture(autouse=True)
+def patience(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
+    monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 90)
+    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 90)
+    monkeypatch.setattr(_recording, "STALL_SECONDS", 90)
+
+
+def test_events_do_not_depend_on_chunks() -> None:
+    body = b"data: a\r\nid: 7\r\n\r\n\n: hi\n\nevent: x\rdata: \xe2\x80\xa8\x0c\r\rid\nidentity: 1\n\ndata: rest\nda"
+    want = [[b"data: a"], [b": hi"], [b"event: x", b"data: \xe2\x80\xa8\x0c"], [b"identity: 1"]]
+    generator = random.Random(1)
+    for _ in range(300):
+        cuts = sorted(generator.choices(range(len(body)), k=generator.randrange(40)))
+        splitter = EventSplitter()
+        chunks = [body[start:end] for start, end in zip([0, *cuts], [*cuts, None], strict=True)]
+        assert [event for chunk in chunks for event in splitter.feed(chunk)] == want
+        assert splitter.rest() == b"data: rest\nda"
+
+
+async def test_events_get_ids_and_nothing_else(client: Mainstem) -> None:
+    long = "data: " + "€" * 70_000
+    chunks = [b"id: own\r\ndata: \xe2\x82", b"\xac\r\n\r", b"\n: ping\n\n", f"{long}\n\ndata: rest".encode()]
+    app = wrap(GZipMiddleware(streaming(chunks), exclude_content_types=()), client)
+    asked = await ask(app)
+    run = re.findall(r"id: (a\.\w+)\.1\n", asked.body.decode())[0]
+    rest = f"{long}\nid: {run}.2\n\ndata: rest"
+    assert asked.body.decode() == f"data: €\nid: {run}.1\n\n: ping\n{rest}"
+    resumed = await Call(app, "GET /chat/a/stream", {"last-event-id": f"{run}.1"})
+    assert resumed.body.decode() == rest
+    assert resumed.headers["content-type"] == asked.headers["content-type"]
+    assert (asked.headers["set-cookie"], resumed.headers.get("set-cookie")) == ("session=1", None)
+    assert resumed.headers["cache-control"] == "no-store"
+
+
+@pytest.mark.parametrize(
+    ("media_type", "chunks"),
+    [
+        ("application/x-ndjson", [b'{"a":"\xe2\x82', b'\xac"}\n', b"", b'{"b":1}\n']),
+        ("audio/mpeg", [bytes(range(256)) * 300, b"\xed\xa0\xbd\xed\xb8\x80"]),
+        (SSE, [b"Plain text", b" with\n\nid: parts"]),
+    ],
+)
+async def test_other_bodies_pass_unchanged(client: Mainstem, media_type: str, chunks: list[bytes]) -> None:
+    app = wrap(streaming(chunks, media_type), client)
+    for call in await ask(app), await Call(app, "GET /chat/a/stream"):
+        assert (call.body, call.is_complete) == (b"".join(chunks), True)
+
+
+async def test_compressed_events_pass_unchanged(client: Mainstem) -> None:
+    response = streaming([body := gzip.compress(b"data: a\n\n")])
+    response.headers["Content-Encoding"] = "gzip"
+    app = wrap(response, client)
+    for call in await ask(app), await Call(app, "GET /chat/a/stream"):
+        assert (call.body, call.headers["content-encoding"]) == (body, "gzip")
+
+
+async def test_failed_body_without_events_does_not_end_normally(client: Mainstem) -> None:
+    app = wrap(streaming([b"half", RuntimeError("failed")], "text/plain"), client)
+    with pytest.raises(RuntimeError, match="failed"):
+        await (asked := ask(app))
+    for call in asked, await Call(app, "GET /chat/a/stream"):
+        assert (call.body, call.is_complete) == (b"half", False)
+
+
+@pytest.mark.parametrize("how", ["2.3", "2.4", "cancel"])
+async def test_handler_outlives_its_client(client: Mainstem, how: str) -> None:
+    app = wrap(chat_app(model := Model(allowed=2)), client)
+    asked = ask(app, spec="2.3" if how == "2.3" else "2.4")
+    await eventually(lambda: numbers(asked.body) == [0, 1])
+    asked.left.set()
+    if how == "cancel":
+        asked.task.cancel()
+    resumed = Call(app, "GET /chat/a/stream")
+    await eventually(lambda: resumed.body)
+    model.finish()
+    assert numbers((await resumed).body) == list(range(10))
+    await asyncio.wait([asked.task])
+    assert asked.task.cancelled() if how == "cancel" else not asked.task.exception()
+    await eventually(lambda: (model.runs, model.background_tasks) == (["complete"], 1))
+
+
+async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def endless(_: Any, __: Any, send: Any) -> None:
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", SSE.encode())]})
+        while True:
+            await send({"type": "http.response.body", "body": b"data: a\n\n", "more_body": True})
+            await asyncio.sleep(0.01)
+
+    monkeypatch.setattr(_answer, "STOP_SECONDS", 0.05)
+    asked = ask(app := wrap(endless, client))
+    await eventually(lambda: asked.body)
+    await Call(app, "DELETE /chat/a/stream")
+    assert re.search(rb"event: stopped\ndata: {}\nid: \S+\n\n$", (await asked).body)
+
+
+async def test_stoppable_passes_values_and_errors() -> None:
+    model = Model(allowed=2)
+    model.error = RuntimeError("failed")
+    tokens = stoppable(model.tokens())
+    assert [await anext(tokens), await anext(tokens)] == ["<0>", "<1>"]
+    with pytest.raises(RuntimeError, match="failed"):
+        await anext(tokens)
+
+    model.finish()
+    await anext(tokens := stoppable(model.tokens()))
+    await tokens.aclose()
+    await eventually(lambda: model.runs == ["interrupted", "interrupted"])
+
+
+async def test_client_that_does_not_read_blocks_nobody(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_recording, "BUFFER_BYTES_MAX", 2000)
+    app = wrap(chat_app(Model(allowed=300, length=300)), client)
+    asked = ask(app)
+    asked.reads.clear()
+    await eventually(lambda: asked.status)
+    assert numbers((tab := await Call(app, "GET /chat/a/stream")).body) == list(range(300))
+    asked.reads.set()
+    assert ((await asked).body, asked.is_complete) == (tab.body, True)
+
+
+async def test_stalled_store_and_client_bound_the_buffers(
+    cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_recording, "BUFFER_BYTES_MAX", 2000)
+    monkeypatch.setattr(_recording, "STALL_SECONDS", 0.05)
+    produced = []
+    chunks = (produced.append(i) or b"data: <%d>\n\n" % i for i in range(300))
+    async with Mainstem(cluster.urls, token=asyncio.Event().wait) as stalled:
+        asked = ask(wrap(streaming(chunks), stalled))
+        await eventually(lambda: errors)
+        asked.reads.clear()
+        assert "The store is slower than the answer" in errors.pop().getMessage()
+        await asyncio.sleep(0.4)
+        assert len(produced) - len(numbers(asked.body)) < 40
+        asked.reads.set()
+        assert numbers((await asked).body) == list(range(300))
+
+
+async def test_other_responses_and_routes_are_not_stored(client: Mainstem) -> None:
+    owner = uuid.uuid4().hex
+    rejected = streaming([b"data: no\n\n"])
+    rejected.status_code = 401
+    for line, response in [
+        ("POST /chat", JSONResponse("a")),
+        ("POST /chat", rejected),
+        ("PUT /chat", streaming([b"data: a\n\n"])),
+        ("POST /chats", streaming([b"data: a\n\n"])),
+        ("POST /chat/a/stream", streaming([b"data: a\n\n"])),
+        ("GET /chat/a", streaming([b"data: a\n\n"])),
+    ]:
+        call = await Call(wrap(response, client, owner=lambda _: owner), line)
+        assert (call.status, call.is_complete) == (response.status_code, True)
+        assert "answer-id" not in call.headers and b"id:" not in call.body
+    assert not [entry async for entry in client.list(f"answers/{owner}/")]
+
+
+async def test_each_path_has_its_own_answers(client: Mainstem) -> None:
+    async def echo(scope: Any, receive: Any, send: Any) -> None:
+        await streaming([scope["path"].encode()], "text/plain")(scope, receive, send)
+
+    app = wrap(echo, client, paths=["/", "/agents/{name}/run/"])
+    paths = ["/api/", "/api/agents/ä%/run", "/api/agents/../run/"]
+    for path in paths:
+        await Call(app, f"POST {path}", {"answer-id": "a"}, root_path="/api")
+    for path in paths:
+        assert (await Call(app, f"GET {path.rstrip('/')}/a/stream", root_path="/api")).body.decode() == path
+
+
+@pytest.mark.parametrize(
+    ("line", "headers", "remedy"),
+    [
+        ("POST /chat", {"answer-id": "../a"}, b"Use 1 to 128 letters"),
+        ("POST /chat", {"answer-id": "a" * 129}, b"Use 1 to 128 letters"),
+        ("GET /chat/a/stream", {"last-event-id": "7"}, b"Send the ID"),
+        ("GET /chat/a/stream", {"last-event-id": "b.00000000.1"}, b"Send the ID"),
+    ],
+)
+async def test_bad_request_names_the_remedy(
+    client: Mainstem, line: str, headers: dict[str, str], remedy: bytes
+) -> None:
+    call = await Call(wrap(None, client), line, headers)
+    assert call.status == 400 and remedy in call.body
+
+
+@pytest.mark.parametrize(
+    "option",
+    [
+        {"mainstem": "http://127.0.0.1"},
+        {"paths": "/chat"},
+        {"paths": []},
+        {"paths": ["chat"]},
+        {"owner": "alice"},
+        {"prefix": "answers"},
+        {"ttl_seconds": 0.5},
+        {"lease_seconds": 0},
+    ],
+)
+def test_bad_option_is_named(cluster: Cluster, option: dict[str, Any]) -> None:
+    with pytest.raises(InvalidRequestError, match=f"^{next(iter(option))} is "):
+        Resumable(None, **{"mainstem": Mainstem(cluster.urls), "paths": ["/chat"]} | option)

@@ -1,0 +1,376 @@
+"""Reloads, stops and failures, with uvicorn and three nodes."""
+
+import asyncio
+import logging
+import os
+import socket
+import sys
+import uuid
+from collections.abc import Callable
+
+import aiohttp
+import pytest
+import workers
+from workers import Model, Reading, User, chat_app, eventually
+from yarl import URL
+
+from mainstem import Mainstem
+from mainstem.asgi import _http, _replay
+
+from cluster import Cluster, free_address
+
+Start = Callable[..., str]
+Errors = list[logging.LogRecord]
+
+ALL = list(range(10))
+STOPPED = "event: stopped\ndata: {}"
+INCOMPLETE = 'event: incomplete\ndata: {"error":"The answer is incomplete."}'
+
+
+class Gate:
+    """A token function that holds back all requests of a client, like a store that does not respond."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.opened = asyncio.Event()
+        self.store = Mainstem(cluster.urls, token=self._token, retry_seconds=900)
+        self._key = cluster.api_key
+
+    async def _token(self) -> str:
+        await self.opened.wait()
+        return self._key
+
+
+@pytest.fixture
+async def two(start: Start, model: Model) -> tuple[str, str]:
+    return start(chat_app(model)), start(chat_app(model))
+
+
+@pytest.fixture
+def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 0)
+    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 0)
+
+
+async def stored_answer(client: Mainstem, owner: str) -> str:
+    """Returns the name of the only answer of an owner."""
+    (entry,) = [entry async for entry in client.list(f"answers/{owner}/")]
+    return entry.name
+
+
+async def end_lease(user: User, cluster: Cluster, client: Mainstem, owner: str) -> None:
+    """Shortens a lease to a second. A lease that is short from the start could expire early on a slow machine."""
+    headers = {"Authorization": f"Bearer {cluster.api_key}", "Stream-Lease": "1"}
+    url = URL(client.url(await stored_answer(client, owner)), encoded=True)
+    async with user.session.post(url, headers=headers) as response:
+        assert response.status in (204, 409)  # The lease can have ended.
+
+
+async def test_reload_continues_on_another_worker(two: tuple[str, str], model: Model, user: User) -> None:
+    model.allowed = 3
+    asked = await (await user.ask(two[0])).until(2)
+    last = asked.leave()
+    model.allowed = 6
+    resumed = await (await user.follow(two[1], asked.answer, last)).until(5)
+    reloaded = await user.follow(two[1], asked.answer)
+    model.finish()
+    assert asked.tokens + (await resumed.to_end()).tokens == ALL
+    assert (await reloaded.to_end()).events == asked.events + resumed.events
+    assert (await user.resume(two[0], asked.answer, resumed.leave())).status == 204
+    assert (await (await user.resume(two[0], asked.answer)).to_end()).tokens == ALL
+    assert (model.runs, model.background_tasks) == (["complete"], 1)
+
+
+async def test_event_source_reconnects_without_a_second_run(two: tuple[str, str], model: Model, user: User) -> None:
+    headers = {**user.headers, "Accept": "text/event-stream"}
+    response = await user.session.get(f"{two[0]}/chat", headers=headers)
+    headers["Last-Event-ID"] = (await response.content.readline()).decode().removeprefix("id: ").strip()
+    response.close()
+    (await user.follow(two[1], response.headers["Answer-Id"])).leave()
+    resumed = Reading(await user.session.get(f"{two[1]}/chat", headers=headers))
+    model.finish()
+    assert (await resumed.to_end()).tokens == ALL
+    assert model.runs == ["complete"]
+
+
+@pytest.mark.parametrize("worker", [0, 1])
+async def test_stop_reaches_a_silent_model(two: tuple[str, str], model: Model, user: User, worker: int) -> None:
+    model.allowed = 3
+    asked = await user.ask(two[0])
+    tab = await (await user.follow(two[1], asked.answer)).until(2)
+    assert await user.stop(two[worker], asked.answer) == 204
+    assert (await asked.to_end()).events == (await tab.to_end()).events
+    assert (asked.tokens, asked.events[-1].text) == ([0, 1, 2], STOPPED)
+    await eventually(lambda: (model.runs, model.background_tasks) == (["interrupted"], 1))
+    assert (await user.resume(two[1], asked.answer, asked.leave())).status == 204
+    assert await user.stop(two[1], asked.answer) == 204
+
+
+async def test_stop_can_overtake_the_question(start: Start, cluster: Cluster, model: Model, user: User) -> None:
+    other = start(chat_app(model))
+    model.allowed = 2
+    # The second question has the ID of an answer that has ended.
+    for runs in 1, 2:
+        gate = Gate(cluster)
+        asked = await (await user.ask(start(chat_app(model), mainstem=gate.store), "chat")).until(1)
+        assert await user.stop(other, "chat") == 204
+        gate.opened.set()
+        assert (await asked.to_end()).events[-1].text == STOPPED
+        assert (await (await user.follow(other, "chat", asked.events[0].id)).to_end()).events[-1].text == STOPPED
+        await eventually(lambda runs=runs: model.runs == ["interrupted"] * runs)
+
+    # These stops do not apply to a later question.
+    asked = await (await user.ask(other, "chat")).until(1)
+    tab = await (await user.follow(other, "chat", asked.events[0].id)).until(1)
+    model.finish()
+    assert (await tab.to_end()).tokens == ALL[1:]
+
+
+@pytest.mark.parametrize("worker", [0, 1])
+async def test_repeated_request_replaces_the_run(
+    two: tuple[str, str], model: Model, user: User, worker: int, no_patience: None
+) -> None:
+    model.allowed = 3
+    first = await (await user.ask(two[0], "chat")).until(2)
+    tab = await (await user.follow(two[1], "chat")).until(2)
+    second = await (await user.ask(two[worker], "chat")).until(2)
+    for reading in first, tab:
+        assert ((await reading.to_end()).tokens, reading.events[-1].text) == ([0, 1, 2], STOPPED)
+    resumed = await user.follow(two[1], "chat", second.events[0].id)
+    await eventually(lambda: model.runs == ["interrupted", "running"])
+    model.finish()
+    assert (await resumed.to_end()).events == (await second.to_end()).events[1:]
+    assert second.tokens == ALL
+    assert (await user.resume(two[1], "chat", first.events[0].id)).status == 404
+
+
+async def test_late_run_does_not_replace_a_newer_one(start: Start, cluster: Cluster, model: Model, user: User) -> None:
+    gate = Gate(cluster)
+    slow, other = start(chat_app(model), mainstem=gate.store), start(chat_app(model))
+    model.allowed = 1
+    first = await (await user.ask(slow, "chat")).until(0)
+    second = await user.ask(other, "chat")
+    tab = await user.follow(other, "chat")
+    gate.opened.set()
+    assert (await first.to_end()).events[-1].text == STOPPED
+    model.finish()
+    assert (await tab.to_end()).events == (await second.to_end()).events
+    assert tab.tokens == ALL
+
+
+async def test_killed_worker_ends_the_answer(
+    start: Start, cluster: Cluster, client: Mainstem, model: Model, user: User
+) -> None:
+    owner = uuid.uuid4().hex
+    other = start(chat_app(model), owner=lambda _: owner)
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url, fd = f"http://127.0.0.1:{listener.getsockname()[1]}", listener.fileno()
+        command = [sys.executable, workers.__file__, str(fd), owner, *cluster.urls]
+        environment = {**os.environ, "STREAMS_KEY": cluster.api_key}
+        process = await asyncio.create_subprocess_exec(*command, pass_fds=[fd], env=environment)
+    try:
+        asked = await (await user.ask(url)).until(2)
+        tab = await (await user.follow(other, asked.answer)).until(2)
+    finally:
+        process.kill()
+        await process.wait()
+    with pytest.raises(aiohttp.ClientPayloadError):
+        await asked.to_end()
+    resumed = await user.follow(other, asked.answer, asked.leave())
+
+    # A heartbeat of the worker can still be on its way, and would restore the long lease.
+    ending = asyncio.ensure_future(tab.to_end())
+    while not ending.done():
+        await end_lease(user, cluster, client, owner)
+        await asyncio.wait([ending], timeout=5)
+    assert (ending.result().tokens, tab.events[-1].text) == ([0, 1, 2], INCOMPLETE)
+    assert (await resumed.to_end()).events == tab.events[-1:]
+
+
+async def test_killed_leader_loses_no_token(start: Start, fragile_cluster: Cluster, user: User) -> None:
+    leader = await asyncio.to_thread(fragile_cluster.leader)
+    urls = sorted(fragile_cluster.urls, key=lambda url: url != leader.url)
+    model = Model(allowed=10, length=200)
+    a, b = (
+        start(chat_app(model), mainstem=Mainstem(urls, token=fragile_cluster.api_key, retry_seconds=120)) for _ in "ab"
+    )
+    asked = await user.ask(a)
+    tab = await (await user.follow(b, asked.answer)).until(9)
+    model.allowed = 100
+    await asked.until(20)
+    leader.kill()
+    await asked.until(99)
+    resumed = await user.follow(b, asked.answer, asked.leave())
+    model.finish()
+    assert asked.tokens + (await resumed.to_end()).tokens == (await tab.to_end()).tokens == list(range(200))
+
+
+async def test_asking_user_needs_no_store(start: Start, model: Model, user: User, errors: Errors) -> None:
+    node = free_address()
+    url = start(chat_app(model), mainstem=Mainstem(f"http://{node}", retry_seconds=0))
+    model.allowed = 3
+    asked, stopped = await user.ask(url), await (await user.ask(url)).until(2)
+    await eventually(lambda: len(errors) == 2)
+    assert all("cannot be resumed" in error.getMessage() and node in error.getMessage() for error in errors)
+
+    assert await user.stop(url, stopped.answer) == 204
+    assert (await stopped.to_end()).events[-1].text == STOPPED
+    resumed = await user.resume(url, asked.answer)
+    assert (resumed.status, await user.stop(url, "unknown")) == (503, 503)
+    assert await resumed.response.text() == "The answer is not available at the moment. Try again."
+    model.finish()
+    assert (await asked.to_end()).tokens == ALL
+    assert len(asked.events) == 10
+    assert len(errors) == 4
+    errors.clear()
+
+
+async def test_asking_user_does_not_wait_for_the_store(
+    start: Start, cluster: Cluster, model: Model, user: User
+) -> None:
+    gate = Gate(cluster)
+    slow, other = start(chat_app(model), mainstem=gate.store), start(chat_app(model))
+    model.finish()
+    asked = await (await user.ask(slow)).to_end()
+    assert asked.tokens == ALL
+    gate.opened.set()
+    assert (await (await user.follow(other, asked.answer)).to_end()).events == asked.events
+
+
+async def test_store_dies_in_the_middle(start: Start, fragile_cluster: Cluster, user: User, errors: Errors) -> None:
+    model = Model(allowed=3)
+    leader = await asyncio.to_thread(fragile_cluster.leader)
+    # The workers know only a follower, so its loss is that of the whole store, and the cluster needs no election.
+    node = next(node for node in fragile_cluster.nodes if node is not leader)
+    a, b = (
+        start(chat_app(model), mainstem=Mainstem(node.url, token=fragile_cluster.api_key, retry_seconds=3))
+        for _ in "ab"
+    )
+    asked = await user.ask(a)
+    tab = await (await user.follow(b, asked.answer)).until(2)
+    node.kill()
+    # A normal end would tell the tab that the answer is complete.
+    with pytest.raises(aiohttp.ClientPayloadError):
+        await tab.to_end()
+    await eventually(lambda: any("cannot be resumed" in error.getMessage() for error in errors))
+    model.finish()
+    assert ((await asked.to_end()).tokens, len(asked.events)) == (ALL, 10)
+    errors.clear()
+
+
+async def test_expired_lease_is_logged_and_is_no_stop(
+    start: Start, cluster: Cluster, user: User, errors: Errors, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # Without heartbeats, the worker looks as if its event loop were blocked.
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
+    monkeypatch.setattr("mainstem._writer._EXPLAIN_SECONDS", 90)
+    model, owner = Model(allowed=3), uuid.uuid4().hex
+    url = start(chat_app(model), owner=lambda _: owner)
+    asked = await user.ask(url)
+    tab = await (await user.follow(url, asked.answer)).until(2)
+    async with Mainstem(cluster.urls, token=cluster.api_key) as client:
+        await end_lease(user, cluster, client, owner)
+    assert (await tab.to_end()).events[-1].text == INCOMPLETE
+    model.allowed = 4
+    await eventually(lambda: errors)
+    assert "raise lease_seconds" in errors.pop().getMessage()
+    model.finish()
+    assert ((await asked.to_end()).tokens, len(asked.events)) == (ALL, 10)
+
+
+async def test_exception_ends_the_answer_and_reaches_the_server(
+    two: tuple[str, str], model: Model, user: User, errors: Errors
+) -> None:
+    model.allowed, model.error = 2, RuntimeError("a secret")
+    asked = await (await user.ask(two[0])).to_end()
+    assert (asked.tokens, asked.events[-1].text) == ([0, 1], INCOMPLETE)
+    assert (await (await user.follow(two[1], asked.answer)).to_end()).events == asked.events
+    await eventually(lambda: errors)
+    assert errors.pop().exc_info[1] is model.error
+
+
+async def test_deleted_answer_stops_its_model(start: Start, client: Mainstem, model: Model, user: User) -> None:
+    owner = uuid.uuid4().hex
+    url = start(chat_app(model), owner=lambda _: owner)
+    asked = await user.ask(url)
+    tab = await user.follow(url, asked.answer)
+    await client.delete_prefix(f"answers/{owner}/")
+    for reading in asked, tab:
+        assert [event.text for event in (await reading.to_end()).events] == [STOPPED]
+    await eventually(lambda: model.runs == ["interrupted"])
+
+
+@pytest.mark.parametrize("credentials", ["authorization", "cookie", "function"])
+async def test_other_user_can_neither_read_nor_stop(
+    start: Start, model: Model, user: User, credentials: str, no_patience: None
+) -> None:
+    async def owner(scope: _http.Scope) -> str | None:
+        return _http.header(scope["headers"], b"x-user") or None
+
+    url = start(chat_app(model), owner=owner if credentials == "function" else None)
+    async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:
+        other, name = User(session), uuid.uuid4().hex
+        if credentials == "cookie":
+            user.headers, other.headers = {}, {}
+        elif credentials == "function":
+            user.headers, other.headers = {"X-User": name}, {"X-User": f"x/../{name}"}
+        model.allowed = 1
+        asked = await (await user.ask(url, "chat")).until(0)
+        tab = await user.follow(url, "chat")
+        if credentials == "cookie":
+            assert "HttpOnly; SameSite=Lax" in asked.response.headers["Set-Cookie"]
+            assert "Set-Cookie" not in tab.response.headers
+
+        for _ in "without a cookie", "with a cookie":
+            assert (await other.resume(url, "chat", asked.events[0].id)).status == 404
+            assert (await other.resume(url, "chat")).status == 204
+            assert await other.stop(url, "chat") == 204
+        own = await other.ask(url, "chat")
+        (await other.follow(url, "chat")).leave()
+        model.finish()
+        for reading in asked, tab, own:
+            assert (await reading.to_end()).tokens == ALL
+
+
+async def test_request_without_an_owner_is_not_resumable(start: Start, model: Model, user: User) -> None:
+    url = start(chat_app(model), owner=lambda _: None)
+    model.finish()
+    asked = await (await user.ask(url, "chat")).to_end()
+    assert (asked.tokens, asked.answer, asked.events[0].id) == (ALL, "", "")
+    assert ((await user.resume(url, "chat")).status, await user.stop(url, "chat")) == (403, 403)
+
+
+async def test_reader_that_leaves_ends_its_read(two: tuple[str, str], model: Model, user: User) -> None:
+    def readers() -> int:
+        return sum("Resumable._resume" in repr(task.get_coro()) for task in asyncio.all_tasks())
+
+    asked = await user.ask(two[0])
+    tab = await user.follow(two[1], asked.answer)
+    assert readers() == 1
+    tab.leave()
+    await eventually(lambda: not readers())
+    model.finish()
+
+
+async def test_silent_answer_has_keep_alives(
+    two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_http, "KEEP_ALIVE_SECONDS", 0.05)
+    asked = await user.ask(two[0])
+    tab = await user.follow(two[1], asked.answer)
+    for reading in asked, tab:
+        assert await reading.response.content.readline() == b": keep-alive\n"
+    model.finish()
+    assert (await asked.to_end()).events == (await tab.to_end()).events
+
+
+async def test_rules_and_replay_ended(start: Start, model: Model, user: User, no_patience: None) -> None:
+    # The rule of this folder waits for missing streams, and creates them on an append.
+    url = start(chat_app(model), prefix="ruled/", ttl_seconds=3600, replay_ended=False)
+    assert ((await user.resume(url, "chat")).status, await user.stop(url, "chat")) == (204, 204)
+    model.allowed = 1
+    asked = await (await user.ask(url, "chat")).until(0)
+    tab = await user.follow(url, "chat")
+    model.finish()
+    assert (await tab.to_end()).tokens == ALL
+    assert (await user.resume(url, "chat")).status == 204
+    assert (await (await user.resume(url, "chat", asked.events[0].id)).to_end()).tokens == ALL[1:]
