@@ -109,6 +109,7 @@ test-race: ##   the packages with goroutines under the race detector, without te
 	  $(CONCURRENT) $(FLAGS)
 
 test-apps: build npm-packages ##   the examples and the console, in Node.js and Chromium
+	@sdk/python/run.sh true
 	@$(call suite,test/apps,-e2e -timeout 40m)
 
 # A test that fails can leave its model running, so Node.js must not wait for an empty event loop.

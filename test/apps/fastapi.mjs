@@ -1,0 +1,80 @@
+// Uses examples/fastapi in Chromium. Usage: node fastapi.mjs ORIGIN
+import assert from "node:assert/strict"
+import { browser, openPage } from "./chromium.mjs"
+
+const origin = process.argv[2]
+const button = (page, name) => page.getByRole("button", { name })
+const answer = (page, index) => page.locator("p.assistant").nth(index)
+const reach = (page, index, number) => answer(page, index).filter({ hasText: new RegExp(`\\b${number}\\b`) }).waitFor()
+const idle = (page) => button(page, "Send").and(page.locator(":enabled")).waitFor()
+
+async function open(context) {
+  const page = await context.newPage()
+  await page.goto(origin)
+  return page
+}
+
+async function ask(text) {
+  await page.getByLabel("Question").fill(text)
+  await button(page, "Send").click()
+}
+
+/** Checks that an answer has no gap and no repetition, and returns its last number. */
+async function count(page, index) {
+  const numbers = (await answer(page, index).textContent()).trim().split(" ").map(Number)
+  assert.deepEqual(numbers, numbers.map((_, i) => i + 1))
+  return numbers.length
+}
+
+// The user who asks can be ahead of the store by any time on a slow machine.
+function stored(pattern) {
+  return page.evaluate(async (pattern) => {
+    for (;;) {
+      const response = await fetch(`/chat/${JSON.parse(localStorage.turns).at(-1).id}/stream`)
+      if (response.status !== 200) continue
+      return pattern ? new RegExp(pattern).test(await response.text()) : response.body.cancel()
+    }
+  }, pattern)
+}
+
+const context = await browser.newContext()
+context.setDefaultTimeout(0)
+const page = await open(context)
+
+// This answer outlasts the time limit of the test, so only a stop can end it.
+await ask("Count to 9999")
+await reach(page, 0, 3)
+const before = await count(page, 0)
+await stored()
+await page.reload()
+await reach(page, 0, before + 3)
+await count(page, 0)
+console.log("a reload keeps the answer")
+
+const stranger = await openPage(origin)
+await idle(stranger)
+const url = `/chat/${await page.evaluate(() => JSON.parse(localStorage.turns)[0].id)}/stream`
+for (const method of ["GET", "DELETE"]) {
+  assert.equal(await stranger.evaluate(async ([url, method]) => (await fetch(url, { method })).status, [url, method]), 204)
+}
+await reach(page, 0, (await count(page, 0)) + 15)
+console.log("another user can neither read nor stop it")
+
+const tab = await open(context)
+await reach(tab, 0, 1)
+await button(tab, "Stop").click()
+await Promise.all([idle(page), idle(tab)])
+assert.equal(await count(tab, 0), await count(page, 0))
+assert.equal(await answer(page, 0).getAttribute("data-note"), "stopped")
+console.log("another tab stops it")
+
+await ask("<b>Count</b> to 5")
+await reach(page, 1, 5)
+await idle(page)
+assert.ok(await stored('"5 "'))
+await page.reload()
+await reach(page, 1, 5)
+await idle(page)
+assert.deepEqual(await page.locator("p.user").allTextContents(), ["Count to 9999", "<b>Count</b> to 5"])
+assert.deepEqual([await count(page, 0), await count(page, 1)], [await count(tab, 0), 5])
+console.log("all checks passed")

@@ -1,0 +1,33 @@
+package apps
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// TestFastAPI starts examples/fastapi with two workers, and uses it in Chromium.
+func TestFastAPI(t *testing.T) {
+	harness.Parallel(t, harness.Busy)
+	python := harness.Need(t, "sdk/python/.venv/bin/python")
+	harness.NeedChromium(t)
+	node, addr := harness.StartCluster(t, 1).Leader(), harness.FreeAddr(t)
+	env := []string{"STREAMS_URL=http://" + node.Addr, portVariable(addr)}
+	script := filepath.Join(harness.Root(t), "examples", "fastapi", "run.py")
+	startProgram(t, env, python, script).waitOutput(t, "Application startup complete")
+
+	p := startWithChromium(t, nil, "fastapi.mjs", "http://"+addr)
+	for _, step := range []string{"a reload keeps the answer", "another tab stops it", "all checks passed"} {
+		p.waitOutput(t, step)
+	}
+}
+
+func TestDocumentedFastAPIIsTheExample(t *testing.T) {
+	root := harness.Root(t)
+	page := fileText(t, filepath.Join(root, "docs", "guides", "fastapi.md"))
+	if !strings.Contains(page, "```python\n"+fileText(t, filepath.Join(root, "examples", "fastapi", "app.py"))+"```") {
+		t.Error("docs/guides/fastapi.md differs from examples/fastapi/app.py; copy the file into the page")
+	}
+}
