@@ -34,8 +34,8 @@ def errors() -> Iterator[list[logging.LogRecord]]:
 
 
 @pytest.fixture
-async def start(cluster: Cluster, errors: object) -> AsyncIterator[Callable[..., str]]:
-    """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a live read."""
+async def start(cluster: Cluster, errors: object, no_leaks: None) -> AsyncIterator[Callable[..., str]]:
+    """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a socket."""
     workers: list[Worker] = []
     stores: list[Mainstem] = []
 

@@ -22,7 +22,7 @@ from typing import Any
 
 from .._client import Mainstem
 from .._writer import Writer
-from ..errors import ClosedError, ConflictError, LeaseExpiredError, MainstemError, NotFoundError
+from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ._events import Interruption
 from ._http import log
 
@@ -138,14 +138,11 @@ class Recording:
     # Returns False if a client has stopped, deleted or replaced the answer.
     async def _write(self, writer: Writer) -> bool:
         try:
-            await writer.pipe(self._messages())
+            return await writer.pipe(self._messages()) == "complete"
         except MainstemError as error:
             if not is_removed(error):
                 raise
             return False
-        if isinstance(writer.error, LeaseExpiredError):
-            raise writer.error
-        return not writer.error
 
     async def _messages(self) -> AsyncGenerator[object, None]:
         if await _last_stop(self._place) > self._head["at"]:
