@@ -1,6 +1,7 @@
 package filewatch
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -56,9 +57,7 @@ func (e *ReadError) Unwrap() error { return e.err }
 
 // Open reads the files and calls Apply.
 func Open(cfg Config) (*Watcher, error) {
-	if cfg.Interval == 0 {
-		cfg.Interval = defaultInterval
-	}
+	cfg.Interval = cmp.Or(cfg.Interval, defaultInterval)
 	w := &Watcher{cfg: cfg}
 	content, digest, err := w.read()
 	if err != nil {
@@ -142,10 +141,7 @@ func (w *Watcher) read() (content [][]byte, digest [sha256.Size]byte, err error)
 }
 
 func (f File) read() (content []byte, err error) {
-	limit := f.BytesMax
-	if limit == 0 {
-		limit = defaultBytesMax
-	}
+	limit := cmp.Or(f.BytesMax, defaultBytesMax)
 	defer func() {
 		if err != nil && f.Name != "" {
 			err = fmt.Errorf("%s: %w", f.Name, err)

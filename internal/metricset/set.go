@@ -37,6 +37,11 @@ func Gauge(name, help string, read func() float64) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read)
 }
 
+// Counter returns a counter that calls read at each scrape.
+func Counter(name, help string, read func() float64) prometheus.Collector {
+	return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, read)
+}
+
 // Bool returns 1 for true and 0 for false.
 func Bool(b bool) float64 {
 	if b {
