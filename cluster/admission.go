@@ -15,6 +15,7 @@ import (
 	"mainstem/cluster/gossip"
 	"mainstem/cluster/peer"
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -45,14 +46,7 @@ type admission struct {
 	unequal       map[string]int // values of BootstrapExpect about which a warning was logged, by node; only used by run
 }
 
-func (a *admission) isMember() bool {
-	select {
-	case <-a.done:
-		return true
-	default:
-		return false
-	}
-}
+func (a *admission) isMember() bool { return tasks.IsClosed(a.done) }
 
 // become makes this node a member of a cluster. The cluster ID is durable before Raft starts. If
 // initial is not nil, the node first creates the log of a new cluster with these members.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -14,6 +15,7 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/gossip"
 	"mainstem/cluster/peer"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -84,10 +86,7 @@ func (a *admission) createCluster(ctx context.Context, members []consensus.Membe
 	a.log.Info("cluster not created; this node tries again", "err", err)
 	a.bootstrapVote.withdraw(q.ClusterID)
 	a.withdrawVotes(ctx, q, others)
-	select {
-	case <-time.After(rand.N(bootstrapRetryMax)):
-	case <-ctx.Done():
-	}
+	_ = tasks.Sleep(ctx, rand.N(bootstrapRetryMax))
 	return err.Error()
 }
 
@@ -127,14 +126,13 @@ func (a *admission) collectVotes(ctx context.Context, q bootstrapRequest, from [
 func (a *admission) withdrawVotes(ctx context.Context, q bootstrapRequest, from []consensus.Member) {
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
-	var g errgroup.Group
+	var calls sync.WaitGroup
 	for _, m := range from {
-		g.Go(func() error {
+		calls.Go(func() {
 			a.log.Debug("vote withdrawn", "node", m.ID, "err", a.callVote(ctx, m, methodWithdrawBootstrapVote, q))
-			return nil
 		})
 	}
-	_ = g.Wait() // the errors are in the log
+	calls.Wait()
 }
 
 func (a *admission) callVote(ctx context.Context, m consensus.Member, method byte, q bootstrapRequest) error {
@@ -164,9 +162,7 @@ func (a *admission) remind(ctx context.Context) {
 		if err := a.collectVotes(ctx, q, others); err != nil {
 			a.log.Debug("the first members were not reminded", "err", err)
 		}
-		select {
-		case <-time.After(remindInterval):
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, remindInterval) != nil {
 			return
 		}
 	}

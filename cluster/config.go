@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -113,25 +114,14 @@ func (c Config) Validate() error {
 
 func (c Config) withDefaults() Config {
 	c.Config = c.Config.WithDefaults()
-	if c.Level == nil {
-		c.Level = new(byte)
-		*c.Level = stream.FeatureLevel
-	}
-	if c.BootstrapExpect == 0 {
-		c.BootstrapExpect = 1
-	}
+	c.Level = cmp.Or(c.Level, new(byte(stream.FeatureLevel)))
+	c.BootstrapExpect = cmp.Or(c.BootstrapExpect, 1)
 	if c.ReadReplica {
 		c.BootstrapExpect = 0 // No bootstrap of any version includes a node with this value.
 	}
-	if c.StabilizationTime == 0 {
-		c.StabilizationTime = 2 * time.Second
-	}
-	if c.StatusInterval == 0 {
-		c.StatusInterval = time.Second
-	}
-	if c.ReadyLagMax == 0 {
-		c.ReadyLagMax = 1024
-	}
+	c.StabilizationTime = cmp.Or(c.StabilizationTime, 2*time.Second)
+	c.StatusInterval = cmp.Or(c.StatusInterval, time.Second)
+	c.ReadyLagMax = cmp.Or(c.ReadyLagMax, 1024)
 	if c.AdminToken == nil {
 		c.AdminToken = noAdminToken{}
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,10 +18,11 @@ import (
 //
 // So two nodes never rely on each other for a quorum.
 type departure struct {
+	finished atomic.Bool // Drain has handled the leadership
+
 	mu       sync.Mutex      // guards the fields below
 	since    time.Time       // when this node began to drain; zero if it did not
 	decided  bool            // this node stops now and makes no more promises
-	finished bool            // Drain has returned
 	promised map[string]bool // members for which this node stays
 }
 
@@ -74,17 +76,4 @@ func (d *departure) decide() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.decided = true
-}
-
-// finish records that Drain has handled the leadership.
-func (d *departure) finish() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.finished = true
-}
-
-func (d *departure) isFinished() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.finished
 }

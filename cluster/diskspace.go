@@ -10,6 +10,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 )
 
@@ -71,7 +72,7 @@ type diskSpace struct {
 	log      *slog.Logger
 	group    *consensus.Group
 	reports  *reportTable
-	exchange trigger // of the reporter
+	exchange tasks.Trigger // of the reporter
 
 	full     atomic.Pointer[[]string] // node IDs in ascending order; nil for none
 	updating sync.Mutex               // held during update, so that the newest result remains
@@ -123,7 +124,7 @@ func (s *diskSpace) update() {
 		s.log.Warn("new data is rejected: members have no disk space", "full", full)
 	}
 	if s.group.Leader().ID == s.nodeID {
-		s.exchange.request()
+		s.exchange.Request()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -41,7 +42,7 @@ type drainer struct {
 
 // run implements Node.Drain.
 func (d *drainer) run(ctx context.Context) (others bool) {
-	defer d.departure.finish()
+	defer d.departure.finished.Store(true)
 	since := d.departure.begin()
 	d.group.DeclineLeadership()
 	d.reporter.exchangeSoon()
@@ -70,9 +71,7 @@ func (d *drainer) waitUntilDispensable(ctx context.Context, since time.Time) (ot
 			d.log.Info("waiting until the other members have a quorum without this node; "+
 				"a second signal stops it at once", "for", result.reason)
 		}
-		select {
-		case <-time.After(drainPause):
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, drainPause) != nil {
 			d.log.Warn("this node stops although the other members have no quorum without it", "missing", result.reason)
 			return true
 		}

@@ -11,19 +11,10 @@ import (
 // nodeMetrics returns the metrics of a node.
 func nodeMetrics(n *Node) []prometheus.Collector {
 	voters := func() float64 {
-		count := 0
-		members := n.group.Members()
-		for _, m := range members {
-			if m.Voter {
-				count++
-			}
-		}
+		count, _ := countVoters(n.Status(context.Background()).Members)
 		return float64(count)
 	}
-	members := func() float64 {
-		members := n.group.Members()
-		return float64(len(members))
-	}
+	members := func() float64 { return float64(len(n.group.Members())) }
 	replicas := func() float64 {
 		members := n.Status(context.Background()).Members
 		return float64(len(members) - len(withoutReadReplicas(members)))

@@ -97,7 +97,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	}
 	n.exclusion = &exclusion{stable: stores.Stable, log: cfg.Log, identity: n.identity, group: n.group,
 		done: make(chan struct{})}
-	exchange := newTrigger()
+	exchange := tasks.NewTrigger()
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
 	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports,
@@ -248,7 +248,7 @@ func (n *Node) Close() error {
 func (n *Node) close() error {
 	if n.group != nil {
 		n.group.StopCommands()
-		if s := n.group.Status(); s.Leading && !s.OnlyVoter && !n.drainer.departure.isFinished() {
+		if s := n.group.Status(); s.Leading && !s.OnlyVoter && !n.drainer.departure.finished.Load() {
 			if err := n.StepDown(context.Background()); err != nil {
 				n.log.Warn("leadership not transferred", "err", err)
 			}

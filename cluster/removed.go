@@ -3,11 +3,11 @@ package cluster
 import (
 	"errors"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 
 	"mainstem/cluster/consensus"
+	"mainstem/internal/tasks"
 )
 
 // exclusion ends the membership of this node for good, because the node was removed or because a
@@ -22,8 +22,7 @@ type exclusion struct {
 	done     chan struct{} // closed when this node is not a member any more
 	isolated atomic.Bool   // the node does not take part in Raft any more
 
-	mu       sync.Mutex // guards reported
-	reported []string   // newer clusters about which an error was logged
+	reported sync.Map // has the IDs of the newer clusters about which an error was logged
 }
 
 var errIsolated = errors.New("the cluster of this node was recovered without this node; " +
@@ -40,25 +39,7 @@ func (e *exclusion) exclude(key, value string, reason error) {
 	})
 }
 
-func (e *exclusion) isExcluded() bool {
-	select {
-	case <-e.done:
-		return true
-	default:
-		return false
-	}
-}
-
-// firstReport reports whether this is the first call with a cluster.
-func (e *exclusion) firstReport(clusterID string) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if slices.Contains(e.reported, clusterID) {
-		return false
-	}
-	e.reported = append(e.reported, clusterID)
-	return true
-}
+func (e *exclusion) isExcluded() bool { return tasks.IsClosed(e.done) }
 
 // leaveRemoved is called after this node has detected its removal.
 func (e *exclusion) leaveRemoved() {
@@ -75,7 +56,7 @@ func (e *exclusion) observeCluster(clusterID, from string) {
 		return
 	}
 	if leader := e.group.Leader().ID; leader != "" {
-		if e.firstReport(clusterID) {
+		if _, isReported := e.reported.LoadOrStore(clusterID, true); !isReported {
 			e.log.Error("a recovery has created a new cluster, but the old cluster of this node still has a leader; "+
 				"stop one of the two clusters",
 				"from", from, "its_cluster", clusterID, "cluster", own, "leader", leader)

@@ -11,6 +11,7 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 )
 
 // reportTimeout limits one exchange of reports.
@@ -41,23 +42,11 @@ type reporter struct {
 	exclusion *exclusion
 	departure *departure
 
-	due trigger // starts an exchange with all members
-}
-
-// trigger requests one more run of a loop. Several requests during a run cause one further run.
-type trigger chan struct{}
-
-func newTrigger() trigger { return make(trigger, 1) }
-
-func (t trigger) request() {
-	select {
-	case t <- struct{}{}:
-	default:
-	}
+	due tasks.Trigger // starts an exchange with all members
 }
 
 // exchangeSoon starts an exchange of reports with all members. It does not block.
-func (r *reporter) exchangeSoon() { r.due.request() }
+func (r *reporter) exchangeSoon() { r.due.Request() }
 
 // run exchanges reports with all other members until ctx ends: at each StatusInterval, and after
 // exchangeSoon. Each member has its own goroutine, so that a slow member does not delay the others.
@@ -66,7 +55,7 @@ func (r *reporter) run(ctx context.Context) {
 	defer tick.Stop()
 	var running sync.WaitGroup
 	defer running.Wait()
-	triggers := map[string]trigger{} // by node ID
+	triggers := map[string]tasks.Trigger{} // by node ID
 	for {
 		members := r.group.Members()
 		r.reports.keep(members)
@@ -75,14 +64,14 @@ func (r *reporter) run(ctx context.Context) {
 		r.access.update()
 		for _, m := range members {
 			if m.ID != r.cfg.NodeID && triggers[m.ID] == nil {
-				due := newTrigger()
+				due := tasks.NewTrigger()
 				triggers[m.ID] = due
 				running.Go(func() { r.runForMember(ctx, m.ID, due) })
 			}
 		}
 		for id, due := range triggers {
 			if _, isMember := findMember(members, id); isMember {
-				due.request()
+				due.Request()
 			} else {
 				close(due)
 				delete(triggers, id)
@@ -98,7 +87,7 @@ func (r *reporter) run(ctx context.Context) {
 }
 
 // runForMember exchanges reports with one member at each request, until due is closed or ctx ends.
-func (r *reporter) runForMember(ctx context.Context, id string, due trigger) {
+func (r *reporter) runForMember(ctx context.Context, id string, due tasks.Trigger) {
 	state := reachabilityLog{log: r.log.With("member", id), life: r.reports.life, seen: time.Now(),
 		reminders: loglimit.Limiter{Interval: reminderInterval}}
 	for {

@@ -12,9 +12,6 @@ import (
 // requests implements peer.Membership and peer.Handler.
 type requests struct{ *Node }
 
-// ClusterID implements peer.Membership.
-func (n requests) ClusterID() string { return n.identity.clusterID() }
-
 // RefusedBy implements peer.Membership.
 func (n requests) RefusedBy(nodeID, clusterID string) { n.exclusion.observeCluster(clusterID, nodeID) }
 

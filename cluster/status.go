@@ -146,9 +146,12 @@ func (n *Node) Leader() (id string, since time.Time, known bool) {
 	return leader.ID, leader.Since, leader.ID != ""
 }
 
-// LeaderContact returns the time, by the clock of this node, of the last contact with a leader. The
-// zero time means that there was none. known reports whether a leader is known now.
-func (n *Node) LeaderContact() (last time.Time, known bool) { return n.group.LeaderContact() }
+// LeaderContact returns the time, by the clock of this node, of the last contact with a leader. ok is
+// false if there was none.
+func (n *Node) LeaderContact() (at time.Time, ok bool) {
+	at, _ = n.group.LeaderContact()
+	return at, !at.IsZero()
+}
 
 // LatestClock returns the latest time that any member would write into the log now if it were the
 // leader.

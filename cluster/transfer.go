@@ -11,6 +11,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -83,9 +84,7 @@ func (t *leadershipTransfer) targets(ctx context.Context, id string) (targets []
 		if len(targets) > 0 {
 			return targets, nil
 		}
-		select {
-		case <-time.After(transferPause):
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, transferPause) != nil {
 			return nil, obstacles
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"mainstem/httpapi"
 	"mainstem/internal/closers"
 	"mainstem/internal/diskspace"
+	"mainstem/internal/tasks"
 	"mainstem/node/deliver"
 	"mainstem/storage/datadir"
 	"mainstem/storage/scrub"
@@ -157,9 +158,7 @@ func (n *Node) openCluster() (err error) {
 	if c.RestoreOnStart, err = n.isBehindSnapshot(); err != nil {
 		return err
 	}
-	if c.AdvertisePeer == "" {
-		c.AdvertisePeer = noAddress.String()
-	}
+	c.AdvertisePeer = cmp.Or(c.AdvertisePeer, noAddress.String())
 	if c.Now == nil {
 		c.Now = n.cfg.Now
 	}
@@ -187,24 +186,24 @@ func (n *Node) openStreams() (err error) {
 		c.Subscriptions, c.Webhooks = n.Machine, n.Webhooks
 	}
 	consensus, database := n.cfg.Interceptor.Consensus(n.Cluster), n.cfg.Interceptor.Database(n.Machine)
-	n.Streams, err = httpapi.New(c, consensus, database, httpCluster{n.Cluster})
+	n.Streams, err = httpapi.New(c, consensus, database, n.Cluster)
 	return err
 }
 
 // runInBackground starts the tasks that every node has. They end when the Node is closed.
 func (n *Node) runInBackground() {
 	ctx, cancel := context.WithCancel(context.Background())
-	var tasks sync.WaitGroup
-	tasks.Go(func() { n.Tier.Run(ctx) })
-	tasks.Go(func() { n.reclaim(ctx) })
-	tasks.Go(func() { n.upkeep(ctx) })
-	tasks.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
+	var running sync.WaitGroup
+	running.Go(func() { n.Tier.Run(ctx) })
+	running.Go(func() { n.reclaim(ctx) })
+	running.Go(func() { n.upkeep(ctx) })
+	running.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
-		tasks.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends
+		running.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends
 	}
 	n.opened.Push("background tasks", func() error {
 		cancel()
-		tasks.Wait()
+		running.Wait()
 		return nil
 	})
 }
@@ -224,10 +223,7 @@ func (n *Node) Drain(ctx context.Context, quorumTimeout, spread time.Duration) {
 	}
 	n.cfg.Log.Info("asking clients to connect to other nodes", "over", spread)
 	n.Streams.Drain(spread)
-	select {
-	case <-time.After(spread):
-	case <-ctx.Done():
-	}
+	_ = tasks.Sleep(ctx, spread)
 }
 
 // Close stops the node. Requests must have ended before. Close can be called again, and returns the same
@@ -235,14 +231,4 @@ func (n *Node) Drain(ctx context.Context, quorumTimeout, spread time.Duration) {
 func (n *Node) Close() error {
 	n.closing.Do(func() { n.closeErr = n.opened.Close() })
 	return n.closeErr
-}
-
-// httpCluster adapts a cluster.Node to httpapi.Cluster. The second result of cluster.Node.LeaderContact has
-// another meaning: whether a leader is known.
-type httpCluster struct{ *cluster.Node }
-
-// LeaderContact returns the time of the last contact with a leader. ok is false if there was none.
-func (c httpCluster) LeaderContact() (at time.Time, ok bool) {
-	at, _ = c.Node.LeaderContact()
-	return at, !at.IsZero()
 }

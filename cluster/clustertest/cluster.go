@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"mainstem/cluster"
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
+	"mainstem/internal/tasks"
 )
 
 // waitMax limits the time for which a test waits.
@@ -174,22 +176,13 @@ func (c *Cluster) Crash(id string) {
 func (c *Cluster) Wipe(id string) { delete(c.stores, id) }
 
 // IDs returns the running nodes in order.
-func (c *Cluster) IDs() []string {
-	var ids []string
-	for id := range c.nodes {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
-}
+func (c *Cluster) IDs() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
 // Close closes all nodes, the last started first.
 func (c *Cluster) Close() {
 	c.t.Helper()
 	c.Net.Heal()
-	ids := c.IDs()
-	slices.Reverse(ids)
-	for _, id := range ids {
+	for _, id := range slices.Backward(c.IDs()) {
 		c.Stop(id)
 	}
 }
@@ -254,9 +247,7 @@ func Eventually(cond func() bool) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), waitMax)
 	defer cancel()
 	for !cond() {
-		select {
-		case <-time.After(5 * time.Millisecond):
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, 5*time.Millisecond) != nil {
 			return false
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"mainstem/cluster/gossip"
+	"mainstem/internal/tasks"
 )
 
 // Gossip is a discovery in memory. Nodes find each other if their join addresses connect them,
@@ -35,7 +36,7 @@ func (g *Gossip) Forge(id, peerAddr string) {
 type Discovery struct {
 	gossip  *Gossip
 	name    string
-	changed chan struct{}
+	changed tasks.Trigger
 
 	// guarded by the lock of gossip
 	self  gossip.Node
@@ -44,7 +45,7 @@ type Discovery struct {
 
 // Node returns the Discovery of a node.
 func (g *Gossip) Node(name string) *Discovery {
-	return &Discovery{gossip: g, name: name, changed: make(chan struct{}, 1)}
+	return &Discovery{gossip: g, name: name, changed: tasks.NewTrigger()}
 }
 
 // Start implements cluster.Discovery.
@@ -116,10 +117,7 @@ func (g *Gossip) linked(a, b *Discovery) bool {
 // notify informs all nodes of a change. The caller holds mu.
 func (g *Gossip) notify() {
 	for _, d := range g.nodes {
-		select {
-		case d.changed <- struct{}{}:
-		default:
-		}
+		d.changed.Request()
 	}
 }
 

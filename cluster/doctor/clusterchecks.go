@@ -201,13 +201,7 @@ const logTimeAheadMax = 10 * time.Second
 
 // checkLogTime also covers a single node, whose clock cannot be compared with another one.
 func checkLogTime(x Examination) []result {
-	largest := func(metric string) (d time.Duration) {
-		for _, m := range x.responding() {
-			seconds, _ := m.Metrics.Sum(metric)
-			d = max(d, time.Duration(seconds)*time.Second)
-		}
-		return d
-	}
+	largest := func(metric string) time.Duration { return time.Duration(x.maxMetric(metric)) * time.Second }
 	if ahead := largest("mainstem_log_time_ahead_seconds"); ahead > logTimeAheadMax {
 		return []result{critical("", "the time of the log is %s ahead of the clocks", ahead)}
 	}

@@ -1,10 +1,6 @@
 package doctor
 
-import (
-	"slices"
-
-	"mainstem/cluster"
-)
+import "mainstem/cluster"
 
 // Local data is a backlog if it exceeds its limit by both values. The alert TierBacklog uses the same ones.
 const (
@@ -14,7 +10,7 @@ const (
 
 // tierChecks returns no checks for a cluster without a tier.
 func tierChecks(x Examination) []check {
-	if !slices.ContainsFunc(x.Members, func(m Member) bool { return tierLimit(m) > 0 }) {
+	if x.maxMetric("mainstem_tier_local_limit_bytes") == 0 {
 		return nil
 	}
 	return []check{
@@ -28,11 +24,6 @@ func tierChecks(x Examination) []check {
 			risk: "clients cannot read the data of such an object, and the nodes have no other copy",
 			fix:  "run `mainstem tier verify`, and restore the objects that it names: docs/runbooks/TierDamaged.md"},
 	}
-}
-
-func tierLimit(m Member) float64 {
-	limit, _ := m.Metrics.Sum("mainstem_tier_local_limit_bytes")
-	return limit
 }
 
 func checkTierStore(x Examination) (results []result) {
@@ -57,7 +48,8 @@ func checkTierUploads(x Examination) []result {
 	for _, m := range x.responding() {
 		stored, _ := m.Metrics.Sum("mainstem_stored_bytes")
 		archived, _ := m.Metrics.Sum("mainstem_tier_archived_bytes")
-		local, limit := stored-archived, tierLimit(m)
+		limit, _ := m.Metrics.Sum("mainstem_tier_local_limit_bytes")
+		local := stored - archived
 		if limit > 0 && local > max(tierBacklogFactor*limit, limit+tierBacklogBytesMin) {
 			return []result{warning("", "%s of data is local, but tier.local_bytes is %s",
 				cluster.FormatBytes(int64(local)), cluster.FormatBytes(int64(limit)))}

@@ -1,10 +1,12 @@
 package gossip
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -38,32 +40,30 @@ type Discovery struct {
 	list      atomic.Pointer[memberlist.Memberlist]
 	warnings  loglimit.Limiter // about refused nodes
 	conflicts Conflicts
-	changed   chan struct{}
+	changed   tasks.Trigger
 	stop      chan struct{}
 	loops     tasks.Group
+	closed    atomic.Bool
 
-	mu     sync.Mutex // guards the fields below
-	self   Node
-	meta   []byte // self, encoded
-	seeds  []string
-	nodes  map[string]Node // live nodes except this one, by node ID
-	own    string          // the address that memberlist publishes
-	closed bool
-
+	// After Open, only seek uses the next two fields until it has ended.
 	released bool // the port is already closed
-
 	// unresolved is true while the host name in Config.Advertise does not resolve. memberlist then
 	// publishes another address of this machine.
 	unresolved bool
+
+	mu    sync.Mutex // guards the fields below
+	self  Node
+	meta  []byte // self, encoded
+	seeds []string
+	nodes map[string]Node // live nodes except this one, by node ID
+	own   string          // the address that memberlist publishes
 }
 
 // Open binds the gossip port. Start begins to use it.
 func Open(cfg Config) (*Discovery, error) {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	d := &Discovery{
-		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: make(chan struct{}, 1), stop: make(chan struct{}),
+		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: tasks.NewTrigger(), stop: make(chan struct{}),
 		nodes: map[string]Node{}, warnings: loglimit.Limiter{Interval: refusalInterval},
 	}
 	if err := d.listen(); err != nil {
@@ -162,11 +162,7 @@ func (d *Discovery) AddSeeds(addrs []string) {
 func (d *Discovery) Nodes() []Node {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := make([]Node, 0, len(d.nodes))
-	for _, n := range d.nodes {
-		out = append(out, n)
-	}
-	return out
+	return slices.Collect(maps.Values(d.nodes))
 }
 
 // Conflicts returns the nodes that gossip refuses because of a mistake in the setup.
@@ -206,19 +202,12 @@ func (d *Discovery) IsSelf(addr string) bool {
 
 // Close announces that this node leaves, and releases the port. It can be called repeatedly.
 func (d *Discovery) Close() error {
-	d.mu.Lock()
-	closed := d.closed
-	d.closed = true
-	d.mu.Unlock()
-	if closed {
+	if d.closed.Swap(true) {
 		return nil
 	}
 	close(d.stop)
 	d.loops.Wait()
-	d.mu.Lock()
-	released := d.released
-	d.mu.Unlock()
-	if released {
+	if d.released {
 		return nil
 	}
 	list := d.list.Load()
@@ -255,10 +244,7 @@ func (d *Discovery) seek() {
 // a memberlist cannot change its address. It returns false if Close was called before the port was
 // open again.
 func (d *Discovery) adoptAdvertised() bool {
-	d.mu.Lock()
-	unresolved := d.unresolved
-	d.mu.Unlock()
-	if !unresolved {
+	if !d.unresolved {
 		return true
 	}
 	if _, _, err := resolve(d.cfg.Advertise); err != nil {
@@ -278,9 +264,7 @@ func (d *Discovery) adoptAdvertised() bool {
 		select {
 		case <-time.After(seekInterval):
 		case <-d.stop:
-			d.mu.Lock()
 			d.released = true
-			d.mu.Unlock()
 			return false
 		}
 	}

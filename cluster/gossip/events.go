@@ -41,7 +41,7 @@ func (d events) NotifyLeave(m *memberlist.Node) {
 	defer d.mu.Unlock()
 	if _, ok := d.nodes[m.Name]; ok {
 		delete(d.nodes, m.Name)
-		d.notify()
+		d.changed.Request()
 	}
 }
 
@@ -117,14 +117,6 @@ func (d events) update(m *memberlist.Node) {
 	}
 	if d.nodes[m.Name] != n {
 		d.nodes[m.Name] = n
-		d.notify()
-	}
-}
-
-// notify reports a change of the nodes.
-func (d events) notify() {
-	select {
-	case d.changed <- struct{}{}:
-	default:
+		d.changed.Request()
 	}
 }

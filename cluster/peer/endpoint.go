@@ -153,8 +153,7 @@ func (e *Endpoint) Dial(ctx context.Context, kind Kind, to Target) (net.Conn, er
 	hello := Hello{Kind: kind, ClusterID: e.cfg.Membership.ClusterID(), From: e.cfg.NodeID, To: to.ID}
 	if _, err := introduce(c, hello, e.cfg.JoinKeys); err != nil {
 		c.Close()
-		var refused *HandshakeError
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*HandshakeError](err); ok {
 			e.cfg.Membership.RefusedBy(refused.NodeID, refused.ClusterID)
 		}
 		if IsTokenRefusal(err) && e.refusals.Allow("to "+to.Addr) {
@@ -208,9 +207,7 @@ func (e *Endpoint) accept(ctx context.Context) {
 			if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			select { // the error may be temporary, for example too many open files
-			case <-time.After(acceptPause):
-			case <-ctx.Done():
+			if tasks.Sleep(ctx, acceptPause) != nil { // the error may be temporary, for example too many open files
 				return
 			}
 			continue

@@ -22,10 +22,7 @@ func (e *noEffectError) Unwrap() error { return e.cause }
 func NoEffect(err error) error { return &noEffectError{err} }
 
 // HadNoEffect reports whether err was marked by NoEffect.
-func HadNoEffect(err error) bool {
-	var e *noEffectError
-	return errors.As(err, &e)
-}
+func HadNoEffect(err error) bool { return errors.As(err, new(*noEffectError)) }
 
 // Refusal is the final answer to a request that a node will not process. A repetition would have the
 // same result. The reason is written for operators.
@@ -37,10 +34,7 @@ func (r *Refusal) Error() string { return r.Reason }
 func Refuse(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...)} }
 
 // IsRefusal reports whether err contains a Refusal.
-func IsRefusal(err error) bool {
-	var r *Refusal
-	return errors.As(err, &r)
-}
+func IsRefusal(err error) bool { return errors.As(err, new(*Refusal)) }
 
 // HandshakeError means that the other node refused the connection. NodeID and ClusterID are "" if the
 // other node did not authenticate.

@@ -94,9 +94,7 @@ func (s *serverConn) write(f frame) error {
 // to close the connection: if this node closed a connection with unread data, the caller could lose
 // responses.
 func (s *serverConn) goAway(draining <-chan struct{}) {
-	select {
-	case <-draining:
-	default:
+	if !tasks.IsClosed(draining) {
 		return // the connection is broken
 	}
 	if s.write(frame{id: s.lastRead, code: statusGoAway}) != nil {

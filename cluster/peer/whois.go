@@ -18,8 +18,7 @@ func WhoIs(ctx context.Context, network Network, addr, caller string, keys JoinK
 	}
 	defer c.Close()
 	w, err := introduce(c, Hello{Kind: KindAdmission, From: caller}, keys)
-	var refused *HandshakeError
-	if err != nil && !errors.As(err, &refused) && !errors.Is(err, ErrOtherJoinToken) {
+	if err != nil && !errors.As(err, new(*HandshakeError)) && !errors.Is(err, ErrOtherJoinToken) {
 		return "", "", fmt.Errorf("handshake with the node at %s: %w", addr, err)
 	}
 	return w.From, w.ClusterID, nil

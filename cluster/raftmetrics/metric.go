@@ -1,6 +1,10 @@
 package raftmetrics
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"cmp"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
 
 // metric describes how a measurement of a library is exported.
 type metric struct {
@@ -23,10 +27,7 @@ const (
 
 // target creates the Prometheus metric.
 func (m metric) target() (target, prometheus.Collector) {
-	t := target{scale: m.scale}
-	if t.scale == 0 {
-		t.scale = 1
-	}
+	t := target{scale: cmp.Or(m.scale, 1)}
 	switch m.kind {
 	case counter:
 		c := prometheus.NewCounter(prometheus.CounterOpts{Name: m.name, Help: m.help, ConstLabels: m.labels})

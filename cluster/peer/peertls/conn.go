@@ -15,17 +15,11 @@ import (
 	"mainstem/cluster/peer"
 )
 
-// Network opens the peer port of this node and connects to the peer ports of other nodes.
-type Network interface {
-	Listen() (net.Listener, error)
-	Dial(ctx context.Context, addr string) (net.Conn, error)
-}
-
 // Wrap returns a network that uses n and adds TLS.
-func (l *Layer) Wrap(n Network) Network { return &secured{inner: n, layer: l} }
+func (l *Layer) Wrap(n peer.Network) peer.Network { return &secured{inner: n, layer: l} }
 
 type secured struct {
-	inner Network
+	inner peer.Network
 	layer *Layer
 }
 
@@ -57,8 +51,8 @@ func (l *listener) Accept() (net.Conn, error) {
 // if the other node does not support TLS.
 func (n *secured) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.dialTLS(ctx, addr)
-	var failed *handshakeError
-	if err == nil || !errors.As(err, &failed) || ctx.Err() != nil {
+	failed, ok := errors.AsType[*handshakeError](err)
+	if !ok || ctx.Err() != nil {
 		return c, err
 	}
 	l := n.layer
@@ -201,8 +195,7 @@ func (c *conn) accept() error {
 // if the connection ended.
 func isTLSError(err error) bool {
 	var op *net.OpError
-	var record tls.RecordHeaderError
-	return errors.As(err, &op) && strings.HasSuffix(op.Op, " error") || errors.As(err, &record)
+	return errors.As(err, &op) && strings.HasSuffix(op.Op, " error") || errors.As(err, new(tls.RecordHeaderError))
 }
 
 // examine verifies the certificate of the other end, and stores the result in c.

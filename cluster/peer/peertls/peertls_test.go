@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/cluster/peer"
 	"mainstem/cluster/peer/peertls"
 	"mainstem/test/harness"
 )
@@ -31,7 +32,7 @@ func (loopback) Dial(ctx context.Context, addr string) (net.Conn, error) {
 // end is one node.
 type end struct {
 	id      string
-	network peertls.Network
+	network peer.Network
 	layer   *peertls.Layer // nil for off
 	log     *harness.LogBuffer
 	files   harness.Credentials
