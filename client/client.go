@@ -2,14 +2,18 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -84,11 +88,8 @@ func New(cfg Config) (*Client, error) {
 	}
 	c := &Client{
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
-		authorization: cfg.Authorization, retryTimeout: cfg.RetryTimeout, allowStale: cfg.AllowStale, nodes: nodes,
-		retrying: cfg.Retrying,
-	}
-	if c.retryTimeout == 0 {
-		c.retryTimeout = defaultRetryTimeout
+		authorization: cfg.Authorization, retryTimeout: cmp.Or(cfg.RetryTimeout, defaultRetryTimeout),
+		allowStale: cfg.AllowStale, nodes: nodes, retrying: cfg.Retrying,
 	}
 	if c.http == nil {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
@@ -134,10 +135,10 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if err == nil {
 			return res, nil
 		}
-		if r.method == http.MethodHead && isStatus(err, http.StatusServiceUnavailable) {
+		if r.method == http.MethodHead && responseIn(err).Status == http.StatusServiceUnavailable {
 			err = c.explainHead(ctx, r.url, err)
 		}
-		if uncertain && r.method == http.MethodDelete && isStatus(err, http.StatusNotFound) {
+		if uncertain && r.method == http.MethodDelete && responseIn(err).Status == http.StatusNotFound {
 			return &http.Response{StatusCode: http.StatusNoContent, Header: http.Header{}, Body: http.NoBody}, nil
 		}
 		if attempt == 1 && len(c.nodes) > 1 { // A long wait for one node must leave time for the others.
@@ -152,7 +153,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		} else if noLeader != nil && isDialError(err) {
 			err = noLeader // It explains more than the nodes that are down. Neither request was executed.
 		}
-		wait := max(delay+rand.N(delay), retryAfter(err))
+		wait := max(delay+rand.N(delay), responseIn(err).RetryAfter)
 		if ctx.Err() == nil && isNodeFailure(err) {
 			c.leaveNode(turn)
 			if triedAll := attempt%len(c.nodes) == 0; !triedAll {
@@ -165,7 +166,7 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		if c.retrying != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
 			c.retrying(err)
 		}
-		if sleep(ctx, wait) != nil {
+		if tasks.Sleep(ctx, wait) != nil {
 			return nil, r.finalError(ctx, err)
 		}
 		uncertain = uncertain || !notExecuted(err)
@@ -187,9 +188,7 @@ func (c *Client) send(ctx context.Context, r request, turn uint64) (*http.Respon
 	if r.canReadLocally && c.Stale() {
 		req.Header.Set("Stream-Read-Consistency", "local")
 	}
-	for name, values := range r.header {
-		req.Header[name] = values
-	}
+	maps.Copy(req.Header, r.header)
 	if c.authorization != "" {
 		req.Header.Set("Authorization", c.authorization)
 	}
@@ -233,16 +232,6 @@ func (r request) finalError(ctx context.Context, err error) error {
 		return cause
 	}
 	return err
-}
-
-// sleep waits for d. It returns an error if ctx ends earlier.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // explainHead returns the error of a GET request in place of the error of a HEAD request, because

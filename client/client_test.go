@@ -105,7 +105,7 @@ func TestRequestsAreRepeatedOnlyIfThatIsSafe(t *testing.T) {
 				}
 				var want *Error
 				if errors.As(c.err, &want) {
-					if !isStatus(err, want.Status) {
+					if responseIn(err).Status != want.Status {
 						t.Fatalf("got %v, want status %d", err, want.Status)
 					}
 				} else if !errors.Is(err, c.err) {
@@ -131,7 +131,7 @@ func TestRetriesEndAfterTheTimeout(t *testing.T) {
 		s := &fakeServer{attempts: []attempt{{status: 503, header: map[string]string{"Retry-After": "10"}}}}
 		start := time.Now()
 		_, err := s.client(t).Head(t.Context(), "s")
-		if took := time.Since(start); !isStatus(err, 503) || took < 20*time.Second || took > 2*defaultRetryTimeout {
+		if took := time.Since(start); responseIn(err).Status != 503 || took < 20*time.Second || took > 2*defaultRetryTimeout {
 			t.Fatalf("got %v after %s", err, took)
 		}
 	})

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -59,10 +60,7 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	text := e.Detail
-	if text == "" {
-		text = http.StatusText(e.Status)
-	}
+	text := cmp.Or(e.Detail, http.StatusText(e.Status))
 	if e.Reason != "" {
 		return fmt.Sprintf("%d %s: %s", e.Status, e.Reason, text)
 	}
@@ -83,10 +81,7 @@ func readError(res *http.Response) *Error {
 	var problem struct{ Title, Code, Reason, Detail string }
 	switch {
 	case strings.Contains(contentType, "json") && json.Unmarshal(body, &problem) == nil:
-		e.Code, e.Reason, e.Detail = problem.Code, problem.Reason, problem.Detail
-		if e.Detail == "" {
-			e.Detail = problem.Title
-		}
+		e.Code, e.Reason, e.Detail = problem.Code, problem.Reason, cmp.Or(problem.Detail, problem.Title)
 		if e.Reason == ReasonNoLeader { // The server recommends a header, which a caller cannot set.
 			e.Detail = "no leader responds; the cluster may have lost its quorum"
 		}
@@ -98,24 +93,18 @@ func readError(res *http.Response) *Error {
 	return e
 }
 
-func isStatus(err error, status int) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Status == status
-}
-
-func retryAfter(err error) time.Duration {
-	var e *Error
-	if errors.As(err, &e) {
-		return e.RetryAfter
+// responseIn returns the response of the server in an error, or the zero value if there is none.
+func responseIn(err error) Error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return *e
 	}
-	return 0
+	return Error{}
 }
 
 // notExecuted reports whether it is certain that the server has not executed the request: the
 // connection failed, or the server rejected the request.
 func notExecuted(err error) bool {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Status < http.StatusInternalServerError || e.Status == http.StatusInsufficientStorage ||
 			e.Status == http.StatusServiceUnavailable && e.Reason != "" && e.Reason != "OUTCOME_UNKNOWN"
 	}

@@ -134,7 +134,7 @@ func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolder
 				Next string `json:"next"`
 			}
 			err := c.callListing(ctx, http.MethodDelete, query, &p)
-			if e := (*Error)(nil); errors.As(err, &e) && e.Status == http.StatusMethodNotAllowed {
+			if responseIn(err).Status == http.StatusMethodNotAllowed {
 				err = errOlderServer
 			}
 			if p.More = p.Next != ""; err == nil && p.More {

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"iter"
 	"net/http"
@@ -19,9 +18,22 @@ import (
 // Other servers than Mainstem do not support it: the error is then an *Error with status 404.
 func (c *Client) List(ctx context.Context, prefix string, pageSize int) iter.Seq2[Info, error] {
 	return func(yield func(Info, error) bool) {
-		after := ""
+		query := url.Values{}
+		if prefix != "" {
+			query.Set("prefix", prefix)
+		}
+		if pageSize > 0 {
+			query.Set("limit", strconv.Itoa(pageSize))
+		}
 		for {
-			page, err := c.listPage(ctx, prefix, after, pageSize)
+			var page struct {
+				Streams []Info `json:"streams"`
+				Next    string `json:"next"` // "" on the last page
+			}
+			err := c.getListing(ctx, query, &page)
+			if err == nil && page.Next != "" {
+				err = continueAfter(query, page.Next)
+			}
 			if err != nil {
 				yield(Info{}, err)
 				return
@@ -35,36 +47,8 @@ func (c *Client) List(ctx context.Context, prefix string, pageSize int) iter.Seq
 			if page.Next == "" {
 				return
 			}
-			after = page.Next
 		}
 	}
-}
-
-// page is one response of the list endpoint. Next is "" on the last page.
-type page struct {
-	Streams []Info `json:"streams"`
-	Next    string `json:"next"`
-}
-
-func (c *Client) listPage(ctx context.Context, prefix, after string, limit int) (page, error) {
-	query := url.Values{}
-	if prefix != "" {
-		query.Set("prefix", prefix)
-	}
-	if after != "" {
-		query.Set("after", after)
-	}
-	if limit > 0 {
-		query.Set("limit", strconv.Itoa(limit))
-	}
-	var p page
-	if err := c.getListing(ctx, query, &p); err != nil {
-		return page{}, err
-	}
-	if p.Next != "" && p.Next == after {
-		return page{}, fmt.Errorf("the list of streams does not continue after %q", after)
-	}
-	return p, nil
 }
 
 // ProducerList has the first producers of a stream, sorted by ID.
@@ -107,8 +91,7 @@ func (c *Client) callListing(ctx context.Context, method string, query url.Value
 	}
 	for _, target := range targets {
 		err = c.callJSON(ctx, method, target+"?"+query.Encode(), into)
-		var e *Error
-		if !errors.As(err, &e) || e.Status != http.StatusNotFound ||
+		if e := responseIn(err); e.Status != http.StatusNotFound ||
 			(query.Has("name") || query.Has("erase_id")) && e.Reason != "NO_ROUTE" {
 			return err
 		}

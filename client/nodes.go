@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -92,7 +94,7 @@ func (c *Client) sendWatched(req *http.Request, turn uint64) (*http.Response, er
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
 	go func() { // ends with the request, or after the probes that have begun
-		for sleep(ctx, probeInterval) == nil {
+		for tasks.Sleep(ctx, probeInterval) == nil {
 			if c.hangs(ctx, c.nodeAt(turn)) {
 				c.leaveNode(turn)
 				cancel(errHangs)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 // fakeReplica serves a stream with the data "a". If current is false, it responds like a node without a leader.
@@ -103,7 +105,7 @@ func (n *fakeNetwork) RoundTrip(r *http.Request) (*http.Response, error) {
 	case host == "draining" && probe:
 		return nil, io.EOF
 	case (host == "slow" || host == "draining") && !probe:
-		return res, sleep(r.Context(), time.Minute)
+		return res, tasks.Sleep(r.Context(), time.Minute)
 	case host == "hangs-in-body" && !probe:
 		body, w := io.Pipe()
 		context.AfterFunc(r.Context(), func() { w.CloseWithError(context.Canceled) })

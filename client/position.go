@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 // The next four functions return positions, which Read, Follow and ReadPage accept in place of an offset. A
@@ -95,7 +97,7 @@ func (c *Client) getWhole(ctx context.Context, target string) (http.Header, []by
 		if err = errors.Join(err, res.Body.Close()); err == nil {
 			return res.Header, data, nil
 		}
-		if time.Since(start) >= c.retryTimeout || sleep(ctx, retryDelayMin) != nil {
+		if time.Since(start) >= c.retryTimeout || tasks.Sleep(ctx, retryDelayMin) != nil {
 			return nil, nil, &interruptedError{err}
 		}
 	}

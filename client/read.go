@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 // Offsets that are valid for every stream.
@@ -58,13 +60,12 @@ func (c *Client) chunks(ctx context.Context, name, offset string, follow bool) i
 		for {
 			turn := c.turn.Load()
 			chunk, err := c.readChunk(ctx, name, offset, cursor, wait)
-			if follow && !wait && offset == Start && isNotFound(err) { // A rule can let a long-poll wait for the stream.
-				wait = true
+			if follow && !wait && offset == Start && responseIn(err).Status == http.StatusNotFound {
+				wait = true // A rule can let a long-poll wait for the stream.
 				continue
 			}
-			var interrupted *interruptedError
-			if errors.As(err, &interrupted) && time.Since(lastSuccess) < c.retryTimeout &&
-				sleep(ctx, retryDelayMin) == nil {
+			if errors.As(err, new(*interruptedError)) && time.Since(lastSuccess) < c.retryTimeout &&
+				tasks.Sleep(ctx, retryDelayMin) == nil {
 				continue
 			}
 			if !yield(chunk, err) || err != nil || chunk.Closed || chunk.UpToDate && !follow {
@@ -135,11 +136,6 @@ func chunkFromHeader(h http.Header, data []byte) Chunk {
 		Closed:   isTrue(h.Get("Stream-Closed")), cursor: h.Get("Stream-Cursor"),
 		noLeader: h.Get("Stream-Staleness") != "",
 	}
-}
-
-func isNotFound(err error) bool {
-	var e *Error
-	return errors.As(err, &e) && e.Status == http.StatusNotFound
 }
 
 // interruptedError is the error of a response that ended before it was complete.

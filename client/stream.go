@@ -55,8 +55,7 @@ func infoFromHeader(name string, h http.Header) Info {
 		Horizon:              h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
 	}
 	if h.Get("Stream-TTL") != "" {
-		ttl := number("Stream-TTL")
-		info.TTLSeconds = &ttl
+		info.TTLSeconds = new(number("Stream-TTL"))
 	}
 	return info
 }
@@ -124,14 +123,9 @@ func (c *Client) Create(ctx context.Context, name string, options CreateOptions)
 
 func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
 	h := http.Header{}
-	set := func(name, value string) {
-		if value != "" {
-			h.Set(name, value)
-		}
-	}
-	set("Content-Type", o.ContentType)
-	set("Stream-Compact", o.Compact)
-	set("Stream-Checkpoint", o.Checkpoint)
+	setUnlessEmpty(h, "Content-Type", o.ContentType)
+	setUnlessEmpty(h, "Stream-Compact", o.Compact)
+	setUnlessEmpty(h, "Stream-Checkpoint", o.Checkpoint)
 	if o.TTL > 0 {
 		h.Set("Stream-TTL", seconds(o.TTL))
 	}
@@ -169,9 +163,15 @@ func (c *Client) createHeader(o CreateOptions) (http.Header, error) {
 		return nil, err
 	}
 	h.Set("Stream-Forked-From", u.EscapedPath()) // The protocol identifies the source by its path.
-	set("Stream-Fork-Offset", o.ForkOffset)
-	set("Stream-Fork-Sub-Offset", o.ForkSubOffset)
+	setUnlessEmpty(h, "Stream-Fork-Offset", o.ForkOffset)
+	setUnlessEmpty(h, "Stream-Fork-Sub-Offset", o.ForkSubOffset)
 	return h, nil
+}
+
+func setUnlessEmpty(h http.Header, name, value string) {
+	if value != "" {
+		h.Set(name, value)
+	}
 }
 
 func seconds(d time.Duration) string { return strconv.FormatInt(int64(d/time.Second), 10) }
@@ -205,20 +205,10 @@ func (c *Client) Append(ctx context.Context, name string, data []byte, options A
 
 // AppendWithInfo is like Append. The result has Name, Next, NextIndex and Closed.
 func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, options AppendOptions) (Info, error) {
-	target, err := c.urlOf(name)
-	if err != nil {
-		return Info{}, err
-	}
 	h := http.Header{}
-	if options.Checkpoint != "" {
-		h.Set("Stream-Checkpoint", options.Checkpoint)
-	}
-	if options.ContentType != "" {
-		h.Set("Content-Type", options.ContentType)
-	}
-	if options.Seq != "" {
-		h.Set("Stream-Seq", options.Seq)
-	}
+	setUnlessEmpty(h, "Stream-Checkpoint", options.Checkpoint)
+	setUnlessEmpty(h, "Content-Type", options.ContentType)
+	setUnlessEmpty(h, "Stream-Seq", options.Seq)
 	if p := options.Producer; p != nil {
 		h.Set("Producer-Id", p.ID)
 		h.Set("Producer-Epoch", strconv.FormatUint(p.Epoch, 10))
@@ -231,12 +221,8 @@ func (c *Client) AppendWithInfo(ctx context.Context, name string, data []byte, o
 		h.Set("Stream-Closed", "true")
 	}
 	onlyCloses := options.Close && len(data) == 0
-	res, err := c.do(ctx, request{method: http.MethodPost, url: target, header: h, body: data,
+	return c.change(ctx, name, request{method: http.MethodPost, header: h, body: data,
 		idempotent: options.Producer != nil || onlyCloses})
-	if err != nil {
-		return Info{}, err
-	}
-	return infoFromHeader(name, res.Header), res.Body.Close()
 }
 
 // Head returns the properties of a stream.
@@ -254,15 +240,8 @@ func (c *Client) Head(ctx context.Context, name string) (Info, error) {
 
 // Delete deletes a stream. If it does not exist, the error is an *Error with status 404.
 func (c *Client) Delete(ctx context.Context, name string) error {
-	target, err := c.urlOf(name)
-	if err != nil {
-		return err
-	}
-	res, err := c.do(ctx, request{method: http.MethodDelete, url: target, idempotent: true})
-	if err != nil {
-		return err
-	}
-	return res.Body.Close()
+	_, err := c.change(ctx, name, request{method: http.MethodDelete, idempotent: true})
+	return err
 }
 
 // Trim removes the data of a stream before an offset, and returns the properties of the stream. Other
@@ -279,11 +258,15 @@ func (c *Client) Erase(ctx context.Context, name string) error {
 }
 
 func (c *Client) patch(ctx context.Context, name string, h http.Header) (Info, error) {
-	target, err := c.urlOf(name)
-	if err != nil {
+	return c.change(ctx, name, request{method: http.MethodPatch, header: h, idempotent: true})
+}
+
+// change sends a request to the URL of a stream, and returns the properties in the response.
+func (c *Client) change(ctx context.Context, name string, r request) (_ Info, err error) {
+	if r.url, err = c.urlOf(name); err != nil {
 		return Info{}, err
 	}
-	res, err := c.do(ctx, request{method: http.MethodPatch, url: target, header: h, idempotent: true})
+	res, err := c.do(ctx, r)
 	if err != nil {
 		return Info{}, err
 	}
