@@ -2,7 +2,7 @@ package auth
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -68,9 +68,7 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	k := &APIKeys{cfg: cfg}
 	k.keys.Store(&map[keyHash]*apiKey{})
 	var err error
@@ -126,8 +124,7 @@ func (k *APIKeys) decode(content []byte) (file keyFile, err error) {
 	if err == nil {
 		return file, nil
 	}
-	var unknown *toml.StrictMissingError // must be checked first, because it wraps DecodeErrors
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*toml.StrictMissingError](err); ok { // first, because it wraps DecodeErrors
 		row, _ := unknown.Errors[0].Position()
 		return file, fmt.Errorf("%s:%d: field %v is unknown; use name, sha256, scopes, streams, expires",
 			k.cfg.Path, row, unknown.Errors[0].Key())
@@ -182,9 +179,6 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 	}
 	return key.principal, nil
 }
-
-// run reloads the file when it changes, until ctx ends.
-func (k *APIKeys) run(ctx context.Context) { k.file.Run(ctx) }
 
 // NewAPIKey generates an API key. It returns the key and its entry for the key file.
 func NewAPIKey(name string, scopes, streams []string) (key, entry string, err error) {

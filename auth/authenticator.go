@@ -40,10 +40,10 @@ func (a *Authenticator) Required() bool {
 func (a *Authenticator) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	if a.APIKeys != nil {
-		running.Go(func() { a.APIKeys.run(ctx) })
+		running.Go(func() { a.APIKeys.file.Run(ctx) })
 	}
 	if a.JWTs != nil {
-		running.Go(func() { a.JWTs.run(ctx) })
+		running.Go(func() { a.JWTs.keys.run(ctx) })
 	}
 	running.Wait()
 	return nil

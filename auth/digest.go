@@ -34,8 +34,6 @@ func (a *Authenticator) Digests() map[string]string {
 			encoded, _ := jose.JSONWebKey{Key: k.key, KeyID: k.id}.MarshalJSON() // It supports all accepted types.
 			kinds["keys of JWTs"] = append(kinds["keys of JWTs"], string(encoded))
 		}
-	}
-	if a.JWTs != nil {
 		for _, g := range a.JWTs.cfg.Grants {
 			kinds["grants of JWTs"] = append(kinds["grants of JWTs"],
 				fmt.Sprintf("%q %q", slices.Sorted(slices.Values(g.Streams)), slices.Sorted(slices.Values(g.Scopes))))

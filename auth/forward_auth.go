@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,18 +70,12 @@ func NewForwardAuth(cfg ForwardAuthConfig) (*ForwardAuth, error) {
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("%q is not an http or https URL", cfg.URL)
 	}
-	if cfg.Timeout == 0 {
-		cfg.Timeout = forwardTimeoutStd
-	}
-	if cfg.Concurrency == 0 {
-		cfg.Concurrency = forwardConcurrencyStd
-	}
+	cfg.Timeout = cmp.Or(cfg.Timeout, forwardTimeoutStd)
+	cfg.Concurrency = cmp.Or(cfg.Concurrency, forwardConcurrencyStd)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	f := &ForwardAuth{cfg: cfg, url: u, slots: semaphore.NewWeighted(int64(cfg.Concurrency))}
 	f.client = &http.Client{
 		Transport: cfg.Transport,
@@ -154,8 +149,7 @@ func (f *ForwardAuth) principalOf(response http.Header) *Principal {
 // rejectWithoutResponse returns the rejection for a failed request to the service. It logs only the
 // first of several failures.
 func (f *ForwardAuth) rejectWithoutResponse(r *http.Request, err error) *Rejection {
-	var urlErr *url.Error
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		err = urlErr.Err // The URL contains the query of the client, which may contain a token.
 	}
 	if r.Context().Err() == nil && f.failing.CompareAndSwap(false, true) {

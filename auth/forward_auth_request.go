@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"slices"
@@ -24,11 +25,7 @@ func (f *ForwardAuth) serviceRequest(ctx context.Context, r *http.Request) *http
 		u.RawQuery = strings.TrimPrefix(u.RawQuery+"&"+r.URL.RawQuery, "&")
 	}
 	h := endToEndHeaders(r.Header)
-	for name := range h {
-		if slices.Contains(ownHeaders, CGIHeader(name)) {
-			delete(h, name)
-		}
-	}
+	maps.DeleteFunc(h, func(name string, _ []string) bool { return slices.Contains(ownHeaders, CGIHeader(name)) })
 	h.Set("X-Forwarded-Method", r.Method)
 	h.Set("X-Forwarded-Uri", r.URL.RequestURI()) // The caller has made the path canonical.
 	h.Set("X-Forwarded-Host", r.Host)
@@ -114,14 +111,10 @@ func hashRequest(r *http.Request) requestHash {
 			add(pair)
 		}
 	}
-	names := make([]string, 0, len(r.Header))
-	for name := range r.Header {
-		if !slices.Contains(uncachedHeaders, name) {
-			names = append(names, name)
+	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
+		if slices.Contains(uncachedHeaders, name) {
+			continue
 		}
-	}
-	slices.Sort(names)
-	for _, name := range names {
 		add(name)
 		for _, value := range r.Header[name] {
 			add(value)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"mainstem/internal/retryafter"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -87,10 +88,7 @@ func (f *fetchedKeys) run(ctx context.Context) {
 		if latest.err != nil || due.Before(latest.next) {
 			due = latest.next
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(due.Sub(f.now())):
-		}
+		_ = tasks.Sleep(ctx, due.Sub(f.now()))
 	}
 }
 

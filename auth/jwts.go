@@ -77,9 +77,7 @@ func OpenJWTs(cfg JWTsConfig) (*JWTs, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	if len(cfg.Algorithms) == 0 {
 		cfg.Algorithms = []string{"ES256", "EdDSA", "RS256"}
 	}
@@ -104,8 +102,6 @@ func OpenJWTs(cfg JWTsConfig) (*JWTs, error) {
 	j.keys, err = openJWTKeys(cfg)
 	return j, err
 }
-
-func (j *JWTs) run(ctx context.Context) { j.keys.run(ctx) }
 
 func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, error) {
 	if strings.Count(token, ".") != 2 {

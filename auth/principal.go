@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"slices"
 	"time"
 
 	"mainstem/stream"
@@ -64,13 +65,8 @@ func (p *Principal) Patterns(a Action) (patterns []stream.Pattern) {
 
 func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 	for _, granted := range p.permissions {
-		if !granted.actions.has(a) {
-			continue
-		}
-		for _, pattern := range granted.streams {
-			if applies(pattern) {
-				return true
-			}
+		if granted.actions.has(a) && slices.ContainsFunc(granted.streams, applies) {
+			return true
 		}
 	}
 	return false
