@@ -4,7 +4,6 @@ import (
 	"cmp"
 	cryptorand "crypto/rand"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -20,6 +19,9 @@ const (
 	tasksMax = 256
 
 	keyEncryptionKeyLen = 32
+
+	requestTimeoutMax      = 30 * time.Second // of one delivery, which also ends before its lease
+	deliveriesPerDomainMax = 8                // in flight to one registrable domain
 )
 
 // Config configures a Deliverer. A zero value selects the documented default.
@@ -30,10 +32,8 @@ type Config struct {
 	AllowInsecure bool
 	// KeyEncryptionKey has 32 bytes and encrypts signing keys. Without it they are stored in plain
 	// text.
-	KeyEncryptionKey       []byte
-	RequestTimeout         time.Duration // of one delivery, never longer than its lease; 30 s
-	DeliveriesMax          int           // deliveries in flight; 64
-	DeliveriesPerDomainMax int           // deliveries in flight to one registrable domain; 8
+	KeyEncryptionKey []byte
+	DeliveriesMax    int // deliveries in flight; 64
 
 	Now      func() time.Time      // time.Now; compared with the log and with tokens, and can jump
 	Random   func(b []byte)        // fills b with random bytes; crypto/rand
@@ -52,20 +52,14 @@ func (c Config) Validate() error {
 			len(c.KeyEncryptionKey), keyEncryptionKeyLen)
 	case len(c.Allow) > TargetsMax:
 		return fmt.Errorf("deliver: Allow has %d entries; use at most %d", len(c.Allow), TargetsMax)
-	case c.RequestTimeout < 0:
-		return fmt.Errorf("deliver: RequestTimeout is %v; use a positive duration, or 0 for 30 s", c.RequestTimeout)
 	case c.DeliveriesMax < 0 || c.DeliveriesMax > tasksMax/2:
 		return fmt.Errorf("deliver: DeliveriesMax is %d; use 1 to %d, or 0 for 64", c.DeliveriesMax, tasksMax/2)
-	case c.DeliveriesPerDomainMax < 0:
-		return errors.New("deliver: DeliveriesPerDomainMax is negative; use a positive number, or 0 for 8")
 	}
 	return nil
 }
 
 func (c Config) withDefaults() Config {
-	c.RequestTimeout = cmp.Or(c.RequestTimeout, 30*time.Second)
 	c.DeliveriesMax = cmp.Or(c.DeliveriesMax, 64)
-	c.DeliveriesPerDomainMax = cmp.Or(c.DeliveriesPerDomainMax, 8)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
@@ -75,9 +69,7 @@ func (c Config) withDefaults() Config {
 	if c.Jitter == nil {
 		c.Jitter = rand.IntN
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Metrics == nil {
 		c.Metrics = prometheus.NewRegistry()
 	}

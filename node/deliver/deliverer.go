@@ -82,17 +82,13 @@ func (d *Deliverer) JWKS(ctx context.Context) (body []byte, err error) { return 
 
 // ActiveKeyID returns the ID of the current signing key.
 func (d *Deliverer) ActiveKeyID(ctx context.Context) (id string, err error) {
-	if err := d.keys.ensureKey(ctx); err != nil {
-		return "", err
-	}
-	if key, ok := activeKey(d.store.SigningKeys()); ok {
-		return key.Kid, nil
-	}
-	return "", errNoKey
+	key, err := d.keys.ensureKey(ctx)
+	return key.Kid, err
 }
 
 // RotateKey replaces the signing key. The JWKS contains the old public key until all signatures and
 // tokens of this key have expired.
 func (d *Deliverer) RotateKey(ctx context.Context) (id string, err error) {
-	return d.keys.proposeKey(ctx, true)
+	key, err := d.keys.proposeKey(ctx, true)
+	return key.Kid, err
 }

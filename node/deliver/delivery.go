@@ -41,7 +41,7 @@ func (t *leaderTasks) perform(ctx context.Context, s *subs.Subscription, task su
 	if err != nil && !errors.As(err, new(*subs.Rejection)) {
 		t.cfg.Log.Debug("subscription task failed; retrying", "err", err)
 		if isDelivery(s, task) {
-			t.setUnattended()
+			t.unattended.Store(true)
 		}
 	}
 	if err != nil || t.isUnchanged(s, task) {
@@ -140,7 +140,7 @@ func (t *leaderTasks) attempt(ctx context.Context, key *signingKey, s *subs.Subs
 
 func (t *leaderTasks) requestTimeout(s *subs.Subscription, now time.Time) time.Duration {
 	lease := time.UnixMilli(int64(s.LeaseUntil)).Sub(now)
-	return min(t.cfg.RequestTimeout, lease-lease/leaseReserveDivisor)
+	return min(requestTimeoutMax, lease-lease/leaseReserveDivisor)
 }
 
 // logFailure logs a warning for the first failure of a wake. It logs only the host of the URL,

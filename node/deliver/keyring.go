@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"mainstem/internal/tasks"
 	"mainstem/stream/subs"
 )
 
@@ -19,14 +21,14 @@ type keyring struct {
 	store     Store
 	consensus Consensus
 
-	creating chan struct{} // capacity 1; held while a request creates the first key
+	creating tasks.Mutex // held while a request creates the first key
 
 	mu     sync.Mutex  // guards active
 	active *signingKey // the last key that was decrypted
 }
 
 func newKeyring(cfg Config, store Store, consensus Consensus) *keyring {
-	return &keyring{cfg: cfg, store: store, consensus: consensus, creating: make(chan struct{}, 1)}
+	return &keyring{cfg: cfg, store: store, consensus: consensus, creating: tasks.NewMutex()}
 }
 
 // activeKey returns the key that signs. It is the last one, unless it was retired.
@@ -39,12 +41,9 @@ func activeKey(keys []subs.Key) (subs.Key, bool) {
 
 // signingKey returns the decrypted active key. It creates the first key if there is none.
 func (r *keyring) signingKey(ctx context.Context) (*signingKey, error) {
-	if err := r.ensureKey(ctx); err != nil {
+	stored, err := r.ensureKey(ctx)
+	if err != nil {
 		return nil, err
-	}
-	stored, ok := activeKey(r.store.SigningKeys())
-	if !ok {
-		return nil, errNoKey
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -61,52 +60,49 @@ func (r *keyring) signingKey(ctx context.Context) (*signingKey, error) {
 
 var errNoKey = errors.New("there is no webhook signing key yet; try again")
 
-// ensureKey returns when the local replica has an active key. It proposes one if the cluster has
+// ensureKey returns the active key of the local replica. It proposes one if the cluster has
 // none. If several nodes propose a key, the state machine accepts the first. This node may be
 // unable to decrypt the key.
-func (r *keyring) ensureKey(ctx context.Context) error {
-	if _, ok := activeKey(r.store.SigningKeys()); ok {
-		return nil
+func (r *keyring) ensureKey(ctx context.Context) (subs.Key, error) {
+	if key, ok := activeKey(r.store.SigningKeys()); ok {
+		return key, nil
 	}
-	select {
-	case r.creating <- struct{}{}:
-		defer func() { <-r.creating }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if r.creating.LockContext(ctx) != nil {
+		return subs.Key{}, ctx.Err()
 	}
-	if _, ok := activeKey(r.store.SigningKeys()); ok {
-		return nil // Another request has created it.
+	defer r.creating.Unlock()
+	if key, ok := activeKey(r.store.SigningKeys()); ok {
+		return key, nil // Another request has created it.
 	}
 	if err := r.consensus.WaitCurrent(ctx); err != nil {
-		return fmt.Errorf("read the webhook signing key: %w", err)
+		return subs.Key{}, fmt.Errorf("read the webhook signing key: %w", err)
 	}
-	if _, ok := activeKey(r.store.SigningKeys()); ok {
-		return nil
+	if key, ok := activeKey(r.store.SigningKeys()); ok {
+		return key, nil
 	}
-	_, err := r.proposeKey(ctx, false)
-	return err
+	return r.proposeKey(ctx, false)
 }
 
-// proposeKey proposes a new key, and returns the ID of the active key after that. With rotate, the
+// proposeKey proposes a new key, and returns the active key after that. With rotate, the
 // new key replaces the active one. Otherwise the state machine ignores it if there is an active
 // key.
-func (r *keyring) proposeKey(ctx context.Context, rotate bool) (id string, err error) {
+func (r *keyring) proposeKey(ctx context.Context, rotate bool) (subs.Key, error) {
 	key, err := newKey(r.cfg.Random, r.cfg.KeyEncryptionKey)
 	if err != nil {
-		return "", err
+		return subs.Key{}, err
 	}
 	if _, err := propose(ctx, r.consensus, subs.PutKey{Key: key, Rotate: rotate}); err != nil {
-		return "", fmt.Errorf("store a webhook signing key: %w", err)
+		return subs.Key{}, fmt.Errorf("store a webhook signing key: %w", err)
 	}
 	if err := r.consensus.WaitCurrent(ctx); err != nil {
-		return "", fmt.Errorf("wait for the webhook signing key: %w", err)
+		return subs.Key{}, fmt.Errorf("wait for the webhook signing key: %w", err)
 	}
 	active, ok := activeKey(r.store.SigningKeys())
 	if !ok {
-		return "", errNoKey
+		return subs.Key{}, errNoKey
 	}
 	r.cfg.Log.Info("webhook signing key is active", "kid", active.Kid, "encrypted", active.Encrypted)
-	return active.Kid, nil
+	return active, nil
 }
 
 // publicKey returns the public key with an ID. If the local replica does not have it, publicKey
@@ -134,14 +130,13 @@ func findKey(keys []subs.Key, id string) (ed25519.PublicKey, bool) {
 // jwks returns the JWK Set of §6.5: the active key first, then the retired keys whose signatures
 // may still be in use.
 func (r *keyring) jwks(ctx context.Context) ([]byte, error) {
-	if err := r.ensureKey(ctx); err != nil {
+	if _, err := r.ensureKey(ctx); err != nil {
 		return nil, err
 	}
-	keys := r.store.SigningKeys()
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{}}
-	for i := len(keys) - 1; i >= 0; i-- {
+	for _, k := range slices.Backward(r.store.SigningKeys()) {
 		set.Keys = append(set.Keys, jose.JSONWebKey{
-			Key: ed25519.PublicKey(keys[i].Public), KeyID: keys[i].Kid, Use: "sig", Algorithm: string(jose.EdDSA),
+			Key: ed25519.PublicKey(k.Public), KeyID: k.Kid, Use: "sig", Algorithm: string(jose.EdDSA),
 		})
 	}
 	return json.Marshal(set)

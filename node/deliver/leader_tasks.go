@@ -3,11 +3,13 @@ package deliver
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/internal/loglimit"
+	"mainstem/internal/tasks"
 	"mainstem/stream"
 	"mainstem/stream/subs"
 )
@@ -39,9 +41,12 @@ type leaderTasks struct {
 
 	limits       *deliveryLimits
 	running      errgroup.Group
-	taskEnded    chan struct{}    // capacity 1; wakes the scan loop
+	taskEnded    tasks.Trigger    // wakes the scan loop
 	nextLongScan time.Time        // used only by the scan loop
 	keyWarnings  loglimit.Limiter // about the signing key
+	// unattended is true if the state may contain a started delivery that no task performs: it was
+	// started by an earlier leader, or by a task that failed.
+	unattended atomic.Bool
 
 	mu     sync.Mutex               // guards the fields below
 	tasks  map[uint64]*deliverySlot // by subscription; nil for a task without a delivery
@@ -49,9 +54,6 @@ type leaderTasks struct {
 	// postponed has the retries that a receiver has postponed with Retry-After. They are not replicated:
 	// after an election, the receiver gets one early request and can postpone the retry again.
 	postponed map[wake]time.Time
-	// unattended is true if the state may contain a started delivery that no task performs: it was
-	// started by an earlier leader, or by a task that failed.
-	unattended bool
 }
 
 // Run delivers wakes and performs the other tasks of subscriptions until ctx ends. Call it while
@@ -59,11 +61,12 @@ type leaderTasks struct {
 // tasks have ended. The next leader repeats the cancelled deliveries.
 func (d *Deliverer) Run(ctx context.Context) {
 	t := &leaderTasks{
-		Deliverer: d, taskEnded: make(chan struct{}, 1), unattended: true,
-		limits: newDeliveryLimits(d.cfg.DeliveriesMax, d.cfg.DeliveriesPerDomainMax),
+		Deliverer: d, taskEnded: tasks.NewTrigger(),
+		limits: newDeliveryLimits(d.cfg.DeliveriesMax, deliveriesPerDomainMax),
 		tasks:  map[uint64]*deliverySlot{}, paused: map[uint64]time.Time{}, postponed: map[wake]time.Time{},
 		keyWarnings: loglimit.Limiter{Interval: keyWarningInterval},
 	}
+	t.unattended.Store(true)
 	t.running.SetLimit(tasksMax)
 	var updating sync.WaitGroup
 	updating.Go(func() { t.updateSubscriptions(ctx) })
@@ -75,23 +78,16 @@ func (d *Deliverer) Run(ctx context.Context) {
 
 // scan starts due tasks until ctx ends.
 func (t *leaderTasks) scan(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for ctx.Err() == nil {
 		changed := t.store.SubscriptionsChanged() // before the scan, so that no change is missed
 		if t.startDue(ctx) == 0 {
 			// Pause, because each append to a subscribed stream causes another scan.
-			timer.Reset(emptyPause)
-			select {
-			case <-timer.C:
-			case <-ctx.Done():
-			}
+			_ = tasks.Sleep(ctx, emptyPause)
 		}
-		timer.Reset(t.untilNextScan())
 		select {
 		case <-changed:
 		case <-t.taskEnded:
-		case <-timer.C:
+		case <-time.After(t.untilNextScan()):
 		case <-ctx.Done():
 		}
 	}
@@ -157,7 +153,7 @@ func (t *leaderTasks) startFirst(ctx context.Context, now stream.Time, limit int
 // were started by an earlier leader, or Submit returned an error although the command was
 // committed. It returns the number of started tasks.
 func (t *leaderTasks) resumeDeliveries(ctx context.Context) (started int) {
-	if !t.takeUnattended() {
+	if !t.unattended.Swap(false) {
 		return 0
 	}
 	var sending []*subs.Subscription
@@ -171,7 +167,7 @@ func (t *leaderTasks) resumeDeliveries(ctx context.Context) (started int) {
 		if t.start(ctx, s, subs.TaskRetry) == taskStarted {
 			started++
 		} else if !t.hasTask(s.Number) {
-			t.setUnattended() // The delivery must wait. The next scan tries again.
+			t.unattended.Store(true) // The delivery must wait. The next scan tries again.
 		}
 	}
 	return started

@@ -107,8 +107,7 @@ func isDone(response []byte) bool {
 }
 
 func classifyError(err error) (result, error) {
-	var urlErr *url.Error
-	if errors.As(err, &urlErr) {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		err = urlErr.Err // without the URL
 	}
 	var netErr net.Error

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"mainstem/internal/tasks"
 	"mainstem/stream/subs"
 )
 
@@ -39,9 +40,6 @@ func (t *leaderTasks) updateSubscriptions(ctx context.Context) {
 			t.cfg.Log.Debug("subscription update failed; retrying", "err", err)
 			pause = retryPause
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = tasks.Sleep(ctx, pause)
 	}
 }

@@ -66,10 +66,7 @@ func (t *leaderTasks) release(number uint64) {
 	defer t.mu.Unlock()
 	t.tasks[number].release()
 	delete(t.tasks, number)
-	select {
-	case t.taskEnded <- struct{}{}:
-	default:
-	}
+	t.taskEnded.Request()
 }
 
 // isDelivery reports whether a task includes a request to a webhook.
@@ -112,24 +109,9 @@ func (t *leaderTasks) endPauses() {
 	maps.DeleteFunc(t.postponed, func(_ wake, until time.Time) bool { return !now.Before(until) })
 }
 
-func (t *leaderTasks) setUnattended() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.unattended = true
-}
-
-// takeUnattended returns unattended and resets it.
-func (t *leaderTasks) takeUnattended() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	unattended := t.unattended
-	t.unattended = false
-	return unattended
-}
-
 // hasPending reports whether tasks wait for something other than a change of the store.
 func (t *leaderTasks) hasPending() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.unattended || len(t.paused) > 0
+	return t.unattended.Load() || len(t.paused) > 0
 }

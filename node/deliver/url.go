@@ -109,13 +109,8 @@ func isHostName(name string) bool {
 		return false
 	}
 	for label := range strings.SplitSeq(name, ".") {
-		if label == "" || len(label) > 63 {
+		if label == "" || len(label) > 63 || strings.Trim(label, "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
 			return false
-		}
-		for _, c := range []byte(label) {
-			if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' && c != '_' {
-				return false
-			}
 		}
 	}
 	return true
@@ -123,17 +118,8 @@ func isHostName(name string) bool {
 
 // isNumber reports whether a resolver may read a label as a decimal, octal or hexadecimal number.
 func isNumber(label string) bool {
-	digits, base := label, 10
 	if hex, ok := strings.CutPrefix(label, "0x"); ok {
-		digits, base = hex, 16
+		return strings.Trim(hex, "0123456789abcdefABCDEF") == "" // Some resolvers read "0x" as 0.
 	}
-	if digits == "" {
-		return true // Some resolvers read "0x" as 0.
-	}
-	for _, c := range digits {
-		if _, err := strconv.ParseUint(string(c), base, 8); err != nil {
-			return false
-		}
-	}
-	return true
+	return strings.Trim(label, "0123456789") == ""
 }
