@@ -63,10 +63,10 @@ func otherNames() []setting {
 			usage: "Older name of transport.connection.sse_reconnect_interval in durable-streams-server, in " +
 				"seconds."},
 		{key: "tls.cert_path", aliasOf: tlsCertKey, deprecated: true,
-			value: sameText(),
+			value: value{kind: "text", convert: asIs},
 			usage: "Older name of transport.tls.cert_path in durable-streams-server."},
 		{key: "tls.key_path", aliasOf: tlsKeyKey, deprecated: true,
-			value: sameText(),
+			value: value{kind: "text", convert: asIs},
 			usage: "Older name of transport.tls.key_path in durable-streams-server."},
 		{key: "log.rust_log", aliasOf: logLevelKey, deprecated: true,
 			value: logFilter(),
@@ -171,10 +171,6 @@ func (l *layer) notes(table []setting) (notes []string) {
 		}
 	}
 	return notes
-}
-
-func sameText() value {
-	return value{kind: "text", convert: func(s string) (string, error) { return s, nil }}
 }
 
 func sameSize() value {

@@ -18,9 +18,7 @@ func completeFlag(cmd *cobra.Command, flag string, complete cobra.CompletionFunc
 func (s setting) completion() cobra.CompletionFunc {
 	switch {
 	case s.key == dataDirKey:
-		return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-			return nil, cobra.ShellCompDirectiveFilterDirs
-		}
+		return cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
 	case s.isPath():
 		return nil
 	}
@@ -28,17 +26,5 @@ func (s setting) completion() cobra.CompletionFunc {
 	if kind := strings.TrimSuffix(s.value.kind, ",…"); strings.Contains(kind, "|") {
 		words = strings.Split(kind, "|")
 	}
-	return completeWords(words)
-}
-
-func completeWords(words []string) cobra.CompletionFunc {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return words, cobra.ShellCompDirectiveNoFileComp
-	}
-}
-
-func completeFiles(extension string) cobra.CompletionFunc {
-	return func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-		return []string{extension}, cobra.ShellCompDirectiveFilterFileExt
-	}
+	return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
 }

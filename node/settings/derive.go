@@ -42,13 +42,9 @@ func (l *Loaded) derive(command string) {
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
 	c.Machine.CachedStreams = int(budget / budgetPerCachedStream)
-	if c.Space.BallastBytes == 0 {
-		c.Space.BallastBytes = -1 // In SpaceConfig, 0 selects the default.
-	}
-	if c.Auth.JWTs.Leeway == 0 {
-		c.Auth.JWTs.Leeway = -1 // In JWTsConfig, 0 selects the default.
-	}
-	c.Cluster.BatchGap = cmp.Or(c.Cluster.BatchGap, -1) // In consensus.Config, 0 selects the default.
+	c.Space.BallastBytes = cmp.Or(c.Space.BallastBytes, -1) // In SpaceConfig, 0 selects the default.
+	c.Auth.JWTs.Leeway = cmp.Or(c.Auth.JWTs.Leeway, -1)     // In JWTsConfig, 0 selects the default.
+	c.Cluster.BatchGap = cmp.Or(c.Cluster.BatchGap, -1)     // In consensus.Config, 0 selects the default.
 	if len(c.TLS.ALPN) == 0 {
 		c.TLS.ALPN = c.TLS.alpnOfVersions()
 	}

@@ -42,8 +42,8 @@ func AddFlags(cmd *cobra.Command, command string) {
 		"), or the name of a file in ./config. ("+profileVariable+")")
 	setSection(flags.Lookup(configFlag), "files")
 	setSection(flags.Lookup(profileFlag), "files")
-	completeFlag(cmd, configFlag, completeFiles("toml"))
-	completeFlag(cmd, profileFlag, completeWords(profileNames()))
+	completeFlag(cmd, configFlag, cobra.FixedCompletions([]string{"toml"}, cobra.ShellCompDirectiveFilterFileExt))
+	completeFlag(cmd, profileFlag, cobra.FixedCompletions(profileNames(), cobra.ShellCompDirectiveNoFileComp))
 	for _, s := range acceptedSettings(new(Config)) {
 		if s.flag == "" || !s.appliesTo(command) {
 			continue
@@ -72,8 +72,8 @@ func setSection(f *pflag.Flag, section string) {
 
 // ExplainFlag adds advice to the error for an unknown flag, and returns other errors unchanged.
 func ExplainFlag(cmd *cobra.Command, err error) error {
-	var unknown *pflag.NotExistError
-	if !errors.As(err, &unknown) {
+	unknown, ok := errors.AsType[*pflag.NotExistError](err)
+	if !ok {
 		return err
 	}
 	name := unknown.GetSpecifiedName()

@@ -6,9 +6,8 @@ import (
 	"mainstem/auth"
 )
 
-// grants accepts the tables of auth.jwt.grants.
+// grants accepts the tables of auth.jwt.grants. JWTGrant.Validate checks the elements of the lists.
 func grants(field *[]auth.JWTGrant) value {
-	asIs := func(s string) (string, error) { return s, nil } // Validate checks the elements.
 	return tables(field, func(g *auth.JWTGrant) []column {
 		return []column{
 			{name: "streams", value: list(&g.Streams, "pattern", asIs), required: true,

@@ -39,12 +39,7 @@ func list[T any](field *[]T, kind string, parse func(string) (T, error)) value {
 // choices accepts several of a few words.
 func choices(field *[]string, words ...string) value {
 	var elements []string
-	v := list(&elements, strings.Join(words, "|"), func(s string) (string, error) {
-		if !slices.Contains(words, s) {
-			return "", fmt.Errorf("%q is not one of %s", s, strings.Join(words, ", "))
-		}
-		return s, nil
-	})
+	v := list(&elements, strings.Join(words, "|"), oneOf(words))
 	parse := v.set
 	v.set = func(s string) error {
 		if err := parse(s); err != nil {

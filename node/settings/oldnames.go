@@ -19,7 +19,7 @@ func acceptedSettings(c *Config) []setting {
 		case n.New != "":
 			current := rows[slices.IndexFunc(rows, func(s setting) bool { return s.key == n.New })]
 			s.value, s.advice = current.value, "--"+current.flag+", "+current.env()
-			s.value.set, s.value.convert = nil, sameText().convert
+			s.value.set, s.value.convert = nil, asIs
 		case n.Values != nil:
 			s.value = choice(new(string), n.Values...)
 		default:

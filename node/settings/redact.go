@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -39,9 +40,7 @@ func (l Loaded) settings() (list []settingWithKind) {
 		} else if s.key != tierURLKey { // Its parameters are known, and contain no secret.
 			row.Value = redactURL(row.Value)
 		}
-		if row.Source == "" {
-			row.Source = "not set"
-		}
+		row.Source = cmp.Or(row.Source, "not set")
 		list = append(list, row)
 	}
 	return list

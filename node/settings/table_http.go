@@ -52,7 +52,7 @@ func httpSettings(c *Config) []setting {
 // streamAliases accepts paths, or the word none, because an empty environment variable has no effect.
 func streamAliases(field *[]string) value {
 	var paths []string
-	v := list(&paths, "PATH", func(s string) (string, error) { return s, nil })
+	v := list(&paths, "PATH", asIs)
 	parse := v.set
 	v.set = func(s string) error {
 		if s == "none" {

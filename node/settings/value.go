@@ -69,6 +69,20 @@ func BooleanWord(text string) string {
 	return ""
 }
 
+// parsed accepts the texts that parse accepts. kind is their format.
+func parsed[T any](field *T, kind string, parse func(string) (T, error)) value {
+	return value{kind: kind, set: func(s string) error {
+		v, err := parse(s)
+		if err == nil {
+			*field = v
+		}
+		return err
+	}}
+}
+
+// asIs accepts each text.
+func asIs(s string) (string, error) { return s, nil }
+
 // text accepts one line without control characters.
 func text(field *string) value {
 	return value{kind: "text", set: func(s string) error {
@@ -104,13 +118,16 @@ func boolean(field *bool) value {
 
 // choice accepts one of several words.
 func choice[T ~string](field *T, words ...T) value {
-	return value{kind: join(words, "|"), set: func(s string) error {
+	return parsed(field, join(words, "|"), oneOf(words))
+}
+
+func oneOf[T ~string](words []T) func(string) (T, error) {
+	return func(s string) (T, error) {
 		if !slices.Contains(words, T(s)) {
-			return fmt.Errorf("%q is not one of %s", s, join(words, ", "))
+			return "", fmt.Errorf("%q is not one of %s", s, join(words, ", "))
 		}
-		*field = T(s)
-		return nil
-	}}
+		return T(s), nil
+	}
 }
 
 func join[T ~string](words []T, separator string) string {
@@ -203,13 +220,7 @@ func watermark(field *datadir.Watermark) value {
 
 // address accepts the address of a listener. The host can be empty, and the port can be 0.
 func address(field *string) value {
-	return value{kind: "HOST:PORT", set: func(s string) error {
-		if err := CheckAddress(s); err != nil {
-			return err
-		}
-		*field = s
-		return nil
-	}}
+	return parsed(field, "HOST:PORT", func(s string) (string, error) { return s, CheckAddress(s) })
 }
 
 // CheckAddress returns an error if s is not HOST:PORT with a numeric port.
@@ -263,15 +274,7 @@ func shortenURL(s string) string {
 }
 
 // headerName accepts the name of an HTTP header.
-func headerName(field *string) value {
-	return value{kind: "HEADER", set: func(s string) error {
-		if _, err := parseHeaderName(s); err != nil {
-			return err
-		}
-		*field = s
-		return nil
-	}}
-}
+func headerName(field *string) value { return parsed(field, "HEADER", parseHeaderName) }
 
 // bearerToken accepts a secret that can be sent in the header Authorization.
 func bearerToken(field *string) value {
@@ -286,16 +289,7 @@ func bearerToken(field *string) value {
 }
 
 // encryptionKey accepts a key of 32 bytes. Its errors do not contain the key.
-func encryptionKey(field *[]byte) value {
-	return value{kind: "key", set: func(s string) error {
-		key, err := deliver.ParseKeyEncryptionKey(s)
-		if err != nil {
-			return err
-		}
-		*field = key
-		return nil
-	}}
-}
+func encryptionKey(field *[]byte) value { return parsed(field, "key", deliver.ParseKeyEncryptionKey) }
 
 // checkInto returns a function that appends an error to problems if a condition is false.
 func checkInto(problems *[]error) func(ok bool, format string, args ...any) {
