@@ -1,6 +1,7 @@
 package embed
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,12 +58,8 @@ func Open(cfg Config) (*Node, error) {
 }
 
 func (n *Node) open(cfg Config) error {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	if cfg.Metrics == nil {
-		cfg.Metrics = prometheus.NewRegistry()
-	}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.Metrics = cmp.Or(cfg.Metrics, prometheus.NewRegistry())
 	for _, origin := range cfg.HTTP.CORSOrigins {
 		if warning := cors.Warning(origin); warning != "" {
 			cfg.Log.Warn("setting", "note", "HTTP.CORSOrigins: "+warning)

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"errors"
+	"cmp"
 	"log/slog"
 	"time"
 
@@ -74,13 +74,6 @@ type Interceptor interface {
 	Database(httpapi.Database) httpapi.Database
 }
 
-func (c Config) validate() error {
-	if c.ID == "" {
-		return errors.New("the node has no ID")
-	}
-	return nil
-}
-
 func (c Config) withDefaults() Config {
 	if c.FS == nil {
 		c.FS = vfs.Default
@@ -100,12 +93,8 @@ func (c Config) withDefaults() Config {
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
-	if c.Metrics == nil {
-		c.Metrics = prometheus.NewRegistry()
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
+	c.Metrics = cmp.Or(c.Metrics, prometheus.NewRegistry())
 	if c.Interceptor == nil {
 		c.Interceptor = passThrough{}
 	}

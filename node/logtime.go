@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"mainstem/internal/metricset"
 	"mainstem/stream"
 )
 
@@ -46,11 +45,8 @@ func (n *Node) RepairTime(ctx context.Context) (time.Duration, error) {
 }
 
 func (n *Node) registerLogTimeMetrics() {
-	gauge := func(name, help string, value func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-	}
 	n.cfg.Metrics.MustRegister(
-		gauge("mainstem_log_time_ahead_seconds",
+		metricset.Gauge("mainstem_log_time_ahead_seconds",
 			"Time by which the last entry of the log is ahead of the clocks of the members.",
 			func() float64 {
 				now := n.cfg.Now()
@@ -59,7 +55,7 @@ func (n *Node) registerLogTimeMetrics() {
 				}
 				return float64(max(0, n.Machine.LogTime()-stream.TimeOf(now))) / 1000
 			}),
-		gauge("mainstem_log_time_rewound_seconds",
+		metricset.Gauge("mainstem_log_time_rewound_seconds",
 			"Time by which the log was set back, for one hour after this step, and otherwise 0.",
 			func() float64 {
 				r := n.Engine.Globals().Rewind

@@ -6,18 +6,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/fsm"
+	"mainstem/internal/metricset"
 )
 
 // registerSubscriptionMetrics registers the metrics of all subscriptions. No label has a value that a
 // client controls.
 func registerSubscriptionMetrics(r prometheus.Registerer, m *fsm.Machine) {
 	gauge := func(name, help string, value func(fsm.SubscriptionStats) float64) {
-		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help},
-			func() float64 { return value(m.SubscriptionStats()) }))
+		r.MustRegister(metricset.Gauge(name, help, func() float64 { return value(m.SubscriptionStats()) }))
 	}
 	counter := func(name, help string, value func(fsm.SubscriptionStats) uint64) {
-		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
-			func() float64 { return float64(value(m.SubscriptionStats())) }))
+		r.MustRegister(metricset.Counter(name, help, func() float64 { return float64(value(m.SubscriptionStats())) }))
 	}
 	gauge("mainstem_subscriptions", "Number of subscriptions.",
 		func(f fsm.SubscriptionStats) float64 { return float64(f.Count) })
@@ -40,10 +39,9 @@ func registerSubscriptionMetrics(r prometheus.Registerer, m *fsm.Machine) {
 // registerLeaseMetrics registers the metrics of writer leases.
 func registerLeaseMetrics(r prometheus.Registerer, m *fsm.Machine) {
 	r.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "mainstem_writer_leases",
-			Help: "Number of active writer leases on the leader, and 0 on other nodes."},
+		metricset.Gauge("mainstem_writer_leases", "Number of active writer leases on the leader, and 0 on other nodes.",
 			func() float64 { return float64(m.ActiveLeases()) }),
-		prometheus.NewCounterFunc(prometheus.CounterOpts{Name: "mainstem_writer_lease_expiries_total",
-			Help: "Number of streams that this node has closed because their writer lease expired."},
+		metricset.Counter("mainstem_writer_lease_expiries_total",
+			"Number of streams that this node has closed because their writer lease expired.",
 			func() float64 { return float64(m.ExpiredLeases()) }))
 }

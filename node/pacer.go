@@ -13,21 +13,16 @@ const idleShare = 4
 // pacer lets a periodic task sleep while the node is idle. Only one goroutine calls rest.
 type pacer struct {
 	restMax  time.Duration // for changes that call no wake, such as the writes of another process
-	woken    chan struct{}
+	woken    tasks.Trigger
 	activeAt time.Time
 }
 
 func newPacer(restMax time.Duration) *pacer {
-	return &pacer{restMax: restMax, woken: make(chan struct{}, 1), activeAt: time.Now()}
+	return &pacer{restMax: restMax, woken: tasks.NewTrigger(), activeAt: time.Now()}
 }
 
 // wake reports activity. It does not block.
-func (p *pacer) wake() {
-	select {
-	case p.woken <- struct{}{}:
-	default:
-	}
-}
+func (p *pacer) wake() { p.woken.Request() }
 
 // rest waits for pause. On an idle node, it then waits for wake.
 func (p *pacer) rest(ctx context.Context, pause time.Duration) error {

@@ -37,8 +37,8 @@ type Storage struct {
 // OpenStorage opens the data of a node, and creates it in an empty directory. It returns an error that
 // wraps storage.ErrCorrupt if the data is damaged. The caller closes the Storage after the Node.
 func OpenStorage(cfg Config) (s *Storage, err error) {
-	if err := cfg.validate(); err != nil {
-		return nil, err
+	if cfg.ID == "" {
+		return nil, errors.New("the node has no ID")
 	}
 	cfg = cfg.withDefaults()
 	s = &Storage{cfg: cfg, clusterRef: newClusterRef(), pacers: newPacers()}

@@ -145,8 +145,7 @@ func (m certificateMetrics) setExpiry(t time.Time) { m.expiry.Set(float64(t.Unix
 
 // certificateError adds the phase of the start to an error of certificate files.
 func certificateError(err error) error {
-	var unread *filewatch.ReadError
-	if errors.As(err, &unread) {
+	if errors.As(err, new(*filewatch.ReadError)) {
 		return phase.TLSFiles.In(err)
 	}
 	return phase.TLS.In(err)

@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
 
 	"mainstem/cluster"
@@ -20,6 +19,7 @@ import (
 	"mainstem/httpapi/connlimit"
 	"mainstem/httpapi/fastpath"
 	"mainstem/internal/cors"
+	"mainstem/internal/metricset"
 	"mainstem/internal/phase"
 	"mainstem/internal/resources"
 	"mainstem/node/settings"
@@ -171,9 +171,8 @@ func (s *server) installFastPath(standard *http.Server, handler http.Handler) *f
 		return strings.HasPrefix(path, base) && !strings.Contains(path, "/__ds") && !adminapi.Serves(path)
 	}
 	fast := fastpath.Install(standard, fastpath.Config{Handler: handler, AllowsPath: isStream, Log: s.log})
-	s.metrics.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "mainstem_http_fast_path_requests_total", Help: "Small appends that the HTTP fast path has served.",
-	}, func() float64 { return float64(fast.Requests()) }))
+	s.metrics.MustRegister(metricset.Counter("mainstem_http_fast_path_requests_total",
+		"Small appends that the HTTP fast path has served.", func() float64 { return float64(fast.Requests()) }))
 	return fast
 }
 
