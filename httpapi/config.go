@@ -254,9 +254,7 @@ func (c Config) WithDefaults() Config {
 		random := cryptorand.Text()
 		c.ListingSecret = func() string { return random }
 	}
-	if c.Log == nil {
-		c.Log = slog.New(slog.DiscardHandler)
-	}
+	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	if c.Metrics == nil {
 		c.Metrics = prometheus.NewRegistry()
 	}

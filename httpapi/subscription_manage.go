@@ -352,8 +352,7 @@ func describeListed(s *subs.Subscription, deliveryError string) listedSubscripti
 		wakeOptions: wakeOptionsOf(s),
 	}
 	if s.NextAttempt != 0 {
-		at := int64(s.NextAttempt)
-		l.NextAttempt = &at
+		l.NextAttempt = new(int64(s.NextAttempt))
 	}
 	return l
 }

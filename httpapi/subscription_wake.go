@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
@@ -175,11 +176,7 @@ func (q *wakeRequest) cursors(wakeOn subs.WakeOn) (list []subs.Cursor, err error
 		return nil, invalidRequest("there are more than 1000 acks; send them in several requests, the last one with done")
 	}
 	for _, ack := range q.Acks {
-		path := ack.Stream
-		if path == "" {
-			path = ack.Path
-		}
-		name, rejection := subs.ParsePath(path)
+		name, rejection := subs.ParsePath(cmp.Or(ack.Stream, ack.Path))
 		if rejection != nil {
 			return nil, rejection
 		}

@@ -1,7 +1,10 @@
 package adminapi
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -45,8 +48,7 @@ type API struct {
 	origins origins
 	mux     *http.ServeMux
 	routes  []route
-	backups *backups // nil without backups
-	tier    *tierAPI // nil without Config.Tier
+	stop    context.CancelFunc
 }
 
 // New returns an API.
@@ -63,19 +65,18 @@ type API struct {
 //	tier                     all objects; one request of each kind at a time
 //	profiles                 the profiles of the runtime; one CPU profile and one trace at a time
 func New(cfg Config) (*API, error) {
-	if cfg.Log == nil {
-		cfg.Log = slog.New(slog.DiscardHandler)
-	}
-	a := &API{guard: cfg.Guard, log: cfg.Log, origins: origins{cors.New(cfg.Origins)}, mux: http.NewServeMux()}
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	lifetime, stop := context.WithCancel(context.Background())
+	a := &API{guard: cfg.Guard, log: cfg.Log, origins: origins{cors.New(cfg.Origins)}, mux: http.NewServeMux(), stop: stop}
 	if cfg.Replica != nil {
 		a.add(checksumRoutes(cfg.Replica))
 	}
 	if cfg.Replica != nil && cfg.Cluster != nil {
-		var err error
-		if a.backups, err = newBackups(cfg); err != nil {
+		b, err := newBackups(cfg)
+		if err != nil {
 			return nil, err
 		}
-		a.add(a.backups.routes())
+		a.add(b.routes(lifetime))
 	}
 	if cfg.Health != nil {
 		a.add(healthRoutes(cfg.Health))
@@ -93,8 +94,7 @@ func New(cfg Config) (*API, error) {
 		a.add(overviewRoutes(cfg.Overview))
 	}
 	if cfg.Tier != nil {
-		a.tier = newTierAPI(cfg.Tier)
-		a.add(a.tier.routes())
+		a.add(tierAPI{cfg.Tier}.routes(lifetime))
 	}
 	if cfg.TierLog != nil && cfg.Cluster != nil {
 		a.add(tierChangeRoutes(cfg.TierLog, cfg.Cluster))
@@ -149,12 +149,15 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // Stop cancels running backups and checks of the tier, so that they do not delay the end of the node.
-func (a *API) Stop() {
-	if a.tier != nil {
-		a.tier.stop()
-	}
-	if a.backups != nil {
-		a.backups.stop()
+func (a *API) Stop() { a.stop() }
+
+// until cancels the requests of a handler when lifetime ends.
+func until(lifetime context.Context, next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithCancelCause(r.Context())
+		defer cancel(nil)
+		defer context.AfterFunc(lifetime, func() { cancel(errors.New("the node is stopping")) })()
+		next(w, r.WithContext(ctx))
 	}
 }
 

@@ -11,13 +11,13 @@ import (
 	"log/slog"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
+	"mainstem/internal/tasks"
 	"mainstem/storage"
 	"mainstem/storage/backup"
 	"mainstem/storage/datadir"
@@ -53,19 +53,16 @@ type backups struct {
 	version string
 	log     *slog.Logger
 
-	running chan struct{} // has an element while a backup runs
-	stopped chan struct{} // closed by stop
-	stop    func()
+	running tasks.Mutex // held while a backup runs
 	last    prometheus.Gauge
 }
 
 func newBackups(cfg Config) (*backups, error) {
 	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log,
-		running: make(chan struct{}, 1), stopped: make(chan struct{})}
+		running: tasks.NewMutex()}
 	if cfg.Diagnosis != nil {
 		b.version = cfg.Diagnosis.Config.Version
 	}
-	b.stop = sync.OnceFunc(func() { close(b.stopped) })
 	b.last = prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "mainstem_last_backup_timestamp_seconds",
 		Help: "Unix time of the last complete backup that was read from this node; 0 if there was none. " +
@@ -85,23 +82,21 @@ func (b *backups) setLast(last datadir.LastBackup) {
 	b.last.Set(float64(last.TakenAt.UnixMilli()) / 1000)
 }
 
-func (b *backups) routes() []route {
+func (b *backups) routes(lifetime context.Context) []route {
 	return []route{
-		{"POST " + wire.BackupPath, admins, b.create},
+		{"POST " + wire.BackupPath, admins, until(lifetime, b.create)},
 		{"POST " + wire.BackupDonePath, admins, b.complete},
 	}
 }
 
 // create sends a backup that contains all data that was acknowledged before the request.
 func (b *backups) create(w http.ResponseWriter, r *http.Request) {
-	select {
-	case b.running <- struct{}{}:
-		defer func() { <-b.running }()
-	default:
+	if !b.running.TryLock() {
 		problem.Write(w, r, http.StatusConflict, "CONFLICT", "BACKUP_RUNNING",
 			"another backup is being read from this node; wait for its end, or use another node")
 		return
 	}
+	defer b.running.Unlock()
 	base, err := readBase(w, r)
 	if err != nil {
 		problem.BadRequest(w, r, err.Error())
@@ -111,8 +106,7 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 		problem.Unavailable(w, r, "REPLICA_DAMAGED", "the replica of this node is damaged; use another node")
 		return
 	}
-	ctx, cancel := b.untilStopped(r.Context())
-	defer cancel()
+	ctx := r.Context()
 	local, _ := strconv.ParseBool(r.URL.Query().Get(wire.ParamLocal))
 	if !local {
 		limited, cancel := context.WithTimeout(ctx, readIndexTimeout)
@@ -127,19 +121,6 @@ func (b *backups) create(w http.ResponseWriter, r *http.Request) {
 	if err := b.send(ctx, w, r, base, local); err != nil {
 		b.log.Warn("backup failed", "client", r.RemoteAddr, "err", err)
 	}
-}
-
-// untilStopped returns a context that also ends when the node stops.
-func (b *backups) untilStopped(ctx context.Context) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
-	go func() { // ends with the request
-		select {
-		case <-b.stopped:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, cancel
 }
 
 // readBase returns the earlier backup on which the new one is based, or the zero value.

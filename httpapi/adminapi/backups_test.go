@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,11 +71,11 @@ func newBackupNode(t *testing.T) (*backupNode, *backups) {
 
 func (n *backupNode) backups(t *testing.T) *backups {
 	t.Helper()
-	a, err := New(Config{Replica: n, Cluster: n, Metrics: prometheus.NewRegistry()})
+	b, err := newBackups(Config{Replica: n, Cluster: n, Metrics: prometheus.NewRegistry(), Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return a.backups
+	return b
 }
 
 func post(h http.HandlerFunc, target, body string) *httptest.ResponseRecorder {
@@ -132,7 +134,12 @@ func TestBackupWithATooLargeTableIsRejected(t *testing.T) {
 }
 
 func TestStopCancelsARunningBackup(t *testing.T) {
-	n, b := newBackupNode(t)
+	n, _ := newBackupNode(t)
+	a, err := New(Config{Replica: n, Cluster: n})
+	if err != nil {
+		t.Fatal(err)
+	}
+	create := a.routes[slices.IndexFunc(a.routes, func(r route) bool { return r.pattern == "POST "+wire.BackupPath })].handler
 	entered := make(chan struct{})
 	n.wait = func(ctx context.Context) error {
 		close(entered)
@@ -140,10 +147,10 @@ func TestStopCancelsARunningBackup(t *testing.T) {
 		return ctx.Err()
 	}
 	status := make(chan int)
-	go func() { status <- post(b.create, wire.BackupPath, "").Code }()
+	go func() { status <- post(create, wire.BackupPath, "").Code }()
 	<-entered
-	b.stop()
-	b.stop()
+	a.Stop()
+	a.Stop()
 	if code := <-status; code != http.StatusServiceUnavailable {
 		t.Fatalf("got %d", code)
 	}

@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -10,6 +11,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
+	"mainstem/internal/tasks"
 )
 
 // Diagnosis has what operators need to find the cause of a problem.
@@ -68,14 +70,12 @@ func (d *Diagnosis) joinLines(lines [][]byte) (text []byte) {
 // checksumRoutes serves the checksum of the database, for tests. Each request reads the whole database, so
 // only one request runs at a time.
 func checksumRoutes(replica Replica) []route {
-	running := make(chan struct{}, 1)
+	running := tasks.NewMutex()
 	return []route{{"GET " + wire.ChecksumPath, admins, func(w http.ResponseWriter, r *http.Request) {
-		select {
-		case running <- struct{}{}:
-			defer func() { <-running }()
-		case <-r.Context().Done():
+		if running.LockContext(r.Context()) != nil {
 			return
 		}
+		defer running.Unlock()
 		s, err := replica.Checksum(r.Context())
 		if err != nil {
 			problem.Unavailable(w, r, "CHECKSUM", "the database cannot be read completely: "+err.Error())
@@ -92,9 +92,7 @@ type Profiles struct{ Index, Profile, Symbol, Trace http.HandlerFunc }
 // routes returns the profiles of this process. The patterns have no method, because go tool pprof
 // also sends POST requests.
 func (p *Profiles) routes(secrets *strings.Replacer) []route {
-	if secrets == nil {
-		secrets = strings.NewReplacer()
-	}
+	secrets = cmp.Or(secrets, strings.NewReplacer())
 	commandLine := func(w http.ResponseWriter, _ *http.Request) {
 		setHeaders(w, "text/plain; charset=utf-8")
 		_, _ = io.WriteString(w, secrets.Replace(strings.Join(os.Args, "\x00"))) // an error means that the client has disconnected

@@ -30,27 +30,18 @@ type Tier interface {
 }
 
 // tierAPI serves the endpoints of the tier.
-type tierAPI struct {
-	tier    Tier
-	stopped <-chan struct{}
-	stop    func() // cancels all requests
-}
+type tierAPI struct{ tier Tier }
 
-func newTierAPI(t Tier) *tierAPI {
-	ctx, cancel := context.WithCancel(context.Background())
-	return &tierAPI{tier: t, stopped: ctx.Done(), stop: cancel}
-}
-
-func (t *tierAPI) routes() []route {
+func (t tierAPI) routes(lifetime context.Context) []route {
 	return []route{
-		{"GET " + wire.TierPath, admins, t.oneAtATime(tierStatusWait, t.serveStatus)},
-		{"POST " + wire.TierVerifyPath, admins, t.oneAtATime(time.Second, t.serveVerify)},
-		{"GET " + wire.TierGarbagePath, admins, t.oneAtATime(time.Second, t.serveGarbage)},
+		{"GET " + wire.TierPath, admins, oneAtATime(tierStatusWait, until(lifetime, t.serveStatus))},
+		{"POST " + wire.TierVerifyPath, admins, oneAtATime(time.Second, until(lifetime, t.serveVerify))},
+		{"GET " + wire.TierGarbagePath, admins, oneAtATime(time.Second, until(lifetime, t.serveGarbage))},
 	}
 }
 
 // oneAtATime limits a handler whose work grows with the number of objects. Further requests fail after wait.
-func (t *tierAPI) oneAtATime(wait time.Duration, next http.HandlerFunc) http.HandlerFunc {
+func oneAtATime(wait time.Duration, next http.HandlerFunc) http.HandlerFunc {
 	running := make(chan struct{}, 1)
 	return func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -60,20 +51,11 @@ func (t *tierAPI) oneAtATime(wait time.Duration, next http.HandlerFunc) http.Han
 			problem.Unavailable(w, r, "TIER_BUSY", "this node already runs such a request; wait, or use another node")
 			return
 		}
-		ctx, cancel := context.WithCancelCause(r.Context())
-		defer cancel(nil)
-		go func() {
-			select {
-			case <-t.stopped:
-				cancel(errors.New("the node is stopping"))
-			case <-ctx.Done():
-			}
-		}()
-		next(w, r.WithContext(ctx))
+		next(w, r)
 	}
 }
 
-func (t *tierAPI) serveStatus(w http.ResponseWriter, r *http.Request) {
+func (t tierAPI) serveStatus(w http.ResponseWriter, r *http.Request) {
 	s, err := t.tier.Status(r.Context())
 	if err != nil {
 		writeTierError(w, r, err)
@@ -93,7 +75,7 @@ func (t *tierAPI) serveStatus(w http.ResponseWriter, r *http.Request) {
 }
 
 // serveVerify ends at the first error of the store, because each further object would wait for a timeout.
-func (t *tierAPI) serveVerify(w http.ResponseWriter, r *http.Request) {
+func (t tierAPI) serveVerify(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
 	setHeaders(w, "application/x-ndjson")
@@ -116,7 +98,7 @@ func (t *tierAPI) serveVerify(w http.ResponseWriter, r *http.Request) {
 	_ = sendLine(w, r, wire.TierVerified{Done: err == nil, Error: errorText(err)}) // The client detects a missing line.
 }
 
-func (t *tierAPI) serveGarbage(w http.ResponseWriter, r *http.Request) {
+func (t tierAPI) serveGarbage(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), wire.TierGarbageTimeout)
 	defer cancel()
 	g, err := t.tier.Garbage(ctx)
@@ -140,8 +122,7 @@ func summaryOf(t Tier) *wire.TierSummary {
 	if !ok {
 		return nil
 	}
-	summary := tierSummary(s)
-	return &summary
+	return new(tierSummary(s))
 }
 
 func tierSummary(s tier.Status) wire.TierSummary {

@@ -13,6 +13,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/internal/cors"
+	"mainstem/internal/metricset"
 )
 
 // Config configures a Listener.
@@ -54,15 +55,13 @@ func New(l net.Listener, cfg Config) *Listener {
 		Help: "Connections that were closed for a new one because the limit was reached.",
 	})
 	cfg.Metrics.MustRegister(c.replaced,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: cfg.MetricsPrefix, Help: "Number of open connections."},
-			func() float64 {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				return float64(c.open)
-			}),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: cfg.MetricsPrefix + "_max", Help: "Maximum number of open connections.",
-		}, func() float64 { return float64(cfg.Max) }))
+		metricset.Gauge(cfg.MetricsPrefix, "Number of open connections.", func() float64 {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return float64(c.open)
+		}),
+		metricset.Gauge(cfg.MetricsPrefix+"_max", "Maximum number of open connections.",
+			func() float64 { return float64(cfg.Max) }))
 	return c
 }
 

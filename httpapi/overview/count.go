@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 	"time"
+
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -48,9 +50,6 @@ func (s *streamCount) run(ctx context.Context, count func(context.Context) (int6
 			s.last.Store(nil)
 		}
 		close(done)
-		select {
-		case <-time.After(countPauseFactor * time.Since(start)):
-		case <-ctx.Done():
-		}
+		_ = tasks.Sleep(ctx, countPauseFactor*time.Since(start))
 	}
 }
