@@ -4,10 +4,10 @@ import (
 	"bufio"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/url"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -70,10 +70,9 @@ type exportTotals struct {
 // offset returns the offset after the messages in the form of durable-streams-server.
 func (t exportTotals) offset() string { return fmt.Sprintf("%016x_%016x", t.Messages, t.Bytes) }
 
-// ExportWriter writes an export. After the first error, err contains it, and all methods do nothing.
+// ExportWriter writes an export. Its bufio.Writer repeats the first error, so only the last write of a step is checked.
 type ExportWriter struct {
 	w       *bufio.Writer
-	err     error
 	streams int
 	totals  exportTotals // of the current stream
 }
@@ -81,30 +80,14 @@ type ExportWriter struct {
 // NewExportWriter begins an export. version is the version of the server.
 func NewExportWriter(w io.Writer, version string, now time.Time) *ExportWriter {
 	e := &ExportWriter{w: bufio.NewWriterSize(w, 256<<10)}
-	e.writeOpenObject(exportHeader{exportVersion, now.UTC().Format(time.RFC3339Nano), version})
-	e.writeText(`,"streams":[`)
+	fmt.Fprintf(e.w, `{%s,"streams":[`, fieldsOf(exportHeader{exportVersion, now.UTC().Format(time.RFC3339Nano), version}))
 	return e
 }
 
-// writeOpenObject writes an object without its closing brace.
-func (e *ExportWriter) writeOpenObject(v any) {
-	b, err := json.Marshal(v)
-	e.fail(err)
-	if e.err == nil {
-		e.writeText(string(b[:len(b)-1]))
-	}
-}
-
-func (e *ExportWriter) writeText(s string) {
-	if e.err == nil {
-		_, e.err = e.w.WriteString(s)
-	}
-}
-
-func (e *ExportWriter) fail(err error) {
-	if e.err == nil {
-		e.err = err
-	}
+// fieldsOf returns the JSON of a struct without its braces.
+func fieldsOf(v any) []byte {
+	b, _ := json.Marshal(v) // The structs have only texts, numbers and booleans.
+	return b[1 : len(b)-1]
 }
 
 // WriteStream writes a stream. It writes nothing if messages fails before the first message.
@@ -112,49 +95,37 @@ func (e *ExportWriter) WriteStream(s ExportedStream, messages Messages) error {
 	begin := sync.OnceFunc(func() { e.beginStream(s) })
 	closed, err := messages(func(message []byte) error {
 		begin()
-		e.writeMessage(message)
-		return e.err
+		return e.writeMessage(message)
 	})
 	if err != nil {
 		return err
 	}
 	begin()
-	e.endStream(closed)
-	return e.err
+	e.totals.Closed, e.totals.Next = closed, e.totals.offset()
+	_, err = fmt.Fprintf(e.w, "],%s}", fieldsOf(e.totals))
+	return err
 }
 
 func (e *ExportWriter) beginStream(s ExportedStream) {
 	if e.streams++; e.streams > 1 {
-		e.writeText(",")
+		fmt.Fprint(e.w, ",")
 	}
-	e.writeText("\n")
 	e.totals = exportTotals{}
-	e.writeOpenObject(s)
-	e.writeText(`,"messages":[`)
+	fmt.Fprintf(e.w, "\n{%s,\"messages\":[", fieldsOf(s))
 }
 
-func (e *ExportWriter) writeMessage(data []byte) {
+func (e *ExportWriter) writeMessage(data []byte) error {
 	if e.totals.Messages > 0 {
-		e.writeText(",")
+		fmt.Fprint(e.w, ",")
 	}
-	e.writeText(`{"offset":"` + e.totals.offset() + `","data_base64":"`)
-	if e.err == nil {
-		encoder := base64.NewEncoder(base64.StdEncoding, e.w)
-		_, err := encoder.Write(data)
-		e.fail(errors.Join(err, encoder.Close()))
-	}
-	e.writeText(`"}`)
+	fmt.Fprintf(e.w, `{"offset":"%s","data_base64":"`, e.totals.offset())
+	encoder := base64.NewEncoder(base64.StdEncoding, e.w)
+	_, _ = encoder.Write(data)
+	_ = encoder.Close()
 	e.totals.Messages++
 	e.totals.Bytes += uint64(len(data))
-}
-
-func (e *ExportWriter) endStream(closed bool) {
-	e.totals.Closed, e.totals.Next = closed, e.totals.offset()
-	b, err := json.Marshal(e.totals)
-	e.fail(err)
-	if e.err == nil {
-		e.writeText("]," + string(b[1:]))
-	}
+	_, err := e.w.WriteString(`"}`)
+	return err
 }
 
 // Streams returns the number of streams that have been begun.
@@ -162,11 +133,8 @@ func (e *ExportWriter) Streams() int { return e.streams }
 
 // Close ends the export and flushes it. It does not close the underlying writer.
 func (e *ExportWriter) Close() error {
-	e.writeText("\n]}\n")
-	if e.err == nil {
-		e.err = e.w.Flush()
-	}
-	return e.err
+	fmt.Fprint(e.w, "\n]}\n")
+	return e.w.Flush()
 }
 
 // Describe returns the fields of a stream in an export that is written at now.
@@ -206,17 +174,11 @@ func unescapeName(name string) (text, path string) {
 	return text, ""
 }
 
+var nameEscapes = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
+
 // escapeName returns the stream name for a text without escapes.
 func escapeName(text string) (string, error) {
-	escaped := make([]byte, 0, len(text))
-	for _, c := range []byte(text) {
-		if c == '%' || c == '?' || c == '#' {
-			escaped = fmt.Appendf(escaped, "%%%02X", c)
-			continue
-		}
-		escaped = append(escaped, c)
-	}
-	name, err := stream.ParseName(string(escaped))
+	name, err := stream.ParseName(nameEscapes.Replace(text))
 	return string(name), err
 }
 

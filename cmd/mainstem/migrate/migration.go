@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"mainstem/client"
+	"mainstem/internal/tasks"
 )
 
 // StreamsMax limits the streams of one migration, because it keeps a position for each in memory.
@@ -139,10 +140,7 @@ func (m *migration) follow(ctx context.Context) error {
 			}
 			m.report(fmt.Errorf("%w; trying again", err))
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(passPause):
-		}
+		_ = tasks.Sleep(ctx, passPause)
 	}
 	return nil
 }
