@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -50,9 +51,7 @@ func valuesOf(r *Result) map[string]float64 {
 	if r == nil {
 		return values
 	}
-	for name, v := range r.Rates {
-		values[name] = v
-	}
+	maps.Copy(values, r.Rates)
 	for name, l := range r.Latencies {
 		values[name+" latency, median in ms"] = l.P50
 		values[name+" latency, 99th percentile in ms"] = l.P99

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -106,12 +107,7 @@ func (r *reader) longPoll(c *client) error {
 		if err := r.receive(c.body); err != nil {
 			return err
 		}
-		if res.next != "" {
-			r.offset = res.next
-		}
-		if res.cursor != "" {
-			r.cursor = res.cursor
-		}
+		r.offset, r.cursor = cmp.Or(res.next, r.offset), cmp.Or(res.cursor, r.cursor)
 	}
 	return nil
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -166,10 +168,8 @@ func (t *trial) wait(ctx context.Context, step string, d time.Duration) error {
 		if left <= 0 {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(min(left, progressInterval)):
+		if err := tasks.Sleep(ctx, min(left, progressInterval)); err != nil {
+			return err
 		}
 	}
 }

@@ -34,11 +34,10 @@ const bytesPerSecondMin = 64 << 10
 // backupCommands holds the common flags and outputs of the backup commands.
 type backupCommands struct {
 	*nodeClient
-	stores   objectstore.Config
-	progress io.Writer // for progress and notes
-	quiet    bool
-	id       string // of the backup to read; "" for the last one
-	tierURL  string
+	stores objectstore.Config
+	notes
+	id      string // of the backup to read; "" for the last one
+	tierURL string
 }
 
 func newBackupCommand(in Invocation) *cobra.Command {
@@ -46,7 +45,7 @@ func newBackupCommand(in Invocation) *cobra.Command {
 		nodeClient: newNodeClient(in),
 		stores: objectstore.Config{Stdin: in.Stdin, Stdout: in.Stdout,
 			AzureConnection: settings.Variable(in.Environ, objectstore.AzureVariable)},
-		progress: in.Stderr,
+		notes: notes{progress: in.Stderr},
 	}
 	cmd := &cobra.Command{
 		Use:   "backup",
@@ -59,13 +58,6 @@ func newBackupCommand(in Invocation) *cobra.Command {
 	cmd.AddCommand(b.createCommand(), b.listCommand(), b.verifyCommand(), b.restoreCommand(in.Environ),
 		b.deleteCommand())
 	return cmd
-}
-
-// note prints a line to the standard error, unless --quiet is set.
-func (b *backupCommands) note(format string, args ...any) {
-	if !b.quiet {
-		fmt.Fprintf(textWriter{b.progress}, format+"\n", args...)
-	}
 }
 
 // printResult prints v with --json, and otherwise a line of text.
@@ -176,11 +168,11 @@ func describeBackup(m backup.Manifest) string {
 }
 
 // withUnit returns a number with a noun, such as "1 stream" or "2 streams".
-func withUnit(n int, noun string) string {
+func withUnit[T int | uint64](n T, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}
-	return strconv.Itoa(n) + " " + noun
+	return fmt.Sprintf("%d %s", n, noun)
 }
 
 // Open implements backup.Source. It requests the data from the node.

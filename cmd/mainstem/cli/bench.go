@@ -182,8 +182,7 @@ func (b *benchScenario) compare(ctx context.Context, show func(*bench.Result) er
 	c, err := bench.Compare(ctx, b.config, other, b.rounds,
 		func(r *bench.Result) { showErr = errors.Join(showErr, show(r)) })
 	if err := errors.Join(err, showErr); err != nil {
-		var refused *refusedError
-		if errors.As(explainBenchError(ctx, err, b.against, ""), &refused) {
+		if refused, ok := errors.AsType[*refusedError](explainBenchError(ctx, err, b.against, "")); ok {
 			return fmt.Errorf("--against: %s; start the other server, or correct the URL", refused.withoutSolution())
 		}
 		return explainBenchError(ctx, err, slices.Concat(b.config.Targets, b.against), "")

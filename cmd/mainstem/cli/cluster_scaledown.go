@@ -16,6 +16,7 @@ import (
 
 	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -72,11 +73,7 @@ func (n *nodeClient) scaleDown(ctx context.Context, s scaleDown) error {
 	for {
 		selected, err := n.selectMembers(ctx, s)
 		if err == nil && len(selected) == 0 {
-			if n.json {
-				return printJSON(n.out, map[string]bool{"done": true})
-			}
-			_, err := fmt.Fprintf(n.out, "there is no member %s%d or above\n", s.prefix, s.size)
-			return err
+			return n.printDone(fmt.Sprintf("there is no member %s%d or above", s.prefix, s.size))
 		}
 		if err == nil {
 			err = n.remove(ctx, selected[0])
@@ -85,8 +82,7 @@ func (n *nodeClient) scaleDown(ctx context.Context, s scaleDown) error {
 			conflicts = 0
 			continue
 		}
-		var rejected *statusError
-		if errors.As(err, &rejected) && rejected.status < http.StatusInternalServerError {
+		if rejected, ok := errors.AsType[*statusError](err); ok && rejected.status < http.StatusInternalServerError {
 			if conflicts++; conflicts == conflictsMax || rejected.status != http.StatusConflict {
 				return err
 			}
@@ -94,9 +90,7 @@ func (n *nodeClient) scaleDown(ctx context.Context, s scaleDown) error {
 		if ctx.Err() == nil {
 			lastErr = err
 		}
-		select {
-		case <-time.After(s.pause):
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, s.pause) != nil {
 			return fmt.Errorf("the time limit has passed: %w", cmp.Or(lastErr, err))
 		}
 	}

@@ -112,9 +112,4 @@ func yesNo(yes bool) string {
 	return "no"
 }
 
-func orNone(s string) string {
-	if s == "" {
-		return "(none)"
-	}
-	return s
-}
+func orNone(s string) string { return cmp.Or(s, "(none)") }

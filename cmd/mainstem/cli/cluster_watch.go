@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"mainstem/internal/tasks"
 )
 
 const watchIntervalMin = 100 * time.Millisecond
@@ -54,10 +56,8 @@ func (w *statusWatch) run(cmd *cobra.Command, args []string) error {
 		if err := w.print(out, status.String(), explainTLSError(err)); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if tasks.Sleep(ctx, w.interval) != nil {
 			return nil
-		case <-time.After(w.interval):
 		}
 	}
 }

@@ -36,8 +36,7 @@ func explainContext(err error, name string) error {
 	if name == "" {
 		return err
 	}
-	var refused *refusedError
-	if errors.As(err, &refused) { // A node for development would have another address.
+	if refused, ok := errors.AsType[*refusedError](err); ok { // A node for development would have another address.
 		err = errors.New(refused.withoutSolution())
 	}
 	return fmt.Errorf("%w; the URL is from the context %s; select another server with --url or `mainstem context use`",

@@ -35,13 +35,13 @@ const (
 // debugBundle holds the flags of `debug bundle`, and writes the bundle.
 type debugBundle struct {
 	memberCollector
-	output      string
-	profile     time.Duration
-	quiet, json bool
+	notes
+	output  string
+	profile time.Duration
+	json    bool
 
-	stdout, stderr io.Writer
-	now            func() time.Time
-	version        string // of this program
+	stdout  io.Writer
+	version string // of this program
 
 	refused []string // files that a node did not return without the admin token
 }
@@ -77,7 +77,7 @@ func newDebugCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "debug", Short: "Collect data for the diagnosis of problems"}
 	b := &debugBundle{
 		memberCollector: memberCollector{adminClient: newAdminClient(in.Environ)},
-		stdout:          in.Stdout, stderr: textWriter{in.Stderr}, now: time.Now, version: in.Version,
+		stdout:          in.Stdout, notes: notes{progress: in.Stderr}, version: in.Version,
 	}
 	bundle := &cobra.Command{
 		Use:   "bundle",
@@ -125,7 +125,7 @@ func (b *debugBundle) writeFile(ctx context.Context) (err error) {
 	if b.output == "-" {
 		return b.write(ctx, b.stdout)
 	}
-	path := cmp.Or(b.output, "mainstem-debug-"+b.now().UTC().Format(bundleTimeFormat)+".tar.gz")
+	path := cmp.Or(b.output, "mainstem-debug-"+time.Now().UTC().Format(bundleTimeFormat)+".tar.gz")
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("create the bundle: %w", err)
@@ -133,20 +133,16 @@ func (b *debugBundle) writeFile(ctx context.Context) (err error) {
 	if err := errors.Join(b.write(ctx, f), f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("write the bundle: %w", err), os.Remove(path))
 	}
-	if b.json {
-		return printJSON(b.stdout, map[string]string{"file": path})
-	}
-	_, err = fmt.Fprintln(b.stdout, path)
-	return err
+	return printLine(b.stdout, b.json, map[string]string{"file": path}, path)
 }
 
 // write collects the data and writes the archive. The manifest is the last file, because it
 // describes the others.
 func (b *debugBundle) write(ctx context.Context, to io.Writer) error {
 	compressed := gzip.NewWriter(to)
-	a := &bundleArchive{tar: tar.NewWriter(compressed), time: b.now().UTC()}
+	a := &bundleArchive{tar: tar.NewWriter(compressed), time: time.Now().UTC()}
 	b.note("requesting the members")
-	x := doctor.Examination{At: b.now(), Members: b.collect(ctx), TokenVariable: wire.TokenVariable}
+	x := doctor.Examination{At: time.Now(), Members: b.collect(ctx), TokenVariable: wire.TokenVariable}
 	findings := x.Findings()
 	if _, err := a.addJSON("doctor.json", map[string]any{"level": doctor.MaxLevel(findings),
 		"findings": findings}); err != nil {
@@ -235,12 +231,6 @@ func (b *debugBundle) writeMember(ctx context.Context, a *bundleArchive, index i
 		result.Files = append(result.Files, file)
 	}
 	return result, nil
-}
-
-func (b *debugBundle) note(format string, args ...any) {
-	if !b.quiet {
-		fmt.Fprintf(b.stderr, format+"\n", args...)
-	}
 }
 
 // bundleArchive writes the files of a bundle.

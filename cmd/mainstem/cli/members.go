@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -101,17 +102,15 @@ func otherMembers(all []doctor.Member) (urls, ids []string) {
 			}
 		}
 	}
-	for id, address := range addresses {
-		ids = append(ids, id)
-		if _, rest, ok := strings.Cut(address, "://"); ok && scheme == "https" {
-			addresses[id] = "https://" + rest
-		} else if address != "" && !strings.Contains(address, "://") {
-			addresses[id] = scheme + "://" + address
-		}
-	}
-	slices.Sort(ids)
+	ids = slices.Sorted(maps.Keys(addresses))
 	for _, id := range ids {
-		urls = append(urls, addresses[id])
+		address := addresses[id]
+		if _, rest, ok := strings.Cut(address, "://"); ok && scheme == "https" {
+			address = "https://" + rest
+		} else if address != "" && !ok {
+			address = scheme + "://" + address
+		}
+		urls = append(urls, address)
 	}
 	return urls, ids
 }
@@ -206,8 +205,7 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 		return m
 	}
 	if m.Err = c.getJSON(ctx, m, wire.StatusPath, &m.Status); m.Err != nil {
-		var refused *refusedError
-		if errors.As(m.Err, &refused) { // The finding about this member contains the solution.
+		if refused, ok := errors.AsType[*refusedError](m.Err); ok { // The finding about this member contains the solution.
 			m.Err = errors.New(refused.withoutSolution())
 		}
 		return m

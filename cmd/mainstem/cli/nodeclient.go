@@ -94,3 +94,8 @@ func (n *nodeClient) change(ctx context.Context, method, path string, body any, 
 	_, err = fmt.Fprintln(n.out, done)
 	return err
 }
+
+// printDone prints the result of a command that has no response to show.
+func (n *nodeClient) printDone(text string) error {
+	return printLine(n.out, n.json, map[string]bool{"done": true}, text)
+}

@@ -32,7 +32,6 @@ const (
 // recoverCommands holds the flags of the commands that change the data directories of stopped nodes.
 type recoverCommands struct {
 	out, errOut io.Writer
-	now         func() time.Time
 
 	dirs       []string
 	yes, force bool
@@ -45,7 +44,7 @@ type recoverCommands struct {
 }
 
 func newRecoverCommand(in Invocation) *cobra.Command {
-	r := &recoverCommands{out: in.Stdout, errOut: in.Stderr, now: time.Now}
+	r := &recoverCommands{out: in.Stdout, errOut: in.Stderr}
 	cmd := &cobra.Command{
 		Use:   "recover",
 		Short: "Recover from damaged data or a lost quorum",
@@ -240,7 +239,7 @@ func (r *recoverCommands) resyncDir(dir datadir.Dir) (err error) {
 		return err
 	}
 	for _, finding := range plan.Findings {
-		if err := r.print(map[string]any{"directory": dir, "finding": finding}, finding); err != nil {
+		if err := printLine(r.out, r.json, map[string]any{"directory": dir, "finding": finding}, finding); err != nil {
 			return err
 		}
 	}
@@ -256,16 +255,9 @@ func (r *recoverCommands) resyncDir(dir datadir.Dir) (err error) {
 }
 
 func (r *recoverCommands) printDone(dir datadir.Dir, done recovery.Done) error {
-	return r.print(map[string]any{"directory": dir, "node_id": done.NodeID, "cluster_id": done.ClusterID, "result": done.What},
+	return printLine(r.out, r.json,
+		map[string]any{"directory": dir, "node_id": done.NodeID, "cluster_id": done.ClusterID, "result": done.What},
 		fmt.Sprintf("%s: node %s: %s", dir, done.NodeID, done.What))
-}
-
-func (r *recoverCommands) print(result any, text string) error {
-	if r.json {
-		return printJSON(r.out, result)
-	}
-	_, err := fmt.Fprintln(r.out, text)
-	return err
 }
 
 // existingDirs returns an error if a directory does not exist, because package recovery would
@@ -282,7 +274,7 @@ func existingDirs(names []string) (dirs []datadir.Dir, err error) {
 
 func (r *recoverCommands) options(dir string) recovery.Options {
 	return recovery.Options{
-		Quarantine: "quarantine-" + r.now().UTC().Format("20060102T150405Z"),
+		Quarantine: "quarantine-" + time.Now().UTC().Format("20060102T150405Z"),
 		Force:      r.force,
 		Progress:   r.progress(dir),
 		Fatal: func(err error) { // After an error of the disk, the state of the files is unknown.
@@ -309,9 +301,9 @@ func (r *recoverCommands) clusterAt(ctx context.Context, addr string) string {
 
 // progress returns a function that prints how much of a directory was read, at most once per second.
 func (r *recoverCommands) progress(dir string) recovery.Progress {
-	last := r.now()
+	last := time.Now()
 	return func(part string, done, total int64) {
-		if now := r.now(); now.Sub(last) >= recoverProgressInterval {
+		if now := time.Now(); now.Sub(last) >= recoverProgressInterval {
 			last = now
 			fmt.Fprintf(r.errOut, "%s: %s: %d of %d MiB read\n", dir, part, done>>20, total>>20)
 		}

@@ -82,18 +82,18 @@ func exitCode(err error) int {
 // streamCommands are the commands that use streams over the protocol. They share these flags and
 // outputs.
 type streamCommands struct {
-	in       io.Reader
-	out      io.Writer
-	progress io.Writer // for results and progress, so that out contains only data
-	environ  []string
+	in      io.Reader
+	out     io.Writer
+	notes   // also for results, so that out contains only data
+	environ []string
 
-	target      *target
-	json, quiet bool
-	allowStale  bool // the command only reads, and ends with reportStale
+	target     *target
+	json       bool
+	allowStale bool // the command only reads, and ends with reportStale
 }
 
 func newStreamCommands(in Invocation) *streamCommands {
-	return &streamCommands{in: in.Stdin, out: in.Stdout, progress: in.Stderr, environ: in.Environ,
+	return &streamCommands{in: in.Stdin, out: in.Stdout, notes: notes{progress: in.Stderr}, environ: in.Environ,
 		target: newStreamTarget(in.Environ)}
 }
 
@@ -209,13 +209,6 @@ func (s *streamCommands) printResult(result any, format string, args ...any) err
 	}
 	s.note(format, args...)
 	return nil
-}
-
-// note prints a line to the standard error, unless --quiet is set.
-func (s *streamCommands) note(format string, args ...any) {
-	if !s.quiet {
-		fmt.Fprintf(textWriter{s.progress}, format+"\n", args...)
-	}
 }
 
 // openInput opens the data of a command: the file, the words of the command line, or the standard

@@ -199,25 +199,18 @@ func (d *folderDeleter) describePlan(total client.FolderDeletion) string {
 	case total.WithForks == 0:
 		return text
 	case d.options.Erase:
-		return fmt.Sprintf("%s\nforks would lose the data of %s", text, countStreams(total.WithForks))
+		return fmt.Sprintf("%s\nforks would lose the data of %s", text, withUnit(total.WithForks, "stream"))
 	}
-	return fmt.Sprintf("%s\nforks outside of the folder would keep the data of up to %s", text, countStreams(total.WithForks))
+	return fmt.Sprintf("%s\nforks outside of the folder would keep the data of up to %s", text, withUnit(total.WithForks, "stream"))
 }
 
 func (d *folderDeleter) describeForks(n uint64) string {
 	if d.options.Erase {
-		return fmt.Sprintf("erased the data of %s from forks", countStreams(n))
+		return fmt.Sprintf("erased the data of %s from forks", withUnit(n, "stream"))
 	}
-	return fmt.Sprintf("forks keep the data of %s; add --erase to remove it", countStreams(n))
+	return fmt.Sprintf("forks keep the data of %s; add --erase to remove it", withUnit(n, "stream"))
 }
 
 func describeDeletion(d client.FolderDeletion) string {
-	return fmt.Sprintf("%s (%s)", countStreams(d.Deleted), formatBytes(int64(d.SizeBytes)))
-}
-
-func countStreams(n uint64) string {
-	if n == 1 {
-		return "1 stream"
-	}
-	return fmt.Sprintf("%d streams", n)
+	return fmt.Sprintf("%s (%s)", withUnit(d.Deleted, "stream"), formatBytes(int64(d.SizeBytes)))
 }

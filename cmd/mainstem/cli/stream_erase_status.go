@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/internal/tasks"
 	"mainstem/node/convert"
 	"mainstem/node/settings"
 	"mainstem/storage/backup"
@@ -82,12 +83,10 @@ func (s *streamCommands) awaitErase(ctx context.Context, c *client.Client, id ui
 			s.note("waiting for %s", missing)
 			shown = missing
 		}
-		select {
-		case <-time.After(eraseStatusInterval):
-			id = status.ID
-		case <-ctx.Done():
-			return status, context.Cause(ctx)
+		if err := tasks.Sleep(ctx, eraseStatusInterval); err != nil {
+			return status, err
 		}
+		id = status.ID
 	}
 }
 

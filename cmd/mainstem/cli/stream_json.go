@@ -85,8 +85,7 @@ func parseLines(batch []byte, first int) (v validLines, err error) {
 	v.nextLine = first
 	for line := range bytes.Lines(batch) {
 		if message := messageOf(line); len(message) > 0 {
-			var syntax *textfile.SyntaxError
-			if errors.As(textfile.CheckJSON(message), &syntax) {
+			if syntax, ok := errors.AsType[*textfile.SyntaxError](textfile.CheckJSON(message)); ok {
 				if v.nextLine == 1 && syntax.Incomplete() && (len(message) == 1 || message[0] == '[') {
 					syntax.Cause += "; omit --lines if the input is one JSON value"
 				}

@@ -189,15 +189,6 @@ func (s *subscriptionCommands) delete(ctx context.Context, id string) error {
 	return s.printDone("deleted " + id)
 }
 
-// printDone prints the result of a request whose response has no body.
-func (s *subscriptionCommands) printDone(result string) error {
-	if s.json {
-		result = `{"done":true}`
-	}
-	_, err := fmt.Fprintln(s.out, result)
-	return err
-}
-
 func orDash(s *string) string {
 	if s == nil {
 		return "-"

@@ -65,9 +65,5 @@ func (n *nodeClient) copyTier(ctx context.Context, fromURL, toURL string, access
 	if err != nil {
 		return err
 	}
-	if n.json {
-		return printJSON(n.out, map[string]int{"copied": copied})
-	}
-	_, err = fmt.Fprintf(n.out, "copied %d objects\n", copied)
-	return err
+	return printLine(n.out, n.json, map[string]int{"copied": copied}, fmt.Sprintf("copied %d objects", copied))
 }
