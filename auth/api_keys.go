@@ -32,6 +32,8 @@ type APIKeysConfig struct {
 	Path string           // TOML file, see docs/guides/authentication.md
 	Now  func() time.Time // time.Now if nil
 	Log  *slog.Logger     // nothing is logged if nil
+	// Key is a further key with all rights on all streams, but without administrative rights. With it, Path can be "".
+	Key string
 }
 
 // APIKeys verifies the API keys of a file, which is reloaded when it changes. The file contains the
@@ -39,8 +41,8 @@ type APIKeysConfig struct {
 type APIKeys struct {
 	cfg      APIKeysConfig
 	keys     atomic.Pointer[map[keyHash]*apiKey]
-	revision atomic.Uint64 // incremented after keys has changed
-	file     *filewatch.Watcher
+	revision atomic.Uint64      // incremented after keys has changed
+	file     *filewatch.Watcher // nil without a file
 }
 
 type keyHash = [sha256.Size]byte
@@ -71,6 +73,9 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
 	k := &APIKeys{cfg: cfg}
 	k.keys.Store(&map[keyHash]*apiKey{})
+	if cfg.Path == "" && cfg.Key != "" {
+		return k, k.load(nil)
+	}
 	var err error
 	k.file, err = filewatch.Open(filewatch.Config{
 		Files:   []filewatch.File{{Path: cfg.Path, BytesMax: keyFileBytesMax}},
@@ -88,6 +93,11 @@ func (k *APIKeys) load(content []byte) error {
 	file, err := k.decode(content)
 	if err != nil {
 		return err
+	}
+	if k.cfg.Key != "" {
+		sum := sha256.Sum256([]byte(k.cfg.Key))
+		file.Key = append(file.Key, keyEntry{Name: "auth.api_key", SHA256: hex.EncodeToString(sum[:]),
+			Scopes: []string{"read", "append", "create", "delete", "subscribe"}, Streams: []string{"**"}})
 	}
 	previous, keys := *k.keys.Load(), map[keyHash]*apiKey{}
 	for i, entry := range file.Key {

@@ -39,7 +39,7 @@ func (a *Authenticator) Required() bool {
 // Run reloads keys from files and URLs until ctx ends.
 func (a *Authenticator) Run(ctx context.Context) error {
 	var running sync.WaitGroup
-	if a.APIKeys != nil {
+	if a.APIKeys != nil && a.APIKeys.file != nil {
 		running.Go(func() { a.APIKeys.file.Run(ctx) })
 	}
 	if a.JWTs != nil {

@@ -13,6 +13,7 @@ import (
 // accessMethods are the settings that enable each way to authenticate. Their values are paths and secrets,
 // so the members must only agree on whether one is set.
 var accessMethods = map[string][]string{
+	"auth.api_key":       {"auth.api_key"},
 	"auth.api_keys_path": {"auth.api_keys_path"},
 	"auth.signed_url":    {"auth.signed_url.secret", "auth.signed_url.secret_path"},
 	"auth.jwt":           {"auth.jwt.key_path", "auth.jwt.jwks_path", "auth.jwt.jwks_url"},

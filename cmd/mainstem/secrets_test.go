@@ -54,7 +54,7 @@ func startMarkedNode(t *testing.T, tierURL, closed string) markedNode {
 	key, encoded := addKey(t, keys, "--name", "app", "--scopes", "admin"), base64.StdEncoding.EncodeToString([]byte(long))
 	n := markedNode{url: "http://" + ports[0], admin: "http://" + ports[3], secrets: []string{key, encoded}}
 	n.environ = []string{wire.TokenVariable + "=admin" + long, "DS_AUTH__SIGNED_URL__SECRET=signed" + long,
-		"DS_OBSERVABILITY__OTLP_HEADERS=Authorization=Bearer otlp" + mark,
+		"DS_AUTH__API_KEY=key" + long + "\n", "DS_OBSERVABILITY__OTLP_HEADERS=Authorization=Bearer otlp" + mark,
 		"DS_WEBHOOKS__KEY_ENCRYPTION_KEY=" + (long + "A")[6:] + "="}
 	n.args = []string{"--node-id", "a", "--data-dir", filepath.Join(dir, "data"), "--addr", ports[0], "--peer-addr", ports[1],
 		"--gossip-addr", ports[2], "--admin-addr", ports[3], "--log-level", "debug", "--ballast-bytes", "0",

@@ -121,7 +121,7 @@ func openAuthenticator(cfg settings.Config, token auth.Secrets, log *slog.Logger
 		}
 	}
 	var problem error
-	if a.APIKeys.Path != "" {
+	if a.UsesAPIKeys() {
 		c.APIKeys, problem = auth.OpenAPIKeys(a.APIKeys)
 		check("auth.api_keys_path", problem)
 	}

@@ -234,8 +234,15 @@ func (s *server) openDataDir() (datadir.Dir, error) {
 	}
 	dir := datadir.Dir(path)
 	lock, err := node.LockDir(dir, s.cfg.Cluster.NodeID, s.log)
+	if errors.Is(err, os.ErrPermission) {
+		err = fmt.Errorf("%w; make the user %d the owner of %s", err, os.Geteuid(), path)
+	}
 	if err != nil {
 		return "", fmt.Errorf("--data-dir: %w", err)
+	}
+	if reason := datadir.Transient(dir); reason != "" && !s.cfg.Storage.Temporary {
+		s.log.Warn("the data is lost when this container is replaced", "data_dir", path, "reason", reason,
+			"fix", "mount a persistent volume at the data directory: docs/guides/one-node.md")
 	}
 	s.opened.Push("data directory", lock.Close)
 	s.credentials.storeAdminToken(path)

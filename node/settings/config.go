@@ -90,6 +90,9 @@ type Auth struct {
 	Forward             auth.ForwardAuthConfig
 }
 
+// UsesAPIKeys reports whether clients can authenticate with API keys.
+func (a Auth) UsesAPIKeys() bool { return a.APIKeys.Key != "" || a.APIKeys.Path != "" }
+
 // UsesJWTs reports whether clients can authenticate with JWTs.
 func (a Auth) UsesJWTs() bool {
 	return a.JWTs.KeyPath != "" || a.JWTs.JWKSPath != "" || a.JWTs.JWKSURL != ""
@@ -100,7 +103,7 @@ func (a Auth) UsesSignedURLs() bool { return a.SignedURLSecret != "" || a.Signed
 
 // required reports whether clients must authenticate.
 func (a Auth) required() bool {
-	return a.APIKeys.Path != "" || a.UsesSignedURLs() || a.UsesJWTs() || a.Forward.URL != ""
+	return a.UsesAPIKeys() || a.UsesSignedURLs() || a.UsesJWTs() || a.Forward.URL != ""
 }
 
 // Webhooks configures the webhooks of subscriptions.

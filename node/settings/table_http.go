@@ -157,6 +157,11 @@ func authSettings(c *Config) []setting {
 			value: boolean(&c.Auth.AllowAnonymous),
 			usage: "Lets a node without access control serve clients in the profiles for production, and in a cluster " +
 				"whose other members have access control. Every client can then read, change and delete all streams."},
+		{key: "auth.api_key", secret: true,
+			value: apiKey(&c.Auth.APIKeys.Key),
+			usage: "One API key with all rights on all streams, but without administrative rights: a random text of at " +
+				"least 32 ASCII characters without spaces. There is no flag, because other users can read the command " +
+				"line of a process."},
 		{key: "auth.api_keys_path", flag: "auth-keys",
 			value: text(&c.Auth.APIKeys.Path),
 			usage: "TOML file with API keys. `mainstem auth new-key` creates them. The node reads the file again when " +

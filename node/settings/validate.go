@@ -30,9 +30,11 @@ func (c *Config) validate(command, profile string) (problems []error) {
 			"http.cors_origins (--cors-origins): profile %s does not permit *; list the origins, "+
 				"or set http.allow_wildcard_cors (--allow-wildcard-cors)", profile)
 		check(c.Auth.AllowAnonymous || c.Auth.required(), "auth: profile %s requires authentication; "+
-			"set auth.api_keys_path, auth.signed_url, auth.jwt or auth.forward, or permit access without credentials "+
-			"with auth.allow_anonymous (--allow-anonymous, or DS_AUTH__ALLOW_ANONYMOUS=true)", profile)
+			"set auth.api_key, auth.api_keys_path, auth.signed_url, auth.jwt or auth.forward, or permit access without "+
+			"credentials with auth.allow_anonymous (--allow-anonymous, or DS_AUTH__ALLOW_ANONYMOUS=true)", profile)
 	}
+	check(c.Auth.APIKeys.Key == "" || c.Auth.APIKeys.Key != c.Auth.AdminToken,
+		"auth.api_key: the key equals cluster.admin_token, which has no rights on streams; use two different texts")
 	problems = append(problems, c.Auth.validateGrants()...)
 	problems = append(problems, c.TLS.validate()...)
 	problems = append(problems, c.Proxy.validate(c.TLS.Mode)...)

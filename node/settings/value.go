@@ -288,6 +288,30 @@ func bearerToken(field *string) value {
 	}}
 }
 
+// apiKeyBytesMin is the length of the shortest auth.api_key.
+const apiKeyBytesMin = 32
+
+// apiKey accepts a key that clients can send in a header. Its errors do not contain the key.
+func apiKey(field *string) value {
+	return value{kind: "key", set: func(s string) error {
+		var problem string
+		switch {
+		case strings.HasPrefix(s, "${") || strings.HasPrefix(s, "$("):
+			problem = "is a variable or a command that was not replaced"
+		case len(s) < apiKeyBytesMin:
+			problem = fmt.Sprintf("needs at least %d characters", apiKeyBytesMin)
+		case strings.ContainsAny(s[:1], `"'`) && s[len(s)-1] == s[0]:
+			return errors.New("the key is in quotation marks; remove them")
+		case strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' }):
+			problem = "contains a space, a line break or a character that is not ASCII"
+		default:
+			*field = s
+			return nil
+		}
+		return fmt.Errorf("the key %s; create one with `openssl rand -hex 32`", problem)
+	}}
+}
+
 // encryptionKey accepts a key of 32 bytes. Its errors do not contain the key.
 func encryptionKey(field *[]byte) value { return parsed(field, "key", deliver.ParseKeyEncryptionKey) }
 

@@ -30,7 +30,7 @@ func (s settings) hasCredentials() bool { return s["auth.forward.url"] != "" || 
 // needsToken reports whether nodes check tokens of clients themselves.
 func (s settings) needsToken() bool {
 	return slices.ContainsFunc([]string{
-		"auth.api_keys_path", "auth.signed_url.secret", "auth.signed_url.secret_path",
+		"auth.api_key", "auth.api_keys_path", "auth.signed_url.secret", "auth.signed_url.secret_path",
 		"auth.jwt.key_path", "auth.jwt.jwks_path", "auth.jwt.jwks_url",
 	}, func(key string) bool { return s[key] != "" })
 }

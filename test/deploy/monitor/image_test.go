@@ -194,6 +194,9 @@ func TestImageRunsAsCluster(t *testing.T) {
 			return err
 		})
 	}
+	if log := e.run("logs", names[0]); !strings.Contains(log, "in a volume without a name") {
+		t.Errorf("got no warning about the volume in %s", log)
+	}
 	in := func(name string, args ...string) string {
 		t.Helper()
 		return e.run(append([]string{"exec", name, "/mainstem", "stream"}, args...)...)

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const (
+	keyVariable = "DS_AUTH__API_KEY="
+	oneKey      = mark + "-0123456789_abcdefg=" // has the shortest length
+)
+
+func TestKeyOfAVariableHasAllRightsOnStreams(t *testing.T) {
+	p, base := devWith(t, []string{keyVariable + " " + oneKey + "\r\n"}, "--profile", "prod", "--data-dir", t.TempDir(),
+		"--allow-wildcard-cors", "--log-level", "debug")
+	with := "?token=" + oneKey
+	mustDo(t, http.MethodPut, base+"/a/b", "text/plain", "", http.StatusUnauthorized)
+	mustDo(t, http.MethodPut, base+"/a/b"+with+"x", "text/plain", "", http.StatusUnauthorized)
+	mustDo(t, http.MethodPut, base+"/a/b"+with, "text/plain", "", http.StatusCreated)
+	mustDo(t, http.MethodPost, base+"/a/b"+with, "text/plain", "hello", http.StatusNoContent)
+	if status, body := getWith(t, base+"/a/b", oneKey); status != http.StatusOK || body != "hello" {
+		t.Fatalf("got %d %q, want the data", status, body)
+	}
+	mustDo(t, http.MethodPut, base+"/__ds/subscriptions/s"+with, "application/json",
+		`{"type":"pull-wake","pattern":"a/*","wake_stream":"wakes"}`, http.StatusCreated)
+	mustDo(t, http.MethodDelete, base+"/a/b"+with, "", "", http.StatusNoContent)
+	status, body := getWith(t, strings.TrimSuffix(base, "/stream")+"/cluster/config", oneKey)
+	if status != http.StatusForbidden {
+		t.Errorf("got %d %s for an administrative request, want 403", status, body)
+	}
+	checkUnmarked(t, "the log", p.stderr.String()+p.stdout.String())
+	if strings.Contains(p.stderr.String(), "every client") {
+		t.Errorf("the log reports open access: %s", p.stderr.String())
+	}
+}
+
+func TestKeyOfAVariableOutlivesChangesOfTheKeyFile(t *testing.T) {
+	keys := filepath.Join(t.TempDir(), "keys.toml")
+	other := addKey(t, keys, "--name", "app", "--scopes", "read")
+	_, base := devWith(t, []string{keyVariable + oneKey}, "--auth-keys", keys)
+	accepts := func(key string) bool { status, _ := getWith(t, base+"/a", key); return status == http.StatusNotFound }
+	if !accepts(oneKey) || !accepts(other) {
+		t.Fatal("the node does not accept both keys")
+	}
+	if err := os.WriteFile(keys, []byte("# no keys\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "the removal of the key", func() bool { return !accepts(other) })
+	if !accepts(oneKey) {
+		t.Error("the key of the variable was removed too")
+	}
+}
+
+func TestUnusableKeyOfAVariableIsExplained(t *testing.T) {
+	for key, want := range map[string]string{
+		oneKey[:31]:              "at least 32 characters",
+		" \n":                    "at least 32 characters",
+		`"` + oneKey + `"`:       "quotation marks",
+		"'" + oneKey + "'\n":     "quotation marks",
+		"“" + oneKey + "”":       "typographic quotation mark",
+		oneKey + "\u200b":        "zero-width space",
+		"Bearer " + oneKey:       "a space",
+		oneKey + "\n" + oneKey:   "a line break",
+		"${{ " + oneKey + " }}":  "not replaced",
+		oneKey + "-of-the-admin": "cluster.admin_token",
+	} {
+		environ := []string{keyVariable + key, "DS_CLUSTER__ADMIN_TOKEN=" + oneKey + "-of-the-admin"}
+		out, errOut, code := runWith(t, environ, "config", "check", "--data-dir", t.TempDir())
+		if code == 0 || !strings.Contains(errOut, "auth.api_key") || !strings.Contains(errOut, want) {
+			t.Errorf("%q: got the code %d and %q, want %q", key, code, errOut, want)
+		}
+		checkUnmarked(t, "the error", out+errOut)
+	}
+}
