@@ -113,7 +113,7 @@ type Config struct {
 	MaxBatchBytes    int                // 1 MiB
 	MaxBatchCommands int                // 1000
 	BatchesInFlight  int                // 0: one on a single node, two in a cluster
-	BatchGap         time.Duration      // 7 ms between the batches of writers with their own pace; negative: none
+	BatchGap         time.Duration      // 5 ms between the batches of writers with their own pace; negative: none
 	SubmitTimeout    time.Duration      // 10 s from the first command of a batch to its result
 	ForwardedBytes   int64              // 128 MiB; limit for batches of other nodes that the leader processes
 	Limits           stream.Limits      // no limits; for stored data, applied while this node is the leader
@@ -162,7 +162,7 @@ func (c Config) Validate() error {
 func (c Config) WithDefaults() Config {
 	c.MaxBatchBytes = cmp.Or(c.MaxBatchBytes, 1<<20)
 	c.MaxBatchCommands = cmp.Or(c.MaxBatchCommands, 1000)
-	c.BatchGap = cmp.Or(c.BatchGap, 7*time.Millisecond)
+	c.BatchGap = cmp.Or(c.BatchGap, 5*time.Millisecond)
 	c.SubmitTimeout = cmp.Or(c.SubmitTimeout, 10*time.Second)
 	c.ForwardedBytes = cmp.Or(c.ForwardedBytes, 128<<20)
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, 500*time.Millisecond)

@@ -187,7 +187,7 @@ func raftSettings(c *Config) []setting {
 		{key: "raft.commit_timeout", flag: "raft-commit-timeout", def: "50ms",
 			value: duration(&c.Cluster.CommitTimeout),
 			usage: "Time after which a leader without new entries sends the commit index again."},
-		{key: "raft.batch_gap", flag: "raft-batch-gap", def: "7ms",
+		{key: "raft.batch_gap", flag: "raft-batch-gap", def: "5ms",
 			value: durationOrZero(&c.Cluster.BatchGap),
 			usage: "Time for which a node collects appends for one fsync while many writers send at their own pace. " +
 				"It saves CPU time, and delays these appends by about half of this time. 0 disables it."},
