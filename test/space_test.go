@@ -214,22 +214,11 @@ func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
 	n := harness.NewCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]
 	today := n.Program
 	n.Program = earlier
-	n.Start()
-	n.WaitReady()
-	c, secrets := n.Client(), []string{rand.Text(), rand.Text()}
-	storeUsers(t, c, 8)
-	storeInTables(t, c, "users/bob/deleted", secrets[0])
-	storeInTables(t, c, "users/bob/forked", secrets[1])
-	if err := refusal(c.Create("copy", harness.Headers("Stream-Forked-From", harness.StreamPath("users/bob/forked"),
-		"Stream-Fork-Offset", "0000000000000000_0000000000000000", "Stream-Fork-Sub-Offset", "26"), "")); err != nil {
-		t.Fatal(err)
-	}
-	eraseAndWait(t, n, "nobody/") // moves the data to the tables and the snapshot
-	if err := requestErase(t.Context(), c, "users/bob/"); err != nil {
-		t.Fatal(err)
-	}
-	if n.Kill(); len(placesOf(t, secrets, n.Dir)) == 0 {
-		t.Fatal("the earlier release has completed the erase")
+	secrets := []string{rand.Text(), rand.Text()}
+	for attempt := 1; !interruptErase(t, n, secrets); attempt++ { // On a busy machine, the kill can come too late.
+		if attempt == 5 {
+			t.Fatal("the earlier release has completed each erase")
+		}
 	}
 	n.Program = today
 	n.Start()
@@ -237,6 +226,27 @@ func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
 	if found := placesOf(t, secrets, n.Dir); len(found) > 0 {
 		t.Errorf("the data is still in %v", found)
 	}
+}
+
+// interruptErase starts a node, and kills it after the request to erase two secrets. It reports whether one remains.
+func interruptErase(t *testing.T, n *harness.Node, secrets []string) bool {
+	t.Helper()
+	n.Start()
+	n.WaitReady()
+	c, folder := n.Client(), "gone/"+rand.Text()+"/"
+	storeUsers(t, c, 8)
+	storeInTables(t, c, folder+"deleted", secrets[0])
+	storeInTables(t, c, folder+"forked", secrets[1])
+	if err := refusal(c.Create("copies/"+folder+"copy", harness.Headers("Stream-Forked-From", harness.StreamPath(folder+"forked"),
+		"Stream-Fork-Offset", "0000000000000000_0000000000000000", "Stream-Fork-Sub-Offset", "26"), "")); err != nil {
+		t.Fatal(err)
+	}
+	eraseAndWait(t, n, "nobody/") // moves the data to the tables and the snapshot
+	if err := requestErase(t.Context(), c, folder); err != nil {
+		t.Fatal(err)
+	}
+	n.Kill()
+	return len(placesOf(t, secrets, n.Dir)) > 0
 }
 
 func TestTheCostOfAnEraseAtTenTimesTheSize(t *testing.T) {
