@@ -281,6 +281,80 @@ func TestATrimOfAForkReleasesWhatItInherits(t *testing.T) {
 	}
 }
 
+func trimTo(name stream.Name, to stream.Offset) stream.Trim { return stream.Trim{Name: name, To: &to} }
+
+// threeRecords creates the stream s with a record for each append, and returns their ends.
+func (n *node) threeRecords() (ends []stream.Offset) {
+	n.mustAt(stream.FeatureLevel, create("s", ""))
+	for _, text := range []string{"first", "second", "third"} {
+		ends = append(ends, n.applyAt(stream.FeatureLevel, add("s", text))[0].Outcome.Next)
+	}
+	return ends
+}
+
+// The older fork trims more, so its pin begins after that of the newer one.
+func TestForksAtTheSamePointReleaseWhatBothHaveTrimmed(t *testing.T) {
+	for level, want := range map[byte]string{stream.PositionsFeatureLevel: "firstsecondthird", stream.FeatureLevel: "secondthird"} {
+		n := newNode(t)
+		ends := n.threeRecords()
+		n.mustAt(level, forkOf("f", "s", nil, 0), forkOf("twin", "s", nil, 0), trimTo("f", ends[1]), trimTo("s", ends[2]))
+		n.wantTexts(map[stream.Name]string{"s": "", "f": "third", "twin": "firstsecondthird"})
+		n.mustAt(level, trimTo("twin", ends[0]))
+		n.wantTexts(map[stream.Name]string{"f": "third", "twin": "secondthird"})
+		if got := n.engine.Globals().Stored; got != uint64(len(want)) {
+			t.Errorf("level %d: got %d stored bytes, want %d", level, got, len(want))
+		}
+		if level == stream.FeatureLevel {
+			n.wantInNoRecord("first")
+			n.mustAt(level, trimTo("twin", ends[2]))
+			n.wantInNoRecord("second")
+			n.wantTexts(map[stream.Name]string{"f": "third", "twin": ""})
+		}
+	}
+}
+
+// The manual lists these cases. In each of them, the source keeps "first", which no reader can reach.
+func TestAnEraseOfTheSourceRemovesWhatItsPinsKeep(t *testing.T) {
+	const current, released = stream.FeatureLevel, stream.PositionsFeatureLevel
+	trimmedForks := func(level byte, count int) func(*node, stream.Offset) {
+		return func(n *node, to stream.Offset) {
+			var forks, trims []stream.Command
+			for i := range count {
+				name := stream.Name(strconv.Itoa(i))
+				forks, trims = append(forks, forkOf(name, "s", nil, 0)), append(trims, trimTo(name, to))
+			}
+			n.mustAt(level, forks...)
+			n.mustAt(current, trims...)
+		}
+	}
+	for name, prepare := range map[string]func(*node, stream.Offset){
+		"forks from before the pins": trimmedForks(levelBeforeBounds, 2),
+		"earlier forks at one point": trimmedForks(released, 2),
+		"more forks than pins":       trimmedForks(current, 65),
+		"an earlier trim of a fork":  func(n *node, to stream.Offset) { n.mustAt(released, forkOf("f", "s", nil, 0), trimTo("f", to)) },
+		"a fork of a fork": func(n *node, to stream.Offset) {
+			n.mustAt(current, forkOf("f", "s", nil, 0), forkOf("g", "f", nil, 0), trimTo("f", to), trimTo("g", to))
+		},
+		"an erased fork": func(n *node, _ stream.Offset) {
+			n.mustAt(current, forkOf("f", "s", nil, 0), add("f", "own"), forkOf("g", "f", nil, 0), stream.Delete{Name: "f"})
+			n.applyAt(current, stream.Erase{Name: "f"})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t)
+			ends := n.threeRecords()
+			prepare(n, ends[0])
+			n.mustAt(current, stream.Delete{Name: "s"})
+			n.clearLeftovers()
+			if s, err := n.engine.Stream("s"); err != nil || s.StoredBytes() != ends[2].Pos {
+				t.Fatalf("got %+v, %v; remove the case from docs/guides/retention.md", s, err)
+			}
+			n.applyAt(current, stream.Erase{Name: "s"})
+			n.wantInNoRecord("first")
+		})
+	}
+}
+
 // Below stream.BoundsFeatureLevel, a trim within the data of the forks frees nothing. A later fork turns this data into a pin.
 func TestTheDeletionOfOldAndNewForksFreesWhatAnOldTrimHasLeft(t *testing.T) {
 	for _, level := range []byte{stream.PositionsFeatureLevel, stream.FeatureLevel} {

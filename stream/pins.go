@@ -13,7 +13,8 @@ const pinsMax = 64
 // the forks from FirstFork up to the FirstFork of the next pin. Each fork has its own pin until a
 // stream has more than pinsMax. Neighbours then share one, which also covers the data between them.
 //
-// Before BoundsFeatureLevel, all forks share State.RetainedForForks. It becomes the first pin.
+// Before BoundsFeatureLevel, all forks share State.RetainedForForks. It becomes the first pin. Before
+// ClearingFeatureLevel, consecutive forks with the same range share a pin.
 type Pin struct {
 	FirstFork uint64 // incarnation; 0 for the forks from before BoundsFeatureLevel
 	Forks     uint64 // number of these forks that exist
@@ -28,7 +29,7 @@ func (d *decision) addFork(s, fork *State) {
 	low := max(s.FreedTo, s.OwnStart) // Earlier data is inherited or does not exist any more.
 	inherited := Range{low, max(low, fork.OwnStart)}
 	if d.isBounded() || s.Pins != nil {
-		s.pin(fork.Incarnation, inherited)
+		s.pin(fork.Incarnation, inherited, d.view.FeatureLevel())
 	} else if kept := &s.RetainedForForks; inherited.To > low {
 		if kept.To == 0 {
 			kept.From = low
@@ -38,7 +39,7 @@ func (d *decision) addFork(s, fork *State) {
 	s.ForkCount++
 }
 
-func (s *State) pin(fork uint64, r Range) {
+func (s *State) pin(fork uint64, r Range, level byte) {
 	pins := slices.Clone(s.Pins)
 	if pins == nil && s.ForkCount > 0 {
 		pins = []Pin{{Forks: s.ForkCount, Range: cmp.Or(s.RetainedForForks, Range{r.From, r.From})}}
@@ -46,7 +47,7 @@ func (s *State) pin(fork uint64, r Range) {
 	if s.RetainedForForks = (Range{}); s.IsCompacted() {
 		s.editCompaction().ForkRecordBytes = 0
 	}
-	if last := len(pins) - 1; last >= 0 && pins[last].Range == r {
+	if last := len(pins) - 1; last >= 0 && pins[last].Range == r && level < ClearingFeatureLevel {
 		pins[last].Forks++
 	} else {
 		pins = append(pins, Pin{fork, 1, r})
@@ -95,10 +96,10 @@ func (s *State) pinOf(fork uint64) int {
 	return i
 }
 
-// releaseTrimmedPin empties the pin of a fork whose trims have passed all that it inherits, unless other forks need the pin.
+// releaseTrimmedPin removes the records that a fork has trimmed from its pin, unless other forks need the pin.
 func (d *decision) releaseTrimmedPin(fork *State) {
-	isPassed := fork.Origin != nil && fork.Earliest >= fork.OwnStart && fork.Compaction == nil && !fork.AwaitsNumbers()
-	if !isPassed || fork.ForkCount > 0 || d.view.FeatureLevel() < ClearingFeatureLevel {
+	needsAll := fork.ForkCount > 0 || fork.Compaction != nil || fork.AwaitsNumbers()
+	if fork.Origin == nil || needsAll || d.view.FeatureLevel() < ClearingFeatureLevel {
 		return
 	}
 	name := fork.Origin.SourceName(d.stream)
@@ -106,10 +107,23 @@ func (d *decision) releaseTrimmedPin(fork *State) {
 	if source.Pins == nil {
 		return
 	}
-	source.Pins = slices.Clone(source.Pins)
-	if pin := &source.Pins[source.pinOf(fork.Incarnation)]; pin.Forks == 1 && pin.From < pin.To {
-		released := pin.Range
-		pin.To = pin.From // From must not change, because unpinned relies on its order.
+	i := source.pinOf(fork.Incarnation)
+	pin := source.Pins[i]
+	released := pin.Range
+	switch {
+	case pin.Forks > 1:
+		return
+	case fork.Earliest >= fork.OwnStart:
+		pin.To = pin.From // From remains the start of a record.
+	case fork.Earliest > pin.From:
+		pin.From = d.view.FreeableEnd(source.Incarnation, fork.Earliest)
+		released.To = pin.From
+	default:
+		return
+	}
+	if released.From < released.To {
+		source.Pins = slices.Clone(source.Pins)
+		source.Pins[i] = pin
 		d.freeReleased(&source, released)
 		d.put(name, source)
 	}
@@ -181,10 +195,18 @@ func (d *decision) freeUnpinned(s *State, r Range) {
 	}
 }
 
-// unpinned returns the parts of r that no pin covers. It relies on the order of the pins: a later fork
-// never inherits earlier data, so From does not decrease.
+// pinsByStart returns the pins in the order of From. Only the trim of a fork makes it differ from the stored order.
+func (s *State) pinsByStart() []Pin {
+	byStart := func(a, b Pin) int { return cmp.Compare(a.From, b.From) }
+	if slices.IsSortedFunc(s.Pins, byStart) {
+		return s.Pins
+	}
+	return slices.SortedFunc(slices.Values(s.Pins), byStart)
+}
+
+// unpinned returns the parts of r that no pin covers.
 func (s *State) unpinned(r Range) (gaps []Range) {
-	for _, p := range s.Pins {
+	for _, p := range s.pinsByStart() {
 		if p.From == p.To {
 			continue
 		}
@@ -203,7 +225,7 @@ func (s *State) unpinned(r Range) (gaps []Range) {
 func (s *State) keptForForks(pos uint64) uint64 {
 	n := min(s.RetainedForForks.To, pos) - min(s.RetainedForForks.From, pos)
 	counted := uint64(0) // position
-	for _, p := range s.Pins {
+	for _, p := range s.pinsByStart() {
 		if from, to := max(p.From, counted), min(p.To, pos); from < to {
 			n, counted = n+to-from, to
 		}

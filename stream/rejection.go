@@ -66,7 +66,7 @@ var defaultMessages = [codeEnd]string{
 	MissingContentType: "the request has a body but no Content-Type; " +
 		"send the content type of the stream",
 	NotFound: "the stream does not exist; create it with PUT",
-	Gone:     "the stream was deleted; its data is kept only for its forks",
+	Gone:     "the stream was deleted, but forks of it exist; PUT can use its name again after an erase",
 	ConfigMismatch: "a stream with a different configuration exists at this path; " +
 		"compare the content type, TTL, closed status and fork headers, or use another path",
 	PathSoftDeleted: "a deleted stream at this path is kept for its forks; " +

@@ -266,7 +266,7 @@ func (r *replica) checkOwn(name Name, s *State, fail func(Name, *State, string))
 		fail(name, s, "data was removed that can be read")
 	case s.ForkCount == 0 && (s.RetainedForForks != Range{} || s.Pins != nil):
 		fail(name, s, "data retained without forks")
-	case !slices.IsSortedFunc(s.Pins, func(a, b Pin) int { return cmp.Compare(a.From, b.From) }):
+	case r.FeatureLevel() < ClearingFeatureLevel && !slices.Equal(s.Pins, s.pinsByStart()): // Earlier releases rely on it.
 		fail(name, s, "the start of the pins decreases")
 	case s.SoftDeleted && s.TrimAt != 0:
 		fail(name, s, "soft-deleted with a trim time")
