@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/adminapi/wire"
@@ -70,6 +71,8 @@ func (c *Config) validateRaft() (problems []error) {
 	check(r.LeaderLeaseTimeout <= r.HeartbeatTimeout,
 		"raft.leader_lease_timeout (--raft-leader-lease-timeout): %s is more than raft.heartbeat_timeout, %s",
 		r.LeaderLeaseTimeout, r.HeartbeatTimeout)
+	// The wait counts for the timeout of a write and for its lease.
+	check(r.BatchGap <= time.Second, "raft.batch_gap (--raft-batch-gap): %s is more than 1s; use a few milliseconds", r.BatchGap)
 	return problems
 }
 

@@ -53,6 +53,7 @@ func TestSettingsAreCheckedTogether(t *testing.T) {
 		"random ports": {[]string{"--data-dir=d", "--addr=127.0.0.1:0", "--peer-addr=127.0.0.1:0",
 			"--gossip-addr=127.0.0.1:0"}, ""},
 		"election < heartbeat":  {[]string{"--data-dir=d", "--raft-election-timeout=10ms"}, "(--raft-election-timeout)"},
+		"long batch gap":        {[]string{"--data-dir=d", "--raft-batch-gap=7s"}, "(--raft-batch-gap)"},
 		"lease > heartbeat":     {[]string{"--data-dir=d", "--raft-leader-lease-timeout=1s"}, "(--raft-leader-lease-timeout)"},
 		"soft < hard watermark": {[]string{"--data-dir=d", "--disk-soft-free=1GiB", "--disk-hard-free=2GiB"}, "(--disk-soft-free)"},
 		"soft < hard percentage": {[]string{"--data-dir=d", "--disk-soft-free=2%", "--disk-hard-free=5%"},
