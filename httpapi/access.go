@@ -129,10 +129,10 @@ func (c *requestContext) passGate() error {
 	return nil
 }
 
-// authenticate sets the principal of the request. A part has that of its shared request, and needs a ticket.
+// authenticate sets the principal of the request. A part has that of its shared request.
 func (c *requestContext) authenticate(needs requirements) error {
 	if c.part != nil {
-		return c.checkTicket()
+		return nil
 	}
 	if err := c.passGate(); err != nil {
 		return err
@@ -148,8 +148,14 @@ func (c *requestContext) authenticate(needs requirements) error {
 	return nil
 }
 
-// authorize returns an error if the principal does not have all permissions that the request needs.
+// authorize returns an error if the principal does not have all permissions that the request needs. A part also
+// needs a ticket.
 func (c *requestContext) authorize(needs requirements) error {
+	if c.part != nil {
+		if err := c.checkTicket(); err != nil {
+			return err
+		}
+	}
 	if c.server.cfg.Authenticator == nil || needs == nil {
 		return nil
 	}

@@ -39,8 +39,9 @@ type appendPart struct {
 	ContentType string      `json:"content_type,omitempty"`
 	Body        string      `json:"body"`
 
-	isFirst   bool // The shared request has counted for the request rate in its place.
-	ticketKey []byte
+	isFirst     bool // The shared request has counted for the request rate in its place.
+	isSubmitted bool
+	ticketKey   []byte
 }
 
 // partResult is the response to a part. It implements http.ResponseWriter.
@@ -88,6 +89,9 @@ func (s *Server) appendShared(c *requestContext) error {
 		running.Go(func() {
 			growStack(i)
 			s.servePart(c, &parts[i], &results[i])
+			if !parts[i].isSubmitted {
+				s.consensus.Announce(-1) // The appends of other clients must not wait for it.
+			}
 		})
 	}
 	running.Wait()
@@ -108,20 +112,23 @@ func growStack(index int) byte {
 func (c *requestContext) readParts() (parts []appendPart, err error) {
 	defer c.recycleBody() // The memory stays claimed for the parts, which are copies.
 	body, err := c.readBody()
-	if err != nil {
-		return nil, err
-	}
-	if len(body) > sharedBytesMax {
+	switch {
+	case err != nil:
+	case len(body) > sharedBytesMax:
 		err = tooLarge(sharedBytesMax, "for "+pathAppends)
-	} else if parts, err = parseParts(body); err != nil {
-		err = malformed("the body", "is invalid: "+err.Error(), fmt.Sprintf("send a JSON array of 1 to %d appends", partsMax))
+	default:
+		if parts, err = parseParts(body); err != nil {
+			err = malformed("the body", "is invalid: "+err.Error(), fmt.Sprintf("send a JSON array of 1 to %d appends", partsMax))
+		}
 	}
 	rest := len(body)
 	for i := range parts {
 		rest -= len(parts[i].Body)
 	}
 	c.server.metrics.bytesIn.Add(float64(max(rest, 0)))
-	c.server.limits.rates.addBytes(c, rest-len(parts)*partHeaderBytes)
+	// A body that is invalid, or gzip with padding, was longer than its result.
+	discarded := max(0, int(min(c.Request().ContentLength, c.server.cfg.BodyBytesMax))-len(body))
+	c.server.limits.rates.addBytes(c, discarded+rest-len(parts)*partHeaderBytes)
 	return parts, err
 }
 
@@ -150,6 +157,7 @@ func (s *Server) servePart(shared *requestContext, p *appendPart, result *partRe
 	r := *shared.Request()
 	r.URL = &url.URL{RawPath: s.base + p.Stream}
 	r.URL.Path, _ = url.PathUnescape(r.URL.RawPath) // A malformed escape leaves an empty path, which gets 404.
+	r.URL = s.canonicalURL(r.URL)
 	r.Body, r.ContentLength = io.NopCloser(strings.NewReader(p.Body)), int64(len(p.Body))
 	v := []string{p.ProducerID, string(p.Epoch), string(p.Seq), cmp.Or(p.ContentType, valJSON[0]), valueNone, p.Incarnation}
 	r.Header = http.Header{

@@ -178,6 +178,55 @@ func TestPaddingCountsForTheByteRate(t *testing.T) {
 	}
 }
 
+func TestRejectedPartsAndBodiesCountForRates(t *testing.T) {
+	n, _ := openParts(t)
+	got := share(t, n.serve(httpapi.Config{ClientRequestsPerSecond: 2}), slices.Repeat([]part{{"stream": "a"}}, 3))
+	wantResults(t, slices.Sorted(slices.Values(got)), "403 TICKET_INVALID", "403 TICKET_INVALID", "429 REQUEST_RATE")
+
+	cfg, large := httpapi.Config{ClientBytesPerSecond: 1, BodyBytesMax: 5000}, strings.Repeat("x", 4000)
+	s := n.serve(cfg)
+	for _, want := range []string{"403 TICKET_INVALID", "429 BYTE_RATE"} {
+		wantResults(t, share(t, s, []part{{"stream": "a", "body": large}}), want)
+	}
+	s = n.serve(cfg)
+	for _, status := range []int{400, 400, 429} {
+		do(s, "POST", "/v1/appends", large, "Content-Encoding", "gzip").want(t, status)
+	}
+}
+
+func TestOnlyAPartWithATicketRenewsALeaseAfterALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := openParts(t)
+		s := serveSharing(n, httpapi.Config{})
+		do(s, "PUT", base+"a", "", "Content-Type", "text/plain", "Stream-Lease", "60").want(t, 201)
+		p := nextPart(t, s, "a")
+		for renewals, second := range []part{partWith(p, "ticket", ""), p} {
+			submitted := len(n.submitted)
+			limited := serveSharing(n, httpapi.Config{ClientRequestsPerSecond: 1})
+			wantResults(t, share(t, limited, []part{{"stream": "b"}, second}), "403 TICKET_INVALID", "429 REQUEST_RATE")
+			time.Sleep(time.Second)
+			synctest.Wait()
+			if got := n.submitted[submitted:]; len(got) != renewals {
+				t.Errorf("got the commands %v, want %d renewals", got, renewals)
+			}
+		}
+	})
+}
+
+func TestRejectedPartsAreWithdrawnFromTheBatch(t *testing.T) {
+	n, p := openParts(t, "a", "b")
+	got := share(t, serveSharing(n, httpapi.Config{}), []part{p[0], partWith(p[1], "ticket", ""), partWith(p[1], "body", "")})
+	wantResults(t, got, "200", "403 TICKET_INVALID", "400 EMPTY_BODY")
+	if n.announced != 1 {
+		t.Fatalf("got %d announced commands, want 1", n.announced)
+	}
+}
+
+func TestAPartNamesItsStreamLikeAPath(t *testing.T) {
+	n, p := openParts(t, "a%2Fb|c", "%73x", "q'(1)")
+	wantResults(t, share(t, serveSharing(n, httpapi.Config{}), p), "200", "200", "200")
+}
+
 func TestPartsFillAQuotaExactly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, p := openParts(t, "f/a", "f/b", "f/c", "f/d", "g/a")

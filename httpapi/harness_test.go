@@ -77,6 +77,7 @@ type testNode struct {
 	beforeEachEnd func()
 	beforeRead    map[stream.Name]func()
 	submitted     []stream.Command
+	announced     int
 	waitErr       error // returned by WaitCurrent when its context ends; nil for immediate success
 	submitErr     error
 	contact       *time.Time // last contact with a leader; nil for now
@@ -134,7 +135,11 @@ func (n *testNode) SubmitTimed(ctx context.Context, c stream.Command, _ func(str
 	return n.Submit(ctx, c)
 }
 
-func (n *testNode) Announce(int) {}
+func (n *testNode) Announce(commands int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.announced += commands
+}
 
 func (n *testNode) ClusterID() string { return fmt.Sprintf("%p", n.log) }
 

@@ -20,7 +20,8 @@ type Consensus interface {
 	// SubmitTimed is like Submit. It calls note with the duration of each stage.
 	SubmitTimed(ctx context.Context, c stream.Command, note func(stage string, took time.Duration)) (stream.Result, error)
 
-	// Announce reports that n calls of Submit follow at once, so that their commands can share a batch.
+	// Announce reports that n calls of Submit follow at once, so that their commands can share a batch. A negative
+	// n withdraws calls.
 	Announce(n int)
 
 	// IsCurrent reports without waiting whether WaitCurrent is unnecessary, as it can be on the only voter.

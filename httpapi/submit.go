@@ -26,6 +26,9 @@ func (c *requestContext) submit(cmd stream.Command) (stream.Outcome, error) {
 // submitWithTiming is like Server.submit. If an append has the header Stream-Timing: true, the response
 // contains the duration of each stage in the header Server-Timing.
 func (c *requestContext) submitWithTiming(cmd stream.Command) (stream.Outcome, error) {
+	if c.part != nil {
+		c.part.isSubmitted = true
+	}
 	r := c.Request()
 	if values := r.Header[headerTiming]; len(values) != 1 || c.operation != opAppend || !strings.EqualFold(values[0], "true") {
 		return c.server.submit(r.Context(), cmd)

@@ -38,6 +38,7 @@ type batcher struct {
 	waiting          int           // callers that wait for room
 	inFlight         int           // number of batches
 	announced        int           // commands that are about to arrive
+	awaitsAnnounced  bool          // the first batch waits for them
 	inFlightBytes    int
 	inFlightCommands int
 	starting         bool // the first batch is about to be sent, but still accepts envelopes
@@ -153,11 +154,12 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 	}
 }
 
-// announce lets the next batch wait for further commands.
+// announce lets the next batch wait for further commands, or for fewer if the number is negative.
 func (q *batcher) announce(commands int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.announced += commands
+	q.announced = max(0, q.announced+commands)
+	q.delay.notify(q.fill)
 }
 
 // batchFor returns the batch that accepts an envelope, or nil if the queue is full. An envelope
@@ -246,8 +248,9 @@ func (q *batcher) due() bool {
 func (q *batcher) run() {
 	q.mu.Lock()
 	if q.announced > 0 {
+		q.awaitsAnnounced = true
 		q.delay.waitFor(&q.mu, q.fill, q.queue[0].commands+q.announced, delayMax)
-		q.announced = 0 // The missing ones may have been rejected.
+		q.announced, q.awaitsAnnounced = 0, false // The missing ones may wait for something else.
 	}
 	if q.sender.expectsMore() {
 		if q.wasContended {
@@ -281,7 +284,8 @@ func (q *batcher) run() {
 // caller holds mu.
 func (q *batcher) fill() (commands int, complete bool) {
 	b := q.queue[0]
-	return b.commands, len(q.queue) > 1 || b.bytes >= q.limits.bytes || q.closed || b.inGap && !b.isPaced()
+	return b.commands, len(q.queue) > 1 || b.bytes >= q.limits.bytes || q.closed || b.inGap && !b.isPaced() ||
+		q.awaitsAnnounced && q.announced == 0
 }
 
 // take removes the first batch from the queue. The caller holds mu.

@@ -301,3 +301,20 @@ func TestAnnouncedCommandsShareABatch(t *testing.T) {
 		})
 	}
 }
+
+func TestABatchDoesNotWaitForWithdrawnCommands(t *testing.T) {
+	for _, withdrawnAfter := range []time.Duration{0, delayMax / 10} {
+		synctest.Test(t, func(t *testing.T) {
+			b, begin := newBatching(1<<20, &slowSender{max: 1}), time.Now()
+			b.announce(5)
+			time.AfterFunc(withdrawnAfter, func() { b.announce(-4) })
+			if err := b.do(t, "a"); err != nil {
+				t.Fatal(err)
+			}
+			b.loops.Wait()
+			if took := time.Since(begin); took != withdrawnAfter {
+				t.Errorf("the batch has waited for %v, want %v", took, withdrawnAfter)
+			}
+		})
+	}
+}

@@ -167,7 +167,7 @@ func (g *Group) Submit(ctx context.Context, c stream.Command, stage StageFunc) (
 	return g.proposer.submit(ctx, c, stage)
 }
 
-// Announce lets the next batch wait up to delayMax for n further calls of Submit.
+// Announce lets the next batch wait up to delayMax for n further calls of Submit. A negative n withdraws calls.
 func (g *Group) Announce(n int) { g.proposer.batches.announce(n) }
 
 // WaitCurrent returns nil when the local machine has applied everything that was committed before
