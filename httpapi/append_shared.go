@@ -81,6 +81,10 @@ func (s *Server) appendShared(c *requestContext) error {
 	if err != nil {
 		return err
 	}
+	// Goroutines that claim their own memory could wait for a processor in any number.
+	if !c.requestMemory.claim(int64(len(parts)) * requestMemoryMin) {
+		return errRequestMemory
+	}
 	results, key := make([]partResult, len(parts)), s.ticketKey()
 	s.consensus.Announce(len(parts))
 	var running sync.WaitGroup
@@ -174,4 +178,7 @@ func (s *Server) servePart(shared *requestContext, p *appendPart, result *partRe
 	c := s.newRequestContext(ec, opAppend)
 	c.principal, c.part = shared.principal, p
 	c.run(needsAppend, s.append)
+	if result.Status == http.StatusTooManyRequests { // Unlike that of a single append, the body has already been read.
+		s.limits.rates.addBytes(shared, len(p.Body))
+	}
 }

@@ -188,10 +188,19 @@ func TestRejectedPartsAndBodiesCountForRates(t *testing.T) {
 	for _, want := range []string{"403 TICKET_INVALID", "429 BYTE_RATE"} {
 		wantResults(t, share(t, s, []part{{"stream": "a", "body": large}}), want)
 	}
+	do(s, "POST", "/v1/appends", "[{}]").want(t, 429)
 	s = n.serve(cfg)
 	for _, status := range []int{400, 400, 429} {
 		do(s, "POST", "/v1/appends", large, "Content-Encoding", "gzip").want(t, status)
 	}
+}
+
+func TestASharedRequestClaimsTheMemoryOfItsPartsFirst(t *testing.T) {
+	n, p := openParts(t, "a")
+	s := serveSharing(n, httpapi.Config{InFlightBytesMax: 1 << 20})
+	do(s, "POST", "/v1/appends", "[{}"+strings.Repeat(",{}", 255)+"]").want(t, 503)
+	got := share(t, s, slices.Repeat(p, 80))
+	wantResults(t, slices.Compact(slices.Sorted(slices.Values(got))), "200", "204")
 }
 
 func TestOnlyAPartWithATicketRenewsALeaseAfterALimit(t *testing.T) {
@@ -203,6 +212,7 @@ func TestOnlyAPartWithATicketRenewsALeaseAfterALimit(t *testing.T) {
 		for renewals, second := range []part{partWith(p, "ticket", ""), p} {
 			submitted := len(n.submitted)
 			limited := serveSharing(n, httpapi.Config{ClientRequestsPerSecond: 1})
+			defer run(limited)()
 			wantResults(t, share(t, limited, []part{{"stream": "b"}, second}), "403 TICKET_INVALID", "429 REQUEST_RATE")
 			time.Sleep(time.Second)
 			synctest.Wait()

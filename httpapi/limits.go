@@ -82,7 +82,7 @@ func (l *limits) admit(c *requestContext) error {
 			return err
 		}
 	}
-	if c.operation.isWrite() && !c.requestMemory.claim(memoryOf(c.Request())) {
+	if c.operation.isWrite() && c.part == nil && !c.requestMemory.claim(memoryOf(c.Request())) {
 		return errRequestMemory
 	}
 	return nil
