@@ -282,6 +282,12 @@ export class Connection {
     }
   }
 
+  /** Returns a function that gives up the node that gets the next request. */
+  leaver(): () => void {
+    const node = this.#current
+    return () => this.#leave(node)
+  }
+
   #leave(node: number): void {
     if (this.#current === node) this.#current = (node + 1) % this.nodes.length
   }

@@ -66,7 +66,7 @@ const runtime = globalThis as Partial<Pick<typeof globalThis, "process" | "navig
  * single append. Older nodes return none.
  *
  * A shared request is sent once. Each append that it does not store is sent again alone, which its producer headers
- * make safe. Errors, repetitions and the choice of a node thus remain with the single requests.
+ * make safe. Errors and repetitions thus remain with the single requests.
  */
 export class Sharing {
   readonly #connection: Connection
@@ -105,8 +105,9 @@ export class Sharing {
         }
         if (result) {
           lane.ticket = null
-          // A proxy sends this stream to another cluster, or changes its name.
-          lane.renewAt = result.problem?.reason === "TICKET_INVALID" ? now + pauseMsMax : 0
+          // A proxy sends this stream to another cluster, changes its name, or adds another credential for its path.
+          const reason = result.problem?.reason
+          lane.renewAt = reason === "TICKET_INVALID" || reason === "NOT_ALLOWED" ? now + pauseMsMax : 0
         }
       }
       if (!shares || now < lane.renewAt) return storedOf(await alone(post.headers))
@@ -167,6 +168,7 @@ export class Sharing {
   }
 
   async #send(parts: Part[]): Promise<void> {
+    const leaveNode = this.#connection.leaver()
     const response = await this.#connection
       .json<{ results?: PartResult[] } | null>(path, {
         method: "POST",
@@ -177,6 +179,8 @@ export class Sharing {
       })
       .catch(noop)
     const results = response?.results?.length === parts.length ? response.results : undefined
+    // A node without a leader would make the single requests wait for the same time again.
+    if (results?.some((result) => result?.status === 503)) leaveNode()
     const now = performance.now()
     if (results) this.#pauseMs = 0
     else if (now >= this.#pausedUntil) {

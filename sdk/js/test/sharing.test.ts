@@ -96,16 +96,36 @@ describe("shared requests", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("omit a stream of another cluster", async () => {
-    const isForeign = ({ stream }: Part) => stream.endsWith("0")
-    const { mainstem, requests } = behindProxy((parts, forward) =>
-      forward(parts.map((part) => (isForeign(part) ? { ...part, ticket: "foreign" } : part))),
-    )
-    const { writeUntil, verify } = await openWriters(mainstem)
-    await writeUntil(() => requests.flat().some(isForeign))
-    const seen = requests.length
-    await writeUntil(() => requests.length > seen + 1)
-    assert.ok(!requests[seen]!.some(isForeign))
+  for (const reason of ["TICKET_INVALID", "NOT_ALLOWED"]) {
+    it(`omit a stream that gets ${reason} only as a part`, async () => {
+      const isRefused = ({ stream }: Part) => stream.endsWith("0")
+      const { mainstem, requests } = behindProxy(async (parts, forward) => {
+        const response = await forward(parts.map((part) => (isRefused(part) ? { ...part, ticket: "foreign" } : part)))
+        return new Response((await response.text()).replace("TICKET_INVALID", reason))
+      })
+      const { writeUntil, verify } = await openWriters(mainstem)
+      await writeUntil(() => requests.flat().some(isRefused))
+      const seen = requests.length
+      await writeUntil(() => requests.length > seen + 1)
+      assert.ok(!requests[seen]!.some(isRefused))
+      await verify()
+    })
+  }
+
+  it("fall back to another node if one cannot write", async () => {
+    let failed: { origin: string; stream: string } | undefined
+    let fallback: string | undefined
+    const leaderless: typeof fetch = (url, init) => {
+      const { origin, pathname } = new URL(url as string)
+      if (failed && pathname.endsWith(failed.stream)) fallback ??= origin
+      if (failed || pathname !== "/v1/appends") return fetch(url, init)
+      const parts = JSON.parse(init!.body as string) as Part[]
+      failed = { origin, stream: parts[0]!.stream }
+      return Promise.resolve(Response.json({ results: parts.map(() => ({ status: 503 })) }))
+    }
+    const { writeUntil, verify } = await openWriters(connect({ fetch: leaderless }))
+    await writeUntil(() => !!fallback)
+    assert.notEqual(fallback, failed!.origin)
     await verify()
   })
 
