@@ -22,6 +22,7 @@ type sharingWriter struct {
 	streams []*sharedStream
 	seq     int
 	counts  map[string]int
+	sending chan<- string // receives the node of each shared request, if a receiver waits
 }
 
 type sharedStream struct {
@@ -49,9 +50,17 @@ func (w *sharingWriter) send(body string) []partResult {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	n := w.cluster.Node(w.cluster.IDs[w.random.IntN(len(w.cluster.IDs))])
+	id := w.cluster.IDs[w.random.IntN(len(w.cluster.IDs))]
+	select {
+	case w.sending <- id:
+	default:
+	}
+	n := w.cluster.Node(id)
 	r, err := n.Call(ctx, "POST", "/v1/appends", nil, string(request))
 	var response struct{ Results []partResult }
+	if n != nil && err != nil && ctx.Err() == nil {
+		w.counts["interrupted"]++
+	}
 	if err != nil || w.random.IntN(8) == 0 {
 		return nil
 	}
@@ -74,6 +83,13 @@ func (w *sharingWriter) appendToAll() {
 			}
 			continue
 		}
+		switch {
+		case results == nil || results[i].Status == 204 || results[i].Status == 403: // Tickets expire.
+		case results[i].Status >= 500:
+			w.counts["interrupted"]++
+		default: // The single append would hide a wrong rejection.
+			w.t.Errorf("part %d for %s: %+v", w.seq, s.name, results[i])
+		}
 		h := producerHeaders(w.seq)
 		h["Stream-Ticket"] = "new"
 		r := requestAnyNode(w.cluster, w.random, "POST", s.name, h, body)
@@ -88,7 +104,8 @@ func (w *sharingWriter) appendToAll() {
 }
 
 // withSharingWriters runs writers during faults, and checks that each node then has each append once and in order.
-func withSharingWriters(t *testing.T, seed uint64, faults func(*Cluster)) {
+// It returns the number of shared requests and parts that a fault has interrupted.
+func withSharingWriters(t *testing.T, seed uint64, faults func(c *Cluster, sending <-chan string)) (interrupted int) {
 	inBubble(t, func(t *testing.T, dir string) {
 		c := New(t, Options{Dir: dir, Seed: seed, Delay: 3 * time.Millisecond,
 			HTTP: func(cfg *httpapi.Config) { cfg.ListingSecret = func() string { return "of all nodes" } }})
@@ -96,8 +113,10 @@ func withSharingWriters(t *testing.T, seed uint64, faults func(*Cluster)) {
 		defer stop()
 		var writers []*sharingWriter
 		var running sync.WaitGroup
+		sending := make(chan string)
 		for i := range uint64(2) {
-			w := &sharingWriter{t: t, cluster: c, random: rand.New(rand.NewPCG(seed, i)), counts: map[string]int{}}
+			w := &sharingWriter{t: t, cluster: c, random: rand.New(rand.NewPCG(seed, i)), counts: map[string]int{},
+				sending: sending}
 			for j := range 6 {
 				w.streams = append(w.streams, &sharedStream{name: fmt.Sprint(i, "/", j)})
 				request(t, c.Node("n1"), "PUT", w.streams[j].name, text, "", 201)
@@ -109,13 +128,14 @@ func withSharingWriters(t *testing.T, seed uint64, faults func(*Cluster)) {
 				}
 			})
 		}
-		faults(c)
+		faults(c, sending)
 		c.WaitReady()
 		time.Sleep(time.Second)
 		stop()
 		running.Wait()
 		for _, w := range writers {
 			t.Logf("seed %d: %v", seed, w.counts)
+			interrupted += w.counts["interrupted"]
 			if w.counts["shared"] == 0 || w.counts["repeated"] == 0 {
 				t.Errorf("got the counts %v, want shared and repeated appends", w.counts)
 			}
@@ -129,19 +149,33 @@ func withSharingWriters(t *testing.T, seed uint64, faults func(*Cluster)) {
 		}
 		c.WaitEqual()
 	})
+	return interrupted
 }
 
 func TestSharedAppendsSurviveKilledLeaders(t *testing.T) {
-	withSharingWriters(t, 1, func(c *Cluster) {
-		for range 4 {
+	interrupted := withSharingWriters(t, 1, func(c *Cluster, sending <-chan string) {
+		// Each leader dies between the arrival and the commit of a request, which it or a follower has received.
+		for _, crash := range []struct {
+			atLeader bool
+			after    time.Duration
+		}{{true, time.Microsecond}, {false, 2 * time.Millisecond}, {true, time.Millisecond}, {false, 4 * time.Millisecond}} {
 			time.Sleep(time.Second)
 			leader := c.WaitLeader().ID
+			for id := range sending {
+				if (id == leader) == crash.atLeader {
+					break
+				}
+			}
+			time.Sleep(crash.after)
 			c.Crash(leader)
 			c.WaitLeader()
 			c.Start(leader)
 			c.WaitReady()
 		}
 	})
+	if interrupted == 0 {
+		t.Error("no crash has interrupted a shared request")
+	}
 }
 
 func TestSharedAppendsAreStoredOnceUnderRandomFaults(t *testing.T) {
@@ -150,7 +184,7 @@ func TestSharedAppendsAreStoredOnceUnderRandomFaults(t *testing.T) {
 		list = list[len(list)-1:]
 	}
 	for _, seed := range list {
-		withSharingWriters(t, seed, func(c *Cluster) {
+		withSharingWriters(t, seed, func(c *Cluster, _ <-chan string) {
 			time.Sleep(2 * time.Second)
 			NewFaults(c, seed).Run(15 * time.Second)
 		})
