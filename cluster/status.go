@@ -149,7 +149,7 @@ func (n *Node) Leader() (id string, since time.Time, known bool) {
 // LeaderContact returns the time, by the clock of this node, of the last contact with a leader. ok is
 // false if there was none.
 func (n *Node) LeaderContact() (at time.Time, ok bool) {
-	at, _ = n.group.LeaderContact()
+	at = n.group.LeaderContact()
 	return at, !at.IsZero()
 }
 

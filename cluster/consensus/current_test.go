@@ -146,7 +146,7 @@ func TestReadsFailOnADisconnectedLeader(t *testing.T) {
 		if err := leader.WaitCurrent(ctx); err == nil {
 			t.Fatal("a leader without a quorum allowed a read")
 		}
-		if _, known := leader.LeaderContact(); known {
+		if _, _, known := leader.Leader(); known {
 			t.Fatal("it still has a leader")
 		}
 		if err := leader.Ready(); err == nil {

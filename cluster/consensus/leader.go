@@ -111,21 +111,20 @@ func (g *Group) LeaderlessFor() time.Duration {
 }
 
 // LeaderContact returns the time, by the clock of this node, of the last contact with a leader. The
-// zero time means that there was none. known reports whether a leader is known now.
-func (g *Group) LeaderContact() (last time.Time, known bool) {
+// zero time means that there was none.
+func (g *Group) LeaderContact() time.Time {
 	r := g.node.current.Load()
 	if r == nil {
-		return time.Time{}, false
+		return time.Time{}
 	}
-	known = g.leader.get().ID != ""
 	if g.node.isLeader() {
-		return g.cfg.Now(), known
+		return g.cfg.Now()
 	}
 	contact := r.LastContact()
 	if contact.IsZero() {
-		return time.Time{}, known
+		return time.Time{}
 	}
-	return g.cfg.Now().Add(-time.Since(contact)), known
+	return g.cfg.Now().Add(-time.Since(contact))
 }
 
 // Transfer transfers the leadership to one of the targets, in this order. It returns nil if this

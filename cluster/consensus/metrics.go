@@ -81,7 +81,7 @@ func (m *metrics) register(r prometheus.Registerer, g *Group) (err error) {
 			func() float64 { return float64(g.machine.AppliedIndex()) }),
 		metricset.Gauge("mainstem_raft_last_contact_seconds", "Time since the last contact with the leader.",
 			func() float64 {
-				last, _ := g.LeaderContact()
+				last := g.LeaderContact()
 				if last.IsZero() {
 					return 0
 				}
