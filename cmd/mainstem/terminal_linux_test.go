@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -40,18 +41,13 @@ func terminal(t *testing.T) (tty *os.File, written func() string) {
 	copied := make(chan struct{})
 	go func() {
 		defer close(copied)
-		b := make([]byte, 4<<10)
-		for {
-			n, err := master.Read(b)
-			if err != nil { // the terminal is closed
-				return
-			}
-			_, _ = out.Write(b[:n])
-		}
+		_, _ = io.Copy(&out, master) // fails when the terminal is closed
 	}()
 	return tty, func() string {
 		tty.Close()
 		<-copied
+		// Linux looks for input and then for the close, so a read can fail although a write came in between.
+		_, _ = io.Copy(&out, master)
 		return out.String()
 	}
 }
