@@ -65,7 +65,7 @@ for tool in $nfpm $cyclonedx; do GOBIN=$work go install -trimpath -ldflags '-s -
 step "npm packages"
 (cd sdk/js && npm pack --silent --pack-destination "$DIST" >/dev/null)
 [ -e "$DIST/mainstem-sdk-$VERSION.tgz" ] || fail "the version in sdk/js/package.json is not $VERSION; correct it"
-deploy/npm/build.sh "$DIST"
+PLATFORMS=$PLATFORMS deploy/npm/build.sh "$DIST"
 
 step "wheel of the client"
 sdk/python/setup.sh

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packs the npm packages of the program.
 #
-#   deploy/npm/build.sh TARGET                  @mainstem/server, which has an optional dependency for each platform
+#   deploy/npm/build.sh TARGET                  @mainstem/server, which has an optional dependency for each of $PLATFORMS
 #   deploy/npm/build.sh PLATFORM FILES TARGET   the dependency for one platform; FILES is as for deploy/pypi/build.sh
 #
 # No package has an install script. tar packs them, because npm pack needs much more CPU time for a program.
@@ -23,11 +23,12 @@ if [ $# = 1 ]; then
   "$root/sdk/js/node_modules/.bin/tsc" --project "$here/tsconfig.build.json" --noCheck --outDir "$package/dist"
   chmod +x "$package/dist/launcher.js"
   cp "$here/README.md" "$package"
-  node -p 'const [, source, version] = process.argv
-    const platforms = ["darwin-arm64", "darwin-x64", "linux-arm64", "linux-x64"]
+  # For a dependency that the release lacks, npm would ask the registry, and npm ci would reject the lock file.
+  node -p 'const [, source, version, list] = process.argv
+    const platforms = list.match(/\S+/g).map((p) => p.replace("/", "-").replace("amd64", "x64"))
     const optionalDependencies = Object.fromEntries(platforms.map((p) => [`@mainstem/server-${p}`, version]))
     JSON.stringify({ ...require(source), version, optionalDependencies }, null, 2)' \
-    "$here/package.json" "$version" >"$package/package.json"
+    "$here/package.json" "$version" "${PLATFORMS:?set it as for deploy/release.sh}" >"$package/package.json"
 else
   os=${1%/*} cpu=${1#*/}
   cpu=${cpu/amd64/x64}

@@ -53,6 +53,8 @@ func checkServerPackages(t *testing.T, dist, version string) {
 		p := newProject(t, dist)
 		platform := "linux-" + strings.Replace(runtime.GOARCH, "amd64", "x64", 1)
 		p.run(t, `echo '{"type":"module"}' >package.json`)
+		// The lock file is also valid for a release with one platform.
+		p.run(t, p.command(t, "npm install ")+" --package-lock-only && npm ci --dry-run && rm package-lock.json")
 		packOtherPlatforms(t, dist)
 		p.run(t, p.command(t, "npm install "))
 		got := p.run(t, "npm ci --dry-run >log; cd node_modules/@mainstem; echo *")
@@ -73,13 +75,18 @@ func checkServerPackages(t *testing.T, dist, version string) {
 }
 
 // packOtherPlatforms adds the npm packages of the platforms that the test does not compile, with an empty program.
+// It packs @mainstem/server again, so that it depends on them as in a complete release.
 func packOtherPlatforms(t *testing.T, dist string) {
 	files, script := t.TempDir(), filepath.Join(harness.Root(t), "deploy/npm/build.sh")
 	err := os.WriteFile(filepath.Join(files, "mainstem"), nil, 0o755)
-	for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
+	const platforms = "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64"
+	for platform := range strings.FieldsSeq(platforms) {
 		if err == nil && platform != "linux/"+runtime.GOARCH {
 			_, err = run("", script, platform, files, dist)
 		}
+	}
+	if err == nil {
+		_, err = run("", "env", "PLATFORMS="+platforms, script, dist)
 	}
 	if err != nil {
 		t.Fatal(err)
