@@ -3,12 +3,14 @@
 import asyncio
 import math
 import re
+import ssl
 import time
 import traceback
 import uuid
 from collections.abc import Callable
-from datetime import datetime
+from datetime import datetime, timedelta, timezone
 from typing import Any
+from unittest.mock import AsyncMock
 
 import aiohttp
 import pytest
@@ -143,6 +145,38 @@ async def test_uses_the_token_of_a_new_user_and_ends_with_the_session(
         await client.info(f"{name}/b")
 
 
+async def test_a_cancellation_that_arrives_with_the_token_is_not_lost(connect: Connect, cluster: Cluster) -> None:
+    async def token() -> str:
+        asyncio.get_running_loop().call_soon(asking.cancel)
+        return cluster.api_key
+
+    asking = asyncio.create_task(connect(token=token).info("a"))
+    await asyncio.wait([asking])
+    assert asking.cancelled()
+
+
+async def test_a_token_function_that_hangs_is_an_outage(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_credentials, "_CALL_SECONDS_MAX", 0)
+    with pytest.raises(UnavailableError, match="failed with TimeoutError"):
+        await connect(token=asyncio.Event().wait, retry_seconds=0).info("a")
+
+
+@pytest.mark.parametrize(
+    ("error", "text"),
+    [
+        (aiohttp.ClientConnectorCertificateError(None, ssl.SSLCertVerificationError("unknown")), "unknown.*private CA"),
+        (ssl.SSLError("wrong version"), "wrong version.*node uses TLS"),
+    ],
+    ids=["certificate", "handshake"],
+)
+async def test_a_failure_of_tls_names_its_remedy(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, error: Exception, text: str
+) -> None:
+    monkeypatch.setattr(aiohttp.ClientSession, "request", AsyncMock(side_effect=error))
+    with pytest.raises(WrongUrlError, match=text):
+        await connect(retry_seconds=0).info("a")
+
+
 async def test_each_mistake_has_a_type_and_a_remedy_but_no_token(
     connect: Connect, cluster: Cluster, proxy: Proxy, sign: Sign
 ) -> None:
@@ -150,6 +184,10 @@ async def test_each_mistake_has_a_type_and_a_remedy_but_no_token(
     busy = '{"reason": "NO_LEADER", "detail": "no leader"}'
     for options, response, kind, text in [
         ({"url": "localhost:4437"}, None, WrongUrlError, "not an HTTP URL"),
+        ({"url": "http://127.0.0..1"}, None, WrongUrlError, "not an HTTP URL"),
+        ({"ssl": "ca.pem"}, None, InvalidRequestError, "create_default_context"),
+        ({"url": proxy.url}, (400, ""), InvalidRequestError, "begin url with https"),
+        ({"url": proxy.url}, (413, "<html>"), InvalidRequestError, "limit of the proxy"),
         ({"url": [None]}, None, WrongUrlError, "not an HTTP URL"),
         ({"url": f"http://user:{key}@{dead}"}, None, WrongUrlError, "password"),
         ({"url": f"http://{dead}", "retry_seconds": 0}, None, WrongUrlError, "No node responds .* start the node"),
@@ -201,10 +239,15 @@ async def test_a_response_of_another_server_is_no_success(connect: Connect, prox
         (lambda c: c.info(None), "Pass a str"),
         (lambda c: c.info("\ud83d"), "valid Unicode"),
         (lambda c: c.append_all("a", "text"), "Pass a list"),
+        (lambda c: c.append_all("a", bytearray(b"text")), "Pass a list"),
         (lambda c: c.append_all("a", 1), "Pass a list"),
         (lambda c: c.append("a", 1, ttl_seconds=1), "create=True"),
         (lambda c: c.append("a", 1, checkpoint="a b"), "Use 1 to 64"),
         (lambda c: c.append("a", 1, headers={"A": "b\r\n"}), "one line"),
+        (lambda c: c.create("a", headers={1: "a"}), "Pass a name"),
+        (lambda c: c.page("a", before="\ud83d"), "offset"),
+        (lambda c: anext(c.messages("a", offset="\ud83d")), "offset"),
+        (lambda c: anext(c.messages("a", time=datetime.min.replace(tzinfo=timezone(timedelta(hours=1))))), "omit it"),
         (lambda c: c.create("a", headers=["A"]), "Pass a dict"),
         (lambda c: c.create("a", ttl_seconds=0.5), "whole number"),
         (lambda c: c.writer("a", lease_seconds=-1), "whole number"),

@@ -92,6 +92,30 @@ def test_an_exception_appends_the_will(client: blocking.Mainstem, name: str, err
     assert [list(client.messages(f"{name}/{i}")) for i in "12"] == [["a", WILL]] * 2
 
 
+def test_pipe_does_not_take_one_message_apart(client: blocking.Mainstem, name: str) -> None:
+    with pytest.raises(InvalidRequestError, match="source is one message"):
+        client.writer(name, **LEASE).pipe("text")
+    assert list(client.messages(name)) == [WILL]
+
+
+async def test_a_forgotten_writer_ends_its_heartbeats(client: blocking.Mainstem, name: str) -> None:
+    renewing = client.writer(name, **LEASE)._writer._renewing
+    await until(lambda: (gc.collect(), renewing.cancelled())[1])
+
+
+def test_a_callback_cannot_block_the_thread_of_the_client(client: blocking.Mainstem, name: str) -> None:
+    async def callback() -> None:
+        client.info(name)
+
+    assert "Use another thread" in str(client._thread.start(callback()).exception(90))
+
+
+def test_a_token_function_cannot_end_the_thread_of_the_client(cluster: Cluster) -> None:
+    client = blocking.Mainstem(cluster.urls, token=sys.exit, retry_seconds=0)
+    with client, pytest.raises(UnavailableError, match="token function has failed"):
+        client.info("a")
+
+
 def test_threads_share_a_client_and_its_close_ends_their_reads(client: blocking.Mainstem, name: str) -> None:
     with ThreadPoolExecutor(8) as pool:
         numbers = list(pool.map(lambda i: client.append(name, i, create=True), range(24)))
@@ -129,7 +153,7 @@ def test_a_client_works_in_a_notebook_and_in_several_event_loops(client: blockin
 
 def test_a_client_survives_a_fork_and_the_exit(client: blocking.Mainstem, cluster: Cluster, name: str) -> None:
     program = f"""
-import gc, os, sys
+import gc, os, sys, threading
 from mainstem import InvalidRequestError, blocking
 client = blocking.Mainstem({cluster.urls}, token=lambda: "{cluster.api_key}")
 writer = client.writer("{name}", lease_seconds=200)
@@ -138,18 +162,27 @@ client.append("{name}", "parent")
 assert next(reading) == "parent"
 if os.fork() == 0:
     client.append("{name}", "child")
-    try:
-        writer.write("foreign")
-    except InvalidRequestError:
-        del reading, writer
-        gc.collect()
-        sys.exit(0)
-    sys.exit("The child has used the writer of its parent.")
+    for use in lambda: writer.write("foreign"), lambda: next(reading):
+        try:
+            use()
+        except InvalidRequestError:
+            continue
+        sys.exit("The child has used the writer or the read of its parent.")
+    del reading, writer
+    gc.collect()
+    sys.exit(0)
 assert os.wait()[1] == 0
 writer.write("again")
 assert [next(reading), next(reading)] == ["child", "again"]
+
+def outlive_the_main_thread():
+    threading.main_thread().join()
+    client.close()
+    client.append("{name}", "late")
+
+threading.Thread(target=outlive_the_main_thread).start()
 """
     command = [sys.executable, "-W", "error::ResourceWarning", "-W", "ignore::DeprecationWarning", "-c", program]
     result = subprocess.run(command, capture_output=True, text=True, timeout=200)
     assert (result.returncode, result.stderr) == (0, "")
-    assert list(client.messages(name, live=False)) == ["parent", "child", "again"]
+    assert list(client.messages(name, live=False)) == ["parent", "child", "again", "late"]

@@ -1,13 +1,16 @@
 import asyncio
 import itertools
+import math
 from contextlib import aclosing
 from datetime import datetime, timezone
+from typing import Any
 
 import pytest
 from aiohttp import web
 
-from mainstem import Folder, InvalidRequestError, NotFoundError, _reader, path
+from mainstem import Folder, InvalidRequestError, NotFoundError, UnavailableError, _connection, _reader, path
 
+from cluster import Cluster
 from support import Connect, Proxy, collect, until
 
 
@@ -27,6 +30,7 @@ async def test_begins_at_each_kind_of_position(connect: Connect, name: str) -> N
         ({"tail": 2}, 3),
         ({"checkpoint": "second"}, 3),
         ({"time": datetime(2000, 1, 1, tzinfo=timezone.utc)}, 0),
+        ({"time": datetime.min.replace(tzinfo=timezone.utc)}, 0),
     ]:
         batches = await collect(client.read(name, live=False, **position))
         assert (batches[0].index, batches[0].messages) == (first, list(range(first, 6))), position
@@ -111,6 +115,71 @@ async def test_fails_when_the_stream_is_deleted(connect: Connect, name: str) -> 
     await client.delete(name)
     with pytest.raises(NotFoundError):
         await anext(reading)
+
+
+@pytest.mark.parametrize("live", [False, True])
+async def test_leaves_a_node_without_a_leader(
+    connect: Connect, cluster: Cluster, proxy: Proxy, name: str, live: bool
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if len(proxy.requests) > 200:
+            return web.Response(status=400)
+        if request.query["offset"] == "now":
+            return web.json_response({"reason": "NO_LEADER"}, status=503)
+        headers = {"Stream-Next-Offset": offset, "Stream-Staleness": "9000"}
+        return web.json_response(["a"] if request.query["offset"] == "-1" else [], headers=headers)
+
+    await connect().append(name, "a", create=True)
+    offset, proxy.handle = (await connect().info(name)).offset, handle
+    await connect().stop(name, "b")
+    with pytest.raises(UnavailableError) as raised:
+        await collect(connect(proxy.url, retry_seconds=0).messages(name, live=live))
+    assert (raised.value.reason, len(proxy.requests)) == ("NO_LEADER", 3)
+    assert await collect(connect([proxy.url, *cluster.urls]).messages(name, live=live)) == ["a", "b"]
+
+
+async def test_only_a_read_without_a_token_bypasses_caches(connect: Connect, proxy: Proxy) -> None:
+    respond_with(proxy, "[]")
+    for token in None, None, "key", "key":
+        await collect(connect(proxy.url, token=token).messages("a", live=False))
+    paths = [request.raw_path for request in proxy.requests]
+    assert paths[0] != paths[1] and paths[2:] == ["/v1/stream/a?offset=-1"] * 2
+
+
+async def test_reads_a_huge_number_and_names_a_deep_message(connect: Connect, proxy: Proxy) -> None:
+    respond_with(proxy, f"[{'9' * 5000},{2**70 + 1}]")
+    # Early releases of Python 3.10 have no limit for integers.
+    assert await collect(connect(proxy.url).messages("a", live=False)) in (
+        [math.inf, 2**70 + 1],
+        [10**5000 - 1, 2**70 + 1],
+    )
+    respond_with(proxy, "[" * 500_000 + "]" * 500_000)
+    with pytest.raises(InvalidRequestError, match="nested too deeply"):
+        await collect(connect(proxy.url).messages("a", live=False))
+
+
+def respond_with(proxy: Proxy, body: str) -> None:
+    headers = {"Content-Type": "application/json", "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true"}
+    proxy.respond(200, body, **headers)
+
+
+async def test_closing_the_client_ends_a_live_read_that_has_just_begun(
+    connect: Connect, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        await web.StreamResponse(headers={"Content-Type": "text/event-stream"}).prepare(request)
+        return await proxy.hang(request)
+
+    async def stream_and_close(*args: Any) -> _connection.Response:
+        response = await stream(*args)
+        await client.aclose()
+        return response
+
+    client, stream, proxy.handle = connect(proxy.url), _connection.Connection.stream, handle
+    monkeypatch.setattr(_connection.Connection, "stream", stream_and_close)
+    monkeypatch.setattr(_reader.random, "random", lambda: 0)
+    with pytest.raises(UnavailableError, match="client was closed"):
+        await anext(client.follow("a/"))
 
 
 async def test_refuses_a_stream_of_another_type(connect: Connect, name: str) -> None:

@@ -5,6 +5,7 @@ import enum
 import math
 import uuid
 from collections.abc import AsyncIterator
+from types import SimpleNamespace
 from typing import Any
 
 import pydantic
@@ -19,6 +20,7 @@ from mainstem import (
     NotFoundError,
     UnavailableError,
     _connection,
+    _producer,
     _writer,
 )
 
@@ -139,6 +141,28 @@ async def test_closes_the_response_of_a_model_after_a_stop(connect: Connect, nam
     assert response.is_closed
 
 
+async def test_a_stop_does_not_interrupt_the_cleanup_of_a_model(
+    connect: Connect, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    steps = []
+
+    async def model() -> AsyncIterator[str]:
+        try:
+            # `pipe` waits for such a large message, so it gets the error itself.
+            yield "a" * 100
+        finally:
+            for step in range(10):
+                await asyncio.sleep(0)
+                steps.append(step)
+
+    monkeypatch.setattr(_writer, "BACKLOG_BYTES_MAX", 10)
+    monkeypatch.setattr(_writer, "_CLEANUP_SECONDS", 90)
+    writer = await connect().writer(name, lease_seconds=0)
+    await connect().stop(name)
+    assert await writer.pipe(model()) == "stopped"
+    assert steps == list(range(10))
+
+
 @pytest.mark.parametrize("error", [ValueError("model"), ClosedError("of another stream")])
 async def test_appends_the_will_at_once_if_the_model_fails(connect: Connect, name: str, error: Exception) -> None:
     writer = await connect().writer(name, **LEASE)
@@ -177,6 +201,21 @@ async def test_appends_the_will_and_nothing_after_a_rejected_message(connect: Co
     assert await collect(connect().messages(name)) == ["a", WILL]
 
 
+@pytest.mark.parametrize("is_claim", [False, True])
+async def test_closes_a_full_stream_without_the_will_unless_it_has_only_claimed_it(
+    connect: Connect, proxy: Proxy, name: str, is_claim: bool
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        return web.Response(status=413) if await request.read() else await proxy.forward(request)
+
+    proxy.handle = handle
+    with pytest.raises(InvalidRequestError, match="413"):
+        async with connect(proxy.url).writer(name, will=WILL, lease_seconds=0) as writer:
+            await (writer.claim if is_claim else writer.write)("a")
+    await asyncio.wait([writer._closing])
+    assert (await connect().info(name)).closed != is_claim
+
+
 async def test_a_silent_writer_renews_its_lease_until_it_ends(connect: Connect, proxy: Proxy, name: str) -> None:
     async with connect(proxy.url).writer(name, **LEASE):
         await until(lambda: len(proxy.heartbeats()) >= 3)
@@ -200,6 +239,75 @@ async def test_an_expired_lease_is_an_error_and_no_stop(connect: Connect, proxy:
     with pytest.raises(LeaseExpiredError, match="raise lease_seconds"):
         await piping
     assert model.has_ended
+
+
+@pytest.mark.parametrize("will", [None, WILL])
+@pytest.mark.parametrize(("pauses", "kind"), [([150, 150], ClosedError), ([0, 200], LeaseExpiredError)])
+async def test_the_clock_tells_an_expiry_from_a_stop_if_no_will_can_be_read(
+    connect: Connect,
+    proxy: Proxy,
+    name: str,
+    monkeypatch: pytest.MonkeyPatch,
+    will: object,
+    pauses: list[int],
+    kind: type[Exception],
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        return web.Response(status=403) if request.method == "GET" else await proxy.forward(request)
+
+    now, proxy.handle = 1000, handle
+    for module in _writer, _producer:
+        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: now))
+    writer = await connect(proxy.url).writer(name, will=will, lease_seconds=200)
+    writer._end_heartbeats()
+    now += pauses[0]
+    await writer.write("a")
+    await connect().stop(name)
+    now += pauses[1]
+    with pytest.raises(ClosedError) as raised:
+        await writer.write("b")
+    assert raised.type is kind
+
+
+async def test_names_the_remedy_if_the_answer_is_finished(connect: Connect, name: str) -> None:
+    client = connect()
+    await client.create(name)
+    with pytest.raises(ConflictError, match="different closed status"):
+        await client.create(name, headers={"stream-closed": "true"})
+    await client.stop(name)
+    with pytest.raises(ConflictError, match=r"is closed\. Use a new name") as raised:
+        await client.writer(name)
+    assert (raised.value.status, raised.value.reason) == (409, "CONFIG_MISMATCH")
+
+
+async def test_names_the_forks_that_keep_a_stream_from_being_created(connect: Connect, proxy: Proxy) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        status, reason = (409, "PATH_SOFT_DELETED") if request.method == "PUT" else (410, "STREAM_GONE")
+        return web.json_response({"reason": reason}, status=status)
+
+    proxy.handle = handle
+    with pytest.raises(ConflictError):
+        await connect(proxy.url).append("a", 1, create=True)
+
+
+async def test_refuses_a_write_from_another_thread(connect: Connect, name: str) -> None:
+    async with connect().writer(name, lease_seconds=0) as writer:
+        with pytest.raises(InvalidRequestError, match="another event loop or thread"):
+            await asyncio.to_thread(writer.write, "a")
+    assert await collect(connect().messages(name)) == []
+
+
+@pytest.mark.filterwarnings("error::ResourceWarning")
+async def test_repeats_a_large_append_whole(connect: Connect, proxy: Proxy) -> None:
+    sizes = []
+
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        sizes.append(len(await request.content.read()))
+        return web.Response(status=200 if sizes[1:] else 503, headers={"Stream-Next-Offset": "1"})
+
+    proxy.handle = handle
+    await connect(proxy.url).append("a", "a" * 1_100_000)
+    assert sizes == [1_100_004] * 2
 
 
 async def test_does_not_bring_a_deleted_stream_back_through_a_rule(connect: Connect, name: str) -> None:
@@ -269,6 +377,17 @@ async def test_closing_the_client_ends_its_writers_and_readers(connect: Connect,
     results = await asyncio.gather(piping, reading, appending, return_exceptions=True)
     assert [type(result) for result in results] == [UnavailableError] * 3
     assert model.has_ended
+
+
+async def test_a_cancelled_aclose_leaves_no_socket(connect: Connect, name: str) -> None:
+    client = connect()
+    await client.writer(name, **LEASE)
+    session, closing = client._connection._session, asyncio.create_task(client.aclose())
+    await asyncio.sleep(0)
+    # A cancel scope of anyio repeats the cancellation in this way.
+    while closing.cancel():  # noqa: ASYNC110
+        await asyncio.sleep(0)
+    assert closing.cancelled() and session.closed
 
 
 async def test_concurrent_appends_keep_their_order(connect: Connect, proxy: Proxy, name: str) -> None:

@@ -8,7 +8,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from . import _reader
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
@@ -187,8 +187,12 @@ class Mainstem:
         local = self._local
 
         async def put() -> None:
-            with suppress(ConflictError):
+            try:
                 await _put(local.connection, name, settings)
+            except ConflictError as error:
+                # Otherwise another client has just created the stream.
+                if error.reason == "PATH_SOFT_DELETED":
+                    raise
 
         return await local.producer(name).add(texts, all_headers, create=put if create else None, alone=bool(headers))
 
@@ -231,7 +235,8 @@ class Mainstem:
 
     async def page(self, name: str, *, before: str | None = None, limit: int = 50) -> Page:
         """Returns the whole appends with the last `limit` messages before `before` (the end), oldest first."""
-        path = f"{self._connection.path_of(name)}?before={quote(str(before or 'now'))}&limit={quote(str(limit))}"
+        query = urlencode({"before": before or "now", "limit": limit}, errors="replace")
+        path = f"{self._connection.path_of(name)}?{query}"
         return _reader.page_of(await self._connection.stream(Request("GET", path)), name)
 
     async def info(self, name: str) -> StreamInfo | None:
@@ -315,7 +320,14 @@ class Mainstem:
 
 
 async def _put(connection: Connection, name: str, settings: Mapping[str, str]) -> Response:
-    return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}))
+    try:
+        return await connection.stream(Request("PUT", connection.path_of(name), {**JSON, **settings}))
+    except ConflictError as error:
+        # The server has one reason for all differences, and its remedy would create a closed stream.
+        if "different closed status" in str(error) and "Stream-Closed" not in settings:
+            text = f"{name} exists and is closed. Use a new name, or delete the stream first."
+            raise ConflictError(text, status=error.status, reason=error.reason) from None
+        raise
 
 
 def _settings(ttl_seconds: int | None, headers: Mapping[str, str] | None) -> dict[str, str]:

@@ -5,21 +5,23 @@ The HTTP library is aiohttp. With 100 concurrent appends, it needs 0.25 ms of CP
 
 import asyncio
 import ctypes
-import json
+import io
+import math
 import os
 import random
 import re
 import time
 import weakref
 from collections.abc import AsyncGenerator, Coroutine, Mapping, Sequence
-from dataclasses import dataclass, field
-from ssl import SSLContext
+from dataclasses import dataclass, field, replace
+from ssl import SSLContext, SSLError
 from typing import Any, TypeVar
 
 import aiohttp
 from yarl import URL
 
 from ._credentials import Credentials, Token, checked
+from ._messages import decode
 from ._names import escape_name
 from .errors import URL_REMEDY, InvalidRequestError, MainstemError, UnavailableError, WrongUrlError, error_of
 
@@ -30,6 +32,8 @@ REQUEST_SILENCE_SECONDS = 15.0
 LIVE_SILENCE_SECONDS = 45.0
 # A node is silent during an upload, which can be this slow.
 _UPLOAD_BYTES_PER_SECOND = 50_000
+# aiohttp warns of a larger body, unless it can read it in parts.
+_WRITE_BYTES_MAX = 1024 * 1024
 _RETRY_SECONDS = 60.0
 # Without any response so far, a wrong URL is more probable than an outage.
 _FIRST_CONTACT_SECONDS = 2.0
@@ -38,6 +42,8 @@ _FIRST_CONTACT_SECONDS = 2.0
 _TURN_SECONDS = 0.001
 _TURNS_AT_ONCE = 100
 _TURN_WAIT_SECONDS_MAX = 0.5
+
+_CA_REMEDY = 'For a private CA, pass ssl=ssl.create_default_context(cafile="ca.pem").'
 
 JSON = {"Content-Type": "application/json"}
 # With this header, a rule of the server neither creates a missing stream nor waits for it.
@@ -55,8 +61,8 @@ class Request:
     is_live: bool = False
     # The request continues an operation, so the last result of the token function is sufficient.
     keeps_token: bool = False
-    # How long one attempt can receive nothing.
-    silence_seconds: float | None = None
+    # How long one attempt can receive nothing, if this is less than usual.
+    silence_seconds: float = math.inf
 
 
 @dataclass
@@ -72,7 +78,7 @@ class Response:
     def json(self, key: str | None = None) -> Any:
         """Returns the body. With `key`, it must be an object with this field."""
         try:
-            value = json.loads(self.body)
+            value = decode(self.body)
         except ValueError:
             raise self.foreign() from None
         if key and not (isinstance(value, dict) and key in value):
@@ -106,6 +112,8 @@ class Cluster:
         if retry_seconds is not None and not (isinstance(retry_seconds, int | float) and retry_seconds >= 0):
             raise InvalidRequestError("retry_seconds is negative or no number. Pass 0 or more, or math.inf.")
         self.retry_seconds = retry_seconds
+        if not isinstance(ssl, SSLContext | None):
+            raise InvalidRequestError(f"ssl has the type {type(ssl).__name__}. {_CA_REMEDY}")
         self.ssl = ssl
         self.current = 0
         self.was_contacted = False
@@ -146,8 +154,10 @@ class Connection:
         return task
 
     async def close(self) -> None:
-        await self._end_work()
-        await self._lifetime.aclose()
+        try:
+            await self._end_work()
+        finally:
+            await self._lifetime.aclose()
 
     def next_turn(self) -> float:
         """Reserves a turn for an append, and returns the seconds until then."""
@@ -161,6 +171,11 @@ class Connection:
 
     async def stream(self, request: Request) -> Response:
         """Sends a request for a stream, and raises an error unless it succeeds."""
+        has_token = self._credentials or "Authorization" in self.cluster.headers
+        if request.method == "GET" and not request.is_live and not has_token:
+            # A shared cache may keep these responses, and would show an old end of the stream as the current one. Many
+            # caches ignore the Cache-Control of a request.
+            request = replace(request, path=f"{request.path}&cursor={int.from_bytes(os.urandom(6), 'big')}")
         response = await self.request(request)
         if not response.events and (request.is_live or "Stream-Next-Offset" not in response.headers):
             raise response.foreign()
@@ -218,7 +233,8 @@ class Connection:
         assert events
         self._live_reads[events] = response.node
         try:
-            while chunk := await events.content.readany():
+            # If the client has closed the session before this call, aiohttp would raise RuntimeError.
+            while not self.is_closed and (chunk := await events.content.readany()):
                 yield chunk
         except asyncio.TimeoutError:
             self._leave_silent(response.node)
@@ -252,6 +268,11 @@ class Connection:
             raise self._unreachable("timeout") from cause
         except aiohttp.TooManyRedirects as cause:
             return Response(self.cluster.nodes[node] + request.path.partition("?")[0], cause.history[-1].status, {})
+        except aiohttp.ClientConnectorCertificateError as cause:
+            remedy = f"Check the host name and the certificate. {_CA_REMEDY}"
+            raise self._unreachable(str(cause.certificate_error), remedy) from cause
+        except SSLError as cause:
+            raise self._unreachable(str(cause), "Check that the node uses TLS, and accepts this client.") from cause
         except (aiohttp.ClientError, OSError) as cause:
             # The text of a ClientResponseError would contain the query, and its repr the token.
             if isinstance(cause, aiohttp.ClientResponseError):
@@ -263,7 +284,7 @@ class Connection:
     ) -> Response:
         url = self.cluster.nodes[node] + request.path
         is_read = request.method == "GET"
-        silence = request.silence_seconds or REQUEST_SILENCE_SECONDS
+        silence = min(request.silence_seconds, REQUEST_SILENCE_SECONDS)
         if is_read:
             timeout = aiohttp.ClientTimeout(
                 connect=silence, sock_read=LIVE_SILENCE_SECONDS if request.is_live else silence
@@ -275,7 +296,7 @@ class Connection:
             request.method,
             URL(url, encoded=True),
             headers=headers,
-            data=request.body or None,
+            data=io.BytesIO(request.body) if len(request.body) > _WRITE_BYTES_MAX else request.body or None,
             timeout=timeout,
             allow_redirects=is_read,
         )
@@ -297,11 +318,11 @@ class Connection:
             if its_node == node != self.cluster.current:
                 attempt.cancel()
 
-    def _unreachable(self, cause: str) -> MainstemError:
+    def _unreachable(self, cause: str, remedy: str = "") -> MainstemError:
         text = f"No node responds at {', '.join(self.cluster.nodes)} ({cause})."
         if self.cluster.was_contacted:
-            return UnavailableError(f"{text} Run mainstem doctor.")
-        return WrongUrlError(f"{text} Check url, and start the node.")
+            return UnavailableError(f"{text} {remedy or 'Run mainstem doctor.'}")
+        return WrongUrlError(f"{text} {remedy or 'Check url, and start the node.'}")
 
     def _forget(self, task: asyncio.Task[Any]) -> None:
         self._tasks.discard(task)
@@ -318,8 +339,9 @@ class Connection:
         try:
             yield session
         finally:
-            await self._end_work()
-            await session.close()
+            # A cancellation must not leave the sockets open.
+            async with session:
+                await self._end_work()
 
     async def _end_work(self) -> None:
         self.is_closed = True
@@ -339,7 +361,8 @@ def checked_headers(headers: Mapping[str, str] | None) -> dict[str, str]:
     if not isinstance(headers, Mapping | None):
         raise InvalidRequestError(f"headers has the type {type(headers).__name__}. Pass a dict.")
     for name, value in (headers or {}).items():
-        if not (isinstance(value, str) and re.fullmatch(r"[\w-]+", str(name), re.ASCII) and value.isprintable()):
+        is_name = isinstance(name, str) and re.fullmatch(r"[\w-]+", name, re.ASCII)
+        if not (is_name and isinstance(value, str) and value.isprintable()):
             raise InvalidRequestError(f"The header {name!r} is invalid. Pass a name and a str with one line.")
     # The names of this package have this form, so no header is sent twice.
     return {name.title().replace("-Ttl", "-TTL"): value for name, value in (headers or {}).items()}
@@ -364,6 +387,7 @@ def _discard(attempt: asyncio.Task[Response]) -> None:
 def _address_of(text: str, base_path: str) -> str:
     try:
         url = URL(text.strip())
+        (url.host or "").encode("idna")  # The resolver would raise this error.
     except ValueError:
         url = URL()
     if url.scheme not in ("http", "https") or not url.host or url.user or url.password or url.query_string:

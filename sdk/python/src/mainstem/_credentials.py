@@ -54,7 +54,7 @@ class Credentials:
         start = time.monotonic()
         self._failure = None
         try:
-            result = await asyncio.wait_for(self._call(), _CALL_SECONDS_MAX)
+            result = await self._call_in_time()
         except AuthenticationError:
             self._last = None
             raise
@@ -79,6 +79,18 @@ class Credentials:
             self._failure = UnavailableError("The token function has returned no token. Check it.")
         else:
             self._last = token
+
+    # Before Python 3.12, asyncio.wait_for loses a cancellation that arrives together with the result.
+    async def _call_in_time(self) -> object:
+        call = asyncio.create_task(self._call())
+        call.add_done_callback(lambda task: task.cancelled() or task.exception())
+        try:
+            await asyncio.wait([call], timeout=_CALL_SECONDS_MAX)
+        finally:
+            is_late = call.cancel()
+        if is_late:
+            raise TimeoutError
+        return call.result()
 
     async def _call(self) -> object:
         if inspect.iscoroutinefunction(self._function):

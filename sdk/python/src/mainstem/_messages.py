@@ -1,4 +1,4 @@
-"""Turns the values of an application into JSON."""
+"""Turns the values of an application into JSON, and back."""
 
 import dataclasses
 import datetime
@@ -29,9 +29,25 @@ def encode(message: object) -> bytes:
     return _Encoded(text, "utf-8", "backslashreplace")
 
 
+def decode(data: bytes) -> Any:
+    """Returns a JSON value. What another client has stored must not keep a reader from the other messages."""
+    try:
+        try:
+            return json.loads(data)
+        except ValueError:
+            # Python refuses an integer with thousands of digits. JavaScript reads it as infinity.
+            return json.loads(data, parse_int=lambda digits: int(digits) if len(digits) < 640 else float(digits))
+    except RecursionError:
+        raise InvalidRequestError("A message is nested too deeply for Python. Read from a later position.") from None
+
+
+def is_one(value: object) -> bool:
+    """Reports whether an iteration would take a message apart, for example into its characters or keys."""
+    return isinstance(value, str | bytes | bytearray | memoryview | Mapping) or hasattr(value, "model_dump")
+
+
 def listed(messages: Iterable[object]) -> list[object]:
-    is_one = isinstance(messages, str | bytes | Mapping) or hasattr(messages, "model_dump")
-    if is_one or not isinstance(messages, Iterable):
+    if is_one(messages) or not isinstance(messages, Iterable):
         raise InvalidRequestError("messages is one message. Pass a list, or use append.")
     return list(messages)
 

@@ -1,6 +1,7 @@
 """Stores the messages of one stream exactly once and in order."""
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
@@ -66,6 +67,8 @@ class Producer:
         """The bytes that are not yet stored."""
         self.seq = 0
         """The number of stored appends."""
+        self.sent_at = 0.0
+        """The monotonic time at which the last stored append was first sent."""
         self._connection = connection
         self._path = path
         self._headers = headers
@@ -148,6 +151,7 @@ class Producer:
                 self._turn = self._connection.loop.create_future()
                 await asyncio.wait([self._turn], timeout=seconds)
             append.is_complete = True
+            start = time.monotonic()
             try:
                 response = await self._post(append)
             except Exception as error:
@@ -157,6 +161,7 @@ class Producer:
                 break
             if self._error:
                 return
+            self.sent_at = start
             self._settle(self._appends.popleft(), response)
         self._sending = None
         self._on_idle(self._error)

@@ -1,7 +1,6 @@
 """Reads of streams and of folders."""
 
 import asyncio
-import json
 import random
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -11,6 +10,7 @@ from typing import Any, TypedDict
 from urllib.parse import quote
 
 from ._connection import Connection, Request, Response
+from ._messages import decode
 from ._names import escape_name
 from .errors import InvalidRequestError
 
@@ -91,13 +91,18 @@ async def batches(connection: Connection, name: str, position: Position, live: b
     path, offset = connection.path_of(name), _offset_of(position)
     # The stored data comes without SSE, because these responses are compressed and state the content type.
     while True:
-        batch = batch_of(await connection.stream(Request("GET", f"{path}?offset={quote(offset)}")), name)
+        request = Request("GET", f"{path}?offset={quote(offset, errors='replace')}")
+        batch = batch_of(await connection.stream(request), name)
         offset = batch.offset
         yield batch
         if batch.closed or (batch.up_to_date and not live):
             return
         if batch.up_to_date:
             break
+        if not batch.messages:
+            # A node without a leader would repeat this response for ever. It refuses this request, which then waits
+            # for a leader or moves to another node.
+            await connection.stream(Request("GET", f"{path}?offset=now"))
     query = f"offset={quote(offset)}"
     while True:
         request = Request("GET", f"{path}?{query}&live=sse", is_live=True, keeps_token=True)
@@ -200,7 +205,7 @@ async def _events(connection: Connection, request: Request) -> AsyncGenerator[li
                 lines = event.split(b"\n")
                 kind = next((line[6:].strip() for line in lines if line.startswith(b"event:")), b"")
                 if data := b"\n".join(line[5:] for line in lines if line.startswith(b"data:")):
-                    events.append((kind, json.loads(data)))
+                    events.append((kind, decode(data)))
             del buffer[: end + 2]
             if events:
                 yield events
@@ -219,6 +224,9 @@ def _offset_of(position: Position) -> str:
     if isinstance(value, datetime):
         if value.utcoffset() is None:
             raise InvalidRequestError("time has no zone. Pass one, as in datetime.now(timezone.utc).")
-        value = value.astimezone(timezone.utc).isoformat()
+        try:
+            value = value.astimezone(timezone.utc).isoformat()
+        except OverflowError:
+            raise InvalidRequestError("time is out of range in UTC. To read from the start, omit it.") from None
     # The server checks the value.
     return str(value) if key == "offset" else f"{key}:{value}"

@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import json
 import re
+import time
 import uuid
 from collections.abc import AsyncIterable, Callable, Coroutine, Generator
 from contextlib import suppress
@@ -26,6 +27,8 @@ MESSAGE_BYTES = 256
 _EXPLAIN_SECONDS = 3.0
 # An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
 _WILL_SECONDS = 5.0
+# After an abort, a source that is already being closed has this time until it is cancelled.
+_CLEANUP_SECONDS = 5.0
 
 _CLOSED = {"Stream-Closed": "true"}
 
@@ -80,6 +83,8 @@ class Writer:
         # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
         self._is_reported = False
         self._heartbeat: asyncio.Task[None] | None = None
+        # The start of the last successful heartbeat.
+        self._renewed_at = time.monotonic()
         self._renewing = connection.start(self._renew(put.status == 201)) if lease.seconds else None
         if self._renewing:
             self._renewing.add_done_callback(self._on_renewed)
@@ -98,6 +103,7 @@ class Writer:
 
     async def flush(self) -> None:
         """Waits until all messages are stored."""
+        self._check_loop()
         await self._producer.stored()
 
     async def claim(self, message: object) -> bool:
@@ -121,6 +127,7 @@ class Writer:
 
     async def release(self) -> None:
         """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
+        self._check_loop()
         self._is_reported = True
         self._closing = self._closing or self._connection.start(self._release())
         await asyncio.shield(self._closing)
@@ -136,7 +143,7 @@ class Writer:
                 raise InvalidRequestError(
                     "The source is no async iterable. Await a coroutine first, or use mainstem.blocking."
                 )
-            await self._until_aborted(self._copy(source))
+            await self._copy_until_aborted(source)
             await self.close()
         except BaseException as error:
             if self._is_stop(error):
@@ -154,7 +161,7 @@ class Writer:
             return
         await (self._give_up() if kind else self.close())
 
-    async def _copy(self, source: AsyncIterable[object]) -> None:
+    async def _copy(self, source: AsyncIterable[object], is_ending: asyncio.Event) -> None:
         values = aiter(source)
         size = 0
         try:
@@ -170,6 +177,7 @@ class Writer:
                     await stored
                     size = 0
         finally:
+            is_ending.set()
             # The streams of the OpenAI and Anthropic packages end their request only in `close`.
             for part in (values,) if values is source else (values, source):
                 close = getattr(part, "aclose", None) or getattr(part, "close", None)
@@ -177,12 +185,16 @@ class Writer:
                     await closing
 
     # The source runs in one task from its first value to its cleanup, as the cancel scopes of anyio require.
-    async def _until_aborted(self, work: Coroutine[Any, Any, None]) -> None:
-        copying = asyncio.create_task(work)
+    async def _copy_until_aborted(self, source: AsyncIterable[object]) -> None:
+        is_ending = asyncio.Event()
+        copying = asyncio.create_task(self._copy(source, is_ending))
         aborted = asyncio.create_task(self.aborted.wait())
         copying.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
             await asyncio.wait([copying, aborted], return_when=asyncio.FIRST_COMPLETED)
+            # If the copy has noticed the abort itself, a cancellation would interrupt the cleanup of the source.
+            if is_ending.is_set():
+                await asyncio.wait([copying], timeout=_CLEANUP_SECONDS)
         finally:
             copying.cancel()
             aborted.cancel()
@@ -197,7 +209,15 @@ class Writer:
     async def _give_up(self) -> None:
         await asyncio.wait([self._close(self._lease.will)], timeout=_WILL_SECONDS)
 
+    # In another thread, a message could join an append that is already sent, and would be lost.
+    def _check_loop(self) -> None:
+        with suppress(RuntimeError):
+            if asyncio.get_running_loop() is self._connection.loop:
+                return
+        raise InvalidRequestError("The writer belongs to another event loop or thread. Use mainstem.blocking.")
+
     def _add(self, messages: list[bytes], headers: dict[str, str]) -> Stored:
+        self._check_loop()
         if self._closing and not self.error:
             error = ClosedError(f"The writer of {self.name} has ended. Write before close.")
             return rejected(self._connection.loop.create_future(), error)
@@ -212,13 +232,22 @@ class Writer:
         try:
             await closed
         except InvalidRequestError:
-            # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
-            headers = {**JSON, **_CLOSED, **self._binding}
-            with suppress(MainstemError):
-                await self._request(Request("POST", self._path, headers, array_of(self._lease.will)))
+            # After a rejected claim, the stream can belong to another writer.
+            if not (self._claiming and self._claiming.exception()):
+                with suppress(MainstemError):
+                    await self._close_after_rejection()
             raise
         finally:
             self._end_heartbeats()
+
+    # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
+    async def _close_after_rejection(self) -> None:
+        headers = {**JSON, **_CLOSED, **self._binding}
+        try:
+            await self._request(Request("POST", self._path, headers, array_of(self._lease.will)))
+        except InvalidRequestError:
+            # A full stream or folder has no room for the will either. The end of a lease also omits such a will.
+            await self._request(Request("POST", self._path, headers))
 
     async def _release(self) -> None:
         await self._producer.stored()
@@ -252,19 +281,22 @@ class Writer:
             if task:
                 task.cancel()
 
-    # A stop and the end of the lease both close the stream. Only the latter appends the will.
     async def _explain(self, error: Exception) -> Exception:
         is_claim = self._claiming and not self._claiming.done()
-        if not isinstance(error, ClosedError) or not self._lease.will or is_claim:
-            return error
-        try:
-            page = await asyncio.wait_for(self._read("before=now&limit=1"), _EXPLAIN_SECONDS)
-            if page.json()[-1:] != [json.loads(self._lease.will[0])]:
-                return error
-        except (MainstemError, asyncio.TimeoutError):
+        if not isinstance(error, ClosedError) or is_claim or not await self._has_expired():
             return error
         text = f"The lease of {self.name} has expired. If the event loop was blocked or offline, raise lease_seconds."
         return LeaseExpiredError(text, status=error.status, reason=error.reason)
+
+    # A stop and the end of the lease both close the stream. Only the latter appends the will.
+    async def _has_expired(self) -> bool:
+        is_overdue = 0 < self._lease.seconds <= time.monotonic() - max(self._renewed_at, self._producer.sent_at)
+        if self._lease.will:
+            with suppress(MainstemError, asyncio.TimeoutError):
+                page = await asyncio.wait_for(self._read("before=now&limit=1"), _EXPLAIN_SECONDS)
+                return bool(page.json()[-1:] == [json.loads(self._lease.will[0])])
+        # The writer has no will, or its token cannot read.
+        return is_overdue
 
     async def _renew(self, has_lease: bool) -> None:
         interval = min(_HEARTBEAT_SECONDS, self._lease.seconds / 4)
@@ -283,12 +315,14 @@ class Writer:
             await asyncio.sleep(interval)
 
     async def _beat(self, has_lease: bool) -> None:
+        start = time.monotonic()
         try:
             if has_lease:
                 await self._check_stream()
             headers = {**self._lease.headers(), **self._producer.headers}
             # A node that hangs must leave time to reach another one.
             await self._request(Request("POST", self._path, headers, silence_seconds=self._lease.seconds / 3))
+            self._renewed_at = start
         except MainstemError as error:
             cause = error if self._closing else await self._explain(error)
             # After close, a heartbeat can find the stream closed before the response to the last append arrives.

@@ -10,7 +10,7 @@ import queue
 import threading
 import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
-from concurrent.futures import CancelledError, Future
+from concurrent.futures import CancelledError, Future, ThreadPoolExecutor
 from contextlib import aclosing, closing, suppress
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 from . import _client, _writer
 from ._connection import closed_client, keep_forever
 from ._credentials import Token
-from ._messages import checkpoint_headers, encode, listed
+from ._messages import checkpoint_headers, encode, is_one, listed
 from ._reader import Position
 from .errors import InvalidRequestError
 
@@ -159,6 +159,8 @@ class Writer:
         self._thread = thread
         self._writer = writer
         writer._on_abort = self.aborted.set
+        # Nobody can end a forgotten writer, so its lease must expire.
+        weakref.finalize(self, thread.call, functools.partial(_abandon, weakref.ref(writer)))
 
     @property
     def error(self) -> Exception | None:
@@ -205,6 +207,8 @@ class Writer:
         try:
             if not isinstance(source, Iterable):
                 raise InvalidRequestError("The source is not iterable. For an async source, use mainstem.Mainstem.")
+            if is_one(source):
+                raise InvalidRequestError("The source is one message. Pass a list or a generator, or use write.")
             self._copy(source)
             self.close()
         except BaseException as error:
@@ -253,26 +257,34 @@ class _Thread:
         self._client = client
         self._pid = os.getpid()
         self._thread = threading.Thread(target=self._serve, name="mainstem", daemon=True)
-        # It guards the next fields, so that no work arrives after the stop.
-        self._lock = threading.Lock()
+        # It guards the next fields, so that no work arrives after the stop. Finalizers and signal handlers can use the
+        # client while their thread has the lock.
+        self._lock = threading.RLock()
         self._loop: asyncio.AbstractEventLoop | None = None
         self._is_stopped = False
 
     def start(self, work: Coroutine[Any, Any, T]) -> Future[T]:
         if self._pid != os.getpid():
             work.close()
-            raise InvalidRequestError("The writer belongs to the parent process. Create it after the fork.")
+            raise _inherited("writer")
         with self._lock:
             if self._is_stopped:
                 work.close()
                 raise closed_client()
             if not self._loop:
                 self._loop = asyncio.new_event_loop()
+                self._loop.set_default_executor(_DaemonExecutor())
                 self._thread.start()
             return asyncio.run_coroutine_threadsafe(work, self._loop)
 
+    def call(self, function: Callable[[], object]) -> None:
+        """Lets the loop call a function, unless the loop is closed or belongs to the parent process."""
+        if self._loop and self._pid == os.getpid():
+            with suppress(RuntimeError):
+                self._loop.call_soon_threadsafe(function)
+
     def run(self, work: Coroutine[Any, Any, T]) -> T:
-        future = self.start(work)
+        future = self._start_elsewhere(work)
         try:
             return _result(future)
         finally:
@@ -289,14 +301,14 @@ class _Thread:
                     values.put((value, wanted))
                     await wanted.wait()
 
-        future = self.start(copy())
+        future = self._start_elsewhere(copy())
         future.add_done_callback(lambda _: values.put(None))
-        assert self._loop
         try:
             while item := values.get():
                 yield item[0]
-                with suppress(RuntimeError):  # The loop is closed, and has ended the future.
-                    self._loop.call_soon_threadsafe(item[1].set)
+                if self._pid != os.getpid():
+                    raise _inherited("read")
+                self.call(item[1].set)
             _result(future)
         finally:
             if self._pid == os.getpid():
@@ -313,6 +325,13 @@ class _Thread:
             if self._thread is not threading.current_thread():
                 self._thread.join()
 
+    # The loop cannot wait for itself. Its thread runs the callbacks of futures, and any finalizer.
+    def _start_elsewhere(self, work: Coroutine[Any, Any, T]) -> Future[T]:
+        if self._thread is threading.current_thread():
+            work.close()
+            raise InvalidRequestError("A callback in the thread of the client cannot wait for it. Use another thread.")
+        return self.start(work)
+
     def _serve(self) -> None:
         assert self._loop
         with closing(self._loop) as loop:
@@ -326,6 +345,34 @@ class _Thread:
             for task in tasks:
                 task.cancel()
             await asyncio.wait(tasks)
+
+
+class _DaemonExecutor(ThreadPoolExecutor):
+    """Runs name lookups and token functions. A pool would refuse them as soon as the main thread has ended."""
+
+    def submit(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        future: Future[T] = Future()
+        future.set_running_or_notify_cancel()
+
+        def run() -> None:
+            try:
+                future.set_result(function(*args, **kwargs))
+            except BaseException as error:
+                # SystemExit would end the loop.
+                future.set_exception(error if isinstance(error, Exception) else RuntimeError(repr(error)))
+
+        threading.Thread(target=run, daemon=True).start()
+        return future
+
+
+# The reference is weak, because the traceback of an error leads from the writer back to its blocking one.
+def _abandon(reference: weakref.ref[_writer.Writer]) -> None:
+    if writer := reference():
+        writer._end_heartbeats()
+
+
+def _inherited(kind: str) -> InvalidRequestError:
+    return InvalidRequestError(f"The {kind} belongs to the parent process. Create it after the fork.")
 
 
 def _result(future: Future[T]) -> T:

@@ -63,6 +63,13 @@ class WebhookError(MainstemError):
 
 
 URL_REMEDY = "Set url to the address of a node."
+# These responses come from a proxy, or from a node that has not read the request.
+_REMEDIES_WITHOUT_REASON = {
+    400: "If the node uses TLS, begin url with https.",
+    413: "Send less, or raise the limit of the proxy for bodies.",
+    414: "Use a shorter name.",
+    431: "Use a shorter name, will or token.",
+}
 
 
 def error_of(request: str, status: int, body: bytes) -> MainstemError:
@@ -98,4 +105,4 @@ def _classify(status: int, reason: str | None) -> tuple[type[MainstemError], str
         return UnavailableError, ""
     if status >= 500:
         return UnavailableError, "Run mainstem doctor."
-    return InvalidRequestError, ""
+    return InvalidRequestError, "" if reason else _REMEDIES_WITHOUT_REASON.get(status, "")
