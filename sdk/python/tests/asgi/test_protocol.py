@@ -10,6 +10,8 @@ from collections.abc import AsyncIterator, Iterable
 from typing import Any
 
 import pytest
+from starlette.middleware.base import BaseHTTPMiddleware
+from starlette.middleware.cors import CORSMiddleware
 from starlette.middleware.gzip import GZipMiddleware
 from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
@@ -104,7 +106,7 @@ def test_events_do_not_depend_on_chunks() -> None:
 
 async def test_events_get_ids_and_nothing_else(client: Mainstem) -> None:
     long = "data: " + "€" * 70_000
-    chunks = [b"id: own\r\ndata: \xe2\x82", b"\xac\r\n\r", b"\n: ping\n\n", f"{long}\n\ndata: rest".encode()]
+    chunks = [b"\ni", b"d: own\r\ndata: \xe2\x82", b"\xac\r\n\r", b"\n: ping\n\n", f"{long}\n\ndata: rest".encode()]
     app = wrap(GZipMiddleware(streaming(chunks), exclude_content_types=()), client)
     asked = await ask(app)
     run = re.findall(r"id: (a\.\w+)\.1\n", asked.body.decode())[0]
@@ -114,7 +116,27 @@ async def test_events_get_ids_and_nothing_else(client: Mainstem) -> None:
     assert resumed.body.decode() == rest
     assert resumed.headers["content-type"] == asked.headers["content-type"]
     assert (asked.headers["set-cookie"], resumed.headers.get("set-cookie")) == ("session=1", None)
-    assert resumed.headers["cache-control"] == "no-store"
+    assert (resumed.headers["cache-control"], resumed.headers["x-content-type-options"]) == ("no-store", "nosniff")
+
+
+async def test_outer_middlewares_serve_resumed_answers(client: Mainstem) -> None:
+    app = wrap(streaming([body := b'{"a":1}\n' * 100], "application/x-ndjson"), client)
+    app = BaseHTTPMiddleware(app, dispatch=lambda request, call_next: call_next(request))
+    app = CORSMiddleware(GZipMiddleware(app), allow_origins=["http://page"])
+    headers = {"answer-id": "a", "accept-encoding": "gzip", "origin": "http://page"}
+    for call in await Call(app, "POST /chat", headers), await Call(app, "GET /chat/a/stream", headers):
+        assert (gzip.decompress(call.body), call.headers["access-control-allow-origin"]) == (body, "http://page")
+
+
+async def test_ag_ui_gets_no_second_error(client: Mainstem) -> None:
+    events = [b'data: {"type":"RUN_STARTED"}\n\n', b'data: {"type":"RUN_ERROR","message":"own"}\n\n']
+    app = wrap(streaming([*events, RuntimeError("failed")]), client)
+    with pytest.raises(RuntimeError, match="failed"):
+        await (asked := ask(app))
+    run = re.findall(r"id: (a\.\w+)\.1\n", asked.body.decode())[0]
+    assert asked.body.decode().endswith(f'"own"}}\nid: {run}.2\n\nid: {run}.end\n\n')
+    resumed = await Call(app, "GET /chat/a/stream", {"last-event-id": f"{run}.2"})
+    assert resumed.body.decode() == f"id: {run}.end\n\n"
 
 
 @pytest.mark.parametrize(
@@ -123,6 +145,8 @@ async def test_events_get_ids_and_nothing_else(client: Mainstem) -> None:
         ("application/x-ndjson", [b'{"a":"\xe2\x82', b'\xac"}\n', b"", b'{"b":1}\n']),
         ("audio/mpeg", [bytes(range(256)) * 300, b"\xed\xa0\xbd\xed\xb8\x80"]),
         (SSE, [b"Plain text", b" with\n\nid: parts"]),
+        (SSE, [b"\n\n", b"id", b"eas\r\n\r\nof a model"]),
+        (SSE, [b"\n", b"data"]),
     ],
 )
 async def test_other_bodies_pass_unchanged(client: Mainstem, media_type: str, chunks: list[bytes]) -> None:
@@ -162,6 +186,27 @@ async def test_handler_outlives_its_client(client: Mainstem, how: str) -> None:
     await asyncio.wait([asked.task])
     assert asked.task.cancelled() if how == "cancel" else not asked.task.exception()
     await eventually(lambda: (model.runs, model.background_tasks) == (["complete"], 1))
+
+
+async def test_late_response_does_not_replace_a_newer_one(client: Mainstem) -> None:
+    model, gates = Model(allowed=1), []
+
+    async def prepares(scope: Any, receive: Any, send: Any) -> None:
+        gates.append(asyncio.Event())
+        await gates[-1].wait()
+        await chat_app(model)(scope, receive, send)
+
+    first = ask(app := wrap(prepares, client))
+    await eventually(lambda: gates)
+    second = ask(app)
+    await eventually(lambda: len(gates) == 2)
+    gates[1].set()
+    await eventually(lambda: second.body)
+    gates[0].set()
+    assert b"event: stopped" in (await first).body
+    model.finish()
+    assert numbers((await second).body) == list(range(10))
+    assert (await Call(app, "GET /chat/a/stream")).body == second.body
 
 
 async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -265,6 +310,11 @@ async def test_bad_request_names_the_remedy(
 ) -> None:
     call = await Call(wrap(None, client), line, headers)
     assert call.status == 400 and remedy in call.body
+
+
+async def test_long_path_is_no_failure_of_the_store(client: Mainstem) -> None:
+    call = await Call(wrap(None, client, paths=["/{agent}"]), f"GET /{'a' * 2000}/a/stream")
+    assert call.status == 414 and b"Use shorter IDs" in call.body
 
 
 @pytest.mark.parametrize(

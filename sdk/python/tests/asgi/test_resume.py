@@ -7,6 +7,7 @@ import socket
 import sys
 import uuid
 from collections.abc import Callable
+from typing import Any
 
 import aiohttp
 import pytest
@@ -18,6 +19,7 @@ from mainstem import Mainstem
 from mainstem.asgi import _http, _replay
 
 from cluster import Cluster, free_address
+from support import Connect, Proxy
 
 Start = Callable[..., str]
 Errors = list[logging.LogRecord]
@@ -123,6 +125,28 @@ async def test_stop_can_overtake_the_question(start: Start, cluster: Cluster, mo
     tab = await (await user.follow(other, "chat", asked.events[0].id)).until(1)
     model.finish()
     assert (await tab.to_end()).tokens == ALL[1:]
+
+
+async def test_slow_stop_spares_a_later_question(
+    start: Start, client: Mainstem, model: Model, user: User, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    is_held, released, append = asyncio.Event(), asyncio.Event(), client.append
+
+    async def held_append(*args: Any, **options: Any) -> None:
+        is_held.set()
+        await released.wait()
+        await append(*args, **options)
+
+    monkeypatch.setattr(client, "append", held_append)
+    slow, other = start(chat_app(model), mainstem=client), start(chat_app(model))
+    stopping = asyncio.create_task(user.stop(slow, "chat"))
+    await is_held.wait()
+    await user.ask(other, "chat")
+    tab = await user.follow(other, "chat")
+    released.set()
+    assert await stopping == 204
+    model.finish()
+    assert (await tab.to_end()).tokens == ALL
 
 
 @pytest.mark.parametrize("worker", [0, 1])
@@ -241,13 +265,14 @@ async def test_store_dies_in_the_middle(start: Start, fragile_cluster: Cluster, 
     leader = await asyncio.to_thread(fragile_cluster.leader)
     # The workers know only a follower, so its loss is that of the whole store, and the cluster needs no election.
     node = next(node for node in fragile_cluster.nodes if node is not leader)
-    a, b = (
-        start(chat_app(model), mainstem=Mainstem(node.url, token=fragile_cluster.api_key, retry_seconds=3))
-        for _ in "ab"
-    )
+    stores = [Mainstem(node.url, token=fragile_cluster.api_key, retry_seconds=120) for _ in "ab"]
+    a, b = (start(chat_app(model), mainstem=store) for store in stores)
     asked = await user.ask(a)
     tab = await (await user.follow(b, asked.answer)).until(2)
     node.kill()
+    # Before the loss, a slow machine needs all the patience of the clients.
+    for store in stores:
+        store._cluster.retry_seconds = 0
     # A normal end would tell the tab that the answer is complete.
     with pytest.raises(aiohttp.ClientPayloadError):
         await tab.to_end()
@@ -288,12 +313,18 @@ async def test_exception_ends_the_answer_and_reaches_the_server(
     assert errors.pop().exc_info[1] is model.error
 
 
-async def test_deleted_answer_stops_its_model(start: Start, client: Mainstem, model: Model, user: User) -> None:
+@pytest.mark.parametrize("how", ["erase", "close", "close with a message"])
+async def test_other_client_of_the_store_stops_the_model(
+    start: Start, client: Mainstem, model: Model, user: User, how: str
+) -> None:
     owner = uuid.uuid4().hex
     url = start(chat_app(model), owner=lambda _: owner)
     asked = await user.ask(url)
     tab = await user.follow(url, asked.answer)
-    await client.delete_prefix(f"answers/{owner}/")
+    if how == "erase":
+        await client.delete_prefix(f"answers/{owner}/", erase=True)
+    else:
+        await client.stop(await stored_answer(client, owner), None if how == "close" else 7)
     for reading in asked, tab:
         assert [event.text for event in (await reading.to_end()).events] == [STOPPED]
     await eventually(lambda: model.runs == ["interrupted"])
@@ -319,11 +350,13 @@ async def test_other_user_can_neither_read_nor_stop(
         if credentials == "cookie":
             assert "HttpOnly; SameSite=Lax" in asked.response.headers["Set-Cookie"]
             assert "Set-Cookie" not in tab.response.headers
+            # This client has no cookie yet, and must not believe that it has stopped an answer.
+            assert (await other.resume(url, "chat", asked.events[0].id)).status == await other.stop(url, "chat") == 403
 
-        for _ in "without a cookie", "with a cookie":
-            assert (await other.resume(url, "chat", asked.events[0].id)).status == 404
-            assert (await other.resume(url, "chat")).status == 204
-            assert await other.stop(url, "chat") == 204
+        assert (await other.resume(url, "chat")).status == 204
+        assert (await other.resume(url, "chat", asked.events[0].id)).status == 404
+        assert (await other.resume(url, "chat")).status == 204
+        assert await other.stop(url, "chat") == 204
         own = await other.ask(url, "chat")
         (await other.follow(url, "chat")).leave()
         model.finish()
@@ -331,8 +364,11 @@ async def test_other_user_can_neither_read_nor_stop(
             assert (await reading.to_end()).tokens == ALL
 
 
-async def test_request_without_an_owner_is_not_resumable(start: Start, model: Model, user: User) -> None:
-    url = start(chat_app(model), owner=lambda _: None)
+@pytest.mark.parametrize("nobody", [None, False, ""])
+async def test_request_without_an_owner_is_not_resumable(
+    start: Start, model: Model, user: User, nobody: object
+) -> None:
+    url = start(chat_app(model), owner=lambda _: nobody)
     model.finish()
     asked = await (await user.ask(url, "chat")).to_end()
     assert (asked.tokens, asked.answer, asked.events[0].id) == (ALL, "", "")
@@ -361,6 +397,19 @@ async def test_silent_answer_has_keep_alives(
         assert await reading.response.content.readline() == b": keep-alive\n"
     model.finish()
     assert (await asked.to_end()).events == (await tab.to_end()).events
+
+
+async def test_silent_answer_renews_its_ttl(
+    proxy: Proxy, connect: Connect, start: Start, model: Model, user: User, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.05)
+    owner = uuid.uuid4().hex
+    asked = await user.ask(start(chat_app(model), mainstem=connect(proxy.url), owner=lambda _: owner, ttl_seconds=777))
+    # The server renews the TTL with each heartbeat, also if nobody reads the stream.
+    await eventually(lambda: len(proxy.heartbeats()) >= 2)
+    assert [entry.ttl_seconds async for entry in connect().list(f"answers/{owner}/")] == [777]
+    model.finish()
+    assert (await asked.to_end()).tokens == ALL
 
 
 async def test_rules_and_replay_ended(start: Start, model: Model, user: User, no_patience: None) -> None:

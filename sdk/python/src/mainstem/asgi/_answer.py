@@ -43,7 +43,9 @@ class Answer:
         self._splitter = EventSplitter()
         self._outbox = Outbox()
         self._count = 0
-        self._has_body = False
+        self._last = b""
+        # The first bytes of the body, until they show whether it has events.
+        self._beginning: bytes | None = b""
         self._interruption: Interruption | None = None
         self._ended_at: float | None = None
         self._has_refused = False
@@ -121,9 +123,14 @@ class Answer:
         head: dict[str, Any] = {"run": self._run, "at": self._at, "headers": stored, "format": self._format}
         self._recording = Recording(self._place, head, self.stop)
         keep(self._recording.task)
-        if earlier := self._running.get(self._place.name):
-            earlier.stop()
-        self._running[self._place.name] = self
+        # The later question remains, even if the response to the earlier one begins after it.
+        other = self._running.get(self._place.name)
+        if other and other._at > self._at:
+            self.stop()
+        else:
+            if other:
+                other.stop()
+            self._running[self._place.name] = self
         # EventSource would repeat the question if its connection broke before the first ID.
         is_event_source = scope["method"] == "GET" and header(scope["headers"], b"accept") == "text/event-stream"
         if is_event_source and self._format != "raw":
@@ -135,7 +142,7 @@ class Answer:
             if body:
                 self._add_body(recording, body)
             if not has_more:
-                self._add(recording, self._splitter.rest())
+                self._add(recording, self._beginning or self._splitter.rest())
                 self._end(None)
             await recording.room()
             await self._outbox.room(lambda: recording.is_active)
@@ -146,9 +153,14 @@ class Answer:
         await asyncio.sleep(0)
 
     def _add_body(self, recording: Recording, body: bytes) -> None:
-        if not self._has_body and self._format == "sse" and not _events.begins_event(body):
-            self._set_format(recording, "raw")
-        self._has_body = True
+        if self._format == "sse" and self._beginning is not None:
+            body = self._beginning + body
+            has_events = _events.begins_event(body)
+            self._beginning = body if has_events is None else None
+            if has_events is None:
+                return
+            if not has_events:
+                self._set_format(recording, "raw")
         if self._format == "raw":
             self._add(recording, body)
             return
@@ -169,6 +181,7 @@ class Answer:
     def _add(self, recording: Recording, data: bytes) -> None:
         if data:
             self._count += 1
+            self._last = data
             recording.add_text(data)
             self._outbox.add(data, self._count)
 
@@ -187,7 +200,8 @@ class Answer:
             yield chunk
         if not self._outbox.has_overflowed:
             if self._interruption:
-                yield _events.closing_event(self._format, self._interruption, self._place.answer_id, self._run)
+                answer_id = self._place.answer_id
+                yield _events.closing_event(self._format, self._interruption, self._last, answer_id, self._run)
             await asyncio.wait([recording.task], timeout=END_SECONDS)
             return
         try:

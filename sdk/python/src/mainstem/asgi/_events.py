@@ -82,20 +82,26 @@ def format_of(headers: Headers) -> Format:
     return "vercel" if header(headers, VERCEL_HEADER) else "sse"
 
 
-def begins_event(chunk: bytes) -> bool:
-    """Reports whether a body with this first chunk has events. Many handlers label plain text as an event stream."""
-    text = chunk.removeprefix(b"\xef\xbb\xbf").lstrip(b"\r\n")
-    return any(field.startswith(text[: len(field)]) for field in _FIELDS)
+def begins_event(beginning: bytes) -> bool | None:
+    """Reports whether a body has events, or None if that is open. Many handlers label plain text as an event stream."""
+    text = beginning.removeprefix(b"\xef\xbb\xbf").lstrip(b"\r\n")
+    if text.startswith(_FIELDS):
+        return True
+    return None if any(field.startswith(text) for field in _FIELDS) else False
 
 
 def begins_ag_ui(event: bytes) -> bool:
     return bool(re.search(rb'"type":\s*"RUN_STARTED"', event))
 
 
-def closing_event(format: Format, interruption: Interruption, answer: str, run: str) -> bytes:
+def closing_event(format: Format, interruption: Interruption, last: bytes, answer: str, run: str) -> bytes:
     """Returns the end of an interrupted answer. A raw body has no place for it, so its response breaks on a failure."""
+    id_line = EventId(answer, run, None).line()
+    # Many handlers report an exception and raise it again. The client of AG-UI rejects each event after RUN_ERROR.
+    if format == "ag-ui" and re.search(rb'"type":\s*"RUN_ERROR"', last):
+        return b"%b\n\n" % id_line
     if format != "raw":
-        return b"%b\n%b\n\n" % (_CLOSING[format, interruption], EventId(answer, run, None).line())
+        return b"%b\n%b\n\n" % (_CLOSING[format, interruption], id_line)
     if interruption == "incomplete":
         raise BrokenResponseError
     return b""

@@ -34,6 +34,9 @@ from ._replay import Replay
 
 Owner = str | int | UUID | None
 
+# A link can lead to a resumed answer. If it has no content type, a browser must not take the text of a model for HTML.
+_RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
+
 
 class Resumable:
     """Lets a streaming response outlive its connection. Any worker can resume and stop it.
@@ -109,7 +112,9 @@ class Resumable:
         place = Place(self._mainstem, name, answer_id, self._ttl_seconds, self._lease_seconds)
         if is_question:
             return await Answer(place, self._running, cookie).serve(self.app, scope, receive, send)
-        if cookie and not last:
+        if cookie and (last or scope["method"] == "DELETE"):
+            return await reply(send, 403, "The request has no user. Send the cookie or Authorization of the question.")
+        if cookie:
             # A new owner has no answers. With the cookie, a page can resume an answer whose headers it never got.
             return await reply(send, 204, headers=cookie)
         try:
@@ -117,6 +122,8 @@ class Resumable:
                 return await self._stop(place, send)
             return await until_disconnect(self._resume(place, last, send), receive)
         except MainstemError as error:
+            if error.status == 414:
+                return await reply(send, 414, "The path is too long for the name of an answer. Use shorter IDs.")
             log.error("A client cannot resume or stop the answer %s. %s", name, error)
             return await reply(send, 503, "The answer is not available at the moment. Try again.")
 
@@ -138,7 +145,9 @@ class Resumable:
         if not self._owner:
             return default_owner(scope)
         owner = self._owner(scope)
-        return (await owner if inspect.isawaitable(owner) else owner), []
+        owner = await owner if inspect.isawaitable(owner) else owner
+        # `is_signed_in and user.id` returns False, which must not become one owner for all visitors.
+        return None if isinstance(owner, bool) or owner == "" else owner, []
 
     async def _stop(self, place: Place, send: Send) -> None:
         if answer := self._running.get(place.name):
@@ -163,7 +172,7 @@ class Resumable:
             return await reply(send, 404, "The answer has expired, was replaced or was not stored. Ask again.")
         if not replay or replay.is_empty:
             return await reply(send, 204)
-        headers = [*replay.headers, (b"answer-id", place.answer_id.encode()), (b"x-accel-buffering", b"no")]
+        headers = [*replay.headers, (b"answer-id", place.answer_id.encode()), *_RESUMED_HEADERS]
         with suppress(BrokenResponseError):
             await stream(send, start_of(200, headers), replay.chunks(), lambda: replay.format != "raw")
         return None

@@ -6,8 +6,9 @@ The stream of an answer has these messages. Later versions must read them, becau
     {"format"}                           the format, if the body shows another one than the headers
     "text"                               an event with its ID, or a chunk of a raw body
     {"part"}                             the beginning of the next text, if that is long
-    {"end", "at"}                        why the answer was interrupted; only a stop has "at"
+    {"end", "at"}                        "complete", "stopped" or "incomplete"; only a stop has "at"
 
+The first end counts. A stream that was closed without one, for example in the console, was stopped.
 Bytes that are not UTF-8 are stored as lone surrogates. The stream NAME.stop has the times of stops that found no
 running answer, because a stop can reach the store before its answer does.
 """
@@ -97,8 +98,7 @@ class Recording:
                 self.task.cancel()
 
     def end(self, interruption: Interruption | None) -> None:
-        if interruption:
-            self.add(_stop_message(time.time()) if interruption == "stopped" else _WILL)
+        self.add(_stop_message(time.time()) if interruption == "stopped" else {"end": interruption or "complete"})
         self._has_ended = True
         self._added.set()
 
@@ -173,9 +173,11 @@ async def stop_stored(place: Place, *, may_be_early: bool) -> None:
         return False
 
     if not await close() and may_be_early:
-        # A recording creates its stream and then reads the stops, so one of both sides sees the other.
+        # A recording stores its first message and then reads the stops, so one of both sides sees the other.
         await place.mainstem.append(place.stops, at, create=True, ttl_seconds=_EARLY_STOP_SECONDS)
-        await close()
+        first = await _first_message(place)
+        if isinstance(first, dict) and first.get("at", at) < at:
+            await close()
 
 
 def is_removed(error: MainstemError) -> bool:

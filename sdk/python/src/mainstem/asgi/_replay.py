@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from typing import Any
+from typing import Any, Literal
 
 from .._reader import Batch
 from ..errors import MainstemError
@@ -31,7 +31,8 @@ class Replay:
         self._skip = skip
         self._parts: list[str] = []
         self._texts: list[str] = []
-        self._interruption: Interruption | None = None
+        self._last = ""
+        self._end: Interruption | Literal["complete"] | None = None
         self._has_ended = False
 
     @staticmethod
@@ -74,7 +75,7 @@ class Replay:
     @property
     def is_empty(self) -> bool:
         """The answer is complete, and the client has all of it."""
-        return self._has_ended and not self._texts and not self._interruption
+        return self._has_ended and not self._texts and self._end == "complete"
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         async with aclosing(self._batches):
@@ -84,8 +85,9 @@ class Replay:
                     continue
                 text, self._texts = "".join(self._texts), []
                 yield text.encode("utf-8", "surrogateescape")
-        if self._interruption:
-            yield closing_event(self.format, self._interruption, self._place.answer_id, self._run)
+        if self._end != "complete":
+            last = self._last.encode("utf-8", "surrogateescape")
+            yield closing_event(self.format, self._end or "stopped", last, self._place.answer_id, self._run)
 
     async def _read(self) -> None:
         try:
@@ -94,20 +96,23 @@ class Replay:
             if not is_removed(error):
                 log.error("A client cannot read the rest of the answer %s. %s", self._place.name, error)
                 raise BrokenResponseError from error
-            self._interruption, self._has_ended = "stopped", True
+            self._has_ended = True
 
     def _take(self, batch: Batch) -> None:
         for message in batch.messages:
             if isinstance(message, str):
+                self._last, self._parts = "".join([*self._parts, message]), []
                 if self._skip:
                     self._skip -= 1
                 else:
-                    self._texts += [*self._parts, message]
-                self._parts = []
+                    self._texts.append(self._last)
+            elif not isinstance(message, dict):
+                continue
             elif "part" in message:
                 self._parts.append(message["part"])
             elif "format" in message:
                 self.format = message["format"]
-            elif "end" in message:
-                self._interruption = self._interruption or message["end"]
-        self._has_ended = batch.closed or bool(self._interruption)
+            elif message.get("end") in ("complete", "stopped", "incomplete"):
+                self._end = self._end or message["end"]
+        # A complete answer ends with its stream, so that the next request of the client finds it ended.
+        self._has_ended = batch.closed or self._end not in (None, "complete")
