@@ -60,7 +60,10 @@ async def user(start: object) -> AsyncIterator[User]:
     """The user leaves before the workers end."""
     timeout, cookies = aiohttp.ClientTimeout(), aiohttp.CookieJar(unsafe=True)
     async with aiohttp.ClientSession(timeout=timeout, cookie_jar=cookies) as session:
-        yield User(session)
+        yield (user := User(session))
+        # The garbage collector would report the connection of a broken or unread response.
+        for response in user.responses:
+            response.close()
 
 
 def _tasks_of_package() -> list[asyncio.Task[Any]]:

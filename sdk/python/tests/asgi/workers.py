@@ -128,14 +128,15 @@ class User:
     def __init__(self, session: aiohttp.ClientSession, path: str = "/chat") -> None:
         self.session, self.path = session, path
         self.headers = {"Authorization": f"Bearer {uuid.uuid4()}"}
+        self.responses: list[aiohttp.ClientResponse] = []
 
     async def ask(self, url: str, answer: str = "", json: object = None) -> Reading:
         headers = {**self.headers, **({"Answer-Id": answer} if answer else {})}
-        return Reading(await self.session.post(url + self.path, headers=headers, json=json))
+        return self._read(await self.session.post(url + self.path, headers=headers, json=json))
 
     async def resume(self, url: str, answer: str, last: str = "") -> Reading:
         headers = {**self.headers, **({"Last-Event-ID": last} if last else {})}
-        return Reading(await self.session.get(f"{url}{self.path}/{answer}/stream", headers=headers))
+        return self._read(await self.session.get(f"{url}{self.path}/{answer}/stream", headers=headers))
 
     async def follow(self, url: str, answer: str, last: str = "") -> Reading:
         """Resumes an answer that is not complete. On a slow machine, the store can be far behind the worker."""
@@ -149,6 +150,10 @@ class User:
     async def stop(self, url: str, answer: str) -> int:
         async with self.session.delete(f"{url}{self.path}/{answer}/stream", headers=self.headers) as response:
             return response.status
+
+    def _read(self, response: aiohttp.ClientResponse) -> Reading:
+        self.responses.append(response)
+        return Reading(response)
 
 
 async def eventually(condition: Callable[[], object | Awaitable[object]]) -> None:
