@@ -114,6 +114,9 @@ export class Reader {
         }
         yield batch
         if (live ? batch.closed : batch.upToDate) return
+        // A node without a leader would repeat this batch for ever. It refuses this request, which then waits for a
+        // leader or moves to another node.
+        if (!batch.upToDate && !batch.messages.length) await this.info(name, end)
       }
     } catch (error) {
       if (!end.signal.aborted) throw error
@@ -127,8 +130,7 @@ export class Reader {
     name: string,
     { before = "now", limit = 50, signal }: Abortable & { before?: string | undefined; limit?: number } = {},
   ): Promise<Page<T>> {
-    const query = `?before=${encodeURIComponent(before)}&limit=${limit}`
-    const response = await this.connection.stream(name, { signal }, query)
+    const response = await this.connection.stream(name, { signal }, `?before=${encodeURIComponent(before)}&limit=${limit}`)
     const { messages, index, offset } = await batchOf<T>(response, name)
     const start = response.headers.get("Stream-Start-Offset") ?? undefined
     const isOldest = !messages.length || index === 0 || start === response.headers.get("Stream-Earliest-Offset")
@@ -219,14 +221,16 @@ export class Reader {
     const { method, headers } = request
     const bytes = await request.arrayBuffer()
     const body = bytes.byteLength ? bytes : null
-    const signal = init?.signal ?? (input instanceof Request ? input.signal : null)
+    const signal = init?.signal ?? (input as Request).signal
     return this.connection.send(request.url.slice(node.length), { method, headers, signal, body })
   }
 
   async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {
     while (after !== undefined) {
-      const query = `&limit=1000${after && `&after=${encodeURIComponent(after)}`}`
-      const page = await this.connection.json<Listing>(path + query, { signal })
+      const page: Listing = await this.connection.json(
+        `${path}&limit=1000${after && `&after=${encodeURIComponent(after)}`}`,
+        { signal },
+      )
       yield page
       after = page.next
     }
@@ -234,7 +238,12 @@ export class Reader {
 
   async *#stored<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
     for (;;) {
-      const response = await this.connection.stream(name, { signal }, `?offset=${encodeURIComponent(offset)}`)
+      // A shared cache would show an old end of the stream as the current one. Many ignore the Cache-Control of a request.
+      const response = await this.connection.stream(
+        name,
+        { signal },
+        `?offset=${encodeURIComponent(offset)}&cursor=${Math.random()}`,
+      )
       const batch = await batchOf<T>(response, name)
       offset = batch.offset
       yield batch
@@ -270,8 +279,7 @@ export class Reader {
       signal,
       fetch: async (url, init) => {
         signal.throwIfAborted() // The client can reconnect after an abort.
-        const { search } = new URL(url as string)
-        const response = await this.connection.stream(name, { ...init, keepsToken: !isFirst }, search)
+        const response = await this.connection.stream(name, { ...init, keepsToken: !isFirst }, new URL(url as string).search)
         if (isFirst) index = firstIndexOf(response, name)
         isFirst = false
         return response
@@ -304,7 +312,7 @@ export function infoOf({ headers }: Response): StreamInfo {
   const nextIndex = headers.get("Stream-Next-Index")
   return {
     offset: headers.get("Stream-Next-Offset") ?? "",
-    nextIndex: nextIndex ? Number(nextIndex) : undefined,
+    nextIndex: nextIndex ? +nextIndex : undefined,
     closed: headers.has("Stream-Closed"),
   }
 }
@@ -321,11 +329,11 @@ async function batchOf<T>(response: Response, name: string): Promise<Batch<T>> {
 }
 
 function firstIndexOf(response: Response, name: string): number | undefined {
-  if (!/^application\/json/i.test(response.headers.get("Content-Type") ?? "")) {
-    throw new InvalidRequestError(`${name} is not a JSON stream. Use the official client.`)
+  if (!/^application\/json/i.test(response.headers.get("Content-Type")!)) {
+    throw new InvalidRequestError(`${name} is not a JSON stream. Use another client.`)
   }
   const index = response.headers.get("Stream-Index")
-  return index ? Number(index) : infoOf(response).nextIndex
+  return index ? +index : infoOf(response).nextIndex
 }
 
 function offsetOf(from: Position): string {

@@ -22,7 +22,52 @@ function cut(response: Response, length: number, breaks: boolean): Response {
   return new Response(response.body?.pipeThrough(transform), response)
 }
 
+/** Simulates two nodes. The one at port 1 has no leader, and lacks the last message. */
+function leaderlessFetch(): typeof fetch {
+  let requests = 0
+  return (input) => {
+    const { port, searchParams } = new URL(input as string)
+    const offset = searchParams.get("offset")
+    const respond = (body: unknown, init: ResponseInit) => Promise.resolve(Response.json(body, init))
+    if (++requests > 50) return respond({ detail: "the reader spins" }, { status: 400 })
+    if (port === "2") {
+      const headers = { "Stream-Next-Offset": "2", "Stream-Up-To-Date": "true", "Stream-Closed": "true" }
+      return respond(offset === "1" ? ["b"] : [], { headers })
+    }
+    if (offset === "now") return respond({ reason: "NO_LEADER" }, { status: 503 })
+    return respond(offset === "-1" ? ["a"] : [], { headers: { "Stream-Next-Offset": "1", "Stream-Staleness": "9000" } })
+  }
+}
+
 describe("reader", { concurrency: true, timeout }, () => {
+  for (const live of [false, true]) {
+    it(`leaves a node without a leader, with live: ${live}`, async () => {
+      const read = (...ports: number[]) => {
+        const url = ports.map((port) => `http://127.0.0.1:${port}`)
+        return all(new Reader({ url, fetch: leaderlessFetch(), retrySeconds: 0 }).messages("a", { live }))
+      }
+      assert.deepEqual(await read(1, 2), ["a", "b"])
+      await assert.rejects(read(1), { name: "UnavailableError", reason: "NO_LEADER" })
+    })
+  }
+
+  it("gets the current end with live: false, although a cache ignores the headers of requests", async () => {
+    const stored: number[] = []
+    const cache = new Map<unknown, string>()
+    const headers = { "Content-Type": "application/json", "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true" }
+    const reader = new Reader({
+      url: "http://127.0.0.1:1",
+      fetch: (url) => {
+        if (!cache.has(url)) cache.set(url, JSON.stringify(stored))
+        return Promise.resolve(new Response(cache.get(url), { headers }))
+      },
+    })
+    for (const message of [1, 2]) {
+      stored.push(message)
+      assert.deepEqual(await all(reader.messages("a", { live: false })), stored)
+    }
+  })
+
   it("returns each message once, at whichever byte an SSE response ends", async () => {
     const read = async (length: number) => {
       const name = unique()

@@ -25,6 +25,15 @@ describe("writer", { concurrency: true, timeout }, () => {
     await assert.rejects(writer.write("late"), ClosedError)
   })
 
+  it("names the remedy if the answer is finished", async () => {
+    const name = unique()
+    await mainstem.create(name)
+    await assert.rejects(mainstem.create(name, { headers: { "stream-closed": "true" } }), /different closed status/)
+    await mainstem.stop(name)
+    const expected = { name: "ConflictError", status: 409, reason: "CONFIG_MISMATCH", message: /is closed\. Use a new name/ }
+    await assert.rejects(mainstem.writer(name), expected)
+  })
+
   it("stores each message once although each response is lost", async () => {
     const writer = await connect({ fetch: losingFetch() }).writer(unique())
     for (const i of range(0, 5)) await writer.write(i)
