@@ -112,7 +112,6 @@ type Config struct {
 
 	MaxBatchBytes    int                // 1 MiB
 	MaxBatchCommands int                // 1000
-	BatchesInFlight  int                // 0: one on a single node, two in a cluster
 	BatchGap         time.Duration      // 5 ms between the batches of writers with their own pace; negative: none
 	SubmitTimeout    time.Duration      // 10 s from the first command of a batch to its result
 	ForwardedBytes   int64              // 128 MiB; limit for batches of other nodes that the leader processes
@@ -143,8 +142,8 @@ func (c Config) Validate() error {
 	switch {
 	case c.MaxBatchBytes < 0 || c.MaxBatchBytes > entryBytesMax:
 		return fmt.Errorf("max batch bytes %d must be from 0 to %d", c.MaxBatchBytes, entryBytesMax)
-	case c.MaxBatchCommands < 0 || c.BatchesInFlight < 0:
-		return errors.New("max batch commands and batches in flight must not be negative")
+	case c.MaxBatchCommands < 0:
+		return errors.New("max batch commands must not be negative")
 	}
 	d := c.WithDefaults()
 	if d.LeaderLeaseTimeout > d.HeartbeatTimeout {

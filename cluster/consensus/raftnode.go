@@ -201,10 +201,7 @@ func (n *raftNode) isOnlyVoter() bool {
 // inFlightMax returns the number of batches that this node proposes at the same time, and of
 // entries that the leader writes. On a single node, a second one would only wait for the disk.
 func (n *raftNode) inFlightMax() int {
-	switch {
-	case n.cfg.BatchesInFlight > 0:
-		return n.cfg.BatchesInFlight
-	case n.single.Load():
+	if n.single.Load() {
 		return 1
 	}
 	return 2
