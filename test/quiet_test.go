@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"mainstem/storage/datadir"
 	"mainstem/test/harness"
 )
 
@@ -41,7 +42,11 @@ func TestNormalOperationLogsNoWarnings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		isTransient := datadir.Transient(datadir.Dir(n.Dir)) != "" // This test can run in a container.
 		for line := range strings.Lines(string(log)) {
+			if isTransient && strings.Contains(line, "the data is lost when this container is replaced") {
+				continue
+			}
 			if strings.Contains(line, "level=WARN") || strings.Contains(line, "level=ERROR") {
 				t.Errorf("%s: %s", n.ID, line)
 			}
