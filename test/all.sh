@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the suites of make test-all, several at a time. Prints the output of each suite when it ends, and continues
-# after a failure. It omits the targets in $WITHOUT.
+# after a failure.
 set -u
 cd "$(dirname "$0")/.."
 logs=$(mktemp -d)
@@ -18,7 +18,6 @@ lane() { # NICENESS TARGET…
   local niceness=$1 target TIMEFORMAT
   shift
   for target; do
-    [[ " ${WITHOUT:-} " != *" $target "* ]] || { rm "$logs/open/$target"; continue; }
     echo "make $target starts after $SECONDS s"
     TIMEFORMAT="make $target took %0R s, with %0U + %0S s of CPU time"
     { time nice -n "$niceness" $limit make --no-print-directory -o build -o npm-packages "$target"; } >"$logs/$target" 2>&1 &&
