@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"runtime/metrics"
 	"testing"
 	"time"
 )
@@ -32,42 +33,42 @@ func TestSmallHeapGrowsToItsMinimum(t *testing.T) {
 	}
 }
 
-// TestDelayGCReducesCollections runs in its own process, because live data of other tests changes the
-// number of collections.
-func TestDelayGCReducesCollections(t *testing.T) {
+// TestDelayGCFollowsTheLiveData runs in its own process, because live data of other tests changes the
+// size at which the heap is collected.
+func TestDelayGCFollowsTheLiveData(t *testing.T) {
 	const child = "MAINSTEM_TEST_CHILD"
 	if os.Getenv(child) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.count=1")
 		cmd.Env = append(os.Environ(), child+"=1", "GOGC=", "GOMEMLIMIT=")
 		out, err := cmd.CombinedOutput()
-		if err != nil || !bytes.Contains(out, []byte("with DelayGC")) {
+		if err != nil || !bytes.Contains(out, []byte("--- PASS")) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		return
 	}
-	const garbage = 256 << 20
-	collections := func() uint32 {
-		var before, after runtime.MemStats
-		runtime.GC()
-		time.Sleep(50 * time.Millisecond) // until the cleanup has called adjust
-		runtime.ReadMemStats(&before)
-		for range garbage / 4096 {
-			kept = make([]byte, 4096)
+	// A cleanup calls adjust some time after a collection. The goal is the size at which the next collection ends.
+	goalBecomes := func(what string, least, most uint64) {
+		t.Helper()
+		goal := []metrics.Sample{{Name: "/gc/heap/goal:bytes"}}
+		for range 3000 {
+			runtime.GC()
+			time.Sleep(10 * time.Millisecond)
+			metrics.Read(goal)
+			if mb := goal[0].Value.Uint64() >> 20; least <= mb && mb <= most {
+				return
+			}
 		}
-		runtime.ReadMemStats(&after)
-		return after.NumGC - before.NumGC
+		t.Fatalf("%s: the goal is %d MB, want %d to %d", what, goal[0].Value.Uint64()>>20, least, most)
 	}
-	before := collections()
+	goalBecomes("before DelayGC", 0, 8)
 	stop := DelayGC()
-	delayed := collections()
+	goalBecomes("a small heap", 40, 52)
+	live := make([]byte, 64<<20)
+	goalBecomes("64 MB of live data", 128, 136)
+	runtime.KeepAlive(live)
+	goalBecomes("a small heap again", 40, 52)
 	stop()
-	t.Logf("%d collections, %d with DelayGC", before, delayed)
-	if most := uint32(garbage/heapMin + 4); delayed > most {
-		t.Errorf("%d collections for %d MB of garbage, want at most %d", delayed, garbage>>20, most)
-	}
-	if again := collections(); again < delayed*2 {
-		t.Errorf("%d collections after stop, %d before it", again, delayed)
+	for range 3 { // A cleanup is still pending.
+		goalBecomes("after stop", 0, 8)
 	}
 }
-
-var kept []byte // prevents the compiler from removing the allocations
