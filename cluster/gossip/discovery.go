@@ -57,6 +57,7 @@ type Discovery struct {
 	seeds []string
 	nodes map[string]Node // live nodes except this one, by node ID
 	own   string          // the address that memberlist publishes
+	isNew bool            // seek has not yet sent meta to the live nodes
 }
 
 // Open binds the gossip port. Start begins to use it.
@@ -134,7 +135,7 @@ func (d *Discovery) Publish(self Node) error {
 			"shorten the node ID or the advertised addresses", len(meta), memberlist.MetaMaxSize)
 	}
 	d.mu.Lock()
-	d.self, d.meta = self, meta
+	d.self, d.meta, d.isNew = self, meta, true
 	for id, n := range d.nodes {
 		if d.isForeign(n) {
 			delete(d.nodes, id)
@@ -227,9 +228,9 @@ func (d *Discovery) seek() {
 		if !d.adoptAdvertised() {
 			return
 		}
-		for _, a := range d.missingSeeds() {
+		for _, a := range d.toContact() {
 			if _, err := d.list.Load().Join([]string{a}); err != nil {
-				d.log.Debug("seed not reached", "addr", a, "err", err)
+				d.log.Debug("node not reached", "addr", a, "err", err)
 			}
 		}
 		select {
@@ -270,19 +271,26 @@ func (d *Discovery) adoptAdvertised() bool {
 	}
 }
 
-// missingSeeds returns the seeds that are not addresses of live nodes.
-func (d *Discovery) missingSeeds() []string {
+// toContact returns the seeds that are not addresses of live nodes. Once after each Publish, it adds the live nodes.
+//
+// The broadcast of new metadata can get lost: it uses UDP, and the queue of memberlist can replace it with another
+// message of the same length. The others would then have the old metadata for up to 30 s.
+func (d *Discovery) toContact() (addrs []string) {
 	d.mu.Lock()
 	seeds := slices.Clone(d.seeds)
 	live := map[string]bool{d.own: true}
 	for _, n := range d.nodes {
 		live[n.GossipAddr] = true
+		if d.isNew {
+			addrs = append(addrs, n.GossipAddr)
+		}
 	}
+	d.isNew = false
 	d.mu.Unlock()
-	return slices.DeleteFunc(seeds, func(a string) bool {
+	return append(addrs, slices.DeleteFunc(seeds, func(a string) bool {
 		ip, port, err := resolve(a)
 		return err == nil && live[net.JoinHostPort(ip, strconv.Itoa(port))]
-	})
+	})...)
 }
 
 // resolve returns the IP address and the port of HOST:PORT. memberlist does not accept host names.

@@ -51,7 +51,7 @@ func startGossip(t *testing.T, id, keys string) *gossiper {
 }
 
 // meets starts both nodes and changes their metadata. The first metadata is sent over TCP, the
-// changed metadata over UDP.
+// changed metadata also over UDP.
 func (g *gossiper) meets(t *testing.T, other *gossiper, want bool) {
 	t.Helper()
 	for _, one := range []*gossiper{g, other} {
