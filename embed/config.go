@@ -16,7 +16,7 @@ type Config struct {
 	Dir string
 	// HTTP configures the handler: the path below which it serves streams, limits, timeouts and access control.
 	HTTP httpapi.Config
-	// Fatal is called when the disk has failed and nothing can be written any more. It must not return.
+	// Fatal is called when the disk or its data has failed, so that nothing can be written any more. It must not return.
 	// nil: panic.
 	Fatal   func(error)
 	Log     *slog.Logger         // nil: discarded

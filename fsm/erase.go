@@ -62,14 +62,14 @@ func (t *transaction) eraseCopies(work []stream.Copy) (done bool) {
 	for count, size := 0, 0; count < eraseCopiesMax && size < eraseBytesMax; count++ {
 		if len(work) == 0 {
 			after, ok, err := t.batch.TakeErasure()
-			if mustRead(err); !ok {
+			if must(err); !ok {
 				return true
 			}
 			work = append(work, after)
 		}
 		last := len(work) - 1
 		c, ok, err := t.batch.NextCopy(work[last], t.ErasedTo(work[last].Holder))
-		if mustRead(err); !ok {
+		if must(err); !ok {
 			work = work[:last]
 			continue
 		}
@@ -95,7 +95,7 @@ func (t *transaction) eraseCopy(c stream.Copy) (size int) {
 	}
 	span := stream.Span{Incarnation: c.Fork, From: c.Pos, To: c.Pos + 1}
 	var zeroed []byte
-	mustRead(t.batch.Tier().Records(span, func(r stream.Record) bool {
+	must(t.batch.Tier().Records(span, func(r stream.Record) bool {
 		if end = r.ChunkEnd(c.Pos, 0); !r.IsArchived() {
 			zeroed = r.Without(stream.Range{From: c.Pos, To: end})
 		}

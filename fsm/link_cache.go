@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 
@@ -55,9 +54,7 @@ func (s *subscriptionState) storedLinks(name stream.Name, above uint64, limit in
 		links = append(links, subs.StreamLink{Number: number, Link: link})
 		return len(links) < limit, err
 	})
-	if err != nil {
-		panic(fmt.Sprintf("fsm: links of %q: %v", name, err))
-	}
+	must(err)
 	return links
 }
 
@@ -106,16 +103,11 @@ func (s *subscriptionState) Link(number uint64, name stream.Name) (subs.Link, bo
 		return change.link, !change.removed
 	}
 	encoded, ok, err := s.txn.engine.Link(name, number)
-	if err != nil || !ok {
-		if err != nil {
-			panic(fmt.Sprintf("fsm: %v", err))
-		}
+	if must(err); !ok {
 		return subs.Link{}, false
 	}
 	link, err := subs.DecodeLink(encoded)
-	if err != nil {
-		panic(fmt.Sprintf("fsm: link of %q: %v", name, err))
-	}
+	must(err)
 	return link, true
 }
 

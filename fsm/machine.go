@@ -37,6 +37,8 @@ type Config struct {
 	// no version can apply. All replicas must skip the same entries.
 	SkipEntries []stream.EntryID
 	Log         *slog.Logger // default slog.Default()
+	// Fatal is called if the database fails during a command. It must not return. nil: panic.
+	Fatal func(error)
 }
 
 // Machine is the replicated state machine. The goroutine of Raft writes; any goroutine can read.
@@ -50,6 +52,7 @@ type Machine struct {
 	skipEntries   []stream.EntryID
 	leases        leaseDeadlines
 	log           *slog.Logger
+	fatal         func(error)
 	leftovers     leftovers
 	removedBytes  atomic.Uint64
 	folders       namewatch.Registry
@@ -94,6 +97,7 @@ func New(engine *storage.Engine, cfg Config) (*Machine, error) {
 		ranges:      cfg.Ranges,
 		skipEntries: cfg.SkipEntries,
 		log:         cfg.Log,
+		fatal:       cfg.Fatal,
 		leftovers:   leftovers{searching: tasks.NewMutex()},
 
 		backgroundCommits: cfg.BackgroundCommits,
@@ -115,6 +119,16 @@ func (m *Machine) load(cachedStreams int) error {
 	return err
 }
 
+// databaseError is the value with which must ends a command.
+type databaseError struct{ error }
+
+// must ends ApplyBatch after an error, because a replica must not continue without a part of its state.
+func must(err error) {
+	if err != nil {
+		panic(databaseError{fmt.Errorf("apply a command: %w", err)})
+	}
+}
+
 // Apply implements raft.FSM.
 func (m *Machine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0] }
 
@@ -124,11 +138,19 @@ func (m *Machine) Apply(l *raft.Log) any { return m.ApplyBatch([]*raft.Log{l})[0
 // The result of a command entry is a []stream.Result, or a [][]stream.Result if the entry is a
 // bundle. It is nil for configuration entries, and for entries that were applied before a restart.
 //
-// ApplyBatch panics if an entry cannot be decoded or the database cannot be written. A stopped
-// replica can be repaired, but a replica that differs from the others cannot.
+// ApplyBatch panics if an entry cannot be decoded or the database cannot be written, and calls Config.Fatal if the
+// database cannot be read. A stopped replica can be repaired, but a replica that differs from the others cannot.
 func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	defer func() {
+		if p := recover(); p != nil {
+			if failed, ok := p.(databaseError); ok && m.fatal != nil {
+				m.fatal(failed.error)
+			}
+			panic(p)
+		}
+	}()
 	results := make([]any, len(logs))
 	before := m.txn.globals.Applied
 	for i, l := range logs {

@@ -61,7 +61,7 @@ func (n *numberingStep) hasRoom() bool {
 // visitNextName selects the next stream if it needs numbers, and otherwise passes it.
 func (n *numberingStep) visitNextName() {
 	var name stream.Name
-	mustRead(n.t.engine.EachName("", string(n.After), func(next stream.Name) bool {
+	must(n.t.engine.EachName("", string(n.After), func(next stream.Name) bool {
 		name = next
 		return false
 	}))
@@ -114,7 +114,7 @@ func (n *numberingStep) firstOwnNumber(s *stream.State) (number uint64) {
 		return 0
 	}
 	holder := s.StoredOffsetAt(s.OwnStart).Incarnation
-	mustRead(n.t.engine.ReadHeaders(func(h storage.Headers) error {
+	must(n.t.engine.ReadHeaders(func(h storage.Headers) error {
 		r, ok, err := h.Containing(holder, s.OwnStart-1)
 		if !ok {
 			return err
@@ -132,7 +132,7 @@ func (n *numberingStep) firstOwnNumber(s *stream.State) (number uint64) {
 // countRecords counts the next records of the current stream. It reports whether none remain.
 func (n *numberingStep) countRecords() (done bool) {
 	done = true
-	mustRead(n.t.engine.ReadHeaders(func(h storage.Headers) error {
+	must(n.t.engine.ReadHeaders(func(h storage.Headers) error {
 		return h.Each(n.Incarnation, n.Pos, func(r *stream.Record) bool {
 			if done = n.hasRoom(); done {
 				n.t.batch.AddNumbers(n.Incarnation, r, n.NextMessage)
@@ -159,7 +159,7 @@ func (t *transaction) freeNumbers(f stream.FreedRange) {
 	for i := range t.change.Streams {
 		s := &t.change.Streams[i].State
 		if s.Incarnation == f.Incarnation && s.ForkCount == 0 && t.globals.Numbering.IsStarted {
-			mustRead(t.batch.FreeNumbers(f.Incarnation, f.To))
+			must(t.batch.FreeNumbers(f.Incarnation, f.To))
 		}
 	}
 }
@@ -178,7 +178,7 @@ func (t *transaction) IndexAt(incarnation, pos uint64) (index stream.Index) {
 	if a, ok := t.uncommittedAppend(incarnation, pos); ok {
 		return a.Index
 	}
-	mustRead(t.engine.ReadHeaders(func(h storage.Headers) error {
+	must(t.engine.ReadHeaders(func(h storage.Headers) error {
 		r, ok, err := h.Containing(incarnation, pos)
 		if ok && !r.Index.IsSet() {
 			r.Index, err = t.batch.RecordIndex(incarnation, r.Start)

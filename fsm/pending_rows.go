@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -66,9 +65,7 @@ func (p *pendingRows) FindRow(incarnation uint64, id stream.RowID) (stream.Range
 		return at, at != stream.Range{}
 	}
 	at, ok, err := p.stored.FindRow(incarnation, id)
-	if err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
+	must(err)
 	return at, ok
 }
 
@@ -84,9 +81,7 @@ func (p *pendingRows) Rows(incarnation, from uint64) iter.Seq[stream.Row] {
 			}
 			return more
 		}
-		if err := p.stored.Rows(incarnation, from, visit); err != nil {
-			panic(fmt.Sprintf("fsm: %v", err))
-		}
+		must(p.stored.Rows(incarnation, from, visit))
 		for _, pos := range slices.Sorted(maps.Keys(changes.rows)) {
 			if added := changes.rows[pos]; more && pos >= from && added != nil {
 				visit(*added)

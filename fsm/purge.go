@@ -37,14 +37,14 @@ func (t *transaction) advancePurge(c stream.AdvancePurge) stream.Result {
 func (t *transaction) reclaimAll() bool {
 	t.tier.execute(t, t.globals.Now, stream.ReclaimExtents{})
 	queue, err := t.batch.Tier().Freed(1)
-	mustRead(err)
+	must(err)
 	return len(queue) == 0
 }
 
 func (t *transaction) readPurges() []stream.PurgeState {
 	t.batch.Index()
 	purges, err := t.batch.Tier().Purges()
-	mustRead(err)
+	must(err)
 	return purges
 }
 

@@ -32,7 +32,7 @@ func (t *transaction) clearRecords() {
 			t.hasLeftovers = true
 		} else if all != nil {
 			n, err := t.batch.ClearRecord(c.Record.Incarnation, c.Record.Pos, all...)
-			mustRead(err)
+			must(err)
 			size, ranges[c.Record] = size+n, nil
 		}
 	}

@@ -346,9 +346,7 @@ func mergeNames(
 		}
 		return n < limit
 	})
-	if err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
+	must(err)
 	slices.Sort(names)
 	return names[:min(limit, len(names))]
 }

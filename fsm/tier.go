@@ -109,7 +109,7 @@ func (t *tierTables) archive(e stream.Extent, recordsLeft *int) bool {
 	var starts []uint64
 	var headers [][]byte
 	valid, sum := false, uint32(0)
-	mustRead(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
+	must(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
 		*recordsLeft--
 		if valid = *recordsLeft >= 0 && !r.IsArchived() && r.End() <= e.To; valid {
 			starts, headers = append(starts, r.Start), append(headers, r.Archived())
@@ -155,7 +155,7 @@ func (t *tierTables) removeLocalCopy(s stream.Span) {
 	var starts []uint64
 	var headers [][]byte
 	hasData := false
-	mustRead(t.batch.Tier().Records(s, func(r stream.Record) bool {
+	must(t.batch.Tier().Records(s, func(r stream.Record) bool {
 		starts, headers, hasData = append(starts, r.Start), append(headers, r.Archived()), hasData || !r.IsArchived()
 		return true
 	}))
@@ -181,7 +181,7 @@ func (t *tierTables) queueFreed(s stream.Span, erased bool) {
 
 func (t *tierTables) reclaim() {
 	queue, err := t.batch.Tier().Freed(reclaimExtentsMax)
-	mustRead(err)
+	must(err)
 	extents, records := 0, 0
 	for _, f := range queue {
 		t.batch.DeleteFreed(f)
@@ -200,7 +200,7 @@ func (t *tierTables) reclaim() {
 func (t *tierTables) recount(e stream.Extent, erased bool) (records int) {
 	t.state.ArchivedBytes -= e.UsedBytes
 	e.UsedBytes = 0
-	mustRead(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
+	must(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
 		records++
 		e.UsedBytes += r.End() - r.Start
 		return true
@@ -218,7 +218,7 @@ func (t *tierTables) recount(e stream.Extent, erased bool) (records int) {
 // shrinkObject subtracts an extent from its object.
 func (t *tierTables) shrinkObject(e stream.Extent, erased bool) {
 	o, ok, err := t.batch.Tier().Object(e.Object)
-	if mustRead(err); !ok || o.UsedBytes < e.Len() {
+	if must(err); !ok || o.UsedBytes < e.Len() {
 		panic(fmt.Sprintf("fsm: extent %+v does not belong to object %+v", e, o))
 	}
 	o.UsedBytes -= e.Len()
@@ -240,7 +240,7 @@ func (t *tierTables) forget(ids []stream.ObjectID) {
 	holds := t.holds()
 	for _, id := range ids {
 		o, ok, err := t.batch.Tier().Object(id)
-		if mustRead(err); ok && o.IsReleased() && !slices.ContainsFunc(holds, o.IsHeldBy) {
+		if must(err); ok && o.IsReleased() && !slices.ContainsFunc(holds, o.IsHeldBy) {
 			t.batch.DeleteObject(id)
 			t.state.Objects--
 			t.state.ObjectBytes -= o.Bytes
@@ -281,7 +281,7 @@ func (t *tierTables) deleteHolds() {
 
 func (t *tierTables) holds() []stream.Hold {
 	holds, err := t.batch.Tier().Holds()
-	mustRead(err)
+	must(err)
 	return holds
 }
 
@@ -292,13 +292,6 @@ func (t *tierTables) firstExtent(s stream.Span) (stream.Extent, bool) {
 		return stream.Extent{}, false
 	}
 	e, ok, err := t.batch.Tier().FirstExtent(s)
-	mustRead(err)
+	must(err)
 	return e, ok
-}
-
-// mustRead panics after an error, because a replica that cannot read its state must not continue.
-func mustRead(err error) {
-	if err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
 }

@@ -25,7 +25,7 @@ func (t *tierTables) recall(c stream.RecallExtent) *stream.Rejection {
 	}
 	var starts []uint64
 	var values [][]byte
-	mustRead(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
+	must(t.batch.Tier().Records(e.Span, func(r stream.Record) bool {
 		starts, values = append(starts, r.Start), append(values, r.WithData(c.Data[r.Start-e.From:r.End()-e.From]))
 		return true
 	}))
@@ -53,7 +53,7 @@ func (t *tierTables) withRecalledData(incarnation uint64, r *stream.Record, fn f
 	found := false
 	if r.IsArchived() && t.state.RecalledIndex != 0 {
 		s := stream.Span{Incarnation: incarnation, From: r.Start, To: r.End()}
-		mustRead(t.batch.Tier().Records(s, func(current stream.Record) bool {
+		must(t.batch.Tier().Records(s, func(current stream.Record) bool {
 			found = true
 			fn(&current)
 			return false

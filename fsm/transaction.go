@@ -204,9 +204,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 	}
 	for _, f := range t.change.Freed {
 		t.tier.queueFreed(stream.Span{Incarnation: f.Incarnation, From: f.From, To: f.To}, f.IsErasable)
-		if err := t.batch.FreeRecords(f.Incarnation, f.From, f.To); err != nil {
-			panic(fmt.Sprintf("fsm: %v", err))
-		}
+		must(t.batch.FreeRecords(f.Incarnation, f.From, f.To))
 		t.freeNumbers(f)
 	}
 	t.cleared = append(t.cleared, t.change.Cleared...)
@@ -362,9 +360,7 @@ func (t *transaction) dropIncarnation(incarnation uint64) {
 	t.dropRows(incarnation)
 	all := stream.Span{Incarnation: incarnation, To: math.MaxUint64}
 	t.tier.queueFreed(all, incarnation == t.change.ErasedIncarnation)
-	if err := t.batch.DropIncarnation(incarnation); err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
+	must(t.batch.DropIncarnation(incarnation))
 }
 
 // finishEntry completes an entry. Its appends to each stream become one record. If more than the
@@ -404,8 +400,8 @@ func (t *transaction) finishEntry() {
 func (t *transaction) putRecord(r *pendingRecord) {
 	if !t.unboundedForks[r.incarnation] || t.batch.Bytes() < batchBytesMax {
 		t.batch.PutRecord(r.incarnation, r.start, t.parts...)
-	} else if err := t.engine.WriteRecord(r.incarnation, r.start, t.parts...); err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
+	} else {
+		must(t.engine.WriteRecord(r.incarnation, r.start, t.parts...))
 	}
 }
 

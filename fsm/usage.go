@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"fmt"
-
 	"mainstem/storage"
 	"mainstem/stream"
 	"mainstem/stream/subs"
@@ -46,9 +44,7 @@ func (m *Machine) beginEntry(entry []byte) {
 		},
 		Subscription: func(number uint64) { total.Bytes += t.subscriptions.byNumber[number].UsedBytes() },
 	})
-	if err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
+	must(err)
 	t.globals.Census = census
 }
 
@@ -61,7 +57,7 @@ func (u *usage) ProducerUsage(incarnation uint64) stream.Usage {
 		return p
 	}
 	p, err := u.engine.ProducerUsage(incarnation)
-	mustRead(err)
+	must(err)
 	return p
 }
 

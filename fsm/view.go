@@ -23,16 +23,12 @@ func (t *transaction) Producer(incarnation uint64, id string) (stream.ProducerSt
 		return p, true
 	}
 	encoded, ok, err := t.engine.Producer(incarnation, id)
-	if err != nil {
-		panic(fmt.Sprintf("fsm: read producer: %v", err))
-	}
+	must(err)
 	if !ok {
 		return stream.ProducerState{}, false
 	}
 	p, err := stream.DecodeProducerState(encoded)
-	if err != nil {
-		panic(fmt.Sprintf("fsm: decode producer: %v", err))
-	}
+	must(err)
 	return p, true
 }
 
@@ -155,10 +151,10 @@ func (t *transaction) uncommitted(incarnation uint64) iter.Seq[pendingRecord] {
 
 // readStored calls fn with the committed record that contains pos, if there is one.
 func (t *transaction) readStored(incarnation, pos uint64, fn func(*stream.Record)) {
-	mustRead(t.engine.Records(incarnation, pos, func(start uint64, value []byte) bool {
+	must(t.engine.Records(incarnation, pos, func(start uint64, value []byte) bool {
 		r, err := stream.ParseRecord(start, value)
 		if err != nil {
-			panic(fmt.Sprintf("fsm: record %d of incarnation %d: %v", start, incarnation, err))
+			must(fmt.Errorf("%w: record %d of incarnation %d: %w", storage.ErrCorrupt, start, incarnation, err))
 		}
 		if start <= pos && pos < r.End() {
 			t.tier.withRecalledData(incarnation, &r, fn)
@@ -169,7 +165,7 @@ func (t *transaction) readStored(incarnation, pos uint64, fn func(*stream.Record
 
 // readHeader is readStored for a caller that uses no data.
 func (t *transaction) readHeader(incarnation, pos uint64, fn func(*stream.Record)) {
-	mustRead(withHeader(t.engine, incarnation, pos, fn))
+	must(withHeader(t.engine, incarnation, pos, fn))
 }
 
 // withHeader calls fn with the stored record that contains pos, if there is one. fn must not use its data.

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"fmt"
 	"slices"
 
 	"mainstem/storage"
@@ -130,12 +129,9 @@ func (c *writerCache) shorten(queue *[]*cachedStream, length int) {
 	}
 }
 
-// loadState reads a stream from the database. It panics on failure, because a replica that cannot
-// read its state must not execute commands.
+// loadState reads a stream from the database.
 func loadState(engine *storage.Engine, name stream.Name) *stream.State {
 	s, err := engine.Stream(name)
-	if err != nil {
-		panic(fmt.Sprintf("fsm: %v", err))
-	}
+	must(err)
 	return s
 }

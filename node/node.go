@@ -97,7 +97,7 @@ func (n *Node) openMachine() (err error) {
 	if n.scrubber != nil {
 		c.Ranges = n.scrubber
 	}
-	c.BackgroundCommits = true
+	c.BackgroundCommits, c.Fatal = true, n.cfg.Fatal
 	if n.Machine, err = fsm.New(n.Engine, c); err != nil {
 		return err
 	}

@@ -71,6 +71,54 @@ func TestScrubFindsDamage(t *testing.T) {
 	t.Logf("the node found the damage after %v and is repaired; replicas are equal: %+v", took, c.WaitEqual())
 }
 
+// TestACommandOnDamagedDataEndsTheNodeWithAdvice damages the tables of a single node while it runs. The node
+// continues, because no other one can serve reads, until an append needs the damaged state of a stream.
+func TestACommandOnDamagedDataEndsTheNodeWithAdvice(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	const streams = 200
+	n := harness.StartCluster(t, 1, "--raft-snapshot-interval", "100ms", "--raft-snapshot-threshold", fmt.Sprint(streams)).Nodes[0]
+	// The states fill several blocks, so the start does not read all of them into the cache.
+	name := func(i int) string { return fmt.Sprintf("%03d-%s", i, strings.Repeat("x", 500)) }
+	headers := harness.Headers("Content-Type", text)
+	for i := range streams {
+		if a, err := n.Client().Create(name(i), headers, "first"); err != nil || a.Status != 201 {
+			t.Fatalf("create: %s, %v", a, err)
+		}
+	}
+	// After a snapshot, the next start does not apply these commands again, so their streams are not in memory.
+	harness.Eventually(t, scrubTimeout, "a snapshot", func() error {
+		if at, err := metric(n, "mainstem_snapshot_last_timestamp_seconds"); err != nil || at == 0 {
+			return errors.Join(errors.New("there is none"), err)
+		}
+		return nil
+	})
+	n.Stop()
+	n.Start()
+	n.WaitReady()
+	tables, _ := filepath.Glob(filepath.Join(n.Dir, "database", "db-*", "*.sst"))
+	if len(tables) == 0 {
+		t.Fatal("the database has no table")
+	}
+	for _, table := range tables {
+		data, err := os.ReadFile(table)
+		if err == nil {
+			err = os.WriteFile(table, make([]byte, len(data)), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for i := 0; i < streams && n.Running(); i++ {
+		_, _ = n.Client().Append(name(i), headers, "second")
+	}
+	code, log := n.Exit(exitTimeout), n.Log()
+	last := harness.LogTail(n.LogPath, 1)
+	if code != 1 || !strings.Contains(last, "apply a command") || !strings.Contains(last, ".sst") ||
+		!strings.Contains(last, "mainstem recover resync --data-dir "+n.Dir) {
+		t.Fatalf("exit code %d, want 1 and a last line with the file and the command:\n%s", code, log)
+	}
+}
+
 // fillForScrub appends random data, which cannot be compressed, so that the tables are large.
 func fillForScrub(t *testing.T, c *harness.Cluster) {
 	t.Helper()

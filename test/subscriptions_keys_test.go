@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -98,7 +99,7 @@ func TestEncryptedSigningKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(found) > 0 || strings.Contains(n.Log(), secret) {
+		if len(found) > 0 || strings.Contains(harness.LogTail(n.LogPath, math.MaxInt), secret) {
 			t.Errorf("the key-encryption key is in the log or in the files %v", found)
 		}
 	}

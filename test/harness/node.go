@@ -32,8 +32,9 @@ type Node struct {
 	Wrap       []string // a command that runs the program, such as strace with its arguments
 	Dial       Dial     // how clients connect to the node; nil for a direct connection
 
-	t    testing.TB
-	proc *Process
+	t        testing.TB
+	proc     *Process
+	logStart int64 // size of the log at the last start
 }
 
 // NewNode returns a node with its files below dir, without starting it. When the test ends, its
@@ -44,7 +45,7 @@ func NewNode(t testing.TB, dir, id string) *Node {
 		ID: id, Dir: filepath.Join(dir, id), LogPath: filepath.Join(dir, id+".log"), Expect: 1, t: t,
 		Addr: FreeAddr(t), PeerAddr: FreeAddr(t), GossipAddr: FreeAddr(t),
 	}
-	t.Cleanup(func() { PrintOnFailure(t, "node "+id, n.Log()) })
+	t.Cleanup(func() { PrintOnFailure(t, "node "+id, LogTail(n.LogPath, logLinesShown)) })
 	t.Cleanup(n.End)
 	return n
 }
@@ -92,6 +93,9 @@ func (n *Node) Start() {
 		program = Binary(n.t)
 	}
 	line := append(append(append([]string{}, n.Wrap...), program), n.ServeArgs()...)
+	if info, err := os.Stat(n.LogPath); err == nil {
+		n.logStart = info.Size()
+	}
 	p, err := StartProcess(n.LogPath, nil, line[0], line[1:]...)
 	if err != nil {
 		n.t.Fatalf("node %s: %v", n.ID, err)
@@ -172,8 +176,14 @@ func (n *Node) signal(s syscall.Signal) {
 	}
 }
 
-// Log returns the last lines of the log.
-func (n *Node) Log() string { return LogTail(n.LogPath, logLinesShown) }
+// Log returns all that the node has logged since its last start.
+func (n *Node) Log() string {
+	data, err := os.ReadFile(n.LogPath)
+	if err != nil {
+		return err.Error()
+	}
+	return string(data[n.logStart:])
+}
 
 // URL returns the base URL of the node.
 func (n *Node) URL() string { return "http://" + n.Addr }
