@@ -7,6 +7,7 @@ from typing import Any
 
 import aiohttp
 import pytest
+from environments import Environment, environments_of
 from workers import Model, User, Worker, eventually
 
 import mainstem
@@ -34,14 +35,26 @@ def errors() -> Iterator[list[logging.LogRecord]]:
 
 
 @pytest.fixture
-async def start(cluster: Cluster, errors: object, no_leaks: None) -> AsyncIterator[Callable[..., str]]:
+async def environments(cluster: Cluster, no_leaks: None) -> AsyncIterator[dict[str, Environment]]:
+    async with environments_of(cluster) as environments:
+        yield environments
+
+
+@pytest.fixture
+def environment(environments: dict[str, Environment], request: pytest.FixtureRequest) -> Environment:
+    """The plain environment, unless the test has the mark `everywhere`."""
+    return environments[getattr(request, "param", "plain")]
+
+
+@pytest.fixture
+async def start(cluster: Cluster, environment: Environment, errors: object) -> AsyncIterator[Callable[..., str]]:
     """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a socket."""
     workers: list[Worker] = []
     stores: list[Mainstem] = []
 
-    def start(app: Any, *, is_wrapped: bool = True, **options: Any) -> str:
-        stores.append(options.pop("mainstem", None) or Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=90))
-        options = {"paths": ["/chat"], "lease_seconds": 3600, **options}
+    def start(app: Any, *, is_wrapped: bool = True, where: Environment = environment, **options: Any) -> str:
+        stores.append(options.pop("mainstem", None) or where.connect())
+        options = {"paths": ["/chat"], "prefix": where.prefix, "lease_seconds": 3600, **options}
         workers.append(Worker(Resumable(app, mainstem=stores[-1], **options) if is_wrapped else app))
         return workers[-1].url
 

@@ -1,17 +1,20 @@
 """Reloads, stops and failures, with uvicorn and three nodes."""
 
 import asyncio
+import json
 import logging
 import os
 import socket
 import sys
 import uuid
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import ExitStack, suppress
 from typing import Any
 
 import aiohttp
 import pytest
 import workers
+from environments import Environment, everywhere
 from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
@@ -22,6 +25,7 @@ from cluster import Cluster, free_address
 from support import Connect, Proxy
 
 Start = Callable[..., str]
+Environments = dict[str, Environment]
 Errors = list[logging.LogRecord]
 
 ALL = list(range(10))
@@ -32,14 +36,35 @@ INCOMPLETE = 'event: incomplete\ndata: {"error":"The answer is incomplete."}'
 class Gate:
     """A token function that holds back all requests of a client, like a store that does not respond."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, environment: Environment) -> None:
         self.opened = asyncio.Event()
-        self.store = Mainstem(cluster.urls, token=self._token, retry_seconds=900)
-        self._key = cluster.api_key
+        self.store = environment.connect(token=self._token, retry_seconds=900)
+        self._key = environment.cluster.api_key
 
     async def _token(self) -> str:
         await self.opened.wait()
         return self._key
+
+
+def barrier(count: int, action: Callable[[], object]) -> Callable[[], Awaitable[object]]:
+    """Returns a function that waits for `count` callers. The last one calls `action`."""
+    is_done = asyncio.Event()
+
+    async def arrive() -> None:
+        nonlocal count
+        count -= 1
+        if not count:
+            action()
+            is_done.set()
+        await is_done.wait()
+
+    return arrive
+
+
+@pytest.fixture(autouse=True)
+def frequent_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A silent answer notices a stop with its next heartbeat."""
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
 
 
 @pytest.fixture
@@ -53,20 +78,21 @@ def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 0)
 
 
-async def stored_answer(client: Mainstem, owner: str) -> str:
+async def stored_answer(client: Mainstem, where: Environment, owner: str) -> str:
     """Returns the name of the only answer of an owner."""
-    (entry,) = [entry async for entry in client.list(f"answers/{owner}/")]
+    (entry,) = [entry async for entry in client.list(f"{where.prefix}{owner}/")]
     return entry.name
 
 
-async def end_lease(user: User, cluster: Cluster, client: Mainstem, owner: str) -> None:
+async def end_lease(user: User, client: Mainstem, where: Environment, owner: str) -> None:
     """Shortens a lease to a second. A lease that is short from the start could expire early on a slow machine."""
-    headers = {"Authorization": f"Bearer {cluster.api_key}", "Stream-Lease": "1"}
-    url = URL(client.url(await stored_answer(client, owner)), encoded=True)
+    headers = {"Authorization": f"Bearer {where.cluster.api_key}", "Stream-Lease": "1"}
+    url = URL(client.url(await stored_answer(client, where, owner)), encoded=True)
     async with user.session.post(url, headers=headers) as response:
         assert response.status in (204, 409)  # The lease can have ended.
 
 
+@everywhere
 async def test_reload_continues_on_another_worker(two: tuple[str, str], model: Model, user: User) -> None:
     model.allowed = 3
     asked = await (await user.ask(two[0])).until(2)
@@ -82,6 +108,7 @@ async def test_reload_continues_on_another_worker(two: tuple[str, str], model: M
     assert (model.runs, model.background_tasks) == (["complete"], 1)
 
 
+@everywhere
 async def test_event_source_reconnects_without_a_second_run(two: tuple[str, str], model: Model, user: User) -> None:
     headers = {**user.headers, "Accept": "text/event-stream"}
     response = await user.session.get(f"{two[0]}/chat", headers=headers)
@@ -94,6 +121,7 @@ async def test_event_source_reconnects_without_a_second_run(two: tuple[str, str]
     assert model.runs == ["complete"]
 
 
+@everywhere
 @pytest.mark.parametrize("worker", [0, 1])
 async def test_stop_reaches_a_silent_model(two: tuple[str, str], model: Model, user: User, worker: int) -> None:
     model.allowed = 3
@@ -107,12 +135,13 @@ async def test_stop_reaches_a_silent_model(two: tuple[str, str], model: Model, u
     assert await user.stop(two[1], asked.answer) == 204
 
 
-async def test_stop_can_overtake_the_question(start: Start, cluster: Cluster, model: Model, user: User) -> None:
+@everywhere
+async def test_stop_can_overtake_the_question(start: Start, environment: Environment, model: Model, user: User) -> None:
     other = start(chat_app(model))
     model.allowed = 2
     # The second question has the ID of an answer that has ended.
     for runs in 1, 2:
-        gate = Gate(cluster)
+        gate = Gate(environment)
         asked = await (await user.ask(start(chat_app(model), mainstem=gate.store), "chat")).until(1)
         assert await user.stop(other, "chat") == 204
         gate.opened.set()
@@ -149,6 +178,7 @@ async def test_slow_stop_spares_a_later_question(
     assert (await tab.to_end()).tokens == ALL
 
 
+@everywhere
 @pytest.mark.parametrize("worker", [0, 1])
 async def test_repeated_request_replaces_the_run(
     two: tuple[str, str], model: Model, user: User, worker: int, no_patience: None
@@ -167,8 +197,11 @@ async def test_repeated_request_replaces_the_run(
     assert (await user.resume(two[1], "chat", first.events[0].id)).status == 404
 
 
-async def test_late_run_does_not_replace_a_newer_one(start: Start, cluster: Cluster, model: Model, user: User) -> None:
-    gate = Gate(cluster)
+@everywhere
+async def test_late_run_does_not_replace_a_newer_one(
+    start: Start, environment: Environment, model: Model, user: User
+) -> None:
+    gate = Gate(environment)
     slow, other = start(chat_app(model), mainstem=gate.store), start(chat_app(model))
     model.allowed = 1
     first = await (await user.ask(slow, "chat")).until(0)
@@ -182,50 +215,68 @@ async def test_late_run_does_not_replace_a_newer_one(start: Start, cluster: Clus
 
 
 async def test_killed_worker_ends_the_answer(
-    start: Start, cluster: Cluster, client: Mainstem, model: Model, user: User
+    start: Start, environments: Environments, cluster: Cluster, client: Mainstem, model: Model, user: User
 ) -> None:
     owner = uuid.uuid4().hex
-    other = start(chat_app(model), owner=lambda _: owner)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        url, fd = f"http://127.0.0.1:{listener.getsockname()[1]}", listener.fileno()
-        command = [sys.executable, workers.__file__, str(fd), owner, *cluster.urls]
-        environment = {**os.environ, "STREAMS_KEY": cluster.api_key}
-        process = await asyncio.create_subprocess_exec(*command, pass_fds=[fd], env=environment)
-    try:
+    with ExitStack() as stack:
+        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in environments]
+        urls, fds = [f"http://127.0.0.1:{one.getsockname()[1]}" for one in listeners], [s.fileno() for s in listeners]
+        apps = [
+            json.dumps([fd, where.prefix, where.urls]) for fd, where in zip(fds, environments.values(), strict=True)
+        ]
+        variables = {**os.environ, "STREAMS_KEY": cluster.api_key}
+        command = [sys.executable, workers.__file__, owner, *apps]
+        process = await asyncio.create_subprocess_exec(*command, pass_fds=fds, env=variables)
+    kill = barrier(len(environments), process.kill)
+
+    async def run(url: str, where: Environment) -> None:
+        other = start(chat_app(model), where=where, owner=lambda _: owner)
         asked = await (await user.ask(url)).until(2)
         tab = await (await user.follow(other, asked.answer)).until(2)
+        await kill()
+        with pytest.raises(aiohttp.ClientPayloadError):
+            await asked.to_end()
+        resumed = await user.follow(other, asked.answer, asked.leave())
+
+        # A heartbeat of the worker can still be on its way, and would restore the long lease.
+        ending = asyncio.ensure_future(tab.to_end())
+        while not ending.done():
+            await end_lease(user, client, where, owner)
+            await asyncio.wait([ending], timeout=5)
+        assert (ending.result().tokens, tab.events[-1].text) == ([0, 1, 2], INCOMPLETE)
+        assert (await resumed.to_end()).events == tab.events[-1:]
+
+    try:
+        await asyncio.gather(*map(run, urls, environments.values()))
     finally:
-        process.kill()
+        with suppress(ProcessLookupError):
+            process.kill()
         await process.wait()
-    with pytest.raises(aiohttp.ClientPayloadError):
-        await asked.to_end()
-    resumed = await user.follow(other, asked.answer, asked.leave())
-
-    # A heartbeat of the worker can still be on its way, and would restore the long lease.
-    ending = asyncio.ensure_future(tab.to_end())
-    while not ending.done():
-        await end_lease(user, cluster, client, owner)
-        await asyncio.wait([ending], timeout=5)
-    assert (ending.result().tokens, tab.events[-1].text) == ([0, 1, 2], INCOMPLETE)
-    assert (await resumed.to_end()).events == tab.events[-1:]
 
 
-async def test_killed_leader_loses_no_token(start: Start, fragile_cluster: Cluster, user: User) -> None:
+async def test_killed_leader_loses_no_token(
+    start: Start, environments: Environments, fragile_cluster: Cluster, user: User
+) -> None:
     leader = await asyncio.to_thread(fragile_cluster.leader)
-    urls = sorted(fragile_cluster.urls, key=lambda url: url != leader.url)
-    model = Model(allowed=10, length=200)
-    a, b = (
-        start(chat_app(model), mainstem=Mainstem(urls, token=fragile_cluster.api_key, retry_seconds=120)) for _ in "ab"
-    )
-    asked = await user.ask(a)
-    tab = await (await user.follow(b, asked.answer)).until(9)
-    model.allowed = 100
-    await asked.until(20)
-    leader.kill()
-    await asked.until(99)
-    resumed = await user.follow(b, asked.answer, asked.leave())
-    model.finish()
-    assert asked.tokens + (await resumed.to_end()).tokens == (await tab.to_end()).tokens == list(range(200))
+    nodes = sorted(fragile_cluster.nodes, key=lambda node: node is not leader)
+    # All answers have tokens on their way when the leader dies.
+    ready, kill = barrier(len(environments), lambda: None), barrier(len(environments), leader.kill)
+
+    async def run(where: Environment) -> None:
+        model = Model(allowed=10, length=200)
+        a, b = (start(chat_app(model), where=where, mainstem=where.connect(*nodes)) for _ in "ab")
+        asked = await user.ask(a)
+        tab = await (await user.follow(b, asked.answer)).until(9)
+        await ready()
+        model.allowed = 100
+        await asked.until(20)
+        await kill()
+        await asked.until(99)
+        resumed = await user.follow(b, asked.answer, asked.leave())
+        model.finish()
+        assert asked.tokens + (await resumed.to_end()).tokens == (await tab.to_end()).tokens == list(range(200))
+
+    await asyncio.gather(*map(run, environments.values()))
 
 
 async def test_asking_user_needs_no_store(start: Start, model: Model, user: User, errors: Errors) -> None:
@@ -248,10 +299,11 @@ async def test_asking_user_needs_no_store(start: Start, model: Model, user: User
     errors.clear()
 
 
+@everywhere
 async def test_asking_user_does_not_wait_for_the_store(
-    start: Start, cluster: Cluster, model: Model, user: User
+    start: Start, environment: Environment, model: Model, user: User
 ) -> None:
-    gate = Gate(cluster)
+    gate = Gate(environment)
     slow, other = start(chat_app(model), mainstem=gate.store), start(chat_app(model))
     model.finish()
     asked = await (await user.ask(slow)).to_end()
@@ -283,7 +335,7 @@ async def test_store_dies_in_the_middle(start: Start, fragile_cluster: Cluster, 
 
 
 async def test_expired_lease_is_logged_and_is_no_stop(
-    start: Start, cluster: Cluster, user: User, errors: Errors, monkeypatch: pytest.MonkeyPatch
+    start: Start, environment: Environment, user: User, errors: Errors, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Without heartbeats, the worker looks as if its event loop were blocked.
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
@@ -292,8 +344,8 @@ async def test_expired_lease_is_logged_and_is_no_stop(
     url = start(chat_app(model), owner=lambda _: owner)
     asked = await user.ask(url)
     tab = await (await user.follow(url, asked.answer)).until(2)
-    async with Mainstem(cluster.urls, token=cluster.api_key) as client:
-        await end_lease(user, cluster, client, owner)
+    async with environment.connect() as client:
+        await end_lease(user, client, environment, owner)
     assert (await tab.to_end()).events[-1].text == INCOMPLETE
     model.allowed = 4
     await eventually(lambda: errors)
@@ -302,6 +354,7 @@ async def test_expired_lease_is_logged_and_is_no_stop(
     assert ((await asked.to_end()).tokens, len(asked.events)) == (ALL, 10)
 
 
+@everywhere
 async def test_exception_ends_the_answer_and_reaches_the_server(
     two: tuple[str, str], model: Model, user: User, errors: Errors
 ) -> None:
@@ -313,18 +366,19 @@ async def test_exception_ends_the_answer_and_reaches_the_server(
     assert errors.pop().exc_info[1] is model.error
 
 
+@everywhere
 @pytest.mark.parametrize("how", ["erase", "close", "close with a message"])
 async def test_other_client_of_the_store_stops_the_model(
-    start: Start, client: Mainstem, model: Model, user: User, how: str
+    start: Start, environment: Environment, client: Mainstem, model: Model, user: User, how: str
 ) -> None:
     owner = uuid.uuid4().hex
     url = start(chat_app(model), owner=lambda _: owner)
     asked = await user.ask(url)
     tab = await user.follow(url, asked.answer)
     if how == "erase":
-        await client.delete_prefix(f"answers/{owner}/", erase=True)
+        await client.delete_prefix(f"{environment.prefix}{owner}/", erase=True)
     else:
-        await client.stop(await stored_answer(client, owner), None if how == "close" else 7)
+        await client.stop(await stored_answer(client, environment, owner), None if how == "close" else 7)
     for reading in asked, tab:
         assert [event.text for event in (await reading.to_end()).events] == [STOPPED]
     await eventually(lambda: model.runs == ["interrupted"])

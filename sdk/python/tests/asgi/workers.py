@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import json
 import os
 import re
 import socket
@@ -33,6 +34,18 @@ class Model:
         # The outcome of each call, and the number of background tasks that have followed a response.
         self.runs: list[str] = []
         self.background_tasks = 0
+        # The ID of the chat, for frameworks that keep a history.
+        self.chat = uuid.uuid4().hex
+        # A route of frameworks.py then calls `tool`, which takes the place of the tokens.
+        self.calls_tool = False
+        # What each part of the application has observed.
+        self.notes: dict[str, list[object]] = {}
+
+    def note(self, part: str, observation: object) -> None:
+        self.notes.setdefault(part, []).append(observation)
+
+    async def tool(self) -> str:
+        return "".join([token async for token in self.tokens()])
 
     def finish(self) -> None:
         self.allowed = self.length
@@ -48,6 +61,9 @@ class Model:
                     await asyncio.sleep(0.01)
                 yield f"<{i}>"
             self.runs[run] = "complete"
+        except BaseException as error:
+            self.note("model", type(error).__name__)
+            raise
         finally:
             self.runs[run] = self.runs[run].replace("running", "interrupted")
 
@@ -98,6 +114,11 @@ class Reading:
 
     async def until(self, token: int) -> "Reading":
         while token not in self.tokens:
+            assert await self._next(), f"the response ended after {self.events}"
+        return self
+
+    async def until_text(self, text: str) -> "Reading":
+        while not any(text in event.text for event in self.events):
             assert await self._next(), f"the response ended after {self.events}"
         return self
 
@@ -164,9 +185,21 @@ async def eventually(condition: Callable[[], object | Awaitable[object]]) -> Non
 
 
 if __name__ == "__main__":
-    # The arguments are a listening socket, the owner and the nodes. The model falls silent after three tokens.
-    store = Mainstem(sys.argv[3:], token=os.environ["STREAMS_KEY"], retry_seconds=90)
-    app = Resumable(
-        chat_app(Model(allowed=3)), mainstem=store, paths=["/chat"], owner=lambda _: sys.argv[2], lease_seconds=3600
-    )
-    uvicorn.Server(uvicorn.Config(app, log_level="warning", ws="none")).run([socket.socket(fileno=int(sys.argv[1]))])
+    # The first argument is the owner. Each other one has a listening socket, a prefix and the nodes.
+    # The models fall silent after three tokens.
+    sockets, apps = [], {}
+    for descriptor, prefix, urls in map(json.loads, sys.argv[2:]):
+        sockets.append(socket.socket(fileno=descriptor))
+        apps[sockets[-1].getsockname()] = Resumable(
+            chat_app(Model(allowed=3)),
+            mainstem=Mainstem(urls, token=os.environ["STREAMS_KEY"], retry_seconds=90),
+            paths=["/chat"],
+            owner=lambda _: sys.argv[1],
+            prefix=prefix,
+            lease_seconds=3600,
+        )
+
+    async def app(scope: Any, receive: Any, send: Any) -> None:
+        await apps[scope["server"]](scope, receive, send)
+
+    uvicorn.Server(uvicorn.Config(app, lifespan="off", log_level="warning", ws="none")).run(sockets)
