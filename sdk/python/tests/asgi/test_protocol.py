@@ -2,6 +2,7 @@
 
 import asyncio
 import gzip
+import itertools
 import logging
 import random
 import re
@@ -10,6 +11,7 @@ from collections.abc import AsyncIterator, Iterable
 from typing import Any
 
 import pytest
+from starlette.background import BackgroundTask
 from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.middleware.cors import CORSMiddleware
 from starlette.middleware.gzip import GZipMiddleware
@@ -221,6 +223,49 @@ async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem, monkeypatch
     await eventually(lambda: asked.body)
     await Call(app, "DELETE /chat/a/stream")
     assert re.search(rb"event: stopped\ndata: {}\nid: \S+\n\n$", (await asked).body)
+
+
+@pytest.mark.parametrize("spec", ["2.3", "2.4"])
+async def test_stop_during_a_burst_cancels_the_generator_as_a_disconnect_does(
+    client: Mainstem, monkeypatch: pytest.MonkeyPatch, spec: str
+) -> None:
+    monkeypatch.setattr(_answer, "BURST_SECONDS", 900)
+
+    async def observe(is_wrapped: bool) -> list[str]:
+        notes, stops = [], []
+
+        async def events() -> AsyncIterator[bytes]:
+            try:
+                stops.append(Call(app, "DELETE /chat/a/stream")) if is_wrapped else asked.left.set()
+                for _ in range(50):
+                    yield b"data: a\n\n"
+                await asyncio.Future()
+            except BaseException as error:
+                notes.append(type(error).__name__)
+                raise
+
+        async def save() -> None:
+            notes.append("background task")
+
+        response = StreamingResponse(events(), media_type=SSE, background=BackgroundTask(save))
+        app = wrap(response, client) if is_wrapped else response
+        asked = ask(app, spec=spec if is_wrapped else "2.3")
+        await asked
+        await asyncio.gather(*stops)
+        return notes
+
+    assert await observe(True) == await observe(False) == ["CancelledError", "background task"]
+
+
+async def test_stop_ends_a_generator_that_never_waits(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_answer, "STOP_SECONDS", 900)
+    # Only the disconnect ends the generator before its last chunk.
+    chunks = itertools.repeat(b"data: a\n\n", 20_000_000)
+    asked = ask(app := wrap(streaming(chunks), client))
+    while not asked.body:  # noqa: ASYNC110
+        await asyncio.sleep(0)
+    await Call(app, "DELETE /chat/a/stream")
+    assert b"event: stopped" in (await asked).body and next(chunks, None)
 
 
 async def test_stoppable_passes_values_and_errors() -> None:

@@ -20,6 +20,8 @@ from ._tasks import keep
 END_SECONDS = 1.0
 # After a stop, the handler has this time to notice the disconnect. Then `send` raises OSError.
 STOP_SECONDS = 1.0
+# After a stop, `send` does not wait for this time, so that the handler is cancelled at one of its own waits.
+BURST_SECONDS = 0.1
 # Other headers can have secrets, or apply to only one response.
 _STORED_HEADERS = (b"content-type", b"content-encoding", _events.VERCEL_HEADER)
 
@@ -49,6 +51,8 @@ class Answer:
         self._interruption: Interruption | None = None
         self._ended_at: float | None = None
         self._has_refused = False
+        # The calls of `send` that wait.
+        self._waiting_sends = 0
         self._begun = asyncio.Event()
         # The handler may get a disconnect: the answer has ended, or the response is no answer.
         self._released = asyncio.Event()
@@ -111,6 +115,10 @@ class Answer:
                 has_more = message.get("more_body", message["type"] == "http.disconnect")
                 return message
             await self._released.wait()
+            # Starlette does not close a generator if it cancels the task inside `send`. The `finally` blocks of the
+            # generator would then run at a garbage collection, after the background tasks and in another context.
+            while self._waiting_sends:  # noqa: ASYNC110
+                await asyncio.sleep(0)
             return {"type": "http.disconnect"} if self._recording else await receive()
 
         return receive_request
@@ -144,13 +152,23 @@ class Answer:
             if not has_more:
                 self._add(recording, self._beginning or self._splitter.rest())
                 self._end(None)
+            await self._pause(recording)
+        elif (seconds := time.monotonic() - self._ended_at) >= BURST_SECONDS:
+            await asyncio.sleep(0)
+            if seconds >= STOP_SECONDS and has_more:
+                self._has_refused = True
+                raise ConnectionResetError("The answer was stopped.")
+
+    # Waits for room in the buffers. The end of the answer ends the wait.
+    async def _pause(self, recording: Recording) -> None:
+        self._waiting_sends += 1
+        try:
             await recording.room()
             await self._outbox.room(lambda: recording.is_active)
-        elif time.monotonic() - self._ended_at >= STOP_SECONDS and has_more:
-            self._has_refused = True
-            raise ConnectionResetError("The answer was stopped.")
-        # A handler that never waits would keep the client and the store from running.
-        await asyncio.sleep(0)
+            # A handler that never waits would keep the client and the store from running.
+            await asyncio.sleep(0)
+        finally:
+            self._waiting_sends -= 1
 
     def _add_body(self, recording: Recording, body: bytes) -> None:
         if self._format == "sse" and self._beginning is not None:

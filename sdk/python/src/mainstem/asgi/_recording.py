@@ -101,6 +101,7 @@ class Recording:
         self.add(_stop_message(time.time()) if interruption == "stopped" else {"end": interruption or "complete"})
         self._has_ended = True
         self._added.set()
+        self._taken.set()
 
     async def _run(self) -> None:
         try:
