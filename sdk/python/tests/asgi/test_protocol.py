@@ -11,6 +11,8 @@ from collections.abc import AsyncIterator, Iterable
 from typing import Any
 
 import pytest
+from fastapi import FastAPI
+from fastapi.sse import EventSourceResponse
 from starlette.background import BackgroundTask
 from starlette.middleware.base import BaseHTTPMiddleware
 from starlette.middleware.cors import CORSMiddleware
@@ -128,6 +130,24 @@ async def test_outer_middlewares_serve_resumed_answers(client: Mainstem) -> None
     headers = {"answer-id": "a", "accept-encoding": "gzip", "origin": "http://page"}
     for call in await Call(app, "POST /chat", headers), await Call(app, "GET /chat/a/stream", headers):
         assert (gzip.decompress(call.body), call.headers["access-control-allow-origin"]) == (body, "http://page")
+
+
+@pytest.mark.parametrize("count", [0, 2])
+async def test_failed_generator_of_fastapi_is_not_complete(client: Mainstem, count: int) -> None:
+    api, model = FastAPI(), Model(allowed=count)
+
+    @api.post("/chat", response_class=EventSourceResponse)
+    async def chat() -> AsyncIterator[str]:
+        async for token in model.tokens():
+            yield token
+
+    asked = ask(app := wrap(api, client), query_string=b"")
+    await eventually(lambda: asked.status and len(numbers(asked.body)) == count)
+    model.error = RuntimeError("failed")
+    with pytest.raises(Exception, match="TaskGroup"):
+        await asked
+    assert b"event: incomplete" in asked.body
+    assert (await Call(app, "GET /chat/a/stream")).body == asked.body
 
 
 async def test_ag_ui_gets_no_second_error(client: Mainstem) -> None:

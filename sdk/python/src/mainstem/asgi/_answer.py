@@ -149,10 +149,14 @@ class Answer:
         if self._ended_at is None:
             if body:
                 self._add_body(recording, body)
-            if not has_more:
-                self._add(recording, self._beginning or self._splitter.rest())
-                self._end(None)
-            await self._pause(recording)
+            if has_more:
+                await self._pause(recording)
+                return
+            # After an exception of its generator, EventSourceResponse of FastAPI sends a normal end from a task that it
+            # is about to cancel. The cancellation arrives here, so the answer does not count as complete.
+            await asyncio.sleep(0)
+            self._add(recording, self._beginning or self._splitter.rest())
+            self._end(None)
         elif (seconds := time.monotonic() - self._ended_at) >= BURST_SECONDS:
             await asyncio.sleep(0)
             if seconds >= STOP_SECONDS and has_more:
