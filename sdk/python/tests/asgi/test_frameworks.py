@@ -1,151 +1,23 @@
-"""The routes of four agent frameworks, with their real packages and scripted models."""
+"""The middleware serves the routes of four agent frameworks, and changes nothing in them."""
 
+import asyncio
 import itertools
-import json
-import re
-from collections.abc import AsyncIterator, Callable
+import logging
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import suppress
+from contextvars import ContextVar
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import aiohttp
 import pytest
-from fastapi import FastAPI, Request
-from fastapi.responses import Response, StreamingResponse
-from fastapi.sse import EventSourceResponse
+from environments import Environment
+from frameworks import FRAMEWORKS, Route, stable
 from workers import Model, Reading, User, eventually
 
-from mainstem.asgi import stoppable
 
-# Each framework is imported by its own test, because the imports take seconds.
-
-
-@dataclass
-class Route:
-    app: Any
-    body: object = None
-    path: str = "/chat"
-    stopped: tuple[str, ...] = ("event: stopped\ndata: {}",)
-
-
-def pydantic_ai_app(model: Model, adapter: Any) -> FastAPI:
-    from pydantic_ai import Agent
-    from pydantic_ai.models.function import FunctionModel
-
-    async def stream(*_: object) -> AsyncIterator[str]:
-        async for token in model.tokens():
-            yield token
-
-    app, agent = FastAPI(), Agent(FunctionModel(stream_function=stream))
-
-    @app.post("/chat")
-    async def chat(request: Request) -> Response:
-        return await adapter.dispatch_request(request, agent=agent)
-
-    return app
-
-
-def ag_ui(model: Model, _: Path) -> Route:
-    from ag_ui.core import RunErrorEvent
-    from pydantic_ai.ui.ag_ui import AGUIAdapter
-
-    messages = [{"id": "m", "role": "user", "content": "Count"}]
-    body = {"threadId": "t", "runId": "r", "messages": messages, "state": {}, "tools": [], "context": []}
-    stopped = RunErrorEvent(message="The answer was stopped.", code="stopped")
-    event = f"data: {stopped.model_dump_json(by_alias=True, exclude_none=True)}"
-    return Route(pydantic_ai_app(model, AGUIAdapter), {**body, "forwardedProps": {}}, stopped=(event,))
-
-
-def vercel(model: Model, _: Path) -> Route:
-    from pydantic_ai.ui.vercel_ai import VercelAIAdapter
-    from pydantic_ai.ui.vercel_ai.response_types import AbortChunk, DoneChunk
-
-    messages = [{"id": "m", "role": "user", "parts": [{"type": "text", "text": "Count"}]}]
-    body = {"trigger": "submit-message", "id": "c", "messages": messages}
-    stopped = tuple(f"data: {chunk.encode(6)}" for chunk in (AbortChunk(), DoneChunk()))
-    return Route(pydantic_ai_app(model, VercelAIAdapter), body, stopped=stopped)
-
-
-def langgraph(model: Model, _: Path) -> Route:
-    from langchain_core.language_models import GenericFakeChatModel
-    from langchain_core.messages import AIMessageChunk
-    from langchain_core.outputs import ChatGenerationChunk
-    from langgraph.graph import START, MessagesState, StateGraph
-
-    class Scripted(GenericFakeChatModel):
-        async def _astream(self, *_: object, **__: object) -> AsyncIterator[ChatGenerationChunk]:
-            async for token in model.tokens():
-                yield ChatGenerationChunk(message=AIMessageChunk(token))
-
-    async def answer(state: MessagesState) -> dict[str, object]:
-        return {"messages": [await Scripted(messages=iter([])).ainvoke(state["messages"])]}
-
-    app, graph = FastAPI(), StateGraph(MessagesState).add_node(answer).add_edge(START, "answer").compile()
-
-    @app.post("/chat", response_class=EventSourceResponse)
-    async def chat() -> AsyncIterator[str]:
-        async for chunk, _ in stoppable(graph.astream({"messages": [("user", "Count")]}, stream_mode="messages")):
-            yield chunk.text
-
-    return Route(app)
-
-
-def openai_agents(model: Model, _: Path) -> Route:
-    from agents import Agent, RunConfig, Runner
-    from agents.testing import ModelStep, ScriptedModel, assistant_message
-    from openai.types import responses
-
-    async def script(_: object) -> AsyncIterator[object]:
-        async for token in model.tokens():
-            yield responses.ResponseTextDeltaEvent.model_construct(type="response.output_text.delta", delta=token)
-        response = responses.Response.model_construct(id="r", output=[assistant_message("Done")], usage=None)
-        yield responses.ResponseCompletedEvent.model_construct(type="response.completed", response=response)
-
-    async def events() -> AsyncIterator[str]:
-        agent = Agent(name="counter", model=ScriptedModel([ModelStep.stream(script)]))
-        result = Runner.run_streamed(agent, "Count", run_config=RunConfig(tracing_disabled=True))
-        async for event in result.stream_events():
-            data = getattr(event, "data", event)
-            yield f"event: {data.type}\ndata: {json.dumps(getattr(data, 'delta', None))}\n\n"
-
-    app = FastAPI()
-    app.post("/chat")(lambda: StreamingResponse(events(), media_type="text/event-stream"))
-    return Route(app)
-
-
-def google_adk(model: Model, directory: Path) -> Route:
-    from google.adk.agents import LlmAgent
-    from google.adk.cli.fast_api import get_fast_api_app
-    from google.adk.cli.utils.base_agent_loader import BaseAgentLoader
-    from google.adk.models import BaseLlm, LlmResponse
-    from google.genai.types import ModelContent
-
-    class Scripted(BaseLlm):
-        async def generate_content_async(self, *_: object, **__: object) -> AsyncIterator[LlmResponse]:
-            async for token in model.tokens():
-                yield LlmResponse(content=ModelContent(token), partial=True)
-            yield LlmResponse(content=ModelContent("Done"))
-
-    class Loader(BaseAgentLoader):
-        def load_agent(self, agent_name: str) -> LlmAgent:
-            return LlmAgent(name=agent_name, model=Scripted(model="scripted"))
-
-        def list_agents(self) -> list[str]:
-            return ["counter"]
-
-    app = get_fast_api_app(
-        agents_dir=str(directory), agent_loader=Loader(), web=False, use_local_storage=False, auto_create_session=True
-    )
-    message = {"role": "user", "parts": [{"text": "Count"}]}
-    body = {"appName": "counter", "userId": "u", "sessionId": "s", "newMessage": message, "streaming": True}
-    return Route(app, body, "/run_sse")
-
-
-def stable(reading: Reading) -> list[str]:
-    """Returns the events without the IDs and times that differ between two runs."""
-    return [re.sub(r'("\w*(?:[iI]d|timestamp)":)("[^"]*"|[\d.]+)', r"\1", event.text) for event in reading.events]
-
-
-@pytest.mark.parametrize("framework", [ag_ui, vercel, langgraph, openai_agents, google_adk])
+@pytest.mark.parametrize("framework", FRAMEWORKS)
 async def test_framework(
     framework: Callable[[Model, Path], Route], start: Callable[..., str], model: Model, user: User, tmp_path: Path
 ) -> None:
@@ -155,11 +27,11 @@ async def test_framework(
 
     # A reload on another worker has the events and headers of the framework alone.
     model.allowed = 3
-    asked = await (await user.ask(a, json=route.body)).until(2)
+    asked = await (await user.ask(a, json=route.body(model.chat))).until(2)
     resumed = await user.follow(b, asked.answer, asked.leave())
     model.finish()
     assert asked.tokens + (await resumed.to_end()).tokens == list(range(10))
-    plain = await (await user.ask(alone, json=route.body)).to_end()
+    plain = await (await user.ask(alone, json=route.body(model.chat))).to_end()
     assert stable(asked) + stable(resumed) == stable(plain)
     assert set(asked.response.headers) == {*plain.response.headers, "answer-id"}
     for name, reading in itertools.product(["content-type", "x-vercel-ai-ui-message-stream"], [asked, resumed]):
@@ -167,9 +39,188 @@ async def test_framework(
 
     # A stop on another worker ends the model, and the events end as the protocol of the framework requires.
     model.allowed = 3
-    asked = await user.ask(a, json=route.body)
+    asked = await user.ask(a, json=route.body(model.chat))
     tab = await (await user.follow(b, asked.answer)).until(2)
     assert await user.stop(b, asked.answer) == 204
     assert (await asked.to_end()).events == (await tab.to_end()).events
     assert tuple(event.text for event in tab.events[-len(route.stopped) :]) == route.stopped
     await eventually(lambda: model.runs == ["complete", "complete", "interrupted"])
+
+
+INCOMPLETE = 'event: incomplete\ndata: {"error":"The answer is incomplete."}'
+
+_model: ContextVar[Model] = ContextVar("model")
+
+
+class ModelOfRequest:
+    """Lets concurrent scenarios share one application."""
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(_model.get(), name)
+
+
+def observed(app: Any, models: dict[str, Model]) -> Any:
+    """Selects the model of a question, and notes how the application ends."""
+
+    async def call(scope: Any, receive: Any, send: Any) -> None:
+        _model.set(model := models[dict(scope["headers"])[b"answer-id"].decode()])
+        try:
+            await app(scope, receive, send)
+        except BaseException as error:
+            model.note("application", type(error).__name__)
+            raise
+        model.note("application", "returned")
+
+    return call
+
+
+@pytest.fixture
+def noted_logs(errors: list[logging.LogRecord]) -> Iterator[None]:
+    """Turns the warnings and errors of the frameworks into notes of their model."""
+
+    def emit(record: logging.LogRecord) -> None:
+        # The server also logs the exception of a failed model. It does this outside of the application.
+        is_of_server = record.name == "uvicorn.error" and record.exc_info and "overloaded" in repr(record.exc_info[1])
+        if not is_of_server:
+            if not (model := _model.get(None)):
+                return
+            model.note("log", (record.name, record.levelname, record.exc_info and type(record.exc_info[1]).__name__))
+        with suppress(ValueError):
+            errors.remove(record)
+
+    handler = logging.Handler(logging.WARNING)
+    handler.emit = emit
+    logging.root.addHandler(handler)
+    yield
+    logging.root.removeHandler(handler)
+
+
+@dataclass
+class Stage:
+    """One chat. Its methods return the events that the client shares with a client of the framework alone."""
+
+    route: Route
+    model: Model
+    user: User
+    worker: str
+    # A second worker, or None for the framework alone.
+    other: str | None
+    tab: Reading | None = None
+
+    async def ask(self, until: str) -> Reading:
+        """Returns the response after a text. With the middleware, a second tab has read as far."""
+        asked = await self.user.ask(self.worker, self.model.chat, self.route.body(self.model.chat))
+        await asked.until_text(until)
+        if self.other:
+            # The store can still have the earlier answer of the chat, so the ID names the start of this run.
+            start = asked.events[0].id.removesuffix("1") + "0"
+            self.tab = await (await self.user.follow(self.other, asked.answer, start)).until_text(until)
+        return asked
+
+    async def rest(self, asked: Reading) -> list[str]:
+        await asked.to_end()
+        if self.tab:
+            assert (await self.tab.to_end()).events == asked.events
+        return stable(asked)
+
+    async def stop(self, asked: Reading, worker: str | None) -> list[str]:
+        """Without the middleware, a client stops an answer by leaving."""
+        if not self.other:
+            asked.leave()
+            events = [*stable(asked), *self.route.stopped]
+        else:
+            assert await self.user.stop(worker, asked.answer) == 204
+            events = await self.rest(asked)
+        await self.settled()
+        # The next question shows what the framework has kept of the stopped answer.
+        self.model.calls_tool = False
+        self.model.finish()
+        return events + await self.rest(await self.ask("<9>"))
+
+    async def settled(self) -> None:
+        notes = self.model.notes
+        await eventually(lambda: "running" not in self.model.runs)
+        await eventually(lambda: len(notes.get("application", ())) == len(self.model.runs))
+
+
+async def whole_answer(stage: Stage) -> list[str]:
+    asked = await stage.ask("<2>")
+    stage.model.finish()
+    return await stage.rest(asked)
+
+
+async def reload(stage: Stage) -> list[str]:
+    if not stage.other:
+        return await whole_answer(stage)
+    asked = await stage.ask("<2>")
+    resumed = await stage.user.follow(stage.other, asked.answer, asked.leave())
+    stage.model.finish()
+    asked.events += (await resumed.to_end()).events
+    assert (await stage.tab.to_end()).events == asked.events
+    return stable(asked)
+
+
+async def failing_model(stage: Stage) -> list[str]:
+    asked = await stage.ask("<2>")
+    stage.model.error = RuntimeError("overloaded")
+    try:
+        await stage.rest(asked)
+    except aiohttp.ClientPayloadError:
+        assert not stage.other
+    await stage.settled()
+    # Without the middleware, the connection breaks after an exception, or ends as if the answer were complete.
+    is_unreported = not stage.other and stage.model.notes["application"] != ["returned"]
+    return stable(asked) + [INCOMPLETE] * is_unreported
+
+
+async def stop_at_the_worker(stage: Stage) -> list[str]:
+    return await stage.stop(await stage.ask("<2>"), stage.worker)
+
+
+async def stop_at_another_worker(stage: Stage) -> list[str]:
+    return await stage.stop(await stage.ask("<2>"), stage.other)
+
+
+async def stop_during_a_tool(stage: Stage) -> list[str]:
+    stage.model.calls_tool = True
+    asked = await stage.ask(stage.route.before_tool)
+    await eventually(lambda: stage.model.runs)
+    return await stage.stop(asked, stage.other)
+
+
+SCENARIOS = [whole_answer, reload, failing_model, stop_at_the_worker, stop_at_another_worker, stop_during_a_tool]
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+@pytest.mark.usefixtures("noted_logs")
+async def test_application_and_client_observe_the_same_as_with_the_framework_alone(
+    framework: Callable[[Any, Path], Route],
+    start: Callable[..., str],
+    environments: dict[str, Environment],
+    user: User,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.25)
+    # On a slow machine, a framework can need any time to notice the disconnect.
+    monkeypatch.setattr("mainstem.asgi._answer.STOP_SECONDS", 900)
+    route, models = framework(ModelOfRequest(), tmp_path), {}
+    app, user.path = observed(route.app, models), route.path
+    workers = {"alone": (start(app, is_wrapped=False), None)}
+    for name, where in environments.items():
+        workers[name] = (start(app, where=where, paths=[route.path]), start(app, where=where, paths=[route.path]))
+
+    async def observe(scenario: Callable[[Stage], Awaitable[list[str]]], name: str) -> dict[str, object]:
+        model = Model(allowed=3)
+        models[model.chat] = model
+        stage = Stage(route, model, user, *workers[name])
+        events = await scenario(stage)
+        await stage.settled()
+        return {"events": events, "runs": model.runs, **model.notes}
+
+    cases = list(itertools.product(SCENARIOS, workers))
+    results = dict(zip(cases, await asyncio.gather(*itertools.starmap(observe, cases)), strict=True))
+    for scenario, name in cases:
+        assert results[scenario, name] == results[scenario, "alone"], f"{scenario.__name__}, {name}"
+        if scenario.__name__.startswith("stop"):
+            assert results[scenario, name]["runs"] == ["interrupted", "complete"]
