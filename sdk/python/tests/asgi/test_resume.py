@@ -6,9 +6,11 @@ import logging
 import os
 import socket
 import sys
+import time
 import uuid
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
+from types import SimpleNamespace
 from typing import Any
 
 import aiohttp
@@ -352,6 +354,27 @@ async def test_expired_lease_is_logged_and_is_no_stop(
     assert "raise lease_seconds" in errors.pop().getMessage()
     model.finish()
     assert ((await asked.to_end()).tokens, len(asked.events)) == (ALL, 10)
+
+
+@pytest.mark.parametrize("earlier", ["stop", "question"])
+async def test_clock_in_the_future_does_not_block_a_chat(
+    two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch, earlier: str
+) -> None:
+    model.allowed = 1
+    with monkeypatch.context() as patch:
+        for module in "_answer", "_recording":
+            clock = SimpleNamespace(time=lambda: time.time() + 3600, monotonic=time.monotonic)
+            patch.setattr(f"mainstem.asgi.{module}.time", clock)
+        if earlier == "stop":
+            assert await user.stop(two[0], "chat") == 204
+        else:
+            await user.ask(two[0], "chat")
+            (await user.follow(two[0], "chat")).leave()
+    asked = await (await user.ask(two[1], "chat")).until(0)
+    model.allowed = 2
+    tab = await (await user.follow(two[1], "chat", asked.events[0].id)).until(1)
+    model.finish()
+    assert ((await asked.to_end()).tokens, (await tab.to_end()).tokens) == (ALL, ALL[1:])
 
 
 @everywhere

@@ -38,6 +38,8 @@ _PART_LENGTH = 32 * 1024
 # An early stop waits this long for a handler that has not begun its response.
 _EARLY_STOP_SECONDS = 600
 _CLAIMS_MAX = 5
+# A time that is further in the future comes from a wrong clock. It must not stop the later questions of a chat.
+_CLOCK_ERROR_SECONDS_MAX = 5.0
 
 _WILL = {"end": "incomplete"}
 
@@ -130,7 +132,7 @@ class Recording:
                     await writer.__aexit__(asyncio.CancelledError)
                     raise
             first = await _first_message(place)
-            if isinstance(first, dict) and first.get("at", 0) > at:
+            if isinstance(first, dict) and _is_after(first.get("at"), at):
                 return None
             if first is not None:
                 await place.mainstem.delete(place.name)
@@ -146,7 +148,7 @@ class Recording:
             return False
 
     async def _messages(self) -> AsyncGenerator[object, None]:
-        if await _last_stop(self._place) > self._head["at"]:
+        if await _has_stop_after(self._place, self._head["at"]):
             self._on_stop()
         while self._queue or not self._has_ended:
             if not self._queue:
@@ -201,11 +203,16 @@ async def _first_message(place: Place) -> object:
     return None
 
 
-async def _last_stop(place: Place) -> float:
+async def _has_stop_after(place: Place, at: float) -> bool:
     with suppress(NotFoundError):
         if await place.mainstem.info(place.stops):
-            return float(max((await place.mainstem.page(place.stops, limit=1)).messages, default=0))
-    return 0
+            # The order of the stops can differ from that of their times.
+            return any(_is_after(stop, at) for stop in (await place.mainstem.page(place.stops)).messages)
+    return False
+
+
+def _is_after(moment: object, at: float) -> bool:
+    return isinstance(moment, int | float) and at < moment < time.time() + _CLOCK_ERROR_SECONDS_MAX
 
 
 def _stop_message(at: float) -> dict[str, object]:
