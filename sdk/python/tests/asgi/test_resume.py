@@ -21,7 +21,7 @@ from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
 from mainstem import Mainstem
-from mainstem.asgi import _http, _replay
+from mainstem.asgi import _http, _recording, _replay
 
 from cluster import Cluster, free_address
 from support import Connect, Proxy
@@ -354,6 +354,58 @@ async def test_expired_lease_is_logged_and_is_no_stop(
     assert "raise lease_seconds" in errors.pop().getMessage()
     model.finish()
     assert ((await asked.to_end()).tokens, len(asked.events)) == (ALL, 10)
+
+
+@pytest.mark.parametrize("failure", ["at the start", "later", "expired lease"])
+@pytest.mark.parametrize("how", ["stop", "next question"])
+async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
+    proxy: Proxy,
+    start: Start,
+    environment: Environment,
+    client: Mainstem,
+    user: User,
+    errors: Errors,
+    monkeypatch: pytest.MonkeyPatch,
+    failure: str,
+    how: str,
+) -> None:
+    monkeypatch.setattr(_recording, "WATCH_SECONDS", 0.02)
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
+    monkeypatch.setattr("mainstem._writer._EXPLAIN_SECONDS", 90)
+    model, owner = Model(allowed=1), uuid.uuid4().hex
+    store = Mainstem(proxy.url, token=environment.cluster.api_key, retry_seconds=120)
+    url, other = (start(chat_app(model), mainstem=one, owner=lambda _: owner) for one in (store, None))
+    # The client does not repeat a request after the status of a full disk.
+    if failure == "at the start":
+        proxy.respond(507)
+    asked = await user.ask(url, "chat")
+    if failure != "at the start":
+        tab = await (await user.follow(other, "chat")).until(0)
+        if failure == "later":
+            proxy.respond(507)
+        else:
+            await end_lease(user, client, environment, owner)
+            await tab.to_end()
+        tab.leave()
+    model.allowed = 2
+    await eventually(lambda: errors)
+    assert "cannot be resumed" in errors.pop().getMessage()
+
+    # The answer continues while the worker reads the store.
+    proxy.handle = proxy.forward
+    count = len(proxy.requests)
+    await eventually(lambda: len(proxy.requests) > count + 8 or model.runs != ["running"])
+    model.allowed = 3
+    await asked.until(2)
+    if how == "stop":
+        assert await user.stop(other, "chat") == 204
+    else:
+        second = await user.ask(other, "chat")
+    await eventually(lambda: model.runs[0] == "interrupted")
+    assert ((await asked.to_end()).tokens, asked.events[-1].text) == ([0, 1, 2], STOPPED)
+    if how == "next question":
+        model.finish()
+        assert (await second.to_end()).tokens == ALL
 
 
 @pytest.mark.parametrize("earlier", ["stop", "question"])

@@ -26,6 +26,7 @@ from .._writer import Writer
 from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ._events import Interruption
 from ._http import log
+from ._tasks import keep
 
 # The bytes of an answer that can wait for the store, and as many for the client that has asked.
 BUFFER_BYTES_MAX = 4 * 1024 * 1024
@@ -33,6 +34,8 @@ BUFFER_BYTES_MAX = 4 * 1024 * 1024
 MESSAGE_OVERHEAD = 128
 # With a full buffer, the answer continues without the store when the store has taken nothing for this time.
 STALL_SECONDS = 3.0
+# After a failure of the store, a worker looks for a stop at this interval.
+WATCH_SECONDS = 2.0
 # A message stays far below the limit of the nodes for a request, even if each character needs an escape.
 _PART_LENGTH = 32 * 1024
 # An early stop waits this long for a handler that has not begun its response.
@@ -70,6 +73,7 @@ class Recording:
         self._size = 0
         self._has_ended = False
         self._has_failed = False
+        self._watching: asyncio.Task[None] | None = None
         self._added = asyncio.Event()
         self._taken = asyncio.Event()
         self.task = asyncio.create_task(self._run())
@@ -104,6 +108,8 @@ class Recording:
         self._has_ended = True
         self._added.set()
         self._taken.set()
+        if self._watching:
+            self._watching.cancel()
 
     async def _run(self) -> None:
         try:
@@ -163,7 +169,22 @@ class Recording:
     def _fail(self, cause: object) -> None:
         if not self._has_failed:
             log.error("The answer %s continues, but cannot be resumed. %s", self._place.name, cause)
+            if not self._has_ended:
+                self._watching = keep(asyncio.create_task(self._watch()))
         self._has_failed = True
+
+    # Without a writer, no heartbeat finds a stop or a later question at another worker.
+    async def _watch(self) -> None:
+        place, at = self._place, self._head["at"]
+        checked = None
+        while True:
+            await asyncio.sleep(WATCH_SECONDS)
+            # The log already has the failure of the store.
+            with suppress(Exception):
+                info = await place.mainstem.info(place.name)
+                if await _has_stop_after(place, at) or (info and info != checked and await _is_newer(place, at)):
+                    return self._on_stop()
+                checked = info
 
 
 async def stop_stored(place: Place, *, may_be_early: bool) -> None:
@@ -201,6 +222,12 @@ async def _first_message(place: Place) -> object:
             async with aclosing(place.mainstem.messages(place.name, live=False)) as messages:
                 return await anext(messages, {})
     return None
+
+
+# Reports whether the stream begins with a later question, or ends with a later stop.
+async def _is_newer(place: Place, at: float) -> bool:
+    ends = [await _first_message(place), *(await place.mainstem.page(place.name, limit=1)).messages[-1:]]
+    return any(isinstance(message, dict) and _is_after(message.get("at"), at) for message in ends)
 
 
 async def _has_stop_after(place: Place, at: float) -> bool:
