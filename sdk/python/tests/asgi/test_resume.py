@@ -16,6 +16,7 @@ from typing import Any
 import aiohttp
 import pytest
 import workers
+from aiohttp import web
 from environments import Environment, everywhere
 from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
@@ -406,6 +407,27 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
     if how == "next question":
         model.finish()
         assert (await second.to_end()).tokens == ALL
+
+
+@pytest.mark.parametrize(("status", "reason"), [(413, "QUOTA_EXCEEDED"), (507, "INSUFFICIENT_STORAGE")])
+async def test_stop_needs_no_room_in_the_store(
+    proxy: Proxy, connect: Connect, start: Start, model: Model, user: User, status: int, reason: str
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if request.content_length or request.method == "PUT":
+            return web.json_response({"reason": reason}, status=status)
+        return await proxy.forward(request)
+
+    proxy.handle = handle
+    other = start(chat_app(model), mainstem=connect(proxy.url))
+    asked = await user.ask(start(chat_app(model)))
+    tab = await user.follow(other, asked.answer)
+    stopped = await user.stop(other, asked.answer)
+    if stopped != 204:
+        model.finish()
+    for reading in asked, tab:
+        assert (stopped, [event.text for event in (await reading.to_end()).events]) == (204, [STOPPED])
+    await eventually(lambda: model.runs == ["interrupted"])
 
 
 @pytest.mark.parametrize("earlier", ["stop", "question"])

@@ -193,7 +193,13 @@ async def stop_stored(place: Place, *, may_be_early: bool) -> None:
 
     async def close() -> bool:
         with suppress(NotFoundError):
-            return await place.mainstem.stop(place.name, _stop_message(at))
+            try:
+                return await place.mainstem.stop(place.name, _stop_message(at))
+            except MainstemError as error:
+                if error.status not in (413, 507):
+                    raise
+            # A full folder or disk has no room for the message.
+            return await place.mainstem.stop(place.name)
         return False
 
     if not await close() and may_be_early:
