@@ -229,6 +229,14 @@ async def test_a_silent_writer_renews_its_lease_until_it_ends(connect: Connect, 
     assert not [task for task in asyncio.all_tasks() if "Writer" in repr(task.get_coro())]
 
 
+async def test_a_silent_writer_renews_a_ttl_that_is_shorter_than_its_lease(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_writer, "_HEARTBEAT_SECONDS", 1000)
+    await connect(proxy.url).writer(name, lease_seconds=3600, ttl_seconds=1)
+    await until(proxy.heartbeats)
+
+
 async def test_an_expired_lease_is_an_error_and_no_stop(connect: Connect, proxy: Proxy, name: str) -> None:
     writer, model = await connect(proxy.url).writer(name, will=WILL, lease_seconds=1), Model()
     gate = proxy.hold()

@@ -130,7 +130,8 @@ class Mainstem:
         that outlives its writer; only a write then notices a stop. The end of an `async with` block closes the
         stream, after an exception with the will.
         """
-        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), [] if will is None else [encode(will)])
+        last = [] if will is None else [encode(will)]
+        lease = Lease(_whole_seconds("lease_seconds", lease_seconds), last, ttl_seconds)
         settings = {**lease.headers(), **_settings(ttl_seconds, headers)}
 
         async def create() -> Writer:

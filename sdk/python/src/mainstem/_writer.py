@@ -3,6 +3,7 @@
 import asyncio
 import inspect
 import json
+import math
 import re
 import time
 import uuid
@@ -40,6 +41,8 @@ class Lease:
     seconds: int
     # The encoded will, or nothing.
     will: list[bytes]
+    # A heartbeat also renews the TTL of the stream, which can be shorter than the lease.
+    ttl_seconds: int | None = None
 
     def headers(self) -> dict[str, str]:
         if not self.seconds:
@@ -299,7 +302,7 @@ class Writer:
         return is_overdue
 
     async def _renew(self, has_lease: bool) -> None:
-        interval = min(_HEARTBEAT_SECONDS, self._lease.seconds / 4)
+        interval = min(_HEARTBEAT_SECONDS, self._lease.seconds / 4, (self._lease.ttl_seconds or math.inf) / 4)
         # A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
         await asyncio.sleep(interval if has_lease else 0)
         if self._claiming and not has_lease:
