@@ -119,6 +119,28 @@ async def test_concurrent_requests_share_a_call(connect: Connect, sign: Sign, mo
     assert len(calls) == 1
 
 
+async def test_the_cancellation_of_the_request_that_calls_the_function_spares_the_others(
+    connect: Connect, cluster: Cluster, name: str
+) -> None:
+    is_called, gate = asyncio.Event(), asyncio.Event()
+
+    async def token() -> str:
+        is_called.set()
+        await gate.wait()
+        return cluster.api_key
+
+    client = connect(token=token, retry_seconds=120)
+    first = asyncio.create_task(client.info(name))
+    await is_called.wait()
+    others = asyncio.gather(*(client.append(name, i, create=True) for i in range(24)))
+    await asyncio.sleep(0.01)
+    first.cancel()
+    await asyncio.wait([first])
+    gate.set()
+    await others
+    assert await collect(client.messages(name, live=False)) == list(range(24))
+
+
 async def test_a_writer_keeps_its_token(
     connect: Connect, cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

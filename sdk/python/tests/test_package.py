@@ -63,3 +63,13 @@ def test_installs_outside_the_checkout(cluster: Cluster, name: str, tmp_path: Pa
     paths = os.pathsep.join([str(target), *site.getsitepackages()])
     output = run(sys.executable, "-S", "-c", localized(program, cluster, name), cwd=tmp_path, PYTHONPATH=paths)
     assert output == "{'text': 'Hello'}\n"
+
+
+def test_needs_no_framework(tmp_path: Path) -> None:
+    """An application can have any version of a framework, or none."""
+    frameworks = ["agents", "anyio", "fastapi", "google", "langgraph", "pydantic", "starlette", "uvicorn"]
+    # With None in sys.modules, an import fails.
+    program = f"import sys; sys.modules.update(dict.fromkeys({frameworks})); import mainstem.asgi, mainstem.blocking"
+    run(sys.executable, "-c", program, cwd=tmp_path)
+    (line,) = re.findall(r"^dependencies = .*", (PACKAGE / "pyproject.toml").read_text(), re.MULTILINE)
+    assert re.findall(r'"([\w-]+)', line) == ["aiohttp", "cryptography", "yarl"]

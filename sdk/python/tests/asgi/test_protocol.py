@@ -288,6 +288,37 @@ async def test_stop_ends_a_generator_that_never_waits(client: Mainstem, monkeypa
     assert b"event: stopped" in (await asked).body and next(chunks, None)
 
 
+@pytest.mark.parametrize("last", ["background task", "store"])
+async def test_stopped_request_lasts_until_its_work_is_done(
+    cluster: Cluster, client: Mainstem, monkeypatch: pytest.MonkeyPatch, last: str
+) -> None:
+    """A server waits only for its requests at a shutdown, and a serverless host freezes the process after them."""
+    monkeypatch.setattr(_answer, "END_SECONDS", 0)
+    gates = {"background task": asyncio.Event(), "store": asyncio.Event()}
+    events = (f"data: {token}\n\n" async for token in Model(allowed=1).tokens())
+    response = StreamingResponse(events, media_type=SSE, background=BackgroundTask(gates["background task"].wait))
+
+    async def token() -> str:
+        await gates["store"].wait()
+        return cluster.api_key
+
+    owner = uuid.uuid4().hex
+    async with Mainstem(cluster.urls, token=token, retry_seconds=900) as store:
+        asked = ask(app := wrap(response, store, owner=lambda _: owner))
+        await eventually(lambda: asked.body)
+        await Call(app, "DELETE /chat/a/stream")
+        await eventually(lambda: asked.is_complete)
+        for name, gate in gates.items():
+            if name != last:
+                gate.set()
+        if last != "store":
+            await Call(wrap(None, client, owner=lambda _: owner), "GET /chat/a/stream")
+        assert not (await asyncio.wait([asked.task], timeout=0.2))[0]
+        gates[last].set()
+        await asked
+    assert (await Call(wrap(None, client, owner=lambda _: owner), "GET /chat/a/stream")).body == asked.body
+
+
 async def test_stoppable_passes_values_and_errors() -> None:
     model = Model(allowed=2)
     model.error = RuntimeError("failed")

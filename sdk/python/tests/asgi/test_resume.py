@@ -409,6 +409,23 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
         assert (await second.to_end()).tokens == ALL
 
 
+async def test_question_replaces_the_run_of_its_worker_without_the_store(
+    start: Start, environment: Environment, model: Model, user: User
+) -> None:
+    gate = Gate(environment)
+    url = start(chat_app(model), mainstem=gate.store)
+    model.allowed = 1
+    first = await (await user.ask(url, "chat")).until(0)
+    second = await (await user.ask(url, "chat")).until(0)
+    await eventually(lambda: model.runs == ["interrupted", "running"])
+    gate.opened.set()
+    assert (await first.to_end()).events[-1].text == STOPPED
+    tab = await user.follow(url, "chat", second.events[0].id)
+    model.finish()
+    assert (await tab.to_end()).events == (await second.to_end()).events[1:]
+    assert second.tokens == ALL
+
+
 @pytest.mark.parametrize(("status", "reason"), [(413, "QUOTA_EXCEEDED"), (507, "INSUFFICIENT_STORAGE")])
 async def test_stop_needs_no_room_in_the_store(
     proxy: Proxy, connect: Connect, start: Start, model: Model, user: User, status: int, reason: str
@@ -449,6 +466,21 @@ async def test_clock_in_the_future_does_not_block_a_chat(
     tab = await (await user.follow(two[1], "chat", asked.events[0].id)).until(1)
     model.finish()
     assert ((await asked.to_end()).tokens, (await tab.to_end()).tokens) == (ALL, ALL[1:])
+
+
+async def test_tokens_do_not_wait_for_the_append_before_them(
+    proxy: Proxy, connect: Connect, start: Start, user: User
+) -> None:
+    model, owner = Model(allowed=1, length=300), uuid.uuid4().hex
+    asked = await user.ask(start(chat_app(model), mainstem=connect(proxy.url), owner=lambda _: owner))
+    tab = await (await user.follow(start(chat_app(model), owner=lambda _: owner), asked.answer)).until(0)
+    gate, count = proxy.hold(), len(proxy.appends())
+    model.finish()
+    assert (await asked.to_end()).tokens == list(range(300))
+    gate.set()
+    assert (await tab.to_end()).events == asked.events
+    # One append waits at the gate, the next one has the other tokens, and the last one can close the stream.
+    assert len(proxy.appends()) - count <= 3
 
 
 @everywhere
