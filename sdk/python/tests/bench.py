@@ -1,6 +1,7 @@
 """Measures the CPU time of one process that writes 500 answers of 20 tokens per second: make bench-python
 
-It fails if the process needs a whole core, if a token is lost, or if the writers fall behind their models.
+It fails if the process needs a whole core, if a token is lost, or if the writers fall behind their models. It also
+fails if the middleware delays the first token by more than 10 ms, with 30 ms between the application and the nodes.
 """
 
 import asyncio
@@ -11,13 +12,19 @@ import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+import aiohttp
+from asgi.environments import environments_of
+from asgi.workers import Model, User, Worker, chat_app
+
 from mainstem import Mainstem
+from mainstem.asgi import Resumable
 
 from cluster import Cluster
 
 ANSWERS, TOKENS_PER_SECOND, SECONDS = 500, 20, 15
 TOKENS = TOKENS_PER_SECOND * SECONDS
 WATCHED = 5
+ROUNDS = 21
 
 
 async def model(start: float) -> AsyncIterator[dict[str, object]]:
@@ -57,11 +64,31 @@ async def measure(cluster: Cluster) -> bool:
     return cores < 1 and elapsed < SECONDS + 3
 
 
+async def measure_first_token(cluster: Cluster) -> bool:
+    app = chat_app(Model(allowed=10))
+    async with environments_of(cluster) as environments, environments["latency"].connect() as far:
+        workers = [Worker(app), Worker(Resumable(app, mainstem=far, paths=["/chat"]))]
+        times: list[list[float]] = [[], []]
+        async with aiohttp.ClientSession() as session:
+            for _ in range(ROUNDS):
+                for worker, its_times in zip(workers, times, strict=True):
+                    start = time.monotonic()
+                    asked = await (await User(session).ask(worker.url)).until(0)
+                    its_times.append((time.monotonic() - start) * 1000)
+                    await asked.to_end()
+        for worker in workers:
+            worker.should_exit = True
+            await worker.task
+    alone, wrapped = map(statistics.median, times)
+    print(f"The first token with 30 ms to the nodes: {alone:.1f} ms alone, {wrapped:.1f} ms with the middleware")
+    return wrapped - alone <= 10
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="mainstem-python-") as directory:
         cluster = Cluster(Path(directory))
         try:
             cluster.start()
-            sys.exit(not asyncio.run(measure(cluster)))
+            sys.exit(not all([asyncio.run(measure_first_token(cluster)), asyncio.run(measure(cluster))]))
         finally:
             cluster.kill()
