@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -210,13 +211,13 @@ func TestTrimDuringReadsReportsNoDamage(t *testing.T) {
 		fsm.Config{Observer: observer{onDamage: func(err error) { t.Errorf("damage: %v", err) }}, StreamCacheBytes: -1,
 			ChunkCacheBytes: -1})
 	n.must(create("s", ""))
-	const appends, size = 3000, 16
+	const appends, size = 4000, 16
 	for range appends {
 		n.must(add("s", strings.Repeat("x", size)))
 	}
 	var readers sync.WaitGroup
 	done := make(chan struct{})
-	for range 3 {
+	for reader := range 3 {
 		readers.Go(func() {
 			from := stream.From{}
 			for {
@@ -225,6 +226,7 @@ func TestTrimDuringReadsReportsNoDamage(t *testing.T) {
 					return
 				default:
 				}
+				runtime.Gosched() // With fewer processors than readers, each step of the writer would wait for a preemption.
 				chunk, err := n.Read("s", from, 40*size)
 				var rej *stream.Rejection
 				switch {
@@ -233,7 +235,7 @@ func TestTrimDuringReadsReportsNoDamage(t *testing.T) {
 				case err != nil:
 					t.Errorf("read: %v", err)
 					return
-				case chunk.UpToDate():
+				case chunk.UpToDate() || reader > 0: // Only a read of the first chunk can meet the next trim.
 					from = stream.From{}
 				default:
 					from = stream.FromOffset(chunk.Next)
