@@ -209,11 +209,12 @@ func TestAPendingEraseOfAnEarlierReleaseCompletes(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(harness.Root(t), ".git")); err != nil {
 		harness.Skip(t, "the source is not in a git repository")
 	}
-	earlier := harness.BuildCommit(t, "d9fb790", t.TempDir(), filepath.Join(t.TempDir(), "mainstem"))
+	earlier := &release{commit: "d9fb790"}
+	earlier.build(t)
 	harness.Parallel(t, harness.Waiting)
 	n := harness.NewCluster(t, 1, "--raft-segment-bytes", "4MiB").Nodes[0]
 	today := n.Program
-	n.Program = earlier
+	n.Program = earlier.program
 	secrets := []string{rand.Text(), rand.Text()}
 	for attempt := 1; !interruptErase(t, n, secrets); attempt++ { // On a busy machine, the kill can come too late.
 		if attempt == 5 {
