@@ -185,7 +185,7 @@ bench-compare: build ## compare the speed with another version (45 minutes): mak
 bench-tier: build ## compare the speed of appends with and without tiered storage (15 minutes)
 	@$(call benchmark,-e2e -run '^TestCompareWithTier$$/$(ROWS)')
 
-bench-python: build ## measure the CPU time of a Python process that writes 500 answers at once (a minute)
+bench-python: build ## measure the CPU time of a Python process that writes 500 answers at once, and the first token (a minute)
 	@sdk/python/run.sh python tests/bench.py
 
 fuzz: ## run each fuzz test for FUZZTIME (5s)

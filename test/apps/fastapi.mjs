@@ -77,4 +77,17 @@ await reach(page, 1, 5)
 await idle(page)
 assert.deepEqual(await page.locator("p.user").allTextContents(), ["Count to 9999", "<b>Count</b> to 5"])
 assert.deepEqual([await count(page, 0), await count(page, 1)], [await count(tab, 0), 5])
+console.log("the test can kill the node")
+
+// Until the node is dead, the page gets its answers.
+do await page.reload()
+while (await Promise.race([
+  idle(page).then(() => true, () => true),
+  page.locator("p[data-note=reconnecting]").waitFor().then(() => false, () => false),
+]))
+assert.equal(await page.locator("p.user").count(), 2)
+await Promise.all([page.waitForEvent("load"), button(page, "New chat").click()])
+await idle(page)
+await ask("Count to 4")
+await reach(page, 0, 4)
 console.log("all checks passed")

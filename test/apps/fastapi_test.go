@@ -19,9 +19,11 @@ func TestFastAPI(t *testing.T) {
 	startProgram(t, env, python, script).waitOutput(t, "Application startup complete")
 
 	p := startWithChromium(t, nil, "fastapi.mjs", "http://"+addr)
-	for _, step := range []string{"a reload keeps the answer", "another tab stops it", "all checks passed"} {
+	for _, step := range []string{"a reload keeps the answer", "another tab stops it", "the test can kill the node"} {
 		p.waitOutput(t, step)
 	}
+	node.Kill()
+	p.waitOutput(t, "all checks passed")
 }
 
 func TestDocumentedFastAPIIsTheExample(t *testing.T) {
