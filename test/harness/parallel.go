@@ -28,9 +28,9 @@ const (
 func (g Group) slots() int {
 	processors := min(runtime.NumCPU(), 4)
 	if g == Waiting {
-		return 3 * processors
+		return 2 * processors
 	}
-	return processors + 1
+	return processors
 }
 
 // searching is held by the test of each group that gets the next slot of this process.
