@@ -48,7 +48,7 @@ async def test_sends_the_first_message_at_once_and_joins_the_next(connect: Conne
 async def test_only_an_append_that_nobody_awaits_waits_for_its_turn(
     connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_connection.Connection, "next_turn", lambda _: 1000)
+    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 1000)
     async with connect(proxy.url).writer(name, lease_seconds=0) as writer:
         await until(writer.write(0).done)
         for i in range(1, 5):

@@ -17,6 +17,7 @@ from ._messages import array_of, checkpoint_headers, encode, listed
 from ._names import escape_name, key_of
 from ._producer import Producer
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
+from ._sharing import Sharing
 from ._webhooks import Wake, WebhookVerifier
 from ._writer import Lease, Writer, WriterContext
 from .errors import ClosedError, ConflictError, InvalidRequestError, NotFoundError
@@ -42,6 +43,7 @@ class _Local:
 
     def __init__(self, cluster: Cluster) -> None:
         self.connection = Connection(cluster)
+        self.sharing = Sharing(self.connection)
         self.webhooks = WebhookVerifier(self.connection)
         # Only streams with appends in flight have a producer. All producers have one ID, because a stream stores each
         # ID, and each has a higher epoch than the previous one, so it can begin at sequence number 0.
@@ -135,8 +137,8 @@ class Mainstem:
         settings = {**lease.headers(), **_settings(ttl_seconds, headers)}
 
         async def create() -> Writer:
-            connection = self._connection
-            return Writer(connection, name, lease, await _put(connection, name, settings))
+            local = self._local
+            return Writer(local.sharing, name, lease, await _put(local.connection, name, settings))
 
         return WriterContext(create)
 

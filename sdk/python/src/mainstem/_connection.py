@@ -40,6 +40,8 @@ _FIRST_CONTACT_SECONDS = 2.0
 # With one request for each token, 200 answers would use a whole core. The appends for which no caller waits therefore
 # take turns, and each carries the tokens that have arrived meanwhile.
 _TURN_SECONDS = 0.001
+# A part of a shared request needs much less CPU time than a request.
+_PART_TURN_SECONDS = 0.0005
 _TURNS_AT_ONCE = 100
 _TURN_WAIT_SECONDS_MAX = 0.5
 
@@ -63,6 +65,8 @@ class Request:
     keeps_token: bool = False
     # How long one attempt can receive nothing, if this is less than usual.
     silence_seconds: float = math.inf
+    # The caller has another way after a failure, so the request is not repeated.
+    is_once: bool = False
 
 
 @dataclass
@@ -159,10 +163,11 @@ class Connection:
         finally:
             await self._lifetime.aclose()
 
-    def next_turn(self) -> float:
+    def next_turn(self, is_part: bool = False) -> float:
         """Reserves a turn for an append, and returns the seconds until then."""
         now = time.monotonic()
-        turn = max(self._last_turn + _TURN_SECONDS, now - _TURNS_AT_ONCE * _TURN_SECONDS)
+        seconds = _PART_TURN_SECONDS if is_part else _TURN_SECONDS
+        turn = max(self._last_turn + seconds, now - _TURNS_AT_ONCE * _TURN_SECONDS)
         self._last_turn = min(turn, now + _TURN_WAIT_SECONDS_MAX)
         return max(self._last_turn - now, 0)
 
@@ -217,10 +222,12 @@ class Connection:
             failures += 1
             first_failure = first_failure or time.monotonic()
             is_limited = isinstance(outcome, Response) and outcome.status == 429
-            if not is_limited:
+            # A proxy can fail for the path of a shared request alone.
+            if not is_limited and not request.is_once:
                 cluster.leave(node)
             tried_all = failures >= len(cluster.nodes)
-            if self.is_closed or (tried_all and time.monotonic() - first_failure >= cluster.patience()):
+            is_overdue = tried_all and time.monotonic() - first_failure >= cluster.patience()
+            if self.is_closed or request.is_once or is_overdue:
                 if isinstance(outcome, Response):
                     return outcome
                 raise outcome

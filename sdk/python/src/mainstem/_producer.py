@@ -9,6 +9,7 @@ from typing import Any
 
 from ._connection import JSON, Connection, Request, Response, closed_client
 from ._messages import array_of
+from ._sharing import Lane
 from .errors import NotFoundError
 
 # An append grows up to this size. A larger message is sent alone.
@@ -45,7 +46,8 @@ class Producer:
     """Has one append in flight at a time. The messages that arrive meanwhile form the next one.
 
     A task sends the appends, so the cancellation of one caller does not affect the others. In a busy client, an append
-    waits for its turn, unless it is the first one or a caller waits for it.
+    waits for its turn, unless it is the first one or a caller waits for it. Such an append can then be a part of a
+    shared request.
     """
 
     def __init__(
@@ -57,6 +59,7 @@ class Producer:
         on_idle: Callable[[Exception | None], object],
         explain: Callable[[Exception], Awaitable[Exception]] | None = None,
         is_shared: bool = False,
+        lane: Lane | None = None,
     ) -> None:
         """`headers` has the ID and the epoch. With `is_shared`, other clients append to the stream too.
 
@@ -75,6 +78,7 @@ class Producer:
         self._on_idle = on_idle
         self._explain = explain
         self._is_shared = is_shared
+        self._lane = lane
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
         self._sending: asyncio.Task[None] | None = None
@@ -97,22 +101,21 @@ class Producer:
         """Queues messages for one append. The result is the number of the first one."""
         if self._error:
             return rejected(self._connection.loop.create_future(), self._error)
-        size = sum(map(len, messages))
-        append = self._appends[-1] if self._appends else None
         # A checkpoint names the start of an append.
-        is_first = alone or "Stream-Checkpoint" in headers
-        if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
-            self._appends.append(append := _Append(is_complete=alone))
+        append = self._reserve(sum(map(len, messages)), is_first=alone or "Stream-Checkpoint" in headers)
         stored = self._result(append)
+        append.is_complete = alone
         append.messages += messages
-        append.size += size
         append.headers.update(headers)
         append.create = append.create or create
-        self.backlog += size
-        if not self._sending:
-            self._sending = self._connection.start(self._send())
-            self._sending.add_done_callback(self._on_sent)
+        self._start()
         return stored
+
+    def put(self, message: bytes) -> None:
+        """Queues a message without the cost of a result. `stored` and `on_idle` report a failure."""
+        if not self._error:
+            self._reserve(len(message), is_first=False).messages.append(message)
+            self._start()
 
     async def stored(self) -> None:
         """Waits until the messages of all earlier calls are stored."""
@@ -131,6 +134,19 @@ class Producer:
         if self._sending:
             self._sending.cancel()
 
+    def _reserve(self, size: int, *, is_first: bool) -> _Append:
+        append = self._appends[-1] if self._appends else None
+        if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
+            self._appends.append(append := _Append())
+        append.size += size
+        self.backlog += size
+        return append
+
+    def _start(self) -> None:
+        if not self._sending:
+            self._sending = self._connection.start(self._send())
+            self._sending.add_done_callback(self._on_sent)
+
     def _result(self, append: _Append) -> Stored:
         stored = _Result(loop=self._connection.loop)
         stored.on_wait = self._hurry
@@ -140,20 +156,27 @@ class Producer:
     def _hurry(self) -> None:
         if self._appends:
             self._appends[-1].is_awaited = True
+        self._end_wait()
+
+    def _end_wait(self) -> None:
         if self._turn and not self._turn.done():
             self._turn.set_result(None)
 
     async def _send(self) -> None:
         while self._appends:
             append = self._appends[0]
-            can_wait = self.seq and len(self._appends) == 1 and not append.is_awaited
-            if can_wait and (seconds := self._connection.next_turn()):
+            seconds = self._connection.next_turn(self._is_part(append)) if self._can_wait(append) else 0
+            if seconds:
                 self._turn = self._connection.loop.create_future()
-                await asyncio.wait([self._turn], timeout=seconds)
+                timer = self._connection.loop.call_later(seconds, self._end_wait)
+                try:
+                    await self._turn
+                finally:
+                    timer.cancel()
             append.is_complete = True
             start = time.monotonic()
             try:
-                response = await self._post(append)
+                response = await self._post(append, is_busy=seconds > 0)
             except Exception as error:
                 cause = await self._explain(error) if self._explain else error
                 self._sending = None
@@ -165,6 +188,12 @@ class Producer:
             self._settle(self._appends.popleft(), response)
         self._sending = None
         self._on_idle(self._error)
+
+    def _can_wait(self, append: _Append) -> bool:
+        return self.seq > 0 and len(self._appends) == 1 and not append.is_awaited
+
+    def _is_part(self, append: _Append) -> bool:
+        return bool(self._lane and self._lane.takes(append.size) and not append.headers and self._can_wait(append))
 
     def _on_sent(self, task: asyncio.Task[None]) -> None:
         if task.cancelled() and not self._error:
@@ -182,9 +211,12 @@ class Producer:
             if not stored.done():
                 stored.set_result(int(next_index) - len(append.messages) + position if next_index else None)
 
-    async def _post(self, append: _Append) -> Response:
+    async def _post(self, append: _Append, *, is_busy: bool) -> Response:
         headers = {**JSON, **append.headers, **self.headers}
         request = Request("POST", self._path, headers, array_of(append.messages), keeps_token=not self._is_shared)
+        if self._lane:
+            response = await self._lane.store(headers, request.body) if self._is_part(append) else None
+            return response or await self._lane.send_alone(request, is_busy=is_busy)
         try:
             return await self._connection.stream(request)
         except NotFoundError:

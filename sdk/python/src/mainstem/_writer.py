@@ -12,9 +12,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from ._connection import JSON, NO_RULES, Connection, Request, Response, closed_client
+from ._connection import JSON, NO_RULES, Request, Response, closed_client
 from ._messages import array_of, checkpoint_headers, encode
 from ._producer import Producer, Stored, rejected
+from ._sharing import Lane, Sharing
 from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
 from .errors import PermissionError as DeniedError
 
@@ -57,7 +58,8 @@ class Lease:
 class Writer:
     """Writes one answer. `Mainstem.writer` creates it. It belongs to the event loop that has created it."""
 
-    def __init__(self, connection: Connection, name: str, lease: Lease, put: Response) -> None:
+    def __init__(self, sharing: Sharing, name: str, lease: Lease, put: Response) -> None:
+        connection = sharing.connection
         self.name = name
         self.aborted = asyncio.Event()
         """Is set when the stream takes no more messages of this writer: another client has closed or deleted it, or
@@ -78,6 +80,7 @@ class Writer:
             headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0"},
             on_idle=self._on_idle,
             explain=self._explain,
+            lane=Lane(sharing, self._path),
         )
         # The blocking writer sets its own event with it.
         self._on_abort: Callable[[], None] = lambda: None
@@ -168,17 +171,19 @@ class Writer:
         values = aiter(source)
         size = 0
         try:
+            self._check_loop()
             while not self.error:
                 try:
                     value = await anext(values)
                 except StopAsyncIteration:
                     return
                 text = encode(value)
-                stored = self._add([text], {})
                 size += len(text) + MESSAGE_BYTES
-                if size > BACKLOG_BYTES_MAX or stored.done():
-                    await stored
+                if size > BACKLOG_BYTES_MAX or self._closing:
+                    await self._add([text], {})
                     size = 0
+                else:
+                    self._producer.put(text)
         finally:
             is_ending.set()
             # The streams of the OpenAI and Anthropic packages end their request only in `close`.

@@ -1,0 +1,172 @@
+import asyncio
+import json
+from collections.abc import Callable
+
+import pytest
+from aiohttp import web
+
+from mainstem import ClosedError, Mainstem, _connection, _sharing
+
+from cluster import Cluster
+from support import LEASE, Connect, Proxy, collect, until
+
+WRITERS = 5
+
+
+@pytest.fixture(autouse=True)
+def busy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0.001)
+    monkeypatch.setattr(_sharing, "_COLLECT_SECONDS", 0.05)
+
+
+class Answers:
+    """Writers that do not await their messages, as in `pipe`."""
+
+    def __init__(self, client: Mainstem, name: str, padding: str = '"ü\ud83d') -> None:
+        self._client, self._padding = client, padding
+        self.names = [f"{name}/a b%{i}" for i in range(WRITERS)]
+        self.count = 0
+
+    async def start(self) -> "Answers":
+        self.writers = [await self._client.writer(name, **LEASE) for name in self.names]
+        return self
+
+    async def write(self, **options: str) -> None:
+        results = [writer.write(self._message(writer.name, self.count), **options) for writer in self.writers]
+        await until(lambda: all(result.done() for result in results))
+        for writer, result in zip(self.writers, results, strict=True):
+            assert writer.error or result.result() == self.count
+        self.count += 1
+
+    async def write_until(self, check: Callable[[], object]) -> None:
+        while not check():
+            assert self.count < 500
+            await self.write()
+
+    async def check(self) -> None:
+        for writer in self.writers:
+            await writer.close()
+            stored = await collect(self._client.messages(writer.name))
+            assert stored == [self._message(writer.name, i) for i in range(self.count)]
+
+    def _message(self, name: str, i: int) -> list[object]:
+        return [name, i, self._padding]
+
+
+def shared(proxy: Proxy) -> list[web.BaseRequest]:
+    return [request for request in proxy.requests if request.path == "/v1/appends"]
+
+
+async def test_a_busy_client_stores_appends_without_single_requests(connect: Connect, proxy: Proxy, name: str) -> None:
+    answers = await Answers(connect(proxy.url), name).start()
+    while True:
+        before = len(proxy.appends())
+        await answers.write()
+        if len(proxy.appends()) == before + 1:
+            break
+        assert answers.count < 500
+    assert len(json.loads(await proxy.appends()[-1].read())) == WRITERS
+    await answers.write(checkpoint="last")
+    assert sum("Stream-Checkpoint" in request.headers for request in proxy.appends()) == WRITERS
+    await answers.check()
+
+
+async def test_a_stop_reaches_only_its_writer(connect: Connect, proxy: Proxy, name: str) -> None:
+    answers = await Answers(connect(proxy.url), name).start()
+    await answers.write_until(lambda: shared(proxy))
+    await connect().stop(answers.names[0])
+    await answers.write()
+    assert isinstance(answers.writers.pop(0).error, ClosedError)
+    await answers.check()
+
+
+@pytest.mark.parametrize("fault", ["lost response", "403", "502", "other JSON", "short", "invalid tickets"])
+async def test_falls_back_to_single_appends(
+    connect: Connect, proxy: Proxy, name: str, fault: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if request.path != "/v1/appends":
+            return await proxy.forward(request)
+        await request.read()
+        if fault == "lost response":
+            async with await proxy.send(request):
+                return await proxy.drop(request)
+        if fault.isdecimal():
+            return web.Response(status=int(fault))
+        results = {
+            "other JSON": [None] * len(await request.json()),
+            "short": [{"status": 200}],
+            "invalid tickets": [{"status": 403}] * len(await request.json()),
+        }
+        return web.json_response({"results": results[fault]})
+
+    monkeypatch.setattr(_sharing, "_TICKET_SECONDS", 1000)
+    proxy.handle = handle
+    answers = await Answers(connect(proxy.url), name).start()
+    await answers.write_until(lambda: answers.count >= 8 and shared(proxy))
+    await answers.check()
+    parts = [part["stream"] for request in shared(proxy) for part in json.loads(await request.read())]
+    assert len(parts) == len(set(parts)), "A writer has tried again."
+
+
+async def test_a_killed_node_loses_no_part(connect: Connect, fragile_cluster: Cluster, name: str) -> None:
+    leader = fragile_cluster.leader()
+    async with Proxy(leader.url) as proxy:
+        answers = await Answers(connect([proxy.url, *fragile_cluster.urls]), name).start()
+
+        async def kill(request: web.BaseRequest) -> web.StreamResponse:
+            if request.path != "/v1/appends":
+                return await proxy.forward(request)
+            async with await proxy.send(request):
+                leader.kill()
+            proxy.handle = proxy.drop
+            return await proxy.drop(request)
+
+        proxy.handle = kill
+        await answers.write_until(lambda: shared(proxy))
+        await answers.write()
+        await answers.check()
+
+
+@pytest.mark.parametrize("cause", ["no ticket", "header", "large", "idle"])
+async def test_sends_no_shared_request(
+    connect: Connect, proxy: Proxy, name: str, cause: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def hide_tickets(request: web.BaseRequest) -> web.StreamResponse:
+        headers = {key: value for key, value in request.headers.items() if key != "Stream-Ticket"}
+        return await proxy.forward(request.clone(headers=headers))
+
+    if cause == "no ticket":
+        proxy.handle = hide_tickets
+    if cause == "idle":
+        monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0)
+    client = connect(proxy.url, headers={"stream-rules": "none"} if cause == "header" else {})
+    answers = await Answers(client, name, "x" * (20_000 if cause == "large" else 1)).start()
+    await answers.write_until(lambda: answers.count == 5)
+    await answers.check()
+    assert not shared(proxy)
+
+
+async def test_a_request_keeps_the_limits_of_the_nodes(connect: Connect, proxy: Proxy) -> None:
+    sharing = connect(proxy.url)._local.sharing
+    for count, size, want in (600, 1, [88, 256, 256]), (40, 16 * 1024, [8, 16, 16]):
+        sizes = []
+
+        async def handle(request: web.BaseRequest, sizes: list[int] = sizes) -> web.StreamResponse:
+            sizes.append(len(await request.json()))
+            return web.Response(status=404)
+
+        proxy.handle = handle
+        assert await asyncio.gather(*(sharing.store({}, size) for _ in range(count))) == [None] * count
+        assert sorted(sizes) == want
+
+
+async def test_closing_the_client_ends_the_waiting_parts(connect: Connect, proxy: Proxy, name: str) -> None:
+    client = connect(proxy.url)
+    answers = await Answers(client, name).start()
+    await answers.write_until(lambda: shared(proxy))
+    proxy.handle = proxy.hang
+    results = [writer.write(0) for writer in answers.writers]
+    await until(lambda: proxy.open)
+    await client.aclose()
+    await until(lambda: all(result.done() and result.exception() for result in results))
