@@ -67,7 +67,7 @@ async def test_a_busy_client_stores_appends_without_single_requests(connect: Con
         assert answers.count < 500
     assert len(json.loads(await proxy.appends()[-1].read())) == WRITERS
     await answers.write(checkpoint="last")
-    assert sum("Stream-Checkpoint" in request.headers for request in proxy.appends()) == WRITERS
+    assert len({request.path for request in proxy.appends() if "Stream-Checkpoint" in request.headers}) == WRITERS
     await answers.check()
 
 
@@ -170,3 +170,17 @@ async def test_closing_the_client_ends_the_waiting_parts(connect: Connect, proxy
     await until(lambda: proxy.open)
     await client.aclose()
     await until(lambda: all(result.done() and result.exception() for result in results))
+
+
+@pytest.mark.parametrize("has_begun", [False, True])
+async def test_a_cancelled_request_takes_no_further_parts(connect: Connect, has_begun: bool) -> None:
+    sharing = connect()._local.sharing
+    before = asyncio.all_tasks()
+    first = sharing.store({}, 1)
+    if has_begun:
+        await asyncio.sleep(0)
+    # An application can cancel all tasks, and then use the loop and the client again.
+    (task,) = asyncio.all_tasks() - before
+    task.cancel()
+    await asyncio.wait([task])
+    assert await asyncio.wait_for(asyncio.gather(first, sharing.store({}, 1)), 30) == [None, None]

@@ -463,3 +463,11 @@ async def test_rejects_what_json_cannot_hold(connect: Connect, name: str, messag
     with pytest.raises(InvalidRequestError, match=text):
         await writer.pipe(values_of("a", message))
     assert await collect(connect().messages(name)) == ["a", WILL]
+
+
+async def test_pipe_writes_nothing_after_release(connect: Connect, name: str) -> None:
+    writer = await connect().writer(name, **LEASE)
+    await writer.release()
+    with pytest.raises(ClosedError, match="Write before close"):
+        await writer.pipe(values_of("late"))
+    assert await collect(connect().messages(name, live=False)) == []

@@ -6,6 +6,7 @@ import re
 import time
 from collections.abc import Mapping
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 from ._connection import JSON, Connection, Request, Response
@@ -47,27 +48,32 @@ class Sharing:
         """Adds a part to the next request. The result is None unless the append is known to be stored."""
         if not self._parts or len(self._parts) == _PARTS_MAX or self._size + size > _BYTES_MAX:
             self._parts, self._size = [], 0
-            self.connection.start(self._send(self._parts))
+            self.connection.start(self._send(self._parts)).add_done_callback(partial(self._on_sent, self._parts))
         result: asyncio.Future[Response | None] = self.connection.loop.create_future()
         self._parts.append((fields, result))
         self._size += size
         return result
 
     async def _send(self, parts: list[_Part]) -> None:
-        try:
-            await asyncio.sleep(_COLLECT_SECONDS)
-            if parts is self._parts:
-                self._parts = []
-            # A writer that has failed meanwhile has cancelled its result.
-            waiting = [part for part in parts if not part[1].done()]
-            if len(waiting) > 1:
-                self._sent_at = time.monotonic()
-                with suppress(MainstemError):
-                    await self._exchange(waiting)
-        finally:
-            for _, result in parts:
-                if not result.done():
-                    result.set_result(None)
+        await asyncio.sleep(_COLLECT_SECONDS)
+        self._seal(parts)
+        # A writer that has failed meanwhile has cancelled its result.
+        waiting = [part for part in parts if not part[1].done()]
+        if len(waiting) > 1:
+            self._sent_at = time.monotonic()
+            with suppress(MainstemError):
+                await self._exchange(waiting)
+
+    def _seal(self, parts: list[_Part]) -> None:
+        if parts is self._parts:
+            self._parts = []
+
+    # A task that is cancelled before its start runs no `finally`.
+    def _on_sent(self, parts: list[_Part], _: object) -> None:
+        self._seal(parts)
+        for _, result in parts:
+            if not result.done():
+                result.set_result(None)
 
     async def _exchange(self, parts: list[_Part]) -> None:
         body = json.dumps([fields for fields, _ in parts], ensure_ascii=False, separators=(",", ":")).encode()
