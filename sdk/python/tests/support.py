@@ -29,7 +29,7 @@ class Proxy:
         self.requests: list[web.BaseRequest] = []
         self.open: set[asyncio.Task[Any] | None] = set()
         """The tasks of the requests whose response has not ended."""
-        self._target = target
+        self.target = target
 
     async def __aenter__(self) -> "Proxy":
         self._session = aiohttp.ClientSession(auto_decompress=False, connector=aiohttp.TCPConnector(limit=0))
@@ -50,7 +50,7 @@ class Proxy:
         return [request for request in self.requests if request.method == "POST" and "Stream-Lease" in request.headers]
 
     async def send(self, request: web.BaseRequest) -> aiohttp.ClientResponse:
-        url, body = URL(self._target + request.raw_path, encoded=True), await request.read() or None
+        url, body = URL(self.target + request.raw_path, encoded=True), await request.read() or None
         return await self._session.request(
             request.method,
             url,

@@ -112,14 +112,15 @@ async def test_falls_back_to_single_appends(
 async def test_a_killed_node_loses_no_part(connect: Connect, fragile_cluster: Cluster, name: str) -> None:
     leader = fragile_cluster.leader()
     async with Proxy(leader.url) as proxy:
-        answers = await Answers(connect([proxy.url, *fragile_cluster.urls]), name).start()
+        answers = await Answers(connect(proxy.url), name).start()
 
         async def kill(request: web.BaseRequest) -> web.StreamResponse:
             if request.path != "/v1/appends":
                 return await proxy.forward(request)
             async with await proxy.send(request):
                 leader.kill()
-            proxy.handle = proxy.drop
+            proxy.target = next(url for url in fragile_cluster.urls if url != leader.url)
+            proxy.handle = proxy.forward
             return await proxy.drop(request)
 
         proxy.handle = kill
