@@ -87,7 +87,7 @@ basic-nodes:
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
 
-.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos test-backup
+.PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos
 .PHONY: test-chart test-monitor test-release
 test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
 	@test/all.sh
@@ -96,7 +96,7 @@ npm-packages:
 	@test/setup.sh
 
 test-e2e: build npm-packages ##   the program with kills, full disks and upgrades, and the manual
-	@$(call suite,test,-e2e=rest -timeout 40m -skip '^TestBackupAndRestore$$')
+	@$(call suite,test,-e2e=rest -timeout 40m)
 
 test-sim: ##   the whole simulation
 	@$(PACKAGE_TEST) -timeout 40m ./test/sim $(FLAGS)
@@ -129,9 +129,6 @@ test-attack: build ##   attacks by clients with few rights, each for a short tim
 OWN_MOUNTS = -exec '$(call unshare,--mount)'
 test-chaos: build ##   faults of disks, networks and machines, each for a short time
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -timeout 40m)
-
-test-backup: build ##   a backup of one gigabyte
-	@$(call suite,test,-e2e -timeout 20m -run '^TestBackupAndRestore$$' -backup-mb 1024)
 
 # The tests with Kubernetes need fixed ports and addresses.
 ISOLATED = $(call unshare,--mount --net --pid --fork --mount-proc --kill-child)

@@ -8,7 +8,7 @@ trap 'rm -rf "$logs"' EXIT
 
 # A target is removed from this directory when it has passed, so one that never ends or starts has failed too.
 mkdir "$logs/open"
-touch "$logs"/open/{check,test-{sdk,python,release,race,e2e,apps,s3,chaos,attack,backup,chart,monitor,sim}}
+touch "$logs"/open/{check,test-{sdk,python,release,race,e2e,apps,s3,chaos,attack,chart,monitor,sim}}
 
 # macOS has no timeout. Each suite also has limits of its own.
 limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 45m)
@@ -33,7 +33,6 @@ lane() { # NICENESS TARGET…
   (lane 0 test-sdk test-release & lane 3 test-race & wait)
   # These suites share the slots of harness.Parallel.
   (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)
-  lane 0 test-backup # It would stall the disk for the others.
 ) &
 lane 0 test-chart test-monitor test-python &
 # These suites only compute, so they use the time in which the others wait.

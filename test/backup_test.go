@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"hash"
 	"math/rand/v2"
@@ -21,9 +20,10 @@ import (
 const (
 	bulkStreams = 4
 	bulkAppend  = 1 << 20
-)
 
-var backupMegabytes = flag.Int("backup-mb", 128, "megabytes that TestBackupAndRestore backs up")
+	backupMegabytes      = 128
+	backupMegabytesLarge = 1024 // with the flag -soak
+)
 
 // bulk is data in several streams. It stores only the checksums.
 type bulk struct {
@@ -127,7 +127,10 @@ func TestBackupAndRestore(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	c := harness.StartCluster(t, 3)
 	follower, where := c.Followers()[0], filepath.Join(harness.Dir(t), "backups")
-	l, b, size := startLoad(t, c.URLs()), newBulk(), *backupMegabytes
+	l, b, size := startLoad(t, c.URLs()), newBulk(), backupMegabytes
+	if harness.Soak() {
+		size = backupMegabytesLarge
+	}
 	b.append(t, c.URLs(), size)
 
 	first := createBackup(t, follower, where)

@@ -3,9 +3,9 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-conformance/setup.sh
+# The rival is the source of a migration test.
+(conformance/setup.sh && ../sdk/python/run.sh true && bench/rival/setup.sh) &
 ../sdk/js/setup.sh
-../sdk/python/run.sh true
 ../examples/setup.sh
 ln -sfn ../../examples/node_modules apps/node_modules
-bench/rival/setup.sh # the source of a migration test
+wait $!
