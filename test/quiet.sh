@@ -5,7 +5,7 @@ set -u
 output=$(mktemp)
 trap 'rm -f "$output"' EXIT
 
-"$@" 2>&1 | tee "$output" | grep --line-buffered -vx PASS
+"$@" 2>&1 | tee "$output" | grep --text --line-buffered -vx PASS
 status=${PIPESTATUS[0]}
 [ "$status" = 0 ] || awk '
   function show(line) { if (shown++ < 80) print "> " substr(line, 1, 300) }
