@@ -98,6 +98,7 @@ def langgraph(model: Model, _: Path) -> Route:
     from langchain_core.language_models import GenericFakeChatModel
     from langchain_core.messages import AIMessageChunk
     from langchain_core.outputs import ChatGenerationChunk
+    from langchain_core.runnables import RunnableConfig
     from langgraph.checkpoint.memory import InMemorySaver
     from langgraph.graph import START, MessagesState, StateGraph
     from langgraph.prebuilt import ToolNode, tools_condition
@@ -113,9 +114,10 @@ def langgraph(model: Model, _: Path) -> Route:
             async for token in model.tokens():
                 yield ChatGenerationChunk(message=AIMessageChunk(token))
 
-    async def answer(state: MessagesState) -> dict[str, object]:
+    # Before Python 3.11, LangGraph streams tokens only if the model gets the config.
+    async def answer(state: MessagesState, config: RunnableConfig) -> dict[str, object]:
         model.note("history", [(message.type, message.text) for message in state["messages"]])
-        return {"messages": [await Scripted(messages=iter([])).ainvoke(state["messages"])]}
+        return {"messages": [await Scripted(messages=iter([])).ainvoke(state["messages"], config)]}
 
     builder = StateGraph(MessagesState).add_node(answer).add_node(ToolNode([tool_of(model)])).add_edge(START, "answer")
     app, graph = FastAPI(), builder.add_conditional_edges("answer", tools_condition).compile(InMemorySaver())
