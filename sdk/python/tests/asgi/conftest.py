@@ -72,7 +72,9 @@ async def start(cluster: Cluster, environment: Environment, errors: object) -> A
 async def user(start: object) -> AsyncIterator[User]:
     """The user leaves before the workers end."""
     timeout, cookies = aiohttp.ClientTimeout(), aiohttp.CookieJar(unsafe=True)
-    async with aiohttp.ClientSession(timeout=timeout, cookie_jar=cookies) as session:
+    # After an exception, uvicorn closes the connection of a complete response. Another request must not be using it.
+    connector = aiohttp.TCPConnector(force_close=True)
+    async with aiohttp.ClientSession(connector=connector, timeout=timeout, cookie_jar=cookies) as session:
         yield (user := User(session))
         # The garbage collector would report the connection of a broken or unread response.
         for response in user.responses:
