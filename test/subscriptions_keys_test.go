@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/base64"
 	"io"
-	"math"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -99,7 +98,7 @@ func TestEncryptedSigningKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(found) > 0 || strings.Contains(harness.LogTail(n.LogPath, math.MaxInt), secret) {
+		if len(found) > 0 || checkLog(n, secret) == nil {
 			t.Errorf("the key-encryption key is in the log or in the files %v", found)
 		}
 	}
