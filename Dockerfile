@@ -2,7 +2,7 @@
 # The image contains the program, licences, CA certificates and time zones, and nothing else.
 #
 # The argument PARTS selects where these files come from: with "build", this file builds them; with
-# "host", deploy/image.sh has written them to the directory bin/image.
+# "host", deploy/image.sh has written them to the directory parts of the context.
 ARG PARTS=build
 
 FROM golang:1.26 AS build
@@ -17,7 +17,7 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}"
  && cp /etc/ssl/certs/ca-certificates.crt /usr/local/go/lib/time/zoneinfo.zip /out/
 
 FROM scratch AS host
-COPY bin/image /out/
+COPY parts /out/
 
 FROM ${PARTS} AS parts
 

@@ -21,9 +21,14 @@ if [ -z "${ENGINE:-}" ]; then
   else echo "found no working docker, podman or buildah: install one of them" >&2; exit 1; fi
 fi
 
+context=.
 if [ "$PARTS" = host ]; then
-  out=bin/image
-  rm -rf "$out" && mkdir -p "$out/data" "$out/root/tmp" && chmod 1777 "$out/root/tmp"
+  # Each build has its own context, so several can run in one checkout.
+  mkdir -p bin && context=$(mktemp -d bin/image.XXXXXX)
+  trap 'rm -rf "$context"' EXIT
+  cp Dockerfile "$context/"
+  out=$context/parts
+  mkdir -p "$out/data" "$out/root/tmp" && chmod 1777 "$out/root/tmp"
   mkdir "$out/licenses" && cp LICENSE NOTICE "$out/licenses/"
   if [ -n "${FILES:-}" ]; then
     cp "$FILES/mainstem" "$out/"
@@ -44,4 +49,4 @@ fi
 format=()
 case $ENGINE in *podman*|*buildah*) format=(--format docker) ;; esac # the default format, OCI, does not support health checks
 $ENGINE build ${format[@]+"${format[@]}"} --build-arg "PARTS=$PARTS" --build-arg "VERSION=$VERSION" \
-  --build-arg "REVISION=$revision" -t "$IMAGE" "$@" .
+  --build-arg "REVISION=$revision" -t "$IMAGE" "$@" "$context"

@@ -74,7 +74,7 @@ sdk/python/setup.sh
 (cd sdk/python && .venv/bin/hatchling build --target wheel --directory "$DIST")
 
 step "man pages"
-go run -trimpath -ldflags "-X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"
+go run -trimpath -ldflags "-s -w -X main.version=$VERSION" ./cmd/mainstem docs man "$work/man1"
 gzip -9n "$work"/man1/*.1
 
 for platform in $PLATFORMS; do

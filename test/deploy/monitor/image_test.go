@@ -107,11 +107,10 @@ func (e engine) checkImage() {
 		t.Fatalf("%d images, %v", len(images), err)
 	}
 	i := images[0]
-	info, err := os.Stat(inRepository(t, "bin", "image", "mainstem"))
-	if err != nil || info.Size() >= binaryBytesMax || i.Size >= binaryBytesMax+(4<<20) {
-		t.Errorf("binary has %d bytes, image has %d bytes, error %v", info.Size(), i.Size, err)
+	if i.Size >= binaryBytesMax+(4<<20) {
+		t.Errorf("the image has %d bytes", i.Size)
 	}
-	t.Logf("binary has %.1f MB, image has %.1f MB", float64(info.Size())/1e6, float64(i.Size)/1e6)
+	t.Logf("the image has %.1f MB", float64(i.Size)/1e6)
 	if i.Config.User != "65532:65532" || i.Config.Labels["org.opencontainers.image.version"] == "" ||
 		i.Config.Labels["org.opencontainers.image.revision"] == "" {
 		t.Errorf("got user %q, labels %v", i.Config.User, i.Config.Labels)
@@ -121,9 +120,9 @@ func (e engine) checkImage() {
 	}
 }
 
-// checkDirectories checks that the user of the image can write to /tmp and /data. A tmpfs or a volume
-// gets the mode of the directory that it covers.
-func (e engine) checkDirectories() {
+// checkFiles checks the size of the program, and that the user of the image can write to /tmp and /data.
+// A tmpfs or a volume gets the mode of the directory that it covers.
+func (e engine) checkFiles() {
 	t := e.t
 	t.Helper()
 	name, file := fmt.Sprintf("mainstem-test-%d-files", os.Getpid()), filepath.Join(t.TempDir(), "files.tar")
@@ -144,6 +143,9 @@ func (e engine) checkDirectories() {
 		}
 		found[path.Clean(h.Name)] = *h
 	}
+	if size := found["mainstem"].Size; size == 0 || size >= binaryBytesMax {
+		t.Errorf("the program has %d bytes, want 1 to %d", size, binaryBytesMax-1)
+	}
 	if tmp, data := found["tmp"], found["data"]; tmp.Mode&0o7777 != 0o1777 || data.Uid != 65532 {
 		t.Errorf("got mode %o of /tmp and owner %d of /data, want 1777 and 65532", tmp.Mode, data.Uid)
 	}
@@ -156,7 +158,7 @@ func TestImageRunsAsCluster(t *testing.T) {
 	e := findEngine(t)
 	e.build()
 	e.checkImage()
-	e.checkDirectories()
+	e.checkFiles()
 	prefix := fmt.Sprintf("mainstem-test-%d-", os.Getpid())
 	var names []string
 	t.Cleanup(func() {
