@@ -22,6 +22,8 @@ export interface LeaseOptions {
   will?: unknown
 }
 
+type WriterOptions = LeaseOptions & { ttlSeconds?: number | undefined }
+
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
 
 export interface Puller<T> {
@@ -60,7 +62,7 @@ export class Writer<T = unknown> {
   // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
   #offset: string | undefined
 
-  constructor(connection: Connection, sharing: Sharing, name: string, options: LeaseOptions, put: Response) {
+  constructor(connection: Connection, sharing: Sharing, name: string, options: WriterOptions, put: Response) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
@@ -77,7 +79,7 @@ export class Writer<T = unknown> {
       onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
     })
     const lease = leaseHeaders(options)
-    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, put.status === 201)
+    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, options.ttlSeconds, put.status === 201)
   }
 
   /**
@@ -203,10 +205,10 @@ export class Writer<T = unknown> {
     return this.#connection.stream(this.name, { ...init, keepsToken: true }, query)
   }
 
-  async #renew(lease: Record<string, string>, isNew: boolean): Promise<void> {
+  async #renew(lease: Record<string, string>, ttlSeconds: number | undefined, isNew: boolean): Promise<void> {
     const { signal } = this.#heartbeats
     const leaseMs = Number(lease["Stream-Lease"]) * 1000
-    const intervalMs = Math.min(heartbeatMs, leaseMs / 4)
+    const intervalMs = heartbeatIntervalMs(leaseMs, ttlSeconds)
     // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
     await sleep(isNew ? intervalMs : 0, signal)
     if (!isNew) await this.#claiming?.catch(noop)
@@ -250,6 +252,11 @@ export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<
   const escape = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
   if (will !== undefined) headers["Stream-Will"] = `[${encode(will)}]`.replace(/[^ -~]/g, escape)
   return headers
+}
+
+// A heartbeat renews the lease and the TTL, and either can be the shorter one.
+export function heartbeatIntervalMs(leaseMs: number, ttlSeconds: number | undefined): number {
+  return Math.min(heartbeatMs, leaseMs / 4, ttlSeconds ? ttlSeconds * 250 : Infinity)
 }
 
 // The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.
