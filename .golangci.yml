@@ -1,6 +1,9 @@
 # A short list of linters that find mistakes. test/architecture_test.go checks the imports.
 version: "2"
 
+run:
+  build-tags: [mutants]
+
 linters:
   default: none
   enable:

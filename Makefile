@@ -154,8 +154,7 @@ SEEDS ?= 1000
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
-	$(GO) test -count=1 -timeout 0 -v -run '^Test(GuaranteesHold|CompactionKeepsTheRows|RulesHold)UnderRandomFaults$$' \
-	  ./test/sim -seeds $(SEEDS)
+	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(SEEDS)
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h -race -short ./...
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 

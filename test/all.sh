@@ -8,7 +8,8 @@ trap 'rm -rf "$logs"' EXIT
 
 # A target is removed from this directory when it has passed, so one that never ends or starts has failed too.
 mkdir "$logs/open"
-touch "$logs"/open/{check,test-{sdk,python,release,race,e2e,apps,s3,chaos,attack,chart,monitor,sim}}
+# make help indents the suites.
+for target in check $(sed -n 's/^\(test-[a-z0-9]*\):.*##   .*/\1/p' Makefile); do touch "$logs/open/$target"; done
 
 # macOS has no timeout. Each suite also has limits of its own.
 limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 45m)

@@ -74,10 +74,13 @@ func NeedRoot(t testing.TB) {
 var skipReasons sync.Map
 
 // Skip skips a test that this machine cannot run. Unlike t.Skip, it prints a line also without -v, once
-// for each reason.
+// for each reason. If the variable CI is not empty, root on Linux must run all tests, so the test fails instead.
 func Skip(t testing.TB, format string, args ...any) {
 	t.Helper()
 	reason := fmt.Sprintf(format, args...)
+	if os.Getenv("CI") != "" && runtime.GOOS == "linux" && os.Geteuid() == 0 {
+		t.Fatalf("%s; unset the variable CI to skip this test", reason)
+	}
 	if _, printed := skipReasons.LoadOrStore(reason, true); !printed {
 		fmt.Printf("skip\t%s: %s\n", t.Name(), reason)
 	}

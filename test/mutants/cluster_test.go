@@ -13,7 +13,10 @@ var clusterMutants = []mutant{
 					"\tselect {\n\tcase p.responses <- f:\n\tcase <-p.done:\n\t}\n\treturn f, nil\n"},
 			{"cluster/consensus/pipeline.go", "\t\tp.ready = append(p.ready, f)\n\t\treturn true\n", "\t\treturn true\n"},
 		},
-		caught: []catcher{inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("1")},
+		caught: []catcher{
+			inUnit("cluster/consensus", "TestTheOutcomeIsUnknownAfterTheLossOfTheQuorum"),
+			inUnit("test/sim", "TestGuaranteesHoldUnderRandomFaults").seeded("1"),
+		},
 	},
 	{
 		name:   "entries sent early count as stored",

@@ -10,11 +10,11 @@ import (
 )
 
 var (
-	listedTest  = regexp.MustCompile("`(Test[A-Za-z0-9]+)")
+	listedTest  = regexp.MustCompile("(?m)(?:^|[`\"])(Test[A-Z][A-Za-z0-9]+)")
 	definedTest = regexp.MustCompile(`(?m)^func (Test[A-Za-z0-9]+)\(`)
 )
 
-// TestPagesListExistingTests checks that all tests on the pages about tests exist.
+// TestPagesListExistingTests checks the names on the pages about tests, and in the lists that select tests.
 func TestPagesListExistingTests(t *testing.T) {
 	top := root(t)
 	defined := map[string]bool{}
@@ -37,13 +37,13 @@ func TestPagesListExistingTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"docs/reliability.md", "docs/design/testing.md"} {
+	for _, name := range []string{"docs/reliability.md", "docs/design/testing.md", "test/sim/main_test.go", "test/slow-races.txt"} {
 		page, err := os.ReadFile(filepath.Join(top, name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		listed := listedTest.FindAllSubmatch(page, -1)
-		if len(listed) < 20 {
+		if len(listed) == 0 || filepath.Ext(name) == ".md" && len(listed) < 20 {
 			t.Fatalf("found only %d tests in %s", len(listed), name)
 		}
 		for _, m := range listed {

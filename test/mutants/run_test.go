@@ -84,6 +84,7 @@ func (r *runner) check(t *testing.T, m mutant) result {
 		t.Fatal(err)
 	}
 	with, res := &mutated{r, t, dir, overlay, map[string]string{}}, result{mutant: m}
+	detected := false
 	for _, c := range m.caught {
 		unchanged := r.runUnchanged(c)
 		switch {
@@ -108,7 +109,10 @@ func (r *runner) check(t *testing.T, m mutant) result {
 			t.Fatalf("%s does not detect the mutant:\n%s", c, o.output)
 		}
 		t.Logf("caught by %s in %v: %s", c, o.took.Round(100*time.Millisecond), message)
-		res.took = append(res.took, fmt.Sprintf("%.1f s", o.took.Seconds()))
+		res.took, detected = append(res.took, fmt.Sprintf("%.1f s", o.took.Seconds())), true
+	}
+	if !detected {
+		t.Error("this machine can run no test that detects the mutant")
 	}
 	return res
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // mutantsMin is the minimum number of mutants.
-const mutantsMin = 14
+const mutantsMin = 60
 
 // TestMutantsCompile checks that each mutant matches the code and compiles.
 func TestMutantsCompile(t *testing.T) {

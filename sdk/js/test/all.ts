@@ -1,4 +1,7 @@
 // Runs all tests in one process, with one cluster. The last file kills its nodes.
+import assert from "node:assert/strict"
+import { readdirSync, readFileSync } from "node:fs"
+import { it } from "node:test"
 import "./writer.test.ts"
 import "./sharing.test.ts"
 import "./reader.test.ts"
@@ -13,3 +16,12 @@ import "./alone.test.ts"
 import "./runtimes.test.ts"
 import "./package.test.ts"
 import "./frameworks.test.ts"
+
+it("all.ts imports each file with tests", () => {
+  const source = readFileSync(import.meta.filename, "utf8")
+  const files = readdirSync(import.meta.dirname).filter((name) => name.endsWith(".test.ts"))
+  assert.deepEqual(
+    files.filter((name) => !source.includes(`\nimport "./${name}"`)),
+    [],
+  )
+})

@@ -118,7 +118,7 @@ func TestImageContainsAllPackages(t *testing.T) {
 	cmd.Dir = harness.Root(t)
 	out, err := cmd.Output()
 	if err != nil {
-		harness.Skip(t, "could not run go: %v", err)
+		t.Fatalf("list the packages of the program: %v", err)
 	}
 	ignored := strings.Split(read(t, ".dockerignore"), "\n")
 	module, seen := harness.Module(t), 0
