@@ -27,10 +27,16 @@ func wantOnce(t *testing.T, m *clustertest.Member, data string) {
 }
 
 func TestTheOutcomeIsUnknownAfterTheLossOfTheQuorum(t *testing.T) {
+	t.Run("new leader", func(t *testing.T) { loseQuorumAfter(t, 0) })
+	t.Run("leader with open pipelines", func(t *testing.T) { loseQuorumAfter(t, time.Second) })
+}
+
+func loseQuorumAfter(t *testing.T, pause time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.Of(t, 3, options())
 		old := c.WaitLeader()
 		submit(t, old, "first")
+		time.Sleep(pause)
 		c.Net.Isolate(old.ID, c.IDs()...)
 		_, err := old.Submit(t.Context(), command("lost")) // proposed, never committed
 		if !errors.Is(err, cluster.ErrOutcomeUnknown) {
