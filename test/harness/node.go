@@ -65,6 +65,9 @@ func Dir(t testing.TB) string {
 		}
 		os.RemoveAll(dir)
 	})
+	if !*keep {
+		onInterrupt(func() { _ = os.RemoveAll(dir) })
+	}
 	return dir
 }
 

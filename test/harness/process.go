@@ -41,6 +41,11 @@ func StartProcess(logPath string, env []string, program string, args ...string) 
 	}
 	p := &Process{cmd: cmd, done: make(chan struct{})}
 	go p.wait()
+	onInterrupt(func() {
+		_ = p.Signal(syscall.SIGTERM) // A script then stops its own children.
+		_, _ = p.Wait(300 * time.Millisecond)
+		p.Kill()
+	})
 	return p, nil
 }
 
