@@ -21,6 +21,7 @@ help: ## list the targets
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
+	@command -v $(firstword $(GO)) >/dev/null || { echo "go is missing; install Go 1.26" >&2; exit 1; }
 	@echo "Building bin/mainstem. The first build compiles about 700 packages and takes a few minutes."
 	@set -o pipefail; $(GO) build -v -ldflags "-s -w -X main.version=$(VERSION)" -o bin/mainstem ./cmd/mainstem 2>&1 | \
 	  while IFS= read -r line; do \
@@ -83,6 +84,7 @@ basic-commands:
 	@$(PACKAGE_TEST) -timeout 20m ./cmd/mainstem $(FLAGS)
 basic-nodes:
 	@$(call suite,test,-e2e -short -timeout 20m)
+	@echo "The tests with real nodes have passed."
 
 test-tools: ## install the programs that the other suites need; uses apt-get, and sudo unless you are root
 	@test/tools.sh
@@ -186,8 +188,10 @@ bench-python: build ## measure the CPU time of a Python process that writes 500 
 
 fuzz: ## run each fuzz test for FUZZTIME (5s)
 	@set -euo pipefail; \
-	for package in $$($(GO) list ./...); do \
-	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
+	packages=$$($(GO) list ./...); \
+	for package in $$packages; do \
+	  targets=$$($(GO) test -list '^Fuzz' $$package); \
+	  for target in $$(grep '^Fuzz' <<<"$$targets"); do \
 	    echo "== $$package $$target"; \
 	    $(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$package; \
 	  done; \

@@ -45,5 +45,9 @@ wait
 
 failed=$(ls "$logs/open")
 [ -n "$failed" ] || exit 0
+for target in $failed; do
+  echo "The end of the output of make $target:"
+  tail -n 25 "$logs/$target"
+done
 echo "These targets have failed:" $failed
 exit 1
