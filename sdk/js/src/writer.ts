@@ -7,6 +7,7 @@ import {
   type MainstemError,
   PermissionError,
 } from "./errors.ts"
+import type { CreateOptions } from "./mainstem.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
 import type { Sharing } from "./sharing.ts"
@@ -21,8 +22,6 @@ export interface LeaseOptions {
   /** The last message of the stream if the writer dies or fails. Use an error message of your readers. */
   will?: unknown
 }
-
-type WriterOptions = LeaseOptions & { ttlSeconds?: number | undefined }
 
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
 
@@ -62,7 +61,13 @@ export class Writer<T = unknown> {
   // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
   #offset: string | undefined
 
-  constructor(connection: Connection, sharing: Sharing, name: string, options: WriterOptions, put: Response) {
+  constructor(
+    connection: Connection,
+    sharing: Sharing,
+    name: string,
+    options: CreateOptions & LeaseOptions,
+    put: Response,
+  ) {
     this.name = name
     this.signal = this.#aborted.signal
     this.#connection = connection
