@@ -10,7 +10,8 @@ import (
 )
 
 var (
-	listedTest  = regexp.MustCompile("(?m)(?:^|[`\"])(Test[A-Z][A-Za-z0-9]+)")
+	// A listed name follows a quote, or has a line of its own.
+	listedTest  = regexp.MustCompile("(?m)[`\"](Test[A-Za-z0-9]+)|^(Test[A-Za-z0-9]+)$")
 	definedTest = regexp.MustCompile(`(?m)^func (Test[A-Za-z0-9]+)\(`)
 )
 
@@ -37,18 +38,20 @@ func TestPagesListExistingTests(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"docs/reliability.md", "docs/design/testing.md", "test/sim/main_test.go", "test/slow-races.txt"} {
+	for name, testsMin := range map[string]int{
+		"docs/reliability.md": 20, "docs/design/testing.md": 20, "test/sim/main_test.go": 1, "test/slow-races.txt": 1,
+	} {
 		page, err := os.ReadFile(filepath.Join(top, name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		listed := listedTest.FindAllSubmatch(page, -1)
-		if len(listed) == 0 || filepath.Ext(name) == ".md" && len(listed) < 20 {
+		if len(listed) < testsMin {
 			t.Fatalf("found only %d tests in %s", len(listed), name)
 		}
 		for _, m := range listed {
-			if !defined[string(m[1])] {
-				t.Errorf("%s contains test %s, which does not exist", name, m[1])
+			if test := string(m[1]) + string(m[2]); !defined[test] {
+				t.Errorf("%s contains test %s, which does not exist", name, test)
 			}
 		}
 	}

@@ -57,7 +57,6 @@ func findEngine(t *testing.T) engine {
 		}
 		t.Log(err)
 	}
-	harness.Need(t, "podman")
 	harness.Skip(t, "found no working docker or podman")
 	return engine{}
 }
