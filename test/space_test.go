@@ -118,6 +118,15 @@ func TestCompactionsOnATightDiskRefuseNoAppend(t *testing.T) {
 	n := cluster.Nodes[0]
 	c, secret := n.Client(), rand.Text()
 	storeUsers(t, c, users)
+	// Until the next snapshot, the log has a second copy of the last users, which can fill the disk without a compaction.
+	harness.Eventually(t, spaceTimeout, "the log has its usual size", func() error {
+		const usualBytesMax = 26 << 20 // the two sizes in smallDiskArgs, and a segment
+		used, err := harness.DiskUse(filepath.Join(n.Dir, "log"))
+		if err == nil && used > usualBytesMax {
+			err = fmt.Errorf("it has %d MiB", used>>20)
+		}
+		return err
+	})
 	for range 3 {
 		storeInTables(t, c, "users/bob/chat", secret)
 		appendToUsers(t, c, users)
