@@ -11,7 +11,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 8
+	FeatureLevel = 9
 
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so
