@@ -217,8 +217,8 @@ func TestIdleStreamsOfASharedReadCostNothing(t *testing.T) {
 		}
 		before, sent := work(), r.text()
 		time.Sleep(50 * time.Second)
-		if got, comments := work()-before, strings.TrimPrefix(r.text(), sent); got != 0 || comments != strings.Repeat(":\n", 5) {
-			t.Fatalf("got %d reads, waits and commands and the text %q, want none and five comments", got, comments)
+		if got, comments := work()-before, strings.TrimPrefix(r.text(), sent); got != 0 || comments != keepAlives(2, 3) {
+			t.Fatalf("got %d reads, waits and commands and the text %q, want none and five keep-alives", got, comments)
 		}
 		n.apply(true, appendTo("500", text, "b"))
 		if got := work() - before; got != 1 {

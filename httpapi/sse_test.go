@@ -232,6 +232,41 @@ func testSSEClientsReconnectWithoutLosingData(t *testing.T, newNode newNodeFunc)
 	})
 }
 
+func keepAlives(early, idle int) string {
+	return strings.Repeat("retry: 500\n", early) + strings.Repeat("retry: 500\n:\n", idle)
+}
+
+// Many parsers cut the text at empty lines. Some skip each block that begins with a colon, and others expect data in each block.
+func TestEachBlockOfSSEIsOneEvent(t *testing.T) {
+	withAllEventWriters(t, func(t *testing.T, newNode newNodeFunc) {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNode(t)
+			n.apply(true, stream.Create{Name: "s", ContentType: text})
+			s := n.serve(httpapi.Config{})
+			single, leave := start(s, http.MethodGet, "/v1/stream/s?offset=now&live=sse")
+			defer leave()
+			folder, leaveFolder := start(s, http.MethodGet, "/v1/streams?live=sse")
+			defer leaveFolder()
+			shared := startSharedRead(t, s, []part{streamPart(t, s, "s")})
+			for _, pause := range []time.Duration{300 * time.Millisecond, time.Second, 31 * time.Second} {
+				time.Sleep(pause)
+				n.apply(true, appendTo("s", text, "token"))
+			}
+			time.Sleep(time.Second)
+			for name, body := range map[string]string{"stream": single.text(), "folder": folder.text(), "shared read": shared.text()} {
+				if strings.Count(body, "event: data\n")+strings.Count(body, "event: stream\n") != 3 || !strings.Contains(body, "\n:\n") {
+					t.Fatalf("%s: got %q, want three changes and a comment", name, body)
+				}
+				for block := range strings.SplitSeq(body[:strings.LastIndex(body, "\n\n")], "\n\n") {
+					if strings.HasPrefix(block, ":") || !strings.Contains(block, "\ndata:") {
+						t.Errorf("%s: got the block %q, want data and no colon at its start", name, block)
+					}
+				}
+			}
+		})
+	})
+}
+
 func TestSSESendsKeepAliveComments(t *testing.T) {
 	withAllEventWriters(t, testSSESendsKeepAliveComments)
 }
@@ -248,13 +283,13 @@ func testSSESendsKeepAliveComments(t *testing.T, newNode newNodeFunc) {
 		folder, leaveFolder := start(s, http.MethodGet, "/v1/streams?live=sse")
 		defer leaveFolder()
 		for _, step := range []struct {
-			pause    time.Duration
-			comments int
-		}{{100 * time.Millisecond, 1}, {time.Second, 2}, {46 * time.Second, 5}} { // The first two release what Varnish holds.
+			pause       time.Duration
+			early, idle int // The early ones release what Varnish holds.
+		}{{100 * time.Millisecond, 1, 0}, {time.Second, 2, 0}, {46 * time.Second, 2, 3}} {
 			time.Sleep(step.pause)
-			want := strings.Repeat(":\n", step.comments)
+			want := keepAlives(step.early, step.idle)
 			if got := a.text()[before:]; got != want || !strings.HasSuffix(folder.text(), "\n\n"+want) {
-				t.Fatalf("got %q and %q, want %d comments", got, folder.text(), step.comments)
+				t.Fatalf("got %q and %q, want %q", got, folder.text(), want)
 			}
 		}
 		n.apply(true, appendTo("s", text, "data"))

@@ -11,7 +11,8 @@
 //	poll.go            the steps of a long-poll
 //	feed.go            the steps of a folder
 //	parts.go           many SSE reads in one response
-//	sse.go             the start of an SSE connection, and its comments
+//	sse.go             the start of an SSE connection
+//	keep_alive.go      the writes between events
 //	sse_conn.go        its steps
 //	sse_characters.go  events that would end within a UTF-8 character
 //	sse_encoding.go    the text of events

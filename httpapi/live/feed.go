@@ -80,7 +80,7 @@ func (f *Feed) Serve(first, next func() (Round, error)) (err error) {
 	return f.run(c.Ctx(), f, now)
 }
 
-// step implements stepper. A round is followed by its pause, and then by the wait for a change or for the next comment.
+// step implements stepper. A round is followed by its pause, and then by the wait for a change or for the next keep-alive.
 func (f *Feed) step(_ context.Context, _ time.Time) (until time.Time, err error) {
 	if f.isPaused {
 		f.isPaused, f.changed = false, f.round.Changed
@@ -96,16 +96,16 @@ func (f *Feed) step(_ context.Context, _ time.Time) (until time.Time, err error)
 	return f.readers.cfg.Now().Add(f.round.Pause), err
 }
 
-// send sends events, or a comment if there are none and it is due.
+// send sends events, or a keep-alive if there are none and it is due.
 func (f *Feed) send(events []byte) error {
-	now, text := f.readers.cfg.Now(), eventText{text: events}
-	if len(events) == 0 {
-		f.request.Permit.ResponseMemory.Release()
-		if now.Before(f.keepAlive.due) {
-			return nil
-		}
-		text = keepAliveComment
+	now, interval := f.readers.cfg.Now(), f.readers.cfg.SSEKeepAlive
+	if len(events) > 0 {
+		f.keepAlive.schedule(now, interval)
+		return f.writer.write(eventText{text: events})
 	}
-	f.keepAlive.schedule(now, f.readers.cfg.SSEKeepAlive)
-	return f.writer.write(text)
+	f.request.Permit.ResponseMemory.Release()
+	if now.Before(f.keepAlive.due) {
+		return nil
+	}
+	return f.writer.write(f.keepAlive.take(now, interval))
 }

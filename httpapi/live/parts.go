@@ -18,7 +18,7 @@ import (
 const startingPartsMax = 64
 
 // sharedResponse carries the events of many SSE reads, its parts. Each part is an ordinary Conn or Feed on its own
-// goroutine. The response is a live reader itself, and takes over what belongs to a connection: the comments, the
+// goroutine. The response is a live reader itself, and takes over what belongs to a connection: the keep-alives, the
 // maximum duration and the drain. An idle part therefore does nothing but renew the TTL of its stream.
 type sharedResponse struct {
 	reader
@@ -96,10 +96,10 @@ func (s *sharedResponse) step(_ context.Context, now time.Time) (until time.Time
 	if now.Before(s.keepAlive.due) {
 		return s.keepAlive.due, nil
 	}
-	s.keepAlive.schedule(now, s.readers.cfg.SSEKeepAlive)
+	text := s.keepAlive.take(now, s.readers.cfg.SSEKeepAlive)
 	select {
 	case s.turn <- struct{}{}:
-		err = s.sendInTurn(nil, keepAliveComment)
+		err = s.sendInTurn(nil, text)
 	default: // A part is sending.
 	}
 	return s.keepAlive.due, err

@@ -76,7 +76,7 @@ func (c *Conn) Serve(r *request.Context) (err error) {
 	}()
 	writeSSEHeader(r)
 	served := &servedConn{Conn: c, request: r, mayDetach: c.readers.fanOut.accepts(r.Request())}
-	if c.part != nil { // The shared response sends the comments.
+	if c.part != nil { // The shared response sends the keep-alives.
 		c.writer, c.keepAlive.due, served.mayDetach = c.part, c.closeAt, false
 	}
 	return c.run(r.Ctx(), served, c.readers.cfg.Now())
@@ -136,33 +136,5 @@ func setEventStreamHeaders(h http.Header, r *http.Request) {
 		// The body ends with the connection, because the official JavaScript client fails if a chunked body breaks.
 		// net/http does not send the value identity.
 		h["Transfer-Encoding"], h[header.Connection] = valIdentity, header.Close
-	}
-}
-
-// keepAlive is the schedule of the comments of an SSE response.
-//
-// The first two come early. If a body has neither a length nor chunks, Varnish passes on the bytes that it has
-// read together with the header only after its next read (v1f_read in its source). The first comment thus releases
-// the first events. The second one does so if a busy proxy has read the first one with the header too.
-type keepAlive struct {
-	begin time.Time // of the response
-	due   time.Time // of the next comment
-}
-
-var earlyComments = [...]time.Duration{50 * time.Millisecond, time.Second}
-
-func (l *Readers) newKeepAlive(now time.Time) keepAlive {
-	k := keepAlive{begin: now}
-	k.schedule(now, l.cfg.SSEKeepAlive)
-	return k
-}
-
-// schedule sets the time of the next comment after a write.
-func (k *keepAlive) schedule(now time.Time, interval time.Duration) {
-	k.due = now.Add(interval)
-	for _, age := range earlyComments {
-		if at := k.begin.Add(age); at.After(now) {
-			k.due = earlier(k.due, at)
-		}
 	}
 }

@@ -49,8 +49,7 @@ func (c *Conn) step(ctx context.Context, now time.Time) (until time.Time, err er
 		}
 	}
 	if !now.Before(c.keepAlive.due) && !c.writer.isBlocked() {
-		c.keepAlive.schedule(now, c.readers.cfg.SSEKeepAlive)
-		if err := c.writer.write(keepAliveComment); err != nil {
+		if err := c.writer.write(c.keepAlive.take(now, c.readers.cfg.SSEKeepAlive)); err != nil {
 			return until, err
 		}
 	}

@@ -133,7 +133,7 @@ func afterCursor(upToDate bool) string {
 }
 
 // eventText is the text of one write: a data event with its control event, a control event, or a
-// comment.
+// keep-alive.
 type eventText struct {
 	text   []byte
 	suffix []byte  // the few bytes after a large shared text that differ between connections; a second write
@@ -150,9 +150,6 @@ func (e *eventText) memory() int {
 	}
 	return len(e.text)
 }
-
-// keepAliveComment prevents proxies from closing an idle connection. Clients ignore it.
-var keepAliveComment = eventText{text: []byte(":\n")}
 
 // The kernel usually accepts a small write completely, so the death of the process rarely cuts it.
 // An event is larger than eventBytesMax only if a single append, the completion of a character or

@@ -189,7 +189,7 @@ async def test_the_response_is_an_asgi_application(chats: Chats, name: str, monk
 
     await (await chats.response(name, id))({}, receive, send)
     assert (sent[0]["status"], dict(sent[0]["headers"])[b"content-type"]) == (200, b"text/event-stream")
-    assert {message["body"] for message in sent[1:]} == {b": keep-alive\n"}
+    assert {message["body"] for message in sent[1:]} == {f"id: job.{id}.0\n: keep-alive\n".encode()}
     ids = {"7": 400, "job.00000000.1": 400, f"job.{id}.end": 204}
     assert {one: (await chats.response(name, id, one)).status for one in ids} == ids
     for missing in "missing", "..", ".", "", "x" * 5000:

@@ -20,7 +20,7 @@ from ._labels import Labels
 from ._messages import encode
 from ._writer import Lease, Writer
 from .asgi._events import EventId, with_id
-from .asgi._http import KEEP_ALIVE, BrokenResponseError, Receive, Scope, Send, log, send_body, until_disconnect
+from .asgi._http import BrokenResponseError, KeepAlive, Receive, Scope, Send, log, send_body, until_disconnect
 from .asgi._replay import Replay
 from .errors import ClosedError, GoneError, InvalidRequestError, MainstemError, NotFoundError
 
@@ -77,7 +77,7 @@ async def response(chat: Chat, id: str, last_event_id: str | None) -> "AnswerRes
         return _text(503, "The answer is not available at the moment. Try again.")
     if not replay:
         return _text(404, _MISSING)
-    return AnswerResponse(200, _EVENTS, _with_keep_alives(_events_of(replay)))
+    return AnswerResponse(200, _EVENTS, _with_keep_alives(_events_of(replay), KeepAlive(replay.after.line())))
 
 
 class Job:
@@ -196,20 +196,21 @@ async def _events_of(replay: Replay) -> AsyncGenerator[bytes, None]:
         yield with_id(b"event: complete\ndata: {}", replay.end_id)
 
 
-async def _with_keep_alives(chunks: AsyncGenerator[bytes, None]) -> AsyncGenerator[bytes, None]:
+async def _with_keep_alives(chunks: AsyncGenerator[bytes, None], keep_alive: KeepAlive) -> AsyncGenerator[bytes, None]:
     async def read() -> bytes | None:
         impatience()
         return await anext(chunks, None)
 
     # A WSGI server sends the headers only with the first chunk.
-    yield KEEP_ALIVE
+    yield keep_alive.text()
     reading = asyncio.create_task(read())
     try:
         while True:
             if not (await asyncio.wait([reading], timeout=KEEP_ALIVE_SECONDS))[0]:
-                yield KEEP_ALIVE
+                yield keep_alive.text()
             elif chunk := reading.result():
                 reading = asyncio.create_task(read())
+                keep_alive.notice(chunk)
                 yield chunk
             else:
                 return

@@ -213,6 +213,33 @@ async def test_client_of_openai_gets_an_error_after_a_stop(start: Any, user: Any
             assert [chunk.choices async for chunk in chunks] == [[]] * has_chunk
 
 
+async def test_keep_alives_hide_no_event_and_add_none(start: Any, user: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+
+    async def app(_: Any, __: Any, send: Any) -> None:
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"text/event-stream")]})
+        for number in range(3):
+            event = b'data: {"created": %d}\n\n' % number
+            await send({"type": "http.response.body", "body": event, "more_body": True})
+            await asyncio.sleep(0.05)
+        await send({"type": "http.response.body", "body": b"data: [DONE]\n\n"})
+
+    user.path = "/chat/completions"
+    url = start(app, paths=[user.path], owner=lambda _: user.headers["Authorization"])
+    async with openai.AsyncOpenAI(base_url=url, api_key="a", timeout=None) as sdk:
+        chunks = await sdk.chat.completions.create(model="m", messages=[], stream=True)
+        assert [chunk.created async for chunk in chunks] == [0, 1, 2]
+
+    text = await (await user.ask(url)).response.text()
+    assert len([block for block in text.split("\n\n")[:-1] if not block.startswith(":")]) == 4
+    assert ": keep-alive\n" in text
+    # A client that takes each ID at once must stay at the last event that it has received.
+    events = 0
+    for line in text.splitlines():
+        events += line.startswith("data: ")
+        assert not line.startswith("id: ") or line.endswith(f".{events}")
+
+
 async def test_answer_that_nobody_reads_is_stopped(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
     """The worker looks for signs only when the test allows it, so that no stall of the machine can stop the answer."""
     looks, info = asyncio.Semaphore(0), client.info

@@ -4,6 +4,7 @@ import asyncio
 import json
 import logging
 import os
+import re
 import socket
 import sys
 import time
@@ -606,6 +607,7 @@ async def test_silent_answer_has_keep_alives(
     asked = await user.ask(two[0])
     tab = await user.follow(two[1], asked.answer)
     for reading in asked, tab:
+        assert re.fullmatch(rb"id: \S+\.0\n", await reading.response.content.readline())
         assert await reading.response.content.readline() == b": keep-alive\n"
     model.finish()
     assert (await asked.to_end()).events == (await tab.to_end()).events

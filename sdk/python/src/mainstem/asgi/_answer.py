@@ -340,7 +340,7 @@ class Answer:
 
     async def _send_body(self, body: Body) -> None:
         with suppress(BrokenResponseError):
-            await send_body(self._send, body.chunks(), lambda: body.format != "raw")
+            await send_body(self._send, body.chunks(), lambda: body.format != "raw", body.start.line())
 
     async def _on_body(self, body: Body, part: bytes, has_more: bool) -> None:
         if self._ended_at is not None:

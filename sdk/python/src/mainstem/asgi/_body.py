@@ -36,8 +36,9 @@ class Body:
         self.outbox = Outbox()
         self.has_last_part = False
         """The handler has ended the response properly, even if the answer is incomplete."""
+        self.start = start
+        """The position before the first event."""
         self._turn = turn
-        self._start = start
         self._headers = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
         self._message_id = turn.request.continues
         self._recording = recording
@@ -118,7 +119,7 @@ class Body:
                 await is_set_within(_connection.IMPATIENT_SECONDS, self._recording.entered)
                 self._interruption = "stale" if self._recording.entrance == "stale" else None
             if self._interruption:
-                last_id = self._start.at(None)
+                last_id = self.start.at(None)
                 yield _events.closing_event(self.format, self._interruption, self._last, last_id, self._is_for_sdk)
             await asyncio.wait([self._recording.task], timeout=END_SECONDS)
         # The closing events of the other formats are errors in their own protocols.
@@ -128,7 +129,7 @@ class Body:
     async def _stored_chunks(self) -> AsyncGenerator[bytes, None]:
         _connection.impatience()
         chat = self._turn.chat
-        stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self._start.at(self.outbox.count))
+        stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
         try:
             replay = await stored.open(_replay.KNOWN_RUN_SECONDS)
         except MainstemError as error:
@@ -151,7 +152,7 @@ class Body:
         chunk = _object_of(event)
         if not chunk:
             is_done = event.replace(b" ", b"") == b"data:[DONE]"
-            self.outbox.add(_events.with_id(event, self._start.at(None)) if is_done else event + b"\n\n", self.count)
+            self.outbox.add(_events.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
             return
         # A page that resumes replaces the message with the same ID. Without one, it would show the answer twice.
         if self._turn.request.messages and chunk["type"] == "start":
@@ -191,7 +192,7 @@ class Body:
             self.count += i > 0 and self.format == "raw"
 
     def _send_event(self, event: bytes) -> None:
-        self._send(_events.with_id(event, self._start.at(self.count + 1)))
+        self._send(_events.with_id(event, self.start.at(self.count + 1)))
 
     def _send(self, data: bytes) -> None:
         self.count += 1

@@ -32,7 +32,7 @@ class _ReleasedReplay(Replay):
             self._part += record["part"].encode("utf-8", "surrogateescape")
         elif "run" in record:
             self._begin("ai-sdk" if record["format"] == "vercel" else record["format"], record["headers"])
-            self._after = EventId(self._after.answer, record["run"], self._after.number)
+            self.after = EventId(self.after.answer, record["run"], self.after.number)
         elif "format" in record:
             self.format = record["format"]
         elif record.get("end") in ("complete", "stopped", "incomplete"):

@@ -33,9 +33,10 @@ class Replay:
         self.has_begun = False
         """The response of the run has begun."""
         self.end: Interruption | Literal["complete"] | None = None
+        self.after = after
+        """The last event that the client has."""
         self._mainstem = mainstem
         self._name = name
-        self._after = after
         # Up to the current end of the stream, this generator holds no connection.
         self._batches = mainstem.read(name)
         self._earlier = earlier
@@ -82,7 +83,7 @@ class Replay:
 
     @property
     def end_id(self) -> EventId:
-        return self._after.at(None)
+        return self.after.at(None)
 
     async def chunks(self, is_for_sdk: bool = False) -> AsyncGenerator[bytes, None]:
         async with aclosing(self._batches):
@@ -150,14 +151,14 @@ class Replay:
                 self._count += 1
                 self._joined.append((record, self._count))
             else:
-                self._add(_events.with_id(_events.text_of(self.format, record), self._after.at(self._count + 1)))
+                self._add(_events.with_id(_events.text_of(self.format, record), self.after.at(self._count + 1)))
 
     def _take_text(self, text: bytes) -> None:
         if self.format == "raw":
             return self._add(text)
         *events, self._part = (self._part + text).split(b"\n\n")
         for event in events:
-            self._add(_events.with_id(event, self._after.at(self._count + 1)))
+            self._add(_events.with_id(event, self.after.at(self._count + 1)))
         return None
 
     def _begin(self, format: Format, headers: dict[str, str]) -> None:
@@ -168,7 +169,7 @@ class Replay:
         if text:
             self._count += 1
             self._last = text
-            if self._count > (self._after.number or 0):
+            if self._count > (self.after.number or 0):
                 self._texts.append(text)
 
     def _join(self, earlier: list[Json]) -> None:
@@ -176,16 +177,16 @@ class Replay:
         groups = without_calls([*earlier, *(chunk for chunk, _ in self._joined)])
         for group, number in zip(groups, numbers, strict=True):
             text = b"\n\n".join(_events.text_of("ai-sdk", chunk) for chunk in group)
-            self._texts.append(_events.with_id(text, self._after.at(number)) if number else text + b"\n\n")
+            self._texts.append(_events.with_id(text, self.after.at(number)) if number else text + b"\n\n")
         self._earlier, self._joined = None, []
 
     # An attempt counts as an event, so an ID shows whether its client has seen the attempt begin.
     def _begin_attempt(self) -> None:
         self._count += 1
         self._joined, self._part = [], b""
-        if self._count > (self._after.number or 0):
+        if self._count > (self.after.number or 0):
             self._texts = []
             if self._has_shown and self.format == "ai-sdk":
                 self.end = "stale"
             elif self._has_shown:
-                self._texts = [_events.with_id(b"event: reset\ndata: {}", self._after.at(self._count))]
+                self._texts = [_events.with_id(b"event: reset\ndata: {}", self.after.at(self._count))]

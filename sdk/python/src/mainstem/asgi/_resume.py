@@ -41,7 +41,7 @@ async def resume(place: Place, last: EventId | None, send: Send, *, replay_ended
     if not replay or replay.is_empty or not replay.has_begun:
         return await reply(send, 204)
     headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
-    return await _respond(send, headers, replay.chunks(is_for_sdk), has_events=replay.format != "raw")
+    return await _respond(send, headers, replay.chunks(is_for_sdk), replay)
 
 
 async def reconnect(place: Place, request: Json, send: Send) -> None:
@@ -68,7 +68,7 @@ async def reconnect(place: Place, request: Json, send: Send) -> None:
             async for chunk in rest:
                 yield chunk
 
-    return await _respond(send, replay.headers, chunks(), has_events=True)
+    return await _respond(send, replay.headers, chunks(), replay)
 
 
 async def send_records(place: Place, run: str, first: int, send: Send) -> None:
@@ -98,13 +98,15 @@ async def send_records(place: Place, run: str, first: int, send: Send) -> None:
             yield _events.text_of("ai-sdk", skipped) + b"\n\n"
         yield _events.DONE + b"\n\n"
 
-    return await _respond(send, _events.AI_SDK_HEADERS, chunks(), has_events=True)
+    return await _respond(send, _events.AI_SDK_HEADERS, chunks(), None)
 
 
-async def _respond(send: Send, headers: Headers, chunks: AsyncGenerator[bytes, None], *, has_events: bool) -> None:
+async def _respond(send: Send, headers: Headers, chunks: AsyncGenerator[bytes, None], replay: Replay | None) -> None:
+    """Without `replay`, the chunks are events without IDs."""
+    has_events = not replay or replay.format != "raw"
     with suppress(BrokenResponseError, OSError):
         await send(start_of(200, [*headers, *_RESUMED_HEADERS]))
-        await send_body(send, chunks, lambda: has_events)
+        await send_body(send, chunks, lambda: has_events, replay.after.line() if replay else None)
 
 
 async def _continue(place: Place, last: EventId) -> Replay | None:
