@@ -14,10 +14,16 @@ import (
 // open starts a node in memory and waits until it is ready.
 func open(t *testing.T, prepare ...func(*node.Storage)) *node.Node {
 	t.Helper()
+	return openWith(t, node.Config{}, prepare...)
+}
+
+// openWith is open with other settings.
+func openWith(t *testing.T, cfg node.Config, prepare ...func(*node.Storage)) *node.Node {
+	t.Helper()
 	const timeout = 50 * time.Millisecond
-	data, err := node.OpenStorage(node.Config{ID: "a", Cluster: cluster.Config{Config: consensus.Config{
-		HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout,
-	}}})
+	cfg.ID, cfg.RaftLog.SegmentBytes = "a", 4<<20
+	cfg.Cluster.Config = consensus.Config{HeartbeatTimeout: timeout, ElectionTimeout: timeout, LeaderLeaseTimeout: timeout}
+	data, err := node.OpenStorage(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -332,7 +332,7 @@ func (r *reclaimer) compact(ctx context.Context, round *storage.Round) (compacte
 func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) error {
 	newest, listErr := r.Stores.Snapshots.List()
 	unused, err := round.UnusedFiles()
-	if err := errors.Join(listErr, err); err != nil {
+	if err := errors.Join(listErr, err, round.MarkSpared(ctx)); err != nil {
 		return err
 	}
 	return waitUntil(ctx, func() (bool, error) {

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"encoding/binary"
 	"slices"
 	"unsafe"
@@ -14,15 +13,10 @@ import (
 	"mainstem/stream"
 )
 
-// leadBytesMax limits keptBody.lead, so that a sweep frees the blocks of longer gaps.
-const leadBytesMax = 4096
-
 // batchReferences is the part of a Batch that concerns kept segments.
 type batchReferences struct {
-	entry    uint64        // index of the last log entry with a packed append
-	place    raftlog.Place // of this entry; the zero value if its segment is not kept
-	commands int           // in this entry
-	bodies   []keptBody    // of this entry, which are not in the batch yet
+	entry uint64        // index of the last log entry with a packed append
+	place raftlog.Place // of this entry; the zero value if its segment is not kept
 
 	marked  raftlog.SegmentID // the batch marks this segment as garbage
 	bytes   int               // of the data to which the batch refers
@@ -50,7 +44,8 @@ func (b *Batch) PutReferences(entry *raft.Log, incarnation, pos uint64, header [
 		kept := body{r.place.Offset + at, uint32(len(a.Packed)), durable.CRC32C(0, a.Packed)}
 		value = binary.AppendUvarint(binary.AppendUvarint(value, uint64(kept.offset)), uint64(kept.length))
 		value = binary.BigEndian.AppendUint32(value, kept.crc)
-		r.bodies = append(r.bodies, keptBody{body: kept, record: recordKey{incarnation, pos}})
+		b.put(segmentKey(tableBodies, r.place.Segment, kept.offset), keptBody{body: kept, record: recordKey{incarnation, pos}}.encode())
+		b.put(numbersKey(tableRecords, incarnation, pos, uint64(kept.offset)), r.place.Segment[:])
 		r.bytes += int(a.Len())
 	}
 	b.PutRecord(incarnation, pos, value)
@@ -64,7 +59,6 @@ func (b *Batch) keepEntry(entry *raft.Log) bool {
 	if cfg.RaftLog == nil || r.entry == entry.Index {
 		return r.place.Offset != 0
 	}
-	b.putBodies()
 	r.entry, r.place = entry.Index, raftlog.Place{}
 	place, err := cfg.RaftLog.Locate(entry)
 	if err != nil {
@@ -74,29 +68,12 @@ func (b *Batch) keepEntry(entry *raft.Log) bool {
 	if b.open(); !b.target.segments.link(place.Segment) {
 		return false
 	}
-	r.place, r.commands = place, countCommands(entry.Data)
+	r.place = place
 	if r.marked != place.Segment { // Everything except the bodies is garbage when the log releases the segment.
 		r.marked = place.Segment
 		b.put(segmentKey(tableGarbage, place.Segment, 0))
 	}
 	return true
-}
-
-// putBodies adds the bodies of the last entry to the tables. If each command of the entry has one of them,
-// the rest of the entry contains no data.
-func (b *Batch) putBodies() {
-	r := &b.references
-	slices.SortFunc(r.bodies, func(x, y keptBody) int { return cmp.Compare(x.offset, y.offset) })
-	end := r.place.Offset - raftlog.EntryHeaderBytes
-	for _, kept := range r.bodies {
-		if len(r.bodies) == r.commands && kept.offset-end <= leadBytesMax {
-			kept.lead = kept.offset - end
-		}
-		end = kept.offset + kept.length
-		b.put(segmentKey(tableBodies, r.place.Segment, kept.offset), kept.encode())
-		b.put(numbersKey(tableRecords, kept.record.incarnation, kept.record.pos, uint64(kept.offset)), r.place.Segment[:])
-	}
-	r.bodies = r.bodies[:0]
 }
 
 // releaseBodies queues a span whose records the batch removes or replaces, if they have bodies. No record
@@ -118,7 +95,6 @@ func (b *Batch) releaseBodies(s stream.Span) {
 
 // finishReferences completes the batch for the commit of an index.
 func (b *Batch) finishReferences(applied uint64) {
-	b.putBodies()
 	for _, s := range b.references.removed {
 		b.put(numbersKey(tableQueue, applied, s.Incarnation, s.From, s.To))
 	}
@@ -133,20 +109,4 @@ func offsetIn(whole, part []byte) (offset uint32, ok bool) {
 	at := uintptr(unsafe.Pointer(unsafe.SliceData(part))) - uintptr(unsafe.Pointer(unsafe.SliceData(whole)))
 	ok = len(part) > 0 && len(part) <= len(whole) && at <= uintptr(len(whole)-len(part)) && &whole[at] == &part[0]
 	return uint32(at), ok
-}
-
-// countCommands returns the number of commands in an entry that the state machine has decoded.
-func countCommands(entry []byte) (n int) {
-	rest, isBundle := stream.Unbundle(entry)
-	if !isBundle {
-		return stream.CommandCount(entry)
-	}
-	for len(rest) > 0 {
-		envelope, after, err := stream.NextEnvelope(rest)
-		if err != nil {
-			return 0
-		}
-		n, rest = n+stream.CommandCount(envelope), after
-	}
-	return n
 }

@@ -57,14 +57,14 @@ type RaftLog interface {
 type keptBody struct {
 	body
 	record recordKey
-	// lead is a number of bytes before the body that contain no data of any stream. They need not be cleared,
-	// which saves one write for each body if a segment has only large appends.
-	lead uint32
+	// spared is the number of bytes before the body that the sweeps of 0.2.0 leave, although they can have labels.
+	// Later versions write 0, and Round.MarkSpared removes other values.
+	spared uint32
 }
 
 func (b keptBody) encode() []byte {
 	v := make([]byte, 0, 28)
-	for _, n := range [...]uint32{b.length, b.crc, b.lead} {
+	for _, n := range [...]uint32{b.length, b.crc, b.spared} {
 		v = binary.BigEndian.AppendUint32(v, n)
 	}
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(v, b.record.incarnation), b.record.pos)
@@ -81,6 +81,8 @@ type keptSegments struct {
 
 	sweeping   sync.Mutex // held by a sweep; guards dequeuedTo
 	dequeuedTo uint64     // the queue has no span up to this index
+
+	sparesNothing atomic.Bool // Round.MarkSpared has searched all bodies.
 
 	mu      sync.Mutex                 // guards the following fields
 	garbage map[raftlog.SegmentID]bool // the segments with keys in tableGarbage
@@ -218,8 +220,8 @@ func keptBodies(r pebble.Reader, id raftlog.SegmentID) (bodies []keptBody, err e
 		}
 		be := binary.BigEndian
 		bodies = append(bodies, keptBody{
-			body: body{offset: be.Uint32(key), length: be.Uint32(v), crc: be.Uint32(v[4:])},
-			lead: be.Uint32(v[8:]), record: recordKey{be.Uint64(v[12:]), be.Uint64(v[20:])},
+			body:   body{offset: be.Uint32(key), length: be.Uint32(v), crc: be.Uint32(v[4:])},
+			spared: be.Uint32(v[8:]), record: recordKey{be.Uint64(v[12:]), be.Uint64(v[20:])},
 		})
 		return true, nil
 	})

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,12 +17,8 @@ import (
 	"mainstem/stream"
 )
 
-const (
-	// sweepBodiesMax limits the bodies that one write of a sweep removes from the tables.
-	sweepBodiesMax = 1024
-	// framingBytesMax is the longest gap between two entries of the log. No append is that short.
-	framingBytesMax = 15
-)
+// sweepBodiesMax limits the bodies that one write of a sweep removes from the tables.
+const sweepBodiesMax = 1024
 
 // Sweep clears the parts of the kept segments that nothing needs, and frees their space. snapshot is
 // Snapshots.OldestIndex. Segments that the Raft log still uses do not change.
@@ -39,6 +36,49 @@ func (r Reclaimer) Sweep(ctx context.Context, snapshot uint64) (sweptTo uint64, 
 	}
 	// No state before this index can be read, sent, or found after a power cut.
 	return in.segments.sweep(ctx, r.engine.pins.oldest(min(snapshot, in.persisted.Load().Applied)))
+}
+
+// MarkSpared makes the next Sweep clear the bytes that version 0.2.0 has left between the bodies. The first call after
+// Open or Replace reads the keys of all bodies, because a snapshot of a member with that version can bring such segments.
+func (r *Round) MarkSpared(ctx context.Context) error {
+	in, err := r.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	s := &in.segments
+	for id := (raftlog.SegmentID{}); !s.sparesNothing.Load(); {
+		var found bool
+		if id, found, err = nextSegment(s.db, id); found {
+			err = s.markSpared(id)
+		}
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return wrapError("search the kept segments", s.dir, err)
+		}
+		s.sparesNothing.Store(!found)
+	}
+	return nil
+}
+
+// markSpared marks all gaps of a segment as garbage if it has spared bytes. One batch replaces these numbers by the mark,
+// so the work is neither lost in a crash nor repeated after it is done.
+func (s *keptSegments) markSpared(id raftlog.SegmentID) (err error) {
+	s.sweeping.Lock()
+	defer s.sweeping.Unlock()
+	bodies, err := keptBodies(s.db, id)
+	bodies = slices.DeleteFunc(bodies, func(b keptBody) bool { return b.spared == 0 })
+	if err != nil || len(bodies) == 0 {
+		return err
+	}
+	batch := s.db.NewBatch()
+	defer func() { err = errors.Join(err, batch.Close()) }()
+	for _, b := range bodies {
+		b.spared = 0
+		must(batch.Set(segmentKey(tableBodies, id, b.offset), b.encode(), nil))
+	}
+	must(batch.Set(segmentKey(tableGarbage, id, 0), nil, nil))
+	s.setGarbage(id, true)
+	return s.commitLocal(batch)
 }
 
 func (s *keptSegments) sweep(ctx context.Context, sweptTo uint64) (_ uint64, err error) {
@@ -174,10 +214,10 @@ func clearGaps(disk vfs.FS, path string, bodies []keptBody, garbage []int64) (er
 	for i := 0; i <= len(bodies); i++ {
 		to, next := info.Size(), info.Size()
 		if i < len(bodies) {
-			to, next = min(to, int64(bodies[i].offset-bodies[i].lead)), bodies[i].end()
+			to, next = min(to, int64(bodies[i].offset)), bodies[i].end()
 		}
 		j, _ := slices.BinarySearch(garbage, from)
-		if j < len(garbage) && garbage[j] < to || all && to-from > framingBytesMax {
+		if j < len(garbage) && garbage[j] < to || all && from < to {
 			if err := durable.Clear(f, from, to); err != nil {
 				return err
 			}

@@ -32,9 +32,6 @@ type Place struct {
 	Offset  uint32
 }
 
-// EntryHeaderBytes is the number of bytes before a Place that belong to its entry. They contain no data.
-const EntryHeaderBytes = frameHeaderLen + recordHeaderLen
-
 // Locate returns the place of an entry. It reads the checksum of the entry there, so that it never returns a
 // place with other data.
 func (l *Log) Locate(entry *raft.Log) (p Place, err error) {
@@ -71,7 +68,7 @@ func (l *Log) Locate(entry *raft.Log) (p Place, err error) {
 	copy(p.Segment[:], l.codec.id[:])
 	binary.BigEndian.PutUint64(p.Segment[recordIDLen:], info.ID)
 	binary.BigEndian.PutUint64(p.Segment[recordIDLen+8:], info.BaseIndex)
-	p.Offset = frame + EntryHeaderBytes
+	p.Offset = frame + frameHeaderLen + recordHeaderLen
 	return p, nil
 }
 
