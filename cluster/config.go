@@ -38,6 +38,8 @@ type Local interface {
 	Note() json.RawMessage
 	// Purged returns the ID of the last stream.Purge that is complete on this node.
 	Purged() uint64
+	// UsedLevel returns the feature level that the database of this node requires, or 0 if it has not stored one.
+	UsedLevel() byte
 	// ReachesTier reports whether this node can use the object store of the tier.
 	ReachesTier() bool
 	// Concerns returns the limits and the tasks of this node that need attention. It must not call Node.Status.
@@ -59,6 +61,9 @@ func (DefaultLocal) HasReaders() bool { return true }
 
 // Purged implements Local.
 func (DefaultLocal) Purged() uint64 { return 0 }
+
+// UsedLevel implements Local.
+func (DefaultLocal) UsedLevel() byte { return 0 }
 
 // ReachesTier implements Local.
 func (DefaultLocal) ReachesTier() bool { return false }

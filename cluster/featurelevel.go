@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"mainstem/cluster/consensus"
+	"mainstem/cluster/peer"
 	"mainstem/stream"
 )
 
@@ -39,18 +40,28 @@ func (e *LevelError) Remove(envelope []byte) (rest []byte, positions []int) {
 type featureLevels struct {
 	nodeID  string
 	own     byte
+	local   Local
 	log     *slog.Logger
 	group   *consensus.Group
 	reports *reportTable
 	stable  consensus.StableStore // stores agreed
 	started time.Time             // of this node
 
-	updating sync.Mutex    // held during update, so that the newest result remains
-	current  atomic.Uint32 // result of the last update; 0 before
+	updating  sync.Mutex           // held during update, so that the newest result remains; guards newcomers
+	newcomers map[string]*newcomer // by node ID
+	current   atomic.Uint32        // result of the last update; 0 before
 	// agreed is the highest level that all members supported at one time, as far as this node
 	// knows. The log may contain commands of this level. It counts for members without a report.
+	// Only the leader raises it, because a follower cannot see a node that is being admitted.
 	agreed atomic.Uint32
 	stored byte // the value of agreed in stable; only storeAgreed changes it after the start
+}
+
+// newcomer is a node that this leader admits. The level in its request counts until its first report. A member that
+// returns without its data is removed first, and the level of the cluster would otherwise rise in that moment.
+type newcomer struct {
+	joinRequest
+	isPending bool // The admission has not ended.
 }
 
 // Supports reports whether all members are known to support a feature level.
@@ -74,19 +85,53 @@ func (f *featureLevels) check(needs byte) error {
 	return nil
 }
 
+// reserve keeps the level of the cluster from rising above that of a node that wants to join. It returns an error if it
+// has risen already. The caller calls done at the end of the admission, also after a failure.
+func (f *featureLevels) reserve(q joinRequest) (done func(), _ error) {
+	f.updating.Lock()
+	defer f.updating.Unlock()
+	f.updateLocked()
+	if agreed := f.agreedLevel(); q.Level < agreed {
+		return nil, peer.Refuse("node %q supports feature level %d, and the log of this cluster may contain commands of level %d; "+
+			"start it with the version of the members", q.NodeID, q.Level, agreed)
+	}
+	n := &newcomer{joinRequest: q, isPending: true}
+	f.newcomers[q.NodeID] = n
+	return func() {
+		f.updating.Lock()
+		defer f.updating.Unlock()
+		n.isPending = false
+	}, nil
+}
+
 // update determines the lowest level of all members.
 func (f *featureLevels) update() byte {
 	f.updating.Lock()
 	defer f.updating.Unlock()
+	return f.updateLocked()
+}
+
+func (f *featureLevels) updateLocked() byte {
 	members := f.counted()
 	lowest, complete := f.own, len(members) > 0
 	for _, m := range members {
 		level, reported := f.levelOf(m.ID)
 		lowest, complete = min(lowest, level), complete && reported
 	}
-	if complete {
+	for id, n := range f.newcomers {
+		_, isMember := findMember(members, id)
+		if r, ok := f.reports.get(id); !n.isPending && (!isMember || ok && r.DirectoryID == n.DirectoryID) {
+			delete(f.newcomers, id)
+		} else {
+			lowest = min(lowest, n.Level)
+		}
+	}
+	if complete && f.group.Status().Leading {
 		f.observeAgreed(lowest)
 	}
+	used := f.local.UsedLevel() // A member below it has stopped, or stops at its next entry.
+	f.observeAgreed(used)
+	lowest = max(lowest, used)
 	if before := f.current.Swap(uint32(lowest)); before != 0 && before != uint32(lowest) {
 		f.log.Info("the feature level of the cluster has changed", "level", lowest, "own", f.own)
 	}

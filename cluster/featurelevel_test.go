@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -230,4 +231,73 @@ func TestEntriesContainCountLimitsIfAllMembersSupportThem(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A member without its data is removed and added again. The others alone support a higher level.
+func TestTheLevelDoesNotRiseWhileTheLastOldMemberReturnsEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const old = stream.FeatureLevel - 1
+		o := withLevels(map[string]byte{"n3": old})
+		setLevel := o.Config
+		o.Config = func(id string, cfg *cluster.Config) {
+			setLevel(id, cfg)
+			cfg.StatusInterval = 100 * time.Millisecond
+		}
+		c := clustertest.Of(t, 3, o)
+		slow := clustertest.Quality{Delay: 40 * time.Millisecond} // Reports arrive between the two changes.
+		c.Net.SetQuality("n1", "n2", slow)
+		c.Net.SetQuality("n2", "n1", slow)
+		for range 3 {
+			c.Crash("n3")
+			c.Wipe("n3")
+			c.WaitLeader("n1", "n2")
+			c.Start("n3", 3, "n1", "n2", "n3")
+			for range 50 {
+				submit(t, c.Node("n1"), "x")
+			}
+			c.WaitReady()
+		}
+		if log := c.Node("n3").Machine.(*clustertest.Counter).Log(); slices.ContainsFunc(log, func(a clustertest.Applied) bool { return a.Level > old }) {
+			t.Fatal("the old member has received an entry of the higher level")
+		}
+		c.Crash("n3")
+		c.Wipe("n3")
+		c.Start("n3", 3, "n1", "n2", "n3")
+		c.WaitReady() // No node has taken the higher level for agreed.
+	})
+}
+
+// usedLevel is a database that has applied entries of a level.
+type usedLevel struct {
+	cluster.DefaultLocal
+	level *atomic.Uint32
+}
+
+func (u usedLevel) UsedLevel() byte { return byte(u.level.Load()) }
+
+// The agreed level is stored later than the entries, so a crash of all nodes can lose it.
+func TestTheLevelOfTheDatabaseCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var used atomic.Uint32
+		old, o := byte(stream.FeatureLevel-1), options()
+		o.Config = func(id string, cfg *cluster.Config) {
+			if id == "n1" || id == "n2" {
+				cfg.Local = usedLevel{level: &used}
+			} else {
+				cfg.Level = &old
+			}
+		}
+		c := clustertest.Of(t, 3, o)
+		c.Stop("n3")
+		used.Store(stream.FeatureLevel)
+		c.Start("n4", 1, "n1", "n4")
+		time.Sleep(10 * time.Second)
+		leader := c.WaitLeader("n1", "n2")
+		if got := len(leader.Status(t.Context()).Members); got != 3 {
+			t.Errorf("the cluster has %d members, want the older node refused", got)
+		}
+		if err := leader.CheckLevel(stream.FeatureLevel); err != nil {
+			t.Errorf("an older member has lowered the level: %v", err)
+		}
+	})
 }

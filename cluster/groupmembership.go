@@ -50,6 +50,7 @@ func (n groupMembership) Level() byte { return byte(n.levels.current.Load()) }
 func (n groupMembership) LeaderChanged(id string) {
 	last, _ := n.reports.get(id)
 	n.tokens.setLeader(id, last.report)
+	n.levels.update() // The members can have changed since the last report.
 	n.reporter.exchangeSoon()
 }
 

@@ -60,11 +60,6 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 	if !c.group.Status().LeaderReady {
 		return joinResponse{}, peer.NoEffect(ErrNoLeader)
 	}
-	if level, agreed := q.Level, c.levels.agreedLevel(); level < agreed {
-		return joinResponse{}, peer.Refuse("node %q supports feature level %d, "+
-			"and the log of this cluster may contain commands of level %d; "+
-			"start it with the version of the members", q.NodeID, level, agreed)
-	}
 	if q.readReplica {
 		if err := c.levels.checkReadReplicas(); err != nil {
 			return joinResponse{}, err
@@ -80,6 +75,11 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 	if err := c.checkAddress(members, q); err != nil {
 		return joinResponse{}, err
 	}
+	done, err := c.levels.reserve(q)
+	if err != nil {
+		return joinResponse{}, err
+	}
+	defer done()
 	if returns {
 		c.log.Warn("a member has returned without its data; it becomes a non-voter", "member", q.NodeID, "directory",
 			q.DirectoryID)

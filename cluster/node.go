@@ -102,7 +102,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
 	n.levels = &featureLevels{nodeID: cfg.NodeID, own: *cfg.Level, log: cfg.Log, group: n.group, reports: n.reports,
-		stable: stores.Stable, started: time.Now()}
+		local: cfg.Local, stable: stores.Stable, started: time.Now(), newcomers: map[string]*newcomer{}}
 	n.levels.loadAgreed()
 	n.catchUp = &catchUp{cfg: cfg, machine: n.machine, group: n.group, reports: n.reports, exchange: exchange}
 	n.changes = &memberChanges{

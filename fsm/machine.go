@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -170,7 +171,9 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		commands := m.txn.group.commands
 		if hasCommands {
 			result, err := m.applyEntry(l)
-			if err != nil {
+			if errors.Is(err, stream.ErrNewerLevel) { // No defect: the entry must not be skipped.
+				panic(databaseError{fmt.Errorf("cannot apply entry %d: %w", l.Index, err)})
+			} else if err != nil {
 				panic(fmt.Sprintf("fsm: cannot apply entry %d: %v; the node stops, so that its data remains "+
 					"equal to the other replicas; if no version can apply entry %s, see "+
 					"docs/guides/troubleshooting.md",

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -166,4 +167,31 @@ func TestSmallAppendAllocations(t *testing.T) {
 	if got > most {
 		t.Fatalf("%.0f allocations for one small append, limit %d", got, most)
 	}
+}
+
+// An older program must not open data that has the formats of a higher level.
+func TestTheDatabaseStoresItsFeatureLevel(t *testing.T) {
+	n := newNode(t)
+	const stored = stream.StoredFeatureLevel
+	for i, step := range []struct{ level, want byte }{{stored - 1, 0}, {stored, stored}, {stored - 1, stored}} {
+		l := entry(uint64(i+1), epoch, stream.Touch{Name: "a"})
+		l.Data[0] = step.level
+		n.Apply(l)
+		if got := n.engine.Globals().Level; got != step.want {
+			t.Fatalf("after an entry of level %d, the database has level %d, want %d", step.level, got, step.want)
+		}
+	}
+}
+
+func TestAnEntryOfANewerVersionEndsTheProcessWithoutTheAdviceToSkipIt(t *testing.T) {
+	var fatal error
+	n := openNode(t, vfs.NewMem(), fsm.Config{Fatal: func(err error) { fatal = err }})
+	newer := entry(1, epoch, stream.Touch{Name: "a"})
+	newer.Data[0] = stream.FeatureLevel + 1
+	defer func() {
+		if recover(); !errors.Is(fatal, stream.ErrNewerLevel) {
+			t.Fatalf("got %v, want %v", fatal, stream.ErrNewerLevel)
+		}
+	}()
+	n.Apply(newer)
 }

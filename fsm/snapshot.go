@@ -70,6 +70,9 @@ func (m *Machine) Restore(source io.ReadCloser) (err error) {
 	defer m.mu.Unlock()
 	m.staged.writing.Wait()
 	if err := m.engine.Replace(c.Checkpoint()); err != nil {
+		if errors.Is(err, storage.ErrNewerFormat) && m.fatal != nil { // The leader would send the snapshot without end.
+			m.fatal(fmt.Errorf("restore a snapshot: %w", err))
+		}
 		return fmt.Errorf("fsm: replace database: %w", err)
 	}
 	if err := m.load(m.txn.streams.max); err != nil {

@@ -124,6 +124,9 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 func (t *transaction) beginEnvelope(h stream.EnvelopeHeader) {
 	t.globals.Now, t.limits, t.level = max(t.globals.Now, h.At), h.Limits, h.FeatureLevel
 	t.proposedAt = h.At
+	if t.level >= stream.StoredFeatureLevel {
+		t.globals.Level = max(t.globals.Level, t.level)
+	}
 	t.hasLeftovers = t.hasLeftovers || t.level < stream.ClearingFeatureLevel
 	t.advanceCounter(h)
 }

@@ -18,6 +18,9 @@ type local struct{ *Node }
 // HasReaders reports whether this node has live readers.
 func (n local) HasReaders() bool { return n.Machine.HasWatchers() }
 
+// UsedLevel returns the feature level of the database.
+func (n local) UsedLevel() byte { return n.Engine.Globals().Level }
+
 // ReachesTier reports whether this node has found the object store at its last check.
 func (n local) ReachesTier() bool { return n.Tier.ReachesStore() }
 

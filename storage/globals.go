@@ -24,11 +24,14 @@ type Globals struct {
 	Rewind stream.Rewind // steps back of Now; they are stored only after the census has started
 
 	Numbering Numbering // of the streams from before stream.PositionsFeatureLevel
+
+	// Level is the highest feature level of an applied entry. It is 0 below stream.StoredFeatureLevel.
+	Level byte
 }
 
 const (
-	// globalsVersion is the version of the keys and values in the database. Increment it if the
-	// meaning of a key or a value changes.
+	// The first byte of the globals is the version of all keys and values in the database. Snapshots and backups contain
+	// it too. From stream.StoredFeatureLevel on, it is Globals.Level. globalsVersion is the last one before.
 	globalsVersion = 3
 	// unnumberedVersion has no Numbering. A database keeps it until its first entry of
 	// stream.PositionsFeatureLevel.
@@ -48,7 +51,7 @@ func (g Globals) appendTo(b []byte) []byte {
 		version = unnumberedVersion
 	}
 	if g.Numbering.IsStarted {
-		version = globalsVersion
+		version = max(globalsVersion, g.Level)
 	}
 	b = appendNumbers(append(b, version), g.Applied, g.Term, uint64(g.Now), g.LastAllocated, g.Stored)
 	if g.Census.isStarted {
@@ -71,10 +74,21 @@ func (g Globals) replicated() []byte {
 	return g.appendTo(nil)
 }
 
+// GlobalsKey returns the key of the pair that CheckVersion examines.
+func GlobalsKey() []byte { return []byte{prefixGlobals} }
+
+// CheckVersion returns an error that wraps ErrNewerFormat if the value of GlobalsKey comes from a newer version.
+func CheckVersion(globals []byte) error {
+	if len(globals) > 0 && globals[0] > stream.FeatureLevel {
+		return fmt.Errorf("the database has feature level %d and this version reads %d: %w; start the version "+
+			"that wrote it, or upgrade this node", globals[0], stream.FeatureLevel, ErrNewerFormat)
+	}
+	return nil
+}
+
 func parseGlobals(b []byte) (Globals, error) {
-	if len(b) > 0 && b[0] > globalsVersion {
-		return Globals{}, fmt.Errorf("the database has version %d and this version reads %d: %w; start the version "+
-			"that wrote it, or upgrade this node", b[0], globalsVersion, ErrNewerFormat)
+	if err := CheckVersion(b); err != nil {
+		return Globals{}, err
 	}
 	isCounted := len(b) >= countedGlobalsLen && b[0] >= unnumberedVersion
 	if !isCounted && (len(b) != globalsLen || b[0] != uncountedVersion) {
@@ -99,6 +113,9 @@ func parseGlobals(b []byte) (Globals, error) {
 		if g.Numbering, rest, err = parseNumbering(rest); err != nil {
 			return Globals{}, err
 		}
+	}
+	if b[0] >= stream.StoredFeatureLevel {
+		g.Level = b[0]
 	}
 	g.Census = Census{isStarted: true, next: string(rest)}
 	return g, nil

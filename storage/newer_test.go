@@ -12,6 +12,7 @@ import (
 
 	"mainstem/internal/durable"
 	"mainstem/storage/datadir"
+	"mainstem/stream"
 )
 
 // raiseFormat increments the format of a file that durable.WriteJSON has written.
@@ -78,7 +79,7 @@ func TestNewerFormatsOnDiskAreRejected(t *testing.T) {
 			fs := vfs.NewMem()
 			e := openTest(t, fs)
 			globals := globalsAt(7).appendTo(nil)
-			globals[0] = globalsVersion + 1
+			globals[0] = stream.FeatureLevel + 1
 			db := e.current.Load().db
 			err := errors.Join(db.Set([]byte{prefixGlobals}, globals, pebble.NoSync), db.Flush(), e.Close())
 			if err != nil {
@@ -86,7 +87,8 @@ func TestNewerFormatsOnDiskAreRejected(t *testing.T) {
 			}
 			_, err = Open(testConfig(fs))
 			return err
-		}, []string{"data/database", "the database has version 4", "reads 3"}},
+		}, []string{"data/database", fmt.Sprintf("has feature level %d and this version reads %d", stream.FeatureLevel+1,
+			stream.FeatureLevel)}},
 		"tables of the database": {func(t *testing.T) error {
 			fs := vfs.NewMem()
 			dir := createDatabase(t, fs)
@@ -138,5 +140,15 @@ func TestFormatsAreUnchanged(t *testing.T) {
 	want := `3 24 "msnap\x00\x02\x01"`
 	if got != want {
 		t.Errorf("got formats %s, want %s", got, want)
+	}
+}
+
+func TestTheVersionOfTheGlobalsIsTheFeatureLevel(t *testing.T) {
+	for level, version := range map[byte]byte{0: globalsVersion, stream.FeatureLevel: stream.FeatureLevel} {
+		g := Globals{Applied: 1, Census: Census{isStarted: true}, Numbering: Numbering{IsStarted: true}, Level: level}
+		encoded := g.appendTo(nil)
+		if got, err := parseGlobals(encoded); err != nil || got != g || encoded[0] != version {
+			t.Errorf("level %d: got the version %d and %+v, %v", level, encoded[0], got, err)
+		}
 	}
 }

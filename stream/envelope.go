@@ -107,8 +107,8 @@ func ParseHeader(envelope []byte) (h EnvelopeHeader, commands []byte, err error)
 	}
 	if isUnsupported(envelope[0]) && envelope[0] != ConvertedFeatureLevel {
 		return EnvelopeHeader{}, nil, fmt.Errorf("an envelope has feature level %d, and this version of "+
-			"mainstem supports levels %d to %d; start the version that wrote it, or upgrade this node",
-			envelope[0], OldestFeatureLevel, FeatureLevel)
+			"mainstem supports levels %d to %d: %w; start the version that wrote it, or upgrade this node",
+			envelope[0], OldestFeatureLevel, FeatureLevel, ErrNewerLevel)
 	}
 	h = EnvelopeHeader{
 		FeatureLevel:  envelope[0],

@@ -1,5 +1,7 @@
 package stream
 
+import "errors"
+
 // During an upgrade, the members of a cluster run different versions. The feature level of a version
 // states which commands, flags and results it supports. The leader proposes an envelope only if all
 // members support its feature level.
@@ -33,7 +35,12 @@ const (
 	retiredInFolderFeatureLevel = 8
 	// roomForDeletesFeatureLevel lets a full store accept appends that only delete rows.
 	roomForDeletesFeatureLevel = 8
+	// StoredFeatureLevel stores the level in the database, so that an older program names it instead of misreading the data.
+	StoredFeatureLevel = 9
 )
+
+// ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.
+var ErrNewerLevel = errors.New("written by a newer version of mainstem")
 
 // ExtendedSubscriptionVersion is the first byte of each SubscriptionCommand that needs
 // PositionsFeatureLevel.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"maps"
 	"slices"
 
+	"mainstem/storage"
 	"mainstem/storage/objectstore/coldstorage"
 	"mainstem/stream"
 )
@@ -72,8 +74,39 @@ func BrokenChains(backups []Manifest, invalid map[string]error) map[string]strin
 }
 
 // Load reads the manifests of a backup and of all backups on which it is based. An empty ID selects
-// the newest backup.
+// the newest backup. The error wraps storage.ErrNewerFormat if this program cannot read the data of the backup.
 func Load(ctx context.Context, store Store, id string) (*Chain, error) {
+	c, err := loadManifests(ctx, store, id)
+	if err == nil {
+		err = c.checkVersion(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
+// checkVersion reads the version from the data, because an older program can have written the manifest for a newer node.
+// It leaves other errors to the readers of the chain, which name all damaged objects.
+func (c *Chain) checkVersion(ctx context.Context) error {
+	m, key := c.Manifest(), storage.GlobalsKey()
+	state, err := openCursor(ctx, c.store, m, State, []byte{key[0] - 1}, append(storage.GlobalsKey(), 0))
+	if err != nil {
+		return nil
+	}
+	defer state.close()
+	for err == nil && state.key != nil && !bytes.Equal(state.key, key) {
+		err = state.next(ctx)
+	}
+	if err != nil || state.key == nil || storage.CheckVersion(state.value) == nil {
+		return nil
+	}
+	return fmt.Errorf("backup %s was %w: it comes from version %s with feature level %d, and this program reads level %d; "+
+		"use that version or a later one", m.ID, storage.ErrNewerFormat, m.Version, state.value[0], stream.FeatureLevel)
+}
+
+// loadManifests is Load for a caller that does not interpret the data.
+func loadManifests(ctx context.Context, store Store, id string) (*Chain, error) {
 	if id == "" {
 		backups, invalid, err := List(ctx, store)
 		if err != nil {

@@ -117,7 +117,7 @@ func (c *creation) chooseBase(ctx context.Context) (Request, error) {
 		return Request{}, err
 	}
 	newest := backups[len(backups)-1]
-	chain, err := Load(ctx, c.store, newest.ID)
+	chain, err := loadManifests(ctx, c.store, newest.ID)
 	var records baseRecords
 	switch {
 	case isUnreadable(err), errors.Is(err, fs.ErrNotExist):

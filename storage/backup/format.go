@@ -40,14 +40,14 @@ func (t *Totals) add(key, value []byte) {
 // errFormat is wrapped by errors about backups that this program cannot read.
 var errFormat = errors.New("unsupported format")
 
-func checkFormat(version int) error {
+func (h Header) checkFormat() error {
 	switch {
-	case version == 0:
+	case h.Format == 0:
 		return fmt.Errorf("%w: the backup comes from a version before 0.1.0; upgrade the node, or use the program "+
 			"of its version", errFormat)
-	case version > formatVersion:
-		return fmt.Errorf("%w: the backup has format %d, and this program reads format %d; use the version that created it",
-			errFormat, version, formatVersion)
+	case h.Format > formatVersion:
+		return fmt.Errorf("%w: the backup has format %d, and this program reads format %d; use the version that created it (%s)",
+			errFormat, h.Format, formatVersion, h.Version)
 	}
 	return nil
 }

@@ -142,7 +142,7 @@ func readManifest(ctx context.Context, store Store, id string) (m Manifest, sum 
 		}
 		return m, digest(content), m.validate(id)
 	}
-	if err := checkFormat(h.Format); err != nil {
+	if err := h.checkFormat(); err != nil {
 		return m, "", fmt.Errorf("%s: %w", name, err)
 	}
 	if err := json.Unmarshal(content[:end], &m); err != nil {

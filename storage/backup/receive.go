@@ -55,7 +55,7 @@ func (r *receiver) readHeader(content []byte) error {
 	if err := json.Unmarshal(content, &h); err != nil {
 		return fmt.Errorf("read header of the backup: %w", err)
 	}
-	if err := checkFormat(h.Format); err != nil {
+	if err := h.checkFormat(); err != nil {
 		return fmt.Errorf("receive backup: %w", err)
 	}
 	return r.header(h)

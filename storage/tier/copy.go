@@ -91,6 +91,9 @@ func copyObject(ctx context.Context, from, to Bucket, name string) (copied bool,
 	if err != nil {
 		return false, err
 	}
+	if err := checkObjectFormat(content); err != nil {
+		return false, fmt.Errorf("%s: %w", name, err)
+	}
 	if string(content) != name && !isIntact(content) {
 		return false, fmt.Errorf("%w in the source: %s was not copied", ErrDamaged, name)
 	}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 
+	"mainstem/internal/durable"
 	"mainstem/stream"
 )
 
@@ -45,6 +46,9 @@ func MarkerName(owner, token string) string { return owner + "/marker-" + token 
 // ParseObject decodes the content of an object. It verifies the index, but not the data of the parts.
 func ParseObject(content []byte) (parts []Part, err error) {
 	end := len(content) - trailerLen
+	if err := checkObjectFormat(content); err != nil {
+		return nil, err
+	}
 	if end < 0 || string(content[end+8:]) != objectMagic {
 		return nil, fmt.Errorf("%w: it has no trailer", ErrDamaged)
 	}
@@ -64,6 +68,17 @@ func ParseObject(content []byte) (parts []Part, err error) {
 		parts[i].Data, data = data[:n], data[n:]
 	}
 	return parts, nil
+}
+
+// checkObjectFormat returns an error if the last byte of the magic is a higher version.
+func checkObjectFormat(content []byte) error {
+	const last = len(objectMagic) - 1
+	magic := content[max(len(content)-len(objectMagic), 0):]
+	if len(magic) > last && string(magic[:last]) == objectMagic[:last] && magic[last] > objectMagic[last] {
+		return fmt.Errorf("it has format %d and this version reads %d: %w; use the version that wrote it, or a later one",
+			magic[last], objectMagic[last], durable.ErrNewerFormat)
+	}
+	return nil
 }
 
 // ReadExtent reads and verifies the data of an extent. owner is the owner of its object.

@@ -158,7 +158,8 @@ func (e *Export) eachStream(read func(index int, r *streamReader) error) error {
 				return fmt.Errorf("format_version: %w", err)
 			}
 			if version != exportVersion {
-				return fmt.Errorf("the format_version is %d; this version of Mainstem reads %d", version, exportVersion)
+				return fmt.Errorf("the format_version is %d; this version of Mainstem reads %d; use the version that wrote the export",
+					version, exportVersion)
 			}
 			hasVersion = true
 			return nil
