@@ -162,7 +162,9 @@ func (r *reporter) applyReport(theirs report) report {
 	r.access.observe(theirs.NodeID, theirs.Access)
 	caughtUp := theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex()
 	r.reports.put(theirs, caughtUp)
-	r.group.Observe(theirs.NodeID, consensus.Report{LogEnd: theirs.LogEnd, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited})
+	r.group.Observe(theirs.NodeID, consensus.Report{
+		LogEnd: theirs.LogEnd, Applied: theirs.Applied, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited,
+	})
 	r.space.update()
 	r.levels.observeAgreed(theirs.Agreed)
 	r.levels.update()

@@ -43,7 +43,7 @@ type Config struct {
 	Webhooks   *deliver.Config // nil: there are no subscriptions
 	HTTP       httpapi.Config
 
-	// EraseGrace is how long an erase keeps the log for a voter that is away or behind. 0: ten minutes.
+	// EraseGrace is how long an erase waits for a voter that is away or behind, or for a transfer. 0: ten minutes.
 	EraseGrace time.Duration
 
 	Environment

@@ -17,7 +17,7 @@ import (
 
 // Removed data leaves the disk of a node in rounds. Deletes, expiries, trims, uploads to the tier and erases differ
 // only in how soon they cause one; see backlog.nextRound. reclaimer.round has the steps, and docs/design/storage.md
-// the picture.
+// the picture. room.go decides when a round waits for a member.
 
 const (
 	// reclaimInterval is the time between two checks whether a round is due. An idle node checks less often.
@@ -117,6 +117,8 @@ type reclaimer struct {
 	tables    storage.Reclaimer
 	erases    *rate.Limiter
 	budget    eraseBudget
+	turn      turn
+	notices   loglimit.Limiter
 	startedAt time.Time
 
 	// The following fields describe the last check. removed only grows.
@@ -135,7 +137,8 @@ type reclaimer struct {
 // reclaim runs rounds until ctx ends.
 func (n *Node) reclaim(ctx context.Context) {
 	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
-		startedAt: time.Now(), endedAt: time.Now()}
+		startedAt: time.Now(), endedAt: time.Now(), turn: turn{grace: n.cfg.EraseGrace}}
+	r.notices.Interval = time.Minute
 	r.saved = r.tables.InheritedOwed()
 	r.inherited, r.keptLog = r.saved.SinceFull, r.saved.HasLog
 	r.removedAtLast = r.inherited - min(r.saved.SinceLast, r.inherited)
@@ -171,7 +174,7 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	kind := b.nextRound()
 	r.rounds.isDue.Store(kind != noRound || b.hasErase)
 	r.saveOwed()
-	if kind == noRound {
+	if kind == noRound || !r.beginTurn(kind) {
 		return 0, nil
 	}
 	if kind == eraseRound {
@@ -182,7 +185,10 @@ func (r *reclaimer) check(ctx context.Context) (compacted time.Duration, err err
 	}
 	compacted, err = r.round(ctx, kind, purge)
 	r.endedAt, r.lackedRoom = time.Now(), errors.Is(err, storage.ErrNoRoom)
-	if err != nil {
+	r.endTurn(ctx, err == nil)
+	if errors.Is(err, errMemberReturns) {
+		return compacted, nil
+	} else if err != nil {
 		return compacted, err
 	}
 	r.rounds.finished.Add(1)
@@ -215,10 +221,11 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 	if stored != r.stored || removed != r.removed {
 		r.stored, r.removed, r.changedAt = stored, removed, time.Now()
 	}
+	claim := logClaim{end: max(g.Applied, 1) - 1}
 	return backlog{
 		hasErase: tables.HasErase || purge > tables.Purged, isEraseEarly: r.erases.Tokens() < 1, isEraseCostly: r.budget.isSpent(),
 		stored: stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
-		canDropLog: r.keptLog && (r.lacksRoomForLog() || !slices.ContainsFunc(r.members(ctx), isAwayOrBehind)),
+		canDropLog: r.keptLog && (r.appendsNeedLog() || !slices.ContainsFunc(r.members(ctx), claim.isHeldBy)),
 		disk:       r.diskLevel(), rested: rested, isIdle: time.Since(r.changedAt) >= idleTime,
 	}, purge, errors.Join(purgesErr, err)
 }
@@ -309,6 +316,9 @@ func (n *Node) clearLeftovers(ctx context.Context) (ok bool, _ error) {
 // tables, and clients have the disk to themselves for as long as the step has taken.
 func (r *reclaimer) compact(ctx context.Context, round *storage.Round) (compacted time.Duration, _ error) {
 	for {
+		if err := r.takeTurn(ctx); err != nil {
+			return compacted, err
+		}
 		if r.isShortOfRoom() {
 			if err := r.snapshot(ctx); err != nil {
 				return compacted, err
@@ -337,6 +347,11 @@ func (r *reclaimer) waitForFiles(ctx context.Context, round *storage.Round) erro
 	}
 	return waitUntil(ctx, func() (bool, error) {
 		oldest := r.snapshots.OldestIndex()
+		if oldest < newest[0].Index {
+			if err := r.takeTurn(ctx); err != nil {
+				return false, err
+			}
+		}
 		sweptTo, sweepErr := r.tables.Sweep(ctx, oldest)
 		still, err := round.UnusedFiles()
 		unused = slices.DeleteFunc(unused, func(name string) bool { return !slices.Contains(still, name) })
@@ -357,6 +372,7 @@ func (n *Node) upkeep(ctx context.Context) {
 		if isFull && !wasFull || n.isShortOfRoom() {
 			n.Cluster.RequestSnapshot()
 		}
+		n.protectAppends()
 		pause, wasFull = upkeepInterval, isFull
 		if _, err := n.Engine.Reclaimer().Sweep(ctx, n.snapshots.OldestIndex()); err != nil && ctx.Err() == nil {
 			n.cfg.Log.Warn("removed data stays on the disk until the next attempt", "err", err)
@@ -371,10 +387,4 @@ func (n *Node) upkeep(ctx context.Context) {
 			n.cfg.Log.Debug("the end of an erase is not in the log yet", "err", err)
 		}
 	}
-}
-
-// isShortOfRoom reports whether a new snapshot could add much to the room for compactions.
-func (n *Node) isShortOfRoom() bool {
-	kept := n.Engine.Reclaimer().Backlog().SupersededBytes
-	return kept >= removedBytesMin && kept > n.room(false)/2
 }

@@ -42,25 +42,25 @@ func TestTheBacklogSelectsTheRound(t *testing.T) {
 }
 
 func TestTheLogIsKeptForMembersThatNeedIt(t *testing.T) {
-	wait := eraseWait{first: 5, end: 10, grace: defaultEraseGrace}
+	erase, other := logClaim{first: 5, end: 10, isErase: true, grace: defaultEraseGrace}, logClaim{first: 5, end: 10}
 	for name, c := range map[string]struct {
 		cluster.Member
-		inErase, inOthers, delaysDrop bool
+		inErase, inOthers bool
 	}{
-		"current":                       {cluster.Member{Reachable: true, Applied: 11}, false, false, false},
-		"behind":                        {cluster.Member{Reachable: true, Applied: 10, Lag: 1}, true, true, true},
-		"read replica behind":           {cluster.Member{Reachable: true, ReadReplica: true, Lag: 1}, true, true, true},
-		"read replica away":             {cluster.Member{ReadReplica: true, UnreachableSeconds: 59}, false, true, true},
-		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, false, false},
-		"read replica never seen":       {cluster.Member{ReadReplica: true}, false, false, false},
-		"voter away":                    {cluster.Member{UnreachableSeconds: 59}, true, true, true},
-		"voter away for a reboot":       {cluster.Member{UnreachableSeconds: 300}, true, false, true},
-		"voter away for long":           {cluster.Member{UnreachableSeconds: 600}, false, false, true},
-		"just within the log":           {cluster.Member{Reachable: true, LogEnd: 4, Lag: 1}, true, true, true},
-		"needs a snapshot anyway":       {cluster.Member{Reachable: true, LogEnd: 3, Lag: 1}, false, true, true},
+		"current":                       {cluster.Member{Reachable: true, Applied: 11}, false, false},
+		"behind":                        {cluster.Member{Reachable: true, Applied: 10, Lag: 1}, true, true},
+		"read replica behind":           {cluster.Member{Reachable: true, ReadReplica: true, Lag: 1}, true, true},
+		"read replica away":             {cluster.Member{ReadReplica: true, UnreachableSeconds: 59}, false, true},
+		"read replica away for minutes": {cluster.Member{ReadReplica: true, UnreachableSeconds: 120}, false, false},
+		"read replica never seen":       {cluster.Member{ReadReplica: true}, false, false},
+		"voter away":                    {cluster.Member{UnreachableSeconds: 59}, true, true},
+		"voter away for a reboot":       {cluster.Member{UnreachableSeconds: 300}, true, true},
+		"voter away for long":           {cluster.Member{UnreachableSeconds: 600}, false, true},
+		"just within the log":           {cluster.Member{Reachable: true, LogEnd: 4, Lag: 1}, true, true},
+		"needs a snapshot anyway":       {cluster.Member{Reachable: true, LogEnd: 3, Lag: 1}, false, true},
 	} {
-		got := [...]bool{wait.continuesFor(c.Member), needsLog(c.Member, 10), isAwayOrBehind(c.Member)}
-		if want := [...]bool{c.inErase, c.inOthers, c.delaysDrop}; got != want {
+		got := [...]bool{erase.isHeldBy(c.Member), other.isHeldBy(c.Member)}
+		if want := [...]bool{c.inErase, c.inOthers}; got != want {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
@@ -85,8 +85,8 @@ func TestThePauseFollowsTheWorkOfARound(t *testing.T) {
 
 func TestTheGraceOfAVoterWithoutAReportBeginsAtTheStart(t *testing.T) {
 	for uptime, want := range map[time.Duration]bool{time.Second: true, defaultEraseGrace: false} {
-		wait := eraseWait{end: 10, grace: defaultEraseGrace}
-		if got := wait.continuesFor(awaySinceStart([]cluster.Member{{}}, uptime)[0]); got != want {
+		claim := logClaim{end: 10, isErase: true, grace: defaultEraseGrace}
+		if got := claim.isHeldBy(awaySinceStart([]cluster.Member{{}}, uptime)[0]); got != want {
 			t.Errorf("after %v, the erase waits: %v, want %v", uptime, got, want)
 		}
 	}

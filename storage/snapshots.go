@@ -244,6 +244,26 @@ func (s *Snapshots) OldestIndex() uint64 {
 	return s.complete[len(s.complete)-1].meta.Index
 }
 
+// OutdatedBytes returns the size of the files that only older snapshots have, which stay while they are read. It does not
+// include kept segments.
+func (s *Snapshots) OutdatedBytes() (bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.complete) < 2 {
+		return 0
+	}
+	seen := map[string]bool{}
+	for i, snap := range s.complete {
+		for _, file := range snap.files {
+			if i > 0 && !seen[file.name] {
+				bytes += file.size
+			}
+			seen[file.name] = true
+		}
+	}
+	return bytes
+}
+
 // add adds a snapshot whose files are durable.
 func (s *Snapshots) add(snap *snapshot) {
 	s.mu.Lock()

@@ -143,6 +143,12 @@ func EnvelopeAddsData(envelope []byte) bool {
 	return false
 }
 
+// EntryAddsData is EnvelopeAddsData for a log entry.
+func EntryAddsData(entry []byte) (adds bool) {
+	err := forEachEnvelope(entry, func(envelope []byte) { adds = adds || EnvelopeAddsData(envelope) })
+	return adds || err != nil
+}
+
 // WithoutData returns a copy of the envelope without the commands that add data. positions[i] is the
 // new position of command i, or -1 if it was removed. The envelope must be a result of
 // AppendToEnvelope.

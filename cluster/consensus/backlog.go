@@ -58,6 +58,13 @@ func (l *backlogLog) GetLog(index uint64, entry *raft.Log) error {
 	return nil
 }
 
+// waitingBytes returns the size of the entries that wait for the machine.
+func (l *backlogLog) waitingBytes() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.bytes
+}
+
 // beginApply notes that the machine has taken all entries up to an index.
 func (l *backlogLog) beginApply(last uint64) {
 	l.mu.Lock()

@@ -63,7 +63,7 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	if err := t.limitTrailing(r, divisorOf(level)); err != nil {
 		t.log.Warn("the number of log entries to keep was not changed", "err", err)
 	}
-	released := r.transport.transfers.review(transferBytesMax(level, t.cfg.SnapshotBytes, t.cfg.Replica.Room(false)))
+	released := r.transport.transfers.review()
 	requested := t.requested.Swap(false) || released || isAwaited
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return

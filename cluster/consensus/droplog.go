@@ -26,8 +26,8 @@ func (g *Group) DropLog(ctx context.Context, index uint64) error {
 	return err
 }
 
-// prepareAwaited reports whether this node needs a new snapshot for a member that has discarded its database. That
-// member accepts no older snapshot than the one that it awaits. Raft sends it one only if the log lacks the first entry.
+// prepareAwaited reports whether this node needs a new snapshot for a member that has no room for entries or has
+// discarded its database. That member accepts no older snapshot than the one that it awaits. Raft sends it one only if the log lacks the first entry.
 //
 // Followers prepare too. After a restart, a leader takes no snapshot before its first commit, which can need that member.
 func (t *logTruncater) prepareAwaited(r *instance) (needsSnapshot bool) {

@@ -308,7 +308,7 @@ type Status struct {
 
 	// Stalled says why this node stores no new entries, as the rest of a sentence about the node. It is "" if it does.
 	Stalled string
-	// Awaited is Replica.Awaited.
+	// Awaited is the lowest index of a snapshot that this node needs instead of entries, or 0.
 	Awaited uint64
 	// CommitsNothing is true for a leader whose entries have waited for half of SubmitTimeout.
 	CommitsNothing bool
@@ -319,7 +319,7 @@ func (g *Group) Status() Status {
 	_, ready := g.node.readyLeaderTerm()
 	leading := g.node.isLeader()
 	return Status{
-		Stalled: g.node.stalled(), Awaited: g.cfg.Replica.Awaited(),
+		Stalled: g.node.stalled(), Awaited: g.node.awaited(),
 		CommitsNothing: leading && g.entries.pending.stalledFor() > g.cfg.SubmitTimeout/2,
 		Started:        g.node.started(), Leading: leading, LeaderReady: ready, OnlyVoter: g.node.isOnlyVoter(),
 		Term: g.node.term(), CommitIndex: g.node.commitIndex(), LastIndex: g.node.lastIndex(),

@@ -49,7 +49,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	}
 	disk := newTimedLog(stores.Log, blockedElections*n.cfg.ElectionTimeout, n.log)
 	sized := newSizedLog(disk)
-	transfers := newSnapshotTransfers(sized, transferSnapshots*n.cfg.SnapshotBytes, reports)
+	transfers := newSnapshotTransfers(sized, reports)
 	transfers.isMember = func(id string) bool { return containsServer(n.servers(), raft.ServerID(id)) }
 	backlog := newBacklogLog(newLogCache(retainingLog{sized, transfers, stores.Snapshots}, raftCacheBytes), n, backlogBytesMax)
 	early := &earlyLog{LogStore: backlog, commits: n}
@@ -71,7 +71,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	snapshots := watchedSnapshots{stores.Snapshots, n.streams, n.cfg.Health}
 	t.receiver = &receiver{
 		replica: n.cfg.Replica, log: n.log, streams: n.streams, entries: early, snapshots: stores.Snapshots,
-		requests: make(chan raft.RPC),
+		requests: make(chan raft.RPC), reports: reports, backlog: backlog,
 	}
 	r, err := raft.NewRaft(rc, backlogMachine{machine, backlog}, early, guard, snapshots, t)
 	if err != nil {
@@ -155,6 +155,15 @@ func (n *raftNode) stalled() string {
 		return "has a disk that does not respond"
 	}
 	return r.transport.receiver.stalled()
+}
+
+// awaited returns Status.Awaited.
+func (n *raftNode) awaited() uint64 {
+	index := n.cfg.Replica.Awaited()
+	if r := n.current.Load(); r != nil {
+		index = max(index, r.transport.receiver.wanted.Load())
+	}
+	return index
 }
 
 func (n *raftNode) isLeader() bool {

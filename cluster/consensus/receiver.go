@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"math"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -14,20 +15,23 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/internal/loglimit"
+	"mainstem/stream"
 )
 
 const (
-	// roomCheckBytes is the amount of a snapshot after which the receiver measures the disk again.
+	// roomCheckBytes is the amount of a snapshot or of entries after which the receiver measures the disk again.
 	roomCheckBytes = 1 << 20
 	// freeingTimeout limits the wait for the space of discarded files. It is below snapshotIdleTimeout, for which the
 	// sender waits. freeingPause is the time between two measurements.
 	freeingTimeout = snapshotIdleTimeout / 2
 	freeingPause   = 20 * time.Millisecond
+	// entriesTimeout limits the wait for room for entries. It is below raftTimeout, for which the sender waits.
+	entriesTimeout = 2 * time.Second
 )
 
 var (
 	errNoRoom         = errors.New("the disk has no room for the snapshot")
-	errSnapshotTooOld = errors.New("this node has discarded its database, and needs a later snapshot")
+	errSnapshotTooOld = errors.New("this node needs a later snapshot")
 	errNotBehind      = errors.New("this node needs no snapshot from this sender")
 )
 
@@ -54,8 +58,14 @@ func (unlimitedReplica) DiskBytes() int64                   { return 0 }
 func (unlimitedReplica) Discard(SnapshotMeta, uint64) error { return errors.ErrUnsupported }
 func (unlimitedReplica) Awaited() uint64                    { return 0 }
 
-// receiver passes the requests of other members to Raft, except for heartbeats. If a snapshot does not fit beside the
-// data that it replaces, the receiver discards this data first. Three rules make that safe:
+// receiver passes the requests of other members to Raft, except for heartbeats. It protects the disk of a member that
+// returns, because the cluster rejects no data for such a member. Each step needs less room than the one before:
+//
+//  1. The member replays the entries that it lacks, which include data that was deleted again.
+//  2. If they do not fit, it requests a current snapshot.
+//  3. If the snapshot does not fit beside the data that it replaces, it discards this data first.
+//
+// Three rules make the last step safe:
 //
 //   - The node lacks the last entry of the snapshot, which is committed. A quorum without this node therefore has all
 //     that it discards, and the node cannot win an election.
@@ -67,17 +77,21 @@ type receiver struct {
 	streams   *streams
 	entries   raft.LogStore
 	snapshots SnapshotStore
+	reports   *reports
+	backlog   *backlogLog
 	requests  chan raft.RPC // to Raft
 	running   sync.WaitGroup
 
 	raft        *raft.Raft
 	isReceiving atomic.Bool
 	refused     atomic.Uint64 // index of the last snapshot for which the disk had no room
+	wanted      atomic.Uint64 // lowest index of a snapshot that replaces the entries without room, or 0
 
 	// Only run uses the following fields.
-	awaited  uint64 // Replica.Awaited, but until Raft has also restored the snapshot
-	ranOut   bool   // The last snapshot has needed more room than its size, for the holes of its files.
-	warnings loglimit.Limiter
+	unchecked int64  // bytes of entries since the last measurement that has found room
+	awaited   uint64 // Replica.Awaited, but until Raft has also restored the snapshot
+	ranOut    bool   // The last snapshot has needed more room than its size, for the holes of its files.
+	warnings  loglimit.Limiter
 }
 
 func (v *receiver) start(r *raft.Raft, incoming <-chan raft.RPC) {
@@ -92,7 +106,7 @@ func (v *receiver) stalled() string {
 		return "receives a snapshot"
 	case v.refused.Load() > v.raft.LastIndex():
 		return "has no room for a snapshot"
-	case v.replica.Awaited() > 0:
+	case v.replica.Awaited() > 0, v.wanted.Load() > 0:
 		return "waits for a snapshot"
 	}
 	return ""
@@ -116,7 +130,7 @@ func (v *receiver) handle(rpc raft.RPC) {
 		rpc.Respond(v.install(q, rpc.Reader))
 		return
 	case *raft.AppendEntriesRequest:
-		if v.awaited > 0 {
+		if v.awaited > 0 || !v.hasRoomFor(q) {
 			rpc.Respond(v.rejectEntries(q))
 			return
 		}
@@ -146,6 +160,50 @@ func call[Response any](v *receiver, request any, data io.Reader) (*Response, er
 	}
 }
 
+// hasRoomFor reports whether Raft gets a request. A write to a full disk would end the process, also after each start.
+//
+// Only committed data is refused: a snapshot can replace it, and no commit waits for this node. Deletes can free space.
+func (v *receiver) hasRoomFor(q *raft.AppendEntriesRequest) bool {
+	if v.wanted.Load() > 0 { // The leader sends no entries meanwhile.
+		if v.replica.Room(true) < v.neededBytes() && v.wanted.Load() > v.raft.LastIndex() {
+			return false
+		}
+		v.wanted.Store(0)
+	}
+	for _, entry := range q.Entries {
+		v.unchecked += int64(len(entry.Data))
+	}
+	if v.unchecked < roomCheckBytes {
+		return true
+	}
+	committed := max(q.LeaderCommitIndex, v.reports.committed())
+	if v.replica.Room(true) < v.neededBytes() {
+		if committed <= v.raft.LastIndex() || !slices.ContainsFunc(q.Entries, addsData) {
+			v.unchecked = roomCheckBytes
+			return true
+		}
+		if v.waitForRoom(v.neededBytes, entriesTimeout) != nil {
+			v.wanted.Store(max(committed, v.reports.committed())) // An older snapshot can still have the deleted data.
+			if v.warnings.Allow("entries") {
+				v.log.Warn("the disk has no room for the entries that this node has missed; it requests a snapshot instead",
+					"room_bytes", v.replica.Room(true), "own_data_bytes", v.replica.DiskBytes())
+			}
+			return false
+		}
+	}
+	v.unchecked = 0
+	return true
+}
+
+// neededBytes returns the room for the entries until the next measurement, and for the tables of those that are not applied.
+func (v *receiver) neededBytes() int64 {
+	return v.unchecked + roomCheckBytes + int64(v.backlog.waitingBytes())
+}
+
+func addsData(entry *raft.Log) bool {
+	return entry.Type == raft.LogCommand && stream.EntryAddsData(entry.Data)
+}
+
 // rejectEntries responds like a member with an empty log, so that the leader sends a snapshot. Raft gets only the term
 // and the sender of the request.
 func (v *receiver) rejectEntries(q *raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
@@ -171,7 +229,8 @@ func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raf
 		v.ranOut = true
 		v.recordRefusal(q, err)
 	case err == nil && a.Success:
-		v.awaited, v.ranOut = 0, false
+		v.awaited, v.ranOut, v.unchecked = 0, false, 0
+		v.wanted.Store(0)
 	}
 	return a, err
 }
@@ -189,6 +248,14 @@ func (v *receiver) recordRefusal(q *raft.InstallSnapshotRequest, cause error) {
 // prepare makes room for a snapshot. The snapshot can use the reserve of the disk only if it has the disk to itself.
 func (v *receiver) prepare(q *raft.InstallSnapshotRequest) (withReserve bool, _ error) {
 	hasData := v.awaited == 0 && v.raft.LastIndex() > 0
+	if wanted := v.wanted.Load(); wanted > 0 && hasData { // The sender has not found out which entries this node has.
+		if q.LastLogIndex < wanted {
+			return false, errSnapshotTooOld
+		}
+		if err := v.checkBehind(q); err != nil {
+			return false, err
+		}
+	}
 	switch {
 	case q.LastLogIndex < v.awaited:
 		return false, errSnapshotTooOld
@@ -207,7 +274,7 @@ func (v *receiver) prepare(q *raft.InstallSnapshotRequest) (withReserve bool, _ 
 			return false, fmt.Errorf("discard the database: %w", err)
 		}
 	}
-	return true, v.waitForRoom(q.Size)
+	return true, v.waitForRoom(func() int64 { return q.Size }, freeingTimeout)
 }
 
 // checkBehind returns nil if this node follows the sender of a snapshot, and lacks its last entry. Raft has finished all
@@ -263,10 +330,11 @@ func (v *receiver) standIn() (SnapshotMeta, error) {
 	return meta, err
 }
 
-// waitForRoom waits for the discarded files, which are deleted in the background after their last reader.
-func (v *receiver) waitForRoom(bytes int64) error {
-	for began := time.Now(); bytes > v.replica.Room(true); {
-		if time.Since(began) > freeingTimeout {
+// waitForRoom waits for the work in the background: the machine applies entries, and replaced files are deleted after
+// their last reader.
+func (v *receiver) waitForRoom(bytes func() int64, timeout time.Duration) error {
+	for began := time.Now(); bytes() > v.replica.Room(true); {
+		if time.Since(began) > timeout {
 			return errNoRoom
 		}
 		select {

@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+
+	"mainstem/stream"
 )
 
 // fakeReplica has 100 bytes of data, and a reserve of 10 bytes.
@@ -56,7 +58,7 @@ func newReceiver(t *testing.T, replica *fakeReplica) *receiver {
 	}
 	log := slog.New(slog.DiscardHandler)
 	v := &receiver{replica: replica, log: log, streams: newStreams("self", nil, "self"), entries: store, snapshots: snapshots,
-		requests: make(chan raft.RPC)}
+		requests: make(chan raft.RPC), reports: new(reports), backlog: new(backlogLog)}
 	cfg := Config{NodeID: "self"}.WithDefaults().raftConfig()
 	cfg.Logger = newRaftLogger(log)
 	r, startErr := raft.NewRaft(cfg, &raft.MockFSM{}, store, store, snapshots, receiverTransport{inner, v.requests})
@@ -170,6 +172,62 @@ func TestASnapshotThatNeedsMoreThanItsSizeEndsBeforeTheDiskIsFull(t *testing.T) 
 		replica.room = size
 		if _, err := v.prepare(q); err != nil || replica.awaited != 21 {
 			t.Fatalf("the next attempt: got %v, awaited %d; want it without the old data", err, replica.awaited)
+		}
+	})
+}
+
+// largeRequest returns a request with entry 21.
+func largeRequest(commit uint64, c stream.Command) *raft.AppendEntriesRequest {
+	entry := stream.NewEnvelope(nil)
+	for len(entry) < roomCheckBytes {
+		entry = stream.AppendToEnvelope(entry, c)
+	}
+	return &raft.AppendEntriesRequest{LeaderCommitIndex: commit, Entries: []*raft.Log{{Index: 21, Data: entry}}}
+}
+
+func TestANodeWithoutRoomRefusesOnlyCommittedData(t *testing.T) {
+	data := stream.Append{Name: "s", Body: stream.Payload{Data: make([]byte, 8<<10)}}
+	for name, test := range map[string]struct {
+		room             int64
+		request          *raft.AppendEntriesRequest
+		reported, wanted uint64
+	}{
+		"it fits":                     {room: 3 * roomCheckBytes, request: largeRequest(21, data)},
+		"it does not fit":             {room: roomCheckBytes, request: largeRequest(21, data), wanted: 21},
+		"the others are further":      {request: largeRequest(21, data), reported: 90, wanted: 90},
+		"the leader has just started": {request: largeRequest(0, data), reported: 90, wanted: 90},
+		"the commit can need it":      {request: largeRequest(20, data), reported: 20},
+		"it only deletes":             {request: largeRequest(21, stream.Delete{Name: "s"})},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			v := newReceiver(t, &fakeReplica{room: test.room})
+			v.reports.put("other", Report{Applied: test.reported})
+			if hasRoom := v.hasRoomFor(test.request); hasRoom != (test.wanted == 0) || v.wanted.Load() != test.wanted {
+				t.Errorf("%s: accepted: %v, wanted snapshot: %d; want %d", name, hasRoom, v.wanted.Load(), test.wanted)
+			}
+		})
+	}
+}
+
+// The node answers the probe of the leader like a member without entries, but it still has them.
+func TestANodeWithoutRoomAcceptsOnlyASnapshotAfterItsLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		replica := &fakeReplica{room: 50}
+		v := newReceiver(t, replica)
+		v.wanted.Store(15) // Entries that were in flight have passed it.
+		for index, want := range map[uint64]error{14: errSnapshotTooOld, 20: errNotBehind, 21: nil} {
+			if _, err := v.prepare(snapshotRequest(5, 3, index, 10)); !errors.Is(err, want) {
+				t.Errorf("a snapshot up to %d: got %v, want %v", index, err, want)
+			}
+		}
+		v.wanted.Store(30)
+		probe := new(raft.AppendEntriesRequest)
+		if v.hasRoomFor(probe) || v.stalled() == "" {
+			t.Error("the node accepts requests without room")
+		}
+		replica.room = 1 << 30
+		if !v.hasRoomFor(probe) || v.stalled() != "" {
+			t.Error("the node still waits for a snapshot with a free disk")
 		}
 	})
 }

@@ -11,8 +11,9 @@ const reportLife = 3 * time.Second
 // Report contains the state of another member that this package uses.
 type Report struct {
 	LogEnd     uint64 // index of its last log entry
+	Applied    uint64 // index of its last applied entry
 	HasReaders bool   // clients wait for new data there
-	Awaited    uint64 // see Replica.Awaited
+	Awaited    uint64 // see Status.Awaited
 }
 
 // reports holds the last report of each other member.
@@ -49,6 +50,16 @@ func (r *reports) awaited() (index uint64) {
 		if time.Since(report.at) <= reportLife {
 			index = max(index, report.Awaited)
 		}
+	}
+	return index
+}
+
+// committed returns the highest index that a member has applied.
+func (r *reports) committed() (index uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, report := range r.last {
+		index = max(index, report.Applied)
 	}
 	return index
 }

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"mainstem/internal/diskspace"
 )
 
 // logEndsFunc implements logEnds.
@@ -22,13 +20,29 @@ type logEndsFunc func(string) (uint64, time.Time)
 func (f logEndsFunc) logEnd(id string) (uint64, time.Time) { return f(id) }
 
 // newRetainingLog returns a log with entries of 1 KiB.
-func newRetainingLog(t *testing.T, entries int, max uint64, ends logEndsFunc) (retainingLog, *raft.InmemStore) {
+func newRetainingLog(t *testing.T, entries int, ends logEndsFunc) (retainingLog, *raft.InmemStore) {
 	t.Helper()
 	store := raft.NewInmemStore()
 	sized := newSizedLog(store)
-	l := retainingLog{sized, newSnapshotTransfers(sized, max, ends), raft.NewInmemSnapshotStore()}
+	l := retainingLog{sized, newSnapshotTransfers(sized, ends), raft.NewInmemSnapshotStore()}
 	grow(t, l, entries)
 	return l, store
+}
+
+// begun begins a transfer to the member x.
+func begun(t *testing.T, l retainingLog, index uint64) *snapshotTransfer {
+	t.Helper()
+	transfer, err := l.transfers.begin("x", index)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return transfer
+}
+
+// installed begins a transfer whose member has the snapshot.
+func installed(t *testing.T, l retainingLog, index uint64) {
+	t.Helper()
+	l.transfers.answered(begun(t, l, index), true)
 }
 
 func grow(t *testing.T, l retainingLog, entries int) {
@@ -50,7 +64,7 @@ func TestTheLogIsKeptForAMemberThatReceivesASnapshot(t *testing.T) {
 		then      func(t *testing.T, l retainingLog)
 		wantFirst uint64
 	}{
-		"no transfer":         {never, func(_ *testing.T, l retainingLog) { l.transfers.end("x") }, cutTo + 1},
+		"no transfer":         {never, func(_ *testing.T, l retainingLog) { l.transfers.suspend() }, cutTo + 1},
 		"it has the snapshot": {never, func(*testing.T, retainingLog) {}, snapshot},
 		"it has some more": {func(string) (uint64, time.Time) { return 500, time.Now().Add(time.Second) },
 			func(*testing.T, retainingLog) {}, 500},
@@ -58,12 +72,13 @@ func TestTheLogIsKeptForAMemberThatReceivesASnapshot(t *testing.T) {
 			func(*testing.T, retainingLog) {}, cutTo + 1},
 		"the report is about the old log": {func(string) (uint64, time.Time) { return entries - 1, time.Now().Add(-time.Hour) },
 			func(*testing.T, retainingLog) {}, snapshot},
-		"the log has grown too much": {never, func(t *testing.T, l retainingLog) { grow(t, l, 300) }, cutTo + 1},
+		"a second transfer fails": {never, func(t *testing.T, l retainingLog) { l.transfers.answered(begun(t, l, 800), false) }, snapshot},
+		"it reads a later one":    {never, func(t *testing.T, l retainingLog) { l.transfers.sending(begun(t, l, 800)) }, 800},
 	}
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
-			l, store := newRetainingLog(t, entries, 200<<10, test.logEnd)
-			l.transfers.begin("x", snapshot)
+			l, store := newRetainingLog(t, entries, test.logEnd)
+			installed(t, l, snapshot)
 			test.then(t, l)
 			if err := l.DeleteRange(1, cutTo); err != nil {
 				t.Fatal(err)
@@ -90,19 +105,22 @@ func TestTheLogIsKeptOnlyWhileAMemberMakesProgress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var end uint64
-				l, _ := newRetainingLog(t, 1000, 1<<30, func(string) (uint64, time.Time) { return end, time.Now() })
-				l.transfers.begin("x", snapshot)
+				l, _ := newRetainingLog(t, 1000, func(string) (uint64, time.Time) { return end, time.Now() })
+				transfer := begun(t, l, snapshot)
+				if !test.reads {
+					l.transfers.answered(transfer, true)
+				}
 				l.transfers.truncatableTo(900)
 				released := false
 				for minute := range uint64(30) {
 					time.Sleep(time.Minute)
 					grow(t, l, 10)
 					if test.reads {
-						l.transfers.sending("x")
+						l.transfers.sending(transfer)
 					} else {
 						end = snapshot + minute*test.receives
 					}
-					released = l.transfers.review(1<<30) || released
+					released = l.transfers.review() || released
 				}
 				if kept := l.transfers.truncatableTo(900) < 900; kept != test.kept || released == kept {
 					t.Fatalf("kept: %v, released: %v; want kept: %v", kept, released, test.kept)
@@ -126,14 +144,14 @@ func TestTheLogIsKeptOnlyWhileATransferRuns(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var reported time.Time
-				l, _ := newRetainingLog(t, entries, 1<<30, func(string) (uint64, time.Time) { return test.logEnd, reported })
+				l, _ := newRetainingLog(t, entries, func(string) (uint64, time.Time) { return test.logEnd, reported })
 				l.transfers.isMember = func(string) bool { return !test.isRemoved }
-				l.transfers.begin("x", snapshot)
+				installed(t, l, snapshot)
 				for second := range 12 {
 					if time.Sleep(time.Second); second == 0 || !test.isSilent {
 						reported = time.Now()
 					}
-					l.transfers.review(1 << 30)
+					l.transfers.review()
 				}
 				grow(t, l, 100)
 				if isKept := l.transfers.truncatableTo(entries+50) < entries+50; isKept != test.isKept {
@@ -153,9 +171,9 @@ func (r *closedReader) Close() error { r.isClosed = true; return nil }
 
 // An open snapshot keeps erased data on the disk.
 func TestASnapshotIsReleasedWhenItIsSentOrItsReceiverIsRemoved(t *testing.T) {
-	l, _ := newRetainingLog(t, 1, 1<<30, nil)
+	l, _ := newRetainingLog(t, 1, nil)
 	source := &closedReader{Reader: strings.NewReader("data")}
-	sent := sentSnapshot{source, l.transfers, "x"}
+	sent := sentSnapshot{source, l.transfers, begun(t, l, 1)}
 	if _, err := io.ReadAll(sent); err != nil || !source.isClosed {
 		t.Fatalf("after the last byte: got %v, closed: %v", err, source.isClosed)
 	}
@@ -165,9 +183,33 @@ func TestASnapshotIsReleasedWhenItIsSentOrItsReceiverIsRemoved(t *testing.T) {
 	}
 }
 
-func TestTheLogForATransferIsLimitedByTheRoomOnALowDisk(t *testing.T) {
-	if got := transferBytesMax(diskspace.Low, 512<<20, 20<<20); got != 20<<20 {
-		t.Fatalf("got %d bytes, want the room", got)
+// Without the entries after it, a snapshot would only be followed by the next one.
+func TestNoSnapshotIsSentWithoutItsLog(t *testing.T) {
+	l, _ := newRetainingLog(t, 10, nil)
+	sent := sentSnapshot{strings.NewReader("data"), l.transfers, begun(t, l, 5)}
+	resume := l.transfers.suspend()
+	if _, err := io.ReadAll(sent); !errors.Is(err, errTransferEnded) {
+		t.Fatalf("after the end of the transfer: got %v", err)
+	}
+	if _, err := l.transfers.begin("x", 5); !errors.Is(err, errTransferEnded) {
+		t.Fatalf("during the suspension: got %v", err)
+	}
+	resume()
+	if err := l.DeleteRange(1, 6); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.transfers.begin("x", 5); !errors.Is(err, errTransferEnded) {
+		t.Fatalf("without entry 6: got %v", err)
+	}
+	begun(t, l, 6)
+}
+
+// A former leader can have a long log that no other member has.
+func TestTheOldLogOfAMemberDoesNotEndItsTransfer(t *testing.T) {
+	l, _ := newRetainingLog(t, 10, func(string) (uint64, time.Time) { return 20, time.Now().Add(time.Second) })
+	transfer := begun(t, l, 5)
+	if got := l.transfers.truncatableTo(8); got != 4 || !l.transfers.sending(transfer) {
+		t.Fatalf("the log is truncated up to %d, or the transfer has ended", got)
 	}
 }
 
@@ -175,7 +217,7 @@ func TestTheLogForATransferIsLimitedByTheRoomOnALowDisk(t *testing.T) {
 func TestTheLogKeepsTheEntryOfTheNewestSnapshot(t *testing.T) {
 	const snapshot = 900
 	never := func(string) (uint64, time.Time) { return 0, time.Time{} }
-	l, store := newRetainingLog(t, 1000, 1<<30, never)
+	l, store := newRetainingLog(t, 1000, never)
 	sink, err := l.snapshots.Create(raft.SnapshotVersionMax, snapshot, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -195,7 +237,7 @@ func TestTheLogKeepsTheEntryOfTheNewestSnapshot(t *testing.T) {
 func TestTheLogReturnsTheTermOfTheNewestSnapshot(t *testing.T) {
 	const snapshot = 56
 	never := func(string) (uint64, time.Time) { return 0, time.Time{} }
-	l, _ := newRetainingLog(t, 60, 1<<30, never)
+	l, _ := newRetainingLog(t, 60, never)
 	if err := l.sizedLog.DeleteRange(1, snapshot); err != nil {
 		t.Fatal(err)
 	}
@@ -225,8 +267,8 @@ func TestTheLogReturnsTheTermOfTheNewestSnapshot(t *testing.T) {
 func TestATransferDoesNotPreventOtherRemovals(t *testing.T) {
 	never := func(string) (uint64, time.Time) { return 0, time.Time{} }
 	for name, cut := range map[string][2]uint64{"suffix": {800, 1000}, "all": {1, 1000}} {
-		l, store := newRetainingLog(t, 1000, 1<<30, never)
-		l.transfers.begin("x", 300)
+		l, store := newRetainingLog(t, 1000, never)
+		installed(t, l, 300)
 		if err := l.DeleteRange(cut[0], cut[1]); err != nil {
 			t.Fatal(err)
 		}

@@ -6,36 +6,60 @@ import (
 	"math"
 	"sync"
 	"time"
-
-	"mainstem/internal/diskspace"
 )
 
 const (
-	// transferSnapshots limits the log that is kept for a member if the free disk space is low or unknown, as a
-	// multiple of SnapshotBytes. transferBytesMax reduces it with the free space.
-	transferSnapshots = 8
 	// transferStallMax is the time for which the log is kept for a member that makes no progress.
 	transferStallMax = 10 * time.Minute
 	// transferSilenceMax is that time for a member that neither reads the snapshot nor reports.
 	transferSilenceMax = snapshotIdleTimeout
 )
 
-var errMemberRemoved = errors.New("the receiver of the snapshot is not a member any more")
+var (
+	errMemberRemoved = errors.New("the receiver of the snapshot is not a member any more")
+	errTransferEnded = errors.New("the leader has removed the log after this snapshot, or needs its disk space; it sends a later one")
+)
+
+// Transfer is the return of a member through a snapshot of this node. It lasts until the member has also received the
+// entries after the snapshot.
+type Transfer struct {
+	Member    string
+	IsSending bool   // The member has not installed the snapshot yet.
+	Has       uint64 // index of the snapshot, and later of the last entry of the member
+	LogBytes  uint64 // growth of the log since the start, if the transfer has prevented a truncation
+}
+
+// Transfers returns the running transfers.
+func (g *Group) Transfers() []Transfer {
+	if r := g.node.current.Load(); r != nil {
+		return r.transport.transfers.list()
+	}
+	return nil
+}
+
+// EndTransfers ends the running transfers, which releases their snapshots and their log. No transfer begins until the
+// caller calls resume. The members then receive the newest snapshot.
+func (g *Group) EndTransfers() (resume func()) {
+	if r := g.node.current.Load(); r != nil {
+		return r.transport.transfers.suspend()
+	}
+	return func() {}
+}
 
 // snapshotTransfers keeps the log for members that receive a snapshot, or the entries after it.
 //
 // The log that such a member needs grows with the size of the database and with the load, so each fixed
-// limit is too small for some cluster. The log is therefore kept while the disk has space and the member
-// makes progress: it reads the snapshot, and then it reduces its lag. Any other member receives the next
-// snapshot.
+// limit is too small for some cluster. The log is therefore kept while the member makes progress: it reads the
+// snapshot, and then it reduces its lag. The owner of the disk decides whether there is room; see Group.EndTransfers.
+// A snapshot is useless without this log, so the end of a transfer also stops its sender.
 type snapshotTransfers struct {
 	ends     logEnds
 	log      *sizedLog
 	isMember func(id string) bool
 
-	mu          sync.Mutex // guards the fields below, and the transfers
-	logBytesMax uint64     // limits the growth of the log during one transfer
-	active      map[string]*snapshotTransfer
+	mu          sync.Mutex                 // guards the fields below, and the transfers
+	active      map[*snapshotTransfer]bool // Raft can have two goroutines for a member that was added again.
+	suspensions int
 	released    bool // a prevented truncation has become possible since the last review
 }
 
@@ -45,62 +69,95 @@ type logEnds interface {
 }
 
 type snapshotTransfer struct {
-	logBytes uint64    // size of the log at the start
-	begun    time.Time // earlier reports of the member are about the log that the snapshot replaces
-	read     time.Time // of the last read of the snapshot, or begun
-	has      uint64    // index of the snapshot, and later of the last entry of the member
-	lagMin   uint64    // smallest lag in entries since the member has the snapshot
-	deadline time.Time // for the next progress
-	held     uint64    // index up to which the log would be truncated without the transfer; 0 if it is
+	member    string
+	logBytes  uint64    // size of the log at the start
+	begun     time.Time // of the transfer
+	read      time.Time // of the last read of the snapshot, or begun
+	installed time.Time // zero before; earlier reports of the member are about the log that the snapshot replaces
+	has       uint64    // see Transfer.Has
+	lagMin    uint64    // smallest lag in entries since the member has the snapshot
+	deadline  time.Time // for the next progress
+	held      uint64    // index up to which the log would be truncated without the transfer; 0 if it is
 }
 
-func newSnapshotTransfers(log *sizedLog, logBytesMax uint64, ends logEnds) *snapshotTransfers {
-	return &snapshotTransfers{logBytesMax: logBytesMax, ends: ends, log: log, active: map[string]*snapshotTransfer{},
-		isMember: func(string) bool { return true }}
+func newSnapshotTransfers(log *sizedLog, ends logEnds) *snapshotTransfers {
+	return &snapshotTransfers{ends: ends, log: log, active: map[*snapshotTransfer]bool{}, isMember: func(string) bool { return true }}
 }
 
-// transferBytesMax returns by how much the log may grow during one transfer. The kept entries are released before
-// they fill the disk.
-func transferBytesMax(level diskspace.Level, snapshotBytes uint64, room int64) uint64 {
-	if level == diskspace.OK {
-		return math.MaxUint64
-	}
-	return min(transferSnapshots*snapshotBytes/divisorOf(level), uint64(max(room, 0)))
-}
-
-func (t *snapshotTransfers) begin(id string, index uint64) {
+// begin keeps the log after a snapshot. It fails if a newer snapshot has removed this log since Raft has opened the older one.
+func (t *snapshotTransfers) begin(id string, index uint64) (*snapshotTransfer, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.remove(id)
+	if first, err := t.log.FirstIndex(); t.suspensions > 0 || err == nil && first > index+1 {
+		return nil, errTransferEnded
+	}
 	now := time.Now()
-	t.active[id] = &snapshotTransfer{
-		logBytes: t.log.stored(), begun: now, read: now, has: index, lagMin: math.MaxUint64, deadline: now.Add(transferStallMax),
+	transfer := &snapshotTransfer{
+		member: id, logBytes: t.log.stored(), begun: now, read: now, has: index, lagMin: math.MaxUint64, deadline: now.Add(transferStallMax),
+	}
+	t.active[transfer] = true
+	return transfer, nil
+}
+
+// sending records that a member reads its snapshot, and reports whether the transfer continues. After the last byte, the
+// member checks and opens the snapshot. This may take as long as the transfer.
+func (t *snapshotTransfers) sending(transfer *snapshotTransfer) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for earlier := range t.active {
+		if earlier.member == transfer.member && !earlier.installed.IsZero() {
+			t.remove(earlier)
+		}
+	}
+	transfer.read = time.Now()
+	transfer.deadline = transfer.read.Add(transferStallMax + time.Since(transfer.begun))
+	return t.active[transfer]
+}
+
+// answered records the end of the request with the snapshot.
+func (t *snapshotTransfers) answered(transfer *snapshotTransfer, isInstalled bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if isInstalled {
+		transfer.installed = time.Now()
+	} else {
+		t.remove(transfer)
 	}
 }
 
-// sending records that a member reads its snapshot. After the last byte, the member checks and opens the
-// snapshot. This may take as long as the transfer.
-func (t *snapshotTransfers) sending(id string) {
+func (t *snapshotTransfers) list() (all []Transfer) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if transfer := t.active[id]; transfer != nil {
-		transfer.read = time.Now()
-		transfer.deadline = transfer.read.Add(transferStallMax + time.Since(transfer.begun))
+	t.update()
+	for transfer := range t.active {
+		next := Transfer{Member: transfer.member, IsSending: transfer.installed.IsZero(), Has: transfer.has}
+		if transfer.held > 0 {
+			next.LogBytes = t.log.stored() - transfer.logBytes
+		}
+		all = append(all, next)
 	}
+	return all
 }
 
-func (t *snapshotTransfers) end(id string) {
+func (t *snapshotTransfers) suspend() (resume func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.remove(id)
+	t.suspensions++
+	for transfer := range t.active {
+		t.remove(transfer)
+	}
+	return sync.OnceFunc(func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.suspensions--
+	})
 }
 
-// review sets the limit for the log and updates the transfers. It reports whether entries that were kept
-// can now be removed. They can contain erased data, so they must not wait for the next regular snapshot.
-func (t *snapshotTransfers) review(logBytesMax uint64) (released bool) {
+// review updates the transfers. It reports whether entries that were kept can now be removed. They can contain
+// erased data, so they must not wait for the next regular snapshot.
+func (t *snapshotTransfers) review() (released bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.logBytesMax = logBytesMax
 	t.update()
 	released, t.released = t.released, false
 	return released
@@ -113,7 +170,7 @@ func (t *snapshotTransfers) truncatableTo(upTo uint64) uint64 {
 	defer t.mu.Unlock()
 	t.update()
 	allowed := upTo
-	for _, transfer := range t.active {
+	for transfer := range t.active {
 		if transfer.has <= upTo {
 			transfer.held, allowed = upTo, min(allowed, transfer.has-1)
 		}
@@ -122,12 +179,12 @@ func (t *snapshotTransfers) truncatableTo(upTo uint64) uint64 {
 }
 
 // update records the progress of the members. It ends the transfer to a member that has caught up, has gone or makes
-// no progress, or for which the log has grown too much. The caller holds mu.
+// no progress. The caller holds mu.
 func (t *snapshotTransfers) update() {
-	last, bytes, now := t.log.lastIndex(), t.log.stored(), time.Now()
-	for id, transfer := range t.active {
-		end, reported := t.ends.logEnd(id)
-		if reported.After(transfer.begun) && end >= transfer.has {
+	last, now := t.log.lastIndex(), time.Now()
+	for transfer := range t.active {
+		end, reported := t.ends.logEnd(transfer.member)
+		if !transfer.installed.IsZero() && reported.After(transfer.installed) && end >= transfer.has {
 			transfer.has = end
 			if lag := last - min(end, last); lag < transfer.lagMin {
 				transfer.lagMin, transfer.deadline = lag, now.Add(transferStallMax)
@@ -136,33 +193,33 @@ func (t *snapshotTransfers) update() {
 		if transfer.held > 0 && transfer.has > transfer.held {
 			transfer.held, t.released = 0, true
 		}
-		hasGone := !t.isMember(id) || min(now.Sub(reported), now.Sub(transfer.read)) > transferSilenceMax
-		if transfer.lagMin == 0 || hasGone || now.After(transfer.deadline) || bytes-transfer.logBytes > t.logBytesMax {
-			t.remove(id)
+		hasGone := !t.isMember(transfer.member) || min(now.Sub(reported), now.Sub(transfer.read)) > transferSilenceMax
+		if transfer.lagMin == 0 || hasGone || now.After(transfer.deadline) {
+			t.remove(transfer)
 		}
 	}
 }
 
-// remove ends the transfer to a member, if there is one. The caller holds mu.
-func (t *snapshotTransfers) remove(id string) {
-	if transfer := t.active[id]; transfer != nil {
-		t.released = t.released || transfer.held > 0
-		delete(t.active, id)
-	}
+// remove ends a transfer, if it is running. The caller holds mu.
+func (t *snapshotTransfers) remove(transfer *snapshotTransfer) {
+	t.released = t.released || t.active[transfer] && transfer.held > 0
+	delete(t.active, transfer)
 }
 
 // sentSnapshot is the data of a snapshot on its way to a member. Each read counts as progress.
 type sentSnapshot struct {
 	data      io.Reader
 	transfers *snapshotTransfers
-	member    string
+	transfer  *snapshotTransfer
 }
 
 func (s sentSnapshot) Read(p []byte) (int, error) {
-	if !s.transfers.isMember(s.member) {
+	if !s.transfers.isMember(s.transfer.member) {
 		return 0, errMemberRemoved
 	}
-	s.transfers.sending(s.member)
+	if !s.transfers.sending(s.transfer) {
+		return 0, errTransferEnded
+	}
 	n, err := s.data.Read(p)
 	if source, ok := s.data.(io.Closer); ok && errors.Is(err, io.EOF) {
 		// Raft closes the snapshot only after the response, for which it waits for hours. The files can have erased data.

@@ -13,21 +13,7 @@ import (
 	"mainstem/cluster/clustertest"
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
-	"mainstem/internal/diskspace"
 )
-
-// settableDisk is a disk that has space until low is set.
-type settableDisk struct {
-	cluster.DefaultLocal
-	low *atomic.Bool
-}
-
-func (d settableDisk) Disk() cluster.Disk {
-	if d.low.Load() {
-		return cluster.Disk{Level: diskspace.Low}
-	}
-	return cluster.Disk{Level: diskspace.OK}
-}
 
 // countedSnapshots counts the snapshots that a node begins to store.
 type countedSnapshots struct {
@@ -47,8 +33,7 @@ type slowJoin struct {
 	*clustertest.Cluster
 	t         *testing.T
 	log       consensus.LogStore // of the leader
-	diskLow   atomic.Bool
-	snapshots atomic.Int64 // of the new node
+	snapshots atomic.Int64       // of the new node
 }
 
 func startSlowJoin(t *testing.T) *slowJoin {
@@ -64,7 +49,7 @@ func startSlowJoin(t *testing.T) *slowJoin {
 		return stores
 	}
 	o.Config = func(_ string, c *cluster.Config) {
-		c.SnapshotBytes, c.TrailingBytes, c.Local = 4<<10, 1<<10, settableDisk{low: &j.diskLow}
+		c.SnapshotBytes, c.TrailingBytes = 4<<10, 1<<10
 		c.StabilizationTime = time.Hour // Writes must not wait for the slow link.
 	}
 	o.Network = func(id string, n peer.Network) peer.Network {
@@ -110,12 +95,16 @@ func TestALargeNodeCatchesUpUnderLoad(t *testing.T) {
 	})
 }
 
-func TestTheLogForANewNodeDoesNotFillTheDisk(t *testing.T) {
+func TestTheEndOfATransferReleasesItsLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := startSlowJoin(t)
 		j.write(5 * time.Second)
 		j.wantLog(true)
-		j.diskLow.Store(true)
+		group := j.Node("n1").Group()
+		if got := group.Transfers(); len(got) != 1 || !got[0].IsSending || got[0].LogBytes < 32<<10 {
+			t.Fatalf("got the transfers %+v, want one that keeps the log", got)
+		}
+		defer group.EndTransfers()()
 		time.Sleep(2 * time.Second)
 		j.wantLog(false)
 	})

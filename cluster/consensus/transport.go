@@ -155,11 +155,12 @@ func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 		return errSnapshotNotLeads // the member would reject the snapshot only after it has read it
 	}
 	t.moves.endTurn(id)
-	t.transfers.begin(string(id), q.LastLogIndex)
-	err := t.installIfNeeded(id, target, q, a, sentSnapshot{data, t.transfers, string(id)})
-	if err != nil || !a.Success {
-		t.transfers.end(string(id))
+	transfer, err := t.transfers.begin(string(id), q.LastLogIndex)
+	if err != nil {
+		return err
 	}
+	err = t.installIfNeeded(id, target, q, a, sentSnapshot{data, t.transfers, transfer})
+	t.transfers.answered(transfer, err == nil && a.Success)
 	if err == nil && (a.Success || a.Term > q.Term) {
 		t.moves.beginTurn(id)
 	}

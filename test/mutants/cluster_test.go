@@ -134,9 +134,15 @@ var clusterMutants = []mutant{
 		caught: []catcher{inUnit("cluster/consensus", "TestANodeWithoutItsDataRefusesAnOlderSnapshot")},
 	},
 	{
+		name:   "a member without room accepts a snapshot within its log",
+		breaks: "a member deletes entries that a quorum needs",
+		edits:  []edit{{"cluster/consensus/receiver.go", "wanted > 0 && hasData {", "wanted > 0 && false {"}},
+		caught: []catcher{inUnit("cluster/consensus", "TestANodeWithoutRoomAcceptsOnlyASnapshotAfterItsLog")},
+	},
+	{
 		name:   "a member without a database accepts entries",
 		breaks: "a member counts for the quorum without the earlier data",
-		edits:  []edit{{"cluster/consensus/receiver.go", "if v.awaited > 0 {", "if false {"}},
+		edits:  []edit{{"cluster/consensus/receiver.go", "if v.awaited > 0 || ", "if "}},
 		caught: []catcher{inUnit("test/sim", "TestAVoterWithoutItsDatabaseReturnsThroughAnotherLeader")},
 	},
 	{

@@ -46,6 +46,8 @@ type Options struct {
 	Database  func(*Node, httpapi.Database) httpapi.Database
 	// Machine wraps the state machine that the Raft log of a node uses.
 	Machine func(*Node, cluster.Machine) cluster.Machine
+	// Space returns how a node measures its disk. Without it, the disk has no limit.
+	Space func(*Node) *datadir.SpaceConfig
 	// Replica wraps the data that a snapshot replaces. Tests use it to limit the room on the disk.
 	Replica func(*Node, consensus.Replica) consensus.Replica
 }

@@ -114,6 +114,9 @@ func (p parts) config(n *Node) node.Config {
 	if p.opts.Cluster != nil {
 		p.opts.Cluster(&cfg.Cluster)
 	}
+	if p.opts.Space != nil {
+		cfg.Space = p.opts.Space(n)
+	}
 	if p.opts.HTTP != nil {
 		p.opts.HTTP(&cfg.HTTP)
 	}
