@@ -2,8 +2,8 @@ package auth
 
 import "slices"
 
-// isOfBackend reports whether a token with a subject belongs to a program that works for many users. The share of one
-// user would be too small for it.
+// isOfBackend reports whether a token with a subject belongs to a program that works for many users. The limits that an
+// operator sets for one user would be too small for it.
 func (c jwtClaims) isOfBackend(p *Principal, subject string, backendSubjects []string) bool {
 	return slices.Contains(backendSubjects, subject) || c.hasRightsOfBackend(p) || c.isOfMachine(subject)
 }

@@ -3,6 +3,7 @@ package auth
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"time"
 
 	"mainstem/internal/lru"
@@ -31,6 +32,9 @@ func (j *JWTs) verify(ctx context.Context, token string) (*Principal, error) {
 	}
 	p, err := j.verifySignature(ctx, token)
 	if err == nil {
+		if p.ClientID == "" {
+			p.tokenHash = binary.BigEndian.Uint64(key[:])
+		}
 		j.verified.Add(key, verifiedToken{p, now}, lru.EntryBytes+int64(len(token)))
 	}
 	return p, err

@@ -1,6 +1,16 @@
 package auth
 
-import "net/http"
+import (
+	"context"
+	"net/http"
+)
+
+type readKey struct{}
+
+// AsRead returns a copy of a request that changes nothing, although its method is POST. A cookie then counts as it does for a GET.
+func AsRead(r *http.Request) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), readKey{}, true))
+}
 
 // TrustOrigin permits web pages of an origin to write, also with a cookie. The server's own origin
 // is always trusted. An origin such as https://*.example.com stands for all hosts below a domain.
@@ -22,7 +32,7 @@ func (a *Authenticator) CheckOrigin(r *http.Request) *Rejection {
 // is set. Call it if a cookie is the only credential of the write: browsers also send cookies with
 // requests that the user did not intend.
 func (a *Authenticator) checkCookieWrite(r *http.Request) *Rejection {
-	if a.trustsOrigin(r) {
+	if a.trustsOrigin(r) || r.Context().Value(readKey{}) != nil {
 		return nil
 	}
 	return untrustedOrigin("a web page of another origin cannot write with a cookie or with the login of a browser; " +

@@ -18,6 +18,7 @@ type Principal struct {
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
+	tokenHash   uint64
 	expires     time.Time   // of the credential; zero for never
 	keyValid    func() bool // reports whether the key of the credential is still accepted; nil for always
 }
@@ -78,8 +79,12 @@ func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 func (p *Principal) RequestOnly() bool { return p.requestOnly }
 
 // IsUser reports whether the client is one of the signed-in users of an application: the subject of a JWT
-// that belongs to no backend, or a user whom the authorisation service names.
+// that belongs to no backend, or a user whom the authorisation service names. Only the limits that an operator sets for
+// users depend on it.
 func (p *Principal) IsUser() bool { return p.isUser }
+
+// TokenHash tells apart the signed URLs and the JWTs that have no ClientID. It is 0 for other credentials.
+func (p *Principal) TokenHash() uint64 { return p.tokenHash }
 
 // Expires returns the time when the credential expires, or the zero time.
 func (p *Principal) Expires() time.Time { return p.expires }

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
@@ -106,7 +107,7 @@ func (s *SignedURLs) verify(token string) (*Principal, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.expires = expires
+	p.expires, p.tokenHash = expires, binary.BigEndian.Uint64(digest)
 	return p, nil
 }
 

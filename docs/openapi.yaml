@@ -547,7 +547,7 @@ paths:
       tags: [streams]
       summary: Append to many streams
       description: Each part is an append with its own checks and result. The request is no transaction. Send a part that
-        has failed again as a single append. Needs the scope `append`, and is not for signed-in users.
+        has failed again as a single append. Needs the scope `append`.
       requestBody:
         required: true
         content:
@@ -2366,6 +2366,21 @@ components:
         permissions: {type: array, items: {$ref: '#/components/schemas/Grant'}}
         expires_at: {type: string, format: date-time}
         per_request: {type: boolean, description: An authorisation service decides about each request.}
+        node:
+          description: The limits of the client on the node that has answered.
+          type: object
+          required: [client, limits]
+          properties:
+            client: {type: string, description: Whose requests count together.}
+            limits:
+              type: array
+              items:
+                type: object
+                required: [name, max, setting]
+                properties:
+                  name: {type: string}
+                  max: {type: integer, description: What the client can use if it is alone.}
+                  setting: {type: string}
     Grant:
       type: object
       required: [actions, streams]

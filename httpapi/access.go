@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"mainstem/auth"
+	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/request"
 )
@@ -66,7 +67,10 @@ func (s *Server) needsCreate(c *request.Context) ([]request.Permission, error) {
 	return append(list, request.Permission{Action: auth.Read, Stream: fork.Source, Target: "the source of the fork"}), nil
 }
 
-// describeAccess responds to GET of __ds/access with the permissions of the client.
+// describeAccess responds to GET of __ds/access with the permissions and the limits of the client.
 func describeAccess(c *request.Context) error {
-	return c.WriteJSON(http.StatusOK, auth.Describe(c.Principal))
+	return c.WriteJSON(http.StatusOK, struct {
+		auth.Description
+		Node admit.Description `json:"node"`
+	}{auth.Describe(c.Principal), c.Permit.Describe()})
 }

@@ -163,7 +163,7 @@ func frameInShare(ctx context.Context, permit *admit.Permit, t stream.ContentTyp
 	if len(body) <= admit.BulkBytes || !t.JSON() {
 		return frameBody(t, body)
 	}
-	return admit.Do(ctx, permit, admit.Validation, func() (stream.Payload, error) { return frameBody(t, body) })
+	return admit.Do(ctx, permit, admit.Compute, func() (stream.Payload, error) { return frameBody(t, body) })
 }
 
 // frameBody is stream.FrameInPlace with the position of a syntax error in the message. Package stream does not

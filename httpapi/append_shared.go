@@ -74,9 +74,14 @@ func (s *Server) appendShared(c *request.Context) error {
 	if err != nil {
 		return err
 	}
-	// Goroutines that claim their own memory could wait for a processor in any number.
-	if !c.Permit.RequestMemory.Claim(int64(len(parts)) * admit.WriteMemoryMin) {
-		return problem.RequestMemory
+	// Goroutines that claim their own memory could wait in any number, and for the memory of this request.
+	needed := len(parts) * admit.WriteMemoryMin
+	for i := range parts {
+		needed += len(parts[i].Body)
+	}
+	c.Permit.KeepWhileWaiting(keptParts{r, parts})
+	if err := c.Permit.ClaimBody(c.Ctx(), int64(needed)); err != nil {
+		return err
 	}
 	results := make([]partResult, len(parts))
 	s.replica.Announce(len(parts))
@@ -84,17 +89,31 @@ func (s *Server) appendShared(c *request.Context) error {
 	for i := range parts {
 		running.Go(func() {
 			growStack(i)
-			results[i] = r.serve(&parts[i], i == 0)
+			results[i] = r.serve(parts[i:i+1], i == 0)
 		})
 	}
 	running.Wait()
 	return c.WriteJSON(http.StatusOK, map[string][]partResult{"results": results})
 }
 
-// serve serves one part. Rules do not apply, so a part neither creates its stream nor waits for it.
-func (r *sharedRequest) serve(p *appendPart, isFirst bool) (result partResult) {
-	s, hasWritten := r.server, false
-	part := request.Part{Stream: p.Stream, BodyBytes: len(p.Body), IsFirst: isFirst}
+// keptParts implements admit.Keeper. It renews the leases of the parts that have a ticket and the permission.
+type keptParts struct {
+	request *sharedRequest
+	parts   []appendPart
+}
+
+func (k keptParts) KeepAlive() {
+	for i := range k.parts {
+		if cmd, incarnation, err := k.request.parseSender(&k.parts[i]); err == nil {
+			k.request.server.replica.KeepLease(cmd.Name, incarnation, cmd.Producer)
+		}
+	}
+}
+
+// serve serves the only part of one. Rules do not apply, so a part neither creates its stream nor waits for it.
+func (r *sharedRequest) serve(one []appendPart, isFirst bool) (result partResult) {
+	s, p, hasWritten := r.server, &one[0], false
+	part := request.Part{Stream: p.Stream, BodyBytes: len(p.Body), IsFirst: isFirst, Keeper: keptParts{r, one}}
 	served := r.ServePart(part, func(ctx context.Context, permit *admit.Permit) (int, error) {
 		cmd, err := r.parse(p)
 		if err != nil {
@@ -121,9 +140,7 @@ func (r *sharedRequest) serve(p *appendPart, isFirst bool) (result partResult) {
 		s.replica.Announce(-1) // The appends of other clients must not wait for it.
 	}
 	if request.IsDelay(served.Err) {
-		if cmd, incarnation, err := r.parseSender(p); err == nil {
-			s.replica.KeepLease(cmd.Name, incarnation, cmd.Producer)
-		}
+		part.Keeper.KeepAlive()
 	}
 	result.Status, result.Problem = served.Status, served.Problem
 	return result

@@ -25,9 +25,9 @@ func firstAppend(s http.Handler, name string, headers ...string) *response {
 }
 
 // nextPart returns the part that follows firstAppend.
-func nextPart(t *testing.T, s http.Handler, name string) part {
+func nextPart(t *testing.T, s http.Handler, name string, headers ...string) part {
 	t.Helper()
-	r := firstAppend(s, name)
+	r := firstAppend(s, name, headers...)
 	if r.header.Get("Stream-Ticket") == "" {
 		t.Fatalf("got no ticket: %d %s", r.status, r.text())
 	}
@@ -143,17 +143,16 @@ func TestATicketGivesNoPermission(t *testing.T) {
 	wantResults(t, share(t, s, p, "Authorization", key), "200", "403 NOT_ALLOWED")
 }
 
-func TestUsersAndClientsOfAServiceCannotShare(t *testing.T) {
+func TestOnlyClientsOfAServiceCannotShare(t *testing.T) {
 	n, _ := openParts(t, "users/ann/a")
+	s := serveSharing(n, httpapi.Config{Authenticator: new(fakeAuthService).authenticator(t, "")})
+	firstAppend(s, "users/ann/a", "Cookie", "session=alice").want(t, 204, "Stream-Ticket", "")
+	do(s, "POST", "/v1/appends", "[{}]", "Cookie", "session=alice").want(t, 403)
+
 	provider, login := loginProvider(t)
-	for authenticator, credential := range map[httpapi.Authenticator][]string{
-		provider: {"Authorization", login("ann")},
-		new(fakeAuthService).authenticator(t, ""): {"Cookie", "session=alice"},
-	} {
-		s := serveSharing(n, httpapi.Config{Authenticator: authenticator})
-		firstAppend(s, "users/ann/a", credential...).want(t, 204, "Stream-Ticket", "")
-		do(s, "POST", "/v1/appends", "[{}]", credential...).want(t, 403)
-	}
+	s = serveSharing(n, httpapi.Config{Authenticator: provider, UserRequestsMax: 1})
+	ann := []string{"Authorization", login("ann")}
+	wantResults(t, share(t, s, []part{nextPart(t, s, "users/ann/a", ann...)}, ann...), "200")
 }
 
 func TestPartsCountForRatesLikeSingleAppends(t *testing.T) {

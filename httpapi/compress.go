@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"runtime"
 	"strconv"
 	"strings"
 
@@ -14,7 +13,6 @@ import (
 
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
-	"mainstem/httpapi/problem"
 	"mainstem/stream"
 )
 
@@ -23,8 +21,6 @@ const (
 	compressedBytesMin = 1 << 10
 	// sampleBytes is the part of a chunk that shows whether it is compressed or encrypted already.
 	sampleBytes = 4 << 10
-	// compressorsMax limits the memory of the compressors, which is about 3 MiB for each.
-	compressorsMax = 8
 	// zstdWindowBytes limits the memory of a compressor and of the client.
 	zstdWindowBytes = 256 << 10
 )
@@ -115,21 +111,18 @@ func (r *readRequest) compressChunk(chunk *stream.Chunk) (coding, []byte, error)
 	body, found := s.compressed.get(key)
 	if !found {
 		var err error
-		body, err = admit.Do(r.Ctx(), &r.Permit, admit.Compression, func() ([]byte, error) { return r.compressOnce(key, chunk) })
+		body, err = admit.Do(r.Ctx(), &r.Permit, admit.Compute, func() ([]byte, error) { return r.compressOnce(key, chunk) })
 		if err != nil {
 			return uncoded, nil, err
 		}
 	}
-	if body == nil {
+	if body == nil || !r.Permit.ResponseMemory.Share(body, cap(body)) {
 		return uncoded, nil, nil
 	}
 	if chunk.Release != nil {
 		chunk.Release()
 	}
 	chunk.Body, chunk.Release = nil, nil
-	if !r.Permit.ResponseMemory.Share(body, cap(body)) {
-		return uncoded, nil, problem.ResponseMemory
-	}
 	return k, body, nil
 }
 
@@ -200,10 +193,9 @@ type compressor interface {
 	Reset(io.Writer)
 }
 
-func compressorCount() int { return min(runtime.GOMAXPROCS(0), compressorsMax) }
-
 func newCompressors() compressors {
-	return compressors{gzipCoding: make(chan compressor, compressorsMax), zstdCoding: make(chan compressor, compressorsMax)}
+	n := admit.ComputeTurns()
+	return compressors{gzipCoding: make(chan compressor, n), zstdCoding: make(chan compressor, n)}
 }
 
 // take returns an idle compressor, or a new one.
@@ -220,7 +212,7 @@ func (p compressors) take(k coding) (compressor, error) {
 		zstd.WithWindowSize(zstdWindowBytes))
 }
 
-// compress writes the compressed body of a chunk to out. The caller holds a unit of admit.Compression, which limits
+// compress writes the compressed body of a chunk to out. The caller holds a turn of admit.Compute, which limits
 // the number of compressors.
 func (p compressors) compress(k coding, out io.Writer, chunk *stream.Chunk) error {
 	w, err := p.take(k)

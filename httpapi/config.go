@@ -71,10 +71,9 @@ type Config struct {
 	ClientSubscriptionsMax  int   // subscriptions of the client; no limit
 	StreamSubscriptionsMax  int   // subscriptions to one stream, or with the same pattern; no limit
 	// UserRequestsMax limits the live readers of one signed-in user, and separately the other unfinished requests. A
-	// tenth of it may follow folders. The default is 1000, and at most a quarter of LiveReadersMax, of
-	// FolderReadersMax and of ConnectionsMax.
+	// tenth of it may follow folders. By default, users have only the limits of all clients.
 	UserRequestsMax int
-	ConnectionsMax  int // that the listener accepts, if it has a limit; only for the default of UserRequestsMax
+	ConnectionsMax  int // that the listener accepts, if it has a limit; no client can take all of them
 
 	// Rules apply to streams by their names. Only the first rule that matches a name applies.
 	Rules []StreamRule

@@ -35,7 +35,7 @@
 //
 // # Where to find an answer
 //
-//	Why did this request get 429?        problem/table.go has the row; admit/admit.go and admit/rate.go decide
+//	Why did this request get 429?        problem/table.go has the row; admit/places.go and admit/rate.go decide
 //	What happens to an append?           append.go, replica/write.go; then replica/rule.go and replica/quota_write.go
 //	Why did this SSE connection end?     live/end.go; live/reader.go, live/sse_conn.go and live/fanout_conn.go decide
 //

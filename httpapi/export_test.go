@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"testing/synctest"
 
 	"github.com/labstack/echo/v4"
@@ -30,11 +31,11 @@ const RaceAllocs = raceAllocs
 
 // TakeCompressors makes each compression wait until restore is called. All compressors must be free.
 func (s *Server) TakeCompressors() (restore func()) {
-	var permit admit.Permit
-	_ = s.limits.Admit(context.Background(), &permit, admit.Client{Credential: "test"}, admit.Cost{})
 	taken, restored := make(chan struct{}), make(chan struct{})
-	for range compressorCount() {
-		go admit.Do(context.Background(), &permit, admit.Compression, func() (any, error) {
+	for i := range admit.ComputeTurns() {
+		var permit admit.Permit
+		_ = s.limits.Admit(context.Background(), &permit, admit.Client{Credential: strconv.Itoa(i)}, admit.Cost{}, nil)
+		go admit.Do(context.Background(), &permit, admit.Compute, func() (any, error) {
 			taken <- struct{}{}
 			<-restored
 			return nil, nil

@@ -39,7 +39,6 @@ func TestAnnouncedBodiesUseLittleMemory(t *testing.T) {
 			t.Fatalf("%d bytes are in use", used)
 		}
 		do(s, "POST", "/v1/stream/s", "x", "Content-Type", "text/plain").want(t, 204)
-		time.Sleep(time.Second / 2) // until the forecast does not include these bodies any more
 		do(s, "POST", "/v1/stream/s", strings.Repeat("x", 8<<20), "Content-Type", "text/plain").want(t, 204)
 	})
 }
@@ -100,39 +99,32 @@ func TestTheSlowestSenderIsEndedToFreeMemory(t *testing.T) {
 
 // This is also true if none of its requests can be ended.
 func TestOneClientCannotUseAllMemory(t *testing.T) {
-	log := blockedConsensus{came: make(chan struct{}), free: make(chan struct{})}
-	s, err := httpapi.New(httpapi.Config{InFlightBytesMax: 1 << 20}, log, log, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	post := func(addr string) *response {
-		r := request("POST", "/v1/stream/s", strings.Repeat("x", 92<<10), "Content-Type", "text/plain")
-		r.RemoteAddr = addr
-		return doRequest(s, r)
-	}
-	var all sync.WaitGroup
-	accepted := 0
-	for rejected := make(chan struct{}); ; accepted++ {
-		all.Go(func() {
-			if a := post(fmt.Sprintf("192.0.2.1:%d", accepted+1)); a.status == 503 {
-				close(rejected)
-			}
-		})
-		select {
-		case <-log.came:
-			continue
-		case <-rejected:
+	synctest.Test(t, func(t *testing.T) {
+		log := blockedConsensus{came: make(chan struct{}, 100), free: make(chan struct{})}
+		s, err := httpapi.New(httpapi.Config{InFlightBytesMax: 1 << 20}, log, log, log)
+		if err != nil {
+			t.Fatal(err)
 		}
-		break
-	}
-	if accepted != 7 { // There is memory for 10.
-		t.Errorf("one client has %d requests in flight", accepted)
-	}
-	all.Go(func() { post("192.0.2.2:1").want(t, 204) })
-	<-log.came
-	close(log.free)
-	all.Wait()
-	wantMetric(t, s, "mainstem_in_flight_bytes 0")
+		var all sync.WaitGroup
+		post := func(addr string) {
+			r := request("POST", "/v1/stream/s", strings.Repeat("x", 92<<10), "Content-Type", "text/plain")
+			r.RemoteAddr = addr
+			all.Go(func() { doRequest(s, r).want(t, 204) })
+			synctest.Wait()
+		}
+		for port := range 40 {
+			post(fmt.Sprintf("192.0.2.1:%d", port+1))
+		}
+		if len(log.came) != 7 { // There is memory for 10.
+			t.Errorf("one client has %d requests in flight", len(log.came))
+		}
+		if post("192.0.2.2:1"); len(log.came) != 8 {
+			t.Error("another client waits")
+		}
+		close(log.free)
+		all.Wait()
+		wantMetric(t, s, "mainstem_in_flight_bytes 0")
+	})
 }
 
 // copyingBackend returns a copy of its chunk to each reader.

@@ -48,49 +48,88 @@ func countUnfinished(all []*response) (n int) {
 	return n
 }
 
-func TestEachUserHasAShareOfTheLiveReaders(t *testing.T) {
+// pageToken returns the header Authorization of a token without a subject, for loginProvider.
+func pageToken(t *testing.T, serial int) string {
+	t.Helper()
+	token, err := auth.SignJWT(loginSecret(), "", map[string]any{"streams": "users/**", "scope": "read", "exp": 4102444800 + serial})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return "Bearer " + token
+}
+
+// All clients have the same address, as they do behind a proxy.
+func TestNoClientKeepsTheLiveReadersFromAnother(t *testing.T) {
 	for name, c := range map[string]struct {
-		target       string
-		setting      int
-		share, whole int
+		target string
+		places int
 	}{
-		"SSE":                     {"/v1/stream/users/%s/chat?offset=now&live=sse", 0, 4, 16},
-		"long-polls":              {"/v1/stream/users/%s/chat?offset=now&live=long-poll", 0, 4, 16},
-		"readers that wait":       {"/v1/stream/users/%s/missing?offset=-1", 0, 4, 16},
-		"live lists":              {"/v1/streams?prefix=users/%s/&live=sse", 0, 2, 8},
-		"SSE with setting":        {"/v1/stream/users/%s/chat?offset=now&live=sse", 10, 10, 16},
-		"live lists with setting": {"/v1/streams?prefix=users/%s/&live=sse", 30, 3, 8},
+		"SSE":               {"/v1/stream/users/%s/chat?offset=now&live=sse", 16},
+		"long-polls":        {"/v1/stream/users/%s/chat?offset=now&live=long-poll", 16},
+		"readers that wait": {"/v1/stream/users/%s/missing?offset=-1", 16},
+		"live lists":        {"/v1/streams?prefix=users/%s/&live=sse", 8},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				authenticator, login := loginProvider(t)
-				n := newNode(t)
-				n.apply(true, create("users/ann/chat", text, ""), create("users/bob/chat", text, ""))
-				cfg := httpapi.Config{Authenticator: authenticator, LiveReadersMax: 16, FolderReadersMax: 8,
-					UserRequestsMax: c.setting, Rules: []httpapi.StreamRule{{Pattern: "**", WaitForCreation: true}}}
-				s := n.serve(cfg)
-				for range 2 { // The places return.
-					bob, endBob := startMany(t, s, 20, fmt.Sprintf(c.target, "bob"), "Authorization", login("bob"))
-					ann, endAnn := startMany(t, s, 1, fmt.Sprintf(c.target, "ann"), "Authorization", login("ann"))
-					if countUnfinished(bob) != c.share || countUnfinished(ann) != 1 {
-						t.Fatalf("got %d and %d readers, want %d and 1", countUnfinished(bob), countUnfinished(ann), c.share)
+			withAllEventWriters(t, func(t *testing.T, newNode newNodeFunc) {
+				synctest.Test(t, func(t *testing.T) {
+					authenticator, login := loginProvider(t)
+					n := newNode(t)
+					n.apply(true, create("users/ann/chat", text, ""), create("users/bob/chat", text, ""))
+					s := n.serve(httpapi.Config{Authenticator: authenticator, LiveReadersMax: 16, FolderReadersMax: 8,
+						Rules: []httpapi.StreamRule{{Pattern: "**", WaitForCreation: true}}})
+					for greedy, modest := range map[string]string{
+						login("bob"): login("ann"), backendToken(t): login("ann"), pageToken(t, 1): pageToken(t, 2),
+					} {
+						bob, endBob := startMany(t, s, 20, fmt.Sprintf(c.target, "bob"), "Authorization", greedy)
+						if got := countUnfinished(bob); got != c.places {
+							t.Fatalf("a client that is alone has %d readers, want %d", got, c.places)
+						}
+						bob[19].want(t, 429)
+						ann, endAnn := startMany(t, s, 2, fmt.Sprintf(c.target, "ann"), "Authorization", modest)
+						if countUnfinished(bob) != c.places-2 || countUnfinished(ann) != 2 {
+							t.Fatalf("got %d and %d readers, want %d and 2", countUnfinished(bob), countUnfinished(ann), c.places-2)
+						}
+						do(s, "GET", "/v1/stream/users/bob/chat", "", "Authorization", greedy).want(t, 200)
+						endBob()
+						endAnn()
 					}
-					bob[19].want(t, 429)
-					do(s, "GET", "/v1/stream/users/bob/chat", "", "Authorization", login("bob")).want(t, 200)
-					endBob()
-					endAnn()
-				}
-				backend, end := startMany(t, s, 20, fmt.Sprintf(c.target, "bob"), "Authorization", backendToken(t))
-				cfg.Authenticator = nil
-				anonymous, endAnonymous := startMany(t, n.serve(cfg), 20, fmt.Sprintf(c.target, "bob"))
-				if countUnfinished(backend) != c.whole || countUnfinished(anonymous) != c.whole {
-					t.Fatalf("got %d and %d readers, want %d", countUnfinished(backend), countUnfinished(anonymous), c.whole)
-				}
-				end()
-				endAnonymous()
+				})
 			})
 		})
 	}
+}
+
+func TestPartsOfOnePageDoNotKeepTheLiveReadersFromAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authenticator, _ := loginProvider(t)
+		n := newNode(t)
+		n.apply(true, create("users/room", text, "a"))
+		s := n.serve(httpapi.Config{Authenticator: authenticator, LiveReadersMax: 50})
+		page := []string{"Authorization", pageToken(t, 1)}
+		greedy := startSharedRead(t, s, slices.Repeat([]part{streamPart(t, s, "users/room", page...)}, 100), page...)
+		synctest.Wait()
+		other, _ := startMany(t, s, 3, "/v1/stream/users/room?offset=now&live=sse", "Authorization", pageToken(t, 2))
+		if got := strings.Count(greedy.text(), `"reason":"displaced"`); got != 3 || countUnfinished(other) != 3 || greedy.ended() {
+			t.Fatalf("%d parts were displaced, and the other page has %d readers", got, countUnfinished(other))
+		}
+	})
+}
+
+func TestTheOperatorCanLimitEachUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authenticator, login := loginProvider(t)
+		n := newNode(t)
+		n.apply(true, create("users/bob/chat", text, ""))
+		s := n.serve(httpapi.Config{Authenticator: authenticator, UserRequestsMax: 10})
+		for token, want := range map[string]int{login("bob"): 10, backendToken(t): 20} {
+			all, _ := startMany(t, s, 20, "/v1/stream/users/bob/chat?offset=now&live=sse", "Authorization", token)
+			described := do(s, "GET", "/v1/stream/__ds/access", "", "Authorization", token).text()
+			isNamed := strings.Contains(described, `{"name":"live_readers","max":10,"setting":"limits.max_user_requests"}`)
+			if countUnfinished(all) != want || isNamed != (want == 10) {
+				t.Fatalf("got %d readers, want %d; the limits are %s", countUnfinished(all), want, described)
+			}
+		}
+	})
 }
 
 // backendToken returns the header Authorization of a backend that has a subject, for loginProvider.
@@ -141,28 +180,18 @@ func TestScansOfOneClientDoNotHoldUpAnother(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				greedy, running, wantScans := login("bob"), 1, int32(1)
-				if c.isBackend { // It can use both scans, so the other client waits for one of them.
-					greedy, running, wantScans = backendToken(t), 2, 3
+				greedy := login("bob")
+				if c.isBackend {
+					greedy = backendToken(t)
 				}
-				do(s, "GET", "/v1/streams?prefix=users/ann/", "", "Authorization", login("ann")).want(t, 200) // so that bob is not alone
 				bob, leave := startMany(t, s, 24, "/v1/streams?"+c.query, "Authorization", greedy)
-				time.Sleep(time.Minute)
 				for _, query := range []string{"", "&delimiter=/", "&usage=true"} {
 					ann, _ := startMany(t, s, 1, "/v1/streams?prefix=users/ann/"+query, "Authorization", login("ann"))
-					if c.isBackend {
-						d.proceed <- struct{}{}
-						synctest.Wait()
-					}
 					ann[0].want(t, 200)
-					if got := d.scans.Load(); got != wantScans {
-						t.Fatalf("got %d scans of the greedy client, want %d", got, wantScans)
-					}
-					wantScans += int32(running - 1)
 				}
 				leave()
-				if countUnfinished(bob) != running {
-					t.Fatalf("%d requests remain after their client has left, want %d", countUnfinished(bob), running)
+				if scans := d.scans.Load(); scans != 2 || countUnfinished(bob) != 2 {
+					t.Fatalf("got %d scans, and %d requests after their client has left; want 2", scans, countUnfinished(bob))
 				}
 				close(d.proceed)
 			})
@@ -182,17 +211,15 @@ func TestReadsOfOneUserDoNotHoldUpAnother(t *testing.T) {
 			reads.Add(1)
 			<-disk.Done()
 		}}
-		part := max(2, runtime.GOMAXPROCS(0)/2)
-		s := n.serve(httpapi.Config{Authenticator: authenticator, UserRequestsMax: 3 * part})
-		readAsAnn := func() { do(s, "GET", "/v1/stream/users/ann/chat", "", "Authorization", login("ann")).want(t, 200) }
-		readAsAnn()
-		bob, leave := startMany(t, s, 3*part+1, "/v1/stream/users/bob/chat", "Authorization", login("bob"))
-		if countUnfinished(bob) != 3*part+1 {
-			t.Fatal("got a refusal without a pause, so a client can repeat it as fast as it likes")
+		part := max(8, runtime.GOMAXPROCS(0))
+		s := n.serve(httpapi.Config{Authenticator: authenticator})
+		bob, leave := startMany(t, s, 3*part, "/v1/stream/users/bob/chat", "Authorization", login("bob"))
+		do(s, "GET", "/v1/stream/users/ann/chat", "", "Authorization", login("ann")).want(t, 200)
+		time.Sleep(time.Minute)
+		if bob[part].want(t, 503, "Retry-After", "1"); !strings.Contains(bob[part].text(), "BUSY") {
+			t.Fatalf("got %s", bob[part].text())
 		}
-		readAsAnn()
-		time.Sleep(300 * time.Millisecond)
-		bob[3*part].want(t, 429)
+		wantMetric(t, s, fmt.Sprintf(`mainstem_limit_wait_seconds_count{limit="reads"} %d`, 2*part))
 		leave()
 		if int(reads.Load()) != part || countUnfinished(bob) != part {
 			t.Fatalf("got %d reads and %d requests, want %d", reads.Load(), countUnfinished(bob), part)
@@ -238,7 +265,7 @@ func TestRequestsThatWaitForTheLeaderDoNotHoldUpTheirUser(t *testing.T) {
 }
 
 // Slow bodies hold up nothing while they fit into the memory. Fast ones that do not fit wait for each other.
-func TestUploadsOfAUserSucceedInEachFraming(t *testing.T) {
+func TestUploadsSucceedInEachFraming(t *testing.T) {
 	for _, framing := range []string{"length", "chunks", "gzip"} {
 		for name, c := range map[string]struct {
 			uploads, bytes int
@@ -247,13 +274,12 @@ func TestUploadsOfAUserSucceedInEachFraming(t *testing.T) {
 		}{
 			"slow":            {uploads: 10, bytes: 96 << 10, pause: time.Second},
 			"many small":      {uploads: 25, bytes: 20 << 10, pause: time.Second},
-			"above the limit": {uploads: 12, bytes: 500 << 10, pause: time.Millisecond, mayWait: true},
+			"above the limit": {uploads: 12, bytes: 600 << 10, pause: time.Millisecond, mayWait: true},
 		} {
 			t.Run(framing+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					authenticator, login := loginProvider(t)
 					s := newNode(t).serve(httpapi.Config{Authenticator: authenticator, InFlightBytesMax: 5 << 20})
-					do(s, "PUT", "/v1/stream/users/ann/chat", "", "Authorization", login("ann")).want(t, 201)
 					data, begin := noise(c.bytes), time.Now()
 					var uploads sync.WaitGroup
 					for i := range c.uploads {
@@ -294,9 +320,9 @@ func TestLongMessagesDoNotWaitBehindSlowFiles(t *testing.T) {
 		s := newNode(t).serve(httpapi.Config{Authenticator: authenticator})
 		var files sync.WaitGroup
 		defer files.Wait()
-		for range 4 { // The last one waits.
+		for range 7 { // The last ones wait.
 			r := request("PUT", "/v1/stream/users/bob/video", "", "Authorization", login("bob"))
-			r.ContentLength, r.Body = 9<<20, io.NopCloser(pause(time.Minute))
+			r.ContentLength, r.Body = 9<<20, io.NopCloser(io.MultiReader(strings.NewReader(noise(20<<10)), pause(time.Minute)))
 			files.Go(func() { doRequest(s, r) })
 		}
 		synctest.Wait()
@@ -419,5 +445,103 @@ func TestLargeEventsOfOneUserDoNotHoldUpThoseOfAnother(t *testing.T) {
 		want(bob, large+"!")
 		n.apply(true, appendTo("users/bob/chat", text, "?"))
 		want(bob, large+"!?")
+	})
+}
+
+// slowResponse is a client that needs some time for each large write.
+type slowResponse struct{ *response }
+
+func (r slowResponse) Write(b []byte) (int, error) {
+	if len(b) > 1000 {
+		time.Sleep(100 * time.Millisecond)
+	}
+	return r.response.Write(b)
+}
+
+// The readers need ten times the limit together.
+func TestLargeReadsOfOneClientWaitForEachOther(t *testing.T) {
+	const readers, size = 20, 1 << 20
+	for name, c := range map[string]struct {
+		query, coding string
+		isLive        bool // The data arrives after the request.
+	}{
+		"catch-up":           {"offset=-1", "identity", false},
+		"compressed":         {"offset=-1", "gzip", false},
+		"page":               {"before=now", "identity", false},
+		"SSE":                {"offset=-1&live=sse", "identity", false},
+		"SSE at the tail":    {"offset=now&live=sse", "identity", true},
+		"long-poll from now": {"offset=now&live=long-poll", "identity", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNode(t)
+				s := n.serve(httpapi.Config{OutgoingBytesMax: 4 * size})
+				var all []*response
+				var running sync.WaitGroup
+				data := fmt.Sprintf("%x", noise(size/2))
+				fill := func(i int) {
+					last := appendTo(stream.Name(fmt.Sprint(i)), text, fmt.Sprint(i, data))
+					last.Close = true
+					n.apply(true, last)
+				}
+				for i := range readers {
+					if n.apply(true, create(stream.Name(fmt.Sprint(i)), text, "")); !c.isLive {
+						fill(i)
+					}
+					w, r := newResponse(), request("GET", fmt.Sprint("/v1/stream/", i, "?", c.query), "", "Accept-Encoding", c.coding)
+					all = append(all, w)
+					running.Go(func() { s.ServeHTTP(slowResponse{w}, r) })
+					synctest.Wait()
+				}
+				for i := 0; c.isLive && i < readers; i++ {
+					fill(i)
+				}
+				running.Wait()
+				for i, r := range all {
+					if r.want(t, 200); r.header.Get("Content-Encoding") != "" {
+						wantDecoded(t, r, fmt.Sprint(i, data))
+					} else if strings.Count(r.text(), fmt.Sprint(i, data)) != 1 {
+						t.Fatalf("reader %d got %d bytes: %.200s", i, len(r.text()), r.text())
+					}
+				}
+				if metricOf(t, s, `mainstem_limit_wait_seconds_count{limit="response_memory"}`) == 0 {
+					t.Error("no read has waited")
+				}
+				wantMetric(t, s, "mainstem_outgoing_bytes 0")
+			})
+		})
+	}
+}
+
+// In the fan-out, the connections accept little data at a time.
+func TestLargeEventsOfOneClientWaitForEachOther(t *testing.T) {
+	withAllEventWriters(t, func(t *testing.T, newNode newNodeFunc) {
+		synctest.Test(t, func(t *testing.T) {
+			const readers = 12
+			n, data := newNode(t), strings.Repeat("x", 100<<10)
+			s := n.serve(httpapi.Config{OutgoingBytesMax: 400 << 10})
+			var all []*response
+			var appends []stream.Command
+			var parts []part
+			for i := range readers {
+				name := fmt.Sprint(i)
+				n.apply(true, create(stream.Name(name), text, ""))
+				started, _ := startMany(t, s, 1, "/v1/stream/"+name+"?offset=now&live=sse")
+				all, appends = append(all, started...), append(appends, appendTo(stream.Name(name), text, data))
+				parts = append(parts, streamPart(t, s, name))
+			}
+			shared := startSharedRead(t, s, parts)
+			synctest.Wait()
+			n.apply(true, appends...)
+			time.Sleep(10 * time.Second)
+			for i, r := range all {
+				if got, _ := parseSSE(t, r.text()); strings.Join(got, "") != data || r.ended() {
+					t.Fatalf("reader %d got %d bytes; ended: %v", i, len(r.text()), r.ended())
+				}
+			}
+			if !slices.Equal(shared.results(), slices.Repeat([]string{data}, readers)) {
+				t.Fatalf("the shared read got %d bytes", len(shared.text()))
+			}
+		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mainstem/auth"
@@ -28,45 +29,46 @@ func (w blockedConsensus) Submit(context.Context, stream.Command) (stream.Result
 	return stream.Result{}, nil
 }
 
-// A write that exceeds the limit is rejected before its body is read. After the others have ended,
-// writes succeed again.
+// A write that exceeds the limit waits before the rest of its body is read. It is rejected if the others do not end.
 func TestTheMemoryOfRequestsIsLimited(t *testing.T) {
-	const fit, bytes = 3, 100_000
-	log := blockedConsensus{came: make(chan struct{}, fit), free: make(chan struct{})}
-	s, err := httpapi.New(httpapi.Config{InFlightBytesMax: fit * (bytes + 9000)}, log, log, log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	clients := 0
-	send := func() (*response, *largeBody) {
-		body := &largeBody{left: bytes}
-		r := request("POST", "/v1/stream/s", "x", "Content-Type", "application/octet-stream")
-		clients++
-		r.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", clients) // Each client has its own share.
-		r.Body, r.ContentLength = io.NopCloser(body), bytes
-		return doRequest(s, r), body
-	}
-	var all sync.WaitGroup
-	for range fit {
-		all.Go(func() {
-			if a, _ := send(); a.status != 204 {
-				t.Errorf("got %d %s", a.status, a.text())
-			}
-		})
-		<-log.came
-	}
-	a, body := send()
-	a.want(t, 503, "Retry-After", "1", "Content-Type", "application/problem+json")
-	if !strings.Contains(a.text(), "TOO_MUCH_IN_FLIGHT") || body.read > 0 {
-		t.Fatalf("%d bytes were read, and %s", body.read, a.text())
-	}
-	wantMetric(t, s, `mainstem_http_errors_total{reason="TOO_MUCH_IN_FLIGHT"} 1`)
-	close(log.free)
-	all.Wait()
-	wantMetric(t, s, "mainstem_in_flight_bytes 0")
-	if a, _ := send(); a.status != 204 {
-		t.Fatalf("got %d %s", a.status, a.text())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const fit, bytes = 3, 100_000
+		log := blockedConsensus{came: make(chan struct{}, fit+1), free: make(chan struct{})}
+		s, err := httpapi.New(httpapi.Config{InFlightBytesMax: fit*(bytes+9000) + 30_000}, log, log, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		send := func(client int) (*response, *largeBody) {
+			body := &largeBody{left: bytes}
+			r := request("POST", "/v1/stream/s", "x", "Content-Type", "application/octet-stream")
+			r.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", client) // Each client has its own share.
+			r.Body, r.ContentLength = io.NopCloser(body), bytes
+			return doRequest(s, r), body
+		}
+		var all sync.WaitGroup
+		succeed := func(client int) {
+			all.Go(func() {
+				if a, _ := send(client); a.status != 204 {
+					t.Errorf("got %d %s", a.status, a.text())
+				}
+			})
+			synctest.Wait()
+		}
+		for client := range fit {
+			succeed(client)
+		}
+		a, body := send(fit)
+		a.want(t, 503, "Retry-After", "1", "Content-Type", "application/problem+json")
+		if !strings.Contains(a.text(), "TOO_MUCH_IN_FLIGHT") || body.read > 16<<10 {
+			t.Fatalf("%d bytes were read, and %s", body.read, a.text())
+		}
+		wantMetric(t, s, `mainstem_http_errors_total{reason="TOO_MUCH_IN_FLIGHT"} 1`)
+		succeed(fit)
+		close(log.free)
+		all.Wait()
+		wantMetric(t, s, "mainstem_in_flight_bytes 0")
+		wantMetric(t, s, `mainstem_limit_wait_seconds_count{limit="request_memory"} 2`)
+	})
 }
 
 func TestChunkedBodiesClaimMemoryAsTheyArrive(t *testing.T) {

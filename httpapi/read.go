@@ -64,10 +64,7 @@ func (s *Server) startRead(c *request.Context) (*live.Conn, error) {
 	case r.query.describes:
 		return nil, r.describePage()
 	}
-	chunk, err := r.session.Read(c.Ctx(), &r.query.Query)
-	if replica.IsNotFound(err) && r.condition == nil {
-		chunk, err = r.readMissing(err)
-	}
+	chunk, err := r.readFirst()
 	switch mode := r.query.Mode; {
 	case mode == replica.SSE && errors.Is(err, problem.ResponseMemory):
 		return nil, r.refuseSSE()
@@ -82,6 +79,17 @@ func (s *Server) startRead(c *request.Context) (*live.Conn, error) {
 		return nil, c.WriteNoContent() // An EventSource does not reconnect after 204.
 	}
 	return r.openSSE(&chunk)
+}
+
+// readFirst reads the first chunk. SSE waits for memory here, because its refusal is no error.
+func (r *readRequest) readFirst() (chunk stream.Chunk, err error) {
+	for again := true; again; again = r.query.Mode == replica.SSE && r.Permit.ResponseMemory.AwaitWanted(r.Ctx(), err) {
+		chunk, err = r.session.Read(r.Ctx(), &r.query.Query)
+		if replica.IsNotFound(err) && r.condition == nil {
+			chunk, err = r.readMissing(err)
+		}
+	}
+	return chunk, err
 }
 
 func (r *readRequest) parse() error {

@@ -22,11 +22,22 @@ var (
 // LongPollTimeout (§5.7).
 func (r *readRequest) longPoll(chunk *stream.Chunk) error {
 	// An empty chunk moves the offset if compaction has removed all messages up to the tail.
-	if chunk.Len() == 0 && !chunk.Closed && chunk.Next == chunk.From {
-		if err := r.server.readers.Poll(r.Context, r.session, r.query.Name, chunk); err != nil {
+	if chunk.Len() > 0 || chunk.Closed || chunk.Next != chunk.From {
+		return r.writePolled(chunk)
+	}
+	for start := *chunk; ; *chunk = start { // If the whole request were repeated, the offset now would skip the data.
+		err := r.server.readers.Poll(r.Context, r.session, r.query.Name, chunk)
+		if err == nil {
+			err = r.writePolled(chunk)
+		}
+		*chunk = stream.Chunk{}
+		if !r.Permit.ResponseMemory.AwaitWanted(r.Ctx(), err) {
 			return err
 		}
 	}
+}
+
+func (r *readRequest) writePolled(chunk *stream.Chunk) error {
 	if chunk.Len() > 0 {
 		return r.writeChunk(chunk)
 	}

@@ -31,6 +31,11 @@ type readPart struct {
 	Ticket    string   `json:"ticket"`
 }
 
+// IsSharedRead reports whether r is a POST of /v1/reads. Despite its method, it changes nothing.
+func (s *Server) IsSharedRead(r *http.Request) bool {
+	return r.Method == http.MethodPost && r.URL.Path == pathReads && s.canonicalURL(r.URL).EscapedPath() == pathReads
+}
+
 // readShared returns the handler of POST /v1/reads. The arguments are the routes of the single reads.
 func (s *Server) readShared(read, list request.Route) request.Handler {
 	return func(c *request.Context) error {
@@ -85,7 +90,7 @@ func (p *readPart) target(base string) (path string, query url.Values, subject s
 
 // readPartsOf reads the body, and returns its memory to the writes, because the request can last for a minute.
 func readPartsOf(c *request.Context) ([]readPart, error) {
-	defer c.Permit.ReleaseBody()
+	defer c.Permit.RequestMemory.Release()
 	defer c.RecycleBody()
 	body, err := c.ReadBody()
 	if err != nil {

@@ -345,3 +345,30 @@ func TestInvalidSharedReads(t *testing.T) {
 	do(s, "POST", "/v1/reads", "["+valid+"]", "Stream-Read-Consistency", "wrong").want(t, 400)
 	do(s, "POST", "/v1/reads", "["+valid+strings.Repeat(" ", 1<<20)+"]").want(t, 413)
 }
+
+func TestAnAuthorisationServiceGetsTheCredentialInTheQueryForEachPart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, service := newNode(t), &fakeAuthService{}
+		n.apply(true, create("alice/1", text, "a"))
+		body, _ := json.Marshal([]part{streamPart(t, serveSharing(n, httpapi.Config{}), "alice/1")})
+		s := serveSharing(n, httpapi.Config{Authenticator: service.authenticator(t, "")})
+		// The cookie of a page from another origin counts as it does for a GET.
+		got := do(s, "POST", "/v1/reads?live=sse&token=secret&offset=now&limit=1", string(body),
+			"Cookie", "session=alice", "Origin", "https://blog.example", "Sec-Fetch-Site", "cross-site")
+		got.want(t, 200)
+		wantResults(t, service.requests[1:], "GET "+base+"alice/1?live=sse&offset=-1&token=secret")
+	})
+}
+
+func TestASharedReadCountsAsOneRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t)
+		n.apply(true, create("a", text, "a"))
+		s := n.serve(httpapi.Config{ClientRequestsPerSecond: 2})
+		parts := slices.Repeat([]part{streamPart(t, s, "a")}, 100)
+		wantResults(t, startSharedRead(t, s, parts).results(), slices.Repeat([]string{"a"}, 100)...)
+		refused := startSharedRead(t, s, parts)
+		synctest.Wait()
+		refused.want(t, 429)
+	})
+}

@@ -24,7 +24,7 @@ import (
 //	POST           one body of BodyBytesMax, and one command
 //	shared POST    one body of BodyBytesMax, and a POST for each of up to partsMax parts
 //	DELETE, PATCH  one command
-//	GET            one chunk: ChunkBytes, or one larger append; see admit/memory.go
+//	GET            one chunk: ChunkBytes, or one larger append; see admit/response.go
 //	GET, live      one chunk at a time, for LongPollTimeout or SSEReconnectInterval; LiveReadersMax requests
 //	shared read    one body of BodyBytesMax, and a live GET or listing for each of up to readPartsMax parts
 //	HEAD           one state

@@ -55,7 +55,7 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		UserRequestsMax: cfg.UserRequestsMax, ConnectionsMax: cfg.ConnectionsMax,
 		LiveReadersMax: cfg.LiveReadersMax, FolderReadersMax: cfg.FolderReadersMax,
 		BodyBytesMax: cfg.BodyBytesMax, InFlightBytesMax: cfg.InFlightBytesMax, OutgoingBytesMax: cfg.OutgoingBytesMax,
-		Compressors: compressorCount(), Now: cfg.Now, Metrics: cfg.Metrics,
+		Now: cfg.Now, Metrics: cfg.Metrics,
 	})
 	s.limits.Watch(cfg.Vitals)
 	s.replica = replica.New(replica.Config{

@@ -28,10 +28,9 @@ const (
 	readTicketLifetime = time.Minute
 )
 
-// canShare reports whether the client may send shared appends. An authorisation service must see each append. The
-// limits of a signed-in user assume that a request is one operation.
+// canShare reports whether the client may send shared appends. An authorisation service must see each append.
 func canShare(c *request.Context) bool {
-	return c.Principal == nil || !c.Principal.RequestOnly() && !c.Principal.IsUser()
+	return c.Principal == nil || !c.Principal.RequestOnly()
 }
 
 // ticketKey differs between clusters, also if they have the same join token.

@@ -40,6 +40,8 @@ func TestAuthCheckExplainsTokens(t *testing.T) {
 		{"--issuer=me --sub=auth0|1", "users/auth0|1/a", 0, `may +read, create: users/auth0%7C1/\*\*\nstream +read, create`},
 		{"--issuer=me --sub=a --claim=org=*", "orgs/b/c", 1, `orgs/%2A/\*\nstream +nothing`},
 		{"--issuer=me --streams=chat/* --expires=2100-01-01", "chat/1", 0, `2100-01-01T00:00:30Z\nmay +read: chat/\*\n`},
+		{"--issuer=me --sub=a", "users/a/1", 0, `limits +of subject a, on this node\n(.*\n)?limit +live readers: \d+ \(limits.max_live_readers\)`},
+		{"--issuer=me --streams=a", "a", 0, `(?s)of this token at address 127.0.0.1,.*request bytes: [\d.]+ ?MiB \(limits.max_in_flight_bytes\)`},
 		{"--issuer=me --claim=name=a", "a", 1, "refused: .* has no claim sub"},
 		{"--issuer=you --sub=a", "a", 1, `(?s)"iss":"you".*refused: .* auth.jwt.issuer`},
 	} {

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"hash/maphash"
 	"net/netip"
 
 	"mainstem/auth"
@@ -15,19 +16,34 @@ const ipv6NetworkLen = 64
 type Client struct {
 	Credential string
 	Addr       netip.Addr // see ClientAddr
-	IsUser     bool       // see auth.Principal.IsUser
+	IsUser     bool       // only for limits that an operator has set for users; see auth.Principal.IsUser
+
+	// token tells apart the signed URLs and the tokens without a subject at one address, which can be that of a proxy.
+	// Rates ignore it, because a client can get any number of such tokens.
+	token uint64
 }
 
+// clientKey is a hash of a Client. Two clients with the same key would only share their limits.
+type clientKey uint64
+
+var clientSeed = maphash.MakeSeed()
+
+func (c Client) key() clientKey { return clientKey(maphash.Comparable(clientSeed, c)) }
+
 // ClientOf returns the client of a request from remoteAddr. principal may be nil.
-func ClientOf(principal *auth.Principal, remoteAddr string) Client {
+func ClientOf(principal *auth.Principal, remoteAddr string) (c Client) {
 	if principal != nil && principal.ClientID != "" {
 		return Client{Credential: principal.ClientID, IsUser: principal.IsUser()}
 	}
-	at, err := netip.ParseAddrPort(remoteAddr)
-	if err != nil { // for example the address of a Unix socket
-		return Client{Credential: "address " + remoteAddr}
+	if principal != nil {
+		c.token = principal.TokenHash()
 	}
-	return Client{Addr: ClientAddr(at.Addr())}
+	if at, err := netip.ParseAddrPort(remoteAddr); err == nil {
+		c.Addr = ClientAddr(at.Addr())
+	} else { // for example the address of a Unix socket
+		c.Credential = "address " + remoteAddr
+	}
+	return c
 }
 
 // String returns the name under which subscriptions of the client are stored.

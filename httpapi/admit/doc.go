@@ -1,16 +1,21 @@
-// Package admit applies the limits of one node to its clients.
+// Package admit applies the limits of one node to its clients. All clients have the same rule:
+//
+//   - A client may hold three times as much of a limit as remains free.
+//   - A request that does not fit waits, and the client that holds least goes first.
+//   - Live readers may fill their limit, because the node can end one to make room for another client.
 //
 // A request calls Limits.Admit before its body is read. It gets a Permit, or the row of package problem for
 // the limit that has refused it. Through the permit, the request then takes what else it needs.
 //
-//	admit.go   each limit that refuses with 429, in the order of a request
-//	rate.go    requests and bytes per second
-//	memory.go  bodies and responses; it refuses with 503
-//	work.go    each resource for which a request can wait, and the part of one user
-//	upload.go  the wait of a user for the memory of large bodies
-//	share.go   the queue of such a resource
-//	watch.go   the use of the limits, for operators
-//	client.go  what counts as one client
+//	admit.go     the permit, and the steps of Admit
+//	pool.go      the first two sentences of the rule; pool.await is the only place where a request waits
+//	memory.go    the pools for bodies and responses, which can also abort a stalled client
+//	response.go  how a read uses its memory
+//	work.go      the pools for the processors, the log and the tier
+//	places.go    the third sentence, for connections and live readers
+//	rate.go      requests and bytes per second, if the operator limits them
+//	client.go    what counts as one client
+//	describe.go  the limits for operators and for the clients themselves
 //
 // docs/design/http.md has the reasons.
 package admit

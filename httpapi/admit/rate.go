@@ -54,6 +54,7 @@ func (p *Permit) CountBytes(n int) {
 
 // of returns the rates of a client.
 func (l *rates) of(who Client) *clientRates {
+	who.token = 0
 	if r, ok := l.clients.Get(who); ok {
 		return r
 	}

@@ -1,18 +1,13 @@
 package body
 
-import (
-	"sync"
-
-	"mainstem/httpapi/admit"
-)
+import "sync"
 
 const (
 	// firstBufferMax is the size of the first buffer, which is allocated before any data has
 	// arrived.
-	firstBufferMax = admit.SmallBodyBytesMax
-	// secondBufferMax is the largest buffer after the first one is full, if the length is known. With
-	// smaller steps, more requests would be rejected after a large part of the body has arrived. All other
-	// buffers have twice the size of the previous one.
+	firstBufferMax = 16 << 10
+	// secondBufferMax is the largest buffer after the first one is full, if the length is known.
+	// Each step is a copy. All other buffers have twice the size of the previous one.
 	secondBufferMax = 1 << 20
 )
 

@@ -13,12 +13,8 @@ import (
 	"mainstem/httpapi/problem"
 )
 
-const (
-	// gzipReaderBytes is the memory of a gzip.Reader with its window and its buffer.
-	gzipReaderBytes = 64 << 10
-	// smallGzipBytesMax is the length up to which a body decodes to at most a few MiB, and usually to a message.
-	smallGzipBytesMax = 2 << 10
-)
+// gzipReaderBytes is the memory of a gzip.Reader with its window and its buffer.
+const gzipReaderBytes = 64 << 10
 
 // isGzip reports whether the body is compressed with gzip. It rejects all other codings.
 func isGzip(w http.ResponseWriter, r *http.Request) (bool, error) {

@@ -21,8 +21,9 @@ type Reader struct {
 // Body is a decoded body.
 type Body struct {
 	// Data is valid until Reader.Recycle. The rest of its capacity has room for the comma after a JSON message.
-	Data   []byte
-	buffer *buffer
+	Data    []byte
+	buffer  *buffer
+	claimed int64
 }
 
 // Read returns the body of r, or an error after at most one byte more than the limit. The request keeps the memory of the
@@ -38,16 +39,6 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if r.ContentLength > rd.BytesMax && !isGzip {
 		return Body{}, problem.TooLarge(rd.BytesMax)
 	}
-	if r.ContentLength > firstBufferMax {
-		if err := permit.ExpectBody(min(r.ContentLength, secondBufferMax)); err != nil {
-			return Body{}, err
-		}
-	}
-	if isGzip && (r.ContentLength < 0 || r.ContentLength > smallGzipBytesMax) {
-		if err := permit.ExpectEncodedBody(r.Context()); err != nil {
-			return Body{}, err
-		}
-	}
 	timed, canStall := r.Body.(*timedBody)
 	if canStall {
 		permit.RequestMemory.BeginTransfer(timed)
@@ -55,7 +46,6 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	var b Body
 	if isGzip {
 		b, err = rd.copyGzip(r.Context(), r.Body, permit, onProgress)
-		permit.EndBody()
 	} else {
 		b, err = rd.copy(r.Context(), r.Body, r.ContentLength, permit, onProgress)
 	}
@@ -108,16 +98,20 @@ func (rd *Reader) copy(
 	}
 }
 
-// grow claims and adds capacity for the next part of a body. Only a large body can wait for it.
+// grow adds capacity for the next part of a body, and waits for its memory. After the first buffer, a body with a length
+// claims all of it at once, so that bodies do not wait for each other with their halves.
 func (rd *Reader) grow(ctx context.Context, b *Body, length int64, permit *admit.Permit) error {
 	received := int64(len(b.Data))
 	size := rd.nextSize(received, length)
-	claim := permit.ClaimBody
+	needed := size
 	if received > 0 {
-		claim = permit.GrowBody
+		needed = max(size, length)
 	}
-	if err := claim(ctx, size-received); err != nil {
-		return err
+	if needed > b.claimed {
+		if err := permit.ClaimBody(ctx, needed-b.claimed); err != nil {
+			return err
+		}
+		b.claimed = needed
 	}
 	if b.buffer == nil || int64(len(b.buffer.b)) < size {
 		larger := rd.buffers.get(size)

@@ -23,6 +23,7 @@ const (
 	noLeader   // The node may miss new data. A long-poll also ends so if it cannot confirm its result.
 	draining   // The node stops.
 	damaged    // The database of the node is damaged.
+	displaced  // The node has no free place, and the client of this reader had the most.
 
 	// A step:
 	answered      // A long-poll has data, a folder was asked only for its header, or all parts have ended.
@@ -44,7 +45,7 @@ const (
 var endNames = [endCount]string{
 	timeout: "timeout", credentialExpired: "credential_expired", credentialRevoked: "credential_revoked",
 	gateClosed: "access_control_missing", noLeader: "no_leader", draining: "draining", damaged: "replica_damaged",
-	answered: "answered", streamClosed: "stream_closed", binaryCreated: "binary_stream_created",
+	displaced: "displaced", answered: "answered", streamClosed: "stream_closed", binaryCreated: "binary_stream_created",
 	streamGone: "stream_gone", dataRemoved: "data_removed", tierUnavailable: "tier_unavailable", noMemory: "no_memory",
 	slowClient: "slow_client", clientLeft: "client_left", failed: "failed",
 }
@@ -63,7 +64,7 @@ func endOf(ctx context.Context, err error) end {
 		return dataRemoved
 	case isRejection:
 		return streamGone
-	case errors.Is(err, problem.ResponseMemory):
+	case errors.Is(err, problem.ResponseMemory), errors.Is(err, problem.Busy):
 		return noMemory
 	case errors.Is(err, request.ErrSlowClient):
 		return slowClient

@@ -22,8 +22,8 @@ import (
 // Each connection is idle, queued, or running on one worker. If it is woken while it runs, it runs
 // again. No change is lost, because a connection runs once after it has joined its group.
 //
-// A worker never waits for the tier. A connection that needs archived data runs on a goroutine of its
-// own for one step. So does the connection of a user with a large event, which waits for the share of this user.
+// A worker never waits. A connection that needs archived data or lacks memory runs on a goroutine of its
+// own for one step. So does a connection with a large event, which waits for a turn of its client.
 type fanOut struct {
 	readers    *Readers
 	workersMax int
@@ -94,7 +94,8 @@ func (f *fanOut) takeOver(c *Conn, r *request.Context) bool {
 	fc.record = r.Detach()
 	fc.async = asyncEventWriter{buffers: &f.readers.buffers, conn: conn, sent: r.Response().Size, memory: c.stream.memory.Another()}
 	c.writer, c.stream.memory, c.stream.permit, c.stream.mayLoad = &fc.async, &fc.async.memory, nil, false
-	c.defersLarge = fc.async.memory.Client().IsUser
+	c.defersLarge = true
+	c.place.OnDisplaced(fc.wake)
 	c.stream.watch.Close()
 	c.stopTimer()
 	f.join(fc)
@@ -289,7 +290,7 @@ func (f *fanOut) serve(ctx context.Context, c *fanOutConn) {
 	f.mu.Lock()
 	switch {
 	case next == connRunning:
-		f.running.Go(func() { f.serveArchived(ctx, c) })
+		f.running.Go(func() { f.serveWaiting(ctx, c) })
 	case next == connDeferred:
 		f.running.Go(func() { f.serveInShare(context.WithoutCancel(ctx), c) })
 	case next == connEnded:
@@ -302,8 +303,8 @@ func (f *fanOut) serve(ctx context.Context, c *fanOutConn) {
 	}
 }
 
-// serveArchived serves a running connection once, and lets it wait for the tier.
-func (f *fanOut) serveArchived(ctx context.Context, c *fanOutConn) {
+// serveWaiting serves a running connection once, and lets it wait for the tier and for memory.
+func (f *fanOut) serveWaiting(ctx context.Context, c *fanOutConn) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f.mu.Lock()
@@ -314,11 +315,10 @@ func (f *fanOut) serveArchived(ctx context.Context, c *fanOutConn) {
 	f.startWorkers()
 }
 
-// serveInShare serves a running connection once, as a read of its user. On the workers, a few MiB for each of its readers
+// serveInShare serves a running connection once, as a read of its client. On the workers, a few MiB for each of its readers
 // would delay the events of all other clients.
 func (f *fanOut) serveInShare(ctx context.Context, c *fanOutConn) {
-	permit := f.readers.cfg.Limits.Detached(c.async.memory.Client())
-	_, _ = admit.Do(ctx, permit, admit.Read, func() (any, error) { // It cannot fail, because ctx does not end.
+	serve := func() (any, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		c.defersLarge = false
@@ -326,7 +326,10 @@ func (f *fanOut) serveInShare(ctx context.Context, c *fanOutConn) {
 		c.defersLarge = true
 		f.startWorkers()
 		return nil, nil
-	})
+	}
+	if _, err := admit.Do(ctx, f.readers.cfg.Limits.Detached(&c.async.memory), admit.Read, serve); err != nil {
+		_, _ = serve() // It has waited long enough.
+	}
 }
 
 // close accepts no more connections and waits until all have ended. It closes the remaining ones

@@ -41,13 +41,13 @@ type fanOutConn struct {
 	runAgain    bool   // woken while running
 	seenChanges uint32 // value of group.changes when the connection was last served
 	nextQueued  *fanOutConn
-	cancelLoad  context.CancelFunc // nil unless the connection may wait for the tier
+	cancelLoad  context.CancelFunc // nil unless the connection may wait
 }
 
 func (c *fanOutConn) wake() { c.readers.fanOut.wake(c) }
 
 // serve reads and writes as much as possible without blocking. It returns the next state: connIdle, connQueued to be
-// served again soon, connRunning if it needs the tier, connDeferred if it needs the share of its user, or connEnded.
+// served again soon, connRunning if it must wait, connDeferred if it needs a turn of its client, or connEnded.
 // forced, unless nil, ends the connection at once. A panic ends only this connection.
 func (c *fanOutConn) serve(ctx context.Context, forced error) (next connState) {
 	defer func() {
@@ -80,7 +80,7 @@ func (c *fanOutConn) serve(ctx context.Context, forced error) (next connState) {
 		}
 		_, isArchived := err.(*stream.ArchivedChunk)
 		switch {
-		case isArchived:
+		case isArchived || c.async.memory.Lacks(err):
 			return connRunning
 		case err == nil && c.unsent:
 			return connDeferred

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"mainstem/httpapi/admit"
 	"mainstem/httpapi/header"
 	"mainstem/httpapi/request"
 )
@@ -23,10 +22,9 @@ type Round struct {
 // Feed sends the events of a folder. These connections stay in net/http.
 type Feed struct {
 	reader
-	request     *request.Context
-	folderPlace admit.Place
-	writer      eventWriter
-	keepAlive   keepAlive
+	request   *request.Context
+	writer    eventWriter
+	keepAlive keepAlive
 
 	next     func() (Round, error)
 	round    Round         // the last one
@@ -38,11 +36,7 @@ type Feed struct {
 // NewFeed counts a request as the reader of a folder. Unless it fails, the caller must call Serve.
 func (l *Readers) NewFeed(c *request.Context) (f *Feed, err error) {
 	f = &Feed{request: c, never: make(chan struct{})}
-	if f.folderPlace, err = c.Permit.FolderReader(); err != nil {
-		return nil, err
-	}
 	if f.reader, err = l.newReader(c, folderMode, l.cfg.Now().Add(l.sseLifetime())); err != nil {
-		f.folderPlace.Release()
 		return nil, err
 	}
 	return f, nil
@@ -53,7 +47,6 @@ func (l *Readers) NewFeed(c *request.Context) (f *Feed, err error) {
 func (f *Feed) Serve(first, next func() (Round, error)) (err error) {
 	c, hasBegun := f.request, false
 	defer func() {
-		f.folderPlace.Release()
 		if hasBegun {
 			err = f.finishResponse(c.Ctx(), &c.Record, err)
 		} else {

@@ -22,7 +22,7 @@ type follower struct {
 	// The fan-out has neither of these.
 	watch  replica.Watch
 	permit *admit.Permit
-	// mayLoad is false on a worker of the fan-out, which must not wait for the tier. It gets a *stream.ArchivedChunk.
+	// mayLoad is false on a worker of the fan-out, which must wait neither for memory nor for the tier.
 	mayLoad bool
 }
 

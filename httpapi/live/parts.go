@@ -142,6 +142,7 @@ func (s *sharedResponse) startParts(ctx context.Context, ends chan<- endEvent, s
 func (s *sharedResponse) sendInTurn(p *part, events eventText) error {
 	defer func() { <-s.turn }()
 	if s.broken != nil {
+		s.writer.Memory.Release()
 		return s.broken
 	}
 	if p != nil && p != s.last {
@@ -167,6 +168,7 @@ func (p *part) adopt(r *reader, c *request.Context) {
 	never := p.shared.closeAt.Add(time.Hour)
 	r.part, r.closeAt, r.draining, r.drainAt = p, never, nil, never
 	p.memory = &c.Permit.ResponseMemory
+	r.place.OnDisplaced(func() { p.cancel(displaced) }) // It can be waiting for its turn.
 }
 
 // recordEnd returns the reason for the end of the part. A reader takes each end of its context for that of its client.
@@ -222,11 +224,11 @@ func (p *part) isBlocked() bool { return false }
 
 // write implements eventWriter.
 func (p *part) write(events eventText) error {
-	err := p.awaitTurn(events)
-	p.memory.Release() // The writer of the response claims the events again.
-	if err != nil {
+	if err := p.awaitTurn(events); err != nil {
+		p.memory.Release()
 		return err
 	}
+	p.memory.MoveTo(p.shared.writer.Memory) // After a release, a waiting read could take it.
 	return p.shared.sendInTurn(p, events)
 }
 

@@ -105,7 +105,7 @@ func (p *poll) result(c *request.Context, ended error) error {
 		return nil
 	case draining:
 		return nil // The database was current at the beginning, and had no data then.
-	case timeout, credentialExpired:
+	case timeout, credentialExpired, displaced:
 		return p.readAtTimeout(c.Ctx())
 	case credentialRevoked, gateClosed:
 		return cmp.Or(c.PassGate(), error(problem.Revoked))

@@ -13,7 +13,7 @@ import (
 // checks that end the read. It knows no stream. It uses one timer for everything.
 type reader struct {
 	readers *Readers
-	place   admit.Place
+	place   *admit.Reader
 	mode    mode
 	part    *part // nil if the read has its own connection
 
@@ -43,7 +43,7 @@ type stepper interface {
 
 // newReader counts a request as a live reader until closeAt. Unless it fails, the caller must call finish.
 func (l *Readers) newReader(c *request.Context, mode mode, closeAt time.Time) (reader, error) {
-	place, err := c.Permit.LiveReader()
+	place, err := c.Permit.LiveReader(mode == folderMode)
 	if err != nil {
 		return reader{}, err
 	}
@@ -94,6 +94,7 @@ func (r *reader) wait(ctx context.Context, until time.Time) (now time.Time, err 
 		case <-ctx.Done():
 		case <-r.draining:
 		case <-r.accessChanged:
+		case <-r.place.Displaced():
 		}
 	}
 }
@@ -116,7 +117,12 @@ func (r *reader) check(now time.Time) error {
 	case !now.Before(r.closeAt):
 		return r.atCloseAt
 	}
-	return nil
+	select {
+	case <-r.place.Displaced():
+		return displaced
+	default:
+		return nil
+	}
 }
 
 // mustCheckAccess reports whether Readers.Run has asked for a check since the last call.

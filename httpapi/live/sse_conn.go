@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"mainstem/httpapi/admit"
+	"mainstem/httpapi/problem"
 	"mainstem/stream"
 )
 
@@ -25,7 +27,7 @@ type Conn struct {
 	heldUntil time.Time // until when an incomplete character is held back; zero if there is none
 
 	isLarge     bool // the last chunk has more than largeChunkBytes
-	defersLarge bool // the connection of a user is in the fan-out, and does not hold the share of this user
+	defersLarge bool // the connection is in the fan-out, and holds no turn of its client
 }
 
 // largeChunkBytes is the size above which a write takes many times as long as that of a message.
@@ -34,6 +36,20 @@ const largeChunkBytes = 64 << 10
 // step reads and sends at most one chunk; see stepper. A step that has failed to read keeps the position of the
 // client, so it can be repeated.
 func (c *Conn) step(ctx context.Context, now time.Time) (until time.Time, err error) {
+	for {
+		until, err = c.tryStep(ctx, now)
+		if !c.stream.mayLoad || !c.stream.memory.AwaitWanted(ctx, err) {
+			return until, err
+		}
+		// After its timeout, the client would connect again, and wait at the end of the queue.
+		now = c.readers.cfg.Now()
+		if err = c.check(now); err != nil && err != timeout {
+			return until, err
+		}
+	}
+}
+
+func (c *Conn) tryStep(ctx context.Context, now time.Time) (until time.Time, err error) {
 	if !c.unsent {
 		if err := c.readNext(ctx, now); err != nil {
 			return until, err
@@ -50,6 +66,7 @@ func (c *Conn) step(ctx context.Context, now time.Time) (until time.Time, err er
 	}
 	if !now.Before(c.keepAlive.due) && !c.writer.isBlocked() {
 		if err := c.writer.write(c.keepAlive.take(now, c.readers.cfg.SSEKeepAlive)); err != nil {
+			c.stream.memory.GiveUp()
 			return until, err
 		}
 	}
@@ -60,7 +77,7 @@ func (c *Conn) step(ctx context.Context, now time.Time) (until time.Time, err er
 	return until, nil
 }
 
-// mustDefer reports whether the next step needs the share of the user. A large chunk is often followed by another one, so
+// mustDefer reports whether the next step needs a turn of the client. A large chunk is often followed by another one, so
 // this includes the next read.
 func (c *Conn) mustDefer() bool { return c.isLarge && c.defersLarge && !c.stream.mayLoad }
 
@@ -99,6 +116,10 @@ func (c *Conn) send(ctx context.Context, now time.Time) (caughtUp bool, err erro
 	if err = c.limitLines(ctx); err == nil && c.utf8 && splitsCharacter(c.chunk.Body) {
 		hold, err = c.completeCharacter(ctx, now)
 	}
+	var events eventText
+	if !hold && err == nil {
+		events, err = c.encodeAndHold()
+	}
 	if hold || err != nil {
 		c.discardBody()
 		c.stream.memory.Release()
@@ -106,10 +127,9 @@ func (c *Conn) send(ctx context.Context, now time.Time) (caughtUp bool, err erro
 		return hold, err
 	}
 	c.heldUntil = time.Time{}
-	events, err := c.encode(&c.chunk)
 	c.discardBody() // before the write, during which only the events count for the limit
-	if err == nil {
-		err = c.writer.write(events)
+	if err = c.writer.write(events); err != nil {
+		c.stream.memory.GiveUp() // A part of the events can have left, so the step must not run again.
 	}
 	c.readers.metrics.delivered(c.changedAt)
 	c.changedAt = time.Time{}
@@ -120,6 +140,15 @@ func (c *Conn) send(ctx context.Context, now time.Time) (caughtUp bool, err erro
 		return false, streamClosed
 	}
 	return c.chunk.UpToDate(), nil
+}
+
+// encodeAndHold returns the events of the chunk. Large ones claim their memory while the step can still run again.
+func (c *Conn) encodeAndHold() (eventText, error) {
+	events, err := c.encode(&c.chunk)
+	if err == nil && len(events.text) > admit.UnclaimedBytesMax && !events.holdIn(c.stream.memory) {
+		return eventText{}, problem.ResponseMemory
+	}
+	return events, err
 }
 
 // discardBody releases the body of the chunk, so that an idle connection does not hold it.

@@ -87,7 +87,7 @@ func newDiscardSSEConn(protoMajor int, cursor uint64) (*Conn, *discardConn, *str
 	d := &discardConn{header: http.Header{}}
 	var permit admit.Permit
 	limits := admit.New(admit.Config{OutgoingBytesMax: 1 << 20, Metrics: prometheus.NewRegistry()})
-	_ = limits.Admit(context.Background(), &permit, admit.Client{}, admit.Cost{})
+	_ = limits.Admit(context.Background(), &permit, admit.Client{}, admit.Cost{}, nil)
 	memory := &permit.ResponseMemory
 	writer := stall.NewWriter(d, http.NewResponseController(d), stall.NewMeter(&http.Request{ProtoMajor: protoMajor}, 30*time.Second), nil)
 	c := &Conn{

@@ -72,10 +72,10 @@ const (
 var (
 	RequestRate = perClient.add(Kind{Status: 429, Reason: "REQUEST_RATE", Setting: "limits.max_client_requests",
 		What:   "this client exceeds the limit for requests per second",
-		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#clients"})
+		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rates"})
 	ByteRate = perClient.add(Kind{Status: 429, Reason: "BYTE_RATE", Setting: "limits.max_client_bytes",
 		What:   "this client exceeds the limit for bytes per second",
-		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#clients"})
+		Remedy: untouched + "try again after the time in Retry-After", Guide: "limits.md#rates"})
 	LiveReaders = limits.add(Kind{Status: 429, Reason: "TOO_MANY_LIVE_READERS", Cause: "NODE",
 		Setting: "limits.max_live_readers", Metric: "mainstem_live_readers", Shared: vitals.LiveReaders,
 		What: "this node has reached its limit for live readers", Remedy: elsewhere})
@@ -103,6 +103,9 @@ var (
 		Setting: "limits.max_in_flight_bytes", Metric: "mainstem_in_flight_bytes", Shared: vitals.RequestMemory,
 		What:   "this node has reached its limit for the memory of requests, and the body of this request arrived most slowly",
 		Remedy: unwritten + "try again shortly, or use another node", Guide: "limits.md#memory"})
+	Busy = perClient.add(Kind{Status: 503, Reason: "BUSY", Fixed: "20 s without progress", Metric: "mainstem_limit_wait_seconds",
+		What:   "the request has waited too long for its turn at the processors, the log or the tier",
+		Remedy: "try again shortly, or use another node", Guide: "limits.md#one-rule-for-all-clients"})
 	ResponseMemory = limits.add(Kind{Status: 503, Reason: "TOO_MUCH_OUTGOING",
 		Setting: "limits.max_outgoing_bytes", Metric: "mainstem_outgoing_bytes", Shared: vitals.ResponseMemory,
 		What:   "this node has reached its limit for the memory of responses to slow readers",
@@ -305,7 +308,7 @@ var (
 	_ = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "LEASE", rejection: stream.LeaseNotAllowed,
 		What: "only a client that may close the stream can start, change or end a lease", Remedy: "use a credential with the scope append"})
 	CannotShare = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "SHARED",
-		What:   "signed-in users and clients of an authorisation service cannot use /v1/appends",
+		What:   "clients of an authorisation service cannot use /v1/appends",
 		Remedy: unwritten + "send single appends"})
 	ForeignOrigin = access.add(Kind{Status: 403, Reason: "FOREIGN_ORIGIN",
 		What: "a web page of another origin tried to write, or to use the console", Remedy: "send the request from a trusted origin"})

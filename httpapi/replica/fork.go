@@ -24,8 +24,9 @@ func (w *write) loadForkBytes(ctx context.Context, needs *stream.Rejection) (aga
 		return false, needs
 	case needs.Expected+uint64(len(cmd.Body.Data)) > forkBytesMax:
 		return false, problem.ForkTooLarge
-	case !w.Permit.RequestMemory.Claim(int64(needs.Expected)):
-		return false, problem.RequestMemory
+	}
+	if err := w.Permit.ClaimBody(ctx, int64(needs.Expected)); err != nil {
+		return false, err
 	}
 	w.forkLoads++
 	w.Permit.CountBytes(int(needs.Expected))

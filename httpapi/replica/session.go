@@ -182,7 +182,7 @@ func (s *Session) describeCached(q *Query, chunk *stream.Chunk) bool {
 
 func (s *Session) readLocal(ctx context.Context, q *Query) (stream.Chunk, error) {
 	r, memory := s.replica, &s.permit.ResponseMemory
-	memory.Release() // of an earlier chunk, which this one replaces
+	memory.Rewind()
 	if q.PageMessages == 0 {
 		return r.ReadChunk(ctx, q.Name, q.From, q.BytesMax, s.permit, memory)
 	}

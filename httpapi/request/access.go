@@ -108,7 +108,11 @@ func (c *Context) authenticate() error {
 	if c.pipeline.cfg.Authenticator == nil || c.route.Needs == nil || c.Principal != nil {
 		return nil
 	}
-	principal, rejection := c.pipeline.cfg.Authenticator.Authenticate(c.request)
+	r := c.request
+	if r.Method == http.MethodPost && !c.Operation.isWrite() {
+		r = auth.AsRead(r)
+	}
+	principal, rejection := c.pipeline.cfg.Authenticator.Authenticate(r)
 	if rejection != nil {
 		return rejection
 	}

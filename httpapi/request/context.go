@@ -39,6 +39,7 @@ type Context struct {
 
 	isAuthorized bool // The request has reached its handler.
 	isDetached   bool
+	isInner      bool // see InnerReads
 }
 
 func (p *Pipeline) newContext(r *http.Request, op Operation) *Context {

@@ -4,10 +4,17 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"mainstem/httpapi/header"
 )
+
+// readParameters are those that select what a read of a stream or of a folder returns.
+var readParameters = []string{
+	"offset", "live", "before", "limit", "view", "ticket", "cursor",
+	"prefix", "after", "delimiter", "label", "actions", "forked_from", "name", "usage", "erase_id",
+}
 
 // InnerReads serves GET requests on behalf of the client of another request. It is safe for concurrent use.
 type InnerReads struct {
@@ -27,16 +34,23 @@ func (c *Context) InnerReads() InnerReads {
 	return InnerReads{outer: c, header: h}
 }
 
-// Serve leads a GET of an escaped path through all steps of a request. The credential is not verified again, but an
-// authorisation service decides about each read.
+// Serve leads a GET of an escaped path through all steps of a request, but does not count it as a further request. The
+// credential is not verified again, but an authorisation service decides about each read. It also gets the parameters of the
+// outer request that are not those of a read, because they can be the credential. Serve can change query.
 func (i InnerReads) Serve(ctx context.Context, w http.ResponseWriter, path string, query url.Values, route *Route) {
 	r := i.outer.request.WithContext(ctx)
 	r.Method, r.Header, r.Body, r.ContentLength = http.MethodGet, i.header, http.NoBody, 0
+	c := i.outer.pipeline.newContext(r, route.Operation)
+	c.Principal, c.isInner = i.outer.Principal, true
+	if c.Principal != nil && c.Principal.RequestOnly() {
+		c.Principal, r.Header = nil, i.header.Clone() // The response of the service can change headers.
+		for name, values := range r.URL.Query() {
+			if !slices.Contains(readParameters, name) {
+				query[name] = values
+			}
+		}
+	}
 	r.URL = &url.URL{RawPath: path, RawQuery: query.Encode()}
 	r.URL.Path, _ = url.PathUnescape(path) // The caller has parsed the name.
-	principal := i.outer.Principal
-	if principal != nil && principal.RequestOnly() {
-		principal, r.Header = nil, i.header.Clone() // The response of the service can change headers.
-	}
-	i.outer.pipeline.serveAs(principal, w, r, route)
+	c.respond(w, route)
 }

@@ -2,7 +2,6 @@ package request
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
@@ -57,8 +56,8 @@ type Route struct {
 
 	// Audit, unless nil, names the change that the log records with its sender. It returns "" for other requests.
 	Audit func(*Context) (action string, attrs []any)
-	// KeepAlive, unless nil, is called for a permitted request that is delayed: while its body arrives, and if a limit
-	// refuses it.
+	// KeepAlive, unless nil, is called for a permitted request that is delayed: while its body arrives, while it waits
+	// for a limit, and if a limit refuses it.
 	KeepAlive func(*Context)
 }
 
@@ -76,13 +75,12 @@ func (p *Pipeline) Drain() { p.isDraining.Store(true) }
 
 // Serve serves a request.
 func (p *Pipeline) Serve(w http.ResponseWriter, r *http.Request, route *Route) {
-	p.serveAs(nil, w, r, route)
+	p.newContext(r, route.Operation).respond(w, route)
 }
 
-// serveAs skips the authentication if it gets a principal.
-func (p *Pipeline) serveAs(principal *auth.Principal, w http.ResponseWriter, r *http.Request, route *Route) {
-	c := p.newContext(r, route.Operation)
-	c.Principal, c.route, c.response.Writer = principal, route, w
+// respond serves the request of c. It skips the authentication if c has a principal.
+func (c *Context) respond(w http.ResponseWriter, route *Route) {
+	c.route, c.response.Writer = route, w
 	c.startLog()
 	defer func() { c.finish(recover()) }()
 	c.setCommonHeaders()
@@ -90,10 +88,18 @@ func (p *Pipeline) serveAs(principal *auth.Principal, w http.ResponseWriter, r *
 	if err == nil {
 		return
 	}
-	if route.KeepAlive != nil && IsDelay(err) && c.authorize() == nil { // The limits apply before the permissions.
-		route.KeepAlive(c)
+	if IsDelay(err) {
+		c.KeepAlive()
 	}
 	c.writeError(err)
+}
+
+// KeepAlive implements admit.Keeper. It calls Route.KeepAlive if the request is permitted.
+func (c *Context) KeepAlive() {
+	// The limits apply before the permissions.
+	if c.route != nil && c.route.KeepAlive != nil && (c.isAuthorized || c.authorize() == nil) {
+		c.route.KeepAlive(c)
+	}
 }
 
 // serve has the steps up to the handler. The client is authenticated first, so that unknown clients get no
@@ -107,7 +113,7 @@ func (c *Context) serve() error {
 		return err
 	}
 	if !c.Operation.isAuxiliary() {
-		if err := c.admit(c.cost()); err != nil {
+		if err := c.admit(c.cost(), c); err != nil {
 			return err
 		}
 	}
@@ -115,12 +121,21 @@ func (c *Context) serve() error {
 		return err
 	}
 	c.isAuthorized = true
-	return c.route.Handle(c)
+	for {
+		err := c.route.Handle(c)
+		canRepeat := c.request.Method == http.MethodGet && !c.response.isCommitted
+		if !canRepeat || !c.Permit.ResponseMemory.AwaitWanted(c.Ctx(), err) {
+			return err
+		}
+	}
 }
 
 // cost returns what the limits count before the body is read.
 func (c *Context) cost() admit.Cost {
-	cost := admit.Cost{Requests: 1}
+	if c.isInner {
+		return admit.Cost{}
+	}
+	cost := admit.Cost{Requests: 1, HasConnection: c.request.ProtoMajor == 1}
 	if c.Operation != Shared { // The parts count their bodies.
 		cost.BodyBytes = max(c.request.ContentLength, 0)
 	}
@@ -130,8 +145,8 @@ func (c *Context) cost() admit.Cost {
 	return cost
 }
 
-func (c *Context) admit(cost admit.Cost) error {
-	return c.pipeline.cfg.Limits.Admit(c.Ctx(), &c.Permit, admit.ClientOf(c.Principal, c.request.RemoteAddr), cost)
+func (c *Context) admit(cost admit.Cost, keeper admit.Keeper) error {
+	return c.pipeline.cfg.Limits.Admit(c.Ctx(), &c.Permit, admit.ClientOf(c.Principal, c.request.RemoteAddr), cost, keeper)
 }
 
 // finish ends a request. panicked is the value of a panic in the handler, or nil. c must not be used afterwards.
@@ -174,7 +189,8 @@ func IsDelay(err error) bool {
 		return false
 	}
 	switch k.Reason {
-	case problem.BodyTooLarge.Reason, problem.QuotaBytes.Reason, problem.RequestMemory.Reason, problem.NotWritten.Reason:
+	case problem.BodyTooLarge.Reason, problem.QuotaBytes.Reason, problem.RequestMemory.Reason, problem.Busy.Reason,
+		problem.Connections.Reason, problem.NotWritten.Reason:
 		return true
 	}
 	return k.IsLimit() && k.Status == http.StatusTooManyRequests
@@ -184,7 +200,8 @@ func IsDelay(err error) bool {
 type Part struct {
 	Stream    string // the name as the client has escaped it
 	BodyBytes int
-	IsFirst   bool // The shared request has counted for the request rate in its place.
+	IsFirst   bool // The shared request has counted as a request in its place.
+	Keeper    admit.Keeper
 }
 
 // PartResult is the response to a Part.
@@ -194,8 +211,9 @@ type PartResult struct {
 	Problem []byte // the body for Err
 }
 
-// ServePart serves a part like a single append of the client of c: it has the same limits, errors, metrics and log. Several
-// goroutines can call it at once. handle checks the permissions, and returns the status of a success.
+// ServePart serves a part like a single append of the client of c: it has the same limits, errors, metrics and log. The memory
+// of the part belongs to c. Several goroutines can call it at once.
+// handle checks the permissions, and returns the status of a success.
 func (c *Context) ServePart(p Part, handle func(context.Context, *admit.Permit) (status int, err error)) (result PartResult) {
 	part := c.pipeline.newContext(c.request, Append)
 	part.Principal, part.part = c.Principal, p
@@ -213,14 +231,12 @@ func (c *Context) ServePart(p Part, handle func(context.Context, *admit.Permit) 
 		part.record(result.Status, int64(len(result.Problem)))
 		part.recycle()
 	}()
-	cost := admit.Cost{Requests: 1, BodyBytes: int64(p.BodyBytes), Memory: int64(p.BodyBytes)}
+	cost := admit.Cost{Requests: 1, BodyBytes: int64(p.BodyBytes)}
 	if p.IsFirst {
 		cost.Requests = 0
 	}
-	if err := part.admit(cost); err != nil {
-		if !errors.Is(err, problem.RequestMemory) { // Unlike that of a single append, the body has already been read.
-			part.Permit.CountBytes(p.BodyBytes)
-		}
+	if err := part.admit(cost, p.Keeper); err != nil {
+		part.Permit.CountBytes(p.BodyBytes) // Unlike that of a single append, the body has already been read.
 		return PartResult{Err: err}
 	}
 	c.CountBodyBytes(p.BodyBytes)

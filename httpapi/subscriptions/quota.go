@@ -46,7 +46,7 @@ func (a *API) explainTooMany(c *request.Context, cmd *subs.Create, err error) er
 	if !errors.Is(err, &subs.Rejection{Code: subs.TooManySubscriptions}) || limit == 0 || a.Replica.WaitUntilCurrent(c.Ctx()) != nil {
 		return err
 	}
-	owned, _ := admit.Do(c.Ctx(), &c.Permit, admit.LinkRead, func() (n int, _ error) { // It fails only if the client has left.
+	owned, _ := admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (n int, _ error) { // It fails only if the client has left.
 		a.Subscriptions.EachSubscription(func(sub *subs.Subscription) bool {
 			if sub.Owner == cmd.Owner {
 				n++
@@ -102,7 +102,7 @@ func (a *API) admitGrowth(c *request.Context, id subs.ID, created *subs.Config, 
 	}
 	g := subscriptionGrowth{subscriptions: a.Subscriptions, owner: owner, id: id, created: created, names: names, limit: limit}
 	if err = a.Replica.WaitBeforeWrite(c.Ctx()); err == nil {
-		_, err = admit.Do(c.Ctx(), &c.Permit, admit.LinkRead, func() (any, error) { return nil, g.check() })
+		_, err = admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() (any, error) { return nil, g.check() })
 	}
 	if err != nil {
 		done()

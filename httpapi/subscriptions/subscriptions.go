@@ -142,7 +142,7 @@ func (a *API) Serve(c *request.Context) error {
 
 // links is Database.Links for a few requests at a time, because one result can have 10 MB.
 func (a *API) links(c *request.Context, number uint64, limit int) ([]subs.LinkInfo, error) {
-	return admit.Do(c.Ctx(), &c.Permit, admit.LinkRead, func() ([]subs.LinkInfo, error) { return a.Subscriptions.Links(number, limit) })
+	return admit.Do(c.Ctx(), &c.Permit, admit.Scan, func() ([]subs.LinkInfo, error) { return a.Subscriptions.Links(number, limit) })
 }
 
 // pathOf returns the path below __ds.

@@ -30,7 +30,7 @@ func Document() string {
 // derivedLimits describes the defaults of the limits that depend on the machine or on other settings.
 var derivedLimits = map[string]string{
 	"limits.max_connections":   "as many as the open files and the memory allow",
-	"limits.max_user_requests": "1,000, and 100 for folders; less on a small node",
+	"limits.max_user_requests": "no limit",
 	"limits.max_stream_bytes":  "no limit; `10MiB` without a disk",
 	"limits.max_total_bytes":   "no limit; `100MiB` without a disk",
 	"storage.disk_hard_free":   "3 % of the disk, and usually at least `256MiB`",

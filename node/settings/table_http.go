@@ -207,8 +207,8 @@ func authSettings(c *Config) []setting {
 				"a login provider. A token gets the permissions of all tables."},
 		{key: "auth.jwt.backend_subjects", flag: "auth-jwt-backend-subjects",
 			value: list(&c.Auth.JWTs.BackendSubjects, "subject", oneLine),
-			usage: "Values of the claim sub that belong to backends. They do not get the limits of a " +
-				"[signed-in user](limits.md#signed-in-users), and their permissions do not change. The node recognises " +
+			usage: "Values of the claim sub that belong to backends. The limits that you set for " +
+				"[signed-in users](limits.md#signed-in-users) do not apply to them, and their permissions do not change. The node recognises " +
 				"the usual tokens of service accounts without this setting."},
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
 			value: text(&c.Auth.JWTs.Cookie),
@@ -311,9 +311,8 @@ func loadLimitSettings(c *Config) []setting {
 				"half of the memory allow, with 32KiB and limits.max_header_bytes for each."},
 		{key: "limits.max_in_flight_bytes", flag: "max-in-flight-bytes", def: "64MiB",
 			value: size(&c.HTTP.InFlightBytesMax, 1<<20, 1<<40),
-			usage: "Memory for the bodies of write requests without a response, and 8KiB for each request. Above it, " +
-				"the request whose body has made no progress for the longest time gets status 503, or the new request " +
-				"if all make progress. One client can use at most three times the memory that remains free. In a container " +
+			usage: "Memory for the bodies of write requests without a response, and 8KiB for each request. A request that " +
+				"does not fit into the [share of its client](limits.md#one-rule-for-all-clients) waits. In a container " +
 				"with less than 512MiB, the default is a sixth of its memory above 128MiB, but at least 20MiB."},
 		{key: "limits.max_forwarded_bytes", flag: "max-forwarded-bytes", def: "128MiB",
 			value: size(&c.Cluster.ForwardedBytes, 64<<20, 1<<40),
@@ -322,9 +321,8 @@ func loadLimitSettings(c *Config) []setting {
 		{key: "limits.max_outgoing_bytes", flag: "max-outgoing-bytes", def: "128MiB",
 			value: size(&c.HTTP.OutgoingBytesMax, 1<<20, 1<<40),
 			usage: "Memory for response data that clients have not received yet. Data that they share counts " +
-				"once. Above it, the node disconnects the client that has received nothing for the longest time. If all " +
-				"clients receive data, reads get status 503 and SSE connections end. One client can use at most three " +
-				"times the memory that remains free. In a container with less than 512MiB, the default is a quarter of its " +
+				"once. A read that does not fit into the [share of its client](limits.md#one-rule-for-all-clients) " +
+				"waits. In a container with less than 512MiB, the default is a quarter of its " +
 				"memory, but at least 64MiB."},
 		{key: "limits.max_client_requests", flag: "max-client-requests", def: "0",
 			value: count(&c.HTTP.ClientRequestsPerSecond, 0, 10_000_000),
@@ -339,7 +337,7 @@ func loadLimitSettings(c *Config) []setting {
 			value: count(&c.HTTP.UserRequestsMax, 0, 100_000_000),
 			usage: "Maximum number of live readers of one [signed-in user](limits.md#signed-in-users) on one node, and " +
 				"of the other unfinished requests of this user. A tenth of it may follow folders. Further ones get status " +
-				"429. 0 selects 1000, but at most a quarter of the readers and connections that the node accepts."},
+				"429. With 0, users have only the [limits of all clients](limits.md#one-rule-for-all-clients)."},
 		{key: "limits.max_client_subscriptions", flag: "max-client-subscriptions", def: "100",
 			value: count(&c.HTTP.ClientSubscriptionsMax, 0, 100_000),
 			usage: "Maximum number of subscriptions of one client. Further ones get status 403. 0 means no limit. " +

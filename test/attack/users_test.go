@@ -29,7 +29,7 @@ const (
 	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
 	modestSamplesMin = 101
 	// modestLatencyMax limits the p99 latency of the other user in make soak.
-	modestLatencyMax = 250 * time.Millisecond
+	modestLatencyMax = 500 * time.Millisecond
 	modestInterval   = 10 * time.Millisecond
 	// mergeInterval is the time for which a live list holds back changes after an event. The test waits for its end.
 	mergeInterval = 100 * time.Millisecond

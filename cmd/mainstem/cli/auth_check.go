@@ -9,12 +9,14 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"mainstem/auth"
+	"mainstem/httpapi/admit"
 	"mainstem/internal/textfile"
 	"mainstem/stream"
 )
@@ -36,6 +38,7 @@ type accessReport struct {
 	Accepted bool   `json:"accepted"`
 	Refusal  string `json:"refusal,omitempty"`
 	auth.Description
+	Node          admit.Description          `json:"node,omitzero"`           // older nodes omit it
 	Claims        map[string]json.RawMessage `json:"claims,omitempty"`        // of a JWT; not verified if it is refused
 	StreamActions []string                   `json:"stream_actions,omitzero"` // with --stream
 }
@@ -45,7 +48,7 @@ func newCheckCommand(in Invocation) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [TOKEN]",
 		Short: "Explain what a token or key may do",
-		Long: "Ask a node what an API key or a token may do, or why it is refused. For a JWT, the command also prints " +
+		Long: "Ask a node what an API key or a token may do, or why it is refused, and which limits it has on this node. For a JWT, the command also prints " +
 			"the claims. The argument - reads the token from the standard input. Without an argument, the command " +
 			"checks the token that `mainstem stream` would use.\n\n" +
 			"The exit code is 1 if the token is refused, or if it permits nothing for --stream.",
@@ -139,7 +142,8 @@ func requestAccess(ctx context.Context, to server) (report accessReport, err err
 	if err != nil {
 		return report, err
 	}
-	if json.Unmarshal(body, &report.Description) != nil || report.Permissions == nil {
+	limits := struct{ Node *admit.Description }{&report.Node}
+	if json.Unmarshal(body, &report.Description) != nil || json.Unmarshal(body, &limits) != nil || report.Permissions == nil {
 		return report, fmt.Errorf("the server at %s is not a Mainstem node; correct --url", withoutPassword(urls[0]))
 	}
 	report.Accepted = true
@@ -185,5 +189,19 @@ func (c *checkCommand) print(r accessReport) error {
 			fmt.Fprintf(w, "stream\t%s: %s\n", cmp.Or(strings.Join(r.StreamActions, ", "), "nothing"), c.stream)
 		}
 	}
+	printClientLimits(w, r.Node)
 	return w.Flush()
+}
+
+func printClientLimits(w io.Writer, d admit.Description) {
+	if d.Client != "" {
+		fmt.Fprintf(w, "limits\tof %s, on this node\n", escapeControls(d.Client, ""))
+	}
+	for _, l := range d.Limits {
+		amount, name := strconv.FormatInt(l.Max, 10), strings.ReplaceAll(l.Name, "_", " ")
+		if strings.Contains(name, "bytes") {
+			amount = formatBytes(l.Max)
+		}
+		fmt.Fprintf(w, "limit\t%s: %s (%s)\n", escapeControls(name, ""), amount, escapeControls(l.Setting, ""))
+	}
 }
