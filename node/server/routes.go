@@ -161,7 +161,7 @@ func (s *server) routes() http.Handler {
 	return s.protectConsoleEndpoints(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		rejection := s.credentials.clients.CheckOrigin(r)
 		switch {
-		case rejection != nil:
+		case rejection != nil && !s.node.Streams.IsSharedRead(r):
 			problem.Write(w, r, rejection)
 		case adminapi.Serves(r.URL.Path):
 			s.admin.ServeHTTP(w, r)
