@@ -89,6 +89,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Closed'}
         - {$ref: '#/components/parameters/Stream-Checkpoint'}
         - {$ref: '#/components/parameters/Stream-Labels'}
+        - {$ref: '#/components/parameters/Stream-Close-Reason'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -177,6 +178,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Closed'}
         - {$ref: '#/components/parameters/Stream-Checkpoint'}
         - {$ref: '#/components/parameters/Stream-Labels'}
+        - {$ref: '#/components/parameters/Stream-Close-Reason'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -1861,6 +1863,13 @@ components:
       in: header
       description: Names the offset at which the body begins.
       schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,64}$'}
+    Stream-Close-Reason:
+      name: Stream-Close-Reason
+      in: header
+      description: >-
+        With `Stream-Closed: true`, the reason that readers get. `lease_expired` marks a stream whose writer has failed.
+        Below feature level 9, the reason is always `request`.
+      schema: {type: string, enum: [request, lease_expired], default: request}
     Stream-Labels:
       name: Stream-Labels
       in: header
@@ -1916,7 +1925,9 @@ components:
       description: The stream is closed, and the response reaches its end.
       schema: {type: boolean, const: true}
     Stream-Close-Reason:
-      description: Why the stream was closed. Missing if that happened below feature level 8.
+      description: >-
+        Why the stream was closed. `lease_expired` means that its writer has died or failed. Missing if the stream was
+        closed below feature level 8.
       schema: {type: string, enum: [request, lease_expired]}
     Stream-Labels:
       description: The labels in the form of a query, if there are any. A GET has them only with `offset=now` and without `live`.

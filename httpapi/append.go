@@ -100,6 +100,9 @@ func (s *Server) parseAppend(c *request.Context, cmd *stream.Append) (err error)
 	if cmd.Close, err = parseClosed(h); err != nil {
 		return err
 	}
+	if cmd.CloseReason, err = header.ParseCloseReason(h, cmd.Close); err != nil {
+		return err
+	}
 	if cmd.Seq, err = parseSeq(h); err != nil {
 		return err
 	}

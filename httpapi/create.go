@@ -65,6 +65,9 @@ func (s *Server) parseCreate(c *request.Context, by *replica.Writer) (cmd stream
 	if cmd.Closed, err = parseClosed(h); err != nil {
 		return cmd, err
 	}
+	if cmd.CloseReason, err = header.ParseCloseReason(h, cmd.Closed); err != nil {
+		return cmd, err
+	}
 	if cmd.Fork, err = s.forkOf(c); err != nil {
 		return cmd, err
 	}

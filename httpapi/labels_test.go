@@ -232,6 +232,22 @@ func TestAMixedClusterRefusesLabels(t *testing.T) {
 	})
 }
 
+func TestACloseWithAReasonAlsoWorksInAMixedCluster(t *testing.T) {
+	duringAndAfterAnUpgrade(t, func(t *testing.T, s http.Handler, n *testNode) {
+		write, want := textWriter(s.(*httpapi.Server)), ""
+		if n.Supports(stream.StatedReasonFeatureLevel) {
+			want = "lease_expired"
+		}
+		failure := []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}
+		write("PUT", "created", 1, failure...).want(t, 201)
+		write("PUT", "appended", 0).want(t, 201)
+		write("POST", "appended", 1, append(failure, "Stream-Incarnation", n.incarnation("appended"))...).want(t, 204)
+		for _, name := range []string{"created", "appended"} {
+			write("HEAD", name, 0).want(t, 200, "Stream-Closed", "true", "Stream-Close-Reason", want)
+		}
+	})
+}
+
 func TestAReadWithTheLargestLabelsFitsTheBufferOfNginx(t *testing.T) {
 	const origin, bufferBytes, addedByNetHTTP = "https://app.example", 4096, 100
 	s := newNode(t).serve(httpapi.Config{CORSOrigins: []string{origin}})

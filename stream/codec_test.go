@@ -87,6 +87,9 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"append-labels": Append{Name: "a", Close: true, Labels: "a=", If: &Condition{Incarnation: 7}},
 		"set-labels":    SetLabels{Name: "a", Labels: "a=1", If: &Condition{Incarnation: 7}},
 
+		"create-reason": Create{Name: "a", Closed: true, CloseReason: ClosedByLease},
+		"append-reason": Append{Name: "a", Close: true, CloseReason: ClosedByLease, Labels: "a=", If: &Condition{Incarnation: 7}},
+
 		"create-if":     Create{Name: "a", If: &Condition{NoneMatch: Tag{Kind: AnyTag}}},
 		"append-if":     Append{Name: "a", Close: true, IfMatch: &sampleOffset, If: &Condition{Incarnation: 7}},
 		"delete-if":     Delete{Name: "a", If: &Condition{Match: Tag{Kind: OffsetTag, Tail: sampleOffset}}},
@@ -341,7 +344,8 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 				t.Fatalf("%s %x: an additional byte was accepted", name, b)
 			}
 			for n := range b {
-				isOptional := name == "command" && (b[n] == tagCondition || b[n] == tagLabels) // The envelope has the length of a command.
+				// The envelope has the length of a command.
+				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason}, b[n])
 				if err := decode(b[:n:n]); err == nil && !isOptional {
 					t.Fatalf("%s %x: accepted with %d bytes", name, b, n)
 				}

@@ -29,6 +29,7 @@ type Create struct {
 	ContentType ContentType // "" selects the type of the source, or else DefaultContentType
 	Lifetime    Lifetime
 	Closed      bool
+	CloseReason CloseReason // applies only if the command creates a closed stream
 	Body        Payload
 	Fork        *Fork
 	Retention   Retention
@@ -68,6 +69,7 @@ type Append struct {
 	Seq         string // Stream-Seq; "" if absent
 	Producer    *Producer
 	Close       bool
+	CloseReason CloseReason   // applies only if the command closes the stream
 	IfMatch     *Offset       // required tail; nil for any, the zero offset for an empty stream
 	Lease       *LeaseRequest // nil for none; without Body and Close, the command is a heartbeat
 	Checkpoint  string        // name for the start of Body; "" for none

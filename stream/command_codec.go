@@ -40,9 +40,9 @@ func appendFields(b []byte, c Command) []byte {
 	b = appendBytes(b, c.streamName())
 	switch c := c.(type) {
 	case Create:
-		return appendLabels(appendCreate(b, c), c.Labels)
+		return appendCloseReason(appendLabels(appendCreate(b, c), c.Labels), c.CloseReason)
 	case Append:
-		return appendLabels(appendAppend(b, c), c.Labels)
+		return appendCloseReason(appendLabels(appendAppend(b, c), c.Labels), c.CloseReason)
 	case SetLabels:
 		return appendLabels(b, c.Labels)
 	case Delete, Touch, Expire, OpenSession, Erase, RenewLease, Probe, RewindTime, ContinueErase, ContinueNumbering:
@@ -232,7 +232,7 @@ func (d *decoder) create(name Name) Create {
 		c.Checkpoint = d.string()
 	}
 	d.createPolicy(&c)
-	c.Labels = d.labels()
+	c.Labels, c.CloseReason = d.labels(), d.closeReason()
 	return c
 }
 
@@ -311,7 +311,7 @@ func (d *decoder) append(name Name) Append {
 		c.Lease = d.leaseRequest()
 	}
 	c.Body = d.payload(flags&flagPacked != 0)
-	c.Labels = d.labels()
+	c.Labels, c.CloseReason = d.labels(), d.closeReason()
 	return c
 }
 

@@ -60,7 +60,7 @@ func (d *decision) append(c Append) (Outcome, *Rejection) {
 		d.renewLease(c.Name) // The writer is alive.
 		return Outcome{}, rej
 	}
-	return d.accept(c, next, isNewProducer, ClosedByRequest), nil
+	return d.accept(c, next, isNewProducer), nil
 }
 
 // CheckExpectations evaluates the conditions and the Stream-Seq of an append.
@@ -94,8 +94,8 @@ func (d *decision) checkSize(c *Append, s, next *State, isNewProducer bool) *Rej
 	return d.checkGrowth(c, s, next, isNewProducer)
 }
 
-// accept executes an append that has passed all checks. reason applies if it closes the stream.
-func (d *decision) accept(c Append, s State, isNewProducer bool, reason CloseReason) Outcome {
+// accept executes an append that has passed all checks.
+func (d *decision) accept(c Append, s State, isNewProducer bool) Outcome {
 	if !c.Body.Empty() {
 		d.write(&s, StoredAppend{Data: c.Body.Data, Messages: c.Body.Messages, At: d.now, Packed: c.Body.Packed})
 	}
@@ -103,7 +103,7 @@ func (d *decision) accept(c Append, s State, isNewProducer bool, reason CloseRea
 		s.Seq = c.Seq
 	}
 	if c.Close {
-		s.Closed, s.ClosedBy, s.CloseReason = true, c.Producer, d.recordedReason(reason)
+		s.Closed, s.ClosedBy, s.CloseReason = true, c.Producer, d.recordedReason(c.CloseReason)
 		s.Lease = s.Lease.ended()
 		s.applyTTLAfterClose()
 	}

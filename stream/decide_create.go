@@ -45,7 +45,7 @@ func (d *decision) create(c Create) (Outcome, *Rejection) {
 		return Outcome{}, rej
 	}
 	if s.Closed {
-		s.CloseReason = d.recordedReason(ClosedByRequest)
+		s.CloseReason = d.recordedReason(c.CloseReason)
 	} else {
 		s.Lease = lease
 	}

@@ -123,5 +123,6 @@ func (d *decision) expireLease(c ExpireLease) (Outcome, *Rejection) {
 	if err != nil || d.checkSize(&last, s, s, false) != nil {
 		last.Body = Payload{}
 	}
-	return d.accept(last, *s, false, ClosedByLease), nil
+	last.CloseReason = ClosedByLease
+	return d.accept(last, *s, false), nil
 }

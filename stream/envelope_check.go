@@ -115,6 +115,9 @@ func checkAppend(b []byte, level byte) error {
 	if labels := d.labels(); labels != "" {
 		required, inRange = max(required, LabelsFeatureLevel), inRange && labels.isChange()
 	}
+	if d.closeReason() != NoCloseReason {
+		required = max(required, StatedReasonFeatureLevel)
+	}
 	if d.hasTag(tagCondition) {
 		d.condition()
 		required = max(required, ConditionsFeatureLevel)

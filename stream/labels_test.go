@@ -117,6 +117,23 @@ func TestOnlyTheFirstCloseRecordsItsReason(t *testing.T) {
 	}
 }
 
+func TestACloseCanStateItsReason(t *testing.T) {
+	r, _ := leased(t)
+	closes := []Command{Append{Name: "a", Close: true, CloseReason: ClosedByLease}, Create{Name: "b", Closed: true, CloseReason: ClosedByLease}}
+	for _, c := range closes {
+		r.must(c)
+		r.must(WithoutStatedReason(c))
+		if got := r.Stream(c.streamName()).CloseReason; got != ClosedByLease {
+			t.Errorf("%T: got %v, want %v", c, got, ClosedByLease)
+		}
+		encoded := AppendCommand(nil, c)
+		if checkCommand(encoded, StatedReasonFeatureLevel, nil) != nil || checkCommand(encoded, LabelsFeatureLevel, nil) == nil ||
+			RequiredFeatureLevel(c) != StatedReasonFeatureLevel || RequiredFeatureLevel(WithoutStatedReason(c)) != OldestFeatureLevel {
+			t.Errorf("%T: only the reason must need level %d", c, StatedReasonFeatureLevel)
+		}
+	}
+}
+
 func TestLabelsAndTheReasonEndAState(t *testing.T) {
 	s := State{Closed: true, HeldUntil: 1, Labels: "a=1", CloseReason: ClosedByLease}
 	encoded := AppendState(nil, &s)

@@ -83,6 +83,9 @@ func fieldsFeatureLevel(c Command) byte {
 	case SetLabels:
 		return LabelsFeatureLevel
 	case Create:
+		if c.CloseReason != NoCloseReason {
+			return StatedReasonFeatureLevel
+		}
 		if c.Labels != "" {
 			return LabelsFeatureLevel
 		}
@@ -97,6 +100,9 @@ func fieldsFeatureLevel(c Command) byte {
 		}
 		return flagsFeatureLevel(c.flags())
 	case Append:
+		if c.CloseReason != NoCloseReason {
+			return StatedReasonFeatureLevel
+		}
 		if c.Labels != "" {
 			return LabelsFeatureLevel
 		}

@@ -22,7 +22,7 @@ const (
 	tagWrittenAt   = 2
 	tagHeldUntil   = 18
 	tagLabels      = 19 // also in commands
-	tagCloseReason = 20
+	tagCloseReason = 20 // also in commands
 )
 
 // AppendState appends the encoding of s to b.

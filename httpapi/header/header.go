@@ -99,7 +99,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
 		"Stream-TTL-After-Close", "Stream-Rules",
-		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels",
+		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason",
 	}, ", ")
 	CORSResponse = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -148,6 +148,22 @@ func ParseLabels(h http.Header) (stream.Labels, error) {
 		return "", err
 	}
 	return stream.ParseLabels(query)
+}
+
+// ParseCloseReason returns the reason that a request states in Stream-Close-Reason. It is stream.NoCloseReason for an
+// ordinary close, which all feature levels support.
+func ParseCloseReason(h http.Header, closes bool) (stream.CloseReason, error) {
+	text, ok, err := Single(h, CloseReason)
+	switch {
+	case !ok:
+	case !closes:
+		err = problem.Invalid(CloseReason, "was sent without a close", "add Stream-Closed: true, or omit the header")
+	case text == stream.ClosedByLease.String():
+		return stream.ClosedByLease, nil
+	case text != stream.ClosedByRequest.String():
+		err = problem.Invalid(CloseReason, "has an unknown value", "send request or lease_expired")
+	}
+	return stream.NoCloseReason, err
 }
 
 // SetLabels sets the labels of a stream, if it has any. The caller has set all other headers that pages can read.

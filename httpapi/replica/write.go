@@ -69,8 +69,13 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 		if err != nil {
 			return out, err
 		}
-		// The log evaluates the condition together with the change. In a cluster with an old node, this node does so.
 		out, err = w.propose(ctx, w.cmd, growth.dataBytes)
+		// In a cluster with an old node, a stream is closed without the stated reason, so that no reader waits.
+		if errors.Is(err, problem.UpgradeUnfinished) && stream.StatedReasonOf(w.cmd) != stream.NoCloseReason {
+			w.cmd = stream.WithoutStatedReason(w.cmd)
+			out, err = w.propose(ctx, w.cmd, growth.dataBytes)
+		}
+		// The log evaluates the condition together with the change. In a cluster with an old node, this node does so.
 		if errors.Is(err, problem.UpgradeUnfinished) && stream.ConditionOf(w.cmd) != nil {
 			out, err = w.proposeWithoutCondition(ctx, growth.dataBytes)
 		}

@@ -67,7 +67,7 @@ function appendForm({ name, content_type: type }, signal) {
 
 const settings = (s) => facts({
   State: stateBadge(s),
-  "Closed by": { request: "A request", lease_expired: "The server, because the lease of its writer has expired" }[s.close_reason],
+  "Closed by": { request: "A request", lease_expired: "A failure of its writer, or the end of its lease" }[s.close_reason],
   Created: relative(s.created_at),
   Tail: h("code", s.next_offset),
   "Earliest offset": s.earliest_offset && h("code", s.earliest_offset),

@@ -10,7 +10,7 @@ import { findChats, labelList, otherLabels, titleLink } from "../lib/labels.js"
 
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
 export const stateBadge = (stream) => !stream.closed ? badge("Open", "ok")
-  : stream.close_reason === "lease_expired" ? badge("Lease expired", "critical") : badge("Closed")
+  : stream.close_reason === "lease_expired" ? badge("Writer failed", "critical") : badge("Closed")
 
 /** @param {Quota | undefined} quota */
 const quotaText = (quota) => quota && [quota.max_bytes && `${bytes(quota.used_bytes)} of ${bytes(quota.max_bytes)}`,
