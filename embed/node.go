@@ -97,7 +97,15 @@ func (n *Node) open(cfg Config) error {
 
 // ServeHTTP implements http.Handler. It needs the path as the client sent it, because stream names can
 // contain what http.ServeMux removes from a path, such as gid://app/Room/1.
-func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) { n.handler.ServeHTTP(w, r) }
+//
+// The ReadTimeout and the WriteTimeout of the http.Server do not apply to its requests, because they would end each live
+// read. The node instead ends a request whose client makes no progress. A wrapper of w needs the method Unwrap for
+// this; see http.ResponseController.
+func (n *Node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// body.LimitTime replaces the deadline for reads. Without support for deadlines, those of the server remain.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
+	n.handler.ServeHTTP(w, r)
+}
 
 // Ready returns nil when the node can serve reads and writes.
 func (n *Node) Ready() error { return n.node.Cluster.Ready() }

@@ -163,3 +163,28 @@ func TestAnOriginThatMatchesNothingGetsAWarning(t *testing.T) {
 		t.Fatalf("got %v and the log %s", err, &log)
 	}
 }
+
+func TestLiveReadsOutlastTheTimeoutsOfTheHost(t *testing.T) {
+	const timeout = 200 * time.Millisecond
+	n := open(t, embed.Config{HTTP: httpapi.Config{LongPollTimeout: 3 * timeout, SSEReconnectInterval: 3 * timeout}})
+	ask(t, n, http.MethodPut, "/v1/stream/s", "", http.StatusCreated)
+	for name, isHTTP2 := range map[string]bool{"HTTP/1": false, "HTTP/2": true} {
+		for live, want := range map[string]int{"long-poll": http.StatusNoContent, "sse": http.StatusOK} {
+			t.Run(name+"/"+live, func(t *testing.T) {
+				t.Parallel()
+				server := httptest.NewUnstartedServer(n)
+				server.EnableHTTP2, server.Config.ReadTimeout, server.Config.WriteTimeout = isHTTP2, timeout, timeout
+				server.StartTLS()
+				defer server.Close()
+				res, err := server.Client().Get(server.URL + "/v1/stream/s?offset=now&live=" + live)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer res.Body.Close()
+				if _, err := io.ReadAll(res.Body); err != nil || res.StatusCode != want {
+					t.Fatalf("got %d and %v, want %d", res.StatusCode, err, want)
+				}
+			})
+		}
+	}
+}
