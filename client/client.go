@@ -5,9 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"strings"
@@ -16,16 +14,14 @@ import (
 
 	"mainstem/internal/backoff"
 	"mainstem/internal/tasks"
+	"mainstem/internal/unsent"
 )
 
 const (
 	defaultRetryTimeout = 30 * time.Second
 	retryNoticeAfter    = time.Second
-	dialTimeout         = 5 * time.Second // if there are other nodes
-
-	// headerTimeout limits the wait for the header of a response. It is longer than a server waits
-	// for new data in a long-poll.
-	headerTimeout = 90 * time.Second
+	dialTimeout         = 30 * time.Second
+	failoverDialTimeout = 5 * time.Second // if there are other nodes
 )
 
 var retryPauses = backoff.Policy{Min: 100 * time.Millisecond, Max: 5 * time.Second}
@@ -45,10 +41,11 @@ type Config struct {
 	// Token replaces Authorization for tokens that expire. It returns a token without "Bearer". The client calls it
 	// before the first request and whenever the server rejects the last result, and then repeats the request. It
 	// makes one call at a time. After the first success, it repeats a call for up to RetryTimeout if the call fails or
-	// returns an expired token.
+	// returns an expired token. After two new tokens that were also forbidden (403), it asks for the next one of this
+	// kind at most every 5 s.
 	Token func(ctx context.Context) (string, error)
-	// RetryTimeout limits the time in which a request is repeated. The default is 30 s. If it is
-	// negative, the client sends each request once.
+	// RetryTimeout limits the time without progress in which a request is repeated. It begins with the first
+	// failure. The default is 30 s. If it is negative, the client sends each request once.
 	RetryTimeout time.Duration
 	// Retrying is called before each repetition once failures of the server delay a request by over a second.
 	// Concurrent requests call it concurrently. It may be nil.
@@ -57,7 +54,8 @@ type Config struct {
 	// one further request after the first write with labels finds this out.
 	LabelsIgnored func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
-	// default is a new client that waits up to 90 s for the header of a response.
+	// default is a new client that waits up to 90 s for the header of a response. Leave Timeout at 0, because it
+	// also ends a transfer that makes progress.
 	// With OtherURLs, it must not limit the number of connections, because probes need their own.
 	HTTPClient *http.Client
 	// StrictRedirects makes the default HTTPClient use CheckRedirect. Otherwise, a redirect keeps the credential
@@ -77,6 +75,7 @@ type Config struct {
 // Client sends requests to one server or cluster. It is safe for concurrent use.
 type Client struct {
 	http          *http.Client
+	ownsHTTP      bool   // New has created http.
 	base          string // URL of the streams; ends with a slash
 	authorization string
 	tokens        *tokenSource // nil without Config.Token
@@ -84,6 +83,8 @@ type Client struct {
 	allowStale    bool
 	retrying      func(error)
 	labelsIgnored func(error)
+
+	writers, requests *scope // Close ends them in this order.
 
 	nodes        []*node
 	turn         atomic.Uint64 // number of changes of the node; see nodeAt
@@ -103,6 +104,7 @@ func New(cfg Config) (*Client, error) {
 		http: cfg.HTTPClient, base: strings.TrimSuffix(cfg.URL, "/") + "/",
 		authorization: cfg.Authorization, retryTimeout: cmp.Or(cfg.RetryTimeout, defaultRetryTimeout),
 		allowStale: cfg.AllowStale, nodes: nodes, retrying: cfg.Retrying, labelsIgnored: cfg.LabelsIgnored,
+		ownsHTTP: cfg.HTTPClient == nil, writers: newScope(), requests: newScope(),
 	}
 	if cfg.Token != nil {
 		if cfg.Authorization != "" {
@@ -110,13 +112,14 @@ func New(cfg Config) (*Client, error) {
 		}
 		c.tokens = &tokenSource{fetch: cfg.Token, fetching: make(chan struct{}, 1)}
 	}
-	if c.http == nil {
+	if c.ownsHTTP {
 		transport := http.DefaultTransport.(*http.Transport).Clone()
-		transport.ResponseHeaderTimeout = headerTimeout
 		transport.MaxIdleConnsPerHost = transport.MaxIdleConns // Concurrent requests reuse their connections.
+		dialer := &net.Dialer{Timeout: dialTimeout, Control: unsent.Limit}
 		if len(nodes) > 1 {
-			transport.DialContext = (&net.Dialer{Timeout: dialTimeout}).DialContext
+			dialer.Timeout = failoverDialTimeout
 		}
+		transport.DialContext = dialer.DialContext
 		c.http = &http.Client{Transport: transport, CheckRedirect: checkDowngrade}
 		if cfg.StrictRedirects {
 			c.http.CheckRedirect = CheckRedirect
@@ -136,41 +139,55 @@ type request struct {
 	body           []byte
 	canReadLocally bool // A node without a leader can respond from its replica.
 	idempotent     bool // A repetition has no effect if the server has already executed the request.
-	// attemptTimeout limits the first attempt, and doubles after each one that reaches it. The caller then reads
-	// only the header of the response. It is 0 for no limit.
-	attemptTimeout time.Duration
+	isLive         bool // The server waits for new data.
+	isOnce         bool // The request is not repeated.
+	keepsToken     bool // The request belongs to a call that has already had its chance of a new token.
+	// silence replaces silenceMax until the response begins, and doubles after each attempt that reaches it. It is 0
+	// for the default.
+	silence time.Duration
 }
 
 // do sends a request and repeats it while that is safe and the retry timeout has not passed. The
 // response has a status below 300, or 304. The caller must close its body.
 func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
+	ctx, cancel := c.requests.bind(ctx)
+	res, err := c.repeat(ctx, r)
+	if err != nil {
+		cancel(nil)
+		return nil, err
+	}
+	c.reportIgnoredLabels(ctx, r)
+	res.Body = endingBody{res.Body, func() { cancel(nil) }}
+	return res, nil
+}
+
+func (c *Client) repeat(ctx context.Context, r request) (*http.Response, error) {
 	if ctx.Err() != nil { // The request is not sent, so its outcome is certain.
 		return nil, context.Cause(ctx)
 	}
-	start := time.Now()
-	pauses, deadline := 0, start.Add(c.retryTimeout)
+	start, p := time.Now(), patience{limit: c.retryTimeout}
 	uncertain := false // an earlier attempt may have been executed
 	var noLeader error // the last response of a node without a leader
-	for attempt := 1; ; attempt++ {
-		turn := c.turn.Load()
-		res, err := c.sendWithToken(ctx, r, turn)
+	for {
+		turn, sentAt, moves := c.turn.Load(), time.Now(), new(watch)
+		res, err := c.sendWithToken(ctx, r, turn, moves)
 		if err == nil {
-			c.reportIgnoredLabels(ctx, r)
 			return res, nil
 		}
 		if r.method == http.MethodHead && responseIn(err).Status == http.StatusServiceUnavailable {
 			err = c.explainHead(ctx, r, err)
 		}
-		if errors.Is(err, errAttemptTimeout) {
-			r.attemptTimeout *= 2 // for a large body on a slow network
+		if errors.Is(err, silenceError{}) {
+			r.silence *= 2 // for a node or a link that is slower than expected
 		}
 		if uncertain && r.method == http.MethodDelete && responseIn(err).Status == http.StatusNotFound {
 			return &http.Response{StatusCode: http.StatusNoContent, Header: http.Header{}, Body: http.NoBody}, nil
 		}
-		if attempt == 1 && len(c.nodes) > 1 { // A long wait for one node must leave time for the others.
-			deadline = time.Now().Add(c.retryTimeout)
+		if r.isLive && hasWaited(err, time.Since(sentAt)) {
+			p = patience{limit: c.retryTimeout}
 		}
-		if attempt >= len(c.nodes) && isNoLeader(err) && c.allowStale && r.canReadLocally && !c.Stale() {
+		p.fail(time.Since(sentAt) - moves.sentFor(sentAt))
+		if p.failures >= len(c.nodes) && isNoLeader(err) && c.allowStale && r.canReadLocally && !c.Stale() {
 			c.readsLocally.Store(true)
 			continue
 		}
@@ -179,14 +196,14 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 		} else if noLeader != nil && isDialError(err) {
 			err = noLeader // It explains more than the nodes that are down. Neither request was executed.
 		}
-		wait := max(retryPause(pauses+1), responseIn(err).RetryAfter)
+		wait := max(p.nextPause(), responseIn(err).RetryAfter)
 		if ctx.Err() == nil && isNodeFailure(err) {
 			c.leaveNode(turn)
-			if triedAll := attempt%len(c.nodes) == 0; !triedAll {
+			if triedAll := p.failures%len(c.nodes) == 0; !triedAll {
 				wait = 0
 			}
 		}
-		if !r.canRepeat(err) || time.Now().Add(wait).After(deadline) {
+		if r.isOnce || !r.canRepeat(err) || !p.allows(wait) {
 			return nil, r.finalError(ctx, err)
 		}
 		if c.retrying != nil && ctx.Err() == nil && isNodeFailure(err) && time.Since(start)+wait > retryNoticeAfter {
@@ -196,26 +213,12 @@ func (c *Client) do(ctx context.Context, r request) (*http.Response, error) {
 			return nil, r.finalError(ctx, err)
 		}
 		uncertain = uncertain || !notExecuted(err)
-		if wait > 0 {
-			pauses++
-		}
 	}
-}
-
-// retryPause returns the pause after a number of failures in a row. Its random part keeps clients apart.
-func retryPause(failures int) time.Duration {
-	pause := retryPauses.After(failures)
-	return pause + rand.N(pause)
 }
 
 // send sends a request once, to the node of a turn. It returns an *Error if the status is not a
 // success.
-func (c *Client) send(ctx context.Context, r request, turn uint64, authorization string) (*http.Response, error) {
-	if r.attemptTimeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, r.attemptTimeout, errAttemptTimeout)
-		defer cancel()
-	}
+func (c *Client) send(ctx context.Context, r request, turn uint64, moves *watch, authorization string) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, r.method, r.url, bytes.NewReader(r.body))
 	if err != nil {
 		return nil, err
@@ -229,10 +232,7 @@ func (c *Client) send(ctx context.Context, r request, turn uint64, authorization
 	if authorization != "" {
 		req.Header.Set("Authorization", authorization)
 	}
-	res, err := c.sendWatched(req, turn)
-	if err != nil && errors.Is(context.Cause(ctx), errAttemptTimeout) {
-		err = fmt.Errorf("%s: %w", node.Host, errAttemptTimeout)
-	}
+	res, err := c.sendWatched(req, r, turn, moves)
 	if err != nil {
 		return nil, err
 	}

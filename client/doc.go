@@ -4,6 +4,7 @@
 //	if err != nil {
 //		return err
 //	}
+//	defer c.Close()
 //	options := client.AppendOptions{ContentType: "application/json"}
 //	_, err = c.Append(ctx, "chat/room-1", []byte(`{"text":"hello"}`), options)
 //	if err != nil {
@@ -34,6 +35,9 @@
 // and deletions are always safe to repeat. An append is safe to repeat if it has a Producer, because
 // the server then stores the data only once, or if the server did not receive it or rejected it. The
 // delay between two attempts grows from 100 ms to 5 s, and is at least the Retry-After of the server.
+//
+// All timers count time without progress. The retry timeout begins with the first failure, and does not run while an
+// upload moves or a live read waits for data. An attempt fails if it moves no byte for 90 s.
 //
 // With several nodes, the client probes a node every 2 s while a request waits. If a probe has no response for
 // 3 s and another node responds, the request fails and the client changes the node. The first node may still

@@ -54,6 +54,7 @@ func (c *Client) completeHead(ctx context.Context, target string, info Info) (In
 	}
 	info.TTLSeconds, info.ExpiresAt, info.TTLAfterCloseSeconds = listed.TTLSeconds, listed.ExpiresAt, listed.TTLAfterCloseSeconds
 	info.Compact, info.RetentionBytes, info.RetentionAgeSeconds = listed.Compact, listed.RetentionBytes, listed.RetentionAgeSeconds
+	info.LeaseSeconds = listed.LeaseSeconds
 	if info.TTLSeconds != nil {
 		info.TTL = strconv.FormatUint(*info.TTLSeconds, 10)
 	}
@@ -70,8 +71,10 @@ func (c *Client) explainHead(ctx context.Context, r request, err error) error {
 	if !errors.As(err, &e) || e.Detail != "" {
 		return err
 	}
-	r.method, r.canReadLocally = http.MethodGet, false
-	res, getErr := c.sendWithToken(ctx, r, c.turn.Load())
+	ctx, cancel := c.requests.bind(ctx)
+	defer cancel(nil)
+	r.method, r.canReadLocally, r.keepsToken = http.MethodGet, false, true
+	res, getErr := c.sendWithToken(ctx, r, c.turn.Load(), new(watch))
 	if errors.As(getErr, &e) {
 		return getErr
 	}

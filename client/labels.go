@@ -20,8 +20,10 @@ type Labels string
 
 // The values of Info.CloseReason.
 const (
+	// ClosedByRequest means that the writer has finished, or that another client has stopped it.
 	ClosedByRequest = "request"
-	ClosedByLease   = "lease_expired"
+	// ClosedByLease means that the writer has not finished: its lease has expired, or it has failed.
+	ClosedByLease = "lease_expired"
 )
 
 var errNoLabels = errors.New("the server has no labels; they need Mainstem with feature level 8 on all nodes")

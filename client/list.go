@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -107,12 +108,16 @@ func (c *Client) callListing(ctx context.Context, method string, query url.Value
 }
 
 func (c *Client) callJSON(ctx context.Context, method, target string, into any) error {
-	res, err := c.do(ctx, request{method: method, url: target, idempotent: true, canReadLocally: method == http.MethodGet})
+	r := request{method: method, url: target, idempotent: true, canReadLocally: method == http.MethodGet}
+	var body []byte
+	err := c.repeatInterrupted(ctx, func() (err error) {
+		_, body, err = c.readBody(ctx, r)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	defer res.Body.Close()
-	if err := json.NewDecoder(res.Body).Decode(into); err != nil {
+	if err := json.NewDecoder(bytes.NewReader(body)).Decode(into); err != nil {
 		return fmt.Errorf("read the list of streams: %w", err)
 	}
 	return nil

@@ -346,6 +346,10 @@ func TestEachEndOfAWriter(t *testing.T) {
 			t.Fatalf("%s: got %v, want %v", name, cause, end.cause)
 		}
 		wantMessages(t, c.FollowSSE(t.Context(), name, client.Start), end.want...)
+		info, err := c.Head(t.Context(), name)
+		if want := map[bool]string{true: client.ClosedByRequest, false: client.ClosedByLease}[name == "stop"]; info.CloseReason != want {
+			t.Fatalf("%s: got the reason %q and %v, want %s", name, info.CloseReason, err, want)
+		}
 		cancel()
 	}
 }
@@ -379,4 +383,26 @@ func TestAWriterLeavesAReplacedStreamAlone(t *testing.T) {
 	wantError(t, w.Fail(), client.ErrConflict)
 	add(t, c, "s", "3", true)
 	wantMessages(t, c.Read(t.Context(), "s", client.Start), 1, 3)
+}
+
+func TestCloseEndsWritersReadersAndLaterCalls(t *testing.T) {
+	c, other := connect(t, httpapi.Config{}, nil)
+	w, err := c.NewWriter(t.Context(), "answer", client.WriterOptions{Lease: time.Hour, Will: "lost"})
+	must(t, err)
+	create(t, c, "s", "1")
+	for _, err = range c.FollowSSE(t.Context(), "s", client.Start) {
+		if err == nil {
+			go c.Close()
+		}
+	}
+	wantError(t, err, client.ErrClientClosed)
+	wantError(t, w.Write(1), client.ErrClientClosed)
+	wantMessages(t, other.Read(t.Context(), "answer", client.Start), "lost")
+	must(t, c.Close())
+	_, err = c.Append(t.Context(), "s", []byte("2"), client.AppendOptions{ContentType: "application/json"})
+	if !errors.Is(err, client.ErrClientClosed) || errors.Is(err, client.ErrOutcomeUnknown) {
+		t.Fatalf("got %v", err)
+	}
+	_, err = c.NewWriter(t.Context(), "late", client.WriterOptions{})
+	wantError(t, err, client.ErrClientClosed)
 }

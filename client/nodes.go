@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,10 +19,7 @@ const (
 	probeTimeout  = 3 * time.Second
 )
 
-var (
-	errHangs          = errors.New("the node has stopped responding; it may still execute the request")
-	errAttemptTimeout = errors.New("the node has not responded in time; it may still execute the request")
-)
+var errHangs = errors.New("the node has stopped responding; it may still execute the request")
 
 // node is one server of a cluster.
 type node struct {
@@ -89,29 +85,42 @@ func (c *Client) nodeAt(turn uint64) *node { return c.nodes[turn%uint64(len(c.no
 // leaveNode selects the next node, unless a concurrent request has already ended the turn.
 func (c *Client) leaveNode(turn uint64) { c.turn.CompareAndSwap(turn, turn+1) }
 
-// sendWatched sends a request, and cancels it if its node hangs before the caller has closed the response. A
-// timeout could not distinguish such a node from a long-poll or a large transfer.
-func (c *Client) sendWatched(req *http.Request, turn uint64) (*http.Response, error) {
-	if len(c.nodes) == 1 {
-		return c.http.Do(req)
-	}
+// sendWatched sends a request, and cancels it if it makes no progress before the caller has closed the response. With
+// several nodes, probes notice a node that hangs much earlier. A timeout could not distinguish it from a long-poll.
+func (c *Client) sendWatched(req *http.Request, r request, turn uint64, moves *watch) (*http.Response, error) {
 	ctx, cancel := context.WithCancelCause(req.Context())
-	go func() { // ends with the request, or after the probes that have begun
-		for tasks.Sleep(ctx, probeInterval) == nil {
-			if c.hangs(ctx, c.nodeAt(turn)) {
-				c.leaveNode(turn)
-				cancel(errHangs)
+	giveUp := func(cause error) {
+		c.leaveNode(turn)
+		cancel(cause)
+	}
+	if r.silence == 0 && c.ownsHTTP { // Another HTTP client can permit longer long-polls.
+		r.silence = silenceMax
+	}
+	moves.begin(req, r.body, r.silence, func() { giveUp(silenceError{}) })
+	if len(c.nodes) > 1 {
+		go func() { // ends with the request, or after the probes that have begun
+			for tasks.Sleep(ctx, probeInterval) == nil {
+				probedAt := time.Now()
+				// On a slow link, a transfer can keep the probe from arriving.
+				if c.hangs(ctx, c.nodeAt(turn)) && !moves.hasMovedSince(probedAt.Add(-probeInterval/2)) {
+					giveUp(errHangs)
+				}
 			}
-		}
-	}()
+		}()
+	}
 	res, err := c.http.Do(req.WithContext(ctx))
+	moves.endUpload()
 	if err != nil {
-		if cancel(nil); errors.Is(context.Cause(ctx), errHangs) {
+		cancel(nil)
+		if cause := context.Cause(ctx); errors.Is(cause, errHangs) {
 			err = fmt.Errorf("%s: %w", req.URL.Host, errHangs)
+		} else if u, ok := errors.AsType[*url.Error](err); ok && errors.Is(cause, silenceError{}) {
+			u.Err = cause
 		}
 		return nil, err
 	}
-	res.Body = watchedBody{res.Body, cancel}
+	body := receivedBody{res.Body, moves, moves.timer, func() error { return context.Cause(ctx) }}
+	res.Body = endingBody{body, func() { cancel(nil) }}
 	return res, nil
 }
 
@@ -126,21 +135,12 @@ func (c *Client) probe(ctx context.Context, n *node) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if time.Since(n.probedAt) >= probeInterval {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+		ctx, end := c.requests.bind(context.WithoutCancel(ctx))
+		defer end(nil)
+		ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		n.probeErr = Probe(ctx, c.http.Transport, n.url)
 		n.probedAt = time.Now()
 	}
 	return n.probeErr
-}
-
-// watchedBody ends the probes for a request when it is closed.
-type watchedBody struct {
-	io.ReadCloser
-	cancel context.CancelCauseFunc
-}
-
-func (b watchedBody) Close() error {
-	defer b.cancel(nil)
-	return b.ReadCloser.Close()
 }

@@ -186,7 +186,7 @@ func (r *reader) url(live string) string {
 
 // readChunk returns the data after the offset. With r.waits, it waits for new data, for as long as the server allows.
 func (r *reader) readChunk(ctx context.Context) (Chunk, error) {
-	req := request{method: http.MethodGet, idempotent: true}
+	req := request{method: http.MethodGet, idempotent: true, isLive: r.waits}
 	if r.waits {
 		req.url = r.url("long-poll")
 	} else {
@@ -244,21 +244,26 @@ func (c *Client) readBody(ctx context.Context, r request) (http.Header, []byte, 
 	return res.Header, data, nil
 }
 
-// repeatInterrupted calls read again while it returns an *interruptedError. The retry timeout begins with the first
-// failure, because a live read can wait for longer than that.
+// repeatInterrupted calls read again while it returns an *interruptedError. Such a response has made progress until it
+// broke, so only its silence counts towards the retry timeout.
 func (c *Client) repeatInterrupted(ctx context.Context, read func() error) error {
-	var deadline time.Time
-	for failures := 1; ; failures++ {
+	for p := (patience{limit: c.retryTimeout}); ; {
 		err := read()
 		if !errors.As(err, new(*interruptedError)) {
 			return err
 		}
-		if failures == 1 {
-			deadline = time.Now().Add(c.retryTimeout)
+		var idle time.Duration
+		if errors.Is(err, silenceError{}) {
+			idle = silenceMax
 		}
-		pause := retryPause(failures)
-		if time.Now().Add(pause).After(deadline) || tasks.Sleep(ctx, pause) != nil {
-			return cmp.Or(context.Cause(ctx), err)
+		p.fail(idle)
+		pause := p.nextPause()
+		ctx, cancel := c.requests.bind(ctx)
+		isOver := !p.allows(pause) || tasks.Sleep(ctx, pause) != nil
+		err = cmp.Or(context.Cause(ctx), err)
+		cancel(nil)
+		if isOver {
+			return err
 		}
 	}
 }

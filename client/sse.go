@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"time"
 )
 
 // controlEvent is the data of the event that follows each data event (§5.8).
@@ -28,9 +27,7 @@ var errNoEvents = errors.New("the server has sent no event")
 // readEvents passes on the chunks of one SSE response. Data counts only together with its control event, so a
 // response can end at any byte. The error is an *interruptedError if the response had no chunk.
 func (r *reader) readEvents(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	res, err := r.client.do(ctx, request{method: http.MethodGet, url: r.url("sse"), idempotent: true})
+	res, err := r.client.do(ctx, request{method: http.MethodGet, url: r.url("sse"), idempotent: true, isLive: true})
 	if err != nil {
 		return err
 	}
@@ -39,7 +36,7 @@ func (r *reader) readEvents(ctx context.Context) error {
 		return fmt.Errorf("the response to GET %s is no event stream; use Follow", res.Request.URL.Redacted())
 	}
 	isBase64 := res.Header.Get("Stream-Sse-Data-Encoding") == "base64"
-	events := bufio.NewReader(silenceLimit{res.Body, cancel})
+	events := bufio.NewReader(res.Body)
 	var data [][]byte // of the events since the last control event
 	for hasChunks := false; !r.isDone; {
 		kind, text, err := nextEvent(events)
@@ -126,15 +123,4 @@ func nextEvent(in *bufio.Reader) (kind string, data []byte, err error) {
 			data = append(append(data, value...), '\n')
 		}
 	}
-}
-
-// silenceLimit cancels a response that has neither events nor comments for too long. Its connection is probably lost.
-type silenceLimit struct {
-	body   io.Reader
-	cancel func()
-}
-
-func (s silenceLimit) Read(p []byte) (int, error) {
-	defer time.AfterFunc(headerTimeout, s.cancel).Stop()
-	return s.body.Read(p)
 }

@@ -32,6 +32,8 @@ type Info struct {
 	// CloseReason is ClosedByRequest or ClosedByLease, if the server has recorded one. Only Head and List return it.
 	CloseReason string `json:"close_reason,omitempty"`
 
+	LeaseSeconds uint64 `json:"lease_seconds,omitempty"` // of the writer of an open stream; only from Head and List
+
 	TTLAfterCloseSeconds uint64 `json:"ttl_after_close_seconds,omitempty"` // see CreateOptions
 
 	Compact             string `json:"compact,omitempty"` // see CreateOptions
@@ -60,8 +62,8 @@ func infoFromHeader(name string, h http.Header) Info {
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
 		Labels: Labels(h.Get("Stream-Labels")), CloseReason: h.Get("Stream-Close-Reason"),
-		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"),
-		Horizon:              h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
+		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"), LeaseSeconds: number("Stream-Lease"),
+		Horizon: h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
 	}
 	if h.Get("Stream-TTL") != "" {
 		info.TTLSeconds = new(number("Stream-TTL"))
@@ -205,6 +207,7 @@ type AppendOptions struct {
 	Seq         string    // Stream-Seq; "" for none
 	IfMatch     string    // append only if the tail is at this offset, or Start for an empty stream; also Info.ETag; "" for any
 	Close       bool      // close the stream after the append
+	CloseReason string    // with Close: ClosedByLease reports a failure; other servers and older nodes ignore it
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 	Labels      Labels    // change together with the append
 }
@@ -244,6 +247,7 @@ func (options AppendOptions) header() http.Header {
 	}
 	if options.Close {
 		h.Set("Stream-Closed", "true")
+		setUnlessEmpty(h, "Stream-Close-Reason", options.CloseReason)
 	}
 	return h
 }

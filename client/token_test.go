@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -101,5 +102,36 @@ func TestRequestsWaitForASourceThatRenewsItsTokenLate(t *testing.T) {
 				t.Fatalf("%+v: got %v and %d appends after %s", step, err, stored, time.Since(start))
 			}
 		}
+	})
+}
+
+func TestForbiddenCallsShareFewTokens(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		granted, calls := "a", 0
+		c := transportFunc(func(r *http.Request) (int, error) {
+			if r.Header.Get("Authorization") != "Bearer "+path.Base(r.URL.Path) {
+				return http.StatusForbidden, nil
+			}
+			return http.StatusOK, nil
+		}).client(t, Config{Token: func(context.Context) (string, error) { calls++; return granted, nil }})
+		head := func(name string, want error, wantCalls int) {
+			t.Helper()
+			if _, err := c.Head(t.Context(), name); !errors.Is(err, want) || calls != wantCalls {
+				t.Fatalf("%s: got %v and %d calls, want %v and %d", name, err, calls, want, wantCalls)
+			}
+		}
+		for i, name := range []string{"a", "b", "c", "d"} { // A token that helps is free.
+			granted = name
+			head(name, nil, i+1)
+		}
+		head("e", ErrPermission, 5)
+		granted = "e"
+		head("e", nil, 6)
+		for range 20 {
+			head("f", ErrPermission, 7)
+		}
+		granted = "f"
+		time.Sleep(forbiddenPause)
+		head("f", nil, 8)
 	})
 }

@@ -25,6 +25,9 @@ const NoLease time.Duration = -1
 
 var errWriterEnded = fmt.Errorf("the writer has ended; write before Close, Fail or Release: %w", ErrClosed)
 
+// failure closes the stream of a writer that has not finished.
+var failure = AppendOptions{ContentType: jsonType, Close: true, CloseReason: ClosedByLease}
+
 // WriterOptions configures a Writer.
 type WriterOptions struct {
 	// Create describes the stream. Its content type is application/json.
@@ -38,7 +41,7 @@ type WriterOptions struct {
 }
 
 // Writer appends JSON messages to one stream, each exactly once and in order. It joins the messages that arrive
-// during a request into one append, and renews a lease while it has none. It is safe for concurrent use.
+// during a request into one append, and renews a lease while no append does. It is safe for concurrent use.
 //
 // End it with Close, Fail or Release. Only the first of these calls has an effect, so a caller can defer Fail.
 type Writer struct {
@@ -55,7 +58,7 @@ type Writer struct {
 	stored     int  // number of messages
 	tail       Info // after the last stored message
 	ending     ending
-	lastLabels Labels // change with the close
+	last       AppendOptions // of the append that closes the stream
 	hasEnded   bool
 	result     error
 }
@@ -78,9 +81,12 @@ func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptio
 		return nil, err
 	}
 	w := &Writer{sender: s, wake: make(chan struct{}, 1), done: make(chan struct{})}
-	w.ctx, w.cancel = context.WithCancelCause(ctx)
+	w.ctx, w.cancel = c.writers.bind(ctx)
 	w.changed = sync.NewCond(&w.mu)
-	go w.run()
+	if !c.writers.start(w.run) {
+		w.run() // It closes the stream with the will.
+		return nil, ErrClientClosed
+	}
 	return w, nil
 }
 
@@ -125,22 +131,25 @@ func (w *Writer) Flush() (Info, error) {
 }
 
 // Close stores the waiting messages and closes the stream.
-func (w *Writer) Close() error { return w.end(closing, "") }
+func (w *Writer) Close() error { return w.CloseWithLabels("") }
 
 // CloseWithLabels is like Close, and changes labels together with the close.
-func (w *Writer) CloseWithLabels(change Labels) error { return w.end(closing, change) }
+func (w *Writer) CloseWithLabels(change Labels) error {
+	return w.end(closing, AppendOptions{Close: true, Labels: change})
+}
 
-// Fail stores the waiting messages and the will, and closes the stream. Readers then need not wait for the lease.
-func (w *Writer) Fail() error { return w.end(closing, "", w.will...) }
+// Fail stores the waiting messages and the will, and closes the stream with the reason ClosedByLease. Readers and
+// lists then see what they would see after the lease, and need not wait for it.
+func (w *Writer) Fail() error { return w.end(closing, failure, w.will...) }
 
 // Release stores the waiting messages and ends the lease. The stream remains open for another writer.
-func (w *Writer) Release() error { return w.end(releasing, "") }
+func (w *Writer) Release() error { return w.end(releasing, AppendOptions{}) }
 
-func (w *Writer) end(how ending, labels Labels, last ...[]byte) error {
+func (w *Writer) end(how ending, last AppendOptions, messages ...[]byte) error {
 	w.mu.Lock()
 	if w.ending == notEnding && !w.hasEnded {
-		w.ending, w.lastLabels = how, labels
-		w.enqueue(last...)
+		w.ending, w.last = how, last
+		w.enqueue(messages...)
 	}
 	w.mu.Unlock()
 	<-w.done
@@ -172,15 +181,15 @@ func (w *Writer) run() {
 	w.changed.Broadcast()
 }
 
-// sendAll sends one request at a time until the writer ends, so a heartbeat never follows the end of the lease.
+// sendAll takes one step at a time until the writer ends, so a heartbeat never follows the end of the lease.
 func (w *Writer) sendAll() error {
 	for {
 		w.mu.Lock()
-		waiting, how, labels := w.queue, w.ending, w.lastLabels
+		waiting, how, last := w.queue, w.ending, w.last
 		w.mu.Unlock()
 		switch {
 		case len(waiting) > 0 || how == closing:
-			count, tail, err := w.sendMessages(w.ctx, waiting, how == closing, labels)
+			count, tail, err := w.sendMessages(w.ctx, waiting, last)
 			if err != nil {
 				return err
 			}

@@ -21,7 +21,7 @@ type sender struct {
 	lease             http.Header // nil without a lease
 	will              [][]byte    // no message or one
 	heartbeatInterval time.Duration
-	attemptTimeout    time.Duration // A node that hangs must leave time to reach another one. 0 without a lease.
+	silence           time.Duration // A node that hangs must leave time to reach another one. 0 without a lease.
 
 	producer      Producer // of the next append
 	batchBytesMax int
@@ -71,7 +71,7 @@ func (s *sender) setLease(options WriterOptions) error {
 	if s.will != nil {
 		s.lease.Set("Stream-Will", string(arrayOf(s.will)))
 	}
-	s.heartbeatInterval, s.attemptTimeout = min(heartbeatIntervalMax, lease/4), lease/3
+	s.heartbeatInterval, s.silence = min(heartbeatIntervalMax, lease/4), min(silenceMax, lease/3)
 	if ttl := options.Create.TTL; ttl >= time.Second { // A heartbeat also renews the TTL.
 		s.heartbeatInterval = min(s.heartbeatInterval, ttl/4)
 	}
@@ -90,25 +90,57 @@ func escapeToASCII(text []byte) (escaped []byte) {
 	return escaped
 }
 
-// sendMessages appends as many messages as fit into one request. With closes, the last message closes the stream
-// and changes the labels.
-func (s *sender) sendMessages(ctx context.Context, messages [][]byte, closes bool, labels Labels) (count int, tail Info, err error) {
+// sendMessages appends as many messages as fit into one request. The request with the last message has the
+// options last.
+func (s *sender) sendMessages(ctx context.Context, messages [][]byte, last AppendOptions) (count int, tail Info, err error) {
 	for {
 		size := len("[")
 		for count = 0; count < len(messages) && (count == 0 || size+len(messages[count]) < s.batchBytesMax); count++ {
 			size += len(messages[count]) + len(",")
 		}
-		options := AppendOptions{ContentType: jsonType, Producer: &s.producer, Close: closes && count == len(messages)}
-		if options.Close {
-			options.Labels = labels
+		var options AppendOptions
+		if count == len(messages) {
+			options = last
 		}
+		options.ContentType, options.Producer = jsonType, &s.producer
+		stopHeartbeats := s.renewMeanwhile(ctx)
 		tail, err = s.post(ctx, options.header(), messages[:count])
+		stopHeartbeats()
 		if count > 1 && responseIn(err).isBodyTooLarge() {
 			s.batchBytesMax = size / 2
 			continue
 		}
 		s.producer.Seq++
 		return count, tail, err
+	}
+}
+
+// renewMeanwhile sends heartbeats until the caller stops them, because an upload can take longer than the lease. stop
+// waits for a running heartbeat, which could otherwise start the lease again after its release.
+func (s *sender) renewMeanwhile(ctx context.Context) (stop func()) {
+	if s.lease == nil {
+		return func() {}
+	}
+	stopped, done := make(chan struct{}), make(chan struct{})
+	first := time.AfterFunc(s.heartbeatInterval, func() {
+		defer close(done)
+		for {
+			// The append reports all failures. A heartbeat is therefore sent once, and cannot delay it for long.
+			r := s.request(s.lease.Clone(), nil)
+			r.isOnce = true
+			_, _ = s.client.change(ctx, s.name, r)
+			select {
+			case <-stopped:
+				return
+			case <-time.After(s.heartbeatInterval):
+			}
+		}
+	})
+	return func() {
+		close(stopped)
+		if !first.Stop() {
+			<-done
+		}
 	}
 }
 
@@ -128,16 +160,20 @@ func (s *sender) sendRelease(ctx context.Context) (err error) {
 func (s *sender) sendWill(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
 	defer cancel()
-	_, _ = s.post(ctx, AppendOptions{ContentType: jsonType, Close: true}.header(), s.will)
+	_, _ = s.post(ctx, failure.header(), s.will)
 }
 
 func (s *sender) post(ctx context.Context, h http.Header, messages [][]byte) (Info, error) {
+	return s.client.change(ctx, s.name, s.request(h, messages))
+}
+
+func (s *sender) request(h http.Header, messages [][]byte) request {
 	maps.Copy(h, s.binding)
-	r := request{method: http.MethodPost, header: h, idempotent: true, attemptTimeout: s.attemptTimeout}
+	r := request{method: http.MethodPost, header: h, idempotent: true, silence: s.silence}
 	if len(messages) > 0 {
 		r.body = arrayOf(messages)
 	}
-	return s.client.change(ctx, s.name, r)
+	return r
 }
 
 // explainClosed tells the end of the lease from a stop by another client. It returns other errors unchanged,

@@ -1,7 +1,8 @@
 //go:build !linux
 
-package objectstore
+package unsent
 
 import "syscall"
 
-func limitUnsent(string, string, syscall.RawConn) error { return nil }
+// Limit is a Control function for net.Dialer. It has an effect only on Linux.
+func Limit(string, string, syscall.RawConn) error { return nil }

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"mainstem/internal/unsent"
 )
 
 // LocationHelp describes the locations that OpenForWriting and OpenForReading accept.
@@ -110,7 +112,7 @@ func newTransport() (*http.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport.DialContext = (&net.Dialer{Timeout: 30 * time.Second, Control: limitUnsent}).DialContext
+	transport.DialContext = (&net.Dialer{Timeout: 30 * time.Second, Control: unsent.Limit}).DialContext
 	return transport, nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"mainstem/internal/unsent"
 )
 
 func TestTheKernelKeepsLittleOfAnUpload(t *testing.T) {
@@ -26,7 +28,7 @@ func TestTheKernelKeepsLittleOfAnUpload(t *testing.T) {
 	must(err)
 	var got int
 	must(socket.Control(func(fd uintptr) { got, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT) }))
-	if err != nil || got != unsentBytesMax {
-		t.Fatalf("got %d, %v, want %d", got, err, unsentBytesMax)
+	if err != nil || got != unsent.BytesMax {
+		t.Fatalf("got %d, %v, want %d", got, err, unsent.BytesMax)
 	}
 }
