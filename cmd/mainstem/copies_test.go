@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -69,7 +70,8 @@ func describeAll(t *testing.T, base string) map[string]string {
 		check(err)
 		var b strings.Builder
 		expires, _ := time.Parse(time.RFC3339, s.ExpiresAt)
-		fmt.Fprintln(&b, s.ContentType, s.Closed, expires.UnixMilli(), s.Compact, s.RetentionBytes, s.RetentionAgeSeconds, s.Labels)
+		fmt.Fprintln(&b, s.ContentType, s.Closed, expires.UnixMilli(), s.Compact, s.RetentionBytes, s.RetentionAgeSeconds, s.Labels,
+			s.CloseReason, s.TTLAfterCloseSeconds)
 		if s.TTLSeconds != nil {
 			fmt.Fprintln(&b, *s.TTLSeconds)
 		}
@@ -122,6 +124,8 @@ func createStreamsAtLimits(t *testing.T, base string, bodyMax int) {
 		"longest-ttl":     {"a/b", nil, []string{"Stream-TTL", "9007199254"}},
 		"last-expiry":     {"a/b", nil, []string{"Stream-Expires-At", "9999-12-31T23:59:59.999-23:59"}},
 		"closed":          {copyJSON, nil, []string{"Stream-Closed", "true"}},
+		"failed":          {copyJSON, nil, []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}},
+		"after-close":     {copyJSON, nil, []string{"Stream-TTL-After-Close", "600", "Stream-Labels", "state=running"}},
 		"retention": {"a/b", []string{"x"},
 			[]string{"Stream-Retention-Bytes", "9007199254740991", "Stream-Retention-Age", "9007199254"}},
 		"retained-append": {"a/b", []string{text(bodyMax)}, []string{"Stream-Retention-Bytes", "1"}},
@@ -178,6 +182,84 @@ func TestAllCommandsCopyStreamsAtTheLimits(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
+	_, from := dev(t)
+	streamRequest(t, "PUT", from+"/failed", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
+	streamRequest(t, "PUT", from+"/running", "", "Stream-Lease", "3600")
+	first := streamRequest(t, "PUT", from+"/trimmed", "a")
+	streamRequest(t, "POST", from+"/trimmed", "b", "Content-Type", "application/octet-stream", "Stream-Checkpoint", "b")
+	streamRequest(t, "PATCH", from+"/trimmed", "", "Stream-Earliest-Offset", first)
+	streamRequest(t, "PUT", from+"/fork", "", "Stream-Forked-From", "/v1/stream/running")
+	ofOriginals, ofTarget := []string{"running has a writer", "trimmed was trimmed", "fork is a fork"}, "failed was closed because"
+	wanted := map[string][]string{"export": ofOriginals, "import": {ofTarget}, "migrate": append(ofOriginals, ofTarget),
+		"restore": append(ofOriginals, ofTarget, "trimmed has checkpoints")}
+	commands := copyCommands(t, from)
+	commands["export"] = []string{"export"}
+	_, to := dev(t)
+	older := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		r.Header.Del("Stream-Close-Reason")
+		server.ServeHTTP(w, r)
+	})
+	for name, args := range commands {
+		url := map[bool]string{true: from, false: older}[name == "export"]
+		_, notes, code := tool(t, url, "", append(args, "--url", url)...)
+		isMissing := func(text string) bool { return !strings.Contains(notes, text) }
+		if code != 0 || slices.ContainsFunc(wanted[name], isMissing) || strings.Count(notes, "warning:") != len(wanted[name]) {
+			t.Errorf("%s: got exit %d, %s; want the warnings %q", name, code, notes, wanted[name])
+		}
+		for copied := range describeAll(t, to) {
+			streamRequest(t, "DELETE", to+"/"+copied, "")
+		}
+	}
+}
+
+func TestACopyHasTheEndOfAStreamThatFailsWhileItIsRead(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	failing := intercepted(t, from, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
+		if r.Method == http.MethodGet && strings.HasSuffix(r.URL.Path, "/s") {
+			streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired",
+				"Stream-Labels", "state=failed&draft=")
+		}
+		server.ServeHTTP(w, r)
+	})
+	for _, copyAll := range []func(){
+		func() { works(t, to, works(t, failing, "", "", "export"), "", "import") },
+		func() { works(t, to, "", "", "import", "--from", failing) },
+	} {
+		streamRequest(t, "PUT", from+"/s", "a", "Stream-Labels", "state=running&draft=1")
+		copyAll()
+		wantStreams(t, to, describeAll(t, from))
+		streamRequest(t, "DELETE", from+"/s", "")
+		streamRequest(t, "DELETE", to+"/s", "")
+	}
+}
+
+func TestACopyFollowsTheLifetimeAndTheRetention(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	streamRequest(t, "PUT", from+"/s", "a", "Stream-TTL", "600", "Stream-Retention-Age", "600")
+	works(t, to, "", "", "import", "--from", from)
+	for _, change := range [][]string{
+		{"Stream-TTL", "none", "Stream-Retention-Age", "none", "Stream-Retention-Bytes", "1000"},
+		{"Stream-Expires-At", "2999-01-01T00:00:00+02:00"}, {"Stream-TTL-After-Close", "900"},
+		{"Stream-TTL", "none", "Stream-TTL-After-Close", "800"}, {"Stream-TTL", "700"},
+	} {
+		streamRequest(t, "PATCH", from+"/s", "", change...)
+		works(t, to, "", "", "import", "--from", from)
+		wantStreams(t, to, describeAll(t, from))
+	}
+}
+
+func TestImportRejectsAnUnknownCloseReason(t *testing.T) {
+	_, to := dev(t)
+	file := `{"format_version":1,"streams":[{"name":"a","config":{},"messages":[],"closed":true,"close_reason":"tired"}]}`
+	if _, notes, code := tool(t, to, file, "import"); code == 0 || !strings.Contains(notes, `the close_reason is "tired"`) {
+		t.Fatalf("got exit %d, %s", code, notes)
+	}
+	wantStreams(t, to, nil)
 }
 
 func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {

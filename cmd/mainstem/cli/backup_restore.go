@@ -34,6 +34,7 @@ type backupRestore struct {
 
 	// For single streams.
 	streams     []string
+	losses      *migrate.Losses
 	prefix      string
 	onConflict  conflictPolicy
 	into        *target
@@ -51,9 +52,8 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"cluster, which contains all data of the backup. Start this node, and then the other nodes with --join " +
 			"and its address. If the command is interrupted, run it again.\n\n" +
 			"With --streams and --into, the command creates streams on a running server and appends the data of the " +
-			"backup. The new streams have new offsets, and forks are independent of their sources. Producers and " +
-			"subscriptions are not restored. Without --into or --context, the URL variables or the current " +
-			"context select the server.\n\n" +
+			"backup. Without --into or --context, the URL variables or the current " +
+			"context select the server. " + migrate.NotCopied + "\n\n" +
 			objectstore.LocationHelp,
 		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem --node-id a --peer-addr 10.0.0.1:4438\n" +
 			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ --into " + defaultStreamURL,
@@ -150,6 +150,7 @@ func (r *backupRestore) restoreStreams(ctx context.Context, c *backup.Chain) err
 	if err != nil {
 		return err
 	}
+	r.losses = r.newLosses()
 	patterns := make([]stream.Pattern, len(r.streams))
 	for i, text := range r.streams {
 		if patterns[i], err = stream.ParsePattern(text); err != nil {
@@ -201,8 +202,9 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 	if err != nil {
 		return false, err
 	}
-	messages := func(add func([]byte) error) (bool, error) {
-		return s.State.Closed, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
+	messages := func(add func([]byte) error) (migrate.End, error) {
+		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String()}
+		return end, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
 			written(len(data))
 			if s.State.ContentType.JSON() { // In the backup, a comma follows each message.
 				data = slices.Concat([]byte{'['}, bytes.TrimSuffix(data, []byte{','}), []byte{']'})
@@ -210,7 +212,27 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 			return migrate.EachMessage(options.ContentType, data, add)
 		})
 	}
-	return r.onConflict.create(ctx, to, migrate.Stream{Name: name, Options: options, Messages: messages}, r.progress)
+	copied := migrate.Stream{Name: name, Options: options, Messages: messages, Losses: r.losses}
+	restored, err = r.onConflict.create(ctx, to, copied, r.progress)
+	if restored {
+		r.checkLosses(s)
+	}
+	return restored, err
+}
+
+// checkLosses reports what the copy of a stream lacks.
+func (r *backupRestore) checkLosses(s backup.Stream) {
+	original := client.Info{Name: string(s.Name), Closed: s.State.Closed, LeaseSeconds: s.State.Lease.Seconds}
+	if s.State.IsTrimmed() {
+		original.Earliest = s.State.EarliestOffset().String()
+	}
+	if s.State.Origin != nil {
+		original.ForkedFrom = string(s.State.Origin.Source)
+	}
+	r.losses.Check(original)
+	if len(s.State.Checkpoints) > 0 {
+		r.losses.Report(migrate.LostCheckpoints, original.Name)
+	}
 }
 
 // createOptionsOf returns the properties of a stream in a backup.

@@ -28,6 +28,7 @@ type exporter struct {
 
 	client   *client.Client
 	file     *migrate.ExportWriter
+	losses   *migrate.Losses
 	bar      progress
 	messages uint64
 	bytes    int64
@@ -40,8 +41,7 @@ func newExportCommand(in Invocation) *cobra.Command {
 		Short: "Write streams to a file",
 		Long: "Write all or some streams with their messages to a file, which `mainstem import` and " +
 			"durable-streams-server can read. The export needs the permission to read. It contains each stream as " +
-			"it is when the command reads it. Offsets, producers and subscriptions are not exported; use `mainstem " +
-			"backup` to keep them.\n\n" +
+			"it is when the command reads it. `mainstem backup` keeps everything.\n\n" + migrate.NotCopied + "\n\n" +
 			exitCodeHelp,
 		Example: "  mainstem export --output streams.json\n" +
 			"  mainstem export --prefix room/ | gzip > rooms.json.gz",
@@ -60,7 +60,7 @@ func (e *exporter) run(ctx context.Context) (err error) {
 	if e.prefix != "" && len(e.names) > 0 {
 		return errors.New("use --prefix or --stream, not both")
 	}
-	e.allowStale = true
+	e.allowStale, e.losses = true, e.newLosses()
 	if e.client, err = e.connect(ctx); err != nil {
 		return err
 	}
@@ -80,6 +80,11 @@ func (e *exporter) run(ctx context.Context) (err error) {
 	e.json = e.json && e.output != "" // The standard output contains only the export.
 	return e.printResult(map[string]any{"streams": e.file.Streams(), "messages": e.messages},
 		"exported %d streams with %d messages", e.file.Streams(), e.messages)
+}
+
+// newLosses returns the warnings of a command that copies streams.
+func (n *notes) newLosses() *migrate.Losses {
+	return migrate.NewLosses(func(err error) { n.note("%v", err) })
 }
 
 // writeOutput calls write with a new file, or with the standard output if path is "". The file
@@ -162,6 +167,7 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) (err erro
 	}
 	switch status := rejectionOf(err).Status; {
 	case err == nil:
+		e.losses.Check(info)
 		return nil
 	case e.file.Streams() == written && (status == http.StatusNotFound || status == http.StatusGone):
 		e.note("%s was deleted meanwhile", info.Name)
@@ -173,7 +179,7 @@ func (e *exporter) exportStream(ctx context.Context, info client.Info) (err erro
 // messagesOf returns the messages of a stream on a server, at least up to info.Next. A cache can respond with a chunk
 // that was the last one a minute ago, or with one of an earlier stream with this name.
 func messagesOf(ctx context.Context, c *client.Client, info client.Info) migrate.Messages {
-	return func(add func([]byte) error) (closed bool, err error) {
+	return func(add func([]byte) error) (migrate.End, error) {
 		last, err := readToTail(ctx, c, info, client.Start, add)
 		for err == nil && last.Next < info.Next {
 			from := last.Next
@@ -182,7 +188,10 @@ func messagesOf(ctx context.Context, c *client.Client, info client.Info) migrate
 				err = migrate.ErrShort
 			}
 		}
-		return last.Closed || info.Closed && last.Next == info.Next, err
+		if err != nil {
+			return migrate.End{}, err
+		}
+		return migrate.EndOf(ctx, c, info, last.Closed || info.Closed && last.Next == info.Next)
 	}
 }
 

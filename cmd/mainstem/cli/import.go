@@ -22,6 +22,7 @@ type importer struct {
 	onConflict conflictPolicy
 
 	client                      *client.Client
+	losses                      *migrate.Losses
 	imported, skipped, messages int
 }
 
@@ -32,8 +33,8 @@ func newImportCommand(in Invocation) *cobra.Command {
 		Use:   "import [NAME...]",
 		Short: "Copy streams from an export file or another server",
 		Long: "Create streams with their messages from a file that `mainstem export` or durable-streams-server has " +
-			"written. The streams get new offsets. The import needs the permissions to read, create, append and " +
-			"delete.\n\n" +
+			"written. The import needs the permissions to read, create, append and delete.\n\n" +
+			migrate.NotCopied + "\n\n" +
 			"The file can be compressed with gzip. The command checks all of it before it creates a stream, so it copies " +
 			"a pipe to a temporary file. " +
 			"If a stream of a file cannot be imported completely, the command deletes it and fails. A stream " +
@@ -72,6 +73,7 @@ func (i *importer) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer in.Close()
+	i.losses = i.newLosses()
 	if i.client, err = i.connect(ctx); err != nil {
 		return err
 	}
@@ -184,8 +186,8 @@ func (i *importer) importStream(ctx context.Context, s migrate.ExportedStream, m
 		return nil
 	}
 	count := 0
-	created, err := i.onConflict.create(ctx, i.client,
-		migrate.Stream{Name: name, Options: options, Messages: observed(messages, func([]byte) { count++ })}, i.progress)
+	created, err := i.onConflict.create(ctx, i.client, migrate.Stream{Name: name, Options: options, Losses: i.losses,
+		Messages: observed(messages, func([]byte) { count++ })}, i.progress)
 	switch {
 	case created:
 		i.imported, i.messages = i.imported+1, i.messages+count

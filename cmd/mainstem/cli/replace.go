@@ -110,7 +110,8 @@ func swapStream(ctx context.Context, c *client.Client, s migrate.Stream, old cli
 	described := migrate.Describe(old, time.Now())
 	options, _, undoErr := described.CreateOptions(time.Now())
 	if undoErr == nil {
-		_, undoErr = migrate.Stream{Name: s.Name, Options: options, Messages: previous.messages}.Create(uninterrupted, c)
+		s.Options, s.Messages = options, previous.messages
+		_, undoErr = s.Create(uninterrupted, c)
 	}
 	if undoErr != nil {
 		return "", onlyInFile(fmt.Errorf("%w; the previous stream could not be created again: %w", err, undoErr))
@@ -147,33 +148,33 @@ func (s savedStream) remove() error {
 }
 
 // messages implements migrate.Messages.
-func (s savedStream) messages(add func([]byte) error) (closed bool, err error) {
+func (s savedStream) messages(add func([]byte) error) (end migrate.End, err error) {
 	f, err := os.Open(string(s))
 	if err != nil {
-		return false, err
+		return end, err
 	}
 	defer f.Close()
 	export, err := migrate.OpenExport(f)
 	if err != nil {
-		return false, err
+		return end, err
 	}
 	var addErr error // without the position in the file
 	err = export.Read(func(_ migrate.ExportedStream, messages migrate.Messages) (err error) {
-		closed, err = messages(func(message []byte) error {
+		end, err = messages(func(message []byte) error {
 			addErr = add(message)
 			return addErr
 		})
 		return err
 	})
 	if addErr != nil {
-		return false, addErr
+		return end, addErr
 	}
-	return closed, err
+	return end, err
 }
 
 // observed returns messages that are also passed to observe.
 func observed(messages migrate.Messages, observe func(message []byte)) migrate.Messages {
-	return func(add func([]byte) error) (bool, error) {
+	return func(add func([]byte) error) (migrate.End, error) {
 		return messages(func(message []byte) error {
 			observe(message)
 			return add(message)

@@ -47,6 +47,7 @@ type streamCopy struct {
 	source, target *client.Client
 	positions      *Positions
 	info           client.Info // of the source
+	losses         *Losses
 	appended       func(bytes int)
 	batcher        *batcher
 	created        bool // This run has created the copy.
@@ -104,13 +105,38 @@ func (c *streamCopy) attempt(ctx context.Context) error {
 		return errInUse
 	case c.existing.Closed && !closed:
 		return errDiffers
-	case closed && !c.existing.Closed:
-		_, err = c.target.Append(ctx, c.info.Name, nil, client.AppendOptions{Close: true, IfMatch: c.targetOffset})
 	}
-	if err != nil {
-		return wrap("close the copy", err)
+	if err := c.copyPolicy(ctx); err != nil {
+		return wrap("change the lifetime or the retention of the copy", err)
 	}
-	return wrap("change the labels of the copy", c.copyLabels(ctx))
+	if err := c.copyLabels(ctx); err != nil {
+		return wrap("change the labels of the copy", err)
+	}
+	end, err := EndOf(ctx, c.source, c.info, closed)
+	switch {
+	case err != nil:
+		return wrap("read the source", err)
+	case c.existing.Closed:
+		end.checkReason(c.existing, c.losses)
+	case end.Closed:
+		err = end.close(ctx, c.target, c.info.Name, c.targetOffset, c.losses)
+	}
+	return wrap("close the copy", err)
+}
+
+// copyPolicy follows a change of the lifetime or the retention of the source. Otherwise, the copy of a stream that a
+// user has decided to keep would expire.
+func (c *streamCopy) copyPolicy(ctx context.Context) error {
+	change := policyOf(c.existing).changeTo(policyOf(c.info))
+	if c.created || !showsPolicy(c.info) || change == (client.UpdateOptions{}) {
+		return nil
+	}
+	_, err := c.target.Update(ctx, c.info.Name, change)
+	if IsRejection(err) {
+		c.losses.Report(lostPolicy, c.info.Name)
+		return nil
+	}
+	return err
 }
 
 // copyLabels gives the copy the labels of the source. It keeps those of the copy if the source has shown none, because
@@ -119,13 +145,7 @@ func (c *streamCopy) copyLabels(ctx context.Context) error {
 	if c.existing.Labels == c.info.Labels || c.info.Labels == "" && !c.hadLabels {
 		return nil
 	}
-	change := c.info.Labels.Map()
-	for key := range c.existing.Labels.Map() {
-		if _, isKept := change[key]; !isKept {
-			change[key] = ""
-		}
-	}
-	_, err := c.target.SetLabels(ctx, c.info.Name, client.LabelsOf(change))
+	_, err := c.target.SetLabels(ctx, c.info.Name, labelChange(c.existing.Labels, c.info.Labels))
 	return err
 }
 
@@ -219,13 +239,17 @@ func (c *streamCopy) replace(ctx context.Context, replace func(context.Context, 
 	}
 	var end position
 	size := 0
-	messages := func(add func([]byte) error) (bool, error) {
-		return c.readSource(ctx, cmp.Or(c.info.Earliest, client.Start), func(chunk client.Chunk, _ []byte) (bool, error) {
+	messages := func(add func([]byte) error) (End, error) {
+		closed, err := c.readSource(ctx, cmp.Or(c.info.Earliest, client.Start), func(chunk client.Chunk, _ []byte) (bool, error) {
 			end.Source, size = chunk.Next, size+len(chunk.Data)
 			return false, EachMessage(o.ContentType, chunk.Data, add)
 		})
+		if err != nil {
+			return End{}, err
+		}
+		return EndOf(ctx, c.source, c.info, closed)
 	}
-	if end.Target, err = replace(ctx, Stream{c.info.Name, o, messages}); err != nil {
+	if end.Target, err = replace(ctx, Stream{c.info.Name, o, messages, c.losses}); err != nil {
 		return err
 	}
 	c.appended(size)

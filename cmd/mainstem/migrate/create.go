@@ -22,16 +22,17 @@ const (
 	cleanupTimeout = 10 * time.Second
 )
 
-// Messages calls add for each message of a stream, and reports whether the stream is closed. A
+// Messages calls add for each message of a stream, and returns the state after them. A
 // message is valid JSON in a JSON stream, and any part of the data in other streams. It is valid
 // during the call.
-type Messages func(add func(message []byte) error) (closed bool, err error)
+type Messages func(add func(message []byte) error) (End, error)
 
 // Stream is a stream that must be created on a target.
 type Stream struct {
 	Name     string
 	Options  client.CreateOptions // without data
 	Messages Messages
+	Losses   *Losses
 }
 
 // ExistsError returns the error for a name that the target already has.
@@ -127,7 +128,7 @@ func (s Stream) fill(ctx context.Context, target *client.Client, tail string) (s
 		return err
 	})
 	var content []byte
-	closed, err := s.Messages(func(message []byte) (err error) {
+	end, err := s.Messages(func(message []byte) (err error) {
 		if len(content)+len(message)+len("[]") > b.bytesMax {
 			err, content = b.appendAll(content), content[:0]
 		}
@@ -137,8 +138,8 @@ func (s Stream) fill(ctx context.Context, target *client.Client, tail string) (s
 	if err == nil {
 		err = b.appendAll(content)
 	}
-	if err == nil && closed {
-		_, err = target.Append(ctx, s.Name, nil, client.AppendOptions{Close: true})
+	if err == nil && end.Closed {
+		err = end.close(ctx, target, s.Name, "", s.Losses)
 	}
 	return tail, err
 }

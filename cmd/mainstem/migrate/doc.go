@@ -20,6 +20,9 @@
 //	migration.go   passes over all streams
 //	copy.go        the copy of one stream
 //	create.go      a new stream that is complete or absent, and the size of appends
+//	end.go         the close of a copy, with its reason
+//	policy.go      changes of the lifetime and the retention
+//	losses.go      the warnings about what a copy lacks
 //	content.go     data without the boundaries of responses
 //	positions.go   the file that shortens the comparison after a restart
 //	export.go      the format of export files, and their writer

@@ -62,7 +62,8 @@ func (c ExportedConfig) contentType() string {
 
 // exportTotals contains the fields of a stream after its messages.
 type exportTotals struct {
-	Closed   bool   `json:"closed"` // The stream can be closed while it is exported.
+	End // The stream can be closed while it is exported.
+
 	Bytes    uint64 `json:"total_bytes"`
 	Messages uint64 `json:"message_count"`
 	Next     string `json:"next_offset"`
@@ -94,7 +95,7 @@ func fieldsOf(v any) []byte {
 // WriteStream writes a stream. It writes nothing if messages fails before the first message.
 func (e *ExportWriter) WriteStream(s ExportedStream, messages Messages) error {
 	begin := sync.OnceFunc(func() { e.beginStream(s) })
-	closed, err := messages(func(message []byte) error {
+	end, err := messages(func(message []byte) error {
 		begin()
 		return e.writeMessage(message)
 	})
@@ -102,7 +103,10 @@ func (e *ExportWriter) WriteStream(s ExportedStream, messages Messages) error {
 		return err
 	}
 	begin()
-	e.totals.Closed, e.totals.Next = closed, e.totals.offset()
+	if end.Reason == client.ClosedByRequest { // the default
+		end.Reason = ""
+	}
+	e.totals.End, e.totals.Next = end, e.totals.offset()
 	_, err = fmt.Fprintf(e.w, "],%s}", fieldsOf(e.totals))
 	return err
 }

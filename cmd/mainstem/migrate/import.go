@@ -3,6 +3,7 @@ package migrate
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"encoding/base64"
 	"encoding/json"
@@ -22,10 +23,8 @@ func (s *ExportedStream) CreateOptions(now time.Time) (o client.CreateOptions, e
 	o.ContentType, o.Compact = s.Config.contentType(), s.Config.Compact
 	o.RetentionBytes, o.RetentionAge = int64(s.Config.RetentionBytes), Seconds(s.Config.RetentionAge)
 	o.TTLAfterClose, o.Labels = Seconds(s.Config.TTLAfterClose), s.Config.Labels
-	if o.Labels != "" {
-		if _, err := stream.ParseLabels(string(o.Labels)); err != nil {
-			return o, expires, fmt.Errorf("labels: %w", err)
-		}
+	if err := checkLabels(o.Labels); err != nil {
+		return o, expires, fmt.Errorf("labels: %w", err)
 	}
 	if s.Config.ExpiresAt != nil {
 		if expires, err = time.Parse(time.RFC3339, *s.Config.ExpiresAt); err != nil {
@@ -41,6 +40,13 @@ func (s *ExportedStream) CreateOptions(now time.Time) (o client.CreateOptions, e
 		o.TTL = Seconds(*s.Config.TTL)
 	}
 	return o, expires, nil
+}
+
+func checkLabels(labels client.Labels) (err error) {
+	if labels != "" {
+		_, err = stream.ParseLabels(string(labels))
+	}
+	return err
 }
 
 // ImportHandler receives the streams of an export in the order of the file. It can call messages once.
@@ -213,10 +219,11 @@ func readStream(d *json.Decoder, read func(*streamReader) error) error {
 
 // streamReader reads the object of one stream.
 type streamReader struct {
-	d                 *json.Decoder
-	stream            ExportedStream
-	hasConfig, closed bool
-	begun             bool // readRest was called
+	d         *json.Decoder
+	stream    ExportedStream
+	hasConfig bool
+	end       End
+	begun     bool // readRest was called
 }
 
 // readFields reads up to the messages, or else to the end of the object.
@@ -236,7 +243,11 @@ func (r *streamReader) readFields() (atMessages bool, err error) {
 		case "config":
 			r.hasConfig, err = true, r.decode(&r.stream.Config)
 		case "closed":
-			err = r.d.Decode(&r.closed)
+			err = r.d.Decode(&r.end.Closed)
+		case "close_reason":
+			err = r.d.Decode(&r.end.Reason)
+		case "close_labels":
+			err = r.decode(&r.end.Labels)
 		default:
 			err = skipValue(r.d)
 		}
@@ -261,20 +272,21 @@ func (r *streamReader) decode(into any) error {
 }
 
 // readRest reads the messages and the fields after them. It skips the messages if add is nil.
-func (r *streamReader) readRest(add func(message []byte) error) (closed bool, err error) {
+func (r *streamReader) readRest(add func(message []byte) error) (End, error) {
 	r.begun = true
 	if err := eachElement(r.d, func() error { return readMessage(r.d, add) }); err != nil {
-		return false, err
+		return End{}, err
 	}
 	again, err := r.readFields()
 	if again {
 		err = errors.New("the field messages occurs twice")
 	}
-	return r.closed || r.stream.Config.CreatedClosed, err
+	r.end.Closed = r.end.Closed || r.stream.Config.CreatedClosed
+	return r.end, cmp.Or(err, r.end.check())
 }
 
 // readValidJSON is readRest for the JSON messages of an unchecked export.
-func (r *streamReader) readValidJSON(add func(message []byte) error) (closed bool, err error) {
+func (r *streamReader) readValidJSON(add func(message []byte) error) (End, error) {
 	return r.readRest(func(message []byte) error {
 		if !json.Valid(message) {
 			return errors.New("a message is not valid JSON")

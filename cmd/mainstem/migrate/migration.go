@@ -73,6 +73,7 @@ type entry struct {
 	at     time.Time // of the result
 	closed bool
 	labels client.Labels
+	policy *policy // nil unless the source shows it
 	// unfinished means that this run has created the copy and has never completed it, so that no client uses it.
 	unfinished bool
 }
@@ -80,6 +81,7 @@ type entry struct {
 type migration struct {
 	Config
 	entries map[string]*entry // only the goroutine of the passes uses the map
+	losses  *Losses
 
 	mu     sync.Mutex // guards the fields below and the callbacks
 	counts [failed + 1]int
@@ -90,6 +92,7 @@ type migration struct {
 // all data that the source had at the start. With cfg.Follow, it returns nil when ctx ends.
 func Run(ctx context.Context, cfg Config) (Status, error) {
 	m := &migration{Config: cfg, entries: map[string]*entry{}}
+	m.losses = NewLosses(m.report)
 	done := make(chan struct{})
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.reportUntil(done) })
@@ -247,6 +250,11 @@ func (m *migration) syncStream(ctx context.Context, name string, e *entry, liste
 	switch {
 	case err == nil:
 		e.closed, e.labels = info.Closed, info.Labels
+		m.checkLosses(info, listed)
+		e.policy = nil
+		if showsPolicy(info) {
+			e.policy = new(policyOf(info))
+		}
 		m.Positions.markCopied(name)
 		m.record(name, e, copied, nil)
 	case isInterruption(ctx, err):
@@ -262,6 +270,17 @@ func (m *migration) syncStream(ctx context.Context, name string, e *entry, liste
 	return nil
 }
 
+// checkLosses reports what the copy of a stream lacks. listed can be nil.
+func (m *migration) checkLosses(info client.Info, listed *client.Info) {
+	if listed != nil {
+		info.ForkedFrom = listed.ForkedFrom
+	}
+	if m.Follow { // The copy gets the close that ends the lease.
+		info.LeaseSeconds = 0
+	}
+	m.losses.Check(info)
+}
+
 // isInterruption reports whether an error concerns all streams. The next run continues their copies.
 func isInterruption(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.As(err, new(*url.Error)) ||
@@ -271,6 +290,7 @@ func isInterruption(ctx context.Context, err error) bool {
 // isCurrent reports whether the source is unchanged, and the TTL of the copy needs no renewal yet.
 func (m *migration) isCurrent(e *entry, info client.Info) bool {
 	return e.result == copied && e.closed == info.Closed && e.labels == info.Labels &&
+		(e.policy == nil || *e.policy == policyOf(info)) &&
 		m.Positions.get(info.Name).Source == info.Next &&
 		(info.TTLSeconds == nil || time.Since(e.at) < Seconds(*info.TTLSeconds)/3)
 }
@@ -281,7 +301,7 @@ func (m *migration) copy(ctx context.Context, e *entry, info client.Info) error 
 	m.record(info.Name, e, pending, e.err)
 	info.ContentType = cmp.Or(info.ContentType, "application/octet-stream")
 	c := streamCopy{source: m.Source, target: m.Target, positions: m.Positions, info: info, verified: unchanged,
-		appended: m.addBytes, hadLabels: e.labels != ""}
+		appended: m.addBytes, losses: m.losses, hadLabels: e.labels != ""}
 	err := c.run(ctx)
 	hasOtherWriter := errors.Is(err, errDiffers) || errors.Is(err, errInUse) || errors.Is(err, errMoved) ||
 		hasStatus(err, http.StatusPreconditionFailed)

@@ -5,21 +5,19 @@ import (
 	"time"
 )
 
-// Some servers send a whole stream in one response, so the limits for a response are high.
 const (
-	responseBytesMax = 1 << 30
-	responseTimeout  = 15 * time.Minute
+	responseBytesMax = 1 << 30 // Some servers send a whole stream in one response.
 	headerTimeout    = 90 * time.Second
 )
 
-// NewSourceHTTPClient returns a client that limits its connections, and the size and the duration of
-// responses. It follows no redirects, so that only the source receives its credentials.
+// NewSourceHTTPClient returns a client that limits its connections, and the size of responses.
+// It follows no redirects, so that only the source receives its credentials.
 func NewSourceHTTPClient(connectionsMax int) *http.Client {
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	t.MaxConnsPerHost, t.MaxIdleConnsPerHost, t.MaxIdleConns = connectionsMax, connectionsMax, connectionsMax
 	t.ResponseHeaderTimeout = headerTimeout
 	return &http.Client{
-		Transport: limitedTransport{t, responseBytesMax}, Timeout: responseTimeout,
+		Transport:     limitedTransport{t, responseBytesMax},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }

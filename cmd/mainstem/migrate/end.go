@@ -1,0 +1,78 @@
+package migrate
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"mainstem/client"
+)
+
+// End is the state of a stream after its last message.
+type End struct {
+	Closed bool   `json:"closed"`
+	Reason string `json:"close_reason,omitempty"` // Mainstem only; see client.Info.CloseReason
+	// Labels is the change of the labels if the stream was closed while it was read. A writer often sets its state
+	// with the close. Mainstem only.
+	Labels client.Labels `json:"close_labels,omitempty"`
+}
+
+// EndOf returns the End of a stream on a server. info describes it before the read, and closed is the result of the read.
+func EndOf(ctx context.Context, source *client.Client, info client.Info, closed bool) (End, error) {
+	if !closed || info.Closed {
+		return End{Closed: closed, Reason: info.CloseReason}, nil
+	}
+	now, err := source.Head(ctx, info.Name)
+	if hasStatus(err, http.StatusNotFound, http.StatusGone) {
+		return End{}, nil // The reason is unknown, and an open copy does not look complete.
+	}
+	return End{Closed: true, Reason: now.CloseReason, Labels: labelChange(info.Labels, now.Labels)}, err
+}
+
+// close closes a copy. tail is its expected end, or "" for any.
+func (e End) close(ctx context.Context, target *client.Client, name, tail string, losses *Losses) error {
+	options := client.AppendOptions{Close: true, Labels: e.Labels, IfMatch: tail}
+	if e.Reason != client.ClosedByLease { // Each close has the other reason.
+		_, err := target.Append(ctx, name, nil, options)
+		return err
+	}
+	options.CloseReason = e.Reason
+	if _, err := target.Append(ctx, name, nil, options); err != nil {
+		return err
+	}
+	copied, err := target.Head(ctx, name) // An older target ignores the reason.
+	if err == nil {
+		e.checkReason(copied, losses)
+	}
+	return err
+}
+
+// checkReason reports a closed copy that hides the failure of its writer.
+func (e End) checkReason(copied client.Info, losses *Losses) {
+	if e.Reason == client.ClosedByLease && copied.CloseReason != e.Reason {
+		losses.Report(lostReason, copied.Name)
+	}
+}
+
+// check returns an error if a target cannot store the End of an export.
+func (e End) check() error {
+	if e.Reason != "" && e.Reason != client.ClosedByRequest && e.Reason != client.ClosedByLease {
+		return fmt.Errorf("the close_reason is %q; this version of Mainstem knows %s and %s", e.Reason,
+			client.ClosedByRequest, client.ClosedByLease)
+	}
+	return wrap("close_labels", checkLabels(e.Labels))
+}
+
+// labelChange returns the change that turns one set of labels into another.
+func labelChange(from, to client.Labels) client.Labels {
+	if from == to {
+		return ""
+	}
+	change := to.Map()
+	for key := range from.Map() {
+		if _, isKept := change[key]; !isKept {
+			change[key] = ""
+		}
+	}
+	return client.LabelsOf(change)
+}
