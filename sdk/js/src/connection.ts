@@ -18,6 +18,7 @@ import {
   pauseMs,
   refusesLabels,
   requestSilenceMs,
+  uploadMs,
 } from "./retries.ts"
 import { childOf, readableOf, sleep, unlessAborted, valuesOf } from "./streams.ts"
 import { beatMs, patienceMs } from "./times.ts"
@@ -123,7 +124,7 @@ export class Connection {
           bearer ??= await credentials.get(init.signal, rejected)
           headers.set("Authorization", `Bearer ${bearer.text}`)
         }
-        response = await this.#attempt(node, path, { ...init, headers })
+        response = await this.#attempt(node, path, { ...init, headers }, failures)
       } catch (cause) {
         init.signal?.throwIfAborted()
         if (cause instanceof AuthenticationError || cause instanceof InvalidRequestError) throw cause
@@ -134,7 +135,9 @@ export class Connection {
         }
         error = cause
       }
-      if ((response?.status === 401 || response?.status === 403) && typeof token === "function" && !refreshed) {
+      const status = response?.status
+      const renews = status === 403 ? credentials?.mayHelp(bearer, refreshed) : status === 401 && !refreshed
+      if (renews && typeof token === "function") {
         refreshed = true
         rejected = bearer
         bearer = undefined
@@ -144,7 +147,7 @@ export class Connection {
 
       refreshed = false
       firstFailure ||= Date.now()
-      const limited = response?.status === 429
+      const limited = status === 429
       if (!limited) this.#failover.leave(node)
       const triedAll = ++failures >= this.nodes.length
       const retryMs = retrySeconds === undefined ? defaultRetryMs(this.#contacted) : retrySeconds * 1000
@@ -158,10 +161,10 @@ export class Connection {
   }
 
   // Returns a response whose body cannot break: either the whole body has arrived, or it consists of whole events.
-  async #attempt(node: number, path: string, init: RequestOptions): Promise<Response> {
+  async #attempt(node: number, path: string, init: RequestOptions, failures: number): Promise<Response> {
     const url = this.nodes[node] + path
     const live = /[?&]live=(\w+)/.exec(path)?.[1]
-    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs)
+    const silenceMs = init.silenceMs ?? (live ? liveSilenceMs : requestSilenceMs) + uploadMs(init.body, failures)
     const attempt = childOf(init.signal)
     const { signal } = attempt
     let timer: ReturnType<typeof setTimeout>

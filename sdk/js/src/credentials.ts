@@ -19,6 +19,7 @@ const keyOrJwt = /^\s*(ms_|eyJ)/
  * 1. A result of the function is used for `tokenSeconds`, or until the nodes reject it.
  * 2. A result is a token if it is one word. After an API key or a JWT, it must be one of these too.
  * 3. An `AuthenticationError` ends the session. After each other failure, the last token stays in use.
+ * 4. After two new tokens that were also forbidden, status 403 causes a call at most every 5 s.
  */
 export class Credentials {
   /** The last token, unless the session has ended. */
@@ -29,6 +30,8 @@ export class Credentials {
   #decidedAt = 0
   // The start of the running call of the function, or 0.
   #askedAt = 0
+  // Advances with each new token that has not helped a forbidden request.
+  #owedUntil = 0
 
   constructor(source: TokenSource, tokenSeconds = 1) {
     this.#source = source
@@ -44,6 +47,14 @@ export class Credentials {
       // In Cloudflare Workers, the incoming request of a running call can have ended.
       if (Date.now() - this.#askedAt >= patienceMs) return this.#call(signal, last)
     }
+  }
+
+  /** Reports whether a request that was forbidden with `token` is sent again. `isNew` means that it already was. */
+  mayHelp(token: Token | undefined, isNew: boolean): boolean {
+    const now = Date.now()
+    const owedMs = Math.max(0, this.#owedUntil - now)
+    if (isNew) this.#owedUntil = now + Math.min(owedMs, patienceMs) + patienceMs
+    return !isNew && (token !== this.last || owedMs <= patienceMs)
   }
 
   async #call(signal: AbortSignal | null | undefined, last?: Token): Promise<Token> {

@@ -5,4 +5,4 @@ export { type AppendOptions, type CreateOptions, type DeleteOptions, type Deleti
 export type { WriteOptions } from "./producer.ts"
 export { createToken, type Scope, type TokenOptions } from "./tokens.ts"
 export { type Wake, WebhookError, type WebhookRequest } from "./webhooks.ts"
-export type { LeaseOptions, Source, Writer } from "./writer.ts"
+export type { CloseOptions, LeaseOptions, Source, Writer } from "./writer.ts"

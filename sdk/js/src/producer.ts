@@ -1,7 +1,6 @@
 import type { Connection } from "./connection.ts"
 import { InvalidRequestError, NotFoundError } from "./errors.ts"
 import { labelHeaders, type LabelOptions } from "./labels.ts"
-import { requestSilenceMs } from "./retries.ts"
 import { isWorker, type Sharing, type Stored } from "./sharing.ts"
 import { within } from "./streams.ts"
 import { beatMs, momentMs } from "./times.ts"
@@ -50,8 +49,6 @@ interface Append {
 
 // An append grows up to this number of characters. A larger message is sent alone.
 const appendLengthMax = 128 * 1024
-// A node is silent during an upload, which can be this slow.
-const uploadCharactersPerMs = 50
 
 /**
  * Stores messages exactly once and in order. One append is in flight at a time, and the messages that arrive meanwhile
@@ -184,11 +181,10 @@ export class Producer {
     // The server splits the outer array, so a message that is an array remains one message.
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const keepsToken = !this.#options.isShared
-    const silenceMs = requestSilenceMs + append.length / uploadCharactersPerMs
     const name = this.#name
     const post = () =>
       this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued: append.wasQueued }, (headers) =>
-        this.#connection.stream(name, { method: "POST", headers, body, keepsToken, silenceMs }),
+        this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
       )
     return post().catch(async (error: unknown) => {
       if (!create || !(error instanceof NotFoundError)) throw error

@@ -51,6 +51,7 @@ export interface StreamInfo {
   closed: boolean
 }
 
+/** `lease_expired` means that the writer has died or failed, and `request` that it has finished or was stopped. */
 export type CloseReason = "request" | "lease_expired"
 
 export interface StreamMetadata extends StreamInfo {

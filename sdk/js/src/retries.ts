@@ -5,6 +5,12 @@ export const requestSilenceMs = silenceMs
 // A node ends a long-poll after 30 s.
 export const liveSilenceMs = 3 * silenceMs
 
+/** `fetch` hides the progress of an upload, so the upload gets the time of a slow link, and then of a very slow one. */
+export function uploadMs(body: RequestInit["body"], failures: number): number {
+  const { length = 0, byteLength = length } = (body ?? "") as { length?: number; byteLength?: number }
+  return byteLength / (failures ? 10 : 50)
+}
+
 /** The default of `retrySeconds` in milliseconds. Without any response so far, a wrong URL is more probable than an outage. */
 export function defaultRetryMs(hasContact: boolean): number {
   return hasContact ? outageMs : 2 * beatMs

@@ -25,6 +25,11 @@ export interface LeaseOptions {
   will?: unknown
 }
 
+export interface CloseOptions extends LabelOptions {
+  /** The answer is incomplete. Its close reason is then `lease_expired`, as after `fail`. */
+  failed?: boolean
+}
+
 export type Source<T> = AsyncIterable<T> | ReadableStream<T>
 
 export interface Puller<T> {
@@ -56,6 +61,8 @@ export class Writer<T = unknown> {
   #wasActive = false
   // These headers of all requests keep the writer away from a later stream with the same name.
   readonly #binding: Record<string, string>
+  // These headers of a close tell a failure from a stop.
+  readonly #failure: Record<string, string>
   // An offset of the stream, if the nodes are too old to bind a writer, and the token can read.
   #offset: string | undefined
 
@@ -71,6 +78,8 @@ export class Writer<T = unknown> {
     this.#connection = connection
     const incarnation = put.headers.get("Stream-Incarnation")
     this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
+    // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a page.
+    this.#failure = incarnation ? { "Stream-Close-Reason": "lease_expired" } : {}
     this.#offset = incarnation ? undefined : infoOf(put).offset
     this.#will = options.will === undefined ? [] : [encode(options.will)]
     this.#producer = new Producer(connection, name, {
@@ -108,13 +117,14 @@ export class Writer<T = unknown> {
   }
 
   /** Stores the waiting messages and `last`, and closes the stream. It throws after a stop or a failure. */
-  close(last?: T, { labels }: LabelOptions = {}): Promise<void> {
-    return this.#close(last === undefined ? [] : [encode(last)], labelHeaders(labels))
+  close(last?: T, { labels, failed }: CloseOptions = {}): Promise<void> {
+    const headers = { ...labelHeaders(labels), ...(failed && this.#failure) }
+    return this.#close(last === undefined ? [] : [encode(last)], headers)
   }
 
-  /** Closes the stream with the will, without waiting for the lease. */
+  /** Closes the stream with the will and the reason `lease_expired`, without waiting for the lease. */
   fail(): Promise<void> {
-    return this.#close(this.#will)
+    return this.#close(this.#will, this.#failure)
   }
 
   /** Stores the waiting messages, and ends the lease. The stream remains open for another writer. */
@@ -170,7 +180,7 @@ export class Writer<T = unknown> {
     return stored
   }
 
-  #close(messages: string[], headers?: Record<string, string>): Promise<void> {
+  #close(messages: string[], headers: Record<string, string>): Promise<void> {
     return (this.#closing ??= this.#add(messages, { ...headers, "Stream-Closed": "true" }).then(() => this.#end()))
   }
 
@@ -186,7 +196,7 @@ export class Writer<T = unknown> {
     this.#aborted.abort(error)
     if (!(error instanceof InvalidRequestError)) return
     // The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#binding }
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#failure, ...this.#binding }
     const body = this.#will.length ? `[${this.#will.join()}]` : null
     this.#request({ method: "POST", headers, body }).catch(noop)
   }

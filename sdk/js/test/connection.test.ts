@@ -1,6 +1,8 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { InvalidRequestError, PermissionError } from "../src/index.ts"
+import { uploadMs } from "../src/retries.ts"
+import { patienceMs } from "../src/times.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, collect, deferred, timeout, unique, until, withLimits } from "./support.ts"
 
@@ -51,6 +53,20 @@ describe("connection", { concurrency: true, timeout }, () => {
     assert.deepEqual((await reader.page(name)).messages, [1])
     await assert.rejects(all(reader.messages(name)), /cannot stream/)
     await assert.rejects(all(reader.follow(name)), InvalidRequestError)
+  })
+
+  it("asks for few tokens while they stay forbidden", async () => {
+    let calls = 0
+    const forbidden = () => Promise.resolve(new Response(null, { status: 403 }))
+    const client = connect({ fetch: forbidden, token: () => `t${++calls}`, tokenSeconds: 600 })
+    const start = Date.now()
+    for (let i = 0; i < 20; i++) await assert.rejects(client.info("a"), PermissionError)
+    assert.ok(calls >= 3 && calls <= 3 + (Date.now() - start) / patienceMs, `${calls} calls`)
+  })
+
+  it("gives each upload more time than a response, and more again after a failure", () => {
+    const times = [uploadMs(null, 0), uploadMs("x".repeat(50_000), 0), uploadMs(new Uint8Array(50_000), 1)]
+    assert.deepEqual(times, [0, 1000, 5000])
   })
 
   it("names no cause that it has not established", async () => {

@@ -57,6 +57,21 @@ describe("labels", { concurrency: true, timeout }, () => {
     await assert.rejects(older.setLabels("a", { a: "1" }), /Upgrade all its nodes/)
   })
 
+  it("lists a failed writer unlike a stopped or a complete one", async () => {
+    const folder = `${unique()}/`
+    const open = (name: string) => mainstem.writer(folder + name, { will: "lost", leaseSeconds: 600 })
+    await (await open("a-complete")).close("lost")
+    const stopped = await open("b-stopped")
+    await mainstem.stop(stopped.name)
+    await assert.rejects(stopped.fail(), ClosedError)
+    await (await open("c-failed")).fail()
+    await (await open("d-own-message")).close("error", { failed: true })
+    const broken = new ReadableStream({ pull: (queue) => queue.error(new Error("model")) })
+    await assert.rejects((await open("e-source")).pipe(broken), /model/)
+    const reasons = (await all(mainstem.list(folder))).map((entry) => entry.close_reason)
+    assert.deepEqual(reasons, ["request", "request", "lease_expired", "lease_expired", "lease_expired"])
+  })
+
   it("tells an expired lease from a stop, whatever the will is", async () => {
     const stopped = await mainstem.writer(unique(), { will: "end", leaseSeconds: 600 })
     await mainstem.stop(stopped.name, "end")

@@ -105,7 +105,7 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
 
   async function end(streamId: string, producer: Producer, last?: Message) {
     if (producers.get(streamId) === producer) producers.delete(streamId)
-    await producer.delivery.end(last)
+    await producer.delivery.end(last, { failed: last !== undefined })
   }
 
   return {

@@ -1,7 +1,7 @@
 import type { Mainstem } from "../mainstem.ts"
 import { noop, sleep, within } from "../streams.ts"
 import { beatMs, momentMs, outageMs } from "../times.ts"
-import type { Puller } from "../writer.ts"
+import type { CloseOptions, Puller } from "../writer.ts"
 import { bufferMax, jsonOf, Recording, type RecordingOptions } from "./recording.ts"
 import { entriesFrom } from "./shared.ts"
 
@@ -82,13 +82,13 @@ export class Delivery<T> {
   }
 
   /** Ends the answer with an optional last message. It returns when the stream is closed or the store has failed. */
-  end(last?: T): Promise<void> {
+  end(last?: T, options?: CloseOptions): Promise<void> {
     const end = async () => {
       if (last !== undefined) {
         this.#settings.onMessage?.(jsonOf(last).text)
         this.#enqueue(last, 0)
       }
-      const closed = this.recording.close(last)
+      const closed = this.recording.close(last, options)
       this.#settings.onEnd?.(closed)
       await within(beatMs, closed) // The next request of the user should find the answer ended.
       this.#setState("ended")
@@ -124,7 +124,7 @@ export class Delivery<T> {
     } catch (error) {
       if (!signal.aborted) {
         cancel(error).catch(noop)
-        await this.end(options.will)
+        await this.end(options.will, { failed: true })
         throw error
       }
     }

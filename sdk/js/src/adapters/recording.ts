@@ -3,7 +3,7 @@ import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
 import { outageMs, patienceMs } from "../times.ts"
-import type { Writer } from "../writer.ts"
+import type { CloseOptions, Writer } from "../writer.ts"
 import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
 
 export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOptions, "onError"> {
@@ -138,8 +138,8 @@ export class Recording<T> {
   }
 
   /** Stores the waiting messages and `last`, and closes the stream. It reports errors, and does not throw. */
-  close(last?: T): Promise<void> {
-    return this.#close((writer) => writer.close(last))
+  close(last?: T, options?: CloseOptions): Promise<void> {
+    return this.#close((writer) => writer.close(last, options))
   }
 
   /** Closes the stream as a stop does, and aborts the signal. */

@@ -114,7 +114,7 @@ export function createResumableStreamContext(
       const settings = { will, isAbort, convert: decoder(), patienceMs: start?.abortController ? patienceMs : 0 }
       inBackground(delivery.pipe(pullerOf<Message>(makeStream(signal)), settings), options)
     } catch (error) {
-      const ended = delivery.end(will)
+      const ended = delivery.end(will, { failed: true })
       inBackground(ended, options)
       await within(beatMs, ended)
       throw error

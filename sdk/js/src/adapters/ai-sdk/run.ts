@@ -141,7 +141,7 @@ export class Run {
       if (this.#needsLog) await this.#accepted.catch(throwToHandler)
       source = this.isWaiting ? lazily(this.#generateLater(generate)) : await this.#generate(generate)
     } catch (error) {
-      const ended = this.delivery.end(will)
+      const ended = this.delivery.end(will, { failed: true })
       finish(ended)
       await within(beatMs, ended)
       throw error
