@@ -323,3 +323,16 @@ async def test_accepts_a_wake_of_the_cluster_and_no_other(connect: Connect, clus
     ]:
         with pytest.raises(WebhookError, match=text):
             await client.verify_webhook(body=body + suffix, signature=changed)
+
+
+async def test_asks_for_few_tokens_while_they_stay_forbidden(
+    connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    keep_tokens(monkeypatch, 600)
+    monkeypatch.setattr(_credentials, "_FORBIDDEN_PAUSE_SECONDS", 600)
+    token = script(sign("other"))
+    client = connect(token=token)
+    for _ in range(20):
+        with pytest.raises(mainstem.PermissionError):
+            await client.info(name)
+    assert token.calls == 3

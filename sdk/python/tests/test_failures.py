@@ -132,3 +132,27 @@ async def test_a_heartbeat_leaves_a_silent_node_within_the_lease(
     proxy.handle = proxy.hang
     await until(lambda: client._cluster.current)
     assert proxy.heartbeats() and writer.error is None
+
+
+@pytest.mark.parametrize("stalls", [False, True])
+async def test_ends_only_an_upload_that_stalls(connect: Connect, monkeypatch: pytest.MonkeyPatch, stalls: bool) -> None:
+    monkeypatch.setattr(_connection, "REQUEST_SILENCE_SECONDS", 1.5)
+    monkeypatch.setattr(_connection, "_SLOW_BYTES_PER_SECOND", math.inf)
+    megabytes, ended = 32, asyncio.Event()
+
+    async def receive(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"\r\n\r\n")
+        if not stalls:
+            for _ in range(megabytes):  # takes twice the limit
+                await reader.readexactly(1 << 20)
+                await asyncio.sleep(0.1)
+            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+        await ended.wait()
+        writer.close()
+
+    async with await asyncio.start_server(receive, "127.0.0.1", 0) as server:
+        client = connect(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", retry_seconds=0)
+        sending = client._local.connection.send(_connection.Request("POST", "/", body=bytes(megabytes << 20)))
+        (outcome,) = await asyncio.gather(sending, return_exceptions=True)
+        ended.set()
+    assert "timeout" in str(outcome) if stalls else outcome.status == 204

@@ -60,3 +60,20 @@ def test_the_blocking_client_has_labels(cluster: Cluster, name: str) -> None:
         writer.close(labels={"d": "4"})
         client.set_labels(name, {"a": ""})
         assert client.info(name).labels == {"b": "2", "c": "3", "d": "4"}
+
+
+async def test_lists_a_failed_writer_unlike_a_stopped_or_a_complete_one(client: Mainstem, name: str) -> None:
+    complete, stopped, failed, own, raising = [
+        await client.writer(f"{name}/{i}", will="lost", lease_seconds=600) for i in range(5)
+    ]
+    await complete.close("lost")
+    await client.stop(stopped.name)
+    with pytest.raises(ClosedError):
+        await stopped.fail()
+    await failed.fail()
+    await own.close("error", failed=True)
+    with pytest.raises(KeyError):
+        async with raising:
+            raise KeyError
+    reasons = [entry.close_reason async for entry in client.list(f"{name}/")]
+    assert reasons == ["request"] * 2 + ["lease_expired"] * 3

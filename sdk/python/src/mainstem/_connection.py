@@ -5,7 +5,6 @@ The HTTP library is aiohttp. With 100 concurrent appends, it needs 0.25 ms of CP
 
 import asyncio
 import ctypes
-import io
 import math
 import os
 import random
@@ -31,10 +30,12 @@ T = TypeVar("T")
 # A node responds to a write within 10 s, and sends a comment in SSE every 15 s.
 REQUEST_SILENCE_SECONDS = 15.0
 LIVE_SILENCE_SECONDS = 45.0
-# A node is silent during an upload, which can be this slow.
-_UPLOAD_BYTES_PER_SECOND = 50_000
-# aiohttp warns of a larger body, unless it can read it in parts.
-_WRITE_BYTES_MAX = 1024 * 1024
+# The buffers of both sides hide the progress of the last bytes of an upload. These bytes get the time of a slow link,
+# and in a repetition that of a very slow one.
+_HIDDEN_BYTES_MAX = 4 * 1024 * 1024
+_SLOW_BYTES_PER_SECOND = 50_000
+_SLOWEST_BYTES_PER_SECOND = 10_000
+_PART_BYTES = 32 * 1024
 _RETRY_SECONDS = 60.0
 # A waiting client gets an error after this time, unless the application has set `retry_seconds`.
 IMPATIENT_SECONDS = 5.0
@@ -97,6 +98,24 @@ class Response:
 
     def foreign(self) -> WrongUrlError:
         return WrongUrlError(f"The response of {self.url} is not from Mainstem, or lacks headers. {URL_REMEDY}")
+
+
+class _Upload:
+    """A body that cancels the current task if the connection takes no part of it for some seconds."""
+
+    def __init__(self, body: bytes, seconds: float) -> None:
+        self._body = body
+        self._seconds = seconds
+        self._task = asyncio.current_task()
+
+    async def __aiter__(self) -> AsyncGenerator[bytes, None]:
+        assert self._task
+        for start in range(0, len(self._body), _PART_BYTES):
+            timer = self._task.get_loop().call_later(self._seconds, self._task.cancel)
+            try:
+                yield self._body[start : start + _PART_BYTES]
+            finally:
+                timer.cancel()
 
 
 class Cluster:
@@ -218,11 +237,11 @@ class Connection:
                     keeps = request.keeps_token or token is not None
                     token = await self._credentials.get(keeps=keeps, is_listing=is_listing, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"
-                outcome = await self._attempt(node, request, headers)
+                outcome = await self._attempt(node, request, headers, is_repeated=failures > 0)
             except (UnavailableError, WrongUrlError) as error:
                 outcome = error
             if isinstance(outcome, Response):
-                if outcome.status in (401, 403) and token and not rejected:
+                if token and self._renews(outcome.status, token, is_new=bool(rejected)):
                     rejected = token
                     continue
                 # An upgrade can take days, and the caller may do without labels.
@@ -263,12 +282,19 @@ class Connection:
             del self._live_reads[events]
             events.close()
 
+    def _renews(self, status: int, token: str, *, is_new: bool) -> bool:
+        if status == 403 and self._credentials:
+            return self._credentials.may_help(token, is_new=is_new)
+        return status == 401 and not is_new
+
     # An attempt is a task, so that another request can end it when it finds the node silent.
-    async def _attempt(self, node: int, request: Request, headers: Mapping[str, str]) -> Response:
+    async def _attempt(self, node: int, request: Request, headers: Mapping[str, str], *, is_repeated: bool) -> Response:
         if self.is_closed:
             raise closed_client()
         self._session = self._session or await anext(self._lifetime)
-        attempt = self.start(self._exchange(self._session, node, request, headers))
+        rate = _SLOWEST_BYTES_PER_SECOND if is_repeated else _SLOW_BYTES_PER_SECOND
+        hidden_seconds = min(len(request.body), _HIDDEN_BYTES_MAX) / rate
+        attempt = self.start(self._exchange(self._session, node, request, headers, hidden_seconds))
         self._attempts[attempt] = node
         try:
             await asyncio.wait([attempt])
@@ -299,25 +325,29 @@ class Connection:
             raise self._unreachable(str(cause) or type(cause).__name__) from cause
 
     async def _exchange(
-        self, session: aiohttp.ClientSession, node: int, request: Request, headers: Mapping[str, str]
+        self,
+        session: aiohttp.ClientSession,
+        node: int,
+        request: Request,
+        headers: Mapping[str, str],
+        hidden_seconds: float,
     ) -> Response:
         url = self.cluster.nodes[node] + request.path
-        is_read = request.method == "GET"
         silence = min(request.silence_seconds, self.cluster.silence())
-        if is_read:
-            timeout = aiohttp.ClientTimeout(
-                connect=silence, sock_read=LIVE_SILENCE_SECONDS if request.is_live else silence
-            )
-        else:
-            timeout = aiohttp.ClientTimeout(total=silence + len(request.body) / _UPLOAD_BYTES_PER_SECOND)
+        # All limits count time without progress. That for reads begins when the body is sent.
+        read_seconds = LIVE_SILENCE_SECONDS if request.is_live else silence + hidden_seconds
+        body: bytes | _Upload = request.body
+        if len(request.body) > _PART_BYTES:
+            body = _Upload(request.body, read_seconds)
+            headers = {**headers, "Content-Length": str(len(request.body))}
         # A position redirects. The redirect of a write could turn it into a GET, whose success would be false.
         raw = await session.request(
             request.method,
             URL(url, encoded=True),
             headers=headers,
-            data=io.BytesIO(request.body) if len(request.body) > _WRITE_BYTES_MAX else request.body or None,
-            timeout=timeout,
-            allow_redirects=is_read,
+            data=body or None,
+            timeout=aiohttp.ClientTimeout(connect=silence, sock_read=read_seconds),
+            allow_redirects=request.method == "GET",
         )
         self.cluster.was_contacted = True
         response = Response(url.partition("?")[0], raw.status, raw.headers, node=node)

@@ -15,6 +15,8 @@ _AGE_SECONDS_MAX = 1.0
 _SLOW_AGE_SECONDS_MAX = 60.0
 _SLOW_SECONDS = 0.05
 _CALL_SECONDS_MAX = 15.0
+# After two new tokens that were also forbidden, status 403 causes a call at most at this interval.
+_FORBIDDEN_PAUSE_SECONDS = 5.0
 _KEY_OR_JWT = ("ms_", "eyJ")
 
 
@@ -35,6 +37,8 @@ class Credentials:
         self._failure: UnavailableError | None = None
         self._returned_at = 0.0
         self._is_slow = False
+        # Advances with each new token that has not helped a forbidden request.
+        self._owed_until = 0.0
 
     async def get(self, *, keeps: bool, is_listing: bool, rejected: str | None) -> str:
         """Returns a token. With `keeps`, the request continues an operation, so the last token is sufficient."""
@@ -49,6 +53,14 @@ class Credentials:
             if self._last and not (self._failure and self._last == rejected):
                 return self._last
             raise self._failure or AssertionError
+
+    def may_help(self, token: str, *, is_new: bool) -> bool:
+        """Reports whether a request that was forbidden with a token is sent again. With `is_new`, it already was."""
+        now = time.monotonic()
+        owed = max(0.0, self._owed_until - now)
+        if is_new:
+            self._owed_until = now + min(owed, _FORBIDDEN_PAUSE_SECONDS) + _FORBIDDEN_PAUSE_SECONDS
+        return not is_new and (token != self._last or owed <= _FORBIDDEN_PAUSE_SECONDS)
 
     async def _refresh(self) -> None:
         start = time.monotonic()

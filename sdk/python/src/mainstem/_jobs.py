@@ -143,15 +143,15 @@ class Attempt(Writer):
         self._is_last = is_last
         self.write(ATTEMPT)
 
-    async def close(self, last: object = None, *, labels: Labels | None = None) -> None:
-        await super().close(COMPLETE, labels=labels)
+    async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
+        await super().close(FAILURE if failed else COMPLETE, labels=labels, failed=failed)
 
     def _encode(self, value: object) -> bytes:
         return encode(f"data: {encode(value).decode()}\n\n")
 
     async def _give_up(self) -> None:
         if self._is_last:
-            await asyncio.wait([self._close([encode(FAILURE)])], timeout=_FLUSH_SECONDS)
+            await asyncio.wait([self._close([encode(FAILURE)], failed=True)], timeout=_FLUSH_SECONDS)
             return
         self._is_reported = True
         try:

@@ -68,7 +68,10 @@ class StreamInfo:
     labels: dict[str, str] = field(default_factory=dict, compare=False)
     """Only `info` returns them."""
     close_reason: str | None = field(default=None, compare=False)
-    """Is "request" or "lease_expired", unless the stream was closed before feature level 8. Only `info` returns it."""
+    """Is "request" or "lease_expired", unless the stream was closed before feature level 8. Only `info` returns it.
+
+    "lease_expired" means that the writer has died or failed, and "request" that it has finished or was stopped.
+    """
 
 
 @dataclass(frozen=True)

@@ -34,6 +34,8 @@ _WILL_SECONDS = 5.0
 _CLEANUP_SECONDS = 5.0
 
 _CLOSED = {"Stream-Closed": "true"}
+# This close tells a failure from a stop. Older nodes ignore the reason.
+_FAILED = {**_CLOSED, "Stream-Close-Reason": "lease_expired"}
 
 Outcome = Literal["complete", "stopped"]
 
@@ -128,13 +130,16 @@ class Writer:
             return False
         return True
 
-    async def close(self, last: object = None, *, labels: Labels | None = None) -> None:
-        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure."""
-        await asyncio.shield(self._close([] if last is None else [encode(last)], labels))
+    async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
+        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure.
+
+        With `failed`, the close reason is "lease_expired", as after `fail`.
+        """
+        await asyncio.shield(self._close([] if last is None else [encode(last)], labels, failed=failed))
 
     async def fail(self) -> None:
-        """Closes the stream with the will, without waiting for the lease."""
-        await asyncio.shield(self._close(self._lease.will))
+        """Closes the stream with the will and the reason "lease_expired", without waiting for the lease."""
+        await asyncio.shield(self._close(self._lease.will, failed=True))
 
     async def release(self) -> None:
         """Stores the waiting messages, and ends the lease. The stream remains open for another writer."""
@@ -224,7 +229,7 @@ class Writer:
         return error is self.error and isinstance(error, ClosedError) and not isinstance(error, LeaseExpiredError)
 
     async def _give_up(self) -> None:
-        await asyncio.wait([self._close(self._lease.will)], timeout=_WILL_SECONDS)
+        await asyncio.wait([self._close(self._lease.will, failed=True)], timeout=_WILL_SECONDS)
 
     # In another thread, a message could join an append that is already sent, and would be lost.
     def _check_loop(self) -> None:
@@ -240,8 +245,8 @@ class Writer:
             return rejected(self._connection.loop.create_future(), error)
         return self._producer.add(messages, headers)
 
-    def _close(self, messages: list[bytes], labels: Labels | None = None) -> asyncio.Task[None]:
-        headers = _CLOSED | label_headers(labels)
+    def _close(self, messages: list[bytes], labels: Labels | None = None, *, failed: bool = False) -> asyncio.Task[None]:
+        headers = (_FAILED if failed else _CLOSED) | label_headers(labels)
         self._is_reported = True
         self._closing = self._closing or self._connection.start(self._end(self._add(messages, headers)))
         return self._closing
@@ -260,7 +265,7 @@ class Writer:
 
     # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
     async def _close_after_rejection(self) -> None:
-        headers = {**JSON, **_CLOSED, **self._binding}
+        headers = {**JSON, **_FAILED, **self._binding}
         try:
             await self._request(Request("POST", self._path, headers, array_of(self._lease.will)))
         except InvalidRequestError:

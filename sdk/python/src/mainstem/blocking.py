@@ -207,12 +207,15 @@ class Writer:
         """Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends."""
         return self._thread.run(self._writer.claim(message))
 
-    def close(self, last: object = None, *, labels: Labels | None = None) -> None:
-        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure."""
-        self._thread.run(self._writer.close(last, labels=labels))
+    def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
+        """Stores the waiting messages and `last`, and closes the stream. It raises the error of a stop or a failure.
+
+        With `failed`, the close reason is "lease_expired", as after `fail`.
+        """
+        self._thread.run(self._writer.close(last, labels=labels, failed=failed))
 
     def fail(self) -> None:
-        """Closes the stream with the will, without waiting for the lease."""
+        """Closes the stream with the will and the reason "lease_expired", without waiting for the lease."""
         self._thread.run(self._writer.fail())
 
     def release(self) -> None:

@@ -178,7 +178,7 @@ class Recording:
                     await self._wait_for_route(writer)
                 if not self.is_accepted:
                     await self._withdraw(writer)
-                elif not await self._enter() or await writer.pipe(self._messages()) == "stopped":
+                elif not await self._enter() or await writer.pipe(self._messages(writer)) == "stopped":
                     self._on_stop("stale" if self.entrance == "stale" else "stopped")
                     await _close(writer, ABORT)
         except Exception as error:  # The token function of the application can raise anything.
@@ -236,7 +236,7 @@ class Recording:
         self.needs_route.set()
         return self.entrance == "running"
 
-    async def _messages(self) -> AsyncGenerator[object, None]:
+    async def _messages(self, writer: Writer) -> AsyncGenerator[object, None]:
         while self._queue or not self._ended.is_set():
             if not self._queue:
                 self._changed.clear()
@@ -246,6 +246,8 @@ class Recording:
             self._size -= len(message) + MESSAGE_OVERHEAD
             self._taken.set()
             yield message
+        if self._interruption == "incomplete":
+            writer._close([], failed=True)  # The last message was the will.
 
     def _fail(self, cause: object) -> None:
         if not self.has_failed:
@@ -283,4 +285,4 @@ def _last_record(interruption: Interruption | None) -> object:
 # Another client can have closed or deleted the stream.
 async def _close(writer: Writer, last: object) -> None:
     with suppress(MainstemError):
-        await writer.close(last)
+        await writer.close(last, failed=last is WILL)
