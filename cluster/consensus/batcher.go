@@ -69,7 +69,6 @@ type batch struct {
 	paced     int                 // commands that are paced appends; see paceTable
 	arrivals  []arrival           // of its commands, if any can be paced
 	inGap     bool                // the delay is that for paced appends
-	deadline  time.Time           // of the caller that sends the batch itself, or zero
 	opened    time.Time           // when the first envelope was added
 	traced    []trace.SpanContext // see trace.go
 	timing    timing              // only of batches of the proposer
@@ -110,16 +109,6 @@ func (b *batch) endsBefore(ctx context.Context) bool {
 	default:
 		return false
 	}
-}
-
-// endsBeforeTime is endsBefore for a deadline. It needs no timer for a finished batch.
-func (b *batch) endsBeforeTime(deadline time.Time) bool {
-	if tasks.IsClosed(b.done) {
-		return true
-	}
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
-	defer cancel()
-	return b.endsBefore(ctx)
 }
 
 // wait waits for the results of the envelope at position i.
@@ -171,7 +160,6 @@ func (q *batcher) add(ctx context.Context, envelope []byte, commands int) (*batc
 			q.delay.notify(q.fill)
 			position := len(b.envelopes) - 1
 			if ctx.Done() == nil && b == q.queue[0] && q.due() && q.loops.Enter() {
-				b.deadline, _ = ctx.Deadline()
 				q.runHere()
 				q.loops.Leave()
 			} else {

@@ -53,8 +53,8 @@ type entryWriter struct {
 // which send writes as one entry. Its error is marked by peer.NoEffect if the envelope was not
 // proposed.
 //
-// At the deadline, write returns errNotCommitted. The batch then still owns the envelope, and can change it. In a
-// cluster it also stays in flight, so a leader that cannot commit adds no further entries to its log. write calls release when no
+// At the deadline, write returns errNotCommitted. The batch then still owns the envelope, and can change it. It
+// also stays in flight, so a leader that cannot commit adds no further entries to its log. write calls release when no
 // batch waits with the envelope any more.
 func (w *entryWriter) write(envelope []byte, deadline time.Time, release func()) ([]stream.Result, error) {
 	isAbandoned := false
@@ -76,17 +76,13 @@ func (w *entryWriter) write(envelope []byte, deadline time.Time, release func())
 	if err := w.membership.CheckCommands(envelope); err != nil {
 		return nil, peer.NoEffect(err)
 	}
-	ctx := context.Context(ownDeadline{context.Background(), deadline})
-	if !w.node.single.Load() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadlineCause(context.Background(), deadline, errQueuedTooLong)
-		defer cancel()
-	}
+	ctx, cancel := context.WithDeadlineCause(context.Background(), deadline, errQueuedTooLong)
+	defer cancel()
 	b, i, err := w.batches.add(ctx, envelope, stream.CommandCount(envelope))
 	if err != nil {
 		return nil, peer.NoEffect(err)
 	}
-	if !b.endsBeforeTime(deadline) {
+	if !b.endsBefore(ctx) {
 		isAbandoned = true
 		go func() {
 			<-b.done
@@ -96,15 +92,6 @@ func (w *entryWriter) write(envelope []byte, deadline time.Time, release func())
 	}
 	return b.wait(i)
 }
-
-// ownDeadline is a context that never ends, so that the batcher lets its caller send the batch. That caller keeps the
-// deadline itself. On a single node, a further goroutine would add two switches to the four of an append.
-type ownDeadline struct {
-	context.Context
-	deadline time.Time
-}
-
-func (c ownDeadline) Deadline() (time.Time, bool) { return c.deadline, true }
 
 // inFlightMax implements batchSender.
 func (w *entryWriter) inFlightMax() int { return w.node.inFlightMax() }
@@ -119,7 +106,7 @@ func (w *entryWriter) send(b *batch) {
 		b.fail(peer.NoEffect(errQueuedTooLong))
 		return
 	}
-	result, err := w.writeEntry(b.envelopes, b.deadline)
+	result, err := w.writeEntry(b.envelopes)
 	if err != nil {
 		b.fail(err)
 		return
@@ -140,8 +127,8 @@ func (w *entryWriter) send(b *batch) {
 		len(b.envelopes)))
 }
 
-// writeEntry writes one log entry and returns the result of fsm.Machine.ApplyBatch for it. The deadline can be zero.
-func (w *entryWriter) writeEntry(envelopes [][]byte, deadline time.Time) (any, error) {
+// writeEntry writes one log entry and returns the result of fsm.Machine.ApplyBatch for it. It has no time limit.
+func (w *entryWriter) writeEntry(envelopes [][]byte) (any, error) {
 	if isDamaged(w.cfg.Health) {
 		return nil, peer.NoEffect(errDamagedLeader)
 	}
@@ -166,9 +153,6 @@ func (w *entryWriter) writeEntry(envelopes [][]byte, deadline time.Time) (any, e
 	}
 	if err := stream.SetFeatureLevel(entry, level); err != nil {
 		return nil, peer.Refuse("%v", err)
-	}
-	if !deadline.IsZero() {
-		return w.pending.applyBefore(w.node.current.Load(), entry, deadline)
 	}
 	f := w.pending.apply(w.node.current.Load(), entry)
 	if err := f.Error(); err != nil {

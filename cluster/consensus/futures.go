@@ -4,14 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"mainstem/cluster/peer"
-	"mainstem/internal/tasks"
 )
 
 // No future of Raft has a deadline. A timeout of Raft limits only the wait until its main goroutine accepts the request.
@@ -50,40 +48,6 @@ func (p *pendingEntries) apply(r *instance, entry []byte) raft.ApplyFuture {
 	future := r.Apply(entry, 0)
 	_ = future.Error() // The future keeps the error for the caller.
 	return future
-}
-
-// applyBefore writes an entry and returns its response, or errNotCommitted at the deadline. It needs no goroutine until then.
-func (p *pendingEntries) applyBefore(r *instance, entry []byte, deadline time.Time) (any, error) {
-	p.add(1)
-	future := r.Apply(entry, max(time.Until(deadline), 1))
-	expired := make(chan struct{})
-	timer := time.AfterFunc(time.Until(deadline), func() { close(expired) })
-	defer timer.Stop()
-	endWaitWith(future, expired)
-	err := future.Error()
-	if errors.Is(err, raft.ErrEnqueueTimeout) || err != nil && tasks.IsClosed(expired) {
-		go func() { // The future keeps its error. A barrier shows when the entries make progress again.
-			_ = r.Barrier(0).Error()
-			p.add(-1)
-		}()
-		if errors.Is(err, raft.ErrEnqueueTimeout) {
-			return nil, proposeError(err)
-		}
-		return nil, errNotCommitted
-	}
-	p.add(-1)
-	if err != nil {
-		return nil, proposeError(err)
-	}
-	return future.Response(), nil
-}
-
-// endWaitWith makes Error of an unfinished future return when a channel is closed. The future has an exported field for
-// this, but its type is not exported. Raft does not use the field of an entry.
-func endWaitWith(future raft.ApplyFuture, end chan struct{}) {
-	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer { // A request that has failed at once is a struct.
-		v.Elem().Field(0).FieldByName("ShutdownCh").Set(reflect.ValueOf(end))
-	}
 }
 
 func (p *pendingEntries) add(n int) {
