@@ -9,7 +9,8 @@
 //	stable/raft.db    term, vote and a sequence number           stable.go
 //	stable/sequence   the sequence number of the last write      sequence.go
 //
-// keep.go lets the database keep segments as the data of large appends.
+// keep.go lets the database keep segments as the data of large appends. opensegment.go reads entries, and
+// sizes.go their sizes.
 //
 // The package does not depend on the Raft node, the content of log entries, or the database.
 package raftlog

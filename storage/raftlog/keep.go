@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
@@ -35,39 +34,18 @@ type Place struct {
 // Locate returns the place of an entry. It reads the checksum of the entry there, so that it never returns a
 // place with other data.
 func (l *Log) Locate(entry *raft.Log) (p Place, err error) {
-	// The metadata has the index of a segment before the next segment has a writer.
-	tail, writer := l.tail.get()
-	info, ok := l.meta.segmentOf(entry.Index)
-	if !ok {
-		return p, raft.ErrLogNotFound
-	}
-	f, err := os.Open(filepath.Join(l.cfg.Dir, segment.FileName(info)))
+	s, frame, header, err := l.readHeader(entry.Index)
 	if err != nil {
 		return p, err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	var frame uint32
-	var header [recordHeaderLen]byte
-	if info.ID == tail && writer != nil {
-		frame, err = writer.OffsetForFrame(entry.Index)
-	} else {
-		_, err = f.ReadAt(header[:4], int64(info.IndexStart+4*(entry.Index-info.BaseIndex)))
-		frame = binary.LittleEndian.Uint32(header[:])
-	}
-	if err == nil {
-		_, err = f.ReadAt(header[:], int64(frame)+frameHeaderLen)
-	}
-	if err != nil {
-		return p, err
-	}
-	h, err := parseRecordHeader(header[:], l.codec.id)
+	h, err := parseRecordHeader(header, l.codec.id)
 	if err != nil || h.index != entry.Index || int(h.dataLen) != len(entry.Data) ||
-		h.crc != recordCRC(header[:], entry.Data, entry.Extensions) {
-		return p, fmt.Errorf("%s does not have entry %d at %d", f.Name(), entry.Index, frame)
+		h.crc != recordCRC(header, entry.Data, entry.Extensions) {
+		return p, fmt.Errorf("%s does not have entry %d at %d", segment.FileName(s.info), entry.Index, frame)
 	}
 	copy(p.Segment[:], l.codec.id[:])
-	binary.BigEndian.PutUint64(p.Segment[recordIDLen:], info.ID)
-	binary.BigEndian.PutUint64(p.Segment[recordIDLen+8:], info.BaseIndex)
+	binary.BigEndian.PutUint64(p.Segment[recordIDLen:], s.info.ID)
+	binary.BigEndian.PutUint64(p.Segment[recordIDLen+8:], s.info.BaseIndex)
 	p.Offset = frame + frameHeaderLen + recordHeaderLen
 	return p, nil
 }
@@ -128,24 +106,4 @@ func (m *metaFile) segmentOf(index uint64) (types.SegmentInfo, bool) {
 		}
 	}
 	return types.SegmentInfo{}, false
-}
-
-// tailWriter remembers the writer of the last segment, which has the offsets of its entries in memory.
-type tailWriter struct {
-	mu     sync.Mutex // guards the following fields
-	id     uint64
-	writer *segment.Writer
-}
-
-func (t *tailWriter) set(id uint64, w types.SegmentWriter) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.id = id
-	t.writer, _ = w.(*segment.Writer)
-}
-
-func (t *tailWriter) get() (uint64, *segment.Writer) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.id, t.writer
 }

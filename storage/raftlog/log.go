@@ -80,12 +80,12 @@ var errClosed = errors.New("the raft log is closed")
 // Log is the Raft log. It implements raft.LogStore and raft.MonotonicLogStore with raft-wal. GetLog
 // verifies the checksum of each entry.
 type Log struct {
-	cfg   Config
-	meta  *metaFile
-	wal   *wal.WAL
-	files *segmentFiles
-	codec *recordCodec
-	tail  tailWriter
+	cfg      Config
+	meta     *metaFile
+	wal      *wal.WAL
+	files    *segmentFiles
+	codec    *recordCodec
+	segments openSegments
 
 	mu     sync.Mutex // held during writes; guards the codec and failed
 	failed error      // of the first failed write, or errClosed after Close
@@ -128,7 +128,7 @@ func open(cfg Config) (*Log, error) {
 		}
 	}
 	l := &Log{cfg: cfg, meta: meta, codec: &recordCodec{id: meta.recordID()}, files: newSegmentFiles(cfg)}
-	if l.wal, err = openWAL(cfg, meta, l.codec, l.files, &l.tail); err != nil {
+	if l.wal, err = openWAL(cfg, meta, l.codec, l.files, &l.segments); err != nil {
 		return nil, err
 	}
 	// The previous process may have created a segment without a sync of the directory.

@@ -187,7 +187,7 @@ func (c *recordCodec) Encode(l *raft.Log, w io.Writer) error {
 	return nil
 }
 
-// Decode implements wal.Codec. It copies b, because raft-wal reuses it.
+// Decode implements wal.Codec. The entry refers to b, which openSegment.GetLog has allocated for it.
 func (c *recordCodec) Decode(b []byte, l *raft.Log) error {
-	return decodeRecord(append(make([]byte, 0, len(b)), b...), c.id, l)
+	return decodeRecord(b, c.id, l)
 }

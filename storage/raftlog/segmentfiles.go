@@ -86,6 +86,13 @@ func (s *segmentFiles) add(name string, f types.WritableFile, size int64) *segme
 	return file
 }
 
+// writing returns a segment that Create or OpenWriter has just opened.
+func (s *segmentFiles) writing(name string) *segmentFile {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open[name]
+}
+
 // setEnd sets the end of the data in a segment that was written by an earlier process.
 func (s *segmentFiles) setEnd(name string, end int64) {
 	s.mu.Lock()

@@ -15,7 +15,7 @@ import (
 )
 
 // openWAL repairs the segments and opens raft-wal with our metadata, encoding and file system.
-func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles, tail *tailWriter) (*wal.WAL, error) {
+func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles, segments *openSegments) (*wal.WAL, error) {
 	if err := repairSegments(cfg, m, files); err != nil {
 		return nil, err
 	}
@@ -23,7 +23,7 @@ func openWAL(cfg Config, m *metaFile, codec *recordCodec, files *segmentFiles, t
 	w, err := wal.Open(cfg.Dir,
 		wal.WithCodec(codec),
 		wal.WithMetaStore(m),
-		wal.WithSegmentFiler(codecFiler{segment.NewFiler(cfg.Dir, files), files, tail}),
+		wal.WithSegmentFiler(filer{segment.NewFiler(cfg.Dir, files), files, segments}),
 		wal.WithSegmentSize(cfg.SegmentBytes),
 		wal.WithLogger(newHCLogger(cfg.Log)),
 	)
@@ -44,27 +44,51 @@ func withCodec(info types.SegmentInfo) types.SegmentInfo {
 	return info
 }
 
-// codecFiler applies withCodec to the headers of the segment files. It also reports each new writer.
-type codecFiler struct {
+// filer applies withCodec to the headers of the segment files, and gives raft-wal an openSegment for each of them.
+type filer struct {
 	types.SegmentFiler
-	files *segmentFiles
-	tail  *tailWriter
+	files    *segmentFiles
+	segments *openSegments
 }
 
-func (f codecFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
+func (f filer) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.Create(withCodec(info))
-	f.tail.set(info.ID, w)
-	return f.sealable(info, w, err)
+	if err != nil {
+		return nil, err
+	}
+	return f.writable(info, w), nil
 }
 
-func (f codecFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+func (f filer) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
 	w, err := f.SegmentFiler.RecoverTail(withCodec(info))
-	f.tail.set(info.ID, w)
-	return f.sealable(info, w, err)
+	if err != nil {
+		return nil, err
+	}
+	return f.writable(info, w), nil
 }
 
-func (f codecFiler) Open(info types.SegmentInfo) (types.SegmentReader, error) {
-	return f.SegmentFiler.Open(withCodec(info))
+// writable returns the segment for a new writer of raft-wal. Both use the same file.
+func (f filer) writable(info types.SegmentInfo, w types.SegmentWriter) *openSegment {
+	s := &openSegment{info: info, file: f.files.writing(segment.FileName(info)), sealBefore: &f.files.sealBefore}
+	s.state.Store(&segmentState{writer: w.(*segment.Writer)})
+	return f.segments.add(s)
+}
+
+func (f filer) Open(info types.SegmentInfo) (types.SegmentReader, error) {
+	checked, err := f.SegmentFiler.Open(withCodec(info)) // It verifies the header of the file.
+	if err != nil {
+		return nil, err
+	}
+	if err := checked.Close(); err != nil {
+		return nil, err
+	}
+	file, err := f.files.OpenReader(f.files.dir, segment.FileName(info))
+	if err != nil {
+		return nil, err
+	}
+	s := &openSegment{info: info, file: file}
+	s.state.Store(&segmentState{indexStart: info.IndexStart, last: info.MaxIndex})
+	return f.segments.add(s), nil
 }
 
 // newHCLogger returns a logger for raft-wal that forwards warnings and errors to log.

@@ -30,13 +30,12 @@ func TestWritesAreLimitedInBytes(t *testing.T) {
 
 func TestSegmentsKeepNoLargeBuffers(t *testing.T) {
 	cfg := testConfig(t)
-	cfg.SegmentBytes = 12 << 20
+	cfg.SegmentBytes = 20 << 20
 	l := openTestLog(t, cfg)
 	var all []*raft.Log
 	write := func(what string, wantsBuffer bool, sizes ...int) {
 		t.Helper()
-		_, w := l.tail.get()
-		buffer, begin := writeBuffer(w), len(all)
+		begin := len(all)
 		for _, size := range sizes {
 			entry := entryAt(uint64(len(all) + 1))
 			entry.Data = noise(size)
@@ -45,13 +44,18 @@ func TestSegmentsKeepNoLargeBuffers(t *testing.T) {
 		if err := l.StoreLogs(all[begin:]); err != nil {
 			t.Fatal(err)
 		}
-		if size := cap(*buffer); size > 0 != wantsBuffer {
-			t.Errorf("after %s, the buffer has %d bytes", what, size)
+		s, _, _, err := l.readHeader(uint64(len(all)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if hasBuffer := s.state.Load().writer != nil; hasBuffer != wantsBuffer {
+			t.Errorf("after %s, the segment has its buffer: %v", what, hasBuffer)
 		}
 	}
 	write("small entries", true, 100, 200)
-	write("large entries", false, 5<<20, 6<<20)
+	write("a very large entry", false, keptBufferMax)
 	write("a small entry again", true, 100)
+	write("large entries", true, 9<<20, 10<<20)
 	write("the end of the segment", false, 1<<20)
 
 	crash(t, l)
