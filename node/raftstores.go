@@ -8,6 +8,8 @@ import (
 	"mainstem/storage/scrub"
 )
 
+var _ consensus.MeasuredLog = (*raftlog.Log)(nil)
+
 // openRaftStores opens the snapshots, the Raft log, and the file with the term and the vote.
 func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	env, dir := s.cfg.Environment, s.cfg.dataDir()

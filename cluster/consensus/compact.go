@@ -23,18 +23,20 @@ const (
 )
 
 // logTruncater limits the size of the log. Raft limits only the number of entries, and an entry may
-// have a hundred bytes or a megabyte.
+// have a hundred bytes or a megabyte. trailing.go decides which entries remain after a snapshot.
 type logTruncater struct {
 	cfg       Config
 	log       *slog.Logger
 	node      *raftNode
 	reports   *reports
 	snapshots SnapshotStore
+	sizes     MeasuredLog
 	submit    func(context.Context, stream.Command, StageFunc) (stream.Result, error)
 	requested atomic.Bool   // a snapshot was requested
 	droppedTo atomic.Uint64 // see Group.DropLog
 	disk      atomic.Value
-	limiting  tasks.Mutex // held by limitTrailing, so that a periodic check cannot undo the limit of DropLog
+
+	checkedBudget uint64 // see hasOutgrownBudget; only check uses it
 }
 
 func (t *logTruncater) diskLevel() diskspace.Level {
@@ -60,11 +62,9 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 		return // This node has neither a log nor a database.
 	}
 	level, isAwaited := t.diskLevel(), t.prepareAwaited(r)
-	if err := t.limitTrailing(r, divisorOf(level)); err != nil {
-		t.log.Warn("the number of log entries to keep was not changed", "err", err)
-	}
 	released := r.transport.transfers.review()
-	requested := t.requested.Swap(false) || released || isAwaited
+	isTooLong := t.hasOutgrownBudget(r, level)
+	requested := t.requested.Swap(false) || released || isAwaited || isTooLong
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return
 	}
@@ -87,20 +87,6 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 func (r *instance) snapshot(ctx context.Context) error {
 	r.log.mark()
 	return await(ctx, func() raft.Future { return r.Snapshot() })
-}
-
-// limitTrailing sets the number of entries that Raft keeps after a snapshot, so that they have at
-// most TrailingBytes.
-func (t *logTruncater) limitTrailing(r *instance, divisor uint64) error {
-	t.limiting.Lock()
-	defer t.limiting.Unlock()
-	now := r.ReloadableConfig()
-	keep := max(1, r.log.newest(t.cfg.TrailingBytes/divisor, t.cfg.TrailingLogs/divisor))
-	if keep = t.entriesAfterDrop(r, keep); keep == now.TrailingLogs {
-		return nil
-	}
-	now.TrailingLogs = keep
-	return r.ReloadConfig(now)
 }
 
 // divisorOf returns the divisor for the size limits of the log. With a smaller log, a member that

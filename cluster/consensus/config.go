@@ -22,8 +22,8 @@ const (
 	entryBytesMax = 60 << 20
 	// waitersMax limits the callers that wait for room in a batch.
 	waitersMax = 65536
-	// appendEntriesMax limits the entries in one AppendEntries request. Raft counts entries and not
-	// bytes, and an entry may have 32 MiB.
+	// appendEntriesMax limits the entries that Raft reads for one AppendEntries request, and for one batch of the
+	// machine. The feeder adds further ones to a request.
 	appendEntriesMax = 8
 )
 
@@ -126,8 +126,9 @@ type Config struct {
 	SnapshotThreshold uint64        // 8192 entries
 	SnapshotInterval  time.Duration // 2 min
 	SnapshotBytes     uint64        // 512 MiB of entries since the last snapshot
-	TrailingLogs      uint64        // 10240 entries remain after a snapshot,
-	TrailingBytes     uint64        // and at most 256 MiB
+	TrailingLogs      uint64        // entries that remain after a snapshot; by default those that a member lacks, and 10240
+	TrailingBytes     uint64        // 512 MiB; limit for these entries
+	CatchUpBytes      int64         // 64 MiB; memory for the entries that a leader reads for all members that are behind
 	RestoreOnStart    bool          // restore the newest snapshot; only if the machine is behind it
 
 	Health  Health                // Healthy
@@ -172,8 +173,8 @@ func (c Config) WithDefaults() Config {
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 8192)
 	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, 2*time.Minute)
 	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, 512<<20)
-	c.TrailingLogs = cmp.Or(c.TrailingLogs, 10240)
-	c.TrailingBytes = cmp.Or(c.TrailingBytes, 256<<20)
+	c.TrailingBytes = cmp.Or(c.TrailingBytes, 512<<20)
+	c.CatchUpBytes = cmp.Or(c.CatchUpBytes, 64<<20)
 	if c.Health == nil {
 		c.Health = Healthy{}
 	}
@@ -202,7 +203,7 @@ func (c Config) raftConfig() *raft.Config {
 	rc.CommitTimeout = c.CommitTimeout
 	rc.SnapshotThreshold = c.SnapshotThreshold
 	rc.SnapshotInterval = c.SnapshotInterval
-	rc.TrailingLogs = c.TrailingLogs
+	rc.TrailingLogs = 1 // retainingLog keeps the others
 	rc.NoSnapshotRestoreOnStart = !c.RestoreOnStart
 	rc.MaxAppendEntries = appendEntriesMax
 	rc.BatchApplyCh = false // entryWriter creates batches; a buffered channel could lose a future at shutdown

@@ -18,9 +18,11 @@
 //	API           group.go, config.go, stores.go, members.go, leader.go (who leads, and the tasks of a leader)
 //	commands      batcher.go, commitdelay.go, pace.go, propose.go, proposal.go, session.go, entrywriter.go, clock.go
 //	reads         readindex.go, quorum.go, notify.go
-//	Raft          raftnode.go, futures.go, candidacy.go, compact.go (when the log is truncated), reports.go
-//	its stores    log.go (the stack of wrappers), backlog.go, snapshots.go, heartbeat.go
-//	its network   transport.go, pipeline.go, streams.go, transfers.go and receiver.go (the two ends of a snapshot)
+//	Raft          raftnode.go, futures.go, candidacy.go, compact.go and trailing.go (when and where the log is truncated),
+//	              reports.go
+//	its stores    log.go (the stack of wrappers), backlog.go, outline.go, snapshots.go, heartbeat.go
+//	its network   transport.go, pipeline.go, feeder.go (requests for a member that is behind), streams.go,
+//	              transfers.go and receiver.go (the two ends of a snapshot)
 //	observation   metrics.go, trace.go, raftlogger.go
 //
 // The package has no knowledge of the meaning of a command, of the addresses of members, or of

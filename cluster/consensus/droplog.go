@@ -13,9 +13,6 @@ func (g *Group) DropLog(ctx context.Context, index uint64) error {
 	t := &g.truncater
 	r := t.node.current.Load()
 	t.droppedTo.Store(max(t.droppedTo.Load(), index))
-	if err := t.limitTrailing(r, divisorOf(t.diskLevel())); err != nil {
-		return err
-	}
 	if err := r.snapshot(ctx); err != nil {
 		return err
 	}
@@ -39,12 +36,4 @@ func (t *logTruncater) prepareAwaited(r *instance) (needsSnapshot bool) {
 	first, logErr := r.log.FirstIndex()
 	newest, err := newestSnapshotIndex(t.snapshots)
 	return logErr == nil && err == nil && (first == 1 || newest < awaited)
-}
-
-// entriesAfterDrop returns the number of entries that DropLog permits the log to keep, at most limit.
-func (t *logTruncater) entriesAfterDrop(r *instance, limit uint64) uint64 {
-	if dropped, last := t.droppedTo.Load(), r.LastIndex(); dropped > 0 && last > dropped {
-		return min(limit, last-dropped)
-	}
-	return limit
 }

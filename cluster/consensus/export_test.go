@@ -54,3 +54,6 @@ func (g *Group) Forward(ctx context.Context, envelope []byte) error {
 	_, err := g.peers.Call(ctx, g.leader.get().ID, peer.LaneBatches, methodBatch, envelope)
 	return err
 }
+
+// Measured is measured.
+func Measured(log LogStore) MeasuredLog { return measured(log) }

@@ -95,7 +95,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 	g.candidacy = &candidacy{cfg: cfg, log: cfg.Log, node: g.node, leader: g.leader, peers: peers,
 		suspects: make(chan string, 1)}
 	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, reports: &g.reports, snapshots: stores.Snapshots, submit: g.Submit,
-		limiting: tasks.NewMutex()}
+		sizes: measured(stores.Log), checkedBudget: cfg.TrailingBytes}
 	g.entries = &entryWriter{cfg: cfg, log: cfg.Log, node: g.node, clock: g.clock, machine: machine, membership: membership}
 	g.entries.warnings.Interval = clockWarnInterval
 	g.entries.forwarded.max = cfg.ForwardedBytes
@@ -150,7 +150,7 @@ func (g *Group) Bootstrap(members []Member) error {
 // Start starts Raft. The stores contain the state of a group, or the leader of a group will send
 // it. Call Start once.
 func (g *Group) Start() error {
-	if err := g.node.start(timedMachine{g.machine, g.metrics}, g.stores, &g.reports); err != nil {
+	if err := g.node.start(timedMachine{g.machine, g.metrics}, g.stores, &g.reports, g.truncater.removableTo); err != nil {
 		return err
 	}
 	r := g.node.current.Load()

@@ -11,12 +11,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft uses its log through six wrappers. raftNode.start builds the stack, and each call passes it from the top:
+// Raft uses its log through seven wrappers. raftNode.start builds the stack, and each call passes it from the top:
 //
 //	earlyLog      sends new entries to the followers before they are stored, so that all disks work at once
 //	backlogLog    lets Raft read only a little ahead of the machine
 //	logCache      serves the newest entries from memory
-//	retainingLog  keeps the entries that a member needs after a snapshot
+//	outlineLog    leaves the data of large entries on the disk until a leader sends or applies them
+//	retainingLog  keeps the entries that a member needs when a snapshot removes entries
 //	sizedLog      counts bytes, because Raft limits only the number of entries
 //	timedLog      detects a blocked disk, so that another node can replace this leader
 //	Stores.Log    the log on disk
@@ -172,13 +173,14 @@ func memoryOf(entry *raft.Log) int { return cap(entry.Data) + cap(entry.Extensio
 // entryOverhead is the memory of an entry without its data.
 const entryOverhead = 128
 
-// retainingLog is the log as Raft uses it. It does not remove entries that a member needs after a
+// retainingLog is the log as Raft uses it. It does not remove the trailing entries, or those that a member needs after a
 // snapshot. It also keeps the entry at the index of the newest snapshot: Raft reads its term from
 // the log as soon as there is a newer snapshot than the one that was sent.
 type retainingLog struct {
 	*sizedLog
-	transfers *snapshotTransfers
-	snapshots raft.SnapshotStore
+	transfers   *snapshotTransfers
+	snapshots   raft.SnapshotStore
+	removableTo func(first, last uint64) uint64
 }
 
 // GetLog implements raft.LogStore. If the log begins after the newest snapshot, it returns the term
@@ -221,30 +223,21 @@ func (l retainingLog) DeleteRange(from, to uint64) error {
 		if len(snapshots) > 0 {
 			to = min(to, snapshots[0].Index-1)
 		}
-		if to = l.transfers.truncatableTo(to); to < from {
+		if to = l.transfers.truncatableTo(min(to, l.removableTo(first, last))); to < from {
 			return nil // Raft tries again after the next snapshot
 		}
 	}
 	return l.sizedLog.DeleteRange(from, to)
 }
 
-// recentEntries is the number of newest entries whose sizes are kept in memory.
-const recentEntries = 16 << 10
-
 // sizedLog counts the bytes that this process stores in the log.
 type sizedLog struct {
 	raft.LogStore
 
 	mu     sync.Mutex // guards the fields below
-	recent [recentEntries]recentEntry
-	last   uint64 // index of the newest entry that this process has stored
-	bytes  uint64 // that this process has stored
-	marked uint64 // value of bytes at the last call of mark
-}
-
-type recentEntry struct {
-	index uint64
-	bytes uint64 // value of sizedLog.bytes after this entry
+	last   uint64     // index of the newest entry that this process has stored
+	bytes  uint64     // that this process has stored
+	marked uint64     // value of bytes at the last call of mark
 }
 
 func newSizedLog(s raft.LogStore) *sizedLog { return &sizedLog{LogStore: s} }
@@ -265,7 +258,6 @@ func (t *sizedLog) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
 		t.bytes += uint64(len(l.Data))
 		t.last = l.Index
-		t.recent[l.Index%recentEntries] = recentEntry{l.Index, t.bytes}
 	}
 	return nil
 }
@@ -295,24 +287,6 @@ func (t *sizedLog) mark() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.marked = t.bytes
-}
-
-// newest returns how many of the newest entries have at most the given size in total. It returns
-// most if there are more, or if their sizes are unknown.
-func (t *sizedLog) newest(bytes, most uint64) (n uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for i := t.last; n < most && i > 0; i-- {
-		r := t.recent[i%recentEntries]
-		if r.index != i {
-			return most
-		}
-		if t.bytes-r.bytes > bytes {
-			return n
-		}
-		n++
-	}
-	return most
 }
 
 const (

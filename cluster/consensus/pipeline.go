@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -114,6 +115,9 @@ func (p *pipeline) AppendEntries(q *raft.AppendEntriesRequest, a *raft.AppendEnt
 	p.newest, p.newestAt = q, time.Now()
 	if f := p.matchEarly(q); f != nil {
 		return f, nil
+	}
+	if slices.ContainsFunc(q.Entries, isOutline) { // Only the feeder has a budget for reading them.
+		return nil, errFarBehind
 	}
 	p.advance(q)
 	if entriesPerRequest(q.Entries) < len(q.Entries) {

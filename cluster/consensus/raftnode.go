@@ -43,7 +43,7 @@ type instance struct {
 }
 
 // start starts Raft. It is called once.
-func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *reports) error {
+func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *reports, removableTo func(first, last uint64) uint64) error {
 	if err := n.removeCoveredLog(stores); err != nil {
 		return err
 	}
@@ -51,7 +51,9 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	sized := newSizedLog(disk)
 	transfers := newSnapshotTransfers(sized, reports)
 	transfers.isMember = func(id string) bool { return containsServer(n.servers(), raft.ServerID(id)) }
-	backlog := newBacklogLog(newLogCache(retainingLog{sized, transfers, stores.Snapshots}, raftCacheBytes), n, backlogBytesMax)
+	outlines := outlineLog{retainingLog{sized, transfers, stores.Snapshots, removableTo}, measured(stores.Log), n.isLeader}
+	cache := newLogCache(outlines, raftCacheBytes)
+	backlog := newBacklogLog(cache, n, backlogBytesMax)
 	early := &earlyLog{LogStore: backlog, commits: n}
 	guard := &heartbeatGuard{StableStore: stores.Stable}
 
@@ -65,6 +67,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	rc.ElectionTimeout += time.Millisecond
 
 	t := &transport{node: n, early: early, disk: disk, transfers: transfers, heartbeats: guard, moves: newMoveGuard()}
+	t.feeder = newFeeder(n, cache, outlines)
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.streams, ServerAddressProvider: n.streams, MaxPool: raftConnsMax, Timeout: raftTimeout, Logger: rc.Logger,
 	})
@@ -73,7 +76,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 		replica: n.cfg.Replica, log: n.log, streams: n.streams, entries: early, snapshots: stores.Snapshots,
 		requests: make(chan raft.RPC), reports: reports, backlog: backlog,
 	}
-	r, err := raft.NewRaft(rc, backlogMachine{machine, backlog}, early, guard, snapshots, t)
+	r, err := raft.NewRaft(rc, backlogMachine{outlineMachine{machine, outlines, n.cfg.Replica}, backlog}, early, guard, snapshots, t)
 	if err != nil {
 		t.Close()
 		return fmt.Errorf("start raft: %w", err)

@@ -24,7 +24,8 @@ func newRetainingLog(t *testing.T, entries int, ends logEndsFunc) (retainingLog,
 	t.Helper()
 	store := raft.NewInmemStore()
 	sized := newSizedLog(store)
-	l := retainingLog{sized, newSnapshotTransfers(sized, ends), raft.NewInmemSnapshotStore()}
+	l := retainingLog{sized, newSnapshotTransfers(sized, ends), raft.NewInmemSnapshotStore(),
+		func(_, last uint64) uint64 { return last }}
 	grow(t, l, entries)
 	return l, store
 }

@@ -17,6 +17,40 @@ type (
 	SnapshotMeta  = raft.SnapshotMeta
 )
 
+// MeasuredLog is a LogStore that finds the sizes of its entries without reading them. raftlog.Log documents the methods.
+type MeasuredLog interface {
+	Peek(index uint64) (entry raft.Log, dataBytes int, err error)
+	FirstWithin(bytes uint64) (uint64, error)
+}
+
+// measured returns the sizes of a log.
+func measured(log LogStore) MeasuredLog {
+	if m, ok := log.(MeasuredLog); ok {
+		return m
+	}
+	return memoryLog{log}
+}
+
+// memoryLog is the MeasuredLog of a log in memory, where a read costs nothing.
+type memoryLog struct{ LogStore }
+
+func (l memoryLog) Peek(index uint64) (entry raft.Log, dataBytes int, err error) {
+	err = l.GetLog(index, &entry)
+	return raft.Log{Index: index, Term: entry.Term, Type: entry.Type}, len(entry.Data), err
+}
+
+func (l memoryLog) FirstWithin(bytes uint64) (uint64, error) {
+	index, err := l.LastIndex()
+	for ; err == nil; index-- {
+		_, n, missing := l.Peek(index)
+		if missing != nil || uint64(n) > bytes {
+			break
+		}
+		bytes -= uint64(n)
+	}
+	return index + 1, err
+}
+
 // NewMemoryStores returns stores that lose their content when the process ends.
 func NewMemoryStores() (LogStore, StableStore) {
 	s := raft.NewInmemStore()

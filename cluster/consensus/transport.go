@@ -13,7 +13,7 @@ import (
 const (
 	// pipelineLagMax is the number of entries by which a follower may lag behind while Raft uses a
 	// pipeline. An idle pipeline sends appendEntriesMax entries per CommitTimeout, so a follower
-	// would need minutes to catch up. Without a pipeline, Raft sends all entries at once.
+	// would need minutes to catch up. Without a pipeline, the feeder fills each request.
 	pipelineLagMax = 8 * appendEntriesMax
 	// redialPause is the time between two attempts to reach a member.
 	redialPause = 50 * time.Millisecond
@@ -32,6 +32,7 @@ type transport struct {
 	*raft.NetworkTransport
 	node       *raftNode
 	early      *earlyLog
+	feeder     *feeder
 	disk       *timedLog
 	transfers  *snapshotTransfers
 	receiver   *receiver
@@ -68,16 +69,26 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 
 // appendWhenReachable waits until an unavailable member can be reached. After each failure, Raft would wait
 // longer before the next attempt, up to ten seconds, also if the member is available again. Heartbeats return
-// the error at once: they detect unavailable members.
+// the error at once: they detect unavailable members. So does a request that uses the budget of the feeder.
 func (t *transport) appendWhenReachable(id raft.ServerID, target raft.ServerAddress, q *raft.AppendEntriesRequest,
-	a *raft.AppendEntriesResponse) error {
+	a *raft.AppendEntriesResponse) (err error) {
 	t.waitForDisk(id, q.Term)
-	q.Entries = q.Entries[:entriesPerRequest(q.Entries)] // Raft continues after the last of them
+	if q.PrevLogEntry == 0 && len(q.Entries) == 0 {
+		return t.NetworkTransport.AppendEntries(id, target, q, a)
+	}
+	defer func() { t.feeder.answered(id, q, err == nil && a.Success) }()
+	release, err := t.feeder.fill(id, q)
+	if release != nil {
+		defer release()
+	}
+	if err != nil {
+		return err
+	}
 	limitCommit(q)
 	for {
 		err := t.NetworkTransport.AppendEntries(id, target, q, a)
 		var unreachable *dialError
-		if err == nil || q.PrevLogTerm == 0 || !errors.As(err, &unreachable) || !t.node.leadsMember(id, q.Term) {
+		if err == nil || release != nil || q.PrevLogTerm == 0 || !errors.As(err, &unreachable) || !t.node.leadsMember(id, q.Term) {
 			return err
 		}
 		select {
@@ -237,21 +248,6 @@ func (o pipelineOwner) acceptsHeartbeats(since time.Time) bool {
 	}
 	at, ok := o.accepted.Load(o.id)
 	return ok && time.Since(at.(time.Time)) < o.node.cfg.HeartbeatTimeout/4
-}
-
-// requestBytesMax limits the entries in one AppendEntries request. Raft limits only their number, and
-// repeats the whole request after a timeout. A request with a single larger entry is allowed.
-const requestBytesMax = 1 << 20
-
-// entriesPerRequest returns how many of the entries go into one request: at least the first.
-func entriesPerRequest(entries []*raft.Log) int {
-	bytes := 0
-	for i, entry := range entries {
-		if bytes += len(entry.Data); i > 0 && bytes > requestBytesMax {
-			return i
-		}
-	}
-	return len(entries)
 }
 
 // splitRequest returns the request for the first n entries of q, and the one that follows it.

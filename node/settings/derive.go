@@ -45,6 +45,7 @@ func (l *Loaded) derive(command string) {
 	c.Database.CacheBytes = cmp.Or(c.Database.CacheBytes, blockCacheBytes)
 	c.Database.MemTableBytes = cmp.Or(c.Database.MemTableBytes, min(budget/10, memTableBytesMax)) // There can be four.
 	c.Machine.StreamCacheBytes, c.Machine.ChunkCacheBytes = budget/5, budget/5
+	c.Cluster.CatchUpBytes = budget / 5 // It is used only while a member is behind.
 	c.Machine.CachedStreams = int(budget / budgetPerCachedStream)
 	c.Space.BallastBytes = cmp.Or(c.Space.BallastBytes, -1) // In SpaceConfig, 0 selects the default.
 	c.Auth.JWTs.Leeway = cmp.Or(c.Auth.JWTs.Leeway, -1)     // In JWTsConfig, 0 selects the default.
@@ -66,7 +67,7 @@ func (l *Loaded) derive(command string) {
 		}
 		c.Cluster.SnapshotBytes = min(c.Cluster.SnapshotBytes, memorySnapshotBytes)
 		c.Cluster.TrailingBytes = min(c.Cluster.TrailingBytes, memoryTrailingBytes)
-		c.Cluster.TrailingLogs = min(c.Cluster.TrailingLogs, memoryTrailingLogs)
+		c.Cluster.TrailingLogs = min(cmp.Or(c.Cluster.TrailingLogs, memoryTrailingLogs), memoryTrailingLogs)
 	}
 	if command == Dev || c.Storage.InMemory() { // The node has no other nodes.
 		c.Peers = Peers{Addr: "127.0.0.1:0", TLS: peertls.Config{Mode: peertls.Off}}

@@ -206,13 +206,13 @@ func raftSettings(c *Config) []setting {
 			value: size(&c.Cluster.SnapshotBytes, 1<<20, 1<<40),
 			usage: "Size of the log entries since the last snapshot that makes the next snapshot due, whatever their " +
 				"number is."},
-		{key: "raft.trailing_logs", flag: "raft-trailing-logs", def: "10240",
+		{key: "raft.trailing_logs", flag: "raft-trailing-logs",
 			value: count(&c.Cluster.TrailingLogs, 1, 1<<30),
-			usage: "Number of log entries that remain after a snapshot. Increase it if slow followers often need a " +
-				"complete snapshot."},
-		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", def: "256MiB",
+			usage: "Number of log entries that remain after a snapshot. Default: all that a member lacks, and 10240 more."},
+		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", def: "512MiB",
 			value: size(&c.Cluster.TrailingBytes, 1<<20, 1<<40),
-			usage: "Maximum size of the log entries that remain after a snapshot. The last entry always remains."},
+			usage: "Maximum size of the log entries that remain after a snapshot. The last entry always remains. " +
+				"A member that has missed more needs a copy of the whole database. Ten minutes of 100 answers have about 220MiB."},
 		{key: "raft.skip_entries", flag: "raft-skip-entries",
 			value: entryIDs(&c.Machine.SkipEntries),
 			usage: "Log entries that the node does not apply, because no version can apply them. The value must be the " +

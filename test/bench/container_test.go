@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -98,6 +99,50 @@ func TestANodeWith256MiBSurvivesTheLargestAppends(t *testing.T) {
 		}
 	}
 	c.WaitEqual()
+}
+
+// The leader restarts before the members return, so it also applies the large entries again.
+func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
+	if !harness.Soak() {
+		t.Skip("measures memory; run make soak")
+	}
+	const appends, members = 20, 3
+	wrap, dir := harness.Container(t, 256<<20), harness.Dir(t)
+	leader := harness.NewNode(t, dir, "leader")
+	leader.Wrap = wrap
+	leader.Start()
+	leader.WaitReady()
+	var behind []*harness.Node
+	for i := range members {
+		n := harness.NewNode(t, dir, fmt.Sprint("read-", i))
+		n.Join, n.Args = []string{leader.GossipAddr}, []string{"--read-replica"}
+		n.Start()
+		n.WaitReady()
+		n.Stop()
+		behind = append(behind, n)
+	}
+	noise := make([]byte, 10<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(noise) // never fails
+	for i := range appends {
+		if a, err := leader.Client().Create(fmt.Sprint("large/", i), nil, string(noise)); err != nil || a.Status != http.StatusCreated {
+			t.Fatalf("append %d: %v, %v", i, a, err)
+		}
+	}
+	leader.Kill()
+	for _, n := range append(behind, leader) {
+		n.Start()
+	}
+	for _, n := range behind {
+		n.WaitReadyWithin(2 * time.Minute)
+		if strings.Contains(n.Log(), "Installed remote snapshot") {
+			t.Errorf("%s has received a snapshot", n.ID)
+		}
+	}
+	peak, err := leader.PeakMemory()
+	if err != nil || !leader.Running() {
+		t.Fatalf("the leader has ended: %v", err)
+	}
+	t.Logf("the highest resident memory of the leader was %d MiB", peak>>20)
 }
 
 // writeAndFollow stores the answer of a reader, on new connections.

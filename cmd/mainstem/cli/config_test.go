@@ -21,7 +21,7 @@ func TestConfigCommandsDoNotStartANode(t *testing.T) {
 	}
 	for _, want := range []string{
 		`cluster.join = ["localhost:1", "localhost:2"]`, "# config/default.toml", `server.bind_address = "127.0.0.1:9"`,
-		"# DS_SERVER__BIND_ADDRESS", "# --data-dir", "raft.trailing_logs = 10240", "# default",
+		"# DS_SERVER__BIND_ADDRESS", "# --data-dir", "raft.snapshot_threshold = 8192", "# default",
 		`cluster.admin_token = "(hidden)"`,
 	} {
 		if !strings.Contains(out, want) {
