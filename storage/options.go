@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 
 	"mainstem/internal/durable"
+	"mainstem/internal/resources"
 )
 
 const (
@@ -28,7 +29,6 @@ const (
 	// l0FilesMax also starts a compaction. A flush can add a file for each cell, so with Pebble's default of 500, two
 	// flushes of a few bytes for each stream would rewrite all cells.
 	l0FilesMax     = 8 * cellsMax
-	openTablesMax  = 4096
 	compactionsMin = 1
 	compactionsMax = 2
 	// manifestBytesMax replaces Pebble's default of 128 MiB. The MANIFEST lists each table that has ever existed, and each
@@ -61,7 +61,7 @@ func (e *Engine) options() *pebble.Options {
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               baseLevelBytes,
 		MaxManifestFileSize:         manifestBytesMax,
-		MaxOpenFiles:                openTablesMax,
+		MaxOpenFiles:                resources.Available().TablesMax(),
 		Logger:                      pebbleLogger{&e.cfg},
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,

@@ -38,10 +38,20 @@ func Available() Limits {
 func (l Limits) ConnectionsMax(headerBytes int64) int {
 	conns := uint64(connsDefault)
 	if l.Files > 0 {
-		conns = l.Files - min(l.Files/2, filesReserve)
+		conns = l.Files - l.reservedFiles()
 	}
 	if l.Memory > 0 {
 		conns = min(conns, uint64(connMemoryShare*float64(l.Memory))/uint64(connBytes+headerBytes))
 	}
 	return int(max(conns, 1))
+}
+
+// TablesMax returns the number of tables that the database can keep open beside the connections of ConnectionsMax.
+func (l Limits) TablesMax() int { return int(l.reservedFiles() / 3 * 2) }
+
+func (l Limits) reservedFiles() uint64 {
+	if l.Files == 0 {
+		return filesReserve
+	}
+	return min(l.Files/2, filesReserve)
 }

@@ -18,3 +18,11 @@ func TestConnectionsMaxReservesFilesAndMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestTablesFitIntoTheReservedFiles(t *testing.T) {
+	for files, want := range map[uint64]int{0: 4096, 1024: 340, 4096: 1364, 1 << 20: 4096} {
+		if got := (Limits{Files: files}).TablesMax(); got != want {
+			t.Errorf("%d files: got %d tables, want %d", files, got, want)
+		}
+	}
+}
