@@ -148,7 +148,7 @@ func TestAnAppendWithProducerTTLAndLeaseWritesTwoKeysAndReadsNone(t *testing.T) 
 	c := create("a", "x")
 	c.Lifetime, c.Lease = ttl(t, "3600"), &stream.LeaseRequest{Seconds: 30}
 	n.applyAt(stream.FeatureLevel, c)
-	for seq := range uint64(2) {
+	for seq := range uint64(3) { // The first two also change the note of the tail.
 		a := add("a", "y")
 		a.Producer, work, n.now = &stream.Producer{ID: "p", Seq: seq}, storage.Work{}, n.now+1000
 		n.applyAt(stream.FeatureLevel, a)

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"mainstem/storage"
 	"mainstem/stream"
 )
 
@@ -28,34 +29,55 @@ func (t *transaction) setWrittenAt() {
 	}
 }
 
-// LastWrite returns the time of the append that ends at the tail of a stream. It returns 0 if there is no such
-// append, or if its data was removed.
-func (m *Machine) LastWrite(tail stream.Offset) (at stream.Time, err error) {
-	err = m.appendBefore(tail, func(_, end uint64, t stream.Time) {
-		if end == tail.Pos {
-			at = t
+// lastRecord is the part of a storage.Tail that the state does not have.
+type lastRecord struct {
+	incarnation uint64 // 0 if the stream has no new record
+	start       uint64
+	at          stream.Time
+}
+
+// setLastRecord is called for each append of the current command, with the start of its record.
+func (t *transaction) setLastRecord(w stream.Write, start uint64) {
+	for _, changed := range t.previous {
+		if s := changed.stream; s.current != nil && s.current.Incarnation == w.Incarnation {
+			s.lastRecord = lastRecord{w.Incarnation, start, w.Append.At}
 		}
-	})
-	return at, err
+	}
+}
+
+// stageTail passes the tail of a changed stream to the batch, which notes it for walks.
+func (t *transaction) stageTail(s *cachedStream) {
+	before, now, last := s.growth.from, s.current, s.lastRecord
+	s.lastRecord = lastRecord{}
+	if now == nil {
+		return
+	}
+	isNew := before == nil || before.Incarnation != now.Incarnation
+	switch {
+	case last.incarnation == now.Incarnation:
+		t.batch.PutTail(s.name, storage.Tail{
+			Incarnation: now.Incarnation, Start: last.start, End: now.End, Next: now.NextIndex, At: last.at,
+		})
+	case isNew && now.End == now.OwnStart: // Otherwise, a deleted stream has moved here with its records.
+		t.batch.PutTail(s.name, storage.Tail{Incarnation: now.Incarnation})
+	}
+	if isNew || now.Closed {
+		t.batch.SettleTail(s.name)
+	}
 }
 
 // AppendStart returns the start of the append that contains the byte before o, or 0 if its data was removed.
 func (m *Machine) AppendStart(o stream.Offset) (pos uint64, err error) {
-	err = m.appendBefore(o, func(start, _ uint64, _ stream.Time) { pos = start })
-	return pos, err
-}
-
-// appendBefore calls found with the append that contains the byte before o, if it is stored.
-func (m *Machine) appendBefore(o stream.Offset, found func(start, end uint64, at stream.Time)) error {
 	if o.Pos == 0 {
-		return nil
+		return 0, nil
 	}
-	return m.reportCorruption(withHeader(m.engine, o.Incarnation, o.Pos-1, func(r *stream.Record) {
-		r.EachAppend(func(start, end uint64, at stream.Time) bool {
+	err = withHeader(m.engine, o.Incarnation, o.Pos-1, func(r *stream.Record) {
+		r.EachAppend(func(start, end uint64, _ stream.Time) bool {
 			if start < o.Pos && o.Pos <= end {
-				found(start, end, at)
+				pos = start
 			}
 			return end < o.Pos
 		})
-	}))
+	})
+	return pos, m.reportCorruption(err)
 }

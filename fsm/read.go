@@ -19,7 +19,8 @@ func (m *Machine) Info(name stream.Name) (info stream.Info, ok bool, err error) 
 }
 
 // List calls visit for the streams whose name begins with prefix, in the order of their names,
-// beginning after a name, until visit returns false. The caller limits the concurrent calls; see slots.
+// beginning after a name, until visit returns false. Each state with data of its own has WrittenAt.
+// The caller limits the concurrent calls; see slots.
 func (m *Machine) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
 	return m.reportCorruption(m.engine.EachStream(prefix, string(after), visit))
 }

@@ -2,8 +2,8 @@ package fsm
 
 // Pebble loads a whole block to return one value, and a block can contain the largest append. The
 // size is unknown before the load. Readers therefore take a slot, which limits this memory to a few
-// blocks. The goroutine of Raft takes no slot. Neither do List, LastWrite and AppendStart: one listing
-// calls them thousands of times, so the caller limits the listings as a whole.
+// blocks. The goroutine of Raft takes no slot. Neither do List and AppendStart: one listing
+// can read thousands of blocks, so the caller limits the listings as a whole.
 const readSlotsMax = 8
 
 // slots limits concurrent reads of the database. A reader must not wait for a client or for a

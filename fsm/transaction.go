@@ -195,7 +195,7 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 		}
 	}
 	for _, w := range t.change.Writes {
-		t.addAppend(w)
+		t.setLastRecord(w, t.addAppend(w))
 	}
 	for _, r := range t.change.Rows {
 		t.changeRow(r)
@@ -309,15 +309,17 @@ func (t *transaction) followsFromRecords(previous, next *stream.State) bool {
 	return previous.EqualExceptEnd(next)
 }
 
-func (t *transaction) addAppend(w stream.Write) {
+// addAppend returns the start of the record that gets the append.
+func (t *transaction) addAppend(w stream.Write) (start uint64) {
 	if i := t.findRecord(w.Incarnation); i >= 0 {
 		t.records[i].appends = append(t.records[i].appends, w.Append)
-		return
+		return t.records[i].start
 	}
 	if len(t.records) >= linearSearchMax {
 		t.recordIndex[w.Incarnation] = len(t.records)
 	}
 	t.records = append(t.records, pendingRecord{w.Incarnation, w.Pos, append(t.newAppendList(), w.Append)})
+	return w.Pos
 }
 
 // findRecord returns the index of the record for an incarnation, or -1.
@@ -413,6 +415,7 @@ func (t *transaction) stage() []committedStream {
 	changed := make([]committedStream, 0, len(t.dirty))
 	for _, s := range t.dirty {
 		t.stageStream(s)
+		t.stageTail(s)
 		changed = append(changed, committedStream{s.name, s.current, s.growth})
 		s.growth = growth{}
 	}

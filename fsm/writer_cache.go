@@ -14,6 +14,7 @@ type cachedStream struct {
 	indexed        indexEntries  // as stored
 	dirty          bool          // changed since the last commit
 	growth         growth        // since the last commit
+	lastRecord     lastRecord    // since the last commit
 	changedInEntry bool          // the current entry has changed more than the end of the data
 	mustStore      bool          // toStore must be written by the next commit
 	toStore        *stream.State // the state after the last entry that changed more than the end

@@ -50,9 +50,8 @@ func (immediateBackend) Follow(stream.Name, func()) func() { return func() {} }
 func (immediateBackend) EachAppendEnd(stream.Name, *stream.Chunk, func(stream.Offset)) error {
 	panic("EachAppendEnd is only needed with StateOffsets")
 }
-func (immediateBackend) LastWrite(stream.Offset) (stream.Time, error) { return 0, nil }
-func (immediateBackend) ReadSpan(stream.Span) ([]byte, error)         { return nil, nil }
-func (immediateBackend) AppendStart(stream.Offset) (uint64, error)    { return 0, nil }
+func (immediateBackend) ReadSpan(stream.Span) ([]byte, error)      { return nil, nil }
+func (immediateBackend) AppendStart(stream.Offset) (uint64, error) { return 0, nil }
 func (immediateBackend) EachProducer(uint64, func(string, stream.ProducerState) bool) error {
 	return nil
 }

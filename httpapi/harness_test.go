@@ -227,10 +227,6 @@ func (n *testNode) EachProducer(incarnation uint64, visit func(string, stream.Pr
 
 func (n *testNode) ReadSpan(span stream.Span) ([]byte, error) { return n.database().ReadSpan(span) }
 
-func (n *testNode) LastWrite(tail stream.Offset) (stream.Time, error) {
-	return n.database().LastWrite(tail)
-}
-
 func (n *testNode) List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error {
 	return n.database().List(prefix, after, visit)
 }

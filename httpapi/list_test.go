@@ -348,21 +348,11 @@ func TestDetailsHaveARecentOffsetAndLimitedProducers(t *testing.T) {
 	}
 }
 
-// withoutLastAppends is a Database that fails the test if the last append of a stream is read.
-type withoutLastAppends struct{ *testNode }
-
-func (d withoutLastAppends) LastWrite(tail stream.Offset) (stream.Time, error) {
-	if !tail.IsZero() {
-		d.tb.Errorf("the append before %v was read", tail)
-	}
-	return 0, nil
-}
-
-func TestAListingReadsNoLargeAppend(t *testing.T) {
+func TestAListingHasTheTimeOfALargeAppend(t *testing.T) {
 	n := newNode(t)
 	n.now = func() time.Time { return time.UnixMilli(1_900_000_000_500) }
 	n.apply(true, create("s", text, largeText))
-	s, err := httpapi.New(httpapi.Config{}, n, withoutLastAppends{n}, n)
+	s, err := httpapi.New(httpapi.Config{}, n, n, n)
 	if err != nil {
 		t.Fatal(err)
 	}

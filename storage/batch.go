@@ -29,6 +29,7 @@ type Batch struct {
 	numbers   []numberTable
 
 	references batchReferences
+	tails      []tailChange
 	erased     []uint64        // incarnations; see PutErased
 	unmarked   map[uint64]bool // incarnations; see erasures.dropped
 }
@@ -44,6 +45,7 @@ func (b *Batch) PutStream(name stream.Name, encoded []byte) {
 // DeleteStream removes the state of a stream. DropIncarnation removes its data.
 func (b *Batch) DeleteStream(name stream.Name) {
 	b.delete(appendStreamKey(b.key[:0], name))
+	b.tails = append(b.tails, tailChange{kind: tailDeleted, name: name})
 }
 
 // PutProducer sets the encoded state of a producer.
@@ -80,6 +82,8 @@ func (b *Batch) Reset() {
 		b.inner.Reset()
 	}
 	b.records, b.producers, b.numbers = b.records[:0], b.producers[:0], nil
+	clear(b.tails) // An erase must leave no names in the memory.
+	b.tails = b.tails[:0]
 	b.references, b.erased, b.unmarked = batchReferences{}, nil, nil
 }
 
@@ -169,6 +173,9 @@ func (e *Engine) Commit(b *Batch, g Globals) error {
 		if err := b.target.erases.add(b.erased); err != nil { // An erase must also work with a full disk.
 			e.cfg.Log.Warn("erased data can stay on the disk if the node stops before it has removed it", "err", err)
 		}
+	}
+	if g.notesTails() {
+		b.target.tails.commit(b.inner, b.tails, &g, int(e.cfg.CacheBytes/cacheBytesPerTail))
 	}
 	e.cfg.countWork(Work{KeysWritten: int(b.inner.Count()), BytesWritten: b.inner.Len()})
 	if err := b.inner.Commit(pebble.NoSync); err != nil {

@@ -110,8 +110,16 @@ func (e *Engine) Globals() Globals {
 // UnflushedBytes returns the maximum number of bytes that a flush would write now.
 func (e *Engine) UnflushedBytes() int64 { return int64(e.metrics().MemTable.Size) }
 
-// ReleaseCache empties the block cache. Pebble has no call for this, but a reservation displaces blocks.
-func (e *Engine) ReleaseCache() { e.cache.Reserve(int(e.cfg.CacheBytes))() }
+// ReleaseCache empties the block cache, and releases the tails of the active streams.
+func (e *Engine) ReleaseCache() {
+	e.cache.Reserve(int(e.cfg.CacheBytes))() // Pebble has no call for this, but a reservation displaces blocks.
+	if in, err := e.acquire(); err == nil {
+		defer in.release()
+		if err := in.settleTails(); err != nil {
+			e.cfg.Fatal(wrapError("write the notes of tails", in.dir, err))
+		}
+	}
+}
 
 // metrics returns the zero value while no database is open.
 func (e *Engine) metrics() *pebble.Metrics {

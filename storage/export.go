@@ -28,25 +28,15 @@ type ExportTarget interface {
 // deletion of old files; a view does not.
 const exportIteratorBytes = 64 << 20
 
-// Export reads all pairs of the view. It calls exported once for each incarnation, in ascending
-// order, and omits the records up to the returned position, because records never change; for the
-// exceptions, see Importer.removeAgain. It does not omit other pairs, even if they are unchanged. The state of
-// each stream includes its current tail; see moveToTail.
+// Export reads all pairs of the view. If exported is not nil, Export omits the records of an incarnation up to the
+// position that it returns, because records never change; for the exceptions, see Importer.removeAgain. It does not omit other
+// pairs, even if they are unchanged. The state of each stream includes its current tail; see streams.go.
 func (v *View) Export(
 	ctx context.Context, exported func(incarnation uint64) (last uint64, ok bool), to ExportTarget,
 ) error {
 	x := &exporter{view: v, exported: exported, to: to, bodies: v.instance.segments.resolver()}
 	defer x.bodies.close()
-	for from := []byte{0}; from != nil; {
-		err := iterate(v.snap, from, nil, func(it *pebble.Iterator) (err error) {
-			from, err = x.somePairs(ctx, it)
-			return err
-		})
-		if err != nil {
-			return wrapError("export the database", v.instance.dir, err)
-		}
-	}
-	return nil
+	return wrapError("export the database", v.instance.dir, x.run(ctx))
 }
 
 // Globals returns the globals of the view.
@@ -74,10 +64,34 @@ type exporter struct {
 	state  []byte // buffer
 }
 
+func (x *exporter) run(ctx context.Context) error {
+	if x.exported == nil || !x.view.reached.notesTails() {
+		return x.pairs(ctx, keyRange{from: []byte{0}})
+	}
+	if err := x.pairs(ctx, keyRange{[]byte{0}, []byte{prefixData}}); err != nil {
+		return err
+	}
+	if err := x.newRecords(ctx, plannedRangesMax); err != nil {
+		return err
+	}
+	return x.pairs(ctx, keyRange{from: RecordsEnd()})
+}
+
+// pairs exports a range of keys that divides no incarnation.
+func (x *exporter) pairs(ctx context.Context, keys keyRange) (err error) {
+	for from := keys.from; from != nil && err == nil; {
+		err = iterate(x.view.snap, from, keys.to, func(it *pebble.Iterator) (err error) {
+			from, err = x.somePairs(ctx, it)
+			return err
+		})
+	}
+	return err
+}
+
 // somePairs exports up to exportIteratorBytes. It returns the key at which the next call must continue, or nil after
 // the last one.
 func (x *exporter) somePairs(ctx context.Context, it *pebble.Iterator) (next []byte, err error) {
-	var tails tailReader
+	tails := x.view.instance.newTailReader(it, x.view.reached)
 	defer func() { err = errors.Join(err, tails.close()) }()
 	for ok, read := it.First(), 0; skipLocal(it, ok); {
 		if read >= exportIteratorBytes || ctx.Err() != nil {
@@ -93,7 +107,7 @@ func (x *exporter) somePairs(ctx context.Context, it *pebble.Iterator) (next []b
 		}
 		value, err := x.bodies.replicatedValue(it)
 		if err == nil {
-			value, err = x.withTail(it, value, &tails)
+			value, err = x.withTail(it, value, tails)
 		}
 		if err == nil {
 			err = x.to.Pair(it.Key(), value)
@@ -125,13 +139,20 @@ func (x *exporter) advance(key []byte) (skipTo []byte, err error) {
 			return nil, err
 		}
 		x.current = new(at)
-		if last, known := x.exported(at.Incarnation); known && last >= at.First {
+		if last, known := x.lastExported(at.Incarnation); known && last >= at.First {
 			x.current.Last = last
 			return appendDataKey(nil, at.Incarnation, last+1), nil
 		}
 	}
 	x.current.Last = at.First
 	return nil, nil
+}
+
+func (x *exporter) lastExported(incarnation uint64) (last uint64, ok bool) {
+	if x.exported == nil {
+		return 0, false
+	}
+	return x.exported(incarnation)
 }
 
 // withTail returns the state of a stream with its current tail, and other values unchanged.
@@ -144,8 +165,12 @@ func (x *exporter) withTail(it *pebble.Iterator, value []byte, tails *tailReader
 	if err != nil {
 		return nil, err
 	}
-	if _, err := tails.move(it, s); err != nil {
-		return nil, err
+	if s.WrittenAt == 0 || x.view.reached.notesTails() { // The next exportPlan needs a note for each stream.
+		t, err := tails.find(stream.Name(name), s)
+		if err != nil {
+			return nil, err
+		}
+		t.moveState(s)
 	}
 	x.state = stream.AppendState(x.state[:0], s.SkipErased(x.view.instance.erased.end))
 	return x.state, nil

@@ -130,6 +130,7 @@ func (i *Importer) Finish() (Globals, error) {
 	if g.Applied == 0 {
 		return Globals{}, fmt.Errorf("import into %s: the imported pairs have no index of a log entry", in.dir)
 	}
+	in.globals.Store(&g) // The following walk then writes the notes of the tails.
 	return g, wrapError("remove data again", in.dir, i.removeAgain())
 }
 

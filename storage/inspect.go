@@ -101,14 +101,21 @@ func verifyTables(db *pebble.DB, dir string, progress func(read, total int64)) e
 
 // checkStreams compares the streams with their records, and the size of all streams with g.Stored.
 // Only the second check detects a missing record at the end of a stream, because this record
-// determines the tail; see moveToTail.
+// determines the tail; see streams.go.
 func checkStreams(db *pebble.DB, dir string, g Globals) error {
 	total := uint64(0)
-	err := iterate(db, []byte{prefixStream}, []byte{prefixStream + 1}, func(it *pebble.Iterator) error {
-		return eachState(it, tailReader{checksAll: true}, func(name stream.Name, s *stream.State, isShort bool) (bool, error) {
-			if isShort {
+	err := iterate(db, []byte{prefixStream}, []byte{prefixStream + 1}, func(it *pebble.Iterator) (err error) {
+		tails := tailReader{of: it}
+		defer func() { err = errors.Join(err, tails.close()) }()
+		return eachStoredState(it, func(name stream.Name, s *stream.State) (bool, error) {
+			t, err := tails.search(s)
+			if err != nil {
+				return false, err
+			}
+			if t.End < s.End && max(s.OwnStart, s.Earliest) < s.End {
 				return false, durable.Corruptf(dir, "the last records of stream %q, which ends at %d, are missing", name, s.End)
 			}
+			t.moveState(s)
 			total += s.StoredBytes()
 			return true, nil
 		})

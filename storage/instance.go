@@ -30,6 +30,7 @@ type instance struct {
 	busy      busyStreams
 	cuts      tableCuts
 	segments  keptSegments
+	tails     activeTails
 
 	isDiscarded bool // an empty instance that nothing may read; see Engine.Discard
 

@@ -30,13 +30,14 @@ import (
 //	p incarnation id    producer
 //	q time name         compaction index: time at which a stream must be compacted
 //	r                   last number that was allocated before the last recovery or restore
-//	s name              state of a stream; its tail can be old, see moveToTail
+//	s name              state of a stream; its tail can be old, see streams.go
 //	t time name         retention index: time at which a stream must be trimmed
 //	u number            subscription
 //	v table ...         copies that forks have made; see copies.go
 //	w                   signing keys of webhooks
 //	x deadline name     expiry index
 //	y table ...         tables of the tier; see tier.go
+//	z name              note of the tail of a stream, which differs between replicas; see tails.go
 //
 // Numbers are big-endian, so that keys have the same order as the numbers.
 const (
@@ -64,6 +65,7 @@ const (
 	prefixSigning      = 'w'
 	prefixExpiry       = 'x'
 	prefixTier         = 'y'
+	prefixNote         = 'z'
 )
 
 const dataKeyLen = 1 + 8 + 8

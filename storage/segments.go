@@ -296,7 +296,10 @@ func iterate(r pebble.Reader, lower, upper []byte, fn func(*pebble.Iterator) err
 // skipLocal moves it past the keys that differ between replicas. It takes and returns whether it is valid.
 func skipLocal(it *pebble.Iterator, valid bool) bool {
 	if valid && it.Key()[0] == prefixSegments {
-		return it.SeekGE([]byte{prefixSegments + 1})
+		valid = it.SeekGE([]byte{prefixSegments + 1})
+	}
+	if valid && it.Key()[0] == prefixNote {
+		return it.SeekGE([]byte{prefixNote + 1})
 	}
 	return valid
 }

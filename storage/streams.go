@@ -14,7 +14,7 @@ import (
 // An append stores only a record, and not the state of the stream. Therefore the stored state can
 // have an old tail. The functions in this file return states with the current tail, which is the
 // end of the last record. The last append has also renewed the TTL.
-// A state with WrittenAt is stored with each record, and needs no such search.
+// A state with WrittenAt is stored with each record, and needs no such search. Walks avoid it too; see tails.go.
 
 // Stream returns the state of a stream, or nil if it does not exist. The caller may keep it.
 func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
@@ -30,32 +30,32 @@ func (e *Engine) Stream(name stream.Name) (s *stream.State, err error) {
 
 // readState returns the state of a stream, or nil. It changes the bounds of it.
 func (e *Engine) readState(it *pebble.Iterator, name stream.Name) (*stream.State, error) {
-	var buf [128]byte
-	if !it.SeekPrefixGE(appendStreamKey(buf[:0], name)) {
-		return nil, it.Error()
-	}
-	encoded, err := it.ValueAndErr()
-	if err != nil {
-		return nil, err
-	}
-	s, err := decodeState(name, encoded)
-	if err != nil {
+	s, err := storedState(it, name)
+	if s == nil {
 		return nil, err
 	}
 	if s.WrittenAt == 0 {
-		_, err = moveToTail(it, s)
+		var t Tail
+		t, err = searchTail(it, s)
+		t.moveState(s)
 	}
 	return s.SkipErased(e.ErasedTo), err
 }
 
 // EachStream calls fn with the streams whose names begin with prefix and come after the name after,
-// in the order of their bytes, until fn returns false. fn may keep the state.
+// in the order of their bytes, until fn returns false. fn may keep the state. Unlike Stream, EachStream sets WrittenAt
+// for each stream that retains data of its own.
 func (e *Engine) EachStream(prefix, after string, fn func(name stream.Name, s *stream.State) bool) error {
-	return e.scanNames(prefix, after, func(it *pebble.Iterator) error {
-		return eachState(it, tailReader{}, func(name stream.Name, s *stream.State, _ bool) (more bool, err error) {
-			return fn(name, s.SkipErased(e.ErasedTo)), nil
+	err := e.walk(nameKeys(prefix, after), func(it *pebble.Iterator, tails *tailReader) error {
+		return eachStoredState(it, func(name stream.Name, s *stream.State) (bool, error) {
+			t, err := tails.move(name, s)
+			if s.WrittenAt == 0 && t.End == s.End {
+				s.WrittenAt = t.At
+			}
+			return err == nil && fn(name, s.SkipErased(e.ErasedTo)), err
 		})
 	})
+	return wrapError("list streams", e.cfg.Dir, err)
 }
 
 // EachStreamInPages visits all streams until fn returns an error. No iterator is open during fn, so fn may wait.
@@ -79,11 +79,13 @@ func (e *Engine) EachStreamInPages(ctx context.Context, fn func(name stream.Name
 
 // EachName is EachStream without the states, which is faster.
 func (e *Engine) EachName(prefix, after string, fn func(name stream.Name) bool) error {
-	return e.scanNames(prefix, after, func(it *pebble.Iterator) error {
+	keys := nameKeys(prefix, after)
+	err := e.scan(keys.from, keys.to, func(it *pebble.Iterator) error {
 		for ok := it.First(); ok && fn(stream.Name(it.Key()[1:])); ok = it.Next() {
 		}
 		return nil
 	})
+	return wrapError("list streams", e.cfg.Dir, err)
 }
 
 // CountStreams returns the number of streams that are not deleted. It reads the state of each stream.
@@ -98,86 +100,53 @@ func (e *Engine) CountStreams(ctx context.Context) (n int64, err error) {
 	return n, cmp.Or(err, ctx.Err())
 }
 
-func (e *Engine) scanNames(prefix, after string, fn func(*pebble.Iterator) error) error {
+// nameKeys returns the keys of the states whose names begin with prefix and come after the name after.
+func nameKeys(prefix, after string) keyRange {
 	lower, upper := appendStreamKey(nil, prefix), successor(appendStreamKey(nil, prefix))
 	if next := append(appendStreamKey(nil, after), 0); after != "" && string(next) > string(lower) {
 		lower = next
 	}
-	return wrapError("list streams", e.cfg.Dir, e.scan(lower, upper, fn))
+	return keyRange{lower, upper}
 }
 
-// eachState calls fn with the state of each stream in the range of it. For isShort, see moveToTail.
-func eachState(
-	it *pebble.Iterator, tails tailReader, fn func(name stream.Name, s *stream.State, isShort bool) (more bool, err error),
-) (err error) {
-	defer func() { err = errors.Join(err, tails.close()) }()
+// walk calls fn with an iterator over a consistent state of the database, and with the tails of this state.
+func (e *Engine) walk(keys keyRange, fn func(*pebble.Iterator, *tailReader) error) error {
+	in, err := e.acquire()
+	if err != nil {
+		return err
+	}
+	defer in.release()
+	reached := in.globals.Load() // before the iterator exists
+	return e.scanReader(in.db, keys.from, keys.to, func(it *pebble.Iterator) (err error) {
+		tails := in.newTailReader(it, reached)
+		defer func() { err = errors.Join(err, tails.close()) }()
+		return fn(it, tails)
+	})
+}
+
+// eachStoredState calls fn with the state of each stream in the range of it. Its tail can be old.
+func eachStoredState(it *pebble.Iterator, fn func(name stream.Name, s *stream.State) (more bool, err error)) error {
 	return eachPair(it, func(key, encoded []byte) (bool, error) {
 		name := stream.Name(key[1:])
 		s, err := decodeState(name, encoded)
 		if err != nil {
 			return false, err
 		}
-		isShort, err := tails.move(it, s)
-		if err != nil {
-			return false, err
-		}
-		return fn(name, s, isShort)
+		return fn(name, s)
 	})
 }
 
-// tailReader calls moveToTail while another iterator visits the streams. It reads the same state of
-// the database as this iterator.
-type tailReader struct {
-	records   *pebble.Iterator
-	checksAll bool // also searches the last record of a stream whose stored tail is current
-}
-
-func (r *tailReader) move(it *pebble.Iterator, s *stream.State) (isShort bool, err error) {
-	if s.WrittenAt != 0 && !r.checksAll {
-		return false, nil
+// storedState returns the state of a stream, or nil. Its tail can be old.
+func storedState(it *pebble.Iterator, name stream.Name) (*stream.State, error) {
+	var buf [128]byte
+	if !it.SeekPrefixGE(appendStreamKey(buf[:0], name)) {
+		return nil, it.Error()
 	}
-	if r.records == nil {
-		bounds := pebble.IterOptions{LowerBound: []byte{prefixData}, UpperBound: []byte{prefixData + 1}}
-		if r.records, err = it.Clone(pebble.CloneOptions{IterOptions: &bounds}); err != nil {
-			return false, err
-		}
+	encoded, err := it.ValueAndErr()
+	if err != nil {
+		return nil, err
 	}
-	return moveToTail(r.records, s)
-}
-
-func (r *tailReader) close() error {
-	if r.records == nil {
-		return nil
-	}
-	return r.records.Close()
-}
-
-// moveToTail sets the tail of s to the end of the last record. It changes the bounds of it. If the
-// records end before the stored tail, moveToTail does not change the tail. isShort then reports
-// whether records are missing that retention has not removed. A read at the missing position
-// returns an error.
-func moveToTail(it *pebble.Iterator, s *stream.State) (isShort bool, err error) {
-	var low, high [dataKeyLen]byte
-	// The search ends at FreedTo, so that it does not pass the deleted records of a stream that has no others.
-	it.SetBounds(appendDataKey(low[:0], s.Incarnation, s.FreedTo), appendIncarnationEnd(high[:0], prefixData, s.Incarnation))
-	var last stream.Record
-	if it.Last() {
-		last, err = currentRecord(it, withoutBodies)
-	} else {
-		err = it.Error()
-	}
-	end := last.End()
-	isShort = end < s.End && max(s.OwnStart, s.Earliest) < s.End
-	if end > s.End {
-		s.End, s.NextIndex = end, last.Index.Add(last.Messages())
-		if s.Deadline != 0 {
-			last.EachAppend(func(_, _ uint64, at stream.Time) bool {
-				s.Deadline = s.DeadlineAfterUse(at)
-				return true
-			})
-		}
-	}
-	return isShort, err
+	return decodeState(name, encoded)
 }
 
 func decodeState(name stream.Name, encoded []byte) (*stream.State, error) {

@@ -37,6 +37,7 @@ const paceBytes = 256 << 10
 // Close. Therefore a View must not be kept for long.
 type View struct {
 	instance *instance
+	reached  *Globals // of snap or of an earlier state
 	snap     *pebble.Snapshot
 	close    func() error
 }
@@ -84,8 +85,9 @@ func (e *Engine) View() (*View, error) {
 		return nil, err
 	}
 	pinned := e.pins.pin(in)
+	reached := in.globals.Load()
 	snap := in.db.NewSnapshot()
-	return &View{in, snap, sync.OnceValue(func() error {
+	return &View{in, reached, snap, sync.OnceValue(func() error {
 		defer in.release()
 		defer e.pins.unpin(pinned)
 		return snap.Close()

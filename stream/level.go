@@ -37,6 +37,8 @@ const (
 	roomForDeletesFeatureLevel = 8
 	// StoredFeatureLevel stores the level in the database, so that an older program names it instead of misreading the data.
 	StoredFeatureLevel = 9
+	// TailNotesFeatureLevel lets each replica note the tails of its streams for listings.
+	TailNotesFeatureLevel = 9
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

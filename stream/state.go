@@ -46,6 +46,7 @@ type State struct {
 
 	// WrittenAt is the time of the last append. It is 0 until the stream has a large record. From then
 	// on, package fsm stores the state with each record, so that no reader loads a record for the tail.
+	// The states of a listing always have it.
 	WrittenAt Time
 	// HeldUntil is the earliest value of Deadline. A Touch sets it beyond a long TTL, so that the next reads
 	// need no command. It is 0 otherwise.

@@ -47,11 +47,8 @@ func (l *listRequest) details() (d streamDetails, err error) {
 	if state == nil || !l.CanRead(name) {
 		return d, &stream.Rejection{Code: stream.NotFound}
 	}
-	listed, p := []listedStream{l.describeStream(name, state)}, l.Principal
-	if err := l.complete(listed); err != nil {
-		return d, err
-	}
-	d = streamDetails{listedStream: listed[0], HasForks: state.ForkCount > 0}
+	p := l.Principal
+	d = streamDetails{listedStream: l.describeStream(name, state), HasForks: state.ForkCount > 0}
 	d.Actions = permittedActions(p, name)
 	if d.RecentOffset, err = recentOffset(l.database, state); err != nil {
 		return d, err

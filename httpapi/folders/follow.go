@@ -111,9 +111,6 @@ func (r *folderReader) changeEvents(names []string) (events []byte, err error) {
 			}
 			return isFolder && found == nil && scanned < listScanMax
 		})
-		if err == nil && !isFolder {
-			err = l.complete(found)
-		}
 		if err != nil || scanned >= listScanMax {
 			return nil, cmp.Or(err, errRelist)
 		}

@@ -55,8 +55,6 @@ type listedStream struct {
 	Earliest string   `json:"earliest_offset,omitempty"`
 	Horizon  string   `json:"horizon,omitempty"` // older name of Earliest
 	Actions  []string `json:"actions,omitempty"`
-
-	ownTail stream.Offset // zero unless complete must read the last append
 }
 
 // page returns a complete page, and reserves its memory. It runs in a scan.
@@ -68,7 +66,7 @@ func (l *listRequest) page() (listPage, error) {
 	if !l.Permit.ResponseMemory.Reserve(page.memory()) {
 		return page, problem.ResponseMemory
 	}
-	return page, l.complete(page.Streams)
+	return page, nil
 }
 
 // scan returns one page. It lists a folder at the first stream in it that the client may read, and then continues
@@ -131,10 +129,13 @@ func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedSt
 		CreatedAt: formatTime(s.CreatedAt), ExpiresAt: s.Lifetime.ExpiresAtText(),
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
 		TTLAfterClose: s.TTLAfterClose, CloseReason: s.CloseReason.String(), Labels: labelObject(s.Labels),
+		SizeBytes: sizeOf(s),
 	}
-	at, tail := lastWriteOf(s)
-	if listed.SizeBytes, listed.ownTail = sizeOf(s), tail; at != 0 {
+	if at := lastWriteOf(s); at != 0 {
 		listed.LastWriteAt = formatTime(at)
+	}
+	if l.query.actions {
+		listed.Actions = permittedActions(l.Principal, name)
 	}
 	if ttl, ok := s.Lifetime.TTL(); ok {
 		seconds := uint64(ttl / time.Second)
@@ -153,25 +154,6 @@ func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedSt
 	return listed
 }
 
-// complete adds the fields that describeStream leaves out. It reads the time of the last append of each stream
-// whose state does not contain it. Such an append is small, unless it was stored before feature level 5.
-func (l *listRequest) complete(streams []listedStream) error {
-	for i := range streams {
-		listed := &streams[i]
-		if l.query.actions {
-			listed.Actions = permittedActions(l.Principal, listed.Name)
-		}
-		at, err := l.database.LastWrite(listed.ownTail)
-		if err != nil {
-			return err
-		}
-		if at != 0 {
-			listed.LastWriteAt = formatTime(at)
-		}
-	}
-	return nil
-}
-
 func formatTime(t stream.Time) string { return time.UnixMilli(int64(t)).UTC().Format(time.RFC3339Nano) }
 
 func sizeOf(s *stream.State) uint64 {
@@ -181,16 +163,12 @@ func sizeOf(s *stream.State) uint64 {
 	return s.End - s.Earliest
 }
 
-// lastWriteOf returns the time of the last append, or else the argument with which Database.LastWrite finds it.
-func lastWriteOf(s *stream.State) (at stream.Time, ownTail stream.Offset) {
-	switch {
-	case s.End <= max(s.OwnStart, s.Earliest): // The stream retains no data of its own.
-	case s.WrittenAt != 0:
-		at = s.WrittenAt
-	default:
-		ownTail = s.StoredOffsetAt(s.End)
+// lastWriteOf returns the time of the last append, or 0 if the stream retains no data of its own.
+func lastWriteOf(s *stream.State) stream.Time {
+	if s.End <= max(s.OwnStart, s.Earliest) {
+		return 0
 	}
-	return at, ownTail
+	return s.WrittenAt
 }
 
 // permittedActions returns what a client may do with an existing stream. p is nil without access control.

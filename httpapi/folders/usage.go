@@ -25,32 +25,22 @@ type folderUsage struct {
 	lastWrite stream.Time
 }
 
-func (u *folderUsage) add(s countedStream, lastWrite stream.Time) {
-	u.KeptBytes += s.kept
-	if s.isDeleted {
+func (u *folderUsage) add(s *stream.State) {
+	u.KeptBytes += s.BytesForForks()
+	if s.SoftDeleted {
 		return
 	}
 	u.Streams++
-	u.SizeBytes += s.size
-	if lastWrite > u.lastWrite {
-		u.lastWrite, u.LastWriteAt = lastWrite, formatTime(lastWrite)
+	u.SizeBytes += sizeOf(s)
+	if at := lastWriteOf(s); at > u.lastWrite {
+		u.lastWrite, u.LastWriteAt = at, formatTime(at)
 	}
-}
-
-// countedStream is what usage keeps of a stream until it may read the database again.
-type countedStream struct {
-	folder     int // index in usagePage.Folders; -1 for a stream directly below the prefix
-	size, kept uint64
-	isDeleted  bool
-	writtenAt  stream.Time
-	ownTail    stream.Offset
 }
 
 // usage adds up the next listScanMax streams that the client may read, in at most q.limit folders.
 func (l *listRequest) usage() (usagePage, error) {
 	q := l.query
 	page := usagePage{Usage: folderUsage{Name: q.prefix}, Folders: []folderUsage{}}
-	var streams []countedStream
 	scanned, last := 0, stream.Name("")
 	q.folders = true
 	err := l.listRanges(l.readableRanges(q.prefix), q.after, func(name stream.Name, state *stream.State) bool {
@@ -65,27 +55,15 @@ func (l *listRequest) usage() (usagePage, error) {
 			page.Folders = append(page.Folders, folderUsage{Name: folder})
 		}
 		if counts {
-			counted := countedStream{folder: len(page.Folders) - 1, size: sizeOf(state), kept: state.BytesForForks(),
-				isDeleted: state.SoftDeleted}
-			if counted.writtenAt, counted.ownTail = lastWriteOf(state); folder == "" {
-				counted.folder = -1
-			}
-			streams = append(streams, counted)
+			page.Usage.add(state)
+		}
+		if counts && folder != "" {
+			page.Folders[len(page.Folders)-1].add(state)
 		}
 		return true
 	})
 	if err != nil {
 		return page, err
-	}
-	for _, counted := range streams {
-		at, err := l.database.LastWrite(counted.ownTail)
-		if err != nil {
-			return page, err
-		}
-		at = max(at, counted.writtenAt)
-		if page.Usage.add(counted, at); counted.folder >= 0 {
-			page.Folders[counted.folder].add(counted, at)
-		}
 	}
 	for i := range page.Folders {
 		if page.Folders[i].Quota, err = l.describeQuota(page.Folders[i].Name); err != nil {

@@ -79,9 +79,6 @@ type Database interface {
 	// ReadSpan returns a copy of a part of one append, or nil if the append is archived or was removed.
 	ReadSpan(span stream.Span) ([]byte, error)
 
-	// LastWrite returns the time of the append that ends at the tail of a stream, or 0 if there is none.
-	LastWrite(tail stream.Offset) (stream.Time, error)
-
 	// AppendStart returns the start of the append that contains the byte before o, or 0 if there is none.
 	AppendStart(o stream.Offset) (pos uint64, err error)
 

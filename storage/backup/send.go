@@ -32,7 +32,11 @@ func Send(ctx context.Context, w io.Writer, h Header, view *storage.View, r Requ
 	if err := s.sendJSON(frameHeader, h); err != nil {
 		return err
 	}
-	if err := view.Export(ctx, baseRecords(r.Records).last, s); err != nil {
+	var exported func(uint64) (uint64, bool)
+	if len(r.Records) > 0 {
+		exported = baseRecords(r.Records).last
+	}
+	if err := view.Export(ctx, exported, s); err != nil {
 		return errors.Join(fmt.Errorf("read database: %w", err), writeFrame(w, frameError, []byte(err.Error())))
 	}
 	for _, kind := range []byte{frameRecords, frameState, frameRanges} {

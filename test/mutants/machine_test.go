@@ -41,7 +41,7 @@ var machineMutants = []mutant{
 	{
 		name:   "tail without the last records",
 		breaks: "after a restart, the last acknowledged appends are missing",
-		edits:  []edit{{"storage/streams.go", "if end > s.End {", "if end > s.End && s.End == 1<<63 {"}},
+		edits:  []edit{{"storage/tailreader.go", "if t.End > s.End {", "if t.End > s.End && s.End == 1<<63 {"}},
 		caught: []catcher{inUnit("storage", "TestTheTailIsWhereTheLastRecordEnds"), inUnit("fsm", "TestStoredStatesEqualCachedStates")},
 	},
 	{

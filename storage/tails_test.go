@@ -1,0 +1,141 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"mainstem/stream"
+)
+
+// commitNoting commits at the level of the notes, and returns the number of written keys.
+func commitNoting(t *testing.T, e *Engine, fill func(*Batch)) (keys int) {
+	t.Helper()
+	b := e.NewBatch()
+	fill(b)
+	g := Globals{Applied: e.Globals().Applied + 1, Census: Census{isStarted: true}, Level: stream.TailNotesFeatureLevel}
+	g.Numbering.IsStarted = true
+	e.cfg.CountWork = func(w Work) { keys += w.KeysWritten }
+	defer func() { e.cfg.CountWork = nil }()
+	if err := e.Commit(b, g); err != nil {
+		t.Fatal(err)
+	}
+	return keys
+}
+
+// grow adds a record of ten bytes to the stream "a".
+func grow(incarnation, pos uint64) func(*Batch) {
+	return func(b *Batch) {
+		putRecord(b, incarnation, pos, 10)
+		b.PutTail("a", Tail{Incarnation: incarnation, Start: pos, End: pos + 10})
+	}
+}
+
+func countNotes(t *testing.T, e *Engine) (n int) {
+	t.Helper()
+	err := eachWithPrefix(e.current.Load().db, []byte{prefixNote}, func(_, _ []byte) (bool, error) { n++; return true, nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// An older program could receive the notes in a snapshot.
+func TestEarlierFeatureLevelsStoreNoNotes(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	commit(t, e, 1, func(b *Batch) { putState(b, "a", stream.State{Incarnation: 5}); grow(5, 0)(b) })
+	tails := tailsOf(t, e, "a")
+	if e.ReleaseCache(); countNotes(t, e) != 0 || tails != [3]uint64{10, 10, 10} {
+		t.Fatalf("got %d notes and the tails %v, want 0 and 10", countNotes(t, e), tails)
+	}
+}
+
+func TestAnActiveStreamWritesNoNotes(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	var got []int
+	for i := range uint64(4) {
+		got = append(got, commitNoting(t, e, grow(5, 10*i))-2) // without the record and the globals
+	}
+	if want := []int{1, 1, 0, 0}; !slices.Equal(got, want) {
+		t.Fatalf("got %v keys for notes, want %v", got, want)
+	}
+}
+
+// The walk finds no note, and writes the result of its search after other commits.
+func TestAWalkNotesNothingOutdated(t *testing.T) {
+	for name, c := range map[string]struct {
+		meanwhile func(*Batch)
+		notes     int
+		tail      uint64
+	}{
+		"nothing":  {func(*Batch) {}, 1, 10},
+		"append":   {grow(5, 10), 1, 20},
+		"close":    {func(b *Batch) { grow(5, 10)(b); b.SettleTail("a") }, 1, 20},
+		"deletion": {func(b *Batch) { b.DeleteStream("a") }, 0, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := openTest(t, vfs.NewMem())
+			commitNoting(t, e, func(b *Batch) { putState(b, "a", stream.State{Incarnation: 5}); putRecord(b, 5, 0, 10) })
+			err := e.EachStream("", "", func(stream.Name, *stream.State) bool { commitNoting(t, e, c.meanwhile); return true })
+			if e.ReleaseCache(); err != nil || countNotes(t, e) != c.notes {
+				t.Fatalf("got %d notes, %v, want %d", countNotes(t, e), err, c.notes)
+			}
+			if c.tail != 0 && tailsOf(t, e, "a") != [3]uint64{c.tail, c.tail, c.tail} {
+				t.Fatalf("got the tails %v, want %d", tailsOf(t, e, "a"), c.tail)
+			}
+		})
+	}
+}
+
+func TestAWalkIgnoresTheTailsOfLaterCommits(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	commitNoting(t, e, func(b *Batch) { putState(b, "a", stream.State{Incarnation: 5}); grow(5, 0)(b) })
+	commitNoting(t, e, grow(5, 10))
+	err := e.walk(nameKeys("", ""), func(_ *pebble.Iterator, tails *tailReader) error {
+		commitNoting(t, e, grow(5, 20))
+		got, err := tails.find("a", &stream.State{Incarnation: 5})
+		if got.End != 20 {
+			t.Errorf("got the tail %d, want 20", got.End)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestADeletedStreamLeavesNoNote(t *testing.T) {
+	e := openTest(t, vfs.NewMem())
+	commitNoting(t, e, grow(5, 0))
+	commitNoting(t, e, grow(5, 10))
+	commitNoting(t, e, func(b *Batch) { b.DeleteStream("a") })
+	if e.ReleaseCache(); countNotes(t, e) != 0 {
+		t.Fatal("the name of the stream is still in a note")
+	}
+}
+
+func TestAnExportPlansManyStreamsInSeveralPasses(t *testing.T) {
+	const streams = 50
+	e := openTest(t, vfs.NewMem())
+	commitNoting(t, e, func(b *Batch) {
+		for i := range uint64(streams) {
+			name := stream.Name(fmt.Sprint(i * 37 % streams))
+			putState(b, name, stream.State{Incarnation: i + 1})
+			putRecord(b, i+1, 0, 10)
+			b.PutTail(name, Tail{Incarnation: i + 1, End: 10})
+		}
+	})
+	v := must1[*View](t)(e.View())
+	defer v.Close()
+	var got exported
+	x := exporter{view: v, exported: func(i uint64) (uint64, bool) { return 0, i%2 == 0 }, to: &got}
+	if err := x.newRecords(t.Context(), 8); err != nil {
+		t.Fatal(err)
+	}
+	if want := export(t, e, nil).ranges; !slices.Equal(got.ranges, want) || len(want) != streams || len(got.pairs) != streams/2 {
+		t.Fatalf("got %d records and the ranges %v, want %d and %v", len(got.pairs), got.ranges, streams/2, want)
+	}
+}
