@@ -59,6 +59,7 @@ func sections() []section {
 			"for positions are the\nmedian time in the long stream / that in a stream of 100 messages. The disk space is that of the database."},
 		{title: "Creates and memory", rows: append(streamRows(), restRow()), text: "The memory is the highest resident " +
 			"size of the server, except around the pause.\nThe servers without requests run at the same time."},
+		walkSection(),
 		heavySection(),
 	}
 }

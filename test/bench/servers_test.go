@@ -110,6 +110,7 @@ func servers(dir string) map[string]startFunc {
 		fewStreams:      starter(oneNode, ""),
 		threeNodes:      starter(threeNodes, ""),
 		slowDisks:       startSlow,
+		smallNode:       startSmall,
 		redisAlways:     func(t *testing.T) running { return startRedis(t, "always", 0, dir) },
 		redisReplicated: func(t *testing.T) running { return startRedis(t, "always", 2, dir) },
 		redisEverysec:   func(t *testing.T) running { return startRedis(t, "everysec", 0, dir) },
