@@ -132,7 +132,7 @@ func (c *chunkReader) recordEnd(r *stream.Record, end uint64) (cut uint64, ok bo
 		c.err = &missingData{c.state.Incarnation, c.pos}
 		return 0, false
 	case r.Start < c.pos && !r.IsAppendEnd(c.pos):
-		c.err = &stream.Rejection{Code: stream.InvalidOffset}
+		c.err = errInsideAppend
 		return 0, false
 	}
 	cut = min(r.ChunkEnd(c.pos, c.limit), end)

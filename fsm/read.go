@@ -28,7 +28,8 @@ func (m *Machine) List(prefix string, after stream.Name, visit func(stream.Name,
 // Read returns a chunk of up to limit bytes. A chunk ends with an append. If the next append alone
 // is longer than limit, the chunk contains this append. A *stream.Rejection describes the state of
 // this replica, which can be outdated. The caller may keep the data of the chunk, but must not
-// change it. The error is a *stream.ArchivedChunk if a part of the data is in the tier.
+// change it. The error is a *stream.ArchivedChunk if a part of the data is in the tier. If a client
+// has added 1 to an offset, the chunk begins at the original one; see withoutIncrementOfTail.
 func (m *Machine) Read(name stream.Name, from stream.From, limit int) (stream.Chunk, error) {
 	return m.ReadWithin(name, from, limit, anyMemory{})
 }
@@ -124,10 +125,24 @@ func checkReadable(s *stream.State) error {
 func (d *dataReader) readState(
 	name stream.Name, v *publishedStream, from stream.From, limit int, memory stream.Memory,
 ) (stream.Chunk, error) {
-	s := v.state
-	if err := checkReadable(s); err != nil {
+	if err := checkReadable(v.state); err != nil {
 		return stream.Chunk{}, err
 	}
+	from, err := withoutIncrementOfTail(d.cache.engine, v.state, from)
+	if err != nil {
+		return stream.Chunk{}, err
+	}
+	chunk, err := d.readFrom(name, v, from, limit, memory)
+	if _, named := from.Offset(); named && err == errInsideAppend {
+		return d.readFrom(name, v, decrement(from), limit, memory)
+	}
+	return chunk, err
+}
+
+func (d *dataReader) readFrom(
+	name stream.Name, v *publishedStream, from stream.From, limit int, memory stream.Memory,
+) (stream.Chunk, error) {
+	s := v.state
 	if s.Compaction != nil {
 		return d.readCompacted(name, v, from, limit, memory)
 	}
@@ -225,9 +240,7 @@ func startPosition(s *stream.State, from stream.From) (uint64, error) {
 		return 0, &stream.Rejection{Code: stream.Gone, Next: s.Tail(),
 			Detail: "the offset does not belong to this stream"}
 	case stream.BeyondTail:
-		return 0, &stream.Rejection{Code: stream.InvalidOffset,
-			Detail: "the offset is beyond the tail of the stream; " +
-				"read from a Stream-Next-Offset of this stream, or start again from -1"}
+		return 0, stream.OffsetBeyondTail()
 	}
 	return 0, &stream.Rejection{Code: stream.InvalidOffset}
 }

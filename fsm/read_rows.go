@@ -97,7 +97,8 @@ func (r *rowReader) begin(s *stream.State) (err error) {
 func (r *rowReader) read(s *stream.State, rows storage.RowReader) error {
 	c, size, isFull := s.Compaction, 0, false
 	hasMemory := true
-	err := rows(c.Owner, r.pos, func(row stream.Row) bool {
+	// A client can have added 1 to its offset. No row begins one byte before the end of an append.
+	err := rows(c.Owner, max(r.pos, 1)-1, func(row stream.Row) bool {
 		if row.Pos >= c.End || !c.IsVisible(&row, r.base) {
 			return row.Pos < c.End
 		}

@@ -84,23 +84,23 @@ func TestReadRejectsInvalidOffsets(t *testing.T) {
 	n.apply(create("a", "aaaa"), add("a", "bb"))                        // incarnation 2
 	n.must(create("other", "zzzz"))                                     // 3
 	n.must(forkOf("f", "a", &stream.Offset{Incarnation: 2, Pos: 4}, 1)) // 4: aaaa b
-	n.must(add("f", "ff"))
+	n.must(add("f", "fff"))
 	tests := map[string]struct {
 		name stream.Name
 		from stream.From
 		code stream.Code
 	}{
 		"inside an append":               {"a", at(2, 2), stream.InvalidOffset},
-		"beyond the tail":                {"a", at(2, 7), stream.InvalidOffset},
+		"beyond the tail":                {"a", at(2, 8), stream.InvalidOffset},
 		"later incarnation":              {"a", at(9, 0), stream.Gone},
 		"earlier incarnation":            {"a", at(1, 3), stream.Gone},
 		"earlier incarnation's start":    {"a", at(1, 0), stream.Gone},
 		"another stream's, not in chain": {"f", at(3, 4), stream.Gone},
 		"source's, after the divergence": {"f", at(2, 6), stream.InvalidOffset},
-		"source's, inside an append":     {"f", at(2, 1), stream.InvalidOffset},
+		"source's, inside an append":     {"f", at(2, 2), stream.InvalidOffset},
 		"fork's, before the divergence":  {"f", at(4, 4), stream.InvalidOffset},
-		"fork's, inside its append":      {"f", at(4, 6), stream.InvalidOffset},
-		"fork's, beyond":                 {"f", at(4, 8), stream.InvalidOffset},
+		"fork's, inside its append":      {"f", at(4, 7), stream.InvalidOffset},
+		"fork's, beyond":                 {"f", at(4, 10), stream.InvalidOffset},
 		"missing":                        {"m", stream.From{}, stream.NotFound},
 		"missing, now":                   {"m", mustFrom(t, "now"), stream.NotFound},
 	}

@@ -147,6 +147,9 @@ func (q *search) resolve(p stream.Position, now stream.Time) (pos uint64, err er
 func (q *search) page(p stream.Page) (from uint64, to boundary, err error) {
 	earliest, err := q.numberedBoundary(q.Earliest)
 	if err == nil {
+		p.Before, err = withoutIncrementOfTail(q.engine, q.State, p.Before)
+	}
+	if err == nil {
 		to.pos, err = startPosition(q.State, p.Before)
 	}
 	if err == nil {
@@ -168,8 +171,8 @@ func (q *search) page(p stream.Page) (from uint64, to boundary, err error) {
 	return from, to, err
 }
 
-// numberedBoundary returns the number at a retained position. It rejects a position inside an append, and a
-// stream without numbers.
+// numberedBoundary returns the number at a retained position, to which a client can have added 1. It rejects
+// other positions inside an append, and a stream without numbers.
 func (q *search) numberedBoundary(pos uint64) (b boundary, err error) {
 	switch {
 	case q.Unnumbered:
@@ -185,8 +188,8 @@ func (q *search) numberedBoundary(pos uint64) (b boundary, err error) {
 		b = boundary{a.Start, a.index}
 		return a.End <= pos
 	})
-	if err == nil && b.pos != pos {
-		err = &stream.Rejection{Code: stream.InvalidOffset}
+	if err == nil && b.pos+1 < pos {
+		err = errInsideAppend
 	}
 	return b, err
 }

@@ -235,7 +235,7 @@ func TestAppendLargerThanTheCacheIsRead(t *testing.T) {
 				var rej *stream.Rejection
 				switch {
 				case errors.As(err, &rej) && rej.Code == stream.InvalidOffset: // inside an append
-				case err != nil || body(chunk) != want[at.Pos:]:
+				case err != nil || at.Pos-chunk.From.Pos > 1 || body(chunk) != want[chunk.From.Pos:]:
 					t.Fatalf("after %d bytes, from %v: %d bytes, %v", len(want), at, chunk.Len(), err)
 				}
 			}

@@ -70,7 +70,7 @@ func TestInvalidPositionsAndPagesGetAnExample(t *testing.T) {
 		"offset=checkpoint:a%20b": "checkpoint:last-answer", "offset=last:5": "tail:100, index:4200",
 		"before=now&offset=-1": "before=now&limit=50", "before=now&live=sse": "before=now&limit=50", "before=now&limit=0": "limit=50",
 		"before=now&limit=1&limit=1": "once", "before=now&view=x": "view=appends", "before=now&view=appends&limit=1001": "1000",
-		"before=" + offsets[1][:32] + "1": "Stream-Next-Offset",
+		"before=" + offsets[1][:32] + "4": "Stream-Next-Offset",
 	} {
 		r := do(s, "GET", chatPath+"?"+query, "")
 		r.want(t, http.StatusBadRequest)

@@ -69,7 +69,7 @@ func TestInvalidRequestsAreRejectedAndChangeNothing(t *testing.T) {
 		"live repeated":             {get, "s?offset=-1&live=sse&live=sse", "", nil, 400},
 		"long-poll without offset":  {get, "s?live=long-poll", "", nil, 400},
 		"sse without offset":        {get, "s?live=sse", "", nil, 400},
-		"an offset that is no end":  {get, "s?offset=0000000000000001_0000000000000001", "", nil, 400},
+		"an offset that is no end":  {get, "s?offset=0000000000000001_0000000000000002", "", nil, 400},
 		"an offset beyond the tail": {get, "s?offset=0000000000000001_0000000000000009", "", nil, 400},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -221,7 +221,7 @@ func (r *readRequest) setPositionHeaders(chunk *stream.Chunk) {
 // because their meaning changes with time.
 func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
 	s, h := r.server, r.Response().Header()
-	if r.query.From.Now() {
+	if r.query.From.Now() || r.hasIncrementedOffset(chunk) {
 		h[header.CacheControl] = header.NoStore
 		return
 	}
@@ -242,6 +242,16 @@ func (r *readRequest) setCacheHeaders(chunk *stream.Chunk, k coding) {
 		return
 	}
 	h[header.CacheControl] = valCachePublic
+}
+
+// hasIncrementedOffset reports whether the client has added 1 to an offset. An append of one byte can make the result a real
+// offset, whose readers must not get this response from a cache.
+func (r *readRequest) hasIncrementedOffset(chunk *stream.Chunk) bool {
+	requested, _ := r.query.From.Offset()
+	if r.query.isPage() {
+		return requested.Pos > chunk.Next.Pos
+	}
+	return requested.Pos > chunk.From.Pos
 }
 
 // isPrivate reports whether the response may depend on a credential.

@@ -90,13 +90,18 @@ func (s *State) Locate(o Offset) (pos uint64, at Location) {
 	return pos, at
 }
 
-// aliasAfterBranch gives s a new alias before its first append after a Branch.
-func (d *decision) aliasAfterBranch(s *State) {
+// NeedsAlias reports whether the stream has had no append since a Branch. branchedAt is View.BranchedAt.
+func (s *State) NeedsAlias(branchedAt uint64) bool {
 	newest := s.Incarnation
 	if n := len(s.Aliases); n > 0 {
 		newest = max(newest, s.Aliases[n-1].Incarnation)
 	}
-	if newest > d.view.BranchedAt() {
+	return newest <= branchedAt
+}
+
+// aliasAfterBranch gives s a new alias before its first append after a Branch.
+func (d *decision) aliasAfterBranch(s *State) {
+	if !s.NeedsAlias(d.view.BranchedAt()) {
 		return
 	}
 	d.change.Allocated = d.view.LastAllocated() + 1

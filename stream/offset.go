@@ -87,6 +87,12 @@ func invalidOffset(reason string) *Rejection {
 		Detail: "the offset " + reason + "; use -1, now, or a Stream-Next-Offset of this stream"}
 }
 
+// OffsetBeyondTail returns the rejection of a read after the tail.
+func OffsetBeyondTail() *Rejection {
+	return &Rejection{Code: InvalidOffset, Detail: "the offset is beyond the tail of the stream; " +
+		"read from a Stream-Next-Offset of this stream, or start again from -1"}
+}
+
 // From is the position at which a read begins: the start of the stream, the tail, or an offset. The
 // special values "-1" and "now" are represented here, so that an Offset is always a position.
 type From struct {

@@ -18,7 +18,7 @@ func badReads() map[string]invalidRequest {
 		"read: offset beyond the tail": get(400, "bad/text?offset={text}_9999999999999999"),
 		"read: beyond the tail, poll":  get(400, "bad/text?offset={text}_9999999999999999&live=long-poll"),
 		"read: beyond the tail, SSE":   get(400, "bad/text?offset={text}_9999999999999999&live=sse"),
-		"read: within an append":       get(400, "bad/text?offset={text}_0000000000000001"),
+		"read: within an append":       get(400, "bad/text?offset={text}_0000000000000002"),
 		"read: poll without offset":    get(400, "bad/text?live=long-poll"),
 		"read: SSE without offset":     get(400, "bad/text?live=sse"),
 		"read: poll with empty offset": get(400, "bad/text?live=long-poll&offset="),

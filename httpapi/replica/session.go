@@ -180,7 +180,17 @@ func (s *Session) describeCached(q *Query, chunk *stream.Chunk) bool {
 		info.Tail.Pos-from.Pos <= uint64(q.BytesMax) && q.IsCached(*chunk)
 }
 
+// readLocal accepts the tail plus 1 only from a current database. Another one can lack an append of one byte, which the
+// client would get twice.
 func (s *Session) readLocal(ctx context.Context, q *Query) (stream.Chunk, error) {
+	chunk, err := s.readChunkOrPage(ctx, q)
+	if from, _ := q.From.Offset(); err == nil && !s.current && from.Pos > chunk.Tail.Pos {
+		return stream.Chunk{}, stream.OffsetBeyondTail()
+	}
+	return chunk, err
+}
+
+func (s *Session) readChunkOrPage(ctx context.Context, q *Query) (stream.Chunk, error) {
 	r, memory := s.replica, &s.permit.ResponseMemory
 	memory.Rewind()
 	if q.PageMessages == 0 {
