@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -128,13 +129,39 @@ func TestLabelsCountForQuotas(t *testing.T) {
 	write("PUT", "bob/b", 0).want(t, 201)
 	wantQuotaExceeded(t, write("POST", "bob/b", 1, large("a")...), "bob/")
 	wantQuotaExceeded(t, write("POST", "bob/b", 0, append(large("a"), "Stream-Lease", "5")...), "bob/")
-	wantQuotaExceeded(t, write("POST", "bob/b", 0, append(large("a"), "Stream-Closed", "true")...), "bob/")
+	wantQuotaExceeded(t, write("POST", "bob/b", 1, append(large("a"), "Stream-Closed", "true")...), "bob/")
 	write("POST", "bob/b", 0, "Stream-Closed", "true").want(t, 204)
 	wantQuotaExceeded(t, write("PATCH", "bob/b", 0, large("a")...), "bob/")
 	write("PATCH", "bob/a", 0, large("a=&b")...).want(t, 204)
 	write("PATCH", "bob/a", 0, large("c")...).want(t, 400)
 	write("PATCH", "bob/a", 0, labelsHeader, "b=").want(t, 204)
 	write("PATCH", "bob/b", 0, large("a")...).want(t, 204)
+}
+
+func TestAFullFolderAcceptsClosesWithLabelsUpToTwiceItsQuota(t *testing.T) {
+	const bytesMax, streams = 4000, 8
+	n := newNode(t)
+	s := n.serve(httpapi.Config{Quotas: []httpapi.FolderQuota{{Folders: "*/", BytesMax: bytesMax}}})
+	write, labels := textWriter(s), "state="+strings.Repeat("x", 900)
+	name := func(i int) string { return "ann/" + strconv.Itoa(i) }
+	for i := range streams {
+		write("PUT", name(i), 0).want(t, 201)
+	}
+	used, err := n.FolderUsage("ann")
+	if err != nil {
+		t.Fatal(err)
+	}
+	write("POST", name(0), bytesMax-int(used.Bytes)).want(t, 204)
+	wantQuotaExceeded(t, write("POST", name(0), 1), "ann/")
+	for i := range streams {
+		if res := write("POST", name(i), 0, "Stream-Closed", "true", labelsHeader, labels); i < bytesMax/len(labels) {
+			res.want(t, 204)
+			do(s, "HEAD", base+name(i), "").want(t, 200, "Stream-Closed", "true", labelsHeader, labels)
+		} else {
+			wantQuotaExceeded(t, res, "ann/")
+			write("POST", name(i), 0, "Stream-Closed", "true").want(t, 204)
+		}
+	}
 }
 
 func TestReadsShowWhyAStreamWasClosed(t *testing.T) {

@@ -87,9 +87,24 @@ func TestAFullStoreRefusesOnlyLargerLabels(t *testing.T) {
 	r.limits.TotalBytes = r.Usage().Bytes
 	r.rejected(StoreFull, SetLabels{Name: "a", Labels: "b=1"})
 	r.rejected(StoreFull, Append{Name: "a", Labels: "b=1", Lease: &LeaseRequest{Seconds: 5}})
+	r.level = roomForClosesFeatureLevel - 1
 	r.rejected(StoreFull, Append{Name: "a", Labels: "b=1", Close: true})
 	r.must(Append{Name: "a", Labels: "state=done", Close: true})
 	r.must(SetLabels{Name: "a", Labels: "state=stopped"})
+}
+
+func TestAFullStoreAcceptsClosesWithLabelsUpToATenthMore(t *testing.T) {
+	r := newReplica(t)
+	r.must(text("a", strings.Repeat("x", 5000)))
+	r.must(text("b", ""))
+	r.limits.TotalBytes = r.Usage().Bytes + r.StoredBytes()
+	labels := Labels("state=" + strings.Repeat("x", 400))
+	withData := closing(add("a", "x"))
+	withData.Labels = labels
+	r.rejected(StoreFull, withData)
+	r.must(Append{Name: "a", Labels: labels, Close: true})
+	r.rejected(StoreFull, Append{Name: "b", Labels: labels, Close: true})
+	r.must(Append{Name: "b", Close: true})
 }
 
 func TestADeletedStreamKeepsNoLabelsForItsForks(t *testing.T) {

@@ -39,6 +39,8 @@ const (
 	StoredFeatureLevel = 9
 	// TailNotesFeatureLevel lets each replica note the tails of its streams for listings.
 	TailNotesFeatureLevel = 9
+	// roomForClosesFeatureLevel lets a full store accept a close that adds labels or a producer.
+	roomForClosesFeatureLevel = 9
 )
 
 // ErrNewerLevel is wrapped by the error for an envelope above FeatureLevel.

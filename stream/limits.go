@@ -97,13 +97,24 @@ func (d *decision) checkGrowth(c *Append, s, next *State, isNewProducer bool) *R
 		added += UsageOfProducer(c.Producer.ID).Bytes
 	}
 	rej := d.checkTotal(added, removed)
-	if rej != nil && d.view.FeatureLevel() >= roomForDeletesFeatureLevel && !c.Body.Empty() && c.OnlyDeletesRows(s) {
-		// The room is only a tenth of the limit, because the limit protects the disks.
+	if rej != nil && d.mayUseReserve(c, s) {
+		// The reserve is only a tenth of the limit, because the limit protects the disks.
 		limit := d.view.Limits().TotalBytes
 		rej = d.checkTotalAgainst(limit+limit/10, added, removed)
 	}
 	return rej
 }
+
+// mayUseReserve reports whether an append may exceed Limits.TotalBytes, because it ends a stream or lets it shrink.
+func (d *decision) mayUseReserve(c *Append, s *State) bool {
+	if c.OnlyCloses() {
+		return d.view.FeatureLevel() >= roomForClosesFeatureLevel
+	}
+	return d.view.FeatureLevel() >= roomForDeletesFeatureLevel && !c.Body.Empty() && c.OnlyDeletesRows(s)
+}
+
+// OnlyCloses reports whether the append is a close without data. It can change labels.
+func (c *Append) OnlyCloses() bool { return c.Close && c.Body.Empty() }
 
 // checkTotal rejects a command that adds more bytes than it removes if the store has no room for them.
 func (d *decision) checkTotal(added, removed uint64) *Rejection {

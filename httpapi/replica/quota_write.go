@@ -206,7 +206,7 @@ func (k *quotaCheck) settle(ctx context.Context) error {
 		return err
 	case !q.fitsStreams(used, exact):
 		return k.exceeded(problem.QuotaStreams, fmt.Sprintf("%d streams", q.StreamsMax))
-	case !q.fitsBytes(used, exact) && !k.fitsAsDeletionOfRows(used, exact):
+	case !q.fitsBytes(used, exact) && !k.fitsIntoReserve(used, exact):
 		return k.exceeded(problem.QuotaBytes, fmt.Sprintf("%d bytes", q.BytesMax))
 	}
 	k.writes.streams.Store(growth.Count)
@@ -214,15 +214,15 @@ func (k *quotaCheck) settle(ctx context.Context) error {
 	return nil
 }
 
-// fitsAsDeletionOfRows reports whether the write only deletes rows of a compacted stream, and fits into twice the
-// quota. Without this room, the owner of a full folder could only delete the whole stream.
-func (k *quotaCheck) fitsAsDeletionOfRows(used, growth stream.Usage) bool {
+// fitsIntoReserve reports whether the write only closes its stream or deletes rows, and fits into twice the quota. Without
+// this room, the writer in a full folder could not label its stream as failed, and the owner could only delete whole streams.
+func (k *quotaCheck) fitsIntoReserve(used, growth stream.Usage) bool {
 	cmd, isAppend := k.write.cmd.(stream.Append)
 	if !isAppend || used.Bytes+growth.Bytes > 2*uint64(k.quota.BytesMax) {
 		return false
 	}
 	s, _ := k.replica.state(cmd.Name) // exactGrowth reports errors.
-	return s != nil && cmd.OnlyDeletesRows(s)
+	return s != nil && (cmd.OnlyCloses() || cmd.OnlyDeletesRows(s))
 }
 
 // exceeded returns the error of a write that does not fit. The repetition of an append with If-Match or Stream-Seq
