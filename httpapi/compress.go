@@ -34,9 +34,20 @@ const (
 	zstdCoding coding = "zstd"
 )
 
-// preferredCoding returns the coding with the highest weight in the values of Accept-Encoding. Among
-// equal weights, zstd comes first. Only gzip is selected by "*", because fewer programs decode zstd.
-func preferredCoding(accepted []string) coding {
+// codings are those that a client prefers for text and for other data.
+type codings struct{ text, binary coding }
+
+func (k codings) of(chunk *stream.Chunk) coding {
+	if t := chunk.ContentType; t.JSON() || t.Text() {
+		return k.text
+	}
+	return k.binary
+}
+
+// preferredCodings returns the codings with the highest weight in the values of Accept-Encoding. Only gzip is selected
+// by "*", because fewer programs decode zstd. Among equal weights, text gets zstd and other data gzip: the official Yjs
+// server passes on the header of a browser, and removes Content-Encoding also if its Node.js cannot decode zstd.
+func preferredCodings(accepted []string) codings {
 	weights := struct{ zstd, gzip, identity, other float64 }{gzip: -1}
 	for _, line := range accepted {
 		for item := range strings.SplitSeq(strings.ToLower(line), ",") {
@@ -58,11 +69,13 @@ func preferredCoding(accepted []string) coding {
 	}
 	switch best := max(weights.zstd, weights.gzip); {
 	case best == 0 || best < weights.identity:
-		return uncoded
+		return codings{}
+	case weights.zstd == weights.gzip:
+		return codings{text: zstdCoding, binary: gzipCoding}
 	case best == weights.zstd:
-		return zstdCoding
+		return codings{text: zstdCoding, binary: zstdCoding}
 	}
-	return gzipCoding
+	return codings{text: gzipCoding, binary: gzipCoding}
 }
 
 // parseWeight parses a parameter such as q=0.5. An invalid one has the weight 0.
@@ -103,7 +116,7 @@ func addVaryEncoding(h http.Header) {
 // compressChunk returns the compressed body of a chunk. The body then replaces the chunk in memory and
 // in the claim of the request. It returns uncoded if compression saves too little or has no memory.
 func (r *readRequest) compressChunk(chunk *stream.Chunk) (coding, []byte, error) {
-	k := r.tagging.coding
+	k := r.tagging.codings.of(chunk)
 	if k == uncoded || chunk.Len() < compressedBytesMin || !seemsCompressible(chunk) {
 		return uncoded, nil, nil
 	}

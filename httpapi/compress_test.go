@@ -87,6 +87,18 @@ func TestReadsUseThePreferredCoding(t *testing.T) {
 		"Vary", "Authorization, Cookie, Accept-Encoding")
 }
 
+func TestBinaryDataGetsZstdOnlyIfTheClientPrefersIt(t *testing.T) {
+	s, body := newNode(t).serve(httpapi.Config{}), tokens(100)
+	do(s, http.MethodPut, "/v1/stream/s", body, "Content-Type", "application/octet-stream").want(t, 201)
+	for accepted, want := range map[string]string{"gzip, deflate, br, zstd": "gzip", "zstd": "zstd", "gzip;q=0.9, zstd": "zstd"} {
+		res := do(s, http.MethodGet, "/v1/stream/s", "", "Accept-Encoding", accepted)
+		res.want(t, 200, "Content-Encoding", want)
+		wantDecoded(t, res, body)
+		do(s, http.MethodGet, "/v1/stream/s?offset=0000000000000001_0000000000000000", "",
+			"Accept-Encoding", accepted, "If-None-Match", res.header.Get("Etag")).want(t, 304)
+	}
+}
+
 func TestSomeReadsAreNotCompressed(t *testing.T) {
 	text := strings.Repeat("text ", 5000)
 	for name, c := range map[string]struct {

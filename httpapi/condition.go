@@ -208,7 +208,7 @@ func parseOffsetTag(text string) (tag stream.Tag, ok bool) {
 func readCondition(h http.Header, condition stream.Condition, t tagging) func(stream.Chunk) error {
 	return func(chunk stream.Chunk) error {
 		match, own, remaining := h[header.IfMatch], t.chunkETag(&chunk), condition
-		if len(h[header.ExpectedOffset]) == 0 && (matchesETag(match, own) || matchesETag(match, t.coding.etag(own))) {
+		if len(h[header.ExpectedOffset]) == 0 && (matchesETag(match, own) || matchesETag(match, t.codings.of(&chunk).etag(own))) {
 			remaining.Match = stream.Tag{}
 		}
 		return replica.CheckCondition(&remaining, &chunk.Info)

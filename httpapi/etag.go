@@ -91,8 +91,8 @@ func matchesETag(ifNoneMatch []string, tag string) bool {
 
 // tagging has all besides its chunk that decides the tag of a response to a GET, and the tags that the client has.
 type tagging struct {
-	coding       coding // that the client prefers
-	stateOffsets bool   // Config.StateOffsets
+	codings      codings
+	stateOffsets bool // Config.StateOffsets
 	// cached are the values of If-None-Match. They are ignored for a read from "now", whose meaning changes with time.
 	cached []string
 }
@@ -120,7 +120,8 @@ func (t tagging) storedCoding(c *stream.Chunk) (k coding, isStored bool) {
 	if matchesETag(t.cached, tag) {
 		return uncoded, true
 	}
-	return t.coding, matchesETag(t.cached, t.coding.etag(tag))
+	k = t.codings.of(c)
+	return k, matchesETag(t.cached, k.etag(tag))
 }
 
 // isCached reports whether the client already has a chunk.

@@ -108,7 +108,7 @@ func (r *readRequest) parse() error {
 	}
 	r.tagging.stateOffsets = s.cfg.StateOffsets
 	if !s.cfg.DisableCompression {
-		r.tagging.coding = preferredCoding(h[header.AcceptEncoding])
+		r.tagging.codings = preferredCodings(h[header.AcceptEncoding])
 	}
 	if cached := h[header.IfNoneMatch]; len(cached) > 0 && !q.From.Now() {
 		r.tagging.cached = cached
