@@ -64,6 +64,8 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
     const name = await chats.start(id, () => streamOf<UIMessageChunk>({ type: "start" }, { type: "finish" }))
     await Promise.all(pending)
     assert.deepEqual([pending.length, (await mainstem.info(name))?.closed], [2, true])
+    const answers = await all(mainstem.list(name.replace(/[^/]+$/, "")))
+    assert.deepEqual(answers.map((answer) => answer.close_reason).sort(), ["lease_expired", "request"])
   })
 
   it("TanStack AI: the client continues after a broken response, with the ID of its last event", async () => {

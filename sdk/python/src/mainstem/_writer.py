@@ -245,7 +245,9 @@ class Writer:
             return rejected(self._connection.loop.create_future(), error)
         return self._producer.add(messages, headers)
 
-    def _close(self, messages: list[bytes], labels: Labels | None = None, *, failed: bool = False) -> asyncio.Task[None]:
+    def _close(
+        self, messages: list[bytes], labels: Labels | None = None, *, failed: bool = False
+    ) -> asyncio.Task[None]:
         headers = (_FAILED if failed else _CLOSED) | label_headers(labels)
         self._is_reported = True
         self._closing = self._closing or self._connection.start(self._end(self._add(messages, headers)))

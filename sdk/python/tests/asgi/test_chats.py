@@ -78,6 +78,8 @@ async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Applicat
         return (await app.chats.list(app.folder)).chats[0].state == "failed"
 
     await eventually(has_failed)
+    reasons = [(await app.client.info(f"{app.name}/answers/{one.id}")).close_reason for one in app.answers[:2]]
+    assert reasons == ["request", "lease_expired"]
     history = await app.chats.history(app.name)
     assert summary(history.messages) == ["q1", "stopped", "q2", "failed", "q3", "next", "q4", "lost"]
     assert [history.outcomes[one["id"]] for one in history.messages[1::2]] == ["stopped", "failed", "stopped", "lost"]
