@@ -2,8 +2,10 @@ package httpapi
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"runtime/debug"
 	"strconv"
 
 	"mainstem/httpapi/admit"
@@ -44,11 +46,32 @@ type readRequest struct {
 // An idle SSE connection keeps the stack of its goroutine. startRead therefore returns before the
 // connection waits: its frame is released, and a stack of 8 KiB instead of 16 KiB is sufficient.
 func (s *Server) read(c *request.Context) error {
-	conn, err := s.startRead(c)
+	start := s.startRead
+	if live.IsPart(c) {
+		start = s.startPart
+	}
+	conn, err := start(c)
 	if conn == nil {
 		return err
 	}
 	return conn.Serve(c)
+}
+
+// startPart runs startRead on another goroutine. A read from the database grows a stack to 32 KiB until the next garbage
+// collection, and one shared read starts up to 1,000 parts.
+func (s *Server) startPart(c *request.Context) (conn *live.Conn, err error) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer func() {
+			if p := recover(); p != nil {
+				err = fmt.Errorf("start a part: panic: %v\n%s", p, debug.Stack())
+			}
+		}()
+		conn, err = s.startRead(c)
+	}()
+	<-done
+	return conn, err
 }
 
 // startRead responds to reads without SSE. For SSE, it sets the headers and returns the connection, which the caller

@@ -157,6 +157,9 @@ func (s *sharedResponse) sendInTurn(p *part, events eventText) error {
 	return s.broken
 }
 
+// IsPart reports whether a request is a part of a shared read.
+func IsPart(c *request.Context) bool { return partOf(c) != nil }
+
 // partOf returns nil for a request with its own connection.
 func partOf(c *request.Context) *part {
 	p, _ := c.Response().Writer.(*part)

@@ -25,8 +25,9 @@ func (l *Loaded) containerLayer(memoryBytes int64) layer {
 		fit("limits.max_forwarded_bytes", l.Cluster.ForwardedBytes, share(4), 64<<20)
 	}
 	// The default of limits.max_connections follows the memory too, but one connection can carry 1,000 readers. Each of
-	// them needs half of readerBytes. An operator who has chosen the connections has planned for their readers.
-	const readersKey, readerBytes = "limits.max_live_readers", 32 << 10
+	// them needs up to 24 KiB, and all get half of the memory. An operator who has chosen the connections has planned
+	// for their readers.
+	const readersKey, readerBytes = "limits.max_live_readers", 48 << 10
 	isChosen := l.sources[readersKey] != "default" || l.sources["limits.max_connections"] != "default"
 	if readers := max(share(16)/readerBytes, 4096); memoryBytes > 0 && !isChosen && readers < int64(l.HTTP.LiveReadersMax) {
 		fitted.texts[readersKey] = strconv.FormatInt(readers, 10)

@@ -43,8 +43,8 @@ func TestLiveReadersFollowTheMemoryOfAContainer(t *testing.T) {
 		environ      []string
 		want         int
 	}{
-		"large":              {4096, nil, 100_000},
-		"256 MiB":            {256, nil, 8192},
+		"large":              {8192, nil, 100_000},
+		"256 MiB":            {256, nil, 5461},
 		"tiny":               {64, nil, 4096},
 		"chosen":             {256, []string{"DS_LIMITS__MAX_LIVE_READERS=20000"}, 20_000},
 		"chosen connections": {1024, []string{"DS_LIMITS__MAX_CONNECTIONS=100000"}, 100_000},

@@ -265,7 +265,7 @@ func sizeLimitSettings(c *Config) []setting {
 		{key: "limits.max_live_readers", flag: "max-live-readers", def: "100000",
 			value: count(&c.HTTP.LiveReadersMax, 1, 10_000_000),
 			usage: "Maximum number of concurrent long-polls, SSE connections and parts of /v1/reads on this node. Further ones " +
-				"get status 429. In a container, the default is at most one for each 32KiB of its memory, unless " +
+				"get status 429. In a container, the default is at most one for each 48KiB of its memory, unless " +
 				"limits.max_connections is set."},
 		{key: "limits.max_folder_readers", flag: "max-folder-readers", def: "10000",
 			value: count(&c.HTTP.FolderReadersMax, 1, 10_000_000),
