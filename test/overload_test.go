@@ -28,8 +28,8 @@ const (
 )
 
 // TestOverload sends many more large appends to a follower than it accepts at the same time. The
-// follower must reject the others before it reads their bodies, and its memory must stay limited.
-// Each writer repeats its append until it succeeds. At the end, the stream must contain each append
+// others must wait before the follower reads their bodies, and its memory must stay limited.
+// A writer repeats its append after an election. At the end, the stream must contain each append
 // once.
 func TestOverload(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
@@ -47,10 +47,12 @@ func TestOverload(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refused := overload(t, url)
-	t.Logf("%d appends succeeded after %d rejections", overloadWriters, refused)
-	if refused < overloadWriters/10 {
-		t.Errorf("got only %d rejections: the node was not overloaded", refused)
+	if refused := overload(t, url); refused > 0 {
+		t.Errorf("got %d rejections for memory, want none", refused)
+	}
+	waits, err := metric(through, `mainstem_limit_wait_seconds_count\{limit="request_memory"\}`)
+	if err != nil || waits < overloadWriters/10 {
+		t.Errorf("got only %v waits (error %v): the node was not overloaded", waits, err)
 	}
 	for _, n := range c.Nodes {
 		peak, err := n.PeakMemory()
@@ -62,10 +64,6 @@ func TestOverload(t *testing.T) {
 	}
 	if held, err := metric(through, "mainstem_in_flight_bytes"); err != nil || held != 0 {
 		t.Errorf("got %v bytes in flight after the test (error %v), want 0", held, err)
-	}
-	if counted, err := metric(through, `mainstem_http_errors_total\{reason="TOO_MUCH_IN_FLIGHT"\}`); err != nil ||
-		int64(counted) != refused {
-		t.Errorf("the metric counts %v rejections (error %v), want %d", counted, err, refused)
 	}
 	checkOverloadStream(t, url)
 }

@@ -208,8 +208,8 @@ func authSettings(c *Config) []setting {
 		{key: "auth.jwt.backend_subjects", flag: "auth-jwt-backend-subjects",
 			value: list(&c.Auth.JWTs.BackendSubjects, "subject", oneLine),
 			usage: "Values of the claim sub that belong to backends. The limits that you set for " +
-				"[signed-in users](limits.md#signed-in-users) do not apply to them, and their permissions do not change. The node recognises " +
-				"the usual tokens of service accounts without this setting."},
+				"[signed-in users](limits.md#signed-in-users) do not apply to them, and their permissions do not " +
+				"change. The node recognises the usual tokens of service accounts without this setting."},
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
 			value: text(&c.Auth.JWTs.Cookie),
 			usage: "Name of a cookie that can contain a JWT. The node uses it if a request has no other credentials. " +
@@ -233,8 +233,8 @@ func forwardAuthSettings(c *Config) []setting {
 				"service."},
 		{key: "auth.forward.user_header", flag: "auth-forward-user-header",
 			value: headerName(&c.Auth.Forward.UserHeader),
-			usage: "Header in which the authorisation service names the user of a request. Each user then has the " +
-				"shares of a signed-in user and own rates. Without it, clients count by their address."},
+			usage: "Header in which the authorisation service names the user of a request. Each user is then a " +
+				"client with own shares and rates. Without it, clients count by their address."},
 		{key: "auth.forward.timeout", flag: "auth-forward-timeout", def: "5s",
 			value: duration(&c.Auth.Forward.Timeout),
 			usage: "Maximum time for a response of the authorisation service. Then the node rejects the request of the " +

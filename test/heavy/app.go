@@ -91,7 +91,7 @@ func Start(t testing.TB, program string, roundTrip time.Duration) *App {
 }
 
 // Run runs a program once, and returns the time of its work without the preparation. Another user reads all the
-// time, because a user who is alone has larger shares.
+// time, because some releases give a user who is alone larger shares.
 func (a *App) Run(t testing.TB, p Program) (took time.Duration, err error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Limit(time.Minute))
