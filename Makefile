@@ -158,6 +158,7 @@ soak: build npm-packages ## check time limits; run attacks, a million expiring r
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/chat-model.test.ts
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
+	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
 	$(GO) test -count=1 -timeout 20m -v -run TestANodeWith256MiB ./test/bench -e2e -soak
 	$(GO) test -count=1 -timeout 0 -v -run 'UnderRandomFaults$$' ./test/sim -seeds $(SEEDS)
 	$(GO) test -count=1 -timeout 1h -v -run TestErasesDoNotAgeANode ./test/sim -erases 2000

@@ -70,6 +70,11 @@ func (a *admission) become(ctx context.Context, clusterID string, initial []cons
 	if err := a.identity.setCluster(clusterID); err != nil {
 		return err
 	}
+	if stored, _ := a.stable.Get([]byte(ClusterKey)); string(stored) != clusterID {
+		if err := a.stable.Set([]byte(ClusterKey), []byte(clusterID)); err != nil {
+			return fmt.Errorf("store the ID of the cluster: %w", err)
+		}
+	}
 	if err := a.group.Start(); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"mainstem/cluster/consensus"
+	"mainstem/internal/durable"
 )
 
 // Identity identifies a data directory.
@@ -31,6 +32,8 @@ const (
 	// SupersededKey contains the cluster that continues without the data of this node. A node with
 	// this key does not start.
 	SupersededKey = "mainstem-superseded-by-cluster"
+	// ClusterKey contains the cluster to which the log belongs. It corrects an older copy of the identity.
+	ClusterKey = "mainstem-cluster"
 	// bootstrapKey contains the cluster that this node is creating. After a crash between the
 	// creation of the log and IdentityStore.Save, the node continues as a member of this cluster.
 	bootstrapKey = "mainstem-founding-cluster"
@@ -86,6 +89,13 @@ func loadIdentity(nodeID string, s Stores) (own *ownIdentity, hasState bool, err
 		return nil, false, err
 	}
 	changed := false
+	if ofLog, _ := s.Stable.Get([]byte(ClusterKey)); hasState && len(ofLog) > 0 { // Some stores return an error for a missing key.
+		current, err := CurrentCluster(id.ClusterID, string(ofLog))
+		if err != nil {
+			return nil, false, err
+		}
+		id.ClusterID, changed = current, current != id.ClusterID
+	}
 	if hasState && id.ClusterID == "" {
 		created, err := s.Stable.Get([]byte(bootstrapKey))
 		if err != nil || len(created) == 0 {
@@ -105,6 +115,18 @@ func loadIdentity(nodeID string, s Stores) (own *ownIdentity, hasState bool, err
 	own = &ownIdentity{store: s.Identity}
 	own.current.Store(&id)
 	return own, hasState, nil
+}
+
+// CurrentCluster returns the cluster of a node whose identity names one cluster, and whose ClusterKey another. The identity can be
+// a copy from before a join or a recovery. The key is older if a version without it has executed a recovery.
+func CurrentCluster(ofIdentity, ofLog string) (string, error) {
+	switch {
+	case ofIdentity == "", Supersedes(ofLog, ofIdentity):
+		return ofLog, nil
+	case ofLog == "", ofLog == ofIdentity, Supersedes(ofIdentity, ofLog):
+		return ofIdentity, nil
+	}
+	return "", fmt.Errorf("%w: node.json names cluster %s, but the raft log belongs to cluster %s", durable.ErrCorrupt, ofIdentity, ofLog)
 }
 
 func (s Stores) raft() consensus.Stores {

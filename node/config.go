@@ -46,6 +46,10 @@ type Config struct {
 	// EraseGrace is how long an erase waits for a voter that is away or behind, or for a transfer. 0: ten minutes.
 	EraseGrace time.Duration
 
+	// WatchFiles calls Fatal within a second if the files of an idle node are gone. Without it, the next write does, and a
+	// program that embeds a node can remove the directory of one that it has not closed.
+	WatchFiles bool
+
 	Environment
 }
 

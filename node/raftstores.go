@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"mainstem/cluster"
 	"mainstem/cluster/consensus"
 	"mainstem/storage"
@@ -14,7 +16,7 @@ var _ consensus.MeasuredLog = (*raftlog.Log)(nil)
 func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	env, dir := s.cfg.Environment, s.cfg.dataDir()
 	snapshots, err := storage.OpenSnapshots(storage.SnapshotsConfig{Dir: dir.Snapshots(), FS: env.FS,
-		Log: env.Log, Metrics: metrics, Fatal: env.Fatal})
+		Log: env.Log, Metrics: metrics, Fatal: env.Fatal, Stored: s.inventory.SnapshotStored})
 	if err != nil {
 		return err
 	}
@@ -27,17 +29,22 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 		return nil
 	}
 	c, logMetrics := s.cfg.RaftLog, raftlog.NewMetrics(env.Metrics)
-	c.Dir, c.Log, c.Metrics, c.Fatal, c.Damaged = dir.Log(), env.Log, logMetrics, env.Fatal, s.Health.ReportCorruption
+	c.Dir, c.Log, c.Metrics, c.Fatal, c.Damaged = dir.Log(), env.Log, logMetrics, s.fatal, s.Health.ReportCorruption
+	c.Stored = s.inventory.LogStored
 	if s.raftLog, err = raftlog.Open(c); err != nil {
 		return err
 	}
 	s.opened.Push("raft log", s.raftLog.Close)
 	s.files = append(s.files, scrub.Store{Name: "raft log", Verify: s.raftLog.Verify})
-	stable, err := raftlog.OpenStable(raftlog.StableConfig{Dir: dir.Stable(), Metrics: logMetrics, Fatal: env.Fatal})
+	stable, err := raftlog.OpenStable(raftlog.StableConfig{Dir: dir.Stable(), Metrics: logMetrics, Fatal: s.fatal,
+		Stored: s.inventory.StableStored})
 	if err != nil {
 		return err
 	}
 	s.opened.Push("term and vote", stable.Close)
+	if s.cfg.WatchFiles {
+		s.watchFiles(func() error { return cmp.Or(s.raftLog.CheckFiles(), stable.CheckFiles(), s.Engine.CheckFiles()) })
+	}
 	s.keptLog.Log = s.raftLog
 	stores.Log, stores.Stable = s.raftLog, stable
 	s.Stores = env.Interceptor.Stores(stores)

@@ -13,6 +13,7 @@ import (
 	"mainstem/internal/oldnames"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
+	"mainstem/storage/inventory"
 	"mainstem/storage/raftlog"
 	"mainstem/storage/scrub"
 )
@@ -25,6 +26,7 @@ type Storage struct {
 	Space  *datadir.Space  // nil if free disk space is not monitored
 
 	cfg        Config
+	inventory  *inventory.File
 	keptLog    keptLog
 	snapshots  *storage.Snapshots
 	raftLog    *raftlog.Log  // nil in memory
@@ -58,12 +60,18 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	if err := datadir.CheckUndamaged(cfg.FS, dir); err != nil {
 		return s, err
 	}
+	if err := s.openInventory(); err != nil {
+		return s, err
+	}
 	s.Health = scrub.NewHealth(scrub.HealthConfig{Replica: replica{s.clusterRef, cfg.FS, dir}, Now: cfg.Now, Log: cfg.Log})
 	metrics := storage.NewMetrics(cfg.Metrics)
 	if err := s.openDatabase(metrics); err != nil {
 		return s, err
 	}
 	if err := s.openRaftStores(metrics); err != nil {
+		return s, err
+	}
+	if err := s.checkDatabase(); err != nil {
 		return s, err
 	}
 	s.monitorSpace()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 
@@ -105,6 +106,11 @@ func (e *Engine) Globals() Globals {
 		return *in.globals.Load()
 	}
 	return Globals{}
+}
+
+// CheckFiles returns an error that wraps durable.ErrGone if the database is not in its place on the disk any more.
+func (e *Engine) CheckFiles() error {
+	return durable.CheckPresent(filepath.Join(e.cfg.Dir, pointerFile))
 }
 
 // UnflushedBytes returns the maximum number of bytes that a flush would write now.

@@ -55,6 +55,34 @@ func InspectSnapshots(dir string, progress func(read, total int64)) (
 	return &found.meta, g.Applied, err
 }
 
+// NewestSnapshot returns the index of the newest snapshot of a stopped node, the index that its stand-in awaits, or 0. The
+// result never decreases during the life of a node.
+func NewestSnapshot(disk vfs.FS, dir string) (uint64, error) {
+	if found, err := durable.Exists(disk, dir); err != nil || !found {
+		return 0, err
+	}
+	complete, _, err := readSnapshots(disk, dir)
+	if err != nil || len(complete) == 0 {
+		return 0, err
+	}
+	return complete[0].rank(), nil
+}
+
+// NewestApplied returns the index of the newest snapshot and the last entry in its database, or zeros. It fails for a stand-in.
+func (s *Snapshots) NewestApplied() (index, applied uint64, err error) {
+	err = s.withNewest(func(snap *snapshot) error {
+		dir := s.databaseDir(snap.meta.ID)
+		db, err := openToRead(s.cfg.FS, dir)
+		if err != nil {
+			return err
+		}
+		g, err := loadGlobals(db)
+		index, applied = snap.meta.Index, g.Applied
+		return wrapError("read globals", dir, errors.Join(err, db.Close()))
+	})
+	return index, applied, err
+}
+
 // inspectTables opens a pebble database read-only, verifies every block of its tables and checks
 // the streams.
 func inspectTables(dir string, progress func(read, total int64)) (g Globals, err error) {

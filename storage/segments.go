@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -98,6 +99,9 @@ func (s *keptSegments) load() error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkPresent(files); err != nil {
+		return err
+	}
 	return iterate(s.db, []byte{prefixSegments}, []byte{prefixSegments + 1}, func(it *pebble.Iterator) error {
 		s.exist.Store(len(files) > 0 || it.First())
 		for _, id := range files {
@@ -116,6 +120,28 @@ func (s *keptSegments) load() error {
 		}
 		return nil
 	})
+}
+
+// checkPresent returns an error if a segment with live bodies is not among the sorted files. A power cut can bring back the
+// keys of the other bodies after a sweep has removed their file.
+func (s *keptSegments) checkPresent(files []raftlog.SegmentID) error {
+	newLive := sync.OnceValues(func() (liveBodies, error) { return newLiveBodies(s.db) })
+	for id, found := (raftlog.SegmentID{}), true; ; {
+		var err error
+		if id, found, err = nextSegment(s.db, id); err != nil || !found {
+			return err
+		}
+		if _, isPresent := slices.BinarySearchFunc(files, id, func(a, b raftlog.SegmentID) int { return bytes.Compare(a[:], b[:]) }); isPresent {
+			continue
+		}
+		live, err := newLive()
+		if err != nil {
+			return err
+		}
+		if bodies, err := live.of(id); err != nil || len(bodies) > 0 {
+			return cmp.Or(err, durable.Corruptf(s.cfg.FS.PathJoin(s.dir, segmentName(id)), "it is missing, and has large appends"))
+		}
+	}
 }
 
 // link makes a segment a durable part of an instance. It returns false if the bodies must be copied instead.

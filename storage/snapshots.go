@@ -25,6 +25,8 @@ type SnapshotsConfig struct {
 	Log     *slog.Logger // nil: no messages
 	Metrics *Metrics     // nil: not counted
 	Fatal   func(error)  // see Config.Fatal
+	// Stored is called when a snapshot is durable, with the new result of NewestSnapshot. It may be nil.
+	Stored func(index uint64)
 }
 
 // Snapshots implements raft.SnapshotStore. A snapshot is a checkpoint of the database and a file
@@ -160,13 +162,16 @@ func parseSnapshotID(id string) (sequence uint64, ok bool) {
 	return sequence, err == nil && snapshotID(term, index, sequence) == id
 }
 
+// rank returns the index of a snapshot, or the one that a stand-in awaits.
+func (s *snapshot) rank() uint64 { return cmp.Or(s.awaited, s.meta.Index) }
+
 // newestFirst puts a stand-in at the index that it awaits. It thus replaces each snapshot of the discarded database, also
 // one that is completed later, and only an awaited snapshot replaces it.
 func newestFirst(a, b *snapshot) int {
 	i, _ := parseSnapshotID(a.meta.ID)
 	j, _ := parseSnapshotID(b.meta.ID)
 	if a.awaited > 0 || b.awaited > 0 {
-		return cmp.Or(cmp.Compare(cmp.Or(b.awaited, b.meta.Index), cmp.Or(a.awaited, a.meta.Index)), cmp.Compare(j, i))
+		return cmp.Or(cmp.Compare(b.rank(), a.rank()), cmp.Compare(j, i))
 	}
 	return cmp.Or(cmp.Compare(b.meta.Index, a.meta.Index), cmp.Compare(b.meta.Term, a.meta.Term), cmp.Compare(j, i))
 }
@@ -271,6 +276,9 @@ func (s *Snapshots) add(snap *snapshot) {
 	s.complete = append(s.complete, snap)
 	slices.SortFunc(s.complete, newestFirst)
 	s.awaited.Store(s.complete[0].awaited)
+	if s.cfg.Stored != nil {
+		s.cfg.Stored(s.complete[0].rank())
+	}
 	s.removeOld()
 }
 

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -122,7 +123,7 @@ func (p Plan) startChange(ctx context.Context, dir datadir.Dir, found Facts, o O
 	if err := p.checkNotRunning(ctx, found.NodeID, o); err != nil {
 		return j, false, err
 	}
-	j.Identity = datadir.Identity{NodeID: found.NodeID, ClusterID: p.NewCluster, DirectoryID: found.DirectoryID}
+	j.Identity = datadir.Identity{NodeID: found.NodeID, ClusterID: p.NewCluster, DirectoryID: cmp.Or(found.DirectoryID, rand.Text())}
 	if found.NodeID == p.Base {
 		end := found.end()
 		j.SoleVoter = &datadir.SoleVoter{Index: end.Index + 1, Term: max(found.Term, end.Term) + 1,
@@ -146,7 +147,7 @@ func (p Plan) checkUnchanged(found Facts) error {
 		return fmt.Errorf("node %q has changed since the plan was created: its last entry was %d of term %d in term "+
 			"%d, and is %d of term %d in term %d; keep the nodes stopped and create the plan again",
 			found.NodeID, planned.end().Index, planned.end().Term, planned.Term, found.end().Index, found.end().Term, found.Term)
-	case found.NodeID == p.Base && !found.isUsable():
+	case found.NodeID == p.Base && !found.canBeBase():
 		return fmt.Errorf("node %q is the base of the plan, but its directory is damaged now; create the plan again",
 			found.NodeID)
 	}

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"io"
+	"slices"
 
 	"mainstem/storage/datadir"
 )
@@ -69,8 +70,12 @@ func (f Facts) end() position {
 func (f Facts) committed() uint64 { return max(f.Applied, f.SnapshotIndex) }
 
 // isUsable reports whether the data of the directory can be used for a new cluster.
-func (f Facts) isUsable() bool {
-	return f.NodeID != "" && f.ClusterID != "" && len(f.Damage) == 0 && f.UnfinishedRecovery == "" &&
+func (f Facts) isUsable() bool { return len(f.Damage) == 0 && f.canBeBase() }
+
+// canBeBase is isUsable, but permits losses if the rest of the data has no gap.
+func (f Facts) canBeBase() bool {
+	isIntact := !slices.ContainsFunc(f.Damage, func(d Finding) bool { return !d.IsLoss }) && f.FirstIndex <= f.committed()+1
+	return f.NodeID != "" && f.ClusterID != "" && isIntact && f.UnfinishedRecovery == "" &&
 		f.RemovedFrom == "" && f.SupersededBy == "" && f.end().Index > 0
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
@@ -12,6 +13,7 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
+	"mainstem/storage/inventory"
 	"mainstem/storage/raftlog"
 )
 
@@ -36,6 +38,9 @@ const (
 type Finding struct {
 	Part string `json:"part"`
 	What string `json:"what"` // a sentence that names the file
+	// IsLoss means that the part is missing or older, and that the rest is intact. The node must not vote in its cluster, but it
+	// can be the base of a new one.
+	IsLoss bool `json:"is_loss,omitempty"`
 }
 
 // Progress is called from time to time with the number of bytes that were read from a part.
@@ -47,7 +52,8 @@ type inspection struct {
 	progress Progress
 	facts    Facts
 
-	noIdentity      bool // there is no file with an identity
+	noIdentity      bool   // there is no file with an identity
+	clusterOfLog    string // see cluster.ClusterKey
 	log             raftlog.Inspection
 	snapshotApplied uint64 // the last entry in the database of the newest snapshot
 }
@@ -85,8 +91,31 @@ func inspect(dir datadir.Dir, progress Progress) (Facts, error) {
 	if i.noIdentity && i.facts.UnfinishedRecovery == "" && len(i.facts.Damage) == 0 {
 		return Facts{}, fmt.Errorf("%s holds no data of a node; name the directory that was given to --data-dir", dir)
 	}
-	i.compareParts()
-	return i.facts, nil
+	i.completeIdentity()
+	return i.facts, i.compareParts()
+}
+
+// lost adds a finding with IsLoss, unless the part has one.
+func (i *inspection) lost(part, format string, args ...any) {
+	if !slices.ContainsFunc(i.facts.Damage, func(d Finding) bool { return d.Part == part }) {
+		i.facts.Damage = append(i.facts.Damage, Finding{Part: part, What: fmt.Sprintf(format, args...), IsLoss: true})
+	}
+}
+
+// completeIdentity uses the stable store as a start does. It also has the cluster of a single node whose node.json is lost.
+func (i *inspection) completeIdentity() {
+	f := &i.facts
+	if f.NodeID == "" {
+		if len(f.Members) == 1 && i.clusterOfLog != "" && len(f.Damage) > 0 && f.Damage[0].Part == PartIdentity {
+			f.NodeID, f.ClusterID, f.Damage[0].IsLoss = f.Members[0].NodeID, i.clusterOfLog, true
+		}
+		return
+	}
+	if current, err := cluster.CurrentCluster(f.ClusterID, i.clusterOfLog); err != nil {
+		i.damaged(PartIdentity, "%s: %s", i.dir, err)
+	} else if f.UnfinishedRecovery == "" {
+		f.ClusterID = current
+	}
 }
 
 func (i *inspection) damaged(part, format string, args ...any) {
@@ -116,6 +145,7 @@ func (i *inspection) readStable() error {
 	f := &i.facts
 	f.Term = number(values[currentTermKey])
 	f.VotedTerm, f.VotedFor = number(values[voteTermKey]), string(values[voteCandidateKey])
+	i.clusterOfLog = string(values[cluster.ClusterKey])
 	f.RemovedFrom, f.SupersededBy = string(values[cluster.RemovedKey]), string(values[cluster.SupersededKey])
 	return err
 }
@@ -170,31 +200,40 @@ func membersOf(c raft.Configuration) (members []Member) {
 func (i *inspection) readMarker() error { return datadir.CheckUndamaged(vfs.Default, i.dir) }
 
 // compareParts finds parts that are valid, but older than the other parts or missing.
-func (i *inspection) compareParts() {
+func (i *inspection) compareParts() error {
 	f := &i.facts
 	if i.noIdentity {
-		return
+		return nil
 	}
 	for _, d := range f.Damage {
 		if d.Part != PartIdentity && d.Part != PartMarker {
-			return // the comparison would report the same damage again
+			return nil // the comparison would report the same damage again
 		}
+	}
+	losses, err := inventory.Compare(vfs.Default, i.dir)
+	if err != nil && !errors.Is(err, storage.ErrCorrupt) { // A damaged identity has its finding.
+		return fmt.Errorf("compare %s with its inventory: %w", i.dir, err)
+	}
+	parts := map[string]string{i.dir.Log(): PartLog, i.dir.Stable(): PartStable, i.dir.Snapshots(): PartSnapshots}
+	for _, loss := range losses {
+		i.lost(parts[loss.Dir], "%s", loss.Err)
 	}
 	end, term := f.LastIndex, f.LastTerm
 	if f.SnapshotIndex >= end {
 		end, term = f.SnapshotIndex, f.SnapshotTerm
 	}
 	if f.Term < term {
-		i.damaged(PartStable, "%s has term %d, but the last log entry has term %d: the term and the vote of the node "+
+		i.lost(PartStable, "%s has term %d, but the last log entry has term %d: the term and the vote of the node "+
 			"are lost", i.dir.Stable(), f.Term, term)
 	}
 	// The database of a snapshot can contain entries after the index of the snapshot.
 	if f.Applied > max(end, i.snapshotApplied) {
-		i.damaged(PartLog, "the last entry of %s is %d, but the database has applied entry %d",
+		i.lost(PartLog, "the last entry of %s is %d, but the database has applied entry %d",
 			i.dir.Log(), end, f.Applied)
 	}
 	if f.FirstIndex > f.SnapshotIndex+1 {
-		i.damaged(PartSnapshots, "the first entry of %s is %d, but the newest snapshot in %s ends at %d: a snapshot "+
+		i.lost(PartSnapshots, "the first entry of %s is %d, but the newest snapshot in %s ends at %d: a snapshot "+
 			"is lost", i.dir.Log(), f.FirstIndex, i.dir.Snapshots(), f.SnapshotIndex)
 	}
+	return nil
 }

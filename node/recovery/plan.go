@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,10 +46,10 @@ func MakePlan(nodes []Facts, suffix string) Plan {
 	if p.Problem = p.checkNodes(); p.Problem != "" {
 		return p
 	}
-	base := p.selectBase()
+	base := cmp.Or(p.selectBase(Facts.isUsable), p.selectBase(Facts.canBeBase))
 	if base == nil {
 		p.Problem = "none of these directories can be the base of a new cluster: each one is damaged, empty, removed " +
-			"from its cluster or part of another recovery"
+			"from its cluster or part of another recovery; see \"A single node is damaged\" in docs/guides/troubleshooting.md"
 		return p
 	}
 	p.Base, p.ClusterID = base.NodeID, base.ClusterID
@@ -119,10 +120,10 @@ func (p *Plan) describe(f Facts) {
 
 // selectBase returns the usable node with the latest log, which would also win an election. A read
 // replica is selected only if its log is later than all others. It returns nil if no node is usable.
-func (p *Plan) selectBase() (base *Facts) {
+func (p *Plan) selectBase(isUsable func(Facts) bool) (base *Facts) {
 	for i := range p.Nodes {
 		f := &p.Nodes[i]
-		if f.isUsable() && (base == nil || base.end().before(f.end()) || base.end() == f.end() && base.isReadReplica()) {
+		if isUsable(*f) && (base == nil || base.end().before(f.end()) || base.end() == f.end() && base.isReadReplica()) {
 			base = f
 		}
 	}
@@ -136,6 +137,10 @@ func (f Facts) isReadReplica() bool {
 // assessLoss determines whether acknowledged entries can be missing in the data of the base.
 func (p *Plan) assessLoss(base Facts) {
 	var usable []string
+	if len(base.Members) == 0 && !base.isUsable() {
+		p.addFinding("the list of the members was lost with the log of %s; make sure that no other member is left", base.NodeID)
+		base.Members = []Member{{NodeID: base.NodeID, Voter: true}}
+	}
 	for _, m := range base.Members {
 		if !m.Voter {
 			continue

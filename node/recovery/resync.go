@@ -92,8 +92,8 @@ func (r ResyncPlan) check(dir datadir.Dir, o Options) error {
 	}
 	if voters == 1 && isVoter && f.SupersededBy == "" {
 		return fmt.Errorf("%s: node %q is the only voter of its cluster, so no other node has its data; restore a "+
-			"backup, or keep the directory to extract the undamaged data. --force moves its data into quarantine "+
-			"nevertheless", dir, f.NodeID)
+			"backup, or see \"A single node is damaged\" in docs/guides/troubleshooting.md. --force moves its data into "+
+			"quarantine nevertheless", dir, f.NodeID)
 	}
 	return nil
 }

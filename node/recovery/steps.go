@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/hashicorp/raft"
 
+	"mainstem/cluster"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
 	"mainstem/storage/raftlog"
@@ -47,6 +48,9 @@ func makeSoleVoter(dir datadir.Dir, j datadir.Journal, o Options) (err error) {
 			return err
 		}
 	}
+	if err := stable.Set([]byte(cluster.ClusterKey), []byte(j.Identity.ClusterID)); err != nil {
+		return err
+	}
 	if err := o.stepDone("term"); err != nil {
 		return err
 	}
@@ -71,44 +75,39 @@ func configuration(j datadir.Journal) raft.Configuration {
 }
 
 // closeGap empties the log if it ends before the entry that precedes the new configuration. Raft
-// then continues after the newest snapshot. If this snapshot ends earlier too, closeGap creates one
-// of the database, which can be later than both.
+// then continues after the newest snapshot. If this snapshot ends too early for the rest of the log,
+// or is lost, closeGap creates one of the database, which can be later than both.
 func closeGap(dir datadir.Dir, log *raftlog.Log, j datadir.Journal, o Options) error {
+	first, firstErr := log.FirstIndex()
 	last, err := log.LastIndex()
-	if err != nil {
+	if err := errors.Join(firstErr, err); err != nil {
 		return fmt.Errorf("read the raft log: %w", err)
 	}
-	before := j.SoleVoter.Index - 1
-	if last >= before {
-		return nil
+	needed := j.SoleVoter.Index - 1
+	keepsLog := last >= needed
+	if keepsLog {
+		needed = first - 1
 	}
 	snapshots, err := storage.OpenSnapshots(storage.SnapshotsConfig{Dir: dir.Snapshots()})
 	if err != nil {
 		return err
 	}
-	list, err := snapshots.List()
-	if err != nil {
-		return fmt.Errorf("list snapshots: %w", err)
-	}
-	if len(list) == 0 || list[0].Index < before {
-		if err := createSnapshot(dir, snapshots, j, before, o); err != nil {
+	if snapshots.OldestIndex() < needed { // OpenSnapshots keeps only the newest one.
+		if err := createSnapshot(dir, snapshots, j, needed, o); err != nil {
 			return fmt.Errorf("create a snapshot of the database: %w", err)
 		}
 	}
-	if err := o.stepDone("snapshot"); err != nil {
-		return err
-	}
-	if last == 0 {
+	if keepsLog {
 		return nil
 	}
-	first, err := log.FirstIndex()
-	if err != nil {
-		return fmt.Errorf("read the raft log: %w", err)
+	if err := o.stepDone("snapshot"); err != nil || last == 0 {
+		return err
 	}
 	return log.DeleteRange(first, last)
 }
 
-func createSnapshot(dir datadir.Dir, snapshots *storage.Snapshots, j datadir.Journal, index uint64,
+// createSnapshot creates a snapshot of the database, which must have reached the index needed.
+func createSnapshot(dir datadir.Dir, snapshots *storage.Snapshots, j datadir.Journal, needed uint64,
 	o Options) (err error) {
 	engine, err := storage.Open(storage.Config{Dir: dir.Database(), Fatal: o.Fatal})
 	if err != nil {
@@ -116,8 +115,9 @@ func createSnapshot(dir datadir.Dir, snapshots *storage.Snapshots, j datadir.Jou
 	}
 	defer closeInto(&err, engine)
 	g := engine.Globals()
-	if g.Applied != index {
-		return fmt.Errorf("the database has applied entry %d, want %d", g.Applied, index)
+	index := g.Applied
+	if index < needed || index >= j.SoleVoter.Index {
+		return fmt.Errorf("the database has applied entry %d, want %d to %d", index, needed, j.SoleVoter.Index-1)
 	}
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, g.Term, configuration(j), index, nil)
 	if err != nil {

@@ -207,7 +207,7 @@ func (s *server) openStorage() (*node.Storage, error) {
 		return nil, err
 	}
 	cfg := s.nodeConfig(dir)
-	cfg.Tier.URL = s.cfg.Tier.URL
+	cfg.Tier.URL, cfg.WatchFiles = s.cfg.Tier.URL, true
 	if cfg.Tier.Store, err = s.openTierStore(); err != nil {
 		return nil, err
 	}
@@ -307,7 +307,8 @@ func adviseRecovery(err error, dir string) error {
 	}
 	return fmt.Errorf("%w; if the other nodes of the cluster have a quorum, run mainstem recover resync --data-dir %s "+
 		"and start this node again with --join: the command keeps the old data in another directory, "+
-		"and the node receives its data from the other nodes", err, dir)
+		"and the node receives its data from the other nodes; if this is the only node, put back what was moved away, "+
+		"or see \"A single node is damaged\" in docs/guides/troubleshooting.md", err, dir)
 }
 
 func (s *server) servesClients() bool {

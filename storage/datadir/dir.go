@@ -21,6 +21,9 @@ func (d Dir) Stable() string { return filepath.Join(string(d), "stable") }
 // TierCache returns the directory for copies of archived data.
 func (d Dir) TierCache() string { return filepath.Join(string(d), "tier-cache") }
 
+// Inventory returns the file of package inventory.
+func (d Dir) Inventory() string { return filepath.Join(string(d), "inventory") }
+
 func (d Dir) ballast() string    { return filepath.Join(string(d), "ballast") }
 func (d Dir) damage() string     { return filepath.Join(string(d), "DAMAGED") }
 func (d Dir) identity() string   { return filepath.Join(string(d), "node.json") }

@@ -6,6 +6,7 @@
 //	<data>/database/      the database                    package storage
 //	<data>/snapshots/     snapshots of the database       package storage
 //	<data>/log/, stable/  the state of Raft               package raftlog
+//	<data>/inventory      detects a lost store            package inventory
 //	<data>/ballast        reserved disk space             space.go
 //	<data>/DAMAGED        describes damage                damage.go
 //	<data>/recovery.json  an unfinished recovery          journal.go

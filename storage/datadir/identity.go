@@ -54,16 +54,25 @@ func StoredNodeID(dir Dir) string {
 
 // checkNoData returns an error if the directory has data although node.json is missing.
 func checkNoData(fs vfs.FS, dir Dir) error {
-	for _, path := range [...]string{dir.Stable(), dir.Log(), dir.Database(), dir.Snapshots()} {
+	path, err := dir.FirstStore(fs)
+	if path != "" {
+		return durable.Corruptf(dir.identity(), "it is missing, but %s exists", path)
+	}
+	return err
+}
+
+// FirstStore returns the path of a store that exists, or "" if the directory has none.
+func (d Dir) FirstStore(fs vfs.FS) (string, error) {
+	for _, path := range [...]string{d.Stable(), d.Log(), d.Database(), d.Snapshots()} {
 		found, err := durable.Exists(fs, path)
 		if err != nil {
-			return fmt.Errorf("search %s: %w", path, err)
+			return "", fmt.Errorf("search %s: %w", path, err)
 		}
 		if found {
-			return durable.Corruptf(dir.identity(), "it is missing, but %s exists", path)
+			return path, nil
 		}
 	}
-	return nil
+	return "", nil
 }
 
 // SaveIdentity writes the identity atomically and durably. It must be called before other files are

@@ -88,6 +88,9 @@ func StartRecovery(fs vfs.FS, dir Dir, j Journal) error {
 
 // FinishRecovery saves the new identity and removes the journal after the last step of a change.
 func FinishRecovery(fs vfs.FS, dir Dir, j Journal) error {
+	if err := RemoveInventory(fs, dir); err != nil { // The change has accepted each loss.
+		return err
+	}
 	if err := SaveIdentity(fs, dir, j.Identity); err != nil {
 		return err
 	}
@@ -100,6 +103,18 @@ func FinishRecovery(fs vfs.FS, dir Dir, j Journal) error {
 	return nil
 }
 
+// RemoveInventory durably removes the file of package inventory if it exists.
+func RemoveInventory(fs vfs.FS, dir Dir) error {
+	err := fs.Remove(dir.Inventory())
+	if oserror.IsNotExist(err) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("remove the inventory: %w", err)
+	}
+	return durable.SyncDir(fs, string(dir))
+}
+
 // Quarantine moves all data and the identity of a node into the quarantine of the journal. It can
 // be repeated after a crash.
 func Quarantine(fs vfs.FS, dir Dir, j Journal) error {
@@ -108,7 +123,7 @@ func Quarantine(fs vfs.FS, dir Dir, j Journal) error {
 		return fmt.Errorf("create quarantine: %w", err)
 	}
 	for _, path := range [...]string{
-		dir.Log(), dir.Database(), dir.Stable(), dir.Snapshots(), dir.damage(), dir.identity(),
+		dir.Log(), dir.Database(), dir.Stable(), dir.Snapshots(), dir.Inventory(), dir.damage(), dir.identity(),
 	} {
 		if err := moveInto(fs, into, path); err != nil {
 			return fmt.Errorf("move %s into quarantine: %w", path, err)

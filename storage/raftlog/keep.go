@@ -87,6 +87,9 @@ func (l *Log) Uses(id SegmentID) bool {
 	if recordID(id[:recordIDLen]) != l.codec.id {
 		return false
 	}
+	if info, ok := l.meta.segmentOf(id.FirstIndex()); ok && info.ID == binary.BigEndian.Uint64(id[recordIDLen:]) {
+		return true // Even if the folder was moved away, no sweep may clear its entries through another link.
+	}
 	_, err := os.Stat(l.segmentPath(id))
 	return !errors.Is(err, fs.ErrNotExist)
 }

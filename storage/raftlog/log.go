@@ -36,6 +36,8 @@ type Config struct {
 	// Damaged is called each time an entry cannot be read because its data is damaged. It may be
 	// nil.
 	Damaged func(error)
+	// Stored is called after each write of entries, when they are durable. It may be nil.
+	Stored func(Position)
 
 	vfs types.VFS // file system of the segments; replaced by tests
 }
@@ -122,6 +124,7 @@ func open(cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
+	meta.stored = cfg.Stored
 	if cfg.SegmentBytes == 0 {
 		if cfg.SegmentBytes, err = segmentBytesFor(disk, cfg.Dir); err != nil {
 			return nil, err

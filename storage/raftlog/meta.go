@@ -26,7 +26,9 @@ const metaFileName = "log.json"
 type metaFile struct {
 	fs   vfs.FS
 	path string
+	id   recordID // state.ID
 
+	stored func(Position)       // see Config.Stored; may be nil
 	sealed func(segment string) // called for each segment that is complete; may be nil
 	// segments is state.WAL.Segments for readers that must not wait for a write of the file.
 	segments atomic.Pointer[[]types.SegmentInfo]
@@ -53,7 +55,7 @@ type logBounds struct {
 	MaxFirst uint64 `json:"max_first"`
 }
 
-// openMetaFile reads the file, or creates it in an empty directory.
+// openMetaFile reads the file, or creates it in an empty directory. Package inventory tells a lost log from a new one.
 func openMetaFile(fs vfs.FS, dir string) (*metaFile, error) {
 	m, err := readMetaFile(fs, dir)
 	if !oserror.IsNotExist(err) {
@@ -66,9 +68,8 @@ func openMetaFile(fs vfs.FS, dir string) (*metaFile, error) {
 	if err := checkNoSegments(m.path, names); err != nil {
 		return nil, err
 	}
-	var id recordID
-	rand.Read(id[:]) // never fails
-	m.state.ID = hex.EncodeToString(id[:])
+	rand.Read(m.id[:]) // never fails
+	m.state.ID = hex.EncodeToString(m.id[:])
 	return m, durable.WriteJSON(fs, m.path, m.state)
 }
 
@@ -79,10 +80,25 @@ func readMetaFile(fs vfs.FS, dir string) (*metaFile, error) {
 	if err := durable.ReadJSON(fs, m.path, &m.state); err != nil {
 		return m, err
 	}
-	if b, err := hex.DecodeString(m.state.ID); err != nil || len(b) != recordIDLen {
+	b, err := hex.DecodeString(m.state.ID)
+	if err != nil || len(b) != recordIDLen {
 		return nil, durable.Corruptf(m.path, "its id is %q", m.state.ID)
 	}
-	return m, nil
+	m.id = recordID(b)
+	return m, m.checkCurrent(dir)
+}
+
+// checkCurrent returns an error if dir has a later segment than the file knows. raft-wal lists a segment before it creates
+// it, and would delete this one.
+func (m *metaFile) checkCurrent(dir string) error {
+	names, err := m.fs.List(dir)
+	for _, name := range names {
+		var base, id uint64
+		if _, err := fmt.Sscanf(name, "%d-%x"+segmentSuffix, &base, &id); err == nil && id >= m.state.WAL.NextSegmentID {
+			return durable.Corruptf(m.path, "it is an older copy: it does not list the segment %s", name)
+		}
+	}
+	return err
 }
 
 // checkNoSegments returns an error if names contains a segment, although there is no metaFile.
@@ -95,10 +111,7 @@ func checkNoSegments(path string, names []string) error {
 	return nil
 }
 
-func (m *metaFile) recordID() (id recordID) {
-	_, _ = hex.Decode(id[:], []byte(m.state.ID)) // readMetaFile has checked it
-	return id
-}
+func (m *metaFile) recordID() recordID { return m.id }
 
 // checkBounds returns an error if a log from first to last has lost entries.
 func (m *metaFile) checkBounds(dir string, first, last uint64) error {
@@ -118,6 +131,9 @@ func (m *metaFile) checkBounds(dir string, first, last uint64) error {
 func (m *metaFile) afterStore(first, last uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if m.stored != nil {
+		m.stored(m.position(last))
+	}
 	if !m.updateMinLast && !m.isNewSegment(last) {
 		return nil
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft-wal/types"
+
+	"mainstem/internal/durable"
 )
 
 // segmentFiles is the file system that raft-wal uses for the segments. In addition to the
@@ -47,7 +49,7 @@ func (s *segmentFiles) Create(dir, name string, size uint64) (types.WritableFile
 		return nil, s.fail(fmt.Errorf("create raft log segment %s of %d bytes: %w",
 			filepath.Join(dir, name), size, err))
 	}
-	return s.add(name, f, int64(size)), nil
+	return s.add(name, f, int64(size))
 }
 
 // OpenWriter implements types.VFS.
@@ -60,7 +62,7 @@ func (s *segmentFiles) OpenWriter(dir, name string) (types.WritableFile, error) 
 	if err != nil {
 		return nil, err
 	}
-	return s.add(name, f, info.Size()), nil
+	return s.add(name, f, info.Size())
 }
 
 // Delete implements types.VFS. It syncs the directory. raft-wal only logs an error, therefore it is
@@ -76,14 +78,18 @@ func (s *segmentFiles) Delete(dir, name string) error {
 	return err
 }
 
-func (s *segmentFiles) add(name string, f types.WritableFile, size int64) *segmentFile {
+func (s *segmentFiles) add(name string, f types.WritableFile, size int64) (types.WritableFile, error) {
+	watched, err := durable.Watch(filepath.Join(s.dir, name))
+	if err != nil {
+		return nil, s.fail(errors.Join(err, f.Close()))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	file := &segmentFile{WritableFile: f, files: s, name: name, size: size}
+	file := &segmentFile{WritableFile: f, files: s, name: name, watched: watched, size: size}
 	file.end.Store(s.ends[name])
 	delete(s.ends, name)
 	s.open[name] = file
-	return file
+	return file, nil
 }
 
 // writing returns a segment that Create or OpenWriter has just opened.
@@ -150,11 +156,12 @@ func truncateAfter(path string, end int64) error {
 // segmentFile is a segment that is open for writing.
 type segmentFile struct {
 	types.WritableFile
-	files *segmentFiles
-	name  string
-	size  int64        // allocated when the segment was created
-	ready int64        // the blocks before this offset have been written
-	end   atomic.Int64 // end of the data, 0 if it is unknown
+	files   *segmentFiles
+	name    string
+	watched durable.Watched
+	size    int64        // allocated when the segment was created
+	ready   int64        // the blocks before this offset have been written
+	end     atomic.Int64 // end of the data, 0 if it is unknown
 }
 
 const (
@@ -211,5 +218,8 @@ func (f *segmentFile) Sync() error {
 		return f.files.fail(fmt.Errorf("fsync raft log segment %s: %w", f.name, err))
 	}
 	f.files.metrics.synced(storeLog, start)
+	if err := f.watched.Check(); err != nil {
+		return f.files.fail(err)
+	}
 	return nil
 }

@@ -2,6 +2,7 @@ package raftlog
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -23,6 +24,8 @@ type StableConfig struct {
 	Dir     string      // contains only the files of the stable store; created if it is missing
 	Metrics *Metrics    // nil: not counted
 	Fatal   func(error) // see Config.Fatal
+	// Stored is called after each write, when it is durable, with the number of all writes. It may be nil.
+	Stored func(writes uint64)
 }
 
 // Stable implements raft.StableStore. It stores the term and the vote of the node.
@@ -38,12 +41,13 @@ type StableConfig struct {
 // If the number in raft-boltdb is lower than the one in the sequence file, a completed write is
 // lost. If it is higher, the process ended between step 1 and step 2, and nothing is lost.
 //
-// If the whole directory is lost, OpenStable creates an empty store. consensus.Stores.CheckState
-// detects this, because the last entry of the log then has a higher term than the store.
+// If the whole directory is lost, OpenStable creates an empty store. Package inventory detects
+// this before, and also an older copy of the directory.
 type Stable struct {
 	cfg      StableConfig
 	db       *raftboltdb.BoltStore
 	sequence *sequenceFile
+	files    [2]durable.Watched
 
 	mu       sync.Mutex // guards the following fields, and is held during writes
 	state    stableState
@@ -98,15 +102,26 @@ func OpenStable(cfg StableConfig) (*Stable, error) {
 // ReadStable returns the values in the stable store of a stopped node and changes nothing. It
 // returns no values if there is no store.
 func ReadStable(dir string) (map[string][]byte, error) {
+	state, err := readStable(dir)
+	return state.Values, err
+}
+
+// CountWrites is ReadStable for the number of writes that the store has had.
+func CountWrites(dir string) (uint64, error) {
+	state, err := readStable(dir)
+	return state.Sequence, err
+}
+
+func readStable(dir string) (stableState, error) {
 	if found, err := durable.Exists(vfs.Default, dir); err != nil || !found {
-		return nil, err
+		return stableState{}, err
 	}
 	s := &Stable{cfg: StableConfig{Dir: dir}}
 	err := s.open(readOnly)
 	if err = errors.Join(err, s.closeFiles()); err == nil {
 		err = checkBoltSize(filepath.Join(dir, boltFileName))
 	}
-	return s.state.Values, err
+	return s.state, err
 }
 
 // createStable creates an empty store if there is none. After a crash, there is either no store or
@@ -148,8 +163,14 @@ func (s *Stable) open(mode openMode) (err error) {
 		return durable.Corruptf(path, "it has %d writes, but %d were completed: the vote of this node may be lost",
 			s.state.Sequence, s.sequence.number)
 	}
-	return nil
+	if s.files[0], err = durable.Watch(path); err == nil {
+		s.files[1], err = durable.Watch(s.sequence.f.Name())
+	}
+	return err
 }
+
+// CheckFiles returns an error that wraps durable.ErrGone if a file is not in its place any more. Each write calls it.
+func (s *Stable) CheckFiles() error { return cmp.Or(s.files[0].Check(), s.files[1].Check()) }
 
 func (s *Stable) closeFiles() (err error) {
 	if s.db != nil {
@@ -206,7 +227,13 @@ func (s *Stable) write(next stableState) error {
 	if err := writeState(s.db, next); err != nil {
 		return err
 	}
-	return s.sequence.write(next.Sequence)
+	if err := s.sequence.write(next.Sequence); err != nil {
+		return err
+	}
+	if s.cfg.Stored != nil {
+		s.cfg.Stored(next.Sequence)
+	}
+	return s.CheckFiles()
 }
 
 // SetUint64 stores a number; see Set. It does not store the term of a vote, but keeps it for Set.

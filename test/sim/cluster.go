@@ -30,6 +30,8 @@ type Options struct {
 	Delay  time.Duration // maximum random delay between nodes; 0: none
 	Log    *slog.Logger  // nil: discarded
 
+	IsStopped bool // New starts no node, so that a test can prepare their directories.
+
 	// With DeleteRetention, state streams are compacted without a minimum age.
 	DeleteRetention time.Duration
 	// Subscriptions enables subscriptions. Tests use pull-wake, because webhooks need a real network.
@@ -96,6 +98,9 @@ func New(t testing.TB, opts Options) *Cluster {
 	}
 	c.resetLinks()
 	t.Cleanup(c.Close)
+	if opts.IsStopped {
+		return c
+	}
 	for _, id := range c.IDs {
 		c.Start(id)
 	}

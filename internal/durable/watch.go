@@ -1,0 +1,46 @@
+package durable
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"syscall"
+)
+
+// ErrGone is wrapped by errors about a file that has lost its name while the process uses it.
+var ErrGone = errors.New("was removed or replaced while the node was running")
+
+// Watched is an open file of the operating system. Its writes and fsyncs still succeed after it or one of its
+// directories was removed, moved or replaced, but no start would find the data.
+type Watched struct {
+	path string
+	info os.FileInfo
+}
+
+// Watch remembers which file has a path. The caller keeps the file open, so that no other one gets its number.
+func Watch(path string) (Watched, error) {
+	info, err := os.Stat(path)
+	return Watched{path, info}, err
+}
+
+// Check returns an error that wraps ErrGone if the path does not lead to the file any more.
+func (w Watched) Check() error {
+	info, err := os.Stat(w.path)
+	if isGone(err) || err == nil && !os.SameFile(info, w.info) {
+		return fmt.Errorf("%s %w", w.path, ErrGone)
+	}
+	return nil
+}
+
+// CheckPresent is Watched.Check for a file that the process replaces itself, or does not keep open.
+func CheckPresent(path string) error {
+	if _, err := os.Stat(path); isGone(err) {
+		return fmt.Errorf("%s %w", path, ErrGone)
+	}
+	return nil
+}
+
+// isGone is false for other errors, such as a missing permission, which do not show that data is lost.
+func isGone(err error) bool {
+	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)
+}
