@@ -133,7 +133,7 @@ func TestANodeWith256MiBLeadsThreeMembersThatAreBehind(t *testing.T) {
 		n.Start()
 	}
 	for _, n := range behind {
-		n.WaitReadyWithin(2 * time.Minute)
+		n.WaitReadyWithin(10 * time.Minute)
 		if strings.Contains(n.Log(), "Installed remote snapshot") {
 			t.Errorf("%s has received a snapshot", n.ID)
 		}

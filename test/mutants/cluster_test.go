@@ -116,6 +116,12 @@ var clusterMutants = []mutant{
 		caught: []catcher{inUnit("cluster/consensus", "TestALeaderWithABlockedDiskIsReplaced")},
 	},
 	{
+		name:   "the term of an outline is not verified",
+		breaks: "after damage in the log of the leader, a member commits an outdated entry",
+		edits:  []edit{{"cluster/consensus/feeder.go", "if q.PrevLogEntry == 0 || q.PrevLogTerm", "if true || q.PrevLogTerm"}},
+		caught: []catcher{inUnit("cluster/consensus", "TestADamagedTermDoesNotConfirmAnOutdatedEntry")},
+	},
+	{
 		name:   "a member discards what it may have acknowledged",
 		breaks: "a member deletes entries that a quorum needs",
 		edits:  []edit{{"cluster/consensus/receiver.go", "if has.Success || has.Term", "if has.Term"}},
