@@ -319,7 +319,7 @@ func (g *Group) Status() Status {
 	_, ready := g.node.readyLeaderTerm()
 	leading := g.node.isLeader()
 	return Status{
-		Stalled: g.node.stalled(), Awaited: g.node.awaited(),
+		Stalled: g.node.stalled(g.truncater.diskLevel()), Awaited: g.node.awaited(),
 		CommitsNothing: leading && g.entries.pending.stalledFor() > g.cfg.SubmitTimeout/2,
 		Started:        g.node.started(), Leading: leading, LeaderReady: ready, OnlyVoter: g.node.isOnlyVoter(),
 		Term: g.node.term(), CommitIndex: g.node.commitIndex(), LastIndex: g.node.lastIndex(),

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"mainstem/internal/diskspace"
 )
 
 const (
@@ -149,7 +151,7 @@ func (n *raftNode) stop() error {
 func (n *raftNode) started() bool { return n.current.Load() != nil }
 
 // stalled returns Status.Stalled.
-func (n *raftNode) stalled() string {
+func (n *raftNode) stalled(disk diskspace.Level) string {
 	r := n.current.Load()
 	switch {
 	case r == nil:
@@ -157,7 +159,7 @@ func (n *raftNode) stalled() string {
 	case r.transport.disk.blockedFor(max(reportLife, r.transport.disk.limit)):
 		return "has a disk that does not respond"
 	}
-	return r.transport.receiver.stalled()
+	return r.transport.receiver.stalled(disk)
 }
 
 // awaited returns Status.Awaited.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"mainstem/internal/diskspace"
 	"mainstem/internal/loglimit"
 	"mainstem/stream"
 )
@@ -84,6 +85,7 @@ type receiver struct {
 
 	raft        *raft.Raft
 	isReceiving atomic.Bool
+	installed   atomic.Value  // time.Time of the last snapshot
 	refused     atomic.Uint64 // index of the last snapshot for which the disk had no room
 	wanted      atomic.Uint64 // lowest index of a snapshot that replaces the entries without room, or 0
 
@@ -99,10 +101,13 @@ func (v *receiver) start(r *raft.Raft, incoming <-chan raft.RPC) {
 	v.running.Go(func() { v.run(incoming) })
 }
 
-// stalled returns Status.Stalled for a node that needs a snapshot, or "".
-func (v *receiver) stalled() string {
+// stalled returns Status.Stalled for a node that needs a snapshot, or "". The files that a snapshot has replaced can fill
+// the disk for a moment. The return lasts until then, so that the cluster rejects no data for them.
+func (v *receiver) stalled(disk diskspace.Level) string {
+	isReceiving := v.isReceiving.Load()
+	installed, _ := v.installed.Load().(time.Time)
 	switch {
-	case v.isReceiving.Load():
+	case isReceiving, disk == diskspace.Full && time.Since(installed) < freeingTimeout:
 		return "receives a snapshot"
 	case v.refused.Load() > v.raft.LastIndex():
 		return "has no room for a snapshot"
@@ -230,6 +235,7 @@ func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raf
 		v.recordRefusal(q, err)
 	case err == nil && a.Success:
 		v.awaited, v.ranOut, v.unchecked = 0, false, 0
+		v.installed.Store(time.Now())
 		v.wanted.Store(0)
 	}
 	return a, err

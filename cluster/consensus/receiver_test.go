@@ -7,9 +7,11 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"mainstem/internal/diskspace"
 	"mainstem/stream"
 )
 
@@ -166,8 +168,8 @@ func TestASnapshotThatNeedsMoreThanItsSizeEndsBeforeTheDiskIsFull(t *testing.T) 
 		v, q := newReceiver(t, replica), snapshotRequest(5, 5, 30, size)
 		v.snapshots = raft.NewInmemSnapshotStore() // The other one lists a snapshot before it is complete.
 		_, err := v.install(q, fillingReader{strings.NewReader(strings.Repeat("x", size)), replica})
-		if !errors.Is(err, errNoRoom) || replica.room < -3*roomCheckBytes || v.stalled() == "" {
-			t.Fatalf("got %v with a room of %d, and the state %q", err, replica.room, v.stalled())
+		if !errors.Is(err, errNoRoom) || replica.room < -3*roomCheckBytes || v.stalled(diskspace.OK) == "" {
+			t.Fatalf("got %v with a room of %d, and the state %q", err, replica.room, v.stalled(diskspace.OK))
 		}
 		replica.room = size
 		if _, err := v.prepare(q); err != nil || replica.awaited != 21 {
@@ -222,12 +224,29 @@ func TestANodeWithoutRoomAcceptsOnlyASnapshotAfterItsLog(t *testing.T) {
 		}
 		v.wanted.Store(30)
 		probe := new(raft.AppendEntriesRequest)
-		if v.hasRoomFor(probe) || v.stalled() == "" {
+		if v.hasRoomFor(probe) || v.stalled(diskspace.OK) == "" {
 			t.Error("the node accepts requests without room")
 		}
 		replica.room = 1 << 30
-		if !v.hasRoomFor(probe) || v.stalled() != "" {
+		if !v.hasRoomFor(probe) || v.stalled(diskspace.OK) != "" {
 			t.Error("the node still waits for a snapshot with a free disk")
+		}
+	})
+}
+
+func TestTheReplacedFilesOfANodeRejectNoData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newReceiver(t, &fakeReplica{room: 1000})
+		const empty = "\x90" // A list without elements, for raft.MockFSM.
+		if a, err := v.install(snapshotRequest(5, 5, 30, 1), strings.NewReader(empty)); err != nil || !a.Success {
+			t.Fatalf("got %+v, %v", a, err)
+		}
+		if full, low := v.stalled(diskspace.Full), v.stalled(diskspace.Low); full == "" || low != "" {
+			t.Fatalf("after the snapshot, the state is %q on a full disk and %q on another one", full, low)
+		}
+		time.Sleep(freeingTimeout)
+		if got := v.stalled(diskspace.Full); got != "" {
+			t.Fatalf("a disk that stays full has the state %q", got)
 		}
 	})
 }
