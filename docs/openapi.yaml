@@ -2377,21 +2377,21 @@ components:
         permissions: {type: array, items: {$ref: '#/components/schemas/Grant'}}
         expires_at: {type: string, format: date-time}
         per_request: {type: boolean, description: An authorisation service decides about each request.}
-        node:
-          description: The limits of the client on the node that has answered.
-          type: object
-          required: [client, limits]
-          properties:
-            client: {type: string, description: Whose requests count together.}
-            limits:
-              type: array
-              items:
-                type: object
-                required: [name, max, setting]
-                properties:
-                  name: {type: string}
-                  max: {type: integer, description: What the client can use if it is alone.}
-                  setting: {type: string}
+        node: {$ref: '#/components/schemas/ClientLimits'}
+    ClientLimits:
+      description: The limits of the client on the node that has answered.
+      type: object
+      required: [client, limits]
+      properties:
+        client: {type: string, description: Whose requests count together.}
+        limits: {type: array, items: {$ref: '#/components/schemas/ClientLimit'}}
+    ClientLimit:
+      type: object
+      required: [name, max, setting]
+      properties:
+        name: {type: string}
+        max: {type: integer, description: What the client can use if it is alone.}
+        setting: {type: string}
     Grant:
       type: object
       required: [actions, streams]

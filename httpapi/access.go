@@ -67,10 +67,13 @@ func (s *Server) needsCreate(c *request.Context) ([]request.Permission, error) {
 	return append(list, request.Permission{Action: auth.Read, Stream: fork.Source, Target: "the source of the fork"}), nil
 }
 
+// accessBody is the response of __ds/access.
+type accessBody struct {
+	auth.Description
+	Node admit.Description `json:"node"`
+}
+
 // describeAccess responds to GET of __ds/access with the permissions and the limits of the client.
 func describeAccess(c *request.Context) error {
-	return c.WriteJSON(http.StatusOK, struct {
-		auth.Description
-		Node admit.Description `json:"node"`
-	}{auth.Describe(c.Principal), c.Permit.Describe()})
+	return c.WriteJSON(http.StatusOK, accessBody{auth.Describe(c.Principal), c.Permit.Describe()})
 }

@@ -27,7 +27,7 @@ var servingPackages = []string{"httpapi", "httpapi/folders", "httpapi/subscripti
 var schemaOfType = map[string]map[string]string{
 	"httpapi": {
 		"appendView": "Append", "appendPart": "AppendPart", "partResult": "AppendResult", "readPart": "ReadPart",
-		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember",
+		"EraseStatus": "EraseStatus", "EraseMember": "EraseMember", "accessBody": "",
 	},
 	"httpapi/live":    {"partEnd": "EndEvent"},
 	"httpapi/request": {"subscriptionError": "SubscriptionError"},
@@ -50,6 +50,7 @@ var schemaOfType = map[string]map[string]string{
 	},
 	"httpapi/console": {"session": "Session", "caller": "Caller", "APIs": "ServedAPIs"},
 	"auth":            {"Description": "Access", "Grant": "Grant"},
+	"httpapi/admit":   {"Description": "ClientLimits", "Limit": "ClientLimit"},
 	"cluster": {"Status": "ClusterStatus", "Member": "Member", "Disk": "Disk", "Summary": "Summary",
 		"Problem": "ClusterProblem"},
 	"cluster/gossip": {"Conflict": "Conflict"},
@@ -190,8 +191,8 @@ func (n *node) compareTypes() {
 				continue
 			}
 			fields := fieldsOf(types, name)
-			if schema == "ClusterStatus" { // Its handler adds a field.
-				fields["tier"] = true
+			if added := map[string]string{"ClusterStatus": "tier", "Access": "node"}[schema]; added != "" { // by its handler
+				fields[added] = true
 			}
 			properties, required := propertiesOf(n.at("components", "schemas", schema))
 			compareSets(n.t, "fields of "+pkg+"."+name, slices.Collect(maps.Keys(fields)), properties)
