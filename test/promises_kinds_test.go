@@ -49,6 +49,8 @@ var dataKinds = []struct {
 	{"d9fb790", storeChangedPolicies},
 	{"d9fb790", storeWakeOptions},
 	{"0ad1fcd", storeConditional},
+	{"76d0d314", storeLabels},
+	{"76d0d314", storeCloseReasons},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -89,6 +91,9 @@ func (r *release) age(t *testing.T, d *dataset) {
 	t.Helper()
 	if r.since(t, "d9fb790") {
 		storeErased(d)
+	}
+	if r.since(t, "76d0d314") {
+		storeReplacedSource(d)
 	}
 	if r.since(t, "51a6fae") {
 		d.archive()
@@ -448,6 +453,14 @@ func storeErased(d *dataset) {
 	})
 }
 
+// storeReplacedSource gives the name of the erased source of storeErased to a new stream. The source still counts for
+// the usage of its folder.
+func storeReplacedSource(d *dataset) {
+	d.send(201, "PUT", "secret", asText+"Stream-Labels life=second", "new")
+	d.await("heir", "-1", "own")
+	d.later(func() { d.await("secret", "-1", "new") })
+}
+
 func storeLease(d *dataset) {
 	d.send(201, "PUT", "leased", asJSON+`Stream-Lease 3600 Stream-Will "lost"`, "1")
 	d.later(func() { // No response shows the will before the lease ends.
@@ -591,5 +604,39 @@ func storeConditional(d *dataset) {
 	d.later(func() {
 		d.send(412, "PUT", "guarded", asText+"If-None-Match *", "")
 		d.send(204, "DELETE", "guarded", `If-Match "`+tail+`"`, "")
+	})
+}
+
+// storeLabels leaves labels from a creation, an append, a close and a PATCH, and a fork with labels of its own.
+func storeLabels(d *dataset) {
+	d.send(201, "PUT", "labelled", asText+"Stream-Labels title=Caf%C3%A9&state=new&draft=1", "a")
+	d.send(204, "POST", "labelled", asText+"Stream-Labels state=running", "b")
+	d.send(204, "PATCH", "labelled", "Stream-Labels draft=", "")
+	d.expect("HEAD", "labelled", "Stream-Labels", "state=running&title=Caf%C3%A9")
+	d.send(201, "PUT", "labelled-fork", d.forkOf("labelled")+"Stream-Labels state=forked", "")
+	d.send(204, "POST", "labelled-fork", "Stream-Closed true Stream-Labels state=done", "")
+	running := question{method: "GET", path: "/v1/streams?label=state%3Drunning&prefix=" + d.prefix + "/"}
+	d.awaitFact(running, ".streams[0].labels.title", `"Café"`)
+	d.add(running)
+	d.later(func() {
+		d.send(204, "POST", "labelled", asText+"Stream-Labels state=idle", "c")
+		d.expect("HEAD", "labelled", "Stream-Labels", "state=idle&title=Caf%C3%A9")
+		d.awaitFact(running, ".streams", "[]")
+		d.send(204, "PATCH", "labelled-fork", "Stream-Labels seen=yes", "")
+		d.expect("HEAD", "labelled-fork", "Stream-Labels", "seen=yes&state=done")
+	})
+}
+
+// storeCloseReasons leaves a stream that a request has closed, and one whose lease has expired.
+func storeCloseReasons(d *dataset) {
+	d.send(201, "PUT", "ended", asText+"Stream-Lease 3600", "a")
+	d.send(204, "POST", "ended", "Stream-Closed true", "")
+	d.expect("HEAD", "ended", "Stream-Close-Reason", "request")
+	d.send(201, "PUT", "abandoned", asJSON+`Stream-Lease 1 Stream-Will "lost" Stream-Labels state=writing`, "1")
+	d.await("abandoned", "-1", `[1,"lost"]`)
+	d.expect("HEAD", "abandoned", "Stream-Close-Reason", "lease_expired")
+	d.later(func() {
+		d.send(204, "POST", "abandoned", "Stream-Closed true", "") // A second close changes nothing.
+		d.expect("HEAD", "abandoned", "Stream-Close-Reason", "lease_expired")
 	})
 }

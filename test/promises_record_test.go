@@ -21,7 +21,7 @@ var (
 	parentForm     = regexp.MustCompile(`(?m)^  mainstem.* (COMMAND|\[command\])`)
 	pathForm       = regexp.MustCompile(`"(/(?:v1/cluster/)?[a-z][a-z/-]*)"`)
 	settingRowForm = regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|.*?`(DS_[A-Z_]+)`")
-	flagRowForm    = regexp.MustCompile(`(?m)^(?:  | {6})((?:-\w, )?--[a-z0-9-]+)( \S+)?(?:  |$)`)
+	flagRowForm    = regexp.MustCompile(`(?m)^(?:  | {6})((?:-\w, )?--[a-z0-9-]+)( \S+(?: or \S+)?)?(?:  | \(default|$)`)
 	tableRowForm   = regexp.MustCompile("(?m)^\\| `([a-z_.]+)\\[\\]\\.([a-z_]+)` \\|")
 )
 
@@ -36,13 +36,15 @@ var composedPaths = []string{
 	"/v1/cluster/members/x", "/v1/cluster/members/n1/config", "/v1/cluster/members/n1/log", "/debug/pprof/heap",
 	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
 	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
+	"/v1/reads", "/llms.txt", "/docs/", "/docs/http-api.md",
 }
 
 // jsonQueries select other forms of a response. A release need not have all of them.
 var jsonQueries = []string{
 	"/v1/streams?name=names/produced", "/v1/streams?name=names/jobs/1", "/v1/streams?name=names/ruled/run",
 	"/v1/streams?prefix=names/&delimiter=/", "/v1/streams?prefix=names/&usage=true", "/v1/streams?erase_id=last",
-	"/v1/stream/names/json?before=now&view=appends",
+	"/v1/stream/names/json?before=now&view=appends", "/v1/streams?name=names/abandoned",
+	"/v1/streams?prefix=names/&label=title&actions=true",
 }
 
 // jsonCommands print JSON. A release need not have all of them.
@@ -54,7 +56,7 @@ var jsonCommands = []string{
 	"stream producers names/produced --json --url NODE", "subscription list --json --url NODE",
 	"subscription show names-answers --json --url NODE", "tier status --json --url NODE", "version --json",
 	"stream list names/ --json --url NODE", "stream du names/ --json --url NODE",
-	"stream delete --prefix names/empty/ --yes --json --url NODE",
+	"stream delete --prefix names/empty/ --yes --json --url NODE", "stream show names/abandoned --json --url NODE",
 }
 
 // recordIfNew records the names of the release if they have no file yet and the flag -update is set.
@@ -149,8 +151,11 @@ func (i *inspector) commandsAndFlags(command string, aliases []string) (names []
 	}
 	slices.Sort(flags)
 	// A process for each flag would take minutes, so the flags that the help lists are first tried together.
-	samples := map[string]string{}
-	for _, m := range flagRowForm.FindAllStringSubmatch(help, -1) {
+	samples, rows := map[string]string{}, help
+	if slices.Contains(flags, "--help-all") {
+		rows += mustOutput(i.t, i.dir, i.program, append(strings.Fields(command), "--help-all")...)
+	}
+	for _, m := range flagRowForm.FindAllStringSubmatch(rows, -1) {
 		for _, flag := range strings.Split(m[1], ", ") {
 			samples[flag] = flag
 			if m[2] != "" {
@@ -190,7 +195,7 @@ func (i *inspector) commandsAndFlags(command string, aliases []string) (names []
 
 // sample returns a flag with a value that the command accepts, or without a value if it needs none.
 func (i *inspector) sample(command, flag string) (string, bool) {
-	for _, value := range []string{"", "=1", "=1s", "=skip", "=warn", "=warning", "=none", "=close"} {
+	for _, value := range []string{"", "=1", "=1s", "=skip", "=warn", "=warning", "=none", "=close", "=a=b"} {
 		_, err := i.help(command, flag+value)
 		if err == nil || strings.Contains(err.Error(), "unknown flag") {
 			return flag + value, err == nil

@@ -1,4 +1,5 @@
-// The chats that releases have stored open whole, and can be continued. released/record.ts writes the samples.
+// The chats that releases have stored open whole, and can be continued. released/record.ts writes the samples,
+// and sdk/python/tests/asgi/test_released_chats.py those of the Python package.
 import assert from "node:assert/strict"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -10,9 +11,12 @@ import { connect } from "./cluster.ts"
 import { type Sample, show } from "./released/sample.ts"
 import { all, streamOf, timeout, unique } from "./support.ts"
 
-const directory = join(import.meta.dirname, "released")
-const files = readdirSync(directory).filter((name) => name.endsWith(".json"))
-assert.notEqual(files.length, 0)
+const sdk = join(import.meta.dirname, "../..")
+const files = ["js/test/released", "python/tests/asgi/released/chats"].flatMap((directory) => {
+  const names = readdirSync(join(sdk, directory)).filter((name) => name.endsWith(".json"))
+  assert.notEqual(names.length, 0)
+  return names.map((name) => join(directory, name))
+})
 
 const chunks: UIMessageChunk[] = [
   { type: "start", messageId: "new answer" },
@@ -32,21 +36,23 @@ async function pageOf(events: unknown[]) {
 }
 
 for (const file of files) {
-  const sample = JSON.parse(readFileSync(join(directory, file), "utf8")) as Sample
+  const sample = JSON.parse(readFileSync(join(sdk, file), "utf8")) as Sample
   describe(`the chats of ${file}`, { concurrency: true, timeout }, () => {
-    for (const [id, { history, ...shown }] of Object.entries(sample.chats)) {
+    for (const [id, { history, running, resumed, ...shown }] of Object.entries(sample.chats)) {
       it(`opens and continues the chat "${id}"`, async () => {
         const [mainstem, prefix, work] = [connect(), `released/${unique()}/`, [] as Promise<unknown>[]]
-        for (const { name, closed, messages } of sample.streams) {
+        for (const { name, closed, labels, messages } of sample.streams) {
           if (!name.startsWith(encodeURIComponent(id))) continue
-          await mainstem.create(prefix + name, { ttlSeconds: 86_400 })
+          await mainstem.create(prefix + name, { ttlSeconds: 86_400, labels })
           if (messages.length) await mainstem.appendAll(prefix + name, messages)
           if (closed) await mainstem.stop(prefix + name)
         }
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
         const chats = createChats(mainstem, { prefix, history, waitUntil, onError: assert.ifError })
+        if (running) await chats.stop(id)
         const today = await show(chats, id, history)
-        assert.deepEqual([today.messages, await pageOf(today.resumed)], [shown.messages, await pageOf(shown.resumed)])
+        assert.deepEqual({ ...shown, ...today }, { ...today, ...shown })
+        if (resumed) assert.deepEqual(await pageOf(today.resumed!), await pageOf(resumed))
 
         const question: UIMessage = { id: "new question", role: "user", parts: [{ type: "text", text: "and now?" }] }
         await (await chats.answer({ id, messages: [...shown.messages, question] }, () => streamOf(...chunks))).text()

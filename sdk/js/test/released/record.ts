@@ -3,7 +3,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { createChats } from "../../src/adapters/ai-sdk.ts"
 import { apiKey, connect, urls } from "../cluster.ts"
-import { aborted, all, streamOf, until } from "../support.ts"
+import { aborted, all, deferred, streamOf, until } from "../support.ts"
 import { type Sample, show } from "./sample.ts"
 
 const mainstem = connect()
@@ -55,15 +55,37 @@ await chats.stop("stopped")
 await (await withoutHistory.answer("no history", () => streamOf(...whole(...say("alone"))))).text()
 await Promise.all(work)
 
+await chats.addMessages("managed", [user("q1"), { ...user("a1"), role: "assistant" }, user("q2"), user("q3")])
+await chats.deleteMessages("managed", ["q2"])
+await chats.rename("managed", "Café")
+await chats.addMessages("large", [user("q", "ä".repeat(10) + "x".repeat(66_000))])
+
+const gate = deferred()
+await chats.start({ id: "waited", messages: [user("q1")] }, () =>
+  streamOf<UIMessageChunk>({ type: "start" }, ...say("a1"), gate.promise, { type: "finish" }),
+)
+const waiting = { id: "waited", messages: [user("q2")] }
+const second = await chats.answer(waiting, () => streamOf(...whole(...say("a2"))), { overlap: "wait" })
+await until("the question", async () => (await chats.history("waited")).waiting?.length)
+gate.resolve()
+await second.text()
+await Promise.all(work)
+
+const running = await chats.start({ id: "running", messages: [user("q")] }, (signal) =>
+  streamOf<UIMessageChunk>({ type: "start" }, ...say("half"), aborted(signal)),
+)
+await until("the text", async () => (await mainstem.page(running)).messages.length >= 4)
+
 const sample: Sample = { streams: [], chats: {} }
-for (const id of ["plain", "edited", "tools", "approval", "failed", "stopped", "no history"]) {
-  const history = id !== "no history"
-  sample.chats[id] = { history, ...(await show(history ? chats : withoutHistory, id, history)) }
-}
 const listing = await fetch(`${urls[0]}/v1/streams?prefix=sample/`, { headers: { Authorization: `Bearer ${apiKey}` } })
-for (const { name, closed } of ((await listing.json()) as { streams: { name: string; closed: boolean }[] }).streams) {
+for (const { name, closed, labels } of ((await listing.json()) as Sample).streams) {
   const messages = await all(mainstem.messages(name, { live: false }))
-  sample.streams.push({ name: name.slice(options.prefix.length), closed, messages })
+  sample.streams.push({ name: name.slice(options.prefix.length), closed, labels, messages })
 }
+await chats.stop("running")
+await Promise.all(work)
+const ids = ["plain", "edited", "tools", "approval", "failed", "stopped", "managed", "large", "waited", "running"]
+for (const id of ids) sample.chats[id] = { history: true, running: id === "running", ...(await show(chats, id, true)) }
+sample.chats["no history"] = { history: false, ...(await show(withoutHistory, "no history", false)) }
 console.log(JSON.stringify(sample).replaceAll(/(?=\{"name":|"[a-z ]+":\{"history":)/g, "\n"))
 process.exit(0)

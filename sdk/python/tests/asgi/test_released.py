@@ -53,7 +53,11 @@ if os.environ.get("RECORD"):
         async def read_streams() -> dict[str, Any]:
             async for entry in client.list("sample/"):
                 messages = [message async for message in client.messages(entry.name, live=False)]
-                streams[entry.name.removeprefix("sample/")] = {"closed": entry.closed, "messages": messages}
+                streams[entry.name.removeprefix("sample/")] = {
+                    "closed": entry.closed,
+                    "labels": entry.labels,
+                    "messages": messages,
+                }
             return {name.split("/")[2]: stream for name, stream in streams.items() if "/answers/" in name}
 
         for answer, (_, parts, end) in ANSWERS.items():
@@ -96,11 +100,11 @@ async def test_stops_and_replaces_the_answer_of_a_released_worker(
         await eventually(has_new_answer)
 
 
-@pytest.mark.parametrize("release", ["0ad1fcd"])
+@pytest.mark.parametrize("release", sorted(path.stem for path in SAMPLES.glob("*.json")))
 async def test_resumes_the_answers_of(release: str, start: Callable[..., str], user: User, client: Mainstem) -> None:
     sample, prefix = json.loads((SAMPLES / f"{release}.json").read_text()), f"released/{uuid.uuid4().hex}/"
     for name, stream in sample["streams"].items():
-        await client.create(prefix + name)
+        await client.create(prefix + name, labels=stream.get("labels"))
         await client.append_all(prefix + name, stream["messages"])
         if stream["closed"]:
             await client.stop(prefix + name)
