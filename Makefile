@@ -39,11 +39,12 @@ chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a no
 	@examples/setup.sh chat
 	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec npm start --silent
 
-docs: ## generate docs/command-line.md, docs/configuration.md, the tables of docs/errors.md and the pages of the Helm chart
+docs: ## generate docs/command-line.md, docs/configuration.md, the tables of docs/errors.md, the differences in docs/releases.md and the pages of the Helm chart
 	@for page in command-line configuration errors; do \
 	  $(GO) run ./cmd/mainstem docs $$page > docs/$$page.md.new && mv docs/$$page.md.new docs/$$page.md || exit 1; \
 	done
 	$(GO) run ./deploy/helm/gen
+	$(GO) test ./test/previous -run '^TestNotes' -update
 
 VULNERABILITIES := https://vuln.go.dev
 GOLANGCI_LINT   := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
@@ -90,7 +91,7 @@ test-tools: ## install the programs that the other suites need; uses apt-get, an
 	@test/tools.sh
 
 .PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos
-.PHONY: test-chart test-monitor test-release
+.PHONY: test-previous test-chart test-monitor test-release
 test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
 	@test/all.sh
 
@@ -122,6 +123,9 @@ test-python: build ##   the Python package against three nodes, also with the ol
 	@sdk/python/run.sh pytest -q $(FLAGS)
 	@sdk/python/run.sh ./versions.sh $(FLAGS)
 
+test-previous: build npm-packages ##   the tests, examples and responses of the previous release, compared with today's
+	@$(call suite,test/previous,-e2e -timeout 40m)
+
 test-s3: build ##   tiered storage and backups with real S3 servers
 	@$(call suite,test/s3,-e2e -timeout 40m)
 
@@ -147,7 +151,7 @@ test-monitor: build ##   alerts, dashboard and metrics with Prometheus, the comp
 test-release: build ##   the files of a release
 	@$(call suite,test/deploy,-timeout 20m -run TestMakeRelease -tools "$$(test/deploy/setup.sh path)")
 
-promises: build npm-packages ## test that programs and data of all releases work; FLAGS=-update records a new release
+promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises')
 
 chaos: build ## run the fault tests (25 minutes); FLAGS=-seed=NUMBER repeats a run

@@ -33,7 +33,7 @@ lane() { # NICENESS TARGET…
   # It and the release both write sdk/js/dist, which the later suites read.
   (lane 0 test-sdk test-release & lane 3 test-race & wait)
   # These suites share the slots of harness.Parallel.
-  (for suite in e2e apps s3 chaos attack; do lane 0 test-$suite & done; wait)
+  (for suite in e2e previous apps s3 chaos attack; do lane 0 test-$suite & done; wait)
 ) &
 lane 0 test-chart test-monitor test-python &
 # These suites only compute, so they use the time in which the others wait.

@@ -21,6 +21,8 @@ import (
 //	promises_api_test.go         Go programs that use a release compile
 //	promises_javascript_test.go  so do TypeScript programs
 //	promises_python_test.go      Python programs find their names and parameters
+//
+// Package test/previous compares the behaviour behind the names with that of the last release.
 func TestPromises(t *testing.T) {
 	harness.Require(t)
 	if !fileExists(filepath.Join(harness.Root(t), ".git")) {
@@ -91,11 +93,14 @@ func (r *release) since(t *testing.T, first string) bool {
 }
 
 // checkNothingMissing fails the test for each missing name that is no exception, and for each exception
-// that is not missing. It considers only the exceptions for which applies returns true.
+// that is not missing. It considers only the exceptions for which applies returns true. Only the first release has any.
 func (r *release) checkNothingMissing(t *testing.T, missing []string, applies func(name string) bool) {
 	t.Helper()
 	var excepted []string
 	for _, line := range readList(t, "exceptions.txt") {
+		if !strings.HasPrefix(line, r.commits[0]+" ") {
+			t.Fatalf("releases/exceptions.txt accepts no further break; keep the name: %s", line)
+		}
 		if name, ok := strings.CutPrefix(line, r.commit+" "); ok && applies(name) {
 			excepted = append(excepted, name)
 			if !slices.Contains(missing, name) {

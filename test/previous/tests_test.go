@@ -1,0 +1,178 @@
+package previous
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"mainstem/test/harness"
+)
+
+// fails is the change in the difference of a test.
+const fails = "fails"
+
+var goTestForm = regexp.MustCompile(`(?m)^func (Test\w+)`)
+
+// result is the end of a test of the release. Its outcome is passed, failed, or excluded by a rule.
+type result struct{ Name, Outcome, Text string }
+
+// attemptOf returns the attempt for a function that runs the tests with some names, or all if there are none.
+func attemptOf(t *testing.T, run func(names []string) []result) attempt {
+	isFirst := true
+	return func(doubted []string) map[string]string {
+		if !isFirst && len(doubted) == 0 {
+			return nil
+		}
+		var names []string
+		for _, difference := range doubted {
+			names = append(names, strings.TrimSuffix(difference, ": "+fails))
+		}
+		failures, ran, excluded := map[string]string{}, map[string]bool{}, 0
+		for _, r := range run(names) {
+			if r.Outcome == "excluded" {
+				excluded++
+				continue
+			}
+			ran[r.Name] = true
+			if r.Outcome != "passed" {
+				failures[r.Name+": "+fails] = r.Text
+			}
+		}
+		t.Logf("%d tests ran, %d are excluded, and these failed: %q", len(ran), excluded, keys(failures))
+		if isFirst && len(ran) <= excluded {
+			t.Fatal("the rule that selects the tests does not suit this release: it must keep most of them")
+		}
+		for _, name := range names {
+			if !ran[name] {
+				failures[name+": "+fails] = "The test did not run again; see its first result."
+			}
+		}
+		isFirst = false
+		return failures
+	}
+}
+
+// stage returns a copy of the release's source code with the current program, and with the installed packages of the
+// checkout in some directories.
+func (p pair) stage(t *testing.T, installed ...string) string {
+	dir := harness.Dir(t)
+	mustRun(t, p.previous.source, "sh", "-c", `tar -c --exclude=./bin . | tar -xC "$0" && mkdir "$0/bin"`, dir)
+	mustRun(t, dir, "ln", "-s", p.current.program, "bin/mainstem")
+	for _, path := range installed {
+		mustRun(t, dir, "ln", "-s", harness.Need(t, path), path)
+	}
+	mustRun(t, dir, "rm", "-r", "sdk/python/src")
+	mustRun(t, dir, "cp", "-R", filepath.Join(p.current.source, "sdk/python/src"), "sdk/python/src")
+	return dir
+}
+
+func javaScriptTests(t *testing.T, p pair) attempt {
+	sdk, tools := filepath.Join(p.stage(t, "sdk/js/node_modules"), "sdk/js"), filepath.Join(harness.Root(t), "sdk/js")
+	node := strings.TrimSpace(mustRun(t, tools, "./setup.sh", "node"))
+	mustRun(t, sdk, "cp", "-R", filepath.Join(p.current.source, "sdk/js/src"), "today")
+	mustRun(t, sdk, node, filepath.Join(tools, "test/previous/select.ts"), ".")
+	return attemptOf(t, func(names []string) []result {
+		results := filepath.Join(t.TempDir(), "results")
+		args := []string{"--test-force-exit", "--test-reporter-destination=" + results,
+			"--test-reporter=" + filepath.Join(tools, "test/previous/reporter.ts")}
+		for _, name := range names {
+			args = append(args, "--test-name-pattern=^"+regexp.QuoteMeta(strings.ReplaceAll(name, " > ", " "))+"$")
+		}
+		return runTests(t, results, command(sdk, node, append(args, "test/all.ts")...))
+	})
+}
+
+func pythonTests(t *testing.T, p pair) attempt {
+	python, script := harness.Need(t, "sdk/python/.venv/bin/python"), harness.Need(t, "sdk/python/tests/previous.py")
+	sdk := filepath.Join(p.stage(t, "sdk/js/node_modules"), "sdk/python")
+	return attemptOf(t, func(names []string) []result {
+		results := filepath.Join(t.TempDir(), "results")
+		// The repetitions of a test with rules and with latency use no other names.
+		cmd := command(sdk, python, append([]string{script, results, "-q", "-k", "not (rules or latency)"}, names...)...)
+		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(sdk, "src"))
+		return runTests(t, results, cmd)
+	})
+}
+
+// exampleTests runs the release's tests of its small examples. Those of the applications need a build and a browser, so
+// it checks only their types. The examples get the JavaScript package of the checkout.
+func exampleTests(t *testing.T, p pair) attempt {
+	harness.Need(t, "haproxy")
+	projects, _ := filepath.Glob(filepath.Join(p.previous.source, "examples/*/tsconfig.json"))
+	if len(projects) == 0 {
+		t.Fatal("the release has no example with a tsconfig.json")
+	}
+	installed := []string{"examples/node_modules", "test/apps/node_modules", "sdk/python/.venv"}
+	for i, path := range projects {
+		projects[i] = filepath.Join("examples", filepath.Base(filepath.Dir(path)))
+		installed = append(installed, filepath.Join(projects[i], "node_modules"))
+	}
+	dir, tsc := p.stage(t, installed...), harness.Need(t, "sdk/js/node_modules/.bin/tsc")
+	var all []string
+	for _, m := range goTestForm.FindAllStringSubmatch(readFile(t, filepath.Join(dir, "test/apps/examples_test.go")), -1) {
+		all = append(all, m[1])
+	}
+	program := filepath.Join(dir, "bin", "apps.test")
+	mustRun(t, dir, "go", "test", "-c", "-trimpath", "-vet=off", "-o", program, "./test/apps")
+	return attemptOf(t, func(names []string) (results []result) {
+		if len(names) == 0 {
+			names = append(all, projects...)
+		}
+		var tests []string
+		for _, name := range names {
+			if !strings.Contains(name, "/") {
+				tests = append(tests, name)
+			} else if output, err := command(dir, tsc, "--project", name).CombinedOutput(); err != nil {
+				results = append(results, result{name, "failed", string(output)})
+			} else {
+				results = append(results, result{Name: name, Outcome: "passed"})
+			}
+		}
+		cmd := command(dir, program, "-e2e")
+		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(dir, "sdk/python/src"))
+		return append(results, runGoTests(cmd, tests)...)
+	})
+}
+
+// runTests runs a command that writes a line of JSON for each result to a file.
+func runTests(t *testing.T, path string, cmd *exec.Cmd) (results []result) {
+	output, err := cmd.CombinedOutput()
+	lines, _ := os.ReadFile(path)
+	isExplained := err == nil
+	for line := range strings.Lines(string(lines)) {
+		var r result
+		if err := json.Unmarshal([]byte(line), &r); err != nil {
+			t.Fatalf("%q: %v", line, err)
+		}
+		results = append(results, r)
+		isExplained = isExplained || r.Outcome == "failed" && cmd.ProcessState.ExitCode() == 1
+	}
+	if !isExplained {
+		t.Fatalf("the tests of the release do not run with today's code: %v\n%s", err, output[max(0, len(output)-4000):])
+	}
+	return results
+}
+
+func command(dir, program string, args ...string) *exec.Cmd {
+	cmd := exec.Command(program, args...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0")
+	return cmd
+}
+
+// mustRun returns the standard output of a program.
+func mustRun(t *testing.T, dir, program string, args ...string) string {
+	t.Helper()
+	var errs strings.Builder
+	cmd := command(dir, program, args...)
+	cmd.Stderr = &errs
+	output, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%.300s: %v\n%s%s", cmd, err, output, &errs)
+	}
+	return string(output)
+}
