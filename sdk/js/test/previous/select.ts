@@ -59,7 +59,7 @@ function rewrite(file: string): Set<string> {
 /** Adds the inner names of an import to a set. Its edit takes the public names from their entry point. */
 function readImport(node: ts.ImportDeclaration, inner: Set<string>): Edit[] {
   const [file, module, bindings] = [node.getSourceFile().fileName, moduleOf(node), node.importClause?.namedBindings]
-  if (!bindings || ts.isTypeOnlyImportDeclaration(node.importClause) || entries.includes(module)) return []
+  if (!bindings || ts.isTypeOnlyImportDeclaration(bindings.parent) || entries.includes(module)) return []
   const isSource = module.startsWith(`${sources}/`)
   if (ts.isNamespaceImport(bindings)) {
     if (isSource) inner.add(bindings.name.text)
