@@ -154,6 +154,17 @@ func (u user) writeRow() {
 	}
 }
 
+// writeLastKey makes the ID of a producer the last key of a table. Pebble lists the bounds of each table in its MANIFEST.
+func (m *marker) writeLastKey() {
+	m.call(201, "PUT", "leaves/flushed", "")
+	for range 4 { // Only the first appends write a note of the tail, whose key follows.
+		m.call(200, "POST", "leaves/flushed", "x", "Content-Type", "application/octet-stream",
+			"Producer-Id", m.mark("producer at the end of a table"), "Producer-Epoch", "0", "Producer-Seq", "0")
+		must(m.t, m.node.Cluster.WaitCurrent(m.t.Context()))
+		must(m.t, m.node.Engine.Flush())
+	}
+}
+
 func (m *marker) call(want int, method, name, body string, headers ...string) {
 	if got := call(m.node, method, "/v1/stream/"+name, body, headers...); got.Code != want {
 		m.t.Errorf("%s %s: got %d %s, want %d", method, name, got.Code, got.Body, want)
@@ -304,6 +315,24 @@ func TestEraseLeavesNoFieldOfAnySize(t *testing.T) {
 		found := marksOnDisk(t, dir, m.marks)
 		for _, place := range slices.Sorted(maps.Keys(found)) {
 			t.Errorf("%s has the %s", found[place], place)
+		}
+	})
+}
+
+func TestEraseLeavesNoKeyInTheListOfTheTables(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		m := &marker{t: t, node: openWith(t, node.Config{Dir: datadir.Dir(dir)}), marks: map[string]string{}}
+		time.Sleep(5 * time.Second) // for the feature level
+		m.writeLastKey()
+		lists, err := filepath.Glob(filepath.Join(dir, "database/*/MANIFEST-*"))
+		must(t, err)
+		if !slices.ContainsFunc(lists, func(path string) bool { return len(marksOnDisk(t, path, m.marks)) > 0 }) {
+			t.Fatalf("before the erase, none of %v has a mark", lists)
+		}
+		erase(t, m.node, "leaves/")
+		if found := marksOnDisk(t, dir, m.marks); len(found) > 0 {
+			t.Errorf("got %v after the erase", found)
 		}
 	})
 }

@@ -269,6 +269,9 @@ func (r *reclaimer) round(ctx context.Context, kind roundKind, purge uint64) (co
 	if kind == eraseRound {
 		r.budget.spend(began, round.Cost)
 	}
+	if kind == eraseRound && tablesErr == nil { // The snapshot of dropLog copies the MANIFEST.
+		tablesErr = round.ForgetTables(ctx)
+	}
 	if tablesErr != nil && !errors.Is(tablesErr, storage.ErrNoRoom) { // The log and the snapshot can make room.
 		return compacted, tablesErr
 	}

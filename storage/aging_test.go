@@ -149,7 +149,7 @@ func TestTheOtherFilesOfPebbleDoNotGrow(t *testing.T) {
 			c.erase(t, 0)
 		}
 		count, size := others()
-		if counts = append(counts, count); len(counts) > 3 && count > counts[2] || size > 3*manifestBytesMax {
+		if counts = append(counts, count); len(counts) > 3 && count > counts[2] || size > 96<<10 {
 			t.Fatalf("got %v files after the restarts, with %d bytes at the end", counts, size)
 		}
 	}

@@ -37,7 +37,9 @@ func (e *Engine) Checkpoint(dir string) error {
 		return err
 	}
 	superseded := e.superseded.Load()
+	in.manifests.copying.RLock()
 	err = in.db.Checkpoint(dir)
+	in.manifests.copying.RUnlock()
 	if err == nil {
 		err = in.segments.linkInto(dir)
 	}

@@ -29,6 +29,7 @@ type instance struct {
 	erases    eraseFiles
 	busy      busyStreams
 	cuts      tableCuts
+	manifests manifests
 	segments  keptSegments
 	tails     activeTails
 
@@ -45,6 +46,7 @@ func (e *Engine) openInstance(name string, mustExist bool) (*instance, error) {
 	opts := e.options()
 	opts.ErrorIfNotExists = mustExist
 	in.cuts.install(opts, &in.busy)
+	in.manifests.install(opts)
 	db, err := pebble.Open(dir, opts)
 	switch {
 	case errors.Is(err, pebble.ErrDBDoesNotExist):

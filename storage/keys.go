@@ -38,6 +38,7 @@ import (
 //	x deadline name     expiry index
 //	y table ...         tables of the tier; see tier.go
 //	z name              note of the tail of a stream, which differs between replicas; see tails.go
+//	~ number            never exists; see manifest.go
 //
 // Numbers are big-endian, so that keys have the same order as the numbers.
 const (
@@ -66,6 +67,7 @@ const (
 	prefixExpiry       = 'x'
 	prefixTier         = 'y'
 	prefixNote         = 'z'
+	prefixFiller       = '~'
 )
 
 const dataKeyLen = 1 + 8 + 8

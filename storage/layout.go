@@ -109,9 +109,9 @@ func overlapping(level []tableRange, r keyRange) []tableRange {
 }
 
 // cellEnds returns keys that no table of the two upper levels spans. The records are apart from all other keys,
-// because each flush would otherwise have a table from its last record to the states.
+// because each flush would otherwise have a table from its last record to the states. So are the fillers, which are excised.
 func (l layout) cellEnds() [][]byte {
-	ends, top := [][]byte{{prefixData}, RecordsEnd()}, l[0]
+	ends, top := [][]byte{{prefixData}, RecordsEnd(), {prefixFiller}}, l[0]
 	var total, size int64
 	for _, r := range top {
 		total += r.bytes

@@ -31,9 +31,9 @@ const (
 	l0FilesMax     = 8 * cellsMax
 	compactionsMin = 1
 	compactionsMax = 2
-	// manifestBytesMax replaces Pebble's default of 128 MiB. The MANIFEST lists each table that has ever existed, and each
-	// snapshot copies it. Pebble starts a new one only after more changes than there are tables.
-	manifestBytesMax = 32 << 10
+	// manifestBytesMin replaces Pebble's default of 128 MiB, so that only the number of changes decides when a new MANIFEST
+	// begins. Each snapshot copies this file, and an erase must replace it; see manifest.go.
+	manifestBytesMin = 1
 
 	memTablesMin    = 4        // All memtables together have memTablesMin * Config.MemTableBytes.
 	memTablesMax    = 64       // a read may have to search all of them
@@ -60,7 +60,7 @@ func (e *Engine) options() *pebble.Options {
 		L0CompactionFileThreshold:   l0FilesMax,
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               baseLevelBytes,
-		MaxManifestFileSize:         manifestBytesMax,
+		MaxManifestFileSize:         manifestBytesMin,
 		MaxOpenFiles:                resources.Available().TablesMax(),
 		Logger:                      pebbleLogger{&e.cfg},
 		EventListener: &pebble.EventListener{

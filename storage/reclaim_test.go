@@ -35,6 +35,7 @@ func reclaim(t *testing.T, e *Engine) {
 	for done := false; !done; {
 		done = must1[bool](t)(round.Step(t.Context(), 1<<40, false))
 	}
+	check(t, round.ForgetTables(t.Context()))
 	for len(must1[[]string](t)(round.UnusedFiles())) > 0 {
 		time.Sleep(time.Millisecond)
 	}

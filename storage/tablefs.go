@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -29,6 +30,7 @@ const (
 const (
 	compactionCategory = vfs.DiskWriteCategory("pebble-compaction")
 	flushCategory      = vfs.DiskWriteCategory("pebble-memtable-flush")
+	manifestCategory   = vfs.DiskWriteCategory("pebble-manifest")
 )
 
 // errNoSpace is wrapped by errors about tables that were not written because the disk is full.
@@ -109,12 +111,30 @@ func (fs tableFS) Create(name string, c vfs.DiskWriteCategory) (_ vfs.File, err 
 	case compactionCategory:
 		f.delay, f.mayContinue = fs.compactions, fs.mayCompact
 	case flushCategory:
+	case manifestCategory:
+		return fs.createDurably(name, c)
 	default:
+		if strings.HasPrefix(fs.PathBase(name), manifestMarkerPrefix) {
+			return fs.createDurably(name, c)
+		}
 		return fs.FS.Create(name, c)
 	}
 	f.delay.wait()
 	if f.File, err = fs.FS.Create(name, c); err != nil {
 		return nil, f.delay.check(err)
+	}
+	return f, nil
+}
+
+// createDurably also syncs the directory. Pebble creates a MANIFEST and its marker, and removes the old marker, with one
+// sync at the end. A power cut could otherwise leave a marker without its MANIFEST, or no marker.
+func (fs tableFS) createDurably(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := fs.FS.Create(name, c)
+	if err != nil {
+		return nil, err
+	}
+	if err := durable.SyncDir(fs.FS, fs.PathDir(name)); err != nil {
+		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
