@@ -81,6 +81,8 @@ func appendProducerKey(b []byte, incarnation uint64, id string) []byte {
 	return append(b, id...)
 }
 
+func hasProducerID(key []byte) bool { return len(key) > 1+8 && key[0] == prefixProducer }
+
 func appendIncarnation(b []byte, prefix byte, incarnation uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(b, prefix), incarnation)
 }

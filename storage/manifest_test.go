@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -113,4 +115,36 @@ func TestPowerCutsWhileTheManifestIsReplaced(t *testing.T) {
 		}
 		wantNoFillers(t, e)
 	})
+}
+
+func TestAViewThatBeginsDuringARoundKeepsNoKey(t *testing.T) {
+	for name, pebbleCompacts := range map[string]bool{"idle": false, "Pebble compacts meanwhile": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fs := vfs.NewMem()
+				e := openWithMemTables(t, fs, defaultMemTableBytes)
+				change(t, e, func(b *Batch) { // Pebble does not rewrite a table for a few tombstones.
+					for i := range uint64(1000) {
+						b.PutProducer(2, fmt.Sprint(i), randomBytes(i, 100))
+					}
+				})
+				storeSecretBound(t, e)
+				change(t, e, func(b *Batch) { check(t, b.DropIncarnation(1)) })
+				round, view := must1[*Round](t)(e.Reclaimer().Begin(false)), must1[*View](t)(e.View())
+				time.AfterFunc(time.Second, func() {
+					if pebbleCompacts {
+						change(t, e, func(b *Batch) { b.PutProducer(2, "0", []byte{1}) })
+						e.current.Load().cuts.setSlices(nil)
+						compactAll(t, e)
+					}
+					view.Close()
+				})
+				finish(t, round)
+				time.Sleep(time.Minute)
+				if found := filesWithSecretID(t, fs, e.cfg.Dir); len(found) > 0 {
+					t.Errorf("%v have the key", found)
+				}
+			})
+		})
+	}
 }

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -17,6 +20,8 @@ const (
 	stepSlicesMax = 64
 	// surveysMax limits the searches of a Round. After each one, a removal is gone or at least one level lower.
 	surveysMax = 16
+	// viewPause is the time between two checks whether a view has ended.
+	viewPause = 100 * time.Millisecond
 )
 
 // ErrNoRoom means that no remaining slice of a Round fits into the free disk space.
@@ -100,7 +105,7 @@ func (r Reclaimer) Begin(onlyLarge bool) (*Round, error) {
 		return nil, err
 	}
 	defer in.release()
-	round := &Round{engine: r.engine, survey: survey{in: in, onlyLarge: onlyLarge}}
+	round := &Round{engine: r.engine, survey: survey{in: in, onlyLarge: onlyLarge, repeated: map[string]bool{}}}
 	in.committing.Lock()
 	round.erases, round.dropped = in.erases.pending(), len(in.erased.dropped)
 	in.committing.Unlock()
@@ -162,7 +167,7 @@ func (r *Round) Step(ctx context.Context, room int64, mustTry bool) (done bool, 
 
 // compact returns errNoSpace also if the slices wait for a compaction of Pebble that has no space.
 func (r *Round) compact(ctx context.Context, in *instance, taken []slice) error {
-	return r.engine.compactionDelay.unlessStuck(ctx, func(ctx context.Context) error { return in.compact(ctx, taken) })
+	return r.engine.compactionDelay.unlessStuck(ctx, func(ctx context.Context) error { return in.compact(ctx, taken, r.survey.repeated) })
 }
 
 // search sets todo. The first search takes all removals, because a later write to the same key can have raised the
@@ -227,18 +232,31 @@ func (r *Round) take(l layout, room, limit int64, mustTry bool) (taken []slice, 
 
 // compact moves the removals in slices through all levels. New tables end at the bounds of the slices, so that the
 // other keys of a table stay in their level.
-func (in *instance) compact(ctx context.Context, taken []slice) error {
+//
+// A tombstone that it writes for a producer has the ID in its key, and Pebble keeps it for each older view. compact
+// therefore waits for these views, and adds the key to repeated.
+func (in *instance) compact(ctx context.Context, taken []slice, repeated map[string]bool) error {
 	var bounds [][]byte
 	for _, s := range taken {
 		bounds = append(bounds, s.from, keyAfter(s.to)) // Compact includes its end.
 	}
 	in.cuts.setSlices(bounds)
 	defer in.cuts.setSlices(nil)
+	var last pebble.SeqNum
 	for _, s := range taken {
 		for _, part := range s.parts {
-			if err := in.writeAgain(part.from); err != nil {
+			tombstone, err := in.writeAgain(part.from)
+			if err != nil {
 				return err
 			}
+			if tombstone != 0 && hasProducerID(part.from) {
+				last, repeated[string(part.from)] = tombstone, true
+			}
+		}
+	}
+	for last != 0 && in.hasViewBefore(last) {
+		if err := tasks.Sleep(ctx, viewPause); err != nil {
+			return err
 		}
 	}
 	for _, s := range taken {
@@ -249,18 +267,28 @@ func (in *instance) compact(ctx context.Context, taken []slice) error {
 	return nil
 }
 
+func (in *instance) hasViewBefore(write pebble.SeqNum) bool {
+	views := in.db.Metrics().Snapshots
+	return views.Count > 0 && views.EarliestSeqNum <= write
+}
+
 // writeAgain repeats the value or the absence of a key. Pebble rewrites a table only if a newer one overlaps it.
-func (in *instance) writeAgain(key []byte) error {
+// tombstone is 0 for a key that exists.
+func (in *instance) writeAgain(key []byte) (tombstone pebble.SeqNum, _ error) {
 	in.committing.Lock()
 	defer in.committing.Unlock()
 	value, closer, err := in.db.Get(key)
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
-		return in.db.Delete(key, pebble.NoSync)
+		b := in.db.NewBatch()
+		must(b.Delete(key, nil))
+		err := b.Commit(pebble.NoSync)
+		tombstone = b.SeqNum()
+		return tombstone, errors.Join(err, b.Close())
 	case err != nil:
-		return err
+		return 0, err
 	}
-	return errors.Join(in.db.Set(key, value, pebble.NoSync), closer.Close())
+	return 0, errors.Join(in.db.Set(key, value, pebble.NoSync), closer.Close())
 }
 
 // UnusedFiles returns the names of the replaced tables and databases. They are deleted in the background after their

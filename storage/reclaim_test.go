@@ -31,7 +31,11 @@ func compactAll(t *testing.T, e *Engine) {
 // reclaim runs a round, and waits until the replaced tables are deleted.
 func reclaim(t *testing.T, e *Engine) {
 	t.Helper()
-	round := must1[*Round](t)(e.Reclaimer().Begin(false))
+	finish(t, must1[*Round](t)(e.Reclaimer().Begin(false)))
+}
+
+func finish(t *testing.T, round *Round) {
+	t.Helper()
 	for done := false; !done; {
 		done = must1[bool](t)(round.Step(t.Context(), 1<<40, false))
 	}

@@ -53,7 +53,8 @@ func isReplacedRecord(key pebble.InternalKey) bool {
 type survey struct {
 	in        *instance
 	onlyLarge bool
-	upTo      pebble.SeqNum // It ignores later removals.
+	upTo      pebble.SeqNum   // It ignores later removals,
+	repeated  map[string]bool // except the tombstones that its round has written for these keys.
 
 	starts [][]byte         // sorted first keys of all tables
 	found  map[int]keyRange // by the index of the next start; the keys between two starts are in the same tables
@@ -120,11 +121,12 @@ func (s *survey) add(r keyRange) {
 // readTable reads only what the properties of a table do not rule out.
 func (s *survey) readTable(ctx context.Context, t pebble.SSTableInfo, isLastLevel bool) (err error) {
 	p := t.Properties
-	hasStates := t.Smallest.UserKey[0] <= prefixStream && t.Largest.UserKey[0] >= prefixStream
+	hasStates := hasPrefix(t, prefixStream)
 	hasReplaced := len(p.UserProperties[replacedProperty]) > 1 // The first byte identifies the property.
 	hasKeys := !s.onlyLarge &&
 		(p.NumDeletions > p.NumRangeDeletions || p.SnapshotPinnedKeys > 0 || !isLastLevel && (hasStates || hasReplaced))
-	if !hasKeys && p.NumRangeDeletions == 0 || t.SmallestSeqNum > s.upTo || ctx.Err() != nil {
+	isLater := t.SmallestSeqNum > s.upTo && (len(s.repeated) == 0 || !hasPrefix(t, prefixProducer))
+	if !hasKeys && p.NumRangeDeletions == 0 || isLater || ctx.Err() != nil {
 		return ctx.Err()
 	}
 	f, err := s.in.fs.Open(s.in.fs.PathJoin(s.in.dir, t.BackingSSTNum.String()+tableSuffix))
@@ -143,6 +145,10 @@ func (s *survey) readTable(ctx context.Context, t pebble.SSTableInfo, isLastLeve
 		err = s.readKeys(table, isLastLevel)
 	}
 	return errors.Join(err, table.Close())
+}
+
+func hasPrefix(t pebble.SSTableInfo, prefix byte) bool {
+	return t.Smallest.UserKey[0] <= prefix && t.Largest.UserKey[0] >= prefix
 }
 
 func (s *survey) readRanges(ctx context.Context, table *sstable.Reader) error {
@@ -176,7 +182,7 @@ func (s *survey) readKeys(table *sstable.Reader, isLastLevel bool) error {
 		hidesOlder := key.Kind() == pebble.InternalKeyKindDelete ||
 			!isLastLevel && (isReplacedRecord(key) || key.UserKey[0] == prefixStream && key.SeqNum() != 0)
 		isHidden := bytes.Equal(key.UserKey, previous.UserKey)
-		if hidesOlder && key.SeqNum() <= s.upTo || isHidden && previous.SeqNum() <= s.upTo {
+		if hidesOlder && (key.SeqNum() <= s.upTo || s.repeated[string(key.UserKey)]) || isHidden && previous.SeqNum() <= s.upTo {
 			after := keyAfter(key.UserKey)
 			s.add(keyRange{after[:len(after)-1], after})
 		}
