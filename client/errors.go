@@ -201,9 +201,9 @@ func responseIn(err error) Error {
 }
 
 // notExecuted reports whether it is certain that the server has not executed the request: the
-// connection failed, or the server rejected the request.
+// connection failed, the body has not left completely, or the server rejected the request.
 func notExecuted(err error) bool {
-	if errors.As(err, new(*tokenError)) {
+	if errors.As(err, new(*tokenError)) || errors.As(err, new(unfinishedError)) {
 		return true
 	}
 	if e, ok := errors.AsType[*Error](err); ok {

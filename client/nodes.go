@@ -117,7 +117,7 @@ func (c *Client) sendWatched(req *http.Request, r request, turn uint64, moves *w
 		} else if u, ok := errors.AsType[*url.Error](err); ok && errors.Is(cause, silenceError{}) {
 			u.Err = cause
 		}
-		return nil, err
+		return nil, moves.abandon(err)
 	}
 	body := receivedBody{res.Body, moves, moves.timer, func() error { return context.Cause(ctx) }}
 	res.Body = endingBody{body, func() { cancel(nil) }}

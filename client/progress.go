@@ -51,7 +51,17 @@ type watch struct {
 	upload  time.Duration // limit of the timer until the response begins; 0 for none
 	sentAt  time.Time     // when the transport has last taken a part of the body
 	heardAt time.Time     // when the caller has last read a part of the response
+
+	isWatched   bool // The body is a sentBody.
+	isFinished  bool // The transport has taken the end of the body at least once.
+	isAbandoned bool // The transport gets no further bytes.
 }
+
+// unfinishedError is the error of an attempt whose body has not left completely. No node executes such a request, so it
+// can be repeated, for example after it has waited too long for its share of a node.
+type unfinishedError struct{ error }
+
+func (e unfinishedError) Unwrap() error { return e.error }
 
 // begin starts to watch an attempt with a body, and calls expire if the attempt is silent for limit. A limit of 0
 // leaves the wait for the response to the HTTP client.
@@ -65,6 +75,7 @@ func (w *watch) begin(req *http.Request, body []byte, limit time.Duration, expir
 		w.timer.Reset(w.upload)
 	}
 	if len(body) > smallBodyBytes { // Package net/http sends a body of an unknown type apart from its header.
+		w.isWatched = true
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(sentBody{bytes.NewReader(body), w}), nil }
 		req.Body, _ = req.GetBody()
 	}
@@ -78,13 +89,15 @@ func (w *watch) endUpload() {
 	w.timer.Stop()
 }
 
-func (w *watch) sent() {
+// abandon ends the upload of an attempt that has failed, and returns its error.
+func (w *watch) abandon(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sentAt = time.Now()
-	if w.upload > 0 {
-		w.timer.Reset(w.upload)
+	w.isAbandoned = true
+	if w.isWatched && !w.isFinished {
+		return unfinishedError{err}
 	}
+	return err
 }
 
 func (w *watch) heard() {
@@ -108,13 +121,26 @@ func (w *watch) hasMovedSince(t time.Time) bool {
 
 // sentBody is the body of a request. The transport reads a part when it has sent the previous one.
 type sentBody struct {
-	body  io.Reader
+	body  *bytes.Reader
 	watch *watch
 }
 
 func (b sentBody) Read(p []byte) (int, error) {
-	b.watch.sent()
-	return b.body.Read(p)
+	w := b.watch
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.isAbandoned {
+		return 0, io.ErrClosedPipe
+	}
+	w.sentAt = time.Now()
+	if w.upload > 0 {
+		w.timer.Reset(w.upload)
+	}
+	n, err := b.body.Read(p)
+	if b.body.Len() == 0 {
+		w.isFinished = true
+	}
+	return n, err
 }
 
 // receivedBody is the body of a response. Its timer runs only during a read, because a slow caller is no silent node.

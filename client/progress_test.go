@@ -221,3 +221,30 @@ func TestAWriterKeepsAnUploadThatMovesAndItsLease(t *testing.T) {
 		})
 	}
 }
+
+// A node takes only the beginning of a body while the request waits for memory.
+func TestOnlyAnUploadThatHasNotLeftIsRepeated(t *testing.T) {
+	const size = 1 << 20
+	for taken, wantAttempts := range map[int64]int{16 << 10: 2, size: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			attempts := 0
+			var first io.Reader
+			c := roundTripFunc(func(r *http.Request) (*http.Response, error) {
+				if attempts++; attempts > 1 {
+					return respond(http.StatusNoContent, http.NoBody), nil
+				}
+				first = r.Body
+				_, _ = io.CopyN(io.Discard, r.Body, taken)
+				<-r.Context().Done()
+				return nil, r.Context().Err()
+			}).client(t)
+			_, err := c.Append(t.Context(), "s", make([]byte, size), AppendOptions{ContentType: "application/octet-stream"})
+			if attempts != wantAttempts || (err == nil) != (taken < size) || errors.Is(err, ErrOutcomeUnknown) != (taken == size) {
+				t.Fatalf("got %v after %d attempts", err, attempts)
+			}
+			if n, _ := io.Copy(io.Discard, first); n != 0 {
+				t.Fatalf("the first attempt could still send %d bytes", n)
+			}
+		})
+	}
+}

@@ -37,10 +37,13 @@ func (p *Permit) Describe() Description {
 		}
 		return Limit{name, int64(set.max), setting}
 	}
+	live := places("live_readers", liveReader, "limits.max_live_readers")
+	folders := places("folder_readers", folderReader, "limits.max_folder_readers")
+	if live.Max < folders.Max { // The reader of a folder is a live reader too.
+		folders.Max, folders.Setting = live.Max, live.Setting
+	}
 	limits := []Limit{
-		places("connections", connection, "limits.max_connections"),
-		places("live_readers", liveReader, "limits.max_live_readers"),
-		places("folder_readers", folderReader, "limits.max_folder_readers"),
+		places("connections", connection, "limits.max_connections"), live, folders,
 		places("unfinished_requests", userRequest, ""),
 		{"request_bytes", l.requestMemory.aloneMax(), "limits.max_in_flight_bytes"},
 		{"response_bytes", l.responseMemory.aloneMax(), "limits.max_outgoing_bytes"},

@@ -123,11 +123,13 @@ func (m *Memory) setLocked(total int64) bool {
 	return true
 }
 
-// abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest.
-func (p *memoryPool) abortStalled(of *share) bool {
+// abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. It spares the
+// requests of the needy share while one of them makes progress, because many transfers of one client share its link.
+func (p *memoryPool) abortStalled(needy *share, fromOthers bool) bool {
 	now := time.Now()
+	fromOwn := now.Sub(needy.sentAt) >= stalledMin
 	for m := p.transfers.next; m != &p.transfers && now.Sub(m.progressAt) >= stalledMin; m = m.next {
-		if of == nil || m.share() == of {
+		if isOwn := m.share() == needy; isOwn && fromOwn || !isOwn && fromOthers {
 			m.aborted = true
 			m.transfer.Abort()
 			p.remove(m)
@@ -175,7 +177,7 @@ func (m *Memory) Transferred(n int) {
 	}
 	m.markProgress(m.transfer)
 	if s := m.share(); s != nil {
-		s.movedAt = m.progressAt
+		s.movedAt, s.sentAt = m.progressAt, m.progressAt
 	}
 }
 

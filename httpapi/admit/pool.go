@@ -31,8 +31,8 @@ type pool struct {
 	size  int64
 	full  error // the refusal
 	waits prometheus.Observer
-	// reclaim, unless nil, takes the units of one stalled request, of any share if of is nil. It reports whether it has found one.
-	reclaim func(of *share) bool
+	// reclaim, unless nil, takes the units of one stalled request for a share. It reports whether it has found one.
+	reclaim func(needy *share, fromOthers bool) bool
 
 	mu          sync.Mutex // guards the fields below, and all shares and waiters
 	used        int64
@@ -66,7 +66,8 @@ type share struct {
 	held    int64
 	running int       // claims that hold units and wait for none
 	waiting list.List // of *waiter, in their order
-	movedAt time.Time // of the last progress while requests were waiting
+	movedAt time.Time // when a wait has last ended, or a transfer has made progress
+	sentAt  time.Time // when a transfer has last made progress
 	rank    int64     // see reorder
 	index   int       // in pool.queue, or -1
 
@@ -214,11 +215,8 @@ func (s *share) isFirst(c claim, isWaiting bool) bool {
 // makeRoom reclaims units until a claim fits, and reports whether it does.
 func (p *pool) makeRoom(s *share, c claim, total int64, isWaiting bool) bool {
 	for !p.fits(s, c, total, isWaiting) {
-		of := s
-		if p.used-c.units+total > p.size {
-			of = nil
-		}
-		if p.reclaim == nil || total > p.size || !p.reclaim(of) {
+		lacksRoom := p.used-c.units+total > p.size
+		if p.reclaim == nil || total > p.size || !p.reclaim(s, lacksRoom) {
 			return false
 		}
 	}

@@ -217,6 +217,23 @@ func TestARequestWaitsForASlowBodyButNotForAStalledOne(t *testing.T) {
 	})
 }
 
+func TestWaitingUploadsAbortNoneOfASlowLinkThatMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, link := newLimits(t, Config{InFlightBytesMax: 16 * mib}), new(transfer)
+		all := startUploads(t, l, bob, 20, mib)
+		for _, u := range all[:12] {
+			u.RequestMemory.BeginTransfer(link)
+		}
+		for i := range 100 { // Each of them makes progress only each six seconds.
+			time.Sleep(stalledMin / 2)
+			all[i%12].RequestMemory.Transferred(progressBytes)
+		}
+		if link.aborted.Load() || all[12].ended.Load() {
+			t.Fatalf("aborted: %v; the first waiting upload got %v", link.aborted.Load(), all[12].err)
+		}
+	})
+}
+
 // Bodies without a length hold memory while they wait for more.
 func TestBodiesThatWaitForEachOtherLoseOnlyOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -67,8 +67,11 @@ func LimitTime(next http.Handler, pause time.Duration) http.Handler {
 		withBody.Body = b
 		next.ServeHTTP(w, withBody)
 		if !b.complete && r.ProtoMajor == 1 { // HTTP/2 resets the stream instead.
-			reportUnreadBody(r, true)
 			_ = conn.SetReadDeadline(time.Now().Add(unreadTimeout))
+			if w.Header().Get("Connection") == "close" { // After the report, a new connection can replace this one.
+				_ = conn.Flush()
+			}
+			reportUnreadBody(r, true)
 			if b.received > 0 { // The client is sending. It would lose the response if the connection were closed now.
 				_ = conn.Flush()
 				_, _ = io.Copy(io.Discard, b.ReadCloser)

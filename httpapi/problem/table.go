@@ -225,10 +225,10 @@ var (
 	_ = streams.add(Kind{Status: 403, Reason: "PRODUCER_FENCED", rejection: stream.ProducerFenced,
 		What: "a producer with a higher epoch has taken over", Remedy: "stop writing"})
 	TicketInvalid = streams.add(Kind{Status: 403, Reason: "TICKET_INVALID",
-		What: "the ticket is not for this stream or folder, producer and cluster", Remedy: unwritten + "send a single request",
+		What: "the ticket is not for this stream or folder, producer and cluster", Remedy: untouched + "send a single request",
 		Guide: "http-api.md#append-to-many-streams"})
 	TicketExpired = streams.add(Kind{Status: 403, Reason: "TICKET_EXPIRED",
-		What: "the ticket has expired", Remedy: unwritten + "get a new one with a single request"})
+		What: "the ticket has expired", Remedy: untouched + "get a new one with a single request"})
 	StreamNotFound = streams.add(Kind{Status: 404, Reason: "STREAM_NOT_FOUND", rejection: stream.NotFound,
 		What: "the stream does not exist", Remedy: "create it with PUT"})
 	_ = streams.add(Kind{Status: 404, Reason: "FORK_SOURCE_NOT_FOUND", rejection: stream.ForkSourceNotFound,

@@ -55,6 +55,9 @@ func (c *Context) writeError(err error) {
 	if refusal.Kind.Code() == problem.Revoked.Code() {
 		h[header.WWWAuthenticate] = valBearer
 	}
+	if refusal.Kind == problem.Connections {
+		h[header.Connection] = header.Close
+	}
 	h[header.ContentType], h[header.CacheControl] = valProblem, header.NoStore
 	delete(h, header.ETag)
 	if !c.keepEventSource(refusal.Kind.Status) {
