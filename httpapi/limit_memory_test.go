@@ -18,6 +18,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/body"
+	"mainstem/httpapi/stall"
 	"mainstem/stream"
 )
 
@@ -124,6 +125,40 @@ func TestOneClientCannotUseAllMemory(t *testing.T) {
 		close(log.free)
 		all.Wait()
 		wantMetric(t, s, "mainstem_in_flight_bytes 0")
+	})
+}
+
+// leftSocket is the connection of a client that has given up.
+type leftSocket struct{}
+
+func (leftSocket) Acked() uint64 { return 0 }
+func (leftSocket) HasLeft() bool { return true }
+
+func TestABodyThatCannotWaitOrWhoseClientHasLeftIsNotStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := blockedConsensus{came: make(chan struct{}, 3), free: make(chan struct{})}
+		s, err := httpapi.New(httpapi.Config{InFlightBytesMax: 1 << 20}, log, log, log)
+		if err != nil {
+			t.Fatal(err)
+		}
+		post := func() *http.Request {
+			return request("POST", "/v1/stream/s", strings.Repeat("x", 600<<10), "Content-Type", "text/plain")
+		}
+		var all sync.WaitGroup
+		all.Go(func() { doRequest(s, post()).want(t, 204) })
+		synctest.Wait()
+		all.Go(func() { doRequest(s, post().WithContext(stall.WithSocket(t.Context(), leftSocket{}))).want(t, 400) })
+		multiplexed, begin := post(), time.Now()
+		multiplexed.ProtoMajor = 2
+		if doRequest(s, multiplexed).want(t, 503); !time.Now().Equal(begin) {
+			t.Error("a body has waited on a connection with other requests")
+		}
+		time.Sleep(time.Second)
+		close(log.free)
+		all.Wait()
+		if len(log.came) != 1 {
+			t.Fatalf("got %d appends, want 1", len(log.came))
+		}
 	})
 }
 

@@ -279,7 +279,7 @@ func TestUploadsSucceedInEachFraming(t *testing.T) {
 			t.Run(framing+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					authenticator, login := loginProvider(t)
-					s := newNode(t).serve(httpapi.Config{Authenticator: authenticator, InFlightBytesMax: 5 << 20})
+					s := newNode(t).serve(httpapi.Config{Authenticator: authenticator, InFlightBytesMax: 5 << 20, BodyBytesMax: 1 << 20})
 					data, begin := noise(c.bytes), time.Now()
 					var uploads sync.WaitGroup
 					for i := range c.uploads {

@@ -31,6 +31,8 @@ type Limits struct {
 	places                        *places
 	requestMemory, responseMemory *memoryPool
 	work                          [resourceCount]*pool
+	growingBodies                 *pool // see body.go
+	largestBody                   int64
 }
 
 // New returns the limits of a node without requests.
@@ -47,6 +49,8 @@ func New(cfg Config) *Limits {
 		responseMemory: newMemoryPool(cfg.OutgoingBytesMax, problem.ResponseMemory, waits.WithLabelValues("response_memory")),
 		work:           newWorkPools(waits),
 	}
+	l.largestBody = min(cfg.BodyBytesMax+bodyOverheadBytes, cfg.InFlightBytesMax/2)
+	l.growingBodies = newPool(cfg.InFlightBytesMax-l.largestBody, nil, nil)
 	cfg.Metrics.MustRegister(waits,
 		l.requestMemory.gauge("mainstem_in_flight_bytes", "Memory of write requests without a response."),
 		l.responseMemory.gauge("mainstem_outgoing_bytes", "Memory of response data that clients have not received yet."))
@@ -78,6 +82,7 @@ type Permit struct {
 
 	holders       [placeKinds]*holder // of its places, until it becomes a live reader
 	hasConnection bool
+	body          body
 }
 
 // Admit fills the zero Permit p, or returns the limit that refuses the request. The caller releases p in both cases.
@@ -107,13 +112,9 @@ func (p *Permit) Client() Client { return p.client }
 // Detached returns a permit for the work of a live reader after the end of its request. It is valid only for Do.
 func (l *Limits) Detached(of *Memory) *Permit { return &Permit{limits: l, key: of.client} }
 
-// ClaimBody waits for n more bytes of RequestMemory.
-func (p *Permit) ClaimBody(ctx context.Context, n int64) error {
-	return p.RequestMemory.await(ctx, p.RequestMemory.claimed+n, p.keeper)
-}
-
 // Release returns all that the request holds, except the place of a live reader.
 func (p *Permit) Release() {
+	p.endGrowth()
 	p.RequestMemory.Release()
 	p.ResponseMemory.Release()
 	p.releasePlaces()

@@ -10,6 +10,7 @@
 //	admit.go     the permit, and the steps of Admit
 //	pool.go      the first two sentences of the rule; pool.await is the only place where a request waits
 //	memory.go    the pools for bodies and responses, which can also abort a stalled client
+//	body.go      how a body gets its memory
 //	response.go  how a read uses its memory
 //	work.go      the pools for the processors, the log and the tier
 //	places.go    the third sentence, for connections and live readers

@@ -176,6 +176,7 @@ func (m *Memory) Transferred(n int) {
 		return
 	}
 	m.markProgress(m.transfer)
+	m.pool.sentAt = m.progressAt
 	if s := m.share(); s != nil {
 		s.movedAt, s.sentAt = m.progressAt, m.progressAt
 	}

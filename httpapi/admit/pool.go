@@ -14,7 +14,7 @@ const (
 	// shareFactor is how many times the free units of a pool one share may hold. A client that is alone thus gets three
 	// quarters, two get three sevenths each, and a newcomer finds room.
 	shareFactor = 3
-	// standstillMax ends a wait during which the requests in the same share have made no progress.
+	// standstillMax ends a wait during which the requests before it have made no progress.
 	standstillMax = 20 * time.Second
 	// waitMax ends each wait.
 	waitMax = 5 * time.Minute
@@ -41,6 +41,7 @@ type pool struct {
 	spare       *share // the last one that was removed; it saves an allocation for each request of a lone writer
 	queue       shareQueue
 	arrivals    uint64
+	sentAt      time.Time // when a transfer has last made progress
 }
 
 // shareKey identifies a client and a size of claims.
@@ -102,6 +103,13 @@ func (p *pool) acquire(ctx context.Context, who clientKey, n int64, keeper Keepe
 	return p.await(ctx, who, claim{}, n, keeper)
 }
 
+// tryAcquire changes a claim to a total of units if they fit now.
+func (p *pool) tryAcquire(who clientKey, c *claim, total int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.try(who, c, total)
+}
+
 // release returns the units of a claim.
 func (p *pool) release(c claim) {
 	p.mu.Lock()
@@ -153,13 +161,21 @@ func (p *pool) await(ctx context.Context, who clientKey, c claim, total int64, k
 			continue
 		case ctx.Err() != nil:
 			p.endWait(w, context.Cause(ctx))
-		case waited >= waitMax || min(waited, time.Since(w.target.movedAt)) >= standstillMax:
+		case waited >= waitMax || min(waited, p.standstill(w.target)) >= standstillMax:
 			p.endWait(w, p.full)
 		}
 		p.advance(w)
 	}
 	p.waits.Observe(time.Since(begin).Seconds())
 	return w.claim, w.err
+}
+
+// standstill returns for how long the requests have made no progress for which a share waits: its own, or else those of all clients.
+func (p *pool) standstill(s *share) time.Duration {
+	if s.running == 0 && p.sentAt.After(s.movedAt) {
+		return time.Since(p.sentAt)
+	}
+	return time.Since(s.movedAt)
 }
 
 // try changes a claim to a total of units if they fit now. It passes the queue. A claim can always shrink.
@@ -200,16 +216,12 @@ func (s *share) heldWith(c claim, total int64) int64 {
 	return s.held + total
 }
 
-// isFirst reports whether no other request of the share will return units before this one has continued. Such a request may use
-// all free units.
+// isFirst reports whether no other request of the share is running. Such a request may use all free units.
 func (s *share) isFirst(c claim, isWaiting bool) bool {
-	switch {
-	case c.share != s:
-		return s.held == 0
-	case isWaiting:
-		return s.running == 0
+	if c.share == s && !isWaiting {
+		return s.running == 1
 	}
-	return s.running == 1
+	return s.running == 0
 }
 
 // makeRoom reclaims units until a claim fits, and reports whether it does.
@@ -303,18 +315,23 @@ func (p *pool) next() (*waiter, error) {
 		}
 	}()
 	var stuck *waiter
-	willMove := false
+	willMove, isPromised := false, false
 	for len(p.queue) > 0 {
 		s := p.queue[0]
 		switch w := s.first(); {
+		case isPromised && s.running > 0: // Its requests would take the free units again and again.
 		case p.fits(s, w.claim, w.total, true):
 			return w, nil
-		case !s.isFirst(w.claim, true): // It waits for its own client, and delays no other.
-			willMove = willMove || w.units > 0 && s.running > 0
-		case w.total-w.units <= p.size-p.waitersHold: // It gets the next free units, or smaller requests would always take them.
+		case s.running > 0: // It waits for its own client, and delays no other.
+			willMove = willMove || w.units > 0
+		case w.total-w.units > p.size-p.waitersHold: // Only the end of another wait can make room.
+			if w.units > 0 {
+				stuck = w
+			}
+		case w.total <= tokenBytesMax: // The pool is full.
 			return nil, nil
-		case w.units > 0:
-			stuck = w
+		default: // It gets the next free units.
+			willMove, isPromised = true, true
 		}
 		passed = append(passed, heap.Pop(&p.queue).(*share))
 	}

@@ -28,7 +28,7 @@ func newLimits(t *testing.T, cfg Config) *Limits {
 	l := New(cfg)
 	t.Cleanup(func() {
 		synctest.Wait()
-		for _, p := range append(l.work[:], l.requestMemory.pool, l.responseMemory.pool) {
+		for _, p := range append(l.work[:], l.growingBodies, l.requestMemory.pool, l.responseMemory.pool) {
 			if p.used != 0 || p.waitersHold != 0 || len(p.shares) != 0 || len(p.queue) != 0 {
 				t.Errorf("a pool still has %d units in %d shares", p.used, len(p.shares))
 			}
@@ -153,7 +153,7 @@ func TestTheLargeBodyOfANewcomerGetsTheNextFreeMemory(t *testing.T) {
 		if !startUpload(t, l, Client{Credential: "third"}, WriteMemoryMin).runs() {
 			t.Fatal("a token waits behind the large body")
 		}
-		for _, u := range flood[:9] {
+		for _, u := range flood[:10] {
 			u.Release()
 		}
 		if synctest.Wait(); !large.runs() {
@@ -234,7 +234,55 @@ func TestWaitingUploadsAbortNoneOfASlowLinkThatMoves(t *testing.T) {
 	})
 }
 
-// Bodies without a length hold memory while they wait for more.
+// The bodies arrive side by side, so all of them hold a part when they need the next one.
+func TestBodiesWithoutALengthNeverWaitForEachOtherInACircle(t *testing.T) {
+	for _, clients := range []int{1, 3, 60} {
+		for _, size := range []int64{300 << 10, 3 * mib, 10 * mib} {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLimits(t, Config{InFlightBytesMax: 21 * mib, BodyBytesMax: 10 * mib})
+				var running sync.WaitGroup
+				for i := range 60 {
+					running.Go(func() {
+						var p Permit
+						defer p.Release()
+						err := l.Admit(t.Context(), &p, Client{Credential: fmt.Sprint(i % clients)}, Cost{Memory: WriteMemoryMin}, nil)
+						for has := int64(0); err == nil && has < size; time.Sleep(10 * time.Millisecond) {
+							step := min(max(has, 16<<10), size-has)
+							err, has = p.GrowBody(t.Context(), step), has+step
+						}
+						if err != nil {
+							t.Errorf("%d clients, %d bytes: %v", clients, size, err)
+						}
+					})
+				}
+				running.Wait()
+			})
+		}
+	}
+}
+
+func TestANewcomerWaitsForTheSlowBodiesOfOthersAndDelaysNoSmallerOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: 20 * mib})
+		slow := startUpload(t, l, Client{Credential: "first"}, 9*mib)
+		startUpload(t, l, Client{Credential: "second"}, 9*mib)
+		slow.RequestMemory.BeginTransfer(new(transfer))
+		large := startUpload(t, l, bob, 4*mib)
+		if !startUpload(t, l, ann, mib).runs() {
+			t.Fatal("a body that fits waits behind a larger one")
+		}
+		for range 120 {
+			time.Sleep(stalledMin / 2)
+			slow.RequestMemory.Transferred(progressBytes)
+		}
+		slow.Release()
+		if synctest.Wait(); !large.runs() {
+			t.Fatalf("got %v while the bodies before it were arriving", large.err)
+		}
+	})
+}
+
+// A fork and a shared append hold their bodies while they wait for more.
 func TestBodiesThatWaitForEachOtherLoseOnlyOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: 7 * mib})

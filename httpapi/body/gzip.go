@@ -38,7 +38,7 @@ func isGzip(w http.ResponseWriter, r *http.Request) (bool, error) {
 
 // copyGzip is copy for a compressed body. The limit applies to the decoded bytes.
 func (rd *Reader) copyGzip(ctx context.Context, from io.Reader, permit *admit.Permit, onProgress func()) (b Body, err error) {
-	if err := permit.ClaimBody(ctx, gzipReaderBytes); err != nil {
+	if err := permit.GrowBody(ctx, gzipReaderBytes); err != nil {
 		return b, err
 	}
 	// Empty blocks decode to nothing, so the encoded bytes need a limit too. Random data grows a little.

@@ -10,6 +10,7 @@ import (
 
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/problem"
+	"mainstem/httpapi/stall"
 )
 
 // Reader reads bodies into buffers that it reuses. It is safe for concurrent use, and must not be copied.
@@ -43,14 +44,22 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if canStall {
 		permit.RequestMemory.BeginTransfer(timed)
 	}
+	// With HTTP/2, the unread bytes of a waiting body would keep all others of its connection from arriving.
+	permit.BeginBody(r.ProtoMajor < 2)
 	var b Body
+	var decoderBytes int64
 	if isGzip {
+		decoderBytes = gzipReaderBytes
 		b, err = rd.copyGzip(r.Context(), r.Body, permit, onProgress)
 	} else {
 		b, err = rd.copy(r.Context(), r.Body, r.ContentLength, permit, onProgress)
 	}
 	if canStall && !permit.RequestMemory.EndTransfer() {
 		err = problem.StalledBody
+	}
+	// Package net/http notices a disconnect only after the body. The append could then follow later ones of its writer.
+	if err == nil && permit.EndBody(decoderBytes) && stall.HasLeft(r) {
+		err = problem.BodyIncomplete
 	}
 	if err != nil || len(b.Data) == 0 {
 		rd.Recycle(&b)
@@ -108,7 +117,11 @@ func (rd *Reader) grow(ctx context.Context, b *Body, length int64, permit *admit
 		needed = max(size, length)
 	}
 	if needed > b.claimed {
-		if err := permit.ClaimBody(ctx, needed-b.claimed); err != nil {
+		claim := permit.ClaimBody
+		if length < 0 {
+			claim = permit.GrowBody
+		}
+		if err := claim(ctx, needed-b.claimed); err != nil {
 			return err
 		}
 		b.claimed = needed

@@ -40,6 +40,16 @@ func (c *conn) Acked() (n uint64) {
 	return n
 }
 
+// HasLeft implements stall.Socket.
+func (c *conn) HasLeft() (hasLeft bool) {
+	_ = control(c.TCPConn, func(fd int) error {
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		hasLeft = err == nil && info.State != unix.BPF_TCP_ESTABLISHED
+		return err
+	})
+	return hasLeft
+}
+
 func control(tcp *net.TCPConn, f func(fd int) error) error {
 	raw, err := tcp.SyscallConn()
 	if err != nil {

@@ -27,6 +27,8 @@ const (
 type Socket interface {
 	// Acked returns the number of bytes that the client has acknowledged since the connection began.
 	Acked() uint64
+	// HasLeft reports whether the client has closed the connection, also if its last bytes are unread.
+	HasLeft() bool
 }
 
 type socketKey struct{}
@@ -34,6 +36,12 @@ type socketKey struct{}
 // WithSocket returns the context for the requests of a connection.
 func WithSocket(ctx context.Context, s Socket) context.Context {
 	return context.WithValue(ctx, socketKey{}, s)
+}
+
+// HasLeft reports whether the client of a request is known to have closed its connection.
+func HasLeft(r *http.Request) bool {
+	s, ok := r.Context().Value(socketKey{}).(Socket)
+	return ok && s.HasLeft()
 }
 
 // Meter measures how long a client has received nothing.

@@ -21,6 +21,7 @@ type blockedConn struct {
 	aborted chan struct{}
 }
 
+func (c *blockedConn) HasLeft() bool { return false }
 func (c *blockedConn) Acked() uint64 { return c.acked.Load() }
 
 func (c *blockedConn) Write([]byte) (int, error) {
