@@ -129,9 +129,15 @@ func TestLogContinuesAfterCrashBetweenSegments(t *testing.T) {
 		store(t, l, last, last, 1)
 	}
 	crash(t, l)
-	// The crash happens before the metadata contains the next segment.
+	// The crash happens before the metadata contains the next segment, whose file is created only afterwards.
 	if err := os.WriteFile(filepath.Join(cfg.Dir, metaFileName), before, 0o600); err != nil {
 		t.Fatal(err)
+	}
+	segments, _ := filepath.Glob(filepath.Join(cfg.Dir, "*"+segmentSuffix)) // The pattern is valid.
+	for _, next := range segments[1:] {
+		if err := os.Remove(next); err != nil {
+			t.Fatal(err)
+		}
 	}
 	l = openTestLog(t, cfg)
 	wantEntries(t, l, 1, last)
