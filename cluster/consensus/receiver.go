@@ -139,8 +139,20 @@ func (v *receiver) handle(rpc raft.RPC) {
 			rpc.Respond(v.rejectEntries(q))
 			return
 		}
+		v.skipApplied(q)
 	}
 	v.pass(rpc)
+}
+
+// skipApplied lets this node accept a request that begins long before the end of its log. After rejectEntries, the leader
+// sends its log from the first entry on, and only an accepted request moves it forward.
+//
+// Applied entries are committed, so they equal those of the leader. Raft would reject them if a snapshot has replaced them.
+func (v *receiver) skipApplied(q *raft.AppendEntriesRequest) {
+	if applied := v.raft.AppliedIndex(); q.PrevLogEntry < applied {
+		q.Entries = q.Entries[min(applied-q.PrevLogEntry, uint64(len(q.Entries))):]
+		q.PrevLogEntry, q.PrevLogTerm = 0, 0 // Raft then compares no previous entry.
+	}
 }
 
 func (v *receiver) pass(rpc raft.RPC) {
@@ -219,6 +231,9 @@ func (v *receiver) rejectEntries(q *raft.AppendEntriesRequest) (*raft.AppendEntr
 // install lets Raft install a snapshot. It refuses one without room by closing the connections, because Raft would read
 // the whole snapshot before it responds.
 func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
+	if v.awaited == 0 && v.wanted.Load() == 0 && q.LastLogIndex < v.raft.AppliedIndex() {
+		return v.skipSnapshot(q, data)
+	}
 	withReserve, err := v.prepare(q)
 	if err != nil {
 		v.streams.hangUp()
@@ -239,6 +254,14 @@ func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raf
 		v.wanted.Store(0)
 	}
 	return a, err
+}
+
+// skipSnapshot confirms a snapshot whose entries this node has applied, so that the leader continues after it. A node gets
+// one if it has restarted after rejectEntries. Raft would replace the database by the older one.
+func (v *receiver) skipSnapshot(q *raft.InstallSnapshotRequest, data io.Reader) (*raft.InstallSnapshotResponse, error) {
+	_, readErr := io.Copy(io.Discard, data) // The sender reads the response only afterwards.
+	a, err := call[raft.AppendEntriesResponse](v, &raft.AppendEntriesRequest{RPCHeader: q.RPCHeader, Term: q.Term}, nil)
+	return &raft.InstallSnapshotResponse{RPCHeader: a.RPCHeader, Term: a.Term, Success: a.Success}, errors.Join(readErr, err)
 }
 
 func (v *receiver) recordRefusal(q *raft.InstallSnapshotRequest, cause error) {
