@@ -110,6 +110,12 @@ func (e *Engine) Globals() Globals {
 
 // CheckFiles returns an error that wraps durable.ErrGone if the database is not in its place on the disk any more.
 func (e *Engine) CheckFiles() error {
+	if in := e.current.Load(); in != nil {
+		// Of the files of Pebble, only the lock keeps its name. An instance is removed only after it was replaced.
+		if err := durable.CheckPresent(filepath.Join(in.dir, "LOCK")); err != nil && e.current.Load() == in {
+			return err
+		}
+	}
 	return durable.CheckPresent(filepath.Join(e.cfg.Dir, pointerFile))
 }
 
