@@ -41,9 +41,14 @@ func (s *Storage) checkDatabase() error {
 		return err
 	}
 	// The database of a snapshot can be ahead of its index. After a crash during the installation of one snapshot, it can thus
-	// be that of the previous one, and ahead of both. The inventory tells this from an older log.
+	// be that of the previous one, and ahead of both. The log then ends before the snapshot, or has begun again after it.
+	// The inventory tells this from an older log.
+	first, err := s.Stores.Log.FirstIndex()
+	if err != nil {
+		return err
+	}
 	index, inSnapshot, err := s.snapshots.NewestApplied()
-	if err != nil || applied <= inSnapshot || last < index && s.inventory.HasSnapshot() {
+	if err != nil || applied <= inSnapshot || (last < index || first == index+1) && s.inventory.HasSnapshot() {
 		return err
 	}
 	return durable.Corruptf(s.cfg.Dir.Log(), "the log and the snapshots end at entry %d, but the database has applied entry %d: "+

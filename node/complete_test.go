@@ -100,7 +100,11 @@ func TestDatabaseOfThePreviousSnapshotIsNoLoss(t *testing.T) {
 	receive(100, 105, true)
 	must(t, datadir.RemoveInventory(vfs.Default, cfg.Dir)) // The snapshot alone explains this database.
 	receive(102, 102, false)
-	must(t, openAndClose(dir))
+	for index := uint64(103); index <= 105; index++ { // It stops again while its log catches up.
+		s, err := node.OpenStorage(cfg)
+		must(t, err)
+		must(t, errors.Join(s.Stores.Log.StoreLog(&raft.Log{Index: index, Term: 1}), s.Close()))
+	}
 	must(t, os.RemoveAll(cfg.Dir.Snapshots()))
 	if err := openAndClose(dir); !errors.Is(err, storage.ErrCorrupt) {
 		t.Fatalf("got %v without any snapshot", err)
