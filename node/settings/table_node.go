@@ -82,7 +82,8 @@ func storageSettings(c *Config) []setting {
 			value: duration(&c.Storage.EraseGrace),
 			usage: "Time for which an erase waits for a voter that is away or behind, before the node deletes its Raft log " +
 				"with the erased data. The voter then needs a copy of the whole database. An erase waits as long for a " +
-				"copy that is on its way. Choose more than a reboot or a copy takes."},
+				"copy that is on its way. After an erase has ended a copy, later erases wait eight times as long, up to a " +
+				"day, until no member is stalled. Choose more than a reboot or a copy takes."},
 		{key: "storage.scrub_bytes_per_second", flag: "scrub-bytes-per-second", def: "4MiB",
 			value: size(&c.Scrub.BytesPerSecond, 1<<10, 1<<40),
 			usage: "Maximum number of bytes per second that the node reads from its own data to find damage. Reduce it " +
