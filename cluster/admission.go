@@ -95,7 +95,8 @@ func (a *admission) run(ctx context.Context) {
 		}
 		fix := a.advice()
 		a.waiting.Store(&Problem{Message: a.cfg.NodeID + " waits for " + missing, Fix: fix})
-		switch late := time.Since(began) >= admissionWarnTime; {
+		isAlone := a.identity.clusterID() != "" && len(a.seeds) == 0 // probably a single node that has lost its data
+		switch late := isAlone || time.Since(began) >= admissionWarnTime; {
 		case late && warnings.Allow(""):
 			a.log.Warn("this node is still not a member of a cluster", "waits_for", missing, "fix", fix)
 		case !late && notes.Allow(""):
@@ -129,7 +130,11 @@ func (a *admission) advice() string {
 			"version that supports read replicas"
 	case len(members) > 0:
 		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node"
-	case own != "", a.cfg.ReadReplica:
+	case own != "" && !a.cfg.ReadReplica:
+		return "the data directory has node.json, but no data; if this is the only node, stop it and see \"A single node has " +
+			"lost all its data\" in docs/guides/troubleshooting.md: put the folders back, restore a backup, or start with an " +
+			"empty data directory; otherwise start the members of the cluster; " + checkJoin
+	case a.cfg.ReadReplica:
 		return "start the members of the cluster; " + checkJoin
 	case slices.ContainsFunc(nodes, func(n gossip.Node) bool { return n.Expect != expect }):
 		return "restart the new nodes with the same value of --bootstrap-expect"

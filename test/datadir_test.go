@@ -1,6 +1,7 @@
 package test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -97,6 +98,9 @@ func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
 		if code := n.Exit(30 * time.Second); code != 1 || !strings.Contains(n.Log(), "was removed or replaced") {
 			t.Fatalf("without %s: got the exit code %d", path, code)
 		}
+		if strings.Contains(n.Log(), "stored on a quorum") {
+			t.Fatalf("without %s: the only node says that others have its data", path)
+		}
 		if err := os.Rename(n.Dir+"-away", path); err != nil {
 			t.Fatal(err)
 		}
@@ -104,6 +108,41 @@ func TestNodeEndsWhenItsDirectoryDisappears(t *testing.T) {
 		c.WaitReady()
 	}
 	if a, err := n.Client().Get(harness.StreamPath("s"), nil); err != nil || !strings.HasPrefix(string(a.Body), "kept") {
+		t.Fatalf("got %s, %v", a, err)
+	}
+}
+
+func TestSingleNodeWithOnlyItsIdentityNamesARemedy(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	c := harness.StartCluster(t, 1)
+	n, away := c.Nodes[0], t.TempDir()
+	if a, err := n.Client().Create("s", harness.Headers("Content-Type", text), "kept"); err != nil || a.Status != 201 {
+		t.Fatalf("create: %s, %v", a, err)
+	}
+	moveStores := func(from, to string) {
+		for _, name := range []string{"log", "stable", "database", "snapshots"} {
+			target := filepath.Join(to, name)
+			if err := errors.Join(os.RemoveAll(target), os.Rename(filepath.Join(from, name), target)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	n.Stop()
+	moveStores(n.Dir, away)
+	n.Start()
+	for began := time.Now(); !strings.Contains(n.Log(), "A single node has lost all its data"); time.Sleep(20 * time.Millisecond) {
+		if time.Since(began) > 20*time.Second {
+			t.Fatal("the log has no remedy")
+		}
+	}
+	n.Stop()
+	moveStores(away, n.Dir)
+	if err := os.Remove(filepath.Join(n.Dir, "inventory")); err != nil {
+		t.Fatal(err)
+	}
+	n.Start()
+	c.WaitReady()
+	if a, err := n.Client().Get(harness.StreamPath("s"), nil); err != nil || string(a.Body) != "kept" {
 		t.Fatalf("got %s, %v", a, err)
 	}
 }

@@ -95,7 +95,7 @@ func (s *server) close(deadline time.Time) error {
 // exit ends the process after an error that leaves data in an unknown state. It closes nothing, because
 // this could write more: the next start recovers from the state on disk as after a crash.
 func (s *server) exit(err error) {
-	s.log.Error("storage failed; the process ends; acknowledged data is stored on a quorum",
+	s.log.Error("storage failed; the process ends",
 		"err", adviseRecovery(err, s.cfg.Storage.DataDir))
 	os.Exit(1)
 }
