@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
+	"net/url"
 	"os"
 	"sync"
 	"time"
@@ -62,6 +63,7 @@ type watch struct {
 type unfinishedError struct{ error }
 
 func (e unfinishedError) Unwrap() error { return e.error }
+func (e unfinishedError) Timeout() bool { return os.IsTimeout(e.error) }
 
 // begin starts to watch an attempt with a body, and calls expire if the attempt is silent for limit. A limit of 0
 // leaves the wait for the response to the HTTP client.
@@ -94,10 +96,13 @@ func (w *watch) abandon(err error) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.isAbandoned = true
-	if w.isWatched && !w.isFinished {
-		return unfinishedError{err}
+	if !w.isWatched || w.isFinished {
+		return err
 	}
-	return err
+	if u, ok := err.(*url.Error); ok { // Callers can test for this type.
+		return &url.Error{Op: u.Op, URL: u.URL, Err: unfinishedError{u.Err}}
+	}
+	return unfinishedError{err}
 }
 
 func (w *watch) heard() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -220,6 +221,16 @@ func TestAWriterKeepsAnUploadThatMovesAndItsLease(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheErrorOfAnUploadKeepsItsType(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := roundTripFunc(func(*http.Request) (*http.Response, error) { return nil, os.ErrDeadlineExceeded }).client(t)
+		_, err := c.Append(t.Context(), "s", make([]byte, 1<<20), AppendOptions{ContentType: "application/octet-stream"})
+		if _, ok := err.(*url.Error); !ok || !os.IsTimeout(err) {
+			t.Fatalf("got %T: %v", err, err)
+		}
+	})
 }
 
 // A node takes only the beginning of a body while the request waits for memory.

@@ -134,7 +134,7 @@ type leftSocket struct{}
 func (leftSocket) Acked() uint64 { return 0 }
 func (leftSocket) HasLeft() bool { return true }
 
-func TestABodyThatCannotWaitOrWhoseClientHasLeftIsNotStored(t *testing.T) {
+func TestABodyWhoseClientHasLeftDuringItsWaitIsNotStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := blockedConsensus{came: make(chan struct{}, 3), free: make(chan struct{})}
 		s, err := httpapi.New(httpapi.Config{InFlightBytesMax: 1 << 20}, log, log, log)
@@ -148,11 +148,6 @@ func TestABodyThatCannotWaitOrWhoseClientHasLeftIsNotStored(t *testing.T) {
 		all.Go(func() { doRequest(s, post()).want(t, 204) })
 		synctest.Wait()
 		all.Go(func() { doRequest(s, post().WithContext(stall.WithSocket(t.Context(), leftSocket{}))).want(t, 400) })
-		multiplexed, begin := post(), time.Now()
-		multiplexed.ProtoMajor = 2
-		if doRequest(s, multiplexed).want(t, 503); !time.Now().Equal(begin) {
-			t.Error("a body has waited on a connection with other requests")
-		}
 		time.Sleep(time.Second)
 		close(log.free)
 		all.Wait()

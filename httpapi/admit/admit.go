@@ -32,6 +32,7 @@ type Limits struct {
 	requestMemory, responseMemory *memoryPool
 	work                          [resourceCount]*pool
 	growingBodies                 *pool // see body.go
+	multiplexedWaiters            *pool
 	largestBody                   int64
 }
 
@@ -51,6 +52,7 @@ func New(cfg Config) *Limits {
 	}
 	l.largestBody = min(cfg.BodyBytesMax+bodyOverheadBytes, cfg.InFlightBytesMax/2)
 	l.growingBodies = newPool(cfg.InFlightBytesMax-l.largestBody, nil, nil)
+	l.multiplexedWaiters = newPool(multiplexedWaitersMax, nil, nil)
 	cfg.Metrics.MustRegister(waits,
 		l.requestMemory.gauge("mainstem_in_flight_bytes", "Memory of write requests without a response."),
 		l.responseMemory.gauge("mainstem_outgoing_bytes", "Memory of response data that clients have not received yet."))

@@ -13,16 +13,25 @@ import (
 // bodyOverheadBytes is the most that a request needs besides its body: usual headers, and a decoder for gzip.
 const bodyOverheadBytes = 96 << 10
 
+// All streams of an HTTP/2 connection share one window for unread bytes. If waiting bodies filled it, the others could not arrive.
+// Each stream therefore gets a small part of the window, and only a limited number of such bodies can wait.
+const (
+	// StreamWindowBytes and ConnectionWindowBytes are for http.HTTP2Config.
+	StreamWindowBytes     = 256 << 10
+	ConnectionWindowBytes = (multiplexedWaitersMax + 16) * StreamWindowBytes
+	multiplexedWaitersMax = 80
+)
+
 // body is the state of a Permit for its request memory.
 type body struct {
-	needed     int64 // can be less than the claim until EndBody
-	growing    claim // in Limits.growingBodies
-	cannotWait bool
-	hasWaited  bool
+	needed        int64 // can be less than the claim until EndBody
+	growing       claim // in Limits.growingBodies
+	isMultiplexed bool
+	hasWaited     bool
 }
 
-// BeginBody precedes the reading of a body. Unless it can wait, a body that is larger than a token and does not fit is refused at once.
-func (p *Permit) BeginBody(canWait bool) { p.body.cannotWait = !canWait }
+// BeginBody precedes the reading of a body. isMultiplexed is true for HTTP/2.
+func (p *Permit) BeginBody(isMultiplexed bool) { p.body.isMultiplexed = isMultiplexed }
 
 // ClaimBody waits for n more bytes of RequestMemory.
 func (p *Permit) ClaimBody(ctx context.Context, n int64) error {
@@ -34,7 +43,7 @@ func (p *Permit) ClaimBody(ctx context.Context, n int64) error {
 func (p *Permit) GrowBody(ctx context.Context, n int64) error {
 	b := &p.body
 	b.needed += n
-	canHalt := b.needed > max(tokenBytesMax, p.RequestMemory.claimed) && !b.cannotWait
+	canHalt := b.needed > max(tokenBytesMax, p.RequestMemory.claimed)
 	if canHalt && !p.limits.growingBodies.tryAcquire(p.key, &b.growing, b.needed) {
 		return p.claimBody(ctx, max(b.needed, p.limits.largestBody))
 	}
@@ -48,10 +57,13 @@ func (p *Permit) claimBody(ctx context.Context, total int64) error {
 		return nil
 	case total <= tokenBytesMax:
 		return m.await(ctx, total, p.keeper)
-	case p.body.cannotWait && !m.set(total):
-		return m.pool.full
-	case p.body.cannotWait:
-		return nil
+	case p.body.isMultiplexed:
+		var window claim
+		if p.limits.multiplexedWaiters.tryAcquire(p.key, &window, 1) {
+			defer p.limits.multiplexedWaiters.release(window)
+		} else if !m.set(total) {
+			return m.pool.full
+		}
 	}
 	begin := time.Now()
 	err := m.await(ctx, total, p.keeper)
@@ -63,7 +75,7 @@ func (p *Permit) claimBody(ctx context.Context, total int64) error {
 // waited so long that its client can have given up.
 func (p *Permit) EndBody(unused int64) (hasWaited bool) {
 	p.endGrowth()
-	p.body.cannotWait = false
+	p.body.isMultiplexed = false
 	p.body.needed -= unused
 	if m := &p.RequestMemory; m.claimed > p.body.needed {
 		m.set(p.body.needed)

@@ -28,7 +28,7 @@ func newLimits(t *testing.T, cfg Config) *Limits {
 	l := New(cfg)
 	t.Cleanup(func() {
 		synctest.Wait()
-		for _, p := range append(l.work[:], l.growingBodies, l.requestMemory.pool, l.responseMemory.pool) {
+		for _, p := range append(l.work[:], l.growingBodies, l.multiplexedWaiters, l.requestMemory.pool, l.responseMemory.pool) {
 			if p.used != 0 || p.waitersHold != 0 || len(p.shares) != 0 || len(p.queue) != 0 {
 				t.Errorf("a pool still has %d units in %d shares", p.used, len(p.shares))
 			}
@@ -278,6 +278,26 @@ func TestANewcomerWaitsForTheSlowBodiesOfOthersAndDelaysNoSmallerOne(t *testing.
 		slow.Release()
 		if synctest.Wait(); !large.runs() {
 			t.Fatalf("got %v while the bodies before it were arriving", large.err)
+		}
+	})
+}
+
+func TestWaitingBodiesLeaveAPartOfTheWindowOfHTTP2(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: 4 * mib})
+		startUpload(t, l, bob, 3*mib)
+		var refused atomic.Int32
+		for _, u := range startUploads(t, l, bob, 100, 0) {
+			u.BeginBody(true)
+			go func() {
+				if u.ClaimBody(t.Context(), mib) == problem.RequestMemory {
+					refused.Add(1)
+				}
+			}()
+			synctest.Wait()
+		}
+		if refused.Load() != 40 {
+			t.Fatalf("%d bodies wait, want 60", 100-refused.Load())
 		}
 	})
 }

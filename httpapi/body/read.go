@@ -44,8 +44,7 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if canStall {
 		permit.RequestMemory.BeginTransfer(timed)
 	}
-	// With HTTP/2, the unread bytes of a waiting body would keep all others of its connection from arriving.
-	permit.BeginBody(r.ProtoMajor < 2)
+	permit.BeginBody(r.ProtoMajor > 1)
 	var b Body
 	var decoderBytes int64
 	if isGzip {

@@ -33,6 +33,7 @@ type timedBody struct {
 	received int64
 	waited   time.Duration // total duration of Read
 	chunked  bool
+	isHTTP2  bool // Its deadline also expires between two reads, while the request waits for memory.
 	complete bool
 
 	mu    sync.Mutex // guards ended, and the order of deadlines
@@ -58,7 +59,7 @@ func LimitTime(next http.Handler, pause time.Duration) http.Handler {
 			return
 		}
 		b := &timedBody{ReadCloser: r.Body, conn: conn, length: r.ContentLength, pause: pause,
-			chunked: len(r.TransferEncoding) > 0}
+			chunked: len(r.TransferEncoding) > 0, isHTTP2: r.ProtoMajor > 1}
 		if ignoresBody(r.Method) {
 			b.discard(r)
 		}
@@ -129,6 +130,8 @@ func (b *timedBody) Read(p []byte) (int, error) {
 	b.received += int64(n)
 	if err == io.EOF || b.received == b.length {
 		b.complete = true
+	}
+	if b.complete || b.isHTTP2 {
 		b.setDeadline(time.Time{})
 	}
 	return n, err

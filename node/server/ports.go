@@ -15,6 +15,7 @@ import (
 	"mainstem/cluster/gossip"
 	"mainstem/httpapi"
 	"mainstem/httpapi/adminapi"
+	"mainstem/httpapi/admit"
 	"mainstem/httpapi/asyncconn"
 	"mainstem/httpapi/body"
 	"mainstem/httpapi/connlimit"
@@ -159,9 +160,11 @@ func httpServer(c settings.Server, h http.Handler, conns *connlimit.Listener, lo
 		ReadHeaderTimeout: c.ReadHeaderTimeout,
 		IdleTimeout:       c.IdleTimeout,
 		MaxHeaderBytes:    int(c.HeaderBytesMax),
-		ConnState:         conns.Track,
-		ConnContext:       conns.ConnContext,
-		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
+		HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: admit.StreamWindowBytes,
+			MaxReceiveBufferPerConnection: admit.ConnectionWindowBytes},
+		ConnState:   conns.Track,
+		ConnContext: conns.ConnContext,
+		ErrorLog:    slog.NewLogLogger(log.Handler(), slog.LevelDebug), // of connections that clients abort
 	}
 }
 
