@@ -103,7 +103,7 @@ var (
 		Setting: "limits.max_in_flight_bytes", Metric: "mainstem_in_flight_bytes", Shared: vitals.RequestMemory,
 		What:   "this node has reached its limit for the memory of requests, and the body of this request arrived most slowly",
 		Remedy: unwritten + "try again shortly, or use another node", Guide: "limits.md#memory"})
-	Busy = perClient.add(Kind{Status: 503, Reason: "BUSY", Fixed: "20 s without progress", Metric: "mainstem_limit_wait_seconds_count",
+	Busy = perClient.add(Kind{Status: 503, Reason: "BUSY", Fixed: "20 s without progress",
 		What:   "the request has waited too long for its turn at the processors, the log or the tier",
 		Remedy: "try again shortly, or use another node", Guide: "limits.md#one-rule-for-all-clients"})
 	ResponseMemory = limits.add(Kind{Status: 503, Reason: "TOO_MUCH_OUTGOING",
