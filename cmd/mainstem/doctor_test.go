@@ -70,7 +70,7 @@ func TestDoctorAndDebugBundleOfThreeNodes(t *testing.T) {
 		nodes = append(nodes, launchWith(t, environ, "serve", "--node-id", id, "--data-dir", t.TempDir(),
 			"--addr", clients[i], "--peer-addr", peers[i], "--admin-addr", admins[i], "--gossip-addr", gossip[i],
 			"--join", strings.Join(gossip, ","), "--bootstrap-expect", expect,
-			"--shutdown-timeout", "3s", "--drain-spread", "100ms"))
+			"--shutdown-timeout", "10s", "--drain-spread", "100ms"))
 	}
 	awaitReady(t, clients...)
 	token := []string{wire.TokenVariable + "=" + diagToken}
