@@ -114,16 +114,20 @@ export class Connection {
     const { token, retrySeconds } = this.#options
     let bearer = init.keepsToken || typeof token === "string" ? credentials?.last : undefined
     let rejected: Token | undefined
+    // `fetch` hides progress. Repeated uploads that break count as moving, together for the time of a very slow link.
+    let movingMsMax = uploadMs(init.body, 1)
     for (let failures = 0, firstFailure = 0, refreshed = false; ;) {
       init.signal?.throwIfAborted()
       const node = this.#failover.current
       let retryMsMax = Infinity
+      let sentAt = 0
       let response: Response | undefined, error: unknown
       try {
         if (credentials) {
           bearer ??= await credentials.get(init.signal, rejected)
           headers.set("Authorization", `Bearer ${bearer.text}`)
         }
+        sentAt = Date.now()
         response = await this.#attempt(node, path, { ...init, headers }, failures)
       } catch (cause) {
         init.signal?.throwIfAborted()
@@ -146,6 +150,11 @@ export class Connection {
       if (response && (!isTemporary(response.status) || (await refusesLabels(headers, response)))) return response
 
       refreshed = false
+      const tookMs = Date.now() - sentAt
+      if (failures && sentAt && !response && tookMs < movingMsMax) {
+        movingMsMax -= tookMs
+        firstFailure += tookMs
+      }
       firstFailure ||= Date.now()
       const limited = status === 429
       if (!limited) this.#failover.leave(node)

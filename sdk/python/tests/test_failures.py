@@ -156,3 +156,29 @@ async def test_ends_only_an_upload_that_stalls(connect: Connect, monkeypatch: py
         (outcome,) = await asyncio.gather(sending, return_exceptions=True)
         ended.set()
     assert "timeout" in str(outcome) if stalls else outcome.status == 204
+
+
+@pytest.mark.parametrize("moves", [True, False])
+async def test_does_not_count_the_time_in_which_a_repeated_upload_moves(connect: Connect, moves: bool) -> None:
+    megabytes, attempts = 64, 0
+
+    async def receive(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        nonlocal attempts
+        await reader.readuntil(b"\r\n\r\n")
+        attempts += 1
+        if attempts == 2:
+            for _ in range(30):  # takes longer than retry_seconds
+                await asyncio.sleep(0.1)
+                await reader.readexactly(1 << 20 if moves else 0)
+        if attempts == 3:
+            for _ in range(megabytes):
+                await reader.readexactly(1 << 20)
+            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(receive, "127.0.0.1", 0) as server:
+        client = connect(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", retry_seconds=2)
+        sending = client._local.connection.send(_connection.Request("POST", "/", body=bytes(megabytes << 20)))
+        (outcome,) = await asyncio.gather(sending, return_exceptions=True)
+    assert attempts == (3 if moves else 2)
+    assert outcome.status == 204 if moves else isinstance(outcome, WrongUrlError)

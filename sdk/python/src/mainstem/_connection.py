@@ -100,22 +100,32 @@ class Response:
         return WrongUrlError(f"The response of {self.url} is not from Mainstem, or lacks headers. {URL_REMEDY}")
 
 
+@dataclass
+class _Progress:
+    """For how long the upload of an attempt has moved."""
+
+    seconds: float = 0.0
+
+
 class _Upload:
     """A body that cancels the current task if the connection takes no part of it for some seconds."""
 
-    def __init__(self, body: bytes, seconds: float) -> None:
+    def __init__(self, body: bytes, seconds: float, progress: _Progress) -> None:
         self._body = body
         self._seconds = seconds
+        self._progress = progress
         self._task = asyncio.current_task()
 
     async def __aiter__(self) -> AsyncGenerator[bytes, None]:
         assert self._task
+        began = time.monotonic()
         for start in range(0, len(self._body), _PART_BYTES):
             timer = self._task.get_loop().call_later(self._seconds, self._task.cancel)
             try:
                 yield self._body[start : start + _PART_BYTES]
             finally:
                 timer.cancel()
+            self._progress.seconds = time.monotonic() - began
 
 
 class Cluster:
@@ -229,7 +239,7 @@ class Connection:
         failures, first_failure = 0, 0.0
         token = rejected = None
         while True:
-            node = cluster.current
+            node, progress = cluster.current, _Progress()
             outcome: Response | MainstemError
             try:
                 if self._credentials:
@@ -237,7 +247,7 @@ class Connection:
                     keeps = request.keeps_token or token is not None
                     token = await self._credentials.get(keeps=keeps, is_listing=is_listing, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"
-                outcome = await self._attempt(node, request, headers, is_repeated=failures > 0)
+                outcome = await self._attempt(node, request, headers, progress, is_repeated=failures > 0)
             except (UnavailableError, WrongUrlError) as error:
                 outcome = error
             if isinstance(outcome, Response):
@@ -251,7 +261,8 @@ class Connection:
 
             rejected = None
             failures += 1
-            first_failure = first_failure or time.monotonic()
+            # The patience counts only time without progress.
+            first_failure = first_failure + progress.seconds if first_failure else time.monotonic()
             is_limited = isinstance(outcome, Response) and outcome.status == 429
             # A proxy can fail for the path of a shared request alone.
             if not is_limited and not request.is_once:
@@ -288,13 +299,15 @@ class Connection:
         return status == 401 and not is_new
 
     # An attempt is a task, so that another request can end it when it finds the node silent.
-    async def _attempt(self, node: int, request: Request, headers: Mapping[str, str], *, is_repeated: bool) -> Response:
+    async def _attempt(
+        self, node: int, request: Request, headers: Mapping[str, str], progress: _Progress, *, is_repeated: bool
+    ) -> Response:
         if self.is_closed:
             raise closed_client()
         self._session = self._session or await anext(self._lifetime)
         rate = _SLOWEST_BYTES_PER_SECOND if is_repeated else _SLOW_BYTES_PER_SECOND
         hidden_seconds = min(len(request.body), _HIDDEN_BYTES_MAX) / rate
-        attempt = self.start(self._exchange(self._session, node, request, headers, hidden_seconds))
+        attempt = self.start(self._exchange(self._session, node, request, headers, hidden_seconds, progress))
         self._attempts[attempt] = node
         try:
             await asyncio.wait([attempt])
@@ -331,6 +344,7 @@ class Connection:
         request: Request,
         headers: Mapping[str, str],
         hidden_seconds: float,
+        progress: _Progress,
     ) -> Response:
         url = self.cluster.nodes[node] + request.path
         silence = min(request.silence_seconds, self.cluster.silence())
@@ -338,7 +352,7 @@ class Connection:
         read_seconds = LIVE_SILENCE_SECONDS if request.is_live else silence + hidden_seconds
         body: bytes | _Upload = request.body
         if len(request.body) > _PART_BYTES:
-            body = _Upload(request.body, read_seconds)
+            body = _Upload(request.body, read_seconds, progress)
             headers = {**headers, "Content-Length": str(len(request.body))}
         # A position redirects. The redirect of a write could turn it into a GET, whose success would be false.
         raw = await session.request(
