@@ -54,15 +54,16 @@ func goTests(t *testing.T, p pair) attempt {
 			tests := slices.DeleteFunc(slices.Clone(pkg.kept), func(test string) bool {
 				return len(names) > 0 && !slices.Contains(names, pkg.name+"."+test)
 			})
+			subject := filepath.Base(pkg.subject)
 			for _, r := range runGoTests(command(dir, filepath.Join(dir, pkg.name)), tests) {
-				results = append(results, result{pkg.name + "." + r.Name, r.Outcome, r.Text})
+				results = append(results, result{pkg.name + "." + r.Name, r.Outcome, r.Text, subject})
 			}
 			for _, test := range pkg.excluded {
-				results = append(results, result{Name: pkg.name + "." + test, Outcome: "excluded"})
+				results = append(results, result{Name: pkg.name + "." + test, Outcome: "excluded", Package: subject})
 			}
 		}
 		return results
-	})
+	}, publicPackages...)
 }
 
 // runGoTests runs tests of a compiled package. A test that does not pass has failed, also if another one has panicked.

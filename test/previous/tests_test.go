@@ -1,11 +1,14 @@
 package previous
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,10 +21,13 @@ const fails = "fails"
 var goTestForm = regexp.MustCompile(`(?m)^func (Test\w+)`)
 
 // result is the end of a test of the release. Its outcome is passed, failed, or excluded by a rule.
-type result struct{ Name, Outcome, Text string }
+type result struct {
+	Name, Outcome, Text string
+	Package             string // only in a suite with several packages
+}
 
 // attemptOf returns the attempt for a function that runs the tests with some names, or all if there are none.
-func attemptOf(t *testing.T, run func(names []string) []result) attempt {
+func attemptOf(t *testing.T, run func(names []string) []result, packages ...string) attempt {
 	isFirst := true
 	return func(doubted []string) map[string]string {
 		if !isFirst && len(doubted) == 0 {
@@ -31,10 +37,9 @@ func attemptOf(t *testing.T, run func(names []string) []result) attempt {
 		for _, difference := range doubted {
 			names = append(names, strings.TrimSuffix(difference, ": "+fails))
 		}
-		failures, ran, excluded := map[string]string{}, map[string]bool{}, 0
-		for _, r := range run(names) {
+		failures, ran, results := map[string]string{}, map[string]bool{}, run(names)
+		for _, r := range results {
 			if r.Outcome == "excluded" {
-				excluded++
 				continue
 			}
 			ran[r.Name] = true
@@ -42,9 +47,9 @@ func attemptOf(t *testing.T, run func(names []string) []result) attempt {
 				failures[r.Name+": "+fails] = r.Text
 			}
 		}
-		t.Logf("%d tests ran, %d are excluded, and these failed: %q", len(ran), excluded, keys(failures))
-		if isFirst && len(ran) <= excluded {
-			t.Fatal("the rule that selects the tests does not suit this release: it must keep most of them")
+		t.Logf("%d of %d tests ran, and these failed: %q", len(ran), len(results), keys(failures))
+		if err := checkSelection(results, packages); isFirst && err != nil {
+			t.Fatalf("the rule that selects the tests does not suit this release: %v", err)
 		}
 		for _, name := range names {
 			if !ran[name] {
@@ -53,6 +58,45 @@ func attemptOf(t *testing.T, run func(names []string) []result) attempt {
 		}
 		isFirst = false
 		return failures
+	}
+}
+
+// checkSelection returns an error unless most tests of each package have run.
+func checkSelection(results []result, packages []string) error {
+	if len(packages) == 0 {
+		packages = []string{""}
+	}
+	for _, pkg := range packages {
+		ran, excluded := 0, 0
+		for _, r := range results {
+			switch {
+			case r.Package != pkg:
+			case r.Outcome == "excluded":
+				excluded++
+			default:
+				ran++
+			}
+		}
+		if ran <= excluded {
+			return fmt.Errorf("it must keep most tests of %s, but keeps %d and excludes %d", cmp.Or(pkg, "the suite"), ran, excluded)
+		}
+	}
+	return nil
+}
+
+func TestEachPackageMustKeepMostOfItsTests(t *testing.T) {
+	client := slices.Repeat([]result{{Package: "client", Outcome: "passed"}}, 10)
+	kept, excluded := result{Package: "embed", Outcome: "failed"}, result{Package: "embed", Outcome: "excluded"}
+	for name, c := range map[string]struct {
+		embed   []result
+		isValid bool
+	}{
+		"most": {[]result{kept, kept, excluded}, true}, "half": {[]result{kept, excluded}, false},
+		"all excluded": {[]result{excluded}, false}, "no tests": {nil, false},
+	} {
+		if err := checkSelection(slices.Concat(client, c.embed), publicPackages); (err == nil) != c.isValid {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }
 
@@ -127,7 +171,7 @@ func exampleTests(t *testing.T, p pair) attempt {
 			if !strings.Contains(name, "/") {
 				tests = append(tests, name)
 			} else if output, err := command(dir, tsc, "--project", name).CombinedOutput(); err != nil {
-				results = append(results, result{name, "failed", string(output)})
+				results = append(results, result{Name: name, Outcome: "failed", Text: string(output)})
 			} else {
 				results = append(results, result{Name: name, Outcome: "passed"})
 			}

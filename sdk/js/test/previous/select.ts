@@ -107,8 +107,19 @@ function skipTests(statements: readonly ts.Statement[], inner: Set<string>): Edi
     const own = new Set(inner)
     const edits = skipTests(last.body.statements, own)
     const isAffected = last.body.statements.some((one) => isHook(one) && uses(one, own))
-    return isAffected ? [{ node: call.expression, text: "describe.skip" }] : edits
+    if (!isAffected) return edits
+    // The tests of a skipped suite would have no results, so each gets a skipped one in its place.
+    const skipped = testsIn(last.body).map((test) => `it.skip(${JSON.stringify(test.arguments[0]?.getText())})`)
+    return [skipped.length ? { node: last.body, text: `{ ${skipped.join("; ")} }` } : { node: call.expression, text: "describe.skip" }]
   })
+}
+
+/** Returns the calls that declare tests. One in a loop appears once. */
+function testsIn(node: ts.Node): ts.CallExpression[] {
+  if (ts.isCallExpression(node) && /^it(\.\w+)?$/.test(node.expression.getText())) return [node]
+  const tests: ts.CallExpression[] = []
+  node.forEachChild((child) => void tests.push(...testsIn(child)))
+  return tests
 }
 
 function callOf(node: ts.Statement): ts.CallExpression | undefined {
