@@ -142,6 +142,17 @@ func endingReads(s *session) {
 	s.note("events that end", withoutKeepAlives(reader.toEnd().lines()))
 }
 
+// readsOfOneUser take more than a quarter of the live readers of a node.
+func readsOfOneUser(s *session) {
+	s.serveWithAccessControl("--max-live-readers=8")
+	s.token = jwt(userClaims)
+	s.prepare("PUT users/ann/chat", asJSON, "1")
+	follow := func() *events { return s.follow("GET users/ann/chat?offset=-1&live=sse", "", "").await("control", 1) }
+	follow()
+	follow()
+	s.note("third of eight readers", follow().lines())
+}
+
 func followFolder(s *session, kind string, pause func(*events)) {
 	s.prepare("PUT folder/a", asJSON, "1")
 	reader := s.follow("GET /v1/streams?prefix=folder/&live=sse", "", "").await("listing", 1)

@@ -44,9 +44,10 @@ var suites = []suite{
 	{"python", harness.Waiting, pythonTests},
 	{"go", harness.Waiting, goTests},
 	{"examples", harness.Busy, exampleTests},
-	{"requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests)},
+	{"requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests,
+		requestsToFullFolder, requestsOfOtherPages)},
 	{"commands", harness.Waiting, replay(commands, defaults)},
-	{"live", harness.Waiting, replay(pausedReads, silentReads, endingReads)},
+	{"live", harness.Waiting, replay(pausedReads, silentReads, endingReads, readsOfOneUser)},
 	{"container", harness.Busy, replay(loadOfBackend, loadOfUser, loadOfAnonymous)},
 }
 

@@ -52,6 +52,8 @@ func writesAndReads(s *session) {
 	s.send("read with a tag", "GET text?offset=-1", "If-None-Match: "+tag, "")
 	s.get("read without an offset", "text")
 	s.get("read from an offset", "text?offset="+first)
+	incarnation, _, _ := strings.Cut(first, "_")
+	s.get("read from an offset plus 1", fmt.Sprintf("text?offset=%s_%016d", incarnation, len("one\n")+1))
 	s.get("read from the tail", "text?offset="+tail)
 	s.get("read from now", "text?offset=now")
 	s.get("read from an invalid offset", "text?offset=x")
@@ -80,6 +82,8 @@ func writesAndReads(s *session) {
 	s.prepare("PUT prose", asText, prose(100<<10))
 	s.send("read with gzip", "GET prose?offset=-1", "Accept-Encoding: gzip", "")
 	s.send("read as a browser", "GET prose?offset=-1", "Accept-Encoding: gzip, deflate, br, zstd", "")
+	s.prepare("PUT binary", asBinary, prose(100<<10))
+	s.send("binary read as a browser", "GET binary?offset=-1", "Accept-Encoding: gzip, deflate, br, zstd", "")
 }
 
 func producersAndConditions(s *session) {
@@ -146,6 +150,28 @@ func lifetimesAndLabels(s *session) {
 	s.prepare("GET leased?live=long-poll&offset="+tail, "", "")
 	s.get("read after the lease", "leased?offset=-1")
 	s.send("append after the lease", "POST leased", asJSON, "2")
+
+	s.prepare("PUT failed", asJSON+"Stream-Lease: 3600", "1")
+	s.prepare("POST failed", "Stream-Closed: true | Stream-Close-Reason: lease_expired", "")
+	s.send("head after a failed writer", "HEAD failed", "", "")
+}
+
+func requestsToFullFolder(s *session) {
+	s.serve("--config=" + writeFile(s.t, filepath.Join(s.dir, "quotas.toml"),
+		"[[streams.quotas]]\nfolders = \"*/\"\nmax_bytes = 4000\n"))
+	s.prepare("PUT full/a", asText, strings.Repeat("x", 3200))
+	s.send("append to a full folder", "POST full/a", asText, strings.Repeat("x", 900))
+	s.send("close with labels in a full folder", "POST full/a", "Stream-Closed: true | Stream-Labels: error="+strings.Repeat("x", 900), "")
+}
+
+// requestsOfOtherPages come from a page that may read, but not write.
+func requestsOfOtherPages(s *session) {
+	const page = asJSON + "Origin: https://blog.example.com | Sec-Fetch-Site: cross-site"
+	s.serve("--config=" + writeFile(s.t, filepath.Join(s.dir, "origins.toml"), "[http]\ncors_origins = []\n"))
+	s.prepare("PUT public", asJSON+"Stream-Closed: true", "1")
+	ticket := s.send("read of another page", "GET public?offset=-1&ticket=new", page, "").Header.Get("Stream-Ticket")
+	s.send("shared read of another page", "POST /v1/reads", page, fmt.Sprintf(`[{"stream":"public","offset":"-1","ticket":%q}]`, ticket))
+	s.send("creation of another page", "PUT other", page, "")
 }
 
 func folderRequests(s *session) {
@@ -210,10 +236,13 @@ func accessRequests(s *session) {
 		s.get("list of "+client.name, "/v1/streams?prefix=users/&delimiter=/")
 	}
 	s.get("token in the query", "users/ann/chat?offset=-1&token="+jwt(pageClaims))
+	s.token = jwt(userClaims)
+	s.send("ticket of a user", "POST users/ann/chat",
+		asJSON+"Producer-Id: p | Producer-Epoch: 0 | Producer-Seq: 0 | Stream-Ticket: new", "3")
 }
 
 // serveWithAccessControl starts a node that accepts the results of jwt, and the API key that it returns.
-func (s *session) serveWithAccessControl() (key string) {
+func (s *session) serveWithAccessControl(args ...string) (key string) {
 	output, _ := s.execute("", "auth", "new-key", "--json", "--name=app", "--scopes=read,append,create,delete", "--streams=**")
 	var created struct{ Key, Entry string }
 	if err := json.Unmarshal(output, &created); err != nil {
@@ -222,13 +251,14 @@ func (s *session) serveWithAccessControl() (key string) {
 	keys := writeFile(s.t, filepath.Join(s.dir, "keys.toml"), created.Entry)
 	keySet := writeFile(s.t, filepath.Join(s.dir, "jwks.json"),
 		fmt.Sprintf(`{"keys":[{"kty":"oct","alg":"HS256","k":%q}]}`, base64.RawURLEncoding.EncodeToString([]byte(secret))))
-	s.serve("--auth-keys="+keys, "--config="+writeFile(s.t, filepath.Join(s.dir, "access.toml"), fmt.Sprintf(`[auth.jwt]
+	config := writeFile(s.t, filepath.Join(s.dir, "access.toml"), fmt.Sprintf(`[auth.jwt]
 jwks_path = %q
 algorithms = ["HS256"]
 [[auth.jwt.grants]]
 streams = ["users/{sub}/**"]
 scopes = ["read", "append", "create", "delete"]
-`, keySet)))
+`, keySet))
+	s.serve(append(args, "--auth-keys="+keys, "--config="+config)...)
 	return created.Key
 }
 
