@@ -176,6 +176,9 @@ func TestEachWaitEnds(t *testing.T) {
 		next := 0
 		for begin := time.Now(); time.Since(begin)+standstillMax < waitMax; next++ { // The queue moves slowly.
 			time.Sleep(standstillMax - time.Second)
+			if !all[next].runs() {
+				t.Fatalf("request %d has not got its turn", next)
+			}
 			all[next].Release()
 		}
 		if synctest.Wait(); all[98].ended.Load() {

@@ -50,8 +50,9 @@ async def show(chats: Chats, folder: str, id: str) -> dict[str, Any]:
 
 
 async def events_of(chats: Chats, chat: str, id: str, last: str | None = None) -> str:
-    """Returns the response for a job without its comments, which depend on the time."""
-    return "".join([part.decode() async for part in await chats.response(chat, id, last) if part[:1] != b":"])
+    """Returns the response for a job without its keep-alives, which depend on the time."""
+    parts = [part.decode() async for part in await chats.response(chat, id, last)]
+    return "".join(part for part in parts if not part.endswith(": keep-alive\n"))
 
 
 async def store_chats(app: Application) -> None:
