@@ -126,11 +126,13 @@ func (s *keptSegments) load() error {
 // keys of the other bodies after a sweep has removed their file.
 func (s *keptSegments) checkPresent(files []raftlog.SegmentID) error {
 	newLive := sync.OnceValues(func() (liveBodies, error) { return newLiveBodies(s.db) })
-	for id, found := (raftlog.SegmentID{}), true; ; {
-		var err error
-		if id, found, err = nextSegment(s.db, id); err != nil || !found {
+	var id raftlog.SegmentID
+	for {
+		next, found, err := nextSegment(s.db, id)
+		if err != nil || !found {
 			return err
 		}
+		id = next
 		if _, isPresent := slices.BinarySearchFunc(files, id, func(a, b raftlog.SegmentID) int { return bytes.Compare(a[:], b[:]) }); isPresent {
 			continue
 		}

@@ -22,7 +22,7 @@ import (
 
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
 const (
-	switchesMax    = 4 // to the connection, to Raft, to the state machine, and back to the connection
+	switchesMax    = 6 // to the connection, to the batch, to Raft, to the state machine, and back through the batch
 	allocationsMax = 75
 )
 
@@ -99,7 +99,8 @@ func switchesBetweenFsyncs(t *testing.T, trace []byte) (counts []int) {
 		switch line, stack, _ := strings.Cut(event, "\n"); {
 		case isSwitch.MatchString(line):
 			count++
-		case strings.Contains(line, "Running->Syscall") && strings.Contains(stack, "raftlog.(*segmentFile).Sync"):
+		case strings.Contains(line, "Running->Syscall") && strings.Contains(stack, "raftlog.(*segmentFile).Sync") &&
+			!strings.Contains(stack, "Watched.Check"): // Sync also checks the name of its file.
 			counts, count = append(counts, count), 0
 		}
 	}

@@ -54,8 +54,8 @@ func (had content) lossesIn(dir datadir.Dir, has content, first uint64) (losses 
 	case had.Log.Log != 0 && has.Log.Log != had.Log.Log:
 		lost(dir.Log(), "it is not the Raft log that this node has written")
 	case has.Log.Before(had.Log):
-		lost(dir.Log(), "it is an older copy, or its last segment is missing or damaged: it ends at entry %d, but the node has "+
-			"acknowledged entry %d", has.Log.Last, had.Log.Last)
+		lost(dir.Log(), "it is an older copy, or its last segment %s is missing or damaged: it ends at entry %d, but the node has "+
+			"acknowledged entry %d", raftlog.LastSegment(dir.Log()), has.Log.Last, had.Log.Last)
 	}
 	if has.Writes < had.Writes {
 		lost(dir.Stable(), "it is missing or an older copy: it has %d writes, but %d were completed, so the vote of this node "+

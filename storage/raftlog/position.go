@@ -50,6 +50,15 @@ func ReadPosition(dir string) (p Position, first uint64, err error) {
 	return p, first, err
 }
 
+// LastSegment returns the name of the last segment that a log lists, for a message. It is "" if there is none.
+func LastSegment(dir string) string {
+	m, err := readMetaFile(vfs.Default, dir)
+	if err != nil || len(m.state.WAL.Segments) == 0 {
+		return ""
+	}
+	return segment.FileName(m.state.WAL.Segments[len(m.state.WAL.Segments)-1])
+}
+
 func countEntries(path string) (n uint64, err error) {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {

@@ -115,7 +115,8 @@ func (p pair) stage(t *testing.T, installed ...string) string {
 }
 
 func javaScriptTests(t *testing.T, p pair) attempt {
-	sdk, tools := filepath.Join(p.stage(t, "sdk/js/node_modules"), "sdk/js"), filepath.Join(harness.Root(t), "sdk/js")
+	staged := p.stage(t, "sdk/js/node_modules", "sdk/js/test/runtimes/node_modules")
+	sdk, tools := filepath.Join(staged, "sdk/js"), filepath.Join(harness.Root(t), "sdk/js")
 	node := strings.TrimSpace(mustRun(t, tools, "./setup.sh", "node"))
 	mustRun(t, sdk, "cp", "-R", filepath.Join(p.current.source, "sdk/js/src"), "today")
 	mustRun(t, sdk, node, filepath.Join(tools, "test/previous/select.ts"), ".")
