@@ -102,6 +102,8 @@ type keptParts struct {
 	parts   []appendPart
 }
 
+func (k keptParts) HasLeft() bool { return k.request.HasLeft() }
+
 func (k keptParts) KeepAlive() {
 	for i := range k.parts {
 		if cmd, incarnation, err := k.request.parseSender(&k.parts[i]); err == nil {

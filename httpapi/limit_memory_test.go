@@ -18,6 +18,7 @@ import (
 
 	"mainstem/httpapi"
 	"mainstem/httpapi/body"
+	"mainstem/httpapi/problem"
 	"mainstem/httpapi/stall"
 	"mainstem/stream"
 )
@@ -147,7 +148,9 @@ func TestABodyWhoseClientHasLeftDuringItsWaitIsNotStored(t *testing.T) {
 		var all sync.WaitGroup
 		all.Go(func() { doRequest(s, post()).want(t, 204) })
 		synctest.Wait()
-		all.Go(func() { doRequest(s, post().WithContext(stall.WithSocket(t.Context(), leftSocket{}))).want(t, 400) })
+		all.Go(func() {
+			doRequest(s, post().WithContext(stall.WithSocket(t.Context(), leftSocket{}))).want(t, problem.Cancelled.Status)
+		})
 		time.Sleep(time.Second)
 		close(log.free)
 		all.Wait()

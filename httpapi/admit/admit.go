@@ -67,8 +67,13 @@ type Cost struct {
 	Memory        int64 // of a write without its body, see WriteMemory
 }
 
-// Keeper is a request whose sender must not seem dead while the request waits.
-type Keeper interface{ KeepAlive() }
+// Keeper looks after a request while it waits.
+type Keeper interface {
+	// KeepAlive renews the lease of the sender.
+	KeepAlive()
+	// HasLeft reports whether the client has disconnected. The context of a request with an unread body does not show that.
+	HasLeft() bool
+}
 
 // Permit is what one request holds of the limits. Only one goroutine at a time uses it. The zero value is the permit
 // of a request without limits, which may claim no memory.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/httpapi/problem"
 )
 
 const (
@@ -147,12 +149,14 @@ func (p *pool) await(ctx context.Context, who clientKey, c claim, total int64, k
 	defer ticker.Stop()
 	for w.place != nil {
 		p.mu.Unlock()
+		hasLeft := false
 		select {
 		case <-w.done:
 		case <-ctx.Done():
 		case <-ticker.C:
 			if keeper != nil {
 				keeper.KeepAlive()
+				hasLeft = keeper.HasLeft()
 			}
 		}
 		p.mu.Lock()
@@ -161,6 +165,8 @@ func (p *pool) await(ctx context.Context, who clientKey, c claim, total int64, k
 			continue
 		case ctx.Err() != nil:
 			p.endWait(w, context.Cause(ctx))
+		case hasLeft:
+			p.endWait(w, problem.Cancelled)
 		case waited >= waitMax || min(waited, p.standstill(w.target)) >= standstillMax:
 			p.endWait(w, p.full)
 		}

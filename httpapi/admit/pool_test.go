@@ -404,11 +404,16 @@ func TestTheClientWithLeastGetsTheNextTurn(t *testing.T) {
 	})
 }
 
-type countingKeeper struct{ calls atomic.Int32 }
+type countingKeeper struct {
+	calls       atomic.Int32
+	leavesAfter int32
+}
+
+func (k *countingKeeper) HasLeft() bool { return k.calls.Load() == k.leavesAfter }
 
 func (k *countingKeeper) KeepAlive() { k.calls.Add(1) }
 
-func TestAWaitingWriteKeepsItsLease(t *testing.T) {
+func TestAWaitingWriteKeepsItsLeaseUntilItsClientLeaves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: 4 * mib})
 		startUpload(t, l, bob, 3*mib)
@@ -417,6 +422,24 @@ func TestAWaitingWriteKeepsItsLease(t *testing.T) {
 		_ = l.Admit(t.Context(), &p, bob, Cost{Memory: 3 * mib}, &keeper)
 		if got, want := keeper.calls.Load(), int32(standstillMax/waitTick); got != want {
 			t.Fatalf("got %d renewals, want %d", got, want)
+		}
+		leaving := countingKeeper{leavesAfter: 3}
+		if err := l.Admit(t.Context(), new(Permit), bob, Cost{Memory: 3 * mib}, &leaving); err != problem.Cancelled || leaving.calls.Load() != 3 {
+			t.Fatalf("got %v after %d renewals for a client that has left", err, leaving.calls.Load())
+		}
+	})
+}
+
+func TestACommandCountsUntilItsEndAlsoIfItsClientLeaves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{})
+		ctx, leave := context.WithCancel(t.Context())
+		_, err := Submit(ctx, &startUpload(t, l, bob, 0).Permit, mib, func(ctx context.Context) (any, error) {
+			leave()
+			return nil, ctx.Err()
+		})
+		if err != nil {
+			t.Fatal(err)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func newWorkPools(waits *prometheus.HistogramVec) (pools [resourceCount]*pool) {
 		Read:      {"reads", sizeFor(max(8, int64(runtime.GOMAXPROCS(0))))},
 		Scan:      {"scans", sizeFor(2)}, // Each can need 10 MB.
 		Compute:   {"compute", int64(ComputeTurns())},
-		logBytes:  {"log", sizeFor(24 << 20)},
+		logBytes:  {"log", sizeFor(12 << 20)},
 		tierBytes: {"tier", 256 << 20}, // what the tier loads at once
 	} {
 		pools[resource] = newPool(p.size, problem.Busy, waits.WithLabelValues(p.name))
@@ -70,9 +70,15 @@ func Load[T any](ctx context.Context, p *Permit, n int64, load func() (T, error)
 	return use(ctx, p, tierBytes, max(n, loadBytesMin), load)
 }
 
-// Submit runs the proposal of a command with n bytes of data.
-func Submit[T any](ctx context.Context, p *Permit, n int64, submit func() (T, error)) (T, error) {
-	return use(ctx, p, logBytes, commandBytes+n, submit)
+// Submit runs the proposal of a command with n bytes of data. The context of submit does not end when the client leaves. A client
+// could otherwise fill the log with abandoned commands that count for nobody.
+func Submit[T any](ctx context.Context, p *Permit, n int64, submit func(context.Context) (T, error)) (T, error) {
+	return use(ctx, p, logBytes, commandBytes+n, func() (T, error) {
+		if ctx.Done() == nil || ctx.Err() != nil {
+			return submit(ctx)
+		}
+		return submit(context.WithoutCancel(ctx))
+	})
 }
 
 func use[T any](ctx context.Context, p *Permit, resource Resource, n int64, work func() (T, error)) (result T, err error) {

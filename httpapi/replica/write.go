@@ -119,7 +119,7 @@ func (r *Replica) Erase(ctx context.Context, name stream.Name) (stream.Outcome, 
 
 // propose sends a command to the log, as soon as the client has its share of the log.
 func (w *write) propose(ctx context.Context, cmd stream.Command, dataBytes uint64) (stream.Outcome, error) {
-	return admit.Submit(ctx, w.Permit, int64(dataBytes), func() (stream.Outcome, error) {
+	return admit.Submit(ctx, w.Permit, int64(dataBytes), func(ctx context.Context) (stream.Outcome, error) {
 		w.IsAnnounced = false
 		if w.Timing == nil {
 			return w.replica.Submit(ctx, cmd)
@@ -220,7 +220,9 @@ func (w *write) handleRejection(ctx context.Context, rejection *stream.Rejection
 	r := w.replica
 	switch rejection.Code {
 	case stream.EraseUnfinished:
-		return admit.Submit(ctx, w.Permit, admit.BulkBytes, func() (stream.Outcome, error) { return r.finishErase(ctx, rejection) })
+		return admit.Submit(ctx, w.Permit, admit.BulkBytes, func(ctx context.Context) (stream.Outcome, error) {
+			return r.finishErase(ctx, rejection)
+		})
 	case stream.ProducerFenced:
 		r.metrics.producerFenced.Inc()
 	case stream.ContentTypeMismatch:

@@ -207,6 +207,5 @@ func (c *Context) RefuseCondition() error {
 
 // InBulk runs the proposal of commands that can change many streams.
 func InBulk[T any](c *Context, submit func(context.Context) (T, error)) (T, error) {
-	ctx := c.Ctx()
-	return admit.Submit(ctx, &c.Permit, admit.BulkBytes, func() (T, error) { return submit(ctx) })
+	return admit.Submit(c.Ctx(), &c.Permit, admit.BulkBytes, submit)
 }

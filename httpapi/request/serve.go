@@ -17,6 +17,7 @@ import (
 	"mainstem/httpapi/body"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/replica"
+	"mainstem/httpapi/stall"
 	"mainstem/internal/cors"
 )
 
@@ -101,6 +102,9 @@ func (c *Context) KeepAlive() {
 		c.route.KeepAlive(c)
 	}
 }
+
+// HasLeft implements admit.Keeper.
+func (c *Context) HasLeft() bool { return stall.HasLeft(c.request) }
 
 // serve has the steps up to the handler. The client is authenticated first, so that unknown clients get no
 // information, not even about errors in their requests. The limits precede the permissions, whose check can read the
