@@ -263,25 +263,7 @@ func (r *Reader) release() {
 }
 
 // holderRanking is a heap. The first holder has the most places.
-type holderRanking []*holder
+type holderRanking = indexedHeap[*holder]
 
-func (q holderRanking) Len() int           { return len(q) }
-func (q holderRanking) Less(i, j int) bool { return q[i].count > q[j].count }
-
-func (q holderRanking) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i, j
-}
-
-func (q *holderRanking) Push(x any) {
-	h := x.(*holder)
-	h.index = len(*q)
-	*q = append(*q, h)
-}
-
-func (q *holderRanking) Pop() any {
-	last := len(*q) - 1
-	h := (*q)[last]
-	(*q)[last], *q = nil, (*q)[:last]
-	return h
-}
+func (h *holder) precedes(other *holder) bool { return h.count > other.count }
+func (h *holder) setIndex(i int)              { h.index = i }

@@ -385,31 +385,13 @@ func (p *pool) reorder(s *share) {
 }
 
 // shareQueue is a heap of the shares with waiters. The first one has the lowest rank, or else has waited longest.
-type shareQueue []*share
+type shareQueue = indexedHeap[*share]
 
-func (q shareQueue) Len() int { return len(q) }
-
-func (q shareQueue) Less(i, j int) bool {
-	if q[i].rank != q[j].rank {
-		return q[i].rank < q[j].rank
+func (s *share) precedes(other *share) bool {
+	if s.rank != other.rank {
+		return s.rank < other.rank
 	}
-	return q[i].first().arrival < q[j].first().arrival
+	return s.first().arrival < other.first().arrival
 }
 
-func (q shareQueue) Swap(i, j int) {
-	q[i], q[j] = q[j], q[i]
-	q[i].index, q[j].index = i, j
-}
-
-func (q *shareQueue) Push(x any) {
-	s := x.(*share)
-	s.index = len(*q)
-	*q = append(*q, s)
-}
-
-func (q *shareQueue) Pop() any {
-	last := len(*q) - 1
-	s := (*q)[last]
-	(*q)[last], *q, s.index = nil, (*q)[:last], -1
-	return s
-}
+func (s *share) setIndex(i int) { s.index = i }
