@@ -6,6 +6,7 @@ import { path } from "../../names.ts"
 import { noop } from "../../streams.ts"
 import { incompleteText } from "../shared.ts"
 import { isFields, typeOf } from "./formats.ts"
+import { KeptEvents, type RunEvent } from "./kept-events.ts"
 import type { Log, Outcome } from "./log.ts"
 import { dropWaiting } from "./tree.ts"
 
@@ -13,32 +14,24 @@ export const format = "ai-sdk"
 export const abortChunk: UIMessageChunk = { type: "abort" }
 export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
 
-// For each type of delta: the field with the ID of its part, and the one with its text.
-const deltas = new Map<string, [string, string]>([
-  ["text-delta", ["id", "delta"]],
-  ["reasoning-delta", ["id", "delta"]],
-  ["tool-input-delta", ["toolCallId", "inputTextDelta"]],
-  ["TEXT_MESSAGE_CONTENT", ["messageId", "delta"]],
-  ["REASONING_MESSAGE_CONTENT", ["messageId", "delta"]],
-  ["TOOL_CALL_ARGS", ["toolCallId", "delta"]],
-])
-
-/** The events of a run with their deltas joined. */
+/** The events that the end of a run keeps. */
 export class Events {
-  readonly list: (string | Record<string, unknown>)[] = []
   /** A retention has removed the first records of the stream. */
   lacksBeginning = false
   // A run in another format has begun, and is not complete.
   #lacksEnd = false
+  #kept = new KeptEvents()
+
+  get list(): RunEvent[] {
+    return this.#kept.list
+  }
 
   /** Takes over a record of the stream of a run. */
   add(record: unknown): void {
-    const [control, last] = [controlOf(record), this.list.at(-1)]
-    if (control === "attempt") this.list.length = 0
+    const control = controlOf(record)
+    if (control === "attempt") this.#kept = new KeptEvents()
     else if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
-    else if (typeof record === "string" && typeof last === "string") this.list.splice(-1, 1, last + record)
-    else if (typeof record === "string") this.list.push(record)
-    else if (isFields(record) && !control && !(isFields(last) && appendDelta(last, record))) this.list.push(record)
+    else if (typeof record === "string" || (isFields(record) && !control)) this.#kept.add(record)
   }
 
   ofType(...types: string[]): Record<string, unknown>[] {
@@ -156,15 +149,4 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
 export function lacksRoom(error: unknown): boolean {
   const { status } = error as MainstemError
   return status === 413 || status === 507
-}
-
-function appendDelta(to: Record<string, unknown>, event: Record<string, unknown>): boolean {
-  const fields = to.type === event.type && deltas.get(typeOf(event))
-  if (!fields) return false
-  const [id, text] = fields
-  const [before, delta] = [to[text], event[text]]
-  if (to[id] !== event[id] || typeof before !== "string" || typeof delta !== "string") return false
-  to[text] = before + delta
-  if (event.providerMetadata) to.providerMetadata = event.providerMetadata
-  return true
 }

@@ -1,6 +1,5 @@
 """The events of a run: in its own stream while it runs, and afterwards in the log."""
 
-import itertools
 import re
 from contextlib import suppress
 from typing import Any, Literal
@@ -8,6 +7,7 @@ from typing import Any, Literal
 from .._client import Mainstem
 from .._names import path
 from ..errors import MainstemError, NotFoundError
+from .kept_events import KeptEvents
 from .log import Json, Log, present
 from .tree import drop_waiting
 
@@ -20,44 +20,31 @@ FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its 
 ATTEMPT = {"mainstem": "attempt"}
 COMPLETE = {"mainstem": "complete"}
 
-# For each type of delta: the field with the ID of its part, and the one with its text.
-_DELTAS = {
-    "text-delta": ("id", "delta"),
-    "reasoning-delta": ("id", "delta"),
-    "tool-input-delta": ("toolCallId", "inputTextDelta"),
-    "TEXT_MESSAGE_CONTENT": ("messageId", "delta"),
-    "REASONING_MESSAGE_CONTENT": ("messageId", "delta"),
-    "TOOL_CALL_ARGS": ("toolCallId", "delta"),
-}
-
 
 class Events:
-    """The events of a run with their deltas joined."""
+    """The events that the end of a run keeps."""
 
     def __init__(self) -> None:
         self.lacks_beginning = False
         """A retention has removed the first messages of the stream."""
-        self._events: list[Any] = []
+        self._kept = KeptEvents()
         self._lacks_end = False
 
     def add(self, record: object) -> None:
         """Takes over a message of the stream of a run."""
         control = control_of(record)
         if control == "attempt":
-            self._events.clear()
+            self._kept = KeptEvents()
         elif control in ("response", "complete"):
             self._lacks_end = control == "response"
-        elif isinstance(record, str):
-            self._events.append(record)
-        elif isinstance(record, dict) and not control and not (self._events and _join(self._events[-1], record)):
-            self._events.append(record.copy())
+        elif isinstance(record, str | dict) and not control:
+            self._kept.add(record)
 
     def joined(self) -> list[Any]:
-        groups = itertools.groupby(self._events, lambda event: isinstance(event, str))
-        return [event for is_text, group in groups for event in (["".join(group)] if is_text else group)]
+        return self._kept.events()
 
     def of_type(self, *types: str) -> list[Json]:
-        return [event for event in self._events if type_of(event) in types]
+        return [event for event in self.joined() if type_of(event) in types]
 
     @property
     def message_id(self) -> str | None:
@@ -174,16 +161,3 @@ def lacks_room(error: MainstemError) -> bool:
 def is_removed(error: MainstemError) -> bool:
     """Reports whether the stream was deleted. Another one can have its name."""
     return isinstance(error, NotFoundError) or error.reason in ("STREAM_REPLACED", "FOREIGN_OFFSET")
-
-
-def _join(to: Any, event: Json) -> bool:
-    kind = type_of(event)
-    if kind not in _DELTAS or type_of(to) != kind:
-        return False
-    id, text = _DELTAS[kind]
-    if to.get(id) != event.get(id) or not (isinstance(to.get(text), str) and isinstance(event.get(text), str)):
-        return False
-    to[text] += event[text]
-    if event.get("providerMetadata"):
-        to["providerMetadata"] = event["providerMetadata"]
-    return True
