@@ -1,95 +1,21 @@
-// What a chat stores: the scenarios of docs/chat-format.md, its costs, and the chats of the release 0ad1fcd.
+// What a chat stores: its costs, its limits, and the chats of earlier releases.
 import assert from "node:assert/strict"
 import { execFileSync } from "node:child_process"
 import { mkdirSync, symlinkSync } from "node:fs"
 import { join } from "node:path"
 import { before, describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
-import scenarios from "../../chat-scenarios.json" with { type: "json" }
 import type * as adapter from "../src/adapters/ai-sdk.ts"
-import { type ChatRequest, type Chats, type ChatsOptions, createChats } from "../src/adapters/ai-sdk.ts"
+import { type Chats, createChats } from "../src/adapters/ai-sdk.ts"
 import { apiKey, connect, directory, urls } from "./cluster.ts"
-import { Agent, answer, approve, message, openServer, plain, question, routesOf, say, summary } from "./pages.ts"
+import { Agent, answer, approve, message, messageOf, openServer, plain, question, routesOf, say, summary } from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
-
-interface Step {
-  request?: Omit<ChatRequest, "id" | "messages"> & { messages: (string | UIMessage)[] }
-  answer?: string | UIMessageChunk[]
-  refused?: boolean
-  model?: string[]
-  add?: string[]
-  delete?: string[]
-  openBranch?: number
-  rename?: string
-  listed?: { title: string; state: string }
-  history: string[]
-  outcomes?: Record<string, string>
-  branches?: string[][]
-}
-
-interface Scenario {
-  options?: ChatsOptions
-  log?: unknown[]
-  runs?: Record<string, unknown[]>
-  steps: Step[]
-}
 
 const mainstem = connect()
 const texts = async (chats: Chats, id: string, options?: adapter.PageOptions) =>
   summary((await chats.history(id, options)).messages)
 
-function messageOf(short: string | UIMessage): UIMessage {
-  if (typeof short !== "string") return short
-  const [id, text] = short.split("=") as [string, string?]
-  return message(id, id.startsWith("q") ? "user" : "assistant", text)
-}
-
-async function runStep(id: string, step: Step, options: ChatsOptions | undefined): Promise<void> {
-  const { chats, errors, idle } = openServer({ ...options, prefix: `${id}/` })
-  if (step.request) {
-    const events: UIMessageChunk[] =
-      typeof step.answer === "string" ? [{ type: "start", messageId: step.answer }, ...say(step.answer)] : step.answer!
-    const request = { ...step.request, id, messages: step.request.messages.map(messageOf) }
-    let model: string[] | undefined
-    // The response of a refused request would not wait for a slow store.
-    const generate = (_: AbortSignal, messages: UIMessage[]) => ((model = summary(messages)), streamOf(...events))
-    const isRefused = await chats.start(request, generate).then(
-      () => false,
-      (error: Error) => /has changed/.test(error.message),
-    )
-    await idle()
-    assert.deepEqual([isRefused, step.model && model], [!!step.refused, step.model])
-  }
-  if (step.add) await chats.addMessages(id, step.add.map(messageOf))
-  if (step.delete) await chats.deleteMessages(id, step.delete)
-  if (step.openBranch !== undefined) await chats.openBranch(id, (await chats.branches(id))[step.openBranch]!.id)
-  if (step.rename) await chats.rename(id, step.rename)
-  if (step.listed) {
-    const listed = (await chats.list()).chats.map(({ title, state }) => ({ title, state }))
-    assert.deepEqual(listed, [step.listed])
-  }
-  const { messages, outcomes } = await chats.history(id)
-  assert.deepEqual([summary(messages), step.outcomes && outcomes, errors], [step.history, step.outcomes, []])
-  if (!step.branches) return
-  const branches = await chats.branches(id)
-  assert.deepEqual(await Promise.all(branches.map((branch) => texts(chats, id, { branch: branch.id }))), step.branches)
-}
-
 describe("the format of chats", { concurrency: true, timeout }, () => {
-  for (const [title, { options, log, runs = {}, steps }] of Object.entries(
-    scenarios as unknown as Record<string, Scenario>,
-  )) {
-    it(title, async () => {
-      const id = unique()
-      if (log) await mainstem.appendAll(`${id}/${id}/log`, log, { create: true })
-      for (const [run, records] of Object.entries(runs)) {
-        await mainstem.appendAll(`${id}/${id}/answers/${run}`, records, { create: true })
-        await mainstem.stop(`${id}/${id}/answers/${run}`)
-      }
-      for (const step of steps) await runStep(id, step, options)
-    })
-  }
-
   /** Returns the last messages of a chat, and what a new server needs to read them. */
   async function open(id: string) {
     const cost = { requests: 0, bytes: 0 }

@@ -45,6 +45,13 @@ export const message = (id: string, role: UIMessage["role"] = "user", text = id)
 })
 export const question = (id: string, text: string): ChatRequest => ({ id, messages: [message(text)] })
 
+/** `q1` is a question with this ID and text, `a1` an answer, and `q1=new` has the text `new`. */
+export function messageOf(short: string | UIMessage): UIMessage {
+  if (typeof short !== "string") return short
+  const [id, text] = short.split("=") as [string, string?]
+  return message(id, id.startsWith("q") ? "user" : "assistant", text)
+}
+
 /** Returns the texts and the states of the tool calls of each message. */
 export function summary(messages: UIMessage[]): string[] {
   const textOf = (part: UIMessage["parts"][number]): string[] => {
