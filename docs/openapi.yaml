@@ -711,8 +711,15 @@ paths:
       parameters:
         - name: prefix
           in: query
-          required: true
-          description: The folder, with a final slash.
+          description: The folder, with a final slash. Required unless the request has `unblock`.
+          schema: {type: string}
+        - name: block
+          in: query
+          description: Refuses new streams in the folder for this number of seconds, with the reason FOLDER_BLOCKED.
+          schema: {type: integer, format: int64, minimum: 1, maximum: 604800}
+        - name: unblock
+          in: query
+          description: Lifts the block of this folder, and deletes nothing. It cannot be combined with other parameters.
           schema: {type: string}
         - name: erase
           in: query
@@ -2138,6 +2145,7 @@ components:
         reason: {type: string, description: 'The exact reason, such as STREAM_NOT_FOUND.'}
         cause: {type: string, description: 'Which case it is, if the reason has several, such as CLOSED for CONFIG_MISMATCH.'}
         setting: {type: string, description: 'The setting of the limit that has refused the request, such as limits.max_body_bytes.'}
+        blocked_until: {type: string, format: date-time, description: 'The end of the block, for the reason FOLDER_BLOCKED.'}
         detail: {type: string, description: 'A sentence for people, which can change.'}
         instance: {type: string, description: The path of the request.}
         error: {$ref: '#/components/schemas/SubscriptionError'}
@@ -2340,6 +2348,8 @@ components:
           description: Only those that the client can read.
         next: {type: string, description: The parameter `after` of the next page. The last page has none.}
         erase_id: {type: integer, format: int64, description: Only in the last page of an erase.}
+        blocked_until: {type: string, format: date-time, description: 'The end of the block, after a deletion with `block`.'}
+        unblocked: {type: boolean, description: 'After `unblock`: whether the folder had a block.'}
     DeletedStream:
       type: object
       required: [name, size_bytes]

@@ -46,6 +46,7 @@ const (
 	removalKeys = 4 * stream.ForkSourcesMax    // The sources in a largeState have no data.
 	linkKeys    = 6                            // a link with the state of its stream, and one removed link
 	updateKeys  = 3 * subs.ImmediateUpdatesMax // the subscriptions of an append
+	blockKeys   = 2 * stream.BlockDepthMax     // the folders of a name
 	stepLinks   = 256
 	stepRows    = 4096
 )
@@ -53,9 +54,9 @@ const (
 func streamBounds() map[string]bound {
 	const appendKeys, copyKeys = stateKeys + updateKeys, 64 * 2 * stateKeys
 	return map[string]bound{
-		"stream.Create": {reads: 2*stateKeys + updateKeys, writes: stateKeys + appendKeys, records: 4, copied: 4 << 10, random: func(w *largeState) any {
+		"stream.Create": {reads: 2*stateKeys + updateKeys + blockKeys, writes: stateKeys + appendKeys, records: 4, copied: 4 << 10, random: func(w *largeState) any {
 			return []stream.Create{
-				create(w.newName(), "x"), forkOf(w.newName(), w.anyName(), nil, 0),
+				create(w.newName()+stream.Name(strings.Repeat("%2F", 70*w.IntN(2))), "x"), forkOf(w.newName(), w.anyName(), nil, 0),
 				forkOf(w.newName(), "wide", &stream.Offset{}, 1<<w.IntN(18)), forkOf(w.newName(), "wide", &stream.Offset{}, 100_000),
 			}[w.IntN(4)]
 		}},
@@ -117,6 +118,13 @@ func streamBounds() map[string]bound {
 			w.must(stream.OpenSession{})
 			w.now = w.now.Add(-time.Hour)
 			return stream.RewindTime{}
+		}},
+		"stream.BlockFolder": {reads: 5, writes: 6, random: func(w *largeState) any {
+			return blockOf(fmt.Sprint("blocked/", w.IntN(4), "/"), 1+uint64(w.IntN(100)), fmt.Sprint(w.IntN(2)))
+		}},
+		"stream.UnblockFolder": {reads: 3, writes: 4, random: func(w *largeState) any {
+			w.applyCounted(blockOf("lifted/", 60, "ann"))
+			return stream.UnblockFolder{Folder: stream.DigestOf("lifted/")}
 		}},
 		"stream.Branch":            {writes: 1, random: func(*largeState) any { return stream.Branch{Skip: 1} }},
 		"stream.ContinueNumbering": {random: func(*largeState) any { return stream.ContinueNumbering{} }},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"math"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -45,7 +46,7 @@ func (t *transaction) Rows(incarnation, from uint64) iter.Seq[stream.Row] {
 // LogTime returns the time of the last applied entry.
 func (m *Machine) LogTime() stream.Time { return m.engine.Globals().Now }
 
-// Rescheduler updates streams and subscriptions after the time of the log was set back. Only the leader
+// Rescheduler updates streams, subscriptions and blocks after the time of the log was set back. Only the leader
 // needs to run it. A new leader begins again with the first stream.
 type Rescheduler struct {
 	Machine    *Machine
@@ -73,6 +74,9 @@ func (r Rescheduler) Run(ctx context.Context) {
 			return err
 		}
 		if err := r.updateStreams(ctx); err != nil {
+			return err
+		}
+		if err := m.sweepBlocks(ctx, math.MaxInt64, r.Submit); err != nil {
 			return err
 		}
 		done = g.Rewind

@@ -21,7 +21,7 @@ const (
 // restMax limits the pause of a task on an idle node.
 const restMax = time.Second
 
-// Sweep removes expired streams and data beyond the retention of a stream until ctx ends. In each
+// Sweep removes expired streams, data beyond the retention of a stream and ended blocks until ctx ends. In each
 // interval it submits Expire and Trim commands for the streams that are due. The rules check each
 // command again in the order of the log, so a stream that was renewed in the meantime remains. Only
 // the leader needs to run it.
@@ -41,9 +41,10 @@ func (m *Machine) Sweep(
 	})
 }
 
-// hasDue reports whether a stream may be due at a time.
+// hasDue reports whether a stream or a block may be due at a time.
 func (m *Machine) hasDue(at stream.Time) bool {
-	return slices.ContainsFunc([]storage.TimeIndex{storage.TrimIndex, storage.ExpiryIndex}, func(index storage.TimeIndex) bool {
+	indexes := []storage.TimeIndex{storage.TrimIndex, storage.ExpiryIndex, storage.BlockIndex}
+	return slices.ContainsFunc(indexes, func(index storage.TimeIndex) bool {
 		due, err := m.engine.Due(index, storage.Due{}, at, 1)
 		return err != nil || len(due) > 0
 	})
@@ -96,6 +97,7 @@ func (m *Machine) sweep(
 		return nil
 	})
 	g.Go(func() error { return m.continueErases(ctx, submit) })
+	g.Go(func() error { return m.sweepBlocks(ctx, now, submit) })
 	g.Go(func() error {
 		return m.eachDue(storage.TrimIndex, now, func(name stream.Name) error { return submit(ctx, stream.Trim{Name: name}) })
 	})

@@ -21,6 +21,7 @@ import (
 type transaction struct {
 	pendingRows
 	usage
+	*blocks
 	engine  *storage.Engine
 	batch   *storage.Batch
 	globals storage.Globals
@@ -114,6 +115,9 @@ func newTransaction(engine *storage.Engine, cachedStreams int) (*transaction, er
 	if t.branchedAt, err = engine.BranchedAt(); err != nil {
 		return nil, err
 	}
+	if t.blocks, err = loadBlocks(engine, &t.globals); err != nil {
+		return nil, err
+	}
 	if t.subscriptions, err = loadSubscriptions(t); err != nil {
 		return nil, fmt.Errorf("load subscriptions: %w", err)
 	}
@@ -175,6 +179,9 @@ func (t *transaction) executeStream(c stream.Command) stream.Result {
 	}
 	if c, ok := c.(stream.Create); ok && result.Outcome.Created && c.Fork != nil && c.Fork.SubOffset > 0 {
 		t.unboundedForks[t.change.Allocated] = t.level < stream.BoundsFeatureLevel
+	}
+	if t.change.Block != nil {
+		t.changeBlock(t.change.Block, t.batch)
 	}
 	t.setWrittenAt()
 	t.previous = t.previous[:0]
@@ -428,6 +435,7 @@ func (t *transaction) stage() []committedStream {
 	clear(t.prefixes)
 	t.stageRows(t.batch)
 	t.stageUsage(t.batch)
+	t.stageBlocks()
 	t.subscriptions.stage(t.batch)
 	t.streams.evict()
 	return changed

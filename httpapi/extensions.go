@@ -28,13 +28,16 @@ func extensionsOf(cfg *Config) []string {
 	return []string{strings.Join(names, ", ")}
 }
 
-// currentExtensions adds labels as soon as all members support them. An older node ignores Stream-Labels, so a client
-// cannot find this out from a write.
+// currentExtensions adds labels and blocks as soon as all members support them. An older node ignores Stream-Labels,
+// so a client cannot find this out from a write.
 func (s *Server) currentExtensions() []string {
-	if !s.cluster.Supports(stream.LabelsFeatureLevel) {
-		return s.extensions
+	switch {
+	case s.cluster.Supports(stream.BlocksFeatureLevel):
+		return []string{s.extensions[0] + ", labels, blocks"}
+	case s.cluster.Supports(stream.LabelsFeatureLevel):
+		return []string{s.extensions[0] + ", labels"}
 	}
-	return []string{s.extensions[0] + ", labels"}
+	return s.extensions
 }
 
 // preflight responds to OPTIONS.

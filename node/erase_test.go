@@ -35,7 +35,7 @@ var commands = []stream.Command{
 	stream.ChecksumRange{}, stream.SubscriptionCommand{}, stream.Trim{}, stream.Erase{}, stream.RenewLease{},
 	stream.ExpireLease{}, stream.Probe{}, stream.Compact{}, stream.TierCommand{}, stream.RewindTime{}, stream.ContinueErase{},
 	stream.Branch{}, stream.ContinueNumbering{}, stream.SetPolicy{}, stream.Purge{}, stream.AdvancePurge{},
-	stream.ClearUnreadable{}, stream.SetLabels{},
+	stream.ClearUnreadable{}, stream.SetLabels{}, stream.BlockFolder{}, stream.UnblockFolder{},
 }
 
 // unmarked matches the fields of text or bytes that need no mark.
@@ -44,7 +44,8 @@ var unmarked = regexp.MustCompile(strings.Join([]string{
 	`\.Lifetime\.text$`,                  // a time
 	`^Create\.Body\.Packed$`,             // Only an append is packed.
 	`^ChecksumRange\.`, `^TierCommand\.`, // The leader fills them.
-	`^SubscriptionCommand\.`, // A subscription belongs to no stream, and stays after an erase.
+	`^(Block|Unblock)Folder\.(Folder|Client)$`, // digests; see TestABlockLeavesNoName
+	`^SubscriptionCommand\.`,                   // A subscription belongs to no stream, and stays after an erase.
 }, "|"))
 
 // appendSizes has a size for each way of a body to the disk.
@@ -316,6 +317,27 @@ func TestEraseLeavesNoFieldOfAnySize(t *testing.T) {
 		for _, place := range slices.Sorted(maps.Keys(found)) {
 			t.Errorf("%s has the %s", found[place], place)
 		}
+	})
+}
+
+func TestABlockLeavesNoName(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		m := &marker{t: t, node: openWith(t, node.Config{Dir: datadir.Dir(dir)}), marks: map[string]string{}}
+		time.Sleep(5 * time.Second) // for the feature level
+		folder := m.mark("blocked folder") + "/"
+		if got := call(m.node, "DELETE", "/v1/streams?block=3600&prefix="+folder, ""); got.Code != http.StatusOK {
+			t.Fatalf("got %d %s", got.Code, got.Body)
+		}
+		if found := marksOnDisk(t, dir, m.marks); len(found) > 0 {
+			t.Errorf("got %v after the block", found)
+		}
+		m.call(409, "PUT", folder+"late", m.mark("body of a refused stream"))
+		erase(t, m.node, "nobody/")
+		if found := marksOnDisk(t, dir, m.marks); len(found) > 0 {
+			t.Errorf("got %v after a refused creation and an erase", found)
+		}
+		m.call(409, "PUT", folder+"late", "")
 	})
 }
 

@@ -10,6 +10,9 @@ import (
 // The keys of the database. Do not change a prefix: snapshots of older versions must stay readable.
 //
 //	a                   the last purges; see stream.Purge
+//	a b folder          block of a folder, by its digest; see blocks.go
+//	a c client          number of the blocks of a client
+//	a d                 number of all blocks
 //	a m                 ID of the last purge that all members have completed
 //	b table ...         tables of the kept segments, which differ between replicas; see segments.go
 //	c incarnation end   numbers of the messages in records from before their stream had numbers
@@ -19,6 +22,7 @@ import (
 //	g                   Globals
 //	h name              index of the streams with a writer lease
 //	i incarnation id    index of the rows of a compacted stream: position of the row with this ID
+//	j time folder       index of the blocks: time at which a block ends
 //	k number name       link from a subscription to a stream
 //	l name 0 number     link from a stream to a subscription, with its cursor
 //	m incarnation pos 0 mark of a row that is kept only for forks
@@ -51,6 +55,7 @@ const (
 	prefixGlobals      = 'g'
 	prefixLease        = 'h'
 	prefixRowIndex     = 'i'
+	prefixBlockEnd     = 'j'
 	prefixLinked       = 'k'
 	prefixLink         = 'l'
 	prefixRow          = 'm'

@@ -15,6 +15,7 @@ const (
 	ExpiryIndex     TimeIndex = prefixExpiry
 	TrimIndex       TimeIndex = prefixTrim
 	CompactionIndex TimeIndex = prefixCompaction
+	BlockIndex      TimeIndex = prefixBlockEnd // has the digests of folders in place of names
 )
 
 // Reschedule moves a stream in an index. The time 0 means that the stream is not in the index.

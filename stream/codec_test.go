@@ -50,6 +50,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"fork-loaded", "claim", "confirm", "begin-uploads", "record-object", "reclaim", "forget",
 		"hold", "seal", "release", "mode", "recall", "unclaim", "branch",
 		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if", "clear-unreadable",
+		"block", "unblock",
 		"create-labels", "append-labels", "set-labels"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
@@ -80,6 +81,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"advance purge":     AdvancePurge{ID: 300, IsComplete: true},
 		"purged on members": AdvancePurge{ID: 300, HasLeftMembers: true},
 		"clear-unreadable":  ClearUnreadable{"s", Range{5, 300}},
+		"block":             BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000},
+		"unblock":           UnblockFolder{DigestOf("a/"), true},
 		"probe":             Probe{},
 		"rewind time":       RewindTime{},
 

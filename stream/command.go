@@ -22,8 +22,8 @@ type Command interface {
 // Create creates a stream with a configuration, or confirms that it exists with this configuration
 // (§5.1, §4.2).
 //
-// Bound: two states, the records at the fork point, and the subscriptions as for Append. It stores the
-// bytes of the command and at most forkCopyBytesMax more.
+// Bound: two states, the records at the fork point, two blocks for each of BlockDepthMax folders, and the
+// subscriptions as for Append. It stores the bytes of the command and at most forkCopyBytesMax more.
 type Create struct {
 	Name        Name
 	ContentType ContentType // "" selects the type of the source, or else DefaultContentType
@@ -61,7 +61,7 @@ type LoadedBytes struct {
 // Append adds data to the end of a stream, closes the stream, or both (§5.2, §5.3).
 //
 // Bound: one state, one producer and subs.ImmediateUpdatesMax subscriptions. It stores the bytes of
-// the command.
+// the command. If it creates its stream, it also reads the blocks as Create does.
 type Append struct {
 	Name        Name
 	ContentType ContentType // type of Body; "" if Body is empty
@@ -215,6 +215,8 @@ const (
 	kindAdvancePurge
 	kindClearUnreadable
 	kindSetLabels
+	kindBlockFolder
+	kindUnblockFolder
 )
 
 // addsData reports whether commands of this kind add data. The others are accepted when a disk is
@@ -223,7 +225,8 @@ const (
 func (k commandKind) addsData() bool {
 	switch k {
 	case kindDelete, kindTouch, kindExpire, kindOpenSession, kindChecksumRange, kindTrim, kindErase, kindRenewLease,
-		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable:
+		kindTier, kindRewindTime, kindSetPolicy, kindContinueErase, kindPurge, kindAdvancePurge, kindClearUnreadable,
+		kindBlockFolder, kindUnblockFolder:
 		return false
 	}
 	return true

@@ -53,6 +53,10 @@ func appendFields(b []byte, c Command) []byte {
 		return b
 	case AdvancePurge:
 		return c.appendTo(b)
+	case BlockFolder:
+		return c.appendTo(b)
+	case UnblockFolder:
+		return c.appendTo(b)
 	case ClearUnreadable:
 		return appendNumbers(b, c.From, c.To)
 	case Branch:
@@ -130,6 +134,10 @@ func decodeCommand(d decoder) (Command, error) {
 		c = SetPolicy{Name: name, Parts: PolicyParts(d.flags(allPolicyParts)), Policy: d.policy()}
 	case kindSetLabels:
 		c = SetLabels{Name: name, Labels: d.labels()}
+	case kindBlockFolder:
+		c = BlockFolder{d.digest(), d.uvarint(), d.digest(), d.uvarint()}
+	case kindUnblockFolder:
+		c = UnblockFolder{d.digest(), d.flags(1) != 0}
 	case kindProbe:
 		c = Probe{}
 	case kindRewindTime:

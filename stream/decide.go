@@ -10,6 +10,7 @@ import (
 // replica that made a different decision than the others cannot.
 type View interface {
 	UsageView
+	BlockView
 	// Stream returns the state of a stream, or nil if it does not exist. The caller must not change
 	// it.
 	Stream(Name) *State
@@ -70,6 +71,7 @@ type Change struct {
 	Dropped           []uint64       // incarnations whose complete data and producers are removed
 	Freed             []FreedRange   // parts of the data of incarnations that remain
 	Cleared           []ClearedRange // parts of records that remain
+	Block             *BlockChange   // nil for none
 	ErasedIncarnation uint64         // the incarnation in Dropped whose data was erased although forks inherit it; 0 for none
 	Allocated         uint64         // the allocated number of an incarnation or session; 0 for none
 	OpensSession      bool           // Allocated is the number of a session
@@ -109,7 +111,7 @@ func (c *Change) Reset() {
 	clear(c.Writes)
 	c.Streams, c.Producers = c.Streams[:0], c.Producers[:0]
 	c.Writes, c.Dropped, c.Allocated, c.OpensSession = c.Writes[:0], c.Dropped[:0], 0, false
-	c.ErasedIncarnation = 0
+	c.ErasedIncarnation, c.Block = 0, nil
 	c.Freed, c.Cleared, c.Rows, c.Copies = c.Freed[:0], nil, nil, nil
 }
 
@@ -145,6 +147,10 @@ func Decide(v View, now Time, cmd Command, c *Change) Result {
 		out, rej = d.compact(cmd)
 	case Erase:
 		out, rej = d.erase(cmd)
+	case BlockFolder:
+		out, rej = d.blockFolder(cmd)
+	case UnblockFolder:
+		out = d.unblockFolder(cmd)
 	case ClearUnreadable:
 		d.clear(cmd)
 	case RenewLease:

@@ -8,6 +8,9 @@ const forkCopyBytesMax = 4 << 10
 
 // create implements §5.1 and, for forks, §4.2.
 func (d *decision) create(c Create) (Outcome, *Rejection) {
+	if rej := d.checkBlocks(c.Name); rej != nil {
+		return Outcome{}, rej
+	}
 	d.retireIfErased(c.Name)
 	if s := d.unexpired(c.Name); s != nil {
 		return d.recreate(c, s)

@@ -44,7 +44,12 @@ func checkCommand(b []byte, level byte, checkSubscription func(encoded []byte) e
 		return levelError(required, level)
 	}
 	switch c := c.(type) {
-	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge:
+	case OpenSession, ChecksumRange, Probe, RewindTime, ContinueErase, ContinueNumbering, Purge, AdvancePurge, UnblockFolder:
+		return nil
+	case BlockFolder:
+		if c.Seconds < 1 || c.Seconds > BlockSecondsMax {
+			return errOutOfRange
+		}
 		return nil
 	case Branch:
 		if c.Skip > BranchSkipMax {

@@ -84,6 +84,8 @@ func fieldsFeatureLevel(c Command) byte {
 		return tierFeatureLevel
 	case SetPolicy:
 		return PositionsFeatureLevel
+	case BlockFolder, UnblockFolder:
+		return BlocksFeatureLevel
 	case SetLabels:
 		return LabelsFeatureLevel
 	case Create:

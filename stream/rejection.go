@@ -52,6 +52,8 @@ const (
 	NoNumbers          // see State.Unnumbered
 	ConditionFailed    // see Condition
 	Replaced           // the stream is not the one in Condition.Incarnation
+	FolderBlocked      // see BlockFolder and Rejection.BlockOf
+	TooManyBlocks      // see BlockFolder.BlocksMax
 	codeEnd
 )
 
@@ -125,6 +127,9 @@ var defaultMessages = [codeEnd]string{
 		"use one of their names in Stream-Checkpoint, which moves this checkpoint",
 	NoNumbers: "the messages of a compacted stream and its forks have no numbers, because compaction removes some; " +
 		"read from -1, an offset, a time or a checkpoint",
+	FolderBlocked: "a deletion has blocked the folder for new streams; nothing was written",
+	TooManyBlocks: "this client has blocked its maximum number of folders; this request has deleted nothing; " +
+		"wait until one of its blocks ends, or omit the parameter block",
 	TierRefused: "the upload belongs to an earlier epoch; the leader uploads the data again",
 	StreamTooLong: "the stream has reached the largest position that an offset can represent; " +
 		"continue in a new stream",
@@ -137,7 +142,7 @@ type Rejection struct {
 	Detail             string // message for the client; "" selects the default message of Code
 	Next               Offset // tail (Closed, TailMoved) or earliest retained offset (Trimmed, Erased)
 	Epoch              uint64 // current epoch of the producer (ProducerFenced, EpochNotAtZero)
-	Expected, Received uint64 // sequence numbers (ProducerGap)
+	Expected, Received uint64 // sequence numbers (ProducerGap); see also BlockOf
 }
 
 // Error returns what was rejected, why, and how to correct the request.

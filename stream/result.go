@@ -12,7 +12,7 @@ type Outcome struct {
 	Duplicate          bool // the command was executed before
 	ContentType        ContentType
 	Producer           *ProducerState // state after the command, if it had producer headers
-	Session            uint64         // number of the opened session, or of the epoch after BeginUploads
+	Session            uint64         // number of the opened session, of the epoch after BeginUploads, or the end of a block
 	Earliest           Offset         // after Trim: the earliest retained offset
 	SubscriptionResult []byte         // encoded subs.Result of a SubscriptionCommand
 }

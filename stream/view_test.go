@@ -41,6 +41,7 @@ func newReplica(t testing.TB) *replica {
 func (r *replica) Stream(name Name) *State { return r.streams[name] }
 func (r *replica) BranchedAt() uint64      { return 0 }
 func (r *replica) LastAllocated() uint64   { return r.lastAllocated }
+func (r *replica) HasBlocks() bool         { return false } // The tests of package fsm cover blocks.
 func (r *replica) Limits() Limits          { return r.limits }
 func (r *replica) FeatureLevel() byte      { return cmp.Or(r.level, FeatureLevel) }
 

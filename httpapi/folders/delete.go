@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -28,6 +29,8 @@ type folderDeletion struct {
 	after         stream.Name
 	limit         int
 	erase, dryRun bool
+	blockSeconds  uint64 // 0 for no block
+	onlyUnblocks  bool   // The request names the folder in the parameter unblock, and deletes nothing.
 }
 
 // deletionPage is the body of its response. A client adds up the pages.
@@ -38,6 +41,9 @@ type deletionPage struct {
 	Streams   []deletedStream `json:"streams"` // only those that the client may read
 	Next      string          `json:"next,omitempty"`
 	EraseID   uint64          `json:"erase_id,omitempty"`
+
+	BlockedUntil time.Time `json:"blocked_until,omitzero"`
+	Unblocked    *bool     `json:"unblocked,omitempty"` // only for the parameter unblock: whether the folder had a block
 }
 
 type deletedStream struct {
@@ -69,15 +75,25 @@ func (a *API) parseFolderDeletion(r *http.Request) (d folderDeletion, err error)
 	}
 	for name, list := range values {
 		switch name {
-		case "prefix", "after", "limit", "erase", "dry_run", "token":
+		case "prefix", "after", "limit", "erase", "dry_run", "block", "unblock", "token":
 			if len(list) > 1 {
 				return d, problem.Invalid("the parameter "+name, "is repeated", "send it once")
 			}
 		default:
-			return d, problem.Invalid("the query", "has an unknown parameter", "use only prefix, erase, dry_run, limit and after")
+			return d, problem.Invalid("the query", "has an unknown parameter", "use only prefix, erase, block, dry_run, limit and after")
+		}
+		if values.Has("unblock") && name != "unblock" && name != "token" {
+			return d, problem.Invalid("the parameter unblock", "cannot be combined with "+name, "send only unblock=FOLDER")
 		}
 	}
-	if d.prefix, d.streams, err = parseFolder(values.Get("prefix")); err != nil {
+	if d.onlyUnblocks = values.Has("unblock"); d.onlyUnblocks {
+		d.prefix, d.streams, err = parseFolder(values, "unblock")
+		return d, err
+	}
+	if d.prefix, d.streams, err = parseFolder(values, "prefix"); err != nil {
+		return d, err
+	}
+	if d.blockSeconds, err = parseBlock(values, d.prefix); err != nil {
 		return d, err
 	}
 	if d.after, err = parsePosition(a.Secret(), values.Get("after")); err != nil {
@@ -93,26 +109,26 @@ func (a *API) parseFolderDeletion(r *http.Request) (d folderDeletion, err error)
 	return d, err
 }
 
-// parseFolder returns the canonical prefix of a folder and the pattern of its streams. Some frameworks
+// parseFolder returns the canonical prefix of the folder in a parameter, and the pattern of its streams. Some frameworks
 // escape the slashes of a name, so %2F can end a folder too.
-func parseFolder(text string) (prefix string, streams stream.Pattern, err error) {
-	if prefix, err = stream.ParseNamePrefix(text); err != nil {
+func parseFolder(values url.Values, name string) (prefix string, streams stream.Pattern, err error) {
+	if prefix, err = stream.ParseNamePrefix(values.Get(name)); err != nil {
 		return "", streams, err
 	}
 	pattern := stream.ExactPattern(stream.Name(prefix)).String()
 	switch {
 	case prefix == "":
-		return "", streams, problem.Invalid("the parameter prefix", "is missing or empty", "name a folder, such as users/42/")
+		return "", streams, problem.Invalid("the parameter "+name, "is missing or empty", "name a folder, such as users/42/")
 	case strings.HasSuffix(prefix, "/"):
 		pattern += "*/**" // The name without the slash is not in the folder.
 	case strings.HasSuffix(prefix, "%2F"):
 		pattern += "*"
 	default:
-		return "", streams, problem.Invalid("the parameter prefix", "does not end with a slash",
+		return "", streams, problem.Invalid("the parameter "+name, "does not end with a slash",
 			"add one, because users/4 would also select the streams of users/42")
 	}
 	if streams, err = stream.ParseCredentialPattern(pattern); err != nil {
-		return "", streams, problem.Invalid("the parameter prefix", "is not a valid folder", err.Error())
+		return "", streams, problem.Invalid("the parameter "+name, "is not a valid folder", err.Error())
 	}
 	return prefix, streams, nil
 }
@@ -127,13 +143,12 @@ func (a *API) Delete(c *request.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.erase && !d.dryRun { // During an upgrade, this fails before anything is deleted.
-		_, err := request.InBulk(c, func(ctx context.Context) (stream.Outcome, error) {
-			return a.Replica.Submit(ctx, stream.AdvancePurge{})
-		})
-		if err != nil {
-			return err
-		}
+	if d.onlyUnblocks {
+		return a.unblock(c, d.prefix)
+	}
+	blockedUntil, err := a.prepare(c, d)
+	if err != nil {
+		return err
 	}
 	if err := a.Replica.WaitUntilCurrent(ctx); err != nil {
 		return err
@@ -145,7 +160,7 @@ func (a *API) Delete(c *request.Context) error {
 		return err
 	}
 	streams := page.Streams
-	page.Streams = []deletedStream{}
+	page.Streams, page.BlockedUntil = []deletedStream{}, blockedUntil
 	if !d.dryRun {
 		page.EraseID, err = request.InBulk(c, func(ctx context.Context) (uint64, error) {
 			return d.execute(ctx, a.Replica, streams, page.Next == "")
@@ -166,6 +181,19 @@ func (a *API) Delete(c *request.Context) error {
 		}
 	}
 	return c.WriteJSON(http.StatusOK, page)
+}
+
+// prepare precedes the scan. The log orders the block with each creation, so a stream is either refused, or found by the
+// scan. During an upgrade, prepare fails before anything is deleted.
+func (a *API) prepare(c *request.Context, d folderDeletion) (blockedUntil time.Time, err error) {
+	switch {
+	case d.dryRun:
+	case d.blockSeconds > 0:
+		return a.block(c, d)
+	case d.erase:
+		_, err = a.submit(c, stream.AdvancePurge{})
+	}
+	return time.Time{}, err
 }
 
 // scan returns a page with all the next streams of the folder, including the deleted ones that forks still use.
@@ -257,11 +285,17 @@ func deletionError(err error) error {
 // AuditDelete names a deletion for the log.
 func (a *API) AuditDelete(c *request.Context) (action string, attrs []any) {
 	d, err := a.parseFolderDeletion(c.Request())
+	attrs = []any{"prefix", d.prefix}
+	if d.blockSeconds > 0 {
+		attrs = append(attrs, "block_seconds", d.blockSeconds)
+	}
 	switch {
 	case err != nil || d.dryRun:
 		return "", nil
+	case d.onlyUnblocks:
+		return "unblock folder", attrs
 	case d.erase:
-		return "erase folder", []any{"prefix", d.prefix}
+		return "erase folder", attrs
 	}
-	return "delete folder", []any{"prefix", d.prefix}
+	return "delete folder", attrs
 }

@@ -10,4 +10,5 @@
 //	usage.go     the sizes of folders, and their quotas
 //	follow.go    a listing and its changes as events
 //	delete.go    the deletion and the erase of a folder
+//	block.go     the block that a deletion can leave
 package folders

@@ -15,11 +15,12 @@ import (
 
 // Error is the refusal of one request. errors.Is finds its Kind. A Kind alone is an error too.
 type Error struct {
-	Kind       *Kind
-	Detail     string
-	RetryAfter time.Duration // 0 for the default of the status
-	Folder     string        // whose quota is exceeded; "" if none
-	Err        error         // for the log; may be nil
+	Kind         *Kind
+	Detail       string
+	RetryAfter   time.Duration // 0 for the default of the status
+	Folder       string        // whose quota is exceeded; "" if none
+	BlockedUntil time.Time     // the end of the block that has refused a creation; zero if none
+	Err          error         // for the log; may be nil
 }
 
 func (e *Error) Error() string        { return e.Detail }
@@ -73,6 +74,13 @@ func All() []*Kind { return slices.Clip(table) }
 // TooLarge returns the error of a body that exceeds limits.max_body_bytes.
 func TooLarge(limit int64) *Error {
 	return BodyTooLarge.With(fmt.Sprintf("the body is larger than the limit of %d bytes", limit))
+}
+
+// Blocked returns the error of a creation in a blocked folder.
+func Blocked(folder string, until time.Time) *Error {
+	e := FolderBlocked.With("a deletion has blocked the folder " + folder + " for new streams until " + until.Format(time.RFC3339Nano))
+	e.BlockedUntil = until
+	return e
 }
 
 // Invalid returns the error for an invalid part of a request, for example "Stream-Seq", "is empty", "send a value".

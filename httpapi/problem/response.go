@@ -75,6 +75,9 @@ func (e *Error) Details(more ...Member) Details {
 	if k.Setting != "" {
 		d.More = append(d.More, Member{"setting", k.Setting})
 	}
+	if !e.BlockedUntil.IsZero() {
+		d.More = append(d.More, Member{"blocked_until", e.BlockedUntil.Format(time.RFC3339Nano)})
+	}
 	d.More = append(d.More, more...)
 	return d
 }

@@ -187,6 +187,9 @@ var (
 	_ = perClient.add(Kind{Status: 403, Reason: "TOO_MANY_SUBSCRIPTIONS", Cause: "STREAM",
 		Setting: "limits.max_stream_subscriptions", subscription: subs.TooManySubscriptions,
 		What: "a stream or a pattern has reached its maximum number of subscriptions", Remedy: "delete one first"})
+	_ = perClient.add(Kind{Status: 413, Reason: "TOO_MANY_BLOCKS", Fixed: "1,000 for a user, 1,000,000 for a backend",
+		rejection: stream.TooManyBlocks, What: "this client has blocked its maximum number of folders",
+		Remedy: "wait until one of its blocks ends, or omit the parameter block", Guide: "http-api.md#block-a-folder"})
 	DiskFull = limits.add(Kind{Status: 507, Reason: "INSUFFICIENT_STORAGE",
 		Setting: "storage.disk_hard_free", Metric: "mainstem_disk_watermark",
 		What: "the disk of a node is full", Guide: "guides/troubleshooting.md#a-disk-is-full",
@@ -263,6 +266,9 @@ var (
 		What: "appends of this producer are missing", Remedy: "continue with the number in Producer-Expected-Seq"})
 	_ = streams.add(Kind{Status: 409, Reason: "PATH_SOFT_DELETED", rejection: stream.PathSoftDeleted,
 		What: "the stream was deleted, but forks need its data", Remedy: "use another path, or erase the stream"})
+	FolderBlocked = streams.add(Kind{Status: 409, Reason: "FOLDER_BLOCKED", rejection: stream.FolderBlocked,
+		What: "a deletion has blocked the folder for new streams", Guide: "http-api.md#block-a-folder",
+		Remedy: unwritten + "give up, or lift a mistaken block with `mainstem stream unblock`"})
 	_ = streams.add(Kind{Status: 409, Reason: "FORK_SOURCE_DELETED", rejection: stream.ForkSourceDeleted,
 		What: "the source was deleted", Remedy: "fork one of its forks"})
 	_ = streams.add(Kind{Status: 409, Reason: "NOT_DELETED", rejection: stream.NotDeleted,
@@ -310,6 +316,9 @@ var (
 	CannotShare = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "SHARED",
 		What:   "clients of an authorisation service cannot use /v1/appends",
 		Remedy: unwritten + "send single appends"})
+	CannotUnblock = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "UNBLOCK", Guide: "http-api.md#block-a-folder",
+		What:   "signed-in users and signed URLs cannot lift the block of a folder",
+		Remedy: "use an API key with the scope delete for the folder"})
 	ForeignOrigin = access.add(Kind{Status: 403, Reason: "FOREIGN_ORIGIN",
 		What: "a web page of another origin tried to write, or to use the console", Remedy: "send the request from a trusted origin"})
 	_ = access.add(Kind{Status: 403, Reason: "UNKNOWN_HOST", Guide: "security.md#host-names",

@@ -223,6 +223,8 @@ func (w *write) handleRejection(ctx context.Context, rejection *stream.Rejection
 		return admit.Submit(ctx, w.Permit, admit.BulkBytes, func(ctx context.Context) (stream.Outcome, error) {
 			return r.finishErase(ctx, rejection)
 		})
+	case stream.FolderBlocked:
+		return stream.Outcome{}, problem.Blocked(rejection.BlockOf(w.name))
 	case stream.ProducerFenced:
 		r.metrics.producerFenced.Inc()
 	case stream.ContentTypeMismatch:

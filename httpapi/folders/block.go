@@ -1,0 +1,100 @@
+package folders
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"mainstem/auth"
+	"mainstem/httpapi/problem"
+	"mainstem/httpapi/request"
+	"mainstem/stream"
+)
+
+// The number of folders that one client can block at a time. A block needs about 120 bytes on the disk.
+const (
+	userBlocksMax    = 1000
+	backendBlocksMax = 1_000_000
+)
+
+// parseBlock returns 0 if the deletion of a folder blocks nothing.
+func parseBlock(values url.Values, folder string) (seconds uint64, err error) {
+	if !values.Has("block") {
+		return 0, nil
+	}
+	seconds, ok := stream.ParseInteger(values.Get("block"))
+	switch {
+	case !ok || seconds < 1 || seconds > stream.BlockSecondsMax:
+		return 0, problem.Invalid("the parameter block", fmt.Sprintf("is not a number of seconds from 1 to %d", stream.BlockSecondsMax),
+			"omit it for a deletion without a block")
+	case stream.FolderDepth(folder) > stream.BlockDepthMax:
+		return 0, problem.Invalid("the parameter block", fmt.Sprintf("needs a folder with at most %d slashes", stream.BlockDepthMax),
+			"delete this folder without a block")
+	}
+	return seconds, nil
+}
+
+// block begins or extends the block of a folder, and returns its end.
+func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
+	cmd := stream.BlockFolder{Folder: stream.DigestOf(d.prefix), Seconds: d.blockSeconds,
+		Client: stream.DigestOf(""), BlocksMax: backendBlocksMax}
+	if p := c.Principal; p != nil {
+		cmd.Client = stream.DigestOf(cmp.Or(p.ClientID, strconv.FormatUint(p.TokenHash(), 10)))
+	}
+	if !isBackend(c.Principal) {
+		cmd.BlocksMax = userBlocksMax
+	}
+	if !mayDeleteAllDepths(c.Principal, d.prefix) {
+		cmd.Folder = stream.FlatDigestOf(d.prefix)
+	}
+	out, err := a.submit(c, cmd)
+	return time.UnixMilli(int64(out.Session)).UTC(), err
+}
+
+// unblock lifts the block of a folder, and deletes nothing. Users cannot do so, because the credential of a deleted user
+// can outlast the deletion.
+func (a *API) unblock(c *request.Context, folder string) error {
+	if !isBackend(c.Principal) {
+		return problem.CannotUnblock
+	}
+	var digests []stream.Digest
+	if mayDeleteAllDepths(c.Principal, folder) {
+		digests = append(digests, stream.DigestOf(folder))
+	}
+	if !strings.HasSuffix(folder, "/") {
+		digests = append(digests, stream.FlatDigestOf(folder))
+	}
+	wasBlocked := false
+	for _, digest := range digests {
+		out, err := a.submit(c, stream.UnblockFolder{Folder: digest})
+		if err != nil {
+			return err
+		}
+		wasBlocked = wasBlocked || out.Session != 0
+	}
+	return c.WriteJSON(http.StatusOK, deletionPage{Streams: []deletedStream{}, Unblocked: &wasBlocked})
+}
+
+func (a *API) submit(c *request.Context, cmd stream.Command) (stream.Outcome, error) {
+	return request.InBulk(c, func(ctx context.Context) (stream.Outcome, error) { return a.Replica.Submit(ctx, cmd) })
+}
+
+// isBackend is false for the credentials that an application gives to its users: their JWTs, and signed URLs.
+func isBackend(p *auth.Principal) bool {
+	return p == nil || p.Can(auth.Admin, "") || !p.IsUser() && p.TokenHash() == 0
+}
+
+// mayDeleteAllDepths reports whether a client that may delete a folder may also delete its names with a further slash.
+// The permission for a folder that ends with %2F does not imply this.
+func mayDeleteAllDepths(p *auth.Principal, folder string) bool {
+	if p == nil || strings.HasSuffix(folder, "/") {
+		return true
+	}
+	all, err := stream.ParseCredentialPattern(stream.ExactPattern(stream.Name(folder)).String() + "*/**")
+	return err == nil && p.CanAll(auth.Delete, all)
+}
