@@ -21,7 +21,7 @@
 // server close its stream if the process dies.
 //
 // The client works with every server that implements the protocol. List, Usage, Trim, Erase,
-// DeleteFolder, Labels and the lease of a Writer use extensions of Mainstem.
+// DeleteFolder, UnblockFolder, Labels and the lease of a Writer use extensions of Mainstem.
 //
 // # Errors
 //

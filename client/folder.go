@@ -13,6 +13,11 @@ import (
 
 var errOlderServer = errors.New("the server has an older version of Mainstem; upgrade it")
 
+var (
+	errNoBlocks     = errors.New("the cluster cannot block folders yet; upgrade all its nodes")
+	errIgnoredBlock = errors.New("the server has deleted streams without a block; upgrade it, or let the proxy pass the parameter block")
+)
+
 // Usage adds up the streams with a prefix that the client may read.
 type Usage struct {
 	Name        string    `json:"name"` // the prefix
@@ -94,6 +99,9 @@ func continueAfter(query url.Values, next string) error {
 type DeleteFolderOptions struct {
 	Erase  bool // also removes the data that forks use, and the bytes on the disks and in the tier
 	DryRun bool // changes nothing
+	// Block refuses new streams in the folder for this time, with the reason FOLDER_BLOCKED. No stream that is created
+	// during the deletion then remains. It is rounded up to seconds, and is at most seven days. 0 blocks nothing.
+	Block time.Duration
 }
 
 // FolderDeletion describes a step of DeleteFolder.
@@ -106,6 +114,8 @@ type FolderDeletion struct {
 	Streams   []DeletedStream `json:"streams,omitempty"`  // only those that the client may read
 	EraseID   uint64          `json:"erase_id,omitempty"` // for EraseStatus; only in the last step of an erase
 	More      bool            `json:"-"`                  // another step follows
+
+	BlockedUntil time.Time `json:"blocked_until,omitzero"` // only with DeleteFolderOptions.Block
 }
 
 // DeletedStream is a stream of a FolderDeletion.
@@ -128,14 +138,17 @@ func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolder
 		if o.DryRun {
 			query.Set("dry_run", "true")
 		}
+		if o.Block != 0 {
+			query.Set("block", seconds(o.Block+time.Second-1))
+		}
 		for {
 			var p struct {
 				FolderDeletion
 				Next string `json:"next"`
 			}
-			err := c.callListing(ctx, http.MethodDelete, query, &p)
-			if responseIn(err).Status == http.StatusMethodNotAllowed {
-				err = errOlderServer
+			err := c.deleteListing(ctx, query, &p)
+			if err == nil && o.Block != 0 && !o.DryRun && p.BlockedUntil.IsZero() {
+				err = errIgnoredBlock
 			}
 			if p.More = p.Next != ""; err == nil && p.More {
 				err = continueAfter(query, p.Next)
@@ -145,6 +158,30 @@ func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolder
 			}
 		}
 	}
+}
+
+// UnblockFolder lifts the block of exactly this folder, and reports whether it had one. It deletes nothing. The credential
+// must not be that of a signed-in user. Only Mainstem supports it.
+func (c *Client) UnblockFolder(ctx context.Context, folder string) (wasBlocked bool, err error) {
+	var result struct {
+		Unblocked bool `json:"unblocked"`
+	}
+	err = c.deleteListing(ctx, url.Values{"unblock": {folder}}, &result)
+	return result.Unblocked, err
+}
+
+// deleteListing sends a DELETE for a folder, and explains the refusals of older servers.
+func (c *Client) deleteListing(ctx context.Context, query url.Values, into any) error {
+	err := c.callListing(ctx, http.MethodDelete, query, into)
+	switch status := responseIn(err).Status; {
+	case status == http.StatusMethodNotAllowed:
+		return errOlderServer
+	case status == http.StatusBadRequest && (query.Has("block") || query.Has("unblock")):
+		if target, urlErr := c.urlOf("any"); urlErr == nil && c.lacks(ctx, target, "blocks") {
+			return fmt.Errorf("%w: %w", errNoBlocks, err)
+		}
+	}
+	return err
 }
 
 // EraseStatus says where the data of an erased folder can still be.

@@ -70,7 +70,7 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 	info, err := c.patch(ctx, name, http.Header{"Stream-Labels": {string(change)}})
 	target, _ := c.urlOf(name) // An invalid name has no response.
 	// An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-	if s := responseIn(err).Status; (s == http.StatusBadRequest || s == http.StatusForbidden) && c.lacksLabels(ctx, target) {
+	if s := responseIn(err).Status; (s == http.StatusBadRequest || s == http.StatusForbidden) && c.lacks(ctx, target, "labels") {
 		err = errNoLabels
 	}
 	return info, err
@@ -78,19 +78,20 @@ func (c *Client) SetLabels(ctx context.Context, name string, change Labels) (Inf
 
 // reportIgnoredLabels follows each successful request.
 func (c *Client) reportIgnoredLabels(ctx context.Context, r request) {
-	if c.labelsIgnored != nil && r.header.Get("Stream-Labels") != "" && !c.sentLabels.Swap(true) && c.lacksLabels(ctx, r.url) {
+	if c.labelsIgnored != nil && r.header.Get("Stream-Labels") != "" && !c.sentLabels.Swap(true) && c.lacks(ctx, r.url, "labels") {
 		c.labelsIgnored(errNoLabels)
 	}
 }
 
-func (c *Client) lacksLabels(ctx context.Context, target string) bool {
+// lacks reports whether the server names its extensions, and one of them is missing.
+func (c *Client) lacks(ctx context.Context, target, extension string) bool {
 	res, err := c.do(ctx, request{method: http.MethodOptions, url: target, idempotent: true})
 	if err != nil {
 		return false
 	}
 	defer res.Body.Close()
 	extensions := res.Header.Get("Stream-Extensions")
-	return extensions != "" && !slices.Contains(strings.Split(extensions, ", "), "labels")
+	return extensions != "" && !slices.Contains(strings.Split(extensions, ", "), extension)
 }
 
 // ListLabeled is like List, but returns only the streams that match all filters. A filter is KEY=VALUE without escapes,

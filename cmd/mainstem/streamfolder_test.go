@@ -28,6 +28,8 @@ func TestFolderCommands(t *testing.T) {
 	for args, want := range map[string]string{
 		"--prefix users/4 --yes":       `use "users/4/"`,
 		"--prefix= --yes":              "is empty",
+		"users/4/a --block 60":         "needs --prefix",
+		"--prefix users/4/ --block 8d": "longer than 7 days",
 		"users/4/a --dry-run":          "need --prefix",
 		"users/4/a --prefix users/42/": "cannot be combined",
 		"--prefix users/4/":            "would delete 2 streams",
@@ -49,6 +51,21 @@ func TestFolderCommands(t *testing.T) {
 	if got := must(t, base, "", "", "list"); got != "shared/a\nshared/c\nusers/42/a\n" {
 		t.Errorf("these streams remain: %q", got)
 	}
+}
+
+func TestAFolderIsBlockedAndUnblocked(t *testing.T) {
+	_, base := dev(t)
+	must(t, base, "", "", "create", "old", "x")
+	must(t, base, "", "and block it for 1m0s", "delete", "--prefix", "u/", "--block", "60", "--dry-run")
+	must(t, base, "", "u/ has no block", "unblock", "u/")
+	must(t, base, "", "refuses new streams until 2", "delete", "--prefix", "u/", "--block", "1h", "--yes")
+	for _, args := range [][]string{{"create", "u/a"}, {"fork", "old", "u/a"}} {
+		if _, notes, code := ofStreams(t, base, "", args...); code == 0 || !strings.Contains(notes, "has blocked the folder u/") {
+			t.Errorf("%v: got exit code %d and %q", args, code, notes)
+		}
+	}
+	must(t, base, "", "lifted the block of u/", "unblock", "u/")
+	must(t, base, "", "", "create", "u/a")
 }
 
 // The only fork of the first stream is on the second page.

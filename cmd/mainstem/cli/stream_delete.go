@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"mainstem/client"
+	"mainstem/stream"
 )
 
 // forkCheckTimeout limits the request that finds out whether forks keep a deleted stream.
@@ -32,7 +33,7 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 			"inherit, unless you add --erase. After an interruption, run the command again.",
 		Example: "  mainstem stream delete chat/1\n" +
 			"  mainstem stream delete --prefix users/42/ --dry-run\n" +
-			"  mainstem stream delete --prefix users/42/ --erase --yes",
+			"  mainstem stream delete --prefix users/42/ --erase --block 1h --yes",
 		Args: d.checkArgs,
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, names []string) error {
 			if len(names) == 0 {
@@ -49,15 +50,42 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 	f.StringVar(&d.prefix, "prefix", "", "delete all streams in this `FOLDER`, which ends with a slash")
 	f.BoolVar(&d.options.Erase, "erase", false,
 		"also remove the data from forks, from the disks and from the tier; see mainstem stream erase-status")
+	f.DurationVar(&d.options.Block, "block", 0, "refuse new streams in the folder for this `DURATION`, at most 7 days")
 	f.BoolVar(&d.options.DryRun, "dry-run", false, "list the streams of the folder, and change nothing")
 	f.BoolVar(&d.yes, "yes", false, "delete the folder without a question")
 	return cmd
+}
+
+func (s *streamCommands) unblockCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "unblock FOLDER", Short: "Let a blocked folder accept new streams again (Mainstem only)", Args: argCount(1, 1),
+		Long: "Lift the block that `mainstem stream delete --prefix FOLDER --block DURATION` has left. This deletes nothing. " +
+			"The blocks of other folders remain, also those above and below this one.",
+		Example: "  mainstem stream unblock users/42/",
+		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			wasBlocked, err := c.UnblockFolder(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			result := struct {
+				Unblocked bool `json:"unblocked"`
+			}{wasBlocked}
+			if !wasBlocked {
+				return s.printResult(result, "%s has no block", args[0])
+			}
+			return s.printResult(result, "lifted the block of %s", args[0])
+		}),
+	}
 }
 
 func (d *folderDeleter) checkArgs(cmd *cobra.Command, names []string) error {
 	switch hasPrefix := cmd.Flags().Changed("prefix"); {
 	case !hasPrefix && (d.options.Erase || d.options.DryRun):
 		return errors.New("--erase and --dry-run need --prefix; nothing was deleted")
+	case !hasPrefix && cmd.Flags().Changed("block"):
+		return errors.New("--block needs --prefix; nothing was deleted")
+	case d.options.Block < 0 || d.options.Block > stream.BlockSecondsMax*time.Second:
+		return errors.New("--block is negative or longer than 7 days; nothing was deleted")
 	case !hasPrefix:
 		return argCount(1, 1000)(cmd, names)
 	case len(names) > 0:
@@ -115,6 +143,9 @@ func (d *folderDeleter) run(ctx context.Context, c *client.Client) error {
 	if done.WithForks > 0 {
 		text += "\n" + d.describeForks(done.WithForks)
 	}
+	if !done.BlockedUntil.IsZero() {
+		text += "\nthe folder refuses new streams until " + done.BlockedUntil.Format(time.RFC3339)
+	}
 	if d.options.Erase {
 		text += fmt.Sprintf("\nthe nodes now remove the bytes; `mainstem stream erase-status %d --wait` waits for the end", done.EraseID)
 	}
@@ -131,7 +162,7 @@ func (d *folderDeleter) sum(ctx context.Context, c *client.Client, o client.Dele
 			return total, err
 		}
 		total = client.FolderDeletion{Deleted: total.Deleted + step.Deleted, SizeBytes: total.SizeBytes + step.SizeBytes,
-			WithForks: total.WithForks + step.WithForks, EraseID: step.EraseID}
+			WithForks: total.WithForks + step.WithForks, EraseID: step.EraseID, BlockedUntil: step.BlockedUntil}
 		if visit != nil && (o.DryRun || step.More) {
 			if err := visit(total, step.Streams); err != nil {
 				return total, err
@@ -195,6 +226,9 @@ func (d *folderDeleter) confirm(ctx context.Context, c *client.Client) error {
 
 func (d *folderDeleter) describePlan(total client.FolderDeletion) string {
 	text := fmt.Sprintf("would delete %s in %s", describeDeletion(total), d.prefix)
+	if d.options.Block > 0 {
+		text += fmt.Sprintf(", and block it for %v", d.options.Block)
+	}
 	switch {
 	case total.WithForks == 0:
 		return text
