@@ -90,6 +90,10 @@ func judge(run attempt, listed []string) (unlisted map[string]string, unused []s
 			step, _, _ := strings.Cut(difference, ": ")
 			isDoubted := slices.ContainsFunc(keys(unlisted), func(earlier string) bool { return strings.HasPrefix(earlier, step+": ") })
 			if (i == 0 || isDoubted) && !slices.ContainsFunc(listed, covers) {
+				// The first attempt has the real conditions, and a later one can fail for another reason.
+				if earlier := unlisted[difference]; earlier != "" && !strings.HasSuffix(earlier, explanation) {
+					explanation = earlier + "\nIn the next attempt:\n" + explanation
+				}
 				remaining[difference] = explanation
 			}
 		}

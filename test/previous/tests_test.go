@@ -125,6 +125,10 @@ func javaScriptTests(t *testing.T, p pair) attempt {
 		args := []string{"--test-force-exit", "--test-reporter-destination=" + results,
 			"--test-reporter=" + filepath.Join(tools, "test/previous/reporter.ts")}
 		for _, name := range names {
+			// The tests of one group can wait for each other, so a test runs again with its whole group.
+			if i := strings.LastIndex(name, " > "); i >= 0 {
+				name = name[:i]
+			}
 			args = append(args, "--test-name-pattern=^"+regexp.QuoteMeta(strings.ReplaceAll(name, " > ", " "))+"$")
 		}
 		return runTests(t, results, command(sdk, node, append(args, "test/all.ts")...))
