@@ -14,19 +14,34 @@ var ErrGone = errors.New("was removed or replaced while the node was running")
 // directories was removed, moved or replaced, but no start would find the data.
 type Watched struct {
 	path string
-	info os.FileInfo
+	id   fileID
+}
+
+// fileID distinguishes the files that exist at one time.
+type fileID struct{ device, inode uint64 }
+
+func idFromStat(path string) (fileID, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return fileID{}, err
+	}
+	s := info.Sys().(*syscall.Stat_t)
+	return fileID{device: uint64(s.Dev), inode: s.Ino}, nil // The type of Dev differs between systems.
 }
 
 // Watch remembers which file has a path. The caller keeps the file open, so that no other one gets its number.
 func Watch(path string) (Watched, error) {
-	info, err := os.Stat(path)
-	return Watched{path, info}, err
+	id, err := idOf(path)
+	if err != nil {
+		return Watched{}, &os.PathError{Op: "watch", Path: path, Err: err}
+	}
+	return Watched{path, id}, nil
 }
 
 // Check returns an error that wraps ErrGone if the path does not lead to the file any more.
 func (w Watched) Check() error {
-	info, err := os.Stat(w.path)
-	if isGone(err) || err == nil && !os.SameFile(info, w.info) {
+	id, err := idOf(w.path)
+	if isGone(err) || err == nil && id != w.id {
 		return fmt.Errorf("%s %w", w.path, ErrGone)
 	}
 	return nil

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package durable
+
+func idOf(path string) (fileID, error) { return idFromStat(path) }
