@@ -1,7 +1,7 @@
-import { createUIMessageStreamResponse, type UIMessageChunk } from "ai"
+import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
-import { readableOf } from "../../streams.ts"
+import { noop } from "../../streams.ts"
 import { silenceMs } from "../../times.ts"
 import { readForUser } from "../shared.ts"
 import type { ChatsOptions } from "./chat.ts"
@@ -61,40 +61,49 @@ export function withAnswerId(response: Response, id: string | null): Response {
   return response
 }
 
-/** A failure of the store becomes an error chunk. The page would otherwise see only a broken connection. */
+/**
+ * Returns the SSE response of the AI SDK. Its `createUIMessageStreamResponse` would pass each chunk through three more
+ * streams, and has no keep-alive in its earlier versions.
+ */
 export function responseOf(
   read: (signal: AbortSignal) => AsyncIterable<UIMessageChunk>,
   options: ChatsOptions,
 ): Response {
-  const stream = readableOf<UIMessageChunk>(async function* (signal) {
-    try {
-      yield* readForUser(read(signal), options)
-    } catch (error) {
-      yield { type: "error", errorText: (error as Error).message }
-    }
-  })
-  const response = createUIMessageStreamResponse({ stream })
   const intervalMs = (options.keepAliveSeconds ?? silenceMs / 1000) * 1000
   // A timer with another interval would fire each millisecond.
-  return intervalMs > 0 && intervalMs < 2 ** 31
-    ? new Response(keepAlive(response.body!, intervalMs), response)
-    : response
-}
-
-// The option keepAliveMs of the AI SDK does not exist in its earlier versions.
-function keepAlive(body: ReadableStream<Uint8Array>, intervalMs: number): ReadableStream<Uint8Array> {
-  const reader = body.getReader()
-  let timer: ReturnType<typeof setInterval>
-  return new ReadableStream(
+  const keepsAlive = intervalMs > 0 && intervalMs < 2 ** 31
+  const cancelled = new AbortController()
+  const events = eventsOf(() => read(cancelled.signal), options)
+  let first: Promise<IteratorResult<string, void>> | undefined = events.next() // The read begins at once.
+  const encoder = new TextEncoder()
+  let timer: ReturnType<typeof setInterval> | undefined
+  const body = new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
-        timer = setInterval(() => controller.enqueue(new TextEncoder().encode(": keep-alive\n\n")), intervalMs)
-        const next = await reader.read().finally(() => clearInterval(timer))
+        if (keepsAlive) timer = setInterval(() => controller.enqueue(encoder.encode(": keep-alive\n\n")), intervalMs)
+        const next = await (first ?? events.next())
+        first = undefined
+        clearInterval(timer)
         if (next.done) controller.close()
-        else controller.enqueue(next.value)
+        else controller.enqueue(encoder.encode(`data: ${next.value}\n\n`))
       },
-      cancel: (reason) => (clearInterval(timer), reader.cancel(reason)),
+      cancel() {
+        clearInterval(timer)
+        cancelled.abort()
+        events.return().catch(noop)
+      },
     },
     { highWaterMark: 0 },
   )
+  return new Response(body, { headers: UI_MESSAGE_STREAM_HEADERS })
+}
+
+// A failure of the store becomes an error chunk. The page would otherwise see only a broken connection.
+async function* eventsOf(read: () => AsyncIterable<UIMessageChunk>, options: ChatsOptions): AsyncGenerator<string, void> {
+  try {
+    for await (const chunk of readForUser(read(), options)) yield JSON.stringify(chunk)
+  } catch (error) {
+    yield JSON.stringify({ type: "error", errorText: (error as Error).message })
+  }
+  yield "[DONE]"
 }
