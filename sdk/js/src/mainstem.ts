@@ -113,7 +113,7 @@ export class Mainstem extends Reader {
     }
     const settings = options.create === true ? {} : options.create
     const create = settings ? () => this.create(name, settings).catch(ignore(ConflictError)) : undefined
-    return producer.add(texts, headers, create)
+    return producer.add(texts, { headers, create, collect: options.collect })
   }
 
   /** Changes labels, also those of a closed stream. An empty value removes its key. The token needs the scope `append`. */

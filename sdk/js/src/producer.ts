@@ -8,6 +8,11 @@ import { beatMs, momentMs } from "./times.ts"
 export interface WriteOptions extends LabelOptions {
   /** Gives this name to the position of the message, for reads from `{ checkpoint }`. */
   checkpoint?: string
+  /**
+   * @internal No user waits for the message, so it is sent at the next tick. A later message without this option, a
+   * close and `flush` take it along at once.
+   */
+  collect?: boolean
 }
 
 export interface ProducerOptions {
@@ -33,13 +38,22 @@ export class Json {
   }
 }
 
+export interface AddOptions {
+  headers: Record<string, string>
+  /** Creates the stream if the append does not find it. */
+  create?: (() => Promise<unknown>) | undefined
+  collect?: boolean | undefined
+}
+
 interface Append {
   messages: string[]
   length: number
   headers: Record<string, string>
-  /** Creates the stream if the append does not find it. */
-  create?: (() => Promise<unknown>) | undefined
+  create?: AddOptions["create"]
   wasQueued: boolean
+  /** It has only collected messages, and waits for the tick. Only the last append can be held. */
+  isHeld?: boolean
+  wasCollected?: boolean
   isSent?: boolean
   /** `nextIndex` is the number of the message after this append. */
   outcome?: { nextIndex?: number | undefined; error?: Error }
@@ -54,6 +68,8 @@ const appendLengthMax = 128 * 1024
  * Stores messages exactly once and in order. One append is in flight at a time, and the messages that arrive meanwhile
  * form the next one. The IdempotentProducer of the official client waits before the first append, does not repeat a
  * failed one, and cannot add headers to one append.
+ *
+ * An append that has only collected messages is held until the next tick of its client.
  *
  * The callers of `add` send the appends themselves, because Cloudflare Workers end all work of an incoming request with
  * its response. If a sender disappears, a waiting caller repeats its append, which the server stores only once.
@@ -81,6 +97,11 @@ export class Producer {
     return { ...headers, "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${this.#seq}` }
   }
 
+  /** No append waits or is in flight. */
+  get isIdle(): boolean {
+    return !this.#appends.length
+  }
+
   // Each caller sends its own messages, because its `fetch` can add its own credentials.
   get #isPrivate(): boolean {
     return !!this.#options.isShared && !this.#options.sharing.isAllowed
@@ -91,20 +112,19 @@ export class Producer {
   }
 
   /** Queues messages for one append, and returns the number of the first one when they are stored. */
-  async add(
-    messages: string[],
-    headers: Record<string, string> = {},
-    create?: Append["create"],
-  ): Promise<number | undefined> {
+  async add(messages: string[], { headers, create, collect }: AddOptions): Promise<number | undefined> {
     if (this.#error) throw this.#error
     const length = messages.reduce((sum, message) => sum + message.length, 0)
     let append = this.#appends.at(-1)
     // A checkpoint names the start of an append, and a second change of labels would replace the first one.
-    const isFirst = "Stream-Checkpoint" in headers || "Stream-Labels" in headers
+    const isFirst = "Stream-Checkpoint" in headers || ("Stream-Labels" in headers && !append?.isHeld)
     if (!append || append.isSent || this.#isPrivate || append.length + length > appendLengthMax || isFirst) {
+      this.#release(append)
       append = { messages: [], length: 0, headers: {}, wasQueued: !!append, waiters: new Set() }
       this.#appends.push(append)
+      if (collect && !this.#isPrivate) this.#hold(append)
     }
+    if (!collect || "Stream-Labels" in headers) this.#release(append)
     const position = append.messages.length
     for (const message of messages) append.messages.push(message)
     append.length += length
@@ -116,9 +136,10 @@ export class Producer {
     return nextIndex === undefined ? undefined : nextIndex - append.messages.length + position
   }
 
-  /** Waits until all messages are stored. */
+  /** Sends the collected messages, and waits until all messages are stored. */
   async stored(): Promise<void> {
     const last = this.#appends.at(-1)
+    this.#release(last)
     if (last) await this.#outcomeOf(last)
     if (this.#error) throw this.#error
   }
@@ -131,11 +152,26 @@ export class Producer {
     }
   }
 
+  #hold(append: Append): void {
+    append.isHeld = true
+    void this.#options.sharing.nextTick(this.#seq === 0).then(() => {
+      append.wasCollected = append.isHeld
+      this.#release(append)
+    })
+  }
+
+  #release(append: Append | undefined): void {
+    if (!append?.isHeld) return
+    append.isHeld = false
+    append.waiters.forEach((wake) => wake())
+  }
+
   async #outcomeOf(append: Append): Promise<NonNullable<Append["outcome"]>> {
     for (let isAbandoned = false; !append.outcome;) {
       const first = this.#appends[0]!
       const pulses = this.#pulses
-      if ((!first.isSent && (first === append || !this.#isPrivate)) || isAbandoned) await this.#send(first)
+      const isDue = !first.isSent && !first.isHeld && (first === append || !this.#isPrivate)
+      if (isDue || isAbandoned) await this.#send(first)
       else await this.#wait(append)
       isAbandoned = this.#mayLoseSender && pulses === this.#pulses
     }
@@ -151,6 +187,7 @@ export class Producer {
 
   async #send(append: Append): Promise<void> {
     append.isSent = true
+    append.isHeld = false
     this.#pulses++
     const pulse = setInterval(() => this.#pulses++, momentMs) // shows the other callers that this one is alive
     const outcome: Append["outcome"] = await this.#post(append).then(
@@ -182,8 +219,9 @@ export class Producer {
     const body = append.messages.length ? `[${append.messages.join()}]` : null
     const keepsToken = !this.#options.isShared
     const name = this.#name
+    const { wasQueued, wasCollected = false } = append
     const post = () =>
-      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued: append.wasQueued }, (headers) =>
+      this.#options.sharing.store({ name, headers, body, keepsToken, wasQueued, wasCollected }, (headers) =>
         this.#connection.stream(name, { method: "POST", headers, body, keepsToken }),
       )
     return post().catch(async (error: unknown) => {

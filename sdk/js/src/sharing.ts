@@ -2,7 +2,7 @@ import type { Connection, ConnectionOptions } from "./connection.ts"
 import { escapeName } from "./names.ts"
 import { infoOf } from "./reader.ts"
 import { noop } from "./streams.ts"
-import { beatMs, outageMs } from "./times.ts"
+import { beatMs, outageMs, tickMs } from "./times.ts"
 
 /** An append of a producer. */
 export interface Post {
@@ -12,6 +12,8 @@ export interface Post {
   keepsToken: boolean
   /** The append has waited for the previous one of its producer, so the caller does not await each write. */
   wasQueued: boolean
+  /** The append has waited for a tick, together with those of the other streams. */
+  wasCollected: boolean
 }
 
 /** The result of a successful append. Status 204 is a duplicate, or an append without messages. */
@@ -46,7 +48,7 @@ interface Part {
 const path = "/v1/appends"
 // The shortest time between two shared requests. An append waits for half of it on average.
 const gapMs = 12
-// With fewer streams in a second, a wait would save little.
+// With fewer streams in a second, a wait would save little. Collected appends need no further wait, so two suffice.
 const streamsMin = 8
 // A ticket is valid for 10 s.
 const ticketMs = 8000
@@ -84,6 +86,8 @@ export class Sharing {
   #sentAt = -Infinity
   #pauseMs = 0
   #pausedUntil = 0
+  #tick: Promise<void> | undefined
+  #tickedAt = -Infinity
 
   constructor(connection: Connection, options: ConnectionOptions) {
     this.#connection = connection
@@ -94,16 +98,32 @@ export class Sharing {
     this.#isPossible = this.isAllowed && isServer && !affectsAppends && !path.startsWith(connection.basePath)
   }
 
+  /**
+   * Waits for the next moment at which this client sends its collected appends. After a pause, that is at once. But the
+   * first append of a producer waits, so that a short answer can travel with its close.
+   */
+  nextTick(isFirst: boolean): Promise<void> {
+    if (this.#tick) return this.#tick
+    const restMs = this.#tickedAt + tickMs - performance.now()
+    const waitMs = restMs > 0 ? restMs : isFirst ? tickMs : 0
+    const tick = new Promise((resolve) => setTimeout(resolve, Math.ceil(waitMs))).then(() => {
+      this.#tick = undefined
+      this.#tickedAt = performance.now()
+    })
+    if (!isWorker()) this.#tick = tick
+    return tick
+  }
+
   /** Stores an append. `alone` sends it as a single request with the given headers. */
   async store(post: Post, alone: (headers: Record<string, string>) => Promise<Response>): Promise<Stored> {
     if (!this.#isPossible || !fitsPart(post)) return storedOf(await alone(post.headers))
     const now = performance.now()
     const lane = this.#laneOf(post, now)
     lane.streak = !post.wasQueued && now - lane.respondedAt < followMs ? lane.streak + 1 : 0
-    const shares = this.#activeLanes >= streamsMin && now >= this.#pausedUntil
+    const shares = this.#activeLanes >= (post.wasCollected ? 2 : streamsMin) && now >= this.#pausedUntil
     try {
       if (shares && lane.ticket && now < lane.renewAt) {
-        const result = await this.#add(post, lane.ticket, lane.streak >= 2)
+        const result = await this.#add(post, lane.ticket, post.wasCollected || lane.streak >= 2)
         if (result?.status === 200 || result?.status === 204) {
           return { status: result.status, nextIndex: result.next_index }
         }

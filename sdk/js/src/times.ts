@@ -2,6 +2,12 @@
 // only limit how long something waits. The times of protocols, such as the validity of a ticket, and the few
 // milliseconds in which a shared request gathers its parts are with their code.
 
+/**
+ * Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and
+ * a crash can lose all of it.
+ */
+export const tickMs = 200
+
 /** Work that is ready to run gets this time, such as the reaction of a framework to an abort. */
 export const momentMs = 250
 

@@ -13,7 +13,7 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { infoOf, noRules } from "./reader.ts"
 import type { Sharing } from "./sharing.ts"
 import { noop, sleep } from "./streams.ts"
-import { beatMs, patienceMs } from "./times.ts"
+import { beatMs, momentMs, patienceMs } from "./times.ts"
 
 export interface LeaseOptions {
   /**
@@ -55,10 +55,14 @@ export class Writer<T = unknown> {
   readonly #connection: Connection
   readonly #producer: Producer
   readonly #will: string[]
+  readonly #lease: Record<string, string>
   readonly #renewing: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #claiming: Promise<unknown> | undefined
   #wasActive = false
+  // "off": only appends and heartbeats notice a stop. "armed": a pause starts a read. "reading": this read waits.
+  #watch: "off" | "armed" | "reading" = "off"
+  #pause: ReturnType<typeof setTimeout> | undefined
   // These headers of all requests keep the writer away from a later stream with the same name.
   readonly #binding: Record<string, string>
   // These headers of a close tell a failure from a stop.
@@ -88,10 +92,10 @@ export class Writer<T = unknown> {
       sharing,
       headers: this.#binding,
       explain: (error) => this.#explain(error),
-      onIdle: (error) => (error ? this.#abort(error) : (this.#wasActive = true)),
+      onIdle: (error) => (error ? this.#abort(error) : this.#onStored()),
     })
-    const lease = leaseHeaders(options)
-    if (lease["Stream-Lease"]) this.#renewing = this.#renew(lease, options.ttlSeconds, put.status === 201)
+    this.#lease = leaseHeaders(options)
+    if (this.#lease["Stream-Lease"]) this.#renewing = this.#renew(options.ttlSeconds, put.status === 201)
   }
 
   /**
@@ -99,7 +103,22 @@ export class Writer<T = unknown> {
    * the calls, and `close` reports a failure.
    */
   write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
-    return this.#add([encode(message)], headersOf(options))
+    return this.#add([encode(message)], headersOf(options), options.collect)
+  }
+
+  /** Waits until all messages are stored, and sends collected ones at once. It throws after a stop or a failure. */
+  flush(): Promise<void> {
+    return this.#producer.stored()
+  }
+
+  /**
+   * @internal Lets a stop abort `signal` at once while nothing is written, instead of at the next heartbeat. After a
+   * moment without an append, the writer waits with a live read. It needs a lease, and a token that can read.
+   */
+  watch(): void {
+    if (!this.#renewing || this.#watch !== "off") return
+    this.#watch = "armed"
+    this.#readAfterPause()
   }
 
   /** Appends a message only if the stream is empty, and returns whether it was. Otherwise the writer ends. */
@@ -172,10 +191,10 @@ export class Writer<T = unknown> {
     }
   }
 
-  #add(messages: string[], headers: Record<string, string>): Promise<number | undefined> {
+  #add(messages: string[], headers: Record<string, string>, collect?: boolean): Promise<number | undefined> {
     const stored = this.#closing
       ? Promise.reject(new ClosedError(`The writer of ${this.name} has ended. Write before close.`))
-      : this.#producer.add(messages, headers)
+      : this.#producer.add(messages, { headers, collect })
     stored.catch(noop)
     return stored
   }
@@ -184,7 +203,30 @@ export class Writer<T = unknown> {
     return (this.#closing ??= this.#add(messages, { ...headers, "Stream-Closed": "true" }).then(() => this.#end()))
   }
 
+  #onStored(): void {
+    this.#wasActive = true
+    this.#readAfterPause()
+  }
+
+  #readAfterPause(): void {
+    clearTimeout(this.#pause)
+    if (this.#watch !== "armed" || this.#closing || this.#heartbeats.signal.aborted) return
+    this.#pause = setTimeout(() => void this.#readUntilChange(), momentMs)
+  }
+
+  // The read only gives a hint, because it is not bound to this stream. A heartbeat decides.
+  async #readUntilChange(): Promise<void> {
+    if (!this.#producer.isIdle || this.#closing) return
+    const { signal } = this.#heartbeats
+    this.#watch = "reading"
+    const response = await this.#request({ signal, headers: noRules }, "?offset=now&live=long-poll").catch(noop)
+    this.#watch = response && !infoOf(response).closed ? "armed" : "off"
+    if (this.#watch === "armed") this.#readAfterPause()
+    else if (!signal.aborted && !this.#closing) await this.#beat()
+  }
+
   #end(): void {
+    clearTimeout(this.#pause)
     this.#heartbeats.abort()
     this.#ended.abort()
   }
@@ -220,10 +262,9 @@ export class Writer<T = unknown> {
     return this.#connection.stream(this.name, { ...init, keepsToken: true }, query)
   }
 
-  async #renew(lease: Record<string, string>, ttlSeconds: number | undefined, isNew: boolean): Promise<void> {
+  async #renew(ttlSeconds: number | undefined, isNew: boolean): Promise<void> {
     const { signal } = this.#heartbeats
-    const leaseMs = Number(lease["Stream-Lease"]) * 1000
-    const intervalMs = heartbeatIntervalMs(leaseMs, ttlSeconds)
+    const intervalMs = heartbeatIntervalMs(Number(this.#lease["Stream-Lease"]) * 1000, ttlSeconds)
     // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
     await sleep(isNew ? intervalMs : 0, signal)
     if (!isNew) await this.#claiming?.catch(noop)
@@ -232,17 +273,24 @@ export class Writer<T = unknown> {
         this.#wasActive = false
         continue
       }
-      try {
-        if (hasLease) await this.#checkStream(leaseMs / 10)
-        // A node that hangs must leave time to reach another one.
-        const headers = { ...lease, ...this.#producer.headers }
-        await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3, signal: this.#ended.signal })
-        hasLease = true
-      } catch (error) {
-        // After close, a heartbeat can find the stream closed before the response to the last append arrives.
-        if (this.#closing) return
-        this.#abort(await this.#explain(error as Error))
-      }
+      if (!(await this.#beat(hasLease))) return
+      hasLease = true
+    }
+  }
+
+  // Sends a heartbeat, and returns whether it has succeeded.
+  async #beat(hasLease = true): Promise<boolean> {
+    const leaseMs = Number(this.#lease["Stream-Lease"]) * 1000
+    try {
+      if (hasLease) await this.#checkStream(leaseMs / 10)
+      // A node that hangs must leave time to reach another one.
+      const headers = { ...this.#lease, ...this.#producer.headers }
+      await this.#request({ method: "POST", headers, silenceMs: leaseMs / 3, signal: this.#ended.signal })
+      return true
+    } catch (error) {
+      // After close, a heartbeat can find the stream closed before the response to the last append arrives.
+      if (!this.#closing) this.#abort(await this.#explain(error as Error))
+      return false
     }
   }
 

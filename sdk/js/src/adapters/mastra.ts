@@ -159,6 +159,9 @@ export class MainstemPubSub extends PubSub {
   override async getHistory(topic: string, offset = 0): Promise<Event[]> {
     if (!isAgentTopic(topic)) return this.#others.getHistory(topic, offset)
     const events = []
+    // The subscribers of this process can have events that are still collected.
+    const pending = [...this.#publishing].filter(([, its]) => its === topic).map(([published]) => published)
+    await within(beatMs, Promise.allSettled(pending))
     try {
       if (!(await this.#mainstem.info(this.#nameOf(topic)))) return []
       const batches = this.#mainstem.read<Stored>(this.#nameOf(topic), {
@@ -192,8 +195,9 @@ export class MainstemPubSub extends PubSub {
     return prefixOf(this.#options, "mastra/") + path`${topic}`
   }
 
-  async #store(topic: string, type: string, encode: () => Json): Promise<void> {
-    const append = async () => this.#mainstem.append(this.#nameOf(topic), encode(), { create: ttlOf(this.#options) })
+  async #store(topic: string, type: string, encode: () => Json, collect = false): Promise<void> {
+    const options = { create: ttlOf(this.#options), collect }
+    const append = async () => this.#mainstem.append(this.#nameOf(topic), encode(), options)
     const stored = append()
     const isRun = topic.startsWith(runTopic)
     const published = Promise.all([
@@ -227,7 +231,8 @@ export class MainstemPubSub extends PubSub {
     if (backlog.length > bufferMax) fail(bufferFull())
     const length = json.text.length + messageOverhead
     backlog.length += length
-    const stored = (backlog.hasFailed ? Promise.resolve() : this.#store(topic, event.type, () => json))
+    const collect = backlog.isRunning && !isEnd && !startTypes.has(event.type)
+    const stored = (backlog.hasFailed ? Promise.resolve() : this.#store(topic, event.type, () => json, collect))
       .catch(fail)
       .then(() => (backlog.length -= length))
     for (const [callback, subscriber] of direct) {

@@ -2,7 +2,7 @@ import { ClosedError, ConflictError, LeaseExpiredError, NotFoundError, Unavailab
 import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
-import { outageMs, patienceMs } from "../times.ts"
+import { momentMs, outageMs, patienceMs } from "../times.ts"
 import type { CloseOptions, Writer } from "../writer.ts"
 import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
 
@@ -58,14 +58,17 @@ export async function stopAnswer(
   const answer = running.get(mainstem)?.get(key)
   if (!answer) return void (await stopStored())
   answer.stop()
-  const stopped = stopStored().then(answer.settled)
+  // The close of the recording goes first, because it has the collected messages.
+  const closed = Promise.resolve().then(answer.settled)
+  const stopped = within(momentMs, closed).then(stopStored).then(answer.settled)
   inBackground(stopped, options)
   await within(patienceMs, stopped)
 }
 
 /**
  * Stores an answer in the background. Unlike a `Writer`, it takes messages before its stream exists, and a failure of
- * the store neither delays nor ends the answer.
+ * the store neither delays nor ends the answer. Without `storedOnly`, no user waits for the store, so the writer
+ * collects the messages.
  */
 export class Recording<T> {
   /** Is aborted when a client stops or deletes the answer. With `storedOnly`, also when the store fails. */
@@ -89,6 +92,7 @@ export class Recording<T> {
     this.opened = options.open()
     this.opened.then(
       (writer) => {
+        writer?.watch()
         if (!writer && options.stopsWithoutWriter) this.stop()
         else if (writer?.signal.aborted) this.#interrupt(writer.signal.reason as Error)
         else writer?.signal.addEventListener("abort", () => this.#interrupt(writer.signal.reason as Error))
@@ -116,7 +120,8 @@ export class Recording<T> {
     const length = json.text.length + messageOverhead
     if (!this.#backlog) this.#progressAt = Date.now()
     this.#backlog += length
-    this.#written = this.#write((writer) => writer.write(json)).then(() => {
+    const collect = !this.#options.storedOnly
+    this.#written = this.#write((writer) => writer.write(json, { collect })).then(() => {
       this.#backlog -= length
       this.#progressAt = Date.now()
       this.#onProgress()
@@ -130,9 +135,9 @@ export class Recording<T> {
     }
   }
 
-  /** Waits until the messages are stored or the answer is stopped. It throws the failure. */
+  /** Sends the collected messages, and waits until all are stored or the answer is stopped. It throws the failure. */
   async stored(): Promise<void> {
-    await this.opened
+    await (await this.opened)?.flush().catch(noop)
     await this.#written
     if (this.failure) throw this.failure
   }

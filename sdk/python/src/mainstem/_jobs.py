@@ -142,6 +142,7 @@ class Attempt(Writer):
         super().__init__(chat.mainstem._local.sharing, put.url, lease, put, producer)
         self._is_last = is_last
         self.write(ATTEMPT)
+        self._watch()
 
     async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
         await super().close(FAILURE if failed else COMPLETE, labels=labels, failed=failed)

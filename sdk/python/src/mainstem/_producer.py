@@ -47,7 +47,7 @@ class Producer:
 
     A task sends the appends, so the cancellation of one caller does not affect the others. In a busy client, an append
     waits for its turn, unless it is the first one or a caller waits for it. Such an append can then be a part of a
-    shared request.
+    shared request. With `collects`, it first waits for the next tick.
     """
 
     def __init__(
@@ -72,6 +72,8 @@ class Producer:
         """The number of stored appends."""
         self.sent_at = 0.0
         """The monotonic time at which the last stored append was first sent."""
+        self.collects = False
+        """No user waits for the messages. An append waits for the next tick, unless a caller awaits it."""
         self._connection = connection
         self._path = path
         self._headers = headers
@@ -82,7 +84,7 @@ class Producer:
         # The appends without an outcome. Only the first one can be in flight.
         self._appends: deque[_Append] = deque()
         self._sending: asyncio.Task[None] | None = None
-        # Ends the wait of the first append for its turn.
+        # Ends the wait of the first append for its tick or its turn.
         self._turn: asyncio.Future[None] | None = None
         self._error: Exception | None = None
 
@@ -102,7 +104,8 @@ class Producer:
         if self._error:
             return rejected(self._connection.loop.create_future(), self._error)
         # A checkpoint names the start of an append, and a second change of labels would replace the first one.
-        is_first = alone or "Stream-Checkpoint" in headers or "Stream-Labels" in headers
+        may_label = self.collects and not any(append.headers for append in self._appends)
+        is_first = alone or "Stream-Checkpoint" in headers or ("Stream-Labels" in headers and not may_label)
         append = self._reserve(sum(map(len, messages)), is_first=is_first)
         stored = self._result(append)
         append.is_complete = alone
@@ -139,6 +142,8 @@ class Producer:
         append = self._appends[-1] if self._appends else None
         if not append or append.is_complete or is_first or append.size + size > _APPEND_BYTES_MAX:
             self._appends.append(append := _Append())
+            if self.collects:
+                self._end_wait()
         append.size += size
         self.backlog += size
         return append
@@ -166,14 +171,11 @@ class Producer:
     async def _send(self) -> None:
         while self._appends:
             append = self._appends[0]
+            if self.collects and self._lane and len(self._appends) == 1 and not append.is_awaited:
+                await self._wait(self._lane.sharing.next_tick(is_first=not self.seq))
             seconds = self._connection.next_turn(self._is_part(append)) if self._can_wait(append) else 0
             if seconds:
-                self._turn = self._connection.loop.create_future()
-                timer = self._connection.loop.call_later(seconds, self._end_wait)
-                try:
-                    await self._turn
-                finally:
-                    timer.cancel()
+                await self._wait(seconds)
             append.is_complete = True
             start = time.monotonic()
             try:
@@ -189,6 +191,14 @@ class Producer:
             self._settle(self._appends.popleft(), response)
         self._sending = None
         self._on_idle(self._error)
+
+    async def _wait(self, seconds: float) -> None:
+        self._turn = self._connection.loop.create_future()
+        timer = self._connection.loop.call_later(seconds, self._end_wait)
+        try:
+            await self._turn
+        finally:
+            timer.cancel()
 
     def _can_wait(self, append: _Append) -> bool:
         return self.seq > 0 and len(self._appends) == 1 and not append.is_awaited

@@ -13,6 +13,9 @@ from ._connection import JSON, Connection, Request, Response
 from .errors import MainstemError
 
 _PATH = "/v1/appends"
+# Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and a
+# crash can lose all of it.
+_TICK_SECONDS = 0.2
 # A request collects its parts for this time.
 _COLLECT_SECONDS = 0.02
 # Above this rate of single requests, after a burst, the writers ask for tickets.
@@ -41,9 +44,25 @@ class Sharing:
         self.connection = connection
         self._parts: list[_Part] = []
         self._size = 0
-        self._sent_at = -1.0
+        self._shared_at = -1.0
         # The time at which the single requests so far would end at the rate `_SINGLES_PER_SECOND`.
         self._singles_end = 0.0
+        self._tick_at = -1.0
+
+    def next_tick(self, *, is_first: bool) -> float:
+        """Returns the seconds until this client sends its collected appends.
+
+        After a pause, that is at once. But the first append of a writer waits, so that a short answer can travel with
+        its close.
+        """
+        now = time.monotonic()
+        if self._tick_at > now:
+            self._shared_at = self._tick_at  # Another writer waits for the same tick.
+        elif self._tick_at + _TICK_SECONDS > now:
+            self._tick_at += _TICK_SECONDS
+        else:
+            self._tick_at = now + _TICK_SECONDS if is_first else now
+        return self._tick_at - now
 
     def count_single(self) -> bool:
         """Reports whether single requests are so frequent that shared ones would save CPU time."""
@@ -53,7 +72,7 @@ class Sharing:
 
     def is_active(self) -> bool:
         """Reports whether other writers share requests, so that one more ticket is of use."""
-        return time.monotonic() - self._sent_at < 1
+        return time.monotonic() - self._shared_at < 1
 
     def store(self, fields: dict[str, object], size: int) -> asyncio.Future[Response | None]:
         """Adds a part to the next request. The result is None unless the append is known to be stored."""
@@ -71,7 +90,7 @@ class Sharing:
         # A writer that has failed meanwhile has cancelled its result.
         waiting = [part for part in parts if not part[1].done()]
         if len(waiting) > 1:
-            self._sent_at = time.monotonic()
+            self._shared_at = time.monotonic()
         # A part that came back unsent would cost its writer the ticket.
         if waiting:
             with suppress(MainstemError):
@@ -108,7 +127,7 @@ class Lane:
     """The way of one writer into shared requests. It needs a ticket, which a node returns for a single append."""
 
     def __init__(self, sharing: Sharing, path: str) -> None:
-        self._sharing = sharing
+        self.sharing = sharing
         self._connection = sharing.connection
         self._stream = path.removeprefix(self._connection.cluster.base_path)
         self._ticket: str | None = None
@@ -130,15 +149,15 @@ class Lane:
             "incarnation": headers.get("Stream-Incarnation", ""),
             "body": body.decode(),
         }
-        response = await self._sharing.store(fields, len(body) + len(self._stream))
+        response = await self.sharing.store(fields, len(body) + len(self._stream))
         if not response:
             self._ticket, self._renew_at = None, time.monotonic() + _TICKET_SECONDS
         return response
 
     async def send_alone(self, request: Request, *, is_busy: bool) -> Response:
         """Sends a single append, and asks for a ticket if one is of use. Older nodes return none."""
-        now, is_busy = time.monotonic(), self._sharing.count_single() or is_busy
-        if not (self._sharing.is_possible and now >= self._renew_at and (is_busy or self._sharing.is_active())):
+        now, is_busy = time.monotonic(), self.sharing.count_single() or is_busy
+        if not (self.sharing.is_possible and now >= self._renew_at and (is_busy or self.sharing.is_active())):
             return await self._connection.stream(request)
         request.headers = {**request.headers, "Stream-Ticket": "new"}
         response = await self._connection.stream(request)

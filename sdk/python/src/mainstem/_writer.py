@@ -22,6 +22,8 @@ from .errors import PermissionError as DeniedError
 
 # A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
 _HEARTBEAT_SECONDS = 1.0
+# After this time without an append, a writer that watches its stream waits for a stop with a live read.
+_PAUSE_SECONDS = 0.25
 # `pipe` waits for the server after this many bytes, which limits its memory.
 BACKLOG_BYTES_MAX = 1024 * 1024
 # A waiting message needs this memory beside its text.
@@ -94,6 +96,7 @@ class Writer:
         # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
         self._is_reported = False
         self._heartbeat: asyncio.Task[None] | None = None
+        self._watching: asyncio.Task[None] | None = None
         # The start of the last successful heartbeat.
         self._renewed_at = time.monotonic()
         self._renewing = connection.start(self._renew(put.status == 201)) if lease.seconds else None
@@ -176,6 +179,30 @@ class Writer:
         if self._is_reported:
             return
         await (self._give_up() if kind else self.close())
+
+    def _collect(self) -> None:
+        """Lets the messages wait for further ones, because the user gets them in another way. `flush` sends them."""
+        self._producer.collects = True
+
+    def _watch(self) -> None:
+        """Lets a stop abort the writer at once while nothing is written, instead of at the next heartbeat."""
+        if self._renewing and not self._renewing.done() and not self._watching:
+            self._watching = self._connection.start(self._read_in_pauses())
+
+    # The read only gives a hint, because it is not bound to this stream. A heartbeat decides.
+    async def _read_in_pauses(self) -> None:
+        request = Request("GET", f"{self._path}?offset=now&live=long-poll", NO_RULES, is_live=True, keeps_token=True)
+        with suppress(MainstemError):
+            while True:
+                await asyncio.sleep(_PAUSE_SECONDS)
+                while (rest := self._producer.sent_at + _PAUSE_SECONDS - time.monotonic()) > 0:
+                    await asyncio.sleep(rest)
+                if self._producer.backlog or self._closing:
+                    continue
+                if "Stream-Closed" in (await self._connection.request(request)).headers:
+                    break
+        if not self._closing:
+            await self._beat(has_lease=True)
 
     async def _copy(self, source: AsyncIterable[object], is_ending: asyncio.Event) -> None:
         values = aiter(source)
@@ -276,8 +303,9 @@ class Writer:
 
     async def _release(self) -> None:
         await self._producer.stored()
-        if self._renewing:
-            self._renewing.cancel()
+        for task in (self._renewing, self._watching):
+            if task:
+                task.cancel()
         if self._heartbeat:
             await asyncio.wait([self._heartbeat])  # A late heartbeat would start the lease again.
         await self._request(Request("POST", self._path, {"Stream-Lease": "0", **self._producer.headers}))
@@ -305,7 +333,7 @@ class Writer:
             self._closing = self._connection.start(self._end(self._add([], _CLOSED)))
 
     def _end_heartbeats(self) -> None:
-        for task in (self._renewing, self._heartbeat):
+        for task in (self._renewing, self._heartbeat, self._watching):
             if task:
                 task.cancel()
 

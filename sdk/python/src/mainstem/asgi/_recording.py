@@ -168,6 +168,8 @@ class Recording:
         )
         try:
             async with creating as writer:
+                writer._collect()
+                writer._watch()
                 if await self._turn.has_missed_erase():
                     self.entrance = "deleted"
                     self._on_stop("stopped")

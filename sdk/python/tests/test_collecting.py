@@ -1,0 +1,93 @@
+"""The messages of a user who gets them directly wait for a tick."""
+
+import asyncio
+import json
+import time
+from types import SimpleNamespace
+
+import pytest
+from aiohttp import web
+
+from mainstem import ClosedError, Writer, _sharing, _writer
+
+from support import LEASE, Connect, Proxy, collect, until
+
+
+async def write_slowly(writer: Writer, *messages: str) -> None:
+    for message in messages:
+        writer.write(message)
+        await asyncio.sleep(0.001)
+
+
+def reads(proxy: Proxy) -> list[web.BaseRequest]:
+    return [request for request in proxy.requests if request.query.get("live") == "long-poll"]
+
+
+async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_sharing, "_TICK_SECONDS", 1000)
+    writer, large = await connect(proxy.url).writer(name, **LEASE), "x" * 200_000
+    writer._collect()
+    await write_slowly(writer, "a", "b")
+    await writer.flush()
+    await write_slowly(writer, "c", large)
+    await until(lambda: len(proxy.appends()) == 2)
+    await write_slowly(writer, "d", "e")
+    await writer.close("f", labels={"outcome": "finished"})
+    bodies = [json.loads(await request.read()) for request in proxy.appends()]
+    assert bodies == [["a", "b"], ["c"], [large], ["d", "e", "f"]]
+    assert proxy.appends()[-1].headers["Stream-Labels"] == "outcome=finished"
+
+
+async def test_two_answers_share_one_request(connect: Connect, proxy: Proxy, name: str) -> None:
+    client, count = connect(proxy.url), 0
+    writers = [await client.writer(f"{name}/{i}", **LEASE) for i in range(2)]
+    for writer in writers:
+        writer._collect()
+    while not (shared := [request for request in proxy.requests if request.path == "/v1/appends"]):
+        assert count < 100
+        for writer in writers:
+            writer.write(count)
+        count += 1
+        await until(lambda: not any(writer.backlog for writer in writers))
+    assert len(await shared[0].json()) == 2
+    for writer in writers:
+        await writer.close()
+        assert await collect(client.messages(writer.name)) == list(range(count))
+
+
+async def test_ticks_keep_their_distance_and_only_a_first_append_waits_after_a_pause(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sharing, start = connect()._local.sharing, time.monotonic()
+    for now, is_first, want in (0, True, 0.2), (0.15, False, 0.05), (0.25, True, 0.15), (9, False, 0), (9.1, False, 0.1):
+        monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda now=now: start + now))
+        assert sharing.next_tick(is_first=is_first) == pytest.approx(want, abs=1e-6)
+
+
+@pytest.mark.parametrize("end", ["stop", "delete"])
+async def test_a_silent_writer_notices_its_end_without_regular_heartbeats(
+    connect: Connect, proxy: Proxy, name: str, end: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_writer, "_HEARTBEAT_SECONDS", 1000)
+    writer = await connect(proxy.url).writer(name, lease_seconds=4000)
+    writer._watch()
+    await until(lambda: reads(proxy))
+    await getattr(connect(), end)(name)
+    await until(writer.aborted.is_set)
+    assert isinstance(writer.error, ClosedError) == (end == "stop")
+
+
+async def test_a_writer_that_cannot_read_continues_with_heartbeats(connect: Connect, proxy: Proxy, name: str) -> None:
+    async def refuse_reads(request: web.BaseRequest) -> web.StreamResponse:
+        return web.Response(status=403) if request.method == "GET" else await proxy.forward(request)
+
+    proxy.handle = refuse_reads
+    writer = await connect(proxy.url).writer(name, **LEASE)
+    writer._watch()
+    await until(lambda: reads(proxy))
+    assert await writer.write("a") == 0
+    await connect().stop(name)
+    await until(writer.aborted.is_set)
+    assert len(reads(proxy)) == 1
