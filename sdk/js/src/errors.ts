@@ -112,3 +112,8 @@ export function ignore(Type: typeof MainstemError): (error: unknown) => undefine
     if (!(error instanceof Type)) throw error
   }
 }
+
+/** A handler for `catch` of a creation that may find another stream with its name. A blocked folder stays an error. */
+export function ignoreExisting(error: unknown): undefined {
+  if (!(error instanceof ConflictError) || error.reason === "FOLDER_BLOCKED") throw error
+}

@@ -1,12 +1,11 @@
 import type { ConnectionOptions } from "./connection.ts"
-import { ConflictError, ignore, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
+import { ConflictError, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "./errors.ts"
 import { labelHeaders, type Labels } from "./labels.ts"
 import { canonicalName, escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import { Sharing } from "./sharing.ts"
-import { erasuresOf, signalSettings } from "./signals.ts"
-import { noop, sleep, within } from "./streams.ts"
+import { noop, within } from "./streams.ts"
 import { momentMs, patienceMs } from "./times.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
@@ -32,6 +31,11 @@ export interface DeleteOptions extends Abortable {
   erase?: boolean
   /** Only counts the streams. */
   dryRun?: boolean
+  /**
+   * Refuses new streams in the folder for this time, at most seven days, so that requests on their way leave nothing
+   * behind. They get a `ConflictError` with the reason `FOLDER_BLOCKED`.
+   */
+  blockSeconds?: number | undefined
 }
 
 /** The numbers omit the streams of a request whose response was lost. */
@@ -49,6 +53,7 @@ interface DeletionPage {
   size_bytes: number
   with_forks: number
   erase_id?: number
+  blocked_until?: string
   next?: string
 }
 
@@ -112,7 +117,7 @@ export class Mainstem extends Reader {
       this.#producers.set(key, producer)
     }
     const settings = options.create === true ? {} : options.create
-    const create = settings ? () => this.create(name, settings).catch(ignore(ConflictError)) : undefined
+    const create = settings ? () => this.create(name, settings).catch(ignoreExisting) : undefined
     return producer.add(texts, { headers, create, collect: options.collect })
   }
 
@@ -123,7 +128,7 @@ export class Mainstem extends Reader {
     await this.connection.stream(name, { method: "PATCH", headers }).catch(async (error: unknown) => {
       // An older node takes the request for a trim, and names a header or a scope that the caller does not need.
       const isRefused = error instanceof InvalidRequestError || error instanceof PermissionError
-      if (!isRefused || !(await this.#lacksLabels(name))) throw error
+      if (!isRefused || !(await this.#lacks("labels", name))) throw error
       throw new InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.", { cause: error })
     })
   }
@@ -136,38 +141,36 @@ export class Mainstem extends Reader {
 
   /**
    * Deletes all streams of a folder, such as path`users/${user}/`. The prefix must end with a slash. After a failure,
-   * call it again. A stream that is created meanwhile can remain. An erase therefore waits for the streams that this
-   * client is creating, and looks for those of other clients again after half a second. For chats that start more
-   * slowly, it leaves a signal in the folder `mainstem-erased/` for five minutes, if the token permits it.
+   * call it again. Without `blockSeconds`, a stream that another client creates meanwhile can remain.
    */
-  async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
-    if (!options.erase || options.dryRun) return this.#deletePrefix(prefix, options)
-    const creations = [...this.#creations].filter(([, name]) => name.startsWith(escapeName(prefix)))
-    const signalled = erasuresOf(prefix).then((name) => this.append(name, { type: "delete" }, { create: signalSettings }))
-    await within(patienceMs, Promise.allSettled([signalled, ...creations.map(([created]) => created)]))
-    const first = await this.#deletePrefix(prefix, options)
-    await sleep(inFlightMs, options.signal)
-    if (!(await this.#deletePrefix(prefix, { ...options, dryRun: true })).deleted) return first
-    const second = await this.#deletePrefix(prefix, options)
-    return {
-      deleted: first.deleted + second.deleted,
-      sizeBytes: first.sizeBytes + second.sizeBytes,
-      withForks: first.withForks + second.withForks,
-      eraseId: second.eraseId,
+  async deletePrefix(prefix: string, { erase, dryRun, blockSeconds, signal }: DeleteOptions = {}): Promise<Deletion> {
+    const folder = escapeName(prefix)
+    const blocks = blockSeconds !== undefined
+    if (erase && !dryRun && !blocks) {
+      const creations = [...this.#creations].filter(([, name]) => name.startsWith(folder))
+      await within(patienceMs, Promise.allSettled(creations.map(([created]) => created)))
     }
-  }
-
-  async #deletePrefix(prefix: string, { erase, dryRun, signal }: DeleteOptions): Promise<Deletion> {
-    const path = listPath(escapeName(prefix)) + (erase ? "&erase=true" : "") + (dryRun ? "&dry_run=true" : "")
+    let path = listPath(folder) + (erase ? "&erase=true" : "") + (dryRun ? "&dry_run=true" : "")
+    if (blocks) path += `&block=${encodeURIComponent(blockSeconds)}`
     const total: Deletion = { deleted: 0, sizeBytes: 0, withForks: 0, eraseId: undefined }
     for (let after = ""; ;) {
-      const page = await this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
+      const request = this.connection.json<DeletionPage>(path + after, { method: "DELETE", signal })
+      const page = await (blocks ? this.#needingBlocks(request) : request)
+      if (blocks && !dryRun && !page.blocked_until) {
+        throw new InvalidRequestError(`${prefix} is not blocked. Upgrade the nodes, or let the proxy pass the parameter block.`)
+      }
       total.deleted += page.deleted
       total.sizeBytes += page.size_bytes
       total.withForks += page.with_forks
       if (!page.next) return { ...total, eraseId: page.erase_id }
       after = `&after=${encodeURIComponent(page.next)}`
     }
+  }
+
+  /** Lifts the block of exactly this folder, and reports whether it had one. It deletes nothing. Users cannot do so. */
+  async unblockPrefix(prefix: string): Promise<boolean> {
+    const path = `/v1/streams?unblock=${encodeURIComponent(escapeName(prefix))}`
+    return (await this.#needingBlocks(this.connection.json<{ unblocked: boolean }>(path, { method: "DELETE" }))).unblocked
   }
 
   /** Reports whether the bytes of an erase have left all nodes and the tier. Older backups can still contain them. */
@@ -183,9 +186,17 @@ export class Mainstem extends Reader {
     return this.#webhooks.verify(request)
   }
 
-  async #lacksLabels(name: string): Promise<boolean> {
+  /** Explains why an older node refuses the parameter of a request. */
+  #needingBlocks<T>(request: Promise<T>): Promise<T> {
+    return request.catch(async (error: unknown) => {
+      if (!(error instanceof InvalidRequestError) || !(await this.#lacks("blocks", "any"))) throw error
+      throw new InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.", { cause: error })
+    })
+  }
+
+  async #lacks(extension: string, name: string): Promise<boolean> {
     const response = await this.connection.request(this.connection.basePath + escapeName(name), { method: "OPTIONS" }).catch(noop)
-    return response?.headers.get("Stream-Extensions")?.split(", ").includes("labels") === false
+    return response?.headers.get("Stream-Extensions")?.split(", ").includes(extension) === false
   }
 
   #put(name: string, options: CreateOptions): Promise<Response> {

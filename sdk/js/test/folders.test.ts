@@ -68,4 +68,32 @@ describe("folders", { concurrency: true, timeout }, () => {
     assert.deepEqual(await names(), [`${root}/42/a`])
     assert.equal(typeof (await mainstem.isErased(eraseId!)), "boolean")
   })
+
+  it("blocks a folder only on request, until the block is lifted", async () => {
+    const folder = `${unique()}/é/`
+    await mainstem.deletePrefix(folder, { erase: true })
+    await mainstem.deletePrefix(folder, { dryRun: true, blockSeconds: 600 })
+    await mainstem.create(`${folder}a`)
+    for (const blockSeconds of [0, 1.5, NaN, 604_801]) {
+      await assert.rejects(mainstem.deletePrefix(folder, { blockSeconds }), /from 1 to 604800/)
+    }
+    assert.equal((await mainstem.deletePrefix(folder, { erase: true, blockSeconds: 600 })).deleted, 1)
+    const refusal = { name: "ConflictError", reason: "FOLDER_BLOCKED" }
+    await assert.rejects(mainstem.writer(`${folder}a`), refusal)
+    await assert.rejects(mainstem.append(`${folder}a`, 1, { create: true }), refusal)
+    assert.deepEqual([await mainstem.unblockPrefix(folder), await mainstem.unblockPrefix(folder)], [true, false])
+    await mainstem.create(`${folder}a`)
+  })
+
+  it("fails if a node refuses or ignores a block", async () => {
+    const old = new Response(null, { status: 204, headers: { "Stream-Extensions": "folders, labels" } })
+    for (const [status, text] of [
+      [400, /Upgrade all its nodes/],
+      [200, /is not blocked/],
+    ] as const) {
+      const answer = (method?: string) => (method === "OPTIONS" ? old : Response.json({ deleted: 0 }, { status }))
+      const client = connect({ fetch: (_, init) => Promise.resolve(answer(init?.method)) })
+      await assert.rejects(client.deletePrefix("a/", { blockSeconds: 60 }), text)
+    }
+  })
 })

@@ -53,7 +53,8 @@ def test_writes_reads_and_deletes(client: blocking.Mainstem, name: str) -> None:
     assert list(client.messages(f"{name}/a")) == [threading.get_ident(), {"text": "a"}]
     assert client.page(f"{name}/a", limit=1).index == 1
     assert list(client.list(name)) == next(client.follow(name)).streams
-    assert client.delete_prefix(f"{name}/").deleted == 1
+    assert client.delete_prefix(f"{name}/", block_seconds=600).deleted == 1
+    assert client.unblock_prefix(f"{name}/")
     with pytest.raises(NotFoundError):
         list(client.messages(f"{name}/a"))
 

@@ -8,7 +8,16 @@ from typing import Any
 import pytest
 from aiohttp import web
 
-from mainstem import Folder, InvalidRequestError, NotFoundError, UnavailableError, _connection, _reader, path
+from mainstem import (
+    ConflictError,
+    Folder,
+    InvalidRequestError,
+    NotFoundError,
+    UnavailableError,
+    _connection,
+    _reader,
+    path,
+)
 
 from cluster import Cluster
 from support import Connect, Proxy, collect, until
@@ -229,18 +238,35 @@ async def test_follows_a_folder_across_a_new_connection(connect: Connect, proxy:
     await following.aclose()
 
 
-async def test_erase_without_a_signal_finds_a_new_stream(proxy: Proxy, connect: Connect, name: str) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if "mainstem-erased" in request.path:
-            return web.json_response({"reason": "NOT_ALLOWED"}, status=403)
-        if "dry_run" in request.query:
-            await other.create(f"{name}/late")
-        return await proxy.forward(request)
+async def test_blocks_a_folder_only_on_request_until_the_block_is_lifted(connect: Connect, name: str) -> None:
+    client, folder = connect(), f"{name}/é/"
+    await client.delete_prefix(folder, erase=True)
+    await client.delete_prefix(folder, dry_run=True, block_seconds=600)
+    await client.create(f"{folder}a")
+    for seconds in (0, -1, 604_801):
+        with pytest.raises(InvalidRequestError, match="seconds"):
+            await client.delete_prefix(folder, block_seconds=seconds)
+    assert (await client.delete_prefix(folder, erase=True, block_seconds=600)).deleted == 1
+    for creation in (client.create(f"{folder}a"), client.append(f"{folder}a", 1, create=True)):
+        with pytest.raises(ConflictError) as refusal:
+            await creation
+        assert refusal.value.reason == "FOLDER_BLOCKED"
+    assert [await client.unblock_prefix(folder), await client.unblock_prefix(folder)] == [True, False]
+    await client.create(f"{folder}a")
 
-    proxy.handle, other = handle, connect()
-    await other.create(f"{name}/early")
-    assert (await connect(proxy.url).delete_prefix(f"{name}/", erase=True)).deleted == 2
-    assert await collect(other.list(f"{name}/")) == []
+
+@pytest.mark.parametrize(("status", "text"), [(400, "Upgrade all its nodes"), (200, "is not blocked")])
+async def test_fails_if_a_node_refuses_or_ignores_a_block(
+    proxy: Proxy, connect: Connect, status: int, text: str
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "OPTIONS":
+            return web.Response(status=204, headers={"Stream-Extensions": "folders, labels"})
+        return web.json_response({"deleted": 0, "reason": "MALFORMED"}, status=status)
+
+    proxy.handle = handle
+    with pytest.raises(InvalidRequestError, match=text):
+        await connect(proxy.url).delete_prefix("a/", block_seconds=60)
 
 
 async def test_lists_follows_and_deletes_all_pages_of_a_folder(connect: Connect, name: str) -> None:

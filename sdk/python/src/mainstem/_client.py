@@ -10,8 +10,8 @@ from ssl import SSLContext
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode
 
-from . import _erasures, _reader
-from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers, impatiently
+from . import _reader
+from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
 from ._messages import array_of, checkpoint_headers, encode, listed
@@ -211,7 +211,7 @@ class Mainstem:
                 await _put(local.connection, name, settings)
             except ConflictError as error:
                 # Otherwise another client has just created the stream.
-                if error.reason == "PATH_SOFT_DELETED":
+                if error.reason in ("PATH_SOFT_DELETED", "FOLDER_BLOCKED"):
                     raise
 
         return await local.producer(name).add(texts, all_headers, create=put if create else None, alone=bool(headers))
@@ -225,7 +225,7 @@ class Mainstem:
             await self._connection.stream(Request("PATCH", path, headers))
         except (InvalidRequestError, DeniedError) as error:
             # An older node takes the request for a trim, and names a header or a scope that the caller does not need.
-            if await _lacks_labels(self._connection, path):
+            if await _lacks("labels", self._connection, path):
                 raise InvalidRequestError("The cluster has no labels yet. Upgrade all its nodes.") from error
             raise
 
@@ -322,44 +322,38 @@ class Mainstem:
             if response.status != 204:
                 raise response.foreign()
 
-    async def delete_prefix(self, prefix: str, *, erase: bool = False, dry_run: bool = False) -> Deletion:
+    async def delete_prefix(
+        self, prefix: str, *, erase: bool = False, dry_run: bool = False, block_seconds: int | None = None
+    ) -> Deletion:
         """Deletes all streams of a folder. The prefix must end with a slash. After a failure, call it again.
 
         `erase` also removes the data that forks use, and the bytes on the disks and in the tier. `dry_run` only counts
-        the streams. Stop the writers first, because a stream that is created meanwhile can remain. An erase also ends
-        the answers of chats that have just started: it looks again after half a second, and leaves a signal in the
-        folder `mainstem-erased/` for five minutes, if the token permits it.
+        the streams. `block_seconds` refuses new streams in the folder for this time, at most seven days: they get a
+        `ConflictError` with the reason `FOLDER_BLOCKED`. Without it, a stream that is created meanwhile can remain.
         """
-        if dry_run or not erase:
-            return await self._delete_prefix(prefix, erase, dry_run)
-        with suppress(MainstemError):
-            await impatiently(self._signal_erase(_erasures.erasures_of(prefix)))
-        first = await self._delete_prefix(prefix, True, False)
-        await asyncio.sleep(_erasures.IN_FLIGHT_SECONDS)
-        if not (await self._delete_prefix(prefix, True, True)).deleted:
-            return first
-        last = await self._delete_prefix(prefix, True, False)
-        sums = first.deleted + last.deleted, first.size_bytes + last.size_bytes, first.with_forks + last.with_forks
-        return Deletion(*sums, last.erase_id or first.erase_id)
-
-    async def _signal_erase(self, name: str) -> None:
-        with suppress(ConflictError):
-            await self.create(name, ttl_seconds=_erasures.KEEP_SECONDS, headers=_erasures.RETENTION)
-        await self.append(name, {"type": "delete"}, create=False)
-
-    async def _delete_prefix(self, prefix: str, erase: bool, dry_run: bool) -> Deletion:
         path = _reader.list_path(escape_name(prefix))
         path += ("&erase=true" if erase else "") + ("&dry_run=true" if dry_run else "")
+        blocks = block_seconds is not None
+        if blocks:
+            path += f"&block={_whole_seconds('block_seconds', block_seconds)}"
         deleted = size_bytes = with_forks = 0
         after = ""
         while True:
-            page = (await self._connection.request(Request("DELETE", path + after))).json("deleted")
+            page = (await _delete_folder(self._connection, path + after, needs_blocks=blocks)).json("deleted")
+            if blocks and not dry_run and not page.get("blocked_until"):
+                remedy = "Upgrade the nodes, or let the proxy pass the parameter block."
+                raise InvalidRequestError(f"{prefix} is not blocked. {remedy}")
             deleted += page["deleted"]
             size_bytes += page["size_bytes"]
             with_forks += page["with_forks"]
             if not page.get("next"):
                 return Deletion(deleted, size_bytes, with_forks, page.get("erase_id"))
             after = f"&after={quote(page['next'])}"
+
+    async def unblock_prefix(self, prefix: str) -> bool:
+        """Lifts the block of exactly this folder, and reports whether it had one. It deletes nothing."""
+        path = f"/v1/streams?unblock={quote(escape_name(prefix), safe='')}"
+        return bool((await _delete_folder(self._connection, path, needs_blocks=True)).json("unblocked")["unblocked"])
 
     async def is_erased(self, erase_id: int) -> bool:
         """Reports whether the bytes of an erase have left all nodes and the tier. Older backups can contain them."""
@@ -412,12 +406,21 @@ async def _is_closed(connection: Connection, name: str, mismatch: ConflictError)
     return _reader.info_of(response).closed
 
 
-async def _lacks_labels(connection: Connection, path: str) -> bool:
+async def _delete_folder(connection: Connection, path: str, *, needs_blocks: bool) -> Response:
+    try:
+        return await connection.request(Request("DELETE", path))
+    except InvalidRequestError as error:
+        if needs_blocks and await _lacks("blocks", connection, connection.path_of("any")):
+            raise InvalidRequestError("The cluster cannot block folders yet. Upgrade all its nodes.") from error
+        raise
+
+
+async def _lacks(extension: str, connection: Connection, path: str) -> bool:
     try:
         extensions = (await connection.request(Request("OPTIONS", path))).headers.get("Stream-Extensions")
     except MainstemError:
         return False
-    return extensions is not None and "labels" not in extensions.split(", ")
+    return extensions is not None and extension not in extensions.split(", ")
 
 
 def _settings(

@@ -154,6 +154,7 @@ class Mainstem:
     follow = _iterate(_client.Mainstem.follow)
     delete = _call(_client.Mainstem.delete)
     delete_prefix = _call(_client.Mainstem.delete_prefix)
+    unblock_prefix = _call(_client.Mainstem.unblock_prefix)
     is_erased = _call(_client.Mainstem.is_erased)
     verify_webhook = _call(_client.Mainstem.verify_webhook)
 
