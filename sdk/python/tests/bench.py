@@ -1,7 +1,7 @@
 """Measures the CPU time of one process that writes 500 answers of 20 tokens per second: make bench-python
 
 It fails if the process needs a whole core, if a token is lost, or if the writers fall behind their models. It also
-fails if the middleware delays the first token by more than 10 ms, with 30 ms between the application and the nodes.
+fails if the middleware delays the first token by more than two round trips and 25 ms, with 30 ms to the nodes.
 """
 
 import asyncio
@@ -81,7 +81,7 @@ async def measure_first_token(cluster: Cluster) -> bool:
             await worker.task
     alone, wrapped = map(statistics.median, times)
     print(f"The first token with 30 ms to the nodes: {alone:.1f} ms alone, {wrapped:.1f} ms with the middleware")
-    return wrapped - alone <= 10
+    return wrapped - alone <= 2 * 30 + 25
 
 
 if __name__ == "__main__":

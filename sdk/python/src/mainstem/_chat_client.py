@@ -85,7 +85,7 @@ class Chats:
         was_open = await impatiently(one.stop(answer_id))
         if was_open:
             # The stream of the answer expires, and its end must not depend on a reader.
-            await impatiently(one.read(one.runs.end))
+            await impatiently(one.save_end())
         return was_open
 
     async def delete(self, chat: str, *, erase: bool = False) -> None:

@@ -13,11 +13,22 @@ from typing import Literal
 from ._chats.chat import Chat
 from ._chats.log import last_page
 from ._chats.placement import ChatRequest
-from ._chats.runs import ATTEMPT, COMPLETE, FAILURE, WILL, is_removed, is_run_id, response_record
+from ._chats.runs import (
+    ATTEMPT,
+    COMPLETE,
+    FAILURE,
+    WILL,
+    is_removed,
+    is_run_id,
+    outcome_label,
+    response_record,
+    stated_outcome,
+)
 from ._chats.turn import Turn
 from ._connection import Response, impatience
 from ._labels import Labels
 from ._messages import encode
+from ._tasks import both
 from ._writer import Lease, Writer
 from .asgi._events import EventId, with_id
 from .asgi._http import BrokenResponseError, KeepAlive, Receive, Scope, Send, log, send_body, until_disconnect
@@ -42,19 +53,24 @@ JobOutcome = Literal["complete", "stopped", "replaced", "expired"]
 
 async def reserve(chat: Chat, request: ChatRequest) -> str:
     turn, options = Turn(chat, request, "sse"), chat.options
-    writer = await chat.mainstem.writer(
-        chat.runs.name_of(turn.id), will=WILL, lease_seconds=options.lease_seconds, ttl_seconds=options.ttl_seconds
-    )
+    writer: Writer | None = None
+
+    async def create_stream() -> None:
+        nonlocal writer
+        if writer := await turn.create_stream():
+            job = {"incarnation": writer._binding.get("Stream-Incarnation", ""), "deadline": options.lease_seconds}
+            await writer.write({**response_record("sse", _EVENTS), "job": {**job, "history": options.history}})
+
     try:
-        job = {"incarnation": writer._binding.get("Stream-Incarnation", ""), "deadline": options.lease_seconds}
-        await writer.write({**response_record("sse", _EVENTS), "job": {**job, "history": options.history}})
-        entrance = "deleted" if await turn.has_missed_erase() else await turn.enter()
-        signal = await turn.confirm() if entrance == "running" else "stop"
+        _, log = await both(create_stream(), chat.tail())
+        entrance = await turn.enter(log)
     finally:
-        writer._end_heartbeats()
-    if signal == "delete" or entrance == "deleted":
+        if writer:
+            writer._end_heartbeats()
+    # No writer watches the stream of a job that waits in its queue, so this is the only look for a deletion.
+    if entrance == "deleted" or not await chat.mainstem.info(chat.runs.name_of(turn.id)):
         await turn.undo()
-    elif signal:
+    elif entrance != "running":
         await chat.runs.close(turn.id)
     return turn.id
 
@@ -122,13 +138,15 @@ class Job:
     async def record_end(self) -> None:
         """Adds an answer that has ended to the history. After a failure, the next reader does so."""
         if self._has_history:
-            with suppress(MainstemError):
-                await self._chat.read(self._chat.runs.end)
+            await self._chat.save_end()
 
     async def outcome(self) -> JobOutcome:
         """Returns why this attempt has not completed the answer."""
         if self._attempt and getattr(self._attempt.error, "reason", None) == "PRODUCER_FENCED":
             return "replaced"
+        info = await self._chat.mainstem.info(self._name)
+        if info and (stated := stated_outcome(info)):
+            return "replaced" if stated == "finished" else "stopped" if stated == "stopped" else "expired"
         page = await last_page(self._chat.mainstem, self._name, 1)
         last = page.messages[-1:] if page else []
         return "replaced" if last == [COMPLETE] else "expired" if last in ([WILL], [FAILURE]) else "stopped"
@@ -141,10 +159,12 @@ class Attempt(Writer):
         producer = {"Producer-Id": "attempt", "Producer-Epoch": str(epoch)}
         super().__init__(chat.mainstem._local.sharing, put.url, lease, put, producer)
         self._is_last = is_last
+        self._failure_labels = outcome_label("failed")
         self.write(ATTEMPT)
         self._watch()
 
     async def close(self, last: object = None, *, labels: Labels | None = None, failed: bool = False) -> None:
+        labels = {**(labels or {}), **outcome_label("failed" if failed else "finished")}
         await super().close(FAILURE if failed else COMPLETE, labels=labels, failed=failed)
 
     def _encode(self, value: object) -> bytes:
@@ -152,7 +172,8 @@ class Attempt(Writer):
 
     async def _give_up(self) -> None:
         if self._is_last:
-            await asyncio.wait([self._close([encode(FAILURE)], failed=True)], timeout=_FLUSH_SECONDS)
+            closing = self._close([encode(FAILURE)], self._failure_labels, failed=True)
+            await asyncio.wait([closing], timeout=_FLUSH_SECONDS)
             return
         self._is_reported = True
         try:

@@ -3,7 +3,7 @@
 import asyncio
 import random
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Mapping
 from contextlib import aclosing
 from dataclasses import dataclass, field, fields
 from datetime import datetime, timezone
@@ -99,8 +99,13 @@ class Folder:
     """The names of the folders directly below the prefix, with the argument `shallow`."""
 
 
-async def batches(connection: Connection, name: str, position: Position, live: bool) -> AsyncGenerator[Batch, None]:
-    """Returns the batches from a position on. The first one begins at the start of an append."""
+async def batches(
+    connection: Connection, name: str, position: Position, live: bool, headers: Mapping[str, str] | None = None
+) -> AsyncGenerator[Batch, None]:
+    """Returns the batches from a position on. The first one begins at the start of an append.
+
+    `headers` are for the reads up to the current end.
+    """
     path, offset = connection.path_of(name), _offset_of(position)
     if offset == "now" and live:
         # A rule can let a read wait for the stream. Its repetition from "now" would skip the first messages.
@@ -110,7 +115,7 @@ async def batches(connection: Connection, name: str, position: Position, live: b
             offset = "-1"
     # The stored data comes without SSE, because these responses are compressed and state the content type.
     while True:
-        request = Request("GET", f"{path}?offset={quote(offset, errors='replace')}")
+        request = Request("GET", f"{path}?offset={quote(offset, errors='replace')}", headers or {})
         batch = batch_of(await connection.stream(request), name)
         offset = batch.offset
         yield batch

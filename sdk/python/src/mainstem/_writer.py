@@ -91,6 +91,8 @@ class Writer:
         )
         # The blocking writer sets its own event with it.
         self._on_abort: Callable[[], None] = lambda: None
+        # The labels of the close that follows a rejected message.
+        self._failure_labels: Labels | None = None
         self._claiming: Stored | None = None
         self._closing: asyncio.Task[None] | None = None
         # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
@@ -295,11 +297,13 @@ class Writer:
     # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
     async def _close_after_rejection(self) -> None:
         headers = {**JSON, **_FAILED, **self._binding}
-        try:
-            await self._request(Request("POST", self._path, headers, array_of(self._lease.will)))
-        except InvalidRequestError:
-            # A full stream or folder has no room for the will either. The end of a lease also omits such a will.
-            await self._request(Request("POST", self._path, headers))
+        labelled = headers | label_headers(self._failure_labels)
+        # A full stream or folder has no room for the will either. The end of a lease also omits such a will.
+        for body in array_of(self._lease.will), *[b""] * (labelled != headers):
+            with suppress(InvalidRequestError):
+                await self._request(Request("POST", self._path, labelled, body))
+                return
+        await self._request(Request("POST", self._path, headers))
 
     async def _release(self) -> None:
         await self._producer.stored()

@@ -16,7 +16,9 @@ from mainstem.asgi import Resumable, RunningAnswer, answer_of
 
 from cluster import ROOT
 
-SCENARIOS = json.loads((ROOT / "sdk" / "chat-scenarios.json").read_text())
+_ALL = json.loads((ROOT / "sdk" / "chat-scenarios.json").read_text())
+SCENARIOS = {title: one for title, one in _ALL.items() if "read" not in one["steps"][0]}
+TOKEN_SCENARIOS = {title: one for title, one in _ALL.items() if title not in SCENARIOS}
 AI_SDK = {"x-vercel-ai-ui-message-stream": "v1"}
 
 
@@ -55,6 +57,7 @@ class Application:
         self.scripts: list[list[Any]] = []
         self.answers: list[RunningAnswer] = []
         self.bodies: list[Any] = []
+        self.named: dict[str, Asked] = {}
         self.headers = AI_SDK
         self.options = {"paths": ["/chat"], "owner": lambda _: self.owner, "prefix": "users/{owner}/chats/"}
         self.options |= {"lease_seconds": 3600, "history": True, **options}
@@ -103,12 +106,15 @@ class Application:
         if "log" in scenario:
             await self.client.append_all(f"{self.name}/log", scenario["log"], create=True)
         for run, records in scenario.get("runs", {}).items():
-            await self.client.append_all(f"{self.name}/answers/{run}", records, create=True)
-            await self.client.stop(f"{self.name}/answers/{run}")
+            headers = {"Stream-Closed": "true", **scenario.get("closes", {}).get(run, {})}
+            await self.client.append_all(f"{self.name}/answers/{run}", records, create=True, headers=headers)
 
     async def run_step(self, step: dict[str, Any]) -> None:
-        if "request" in step:
-            asked = await self.ask(script=events_of(step), **step["request"])
+        if "as" in step:
+            self.named[step["as"]] = Asked(self, step)
+            await eventually(self.named[step["as"]].has_paused)
+        elif "request" in step:
+            asked = await self.ask(script=events_of(step), worker=self.worker(**options_of(step)), **step["request"])
             assert (b"has changed" in asked.body) == step.get("refused", False)
             assert "model" not in step or summary(self.answers[-1].messages) == step["model"]
             self.scripts.clear()
@@ -120,8 +126,18 @@ class Application:
             await self.chats.open_branch(self.name, (await self.chats.branches(self.name))[step["openBranch"]].id)
         if "rename" in step:
             await self.chats.rename(self.name, step["rename"])
+        if "stop" in step:
+            query = "" if step["stop"] is True else f"?answer={self.named[step['stop']].id}"
+            assert (await Call(self.worker(), f"DELETE /chat/c/stream{query}")).status == 204
+        if "continue" in step:
+            self.named[step["continue"]].gate.set()
 
     async def check_step(self, step: dict[str, Any]) -> None:
+        for name, text in step.get("ends", {}).items():
+            assert "".join(chunk.get("delta", "") for chunk in chunks_in((await self.named[name].call).body)) == text
+        assert {name: self.named[name].prompt for name in step.get("prompts", ())} == step.get("prompts", {})
+        if "aborted" in step:
+            assert [name for name, one in self.named.items() if one.is_aborted] == step["aborted"]
         if "listed" in step:
             rows = [{"title": one.title, "state": one.state} for one in (await self.chats.list(self.folder)).chats]
             assert rows == [step["listed"]]
@@ -130,8 +146,56 @@ class Application:
             step["history"],
             step.get("outcomes", history.outcomes),
         )
+        if "waiting" in step:
+            assert summary(history.waiting) == step["waiting"]
+        if "answering" in step:
+            assert history.answer_id == self.named[step["answering"]].id
         if "branches" in step:
             assert [await self.texts(branch=one.id) for one in await self.chats.branches(self.name)] == step["branches"]
+
+
+class Asked:
+    """A request of a scenario that outlasts its step, at a worker of its own, and its model."""
+
+    def __init__(self, app: Application, step: dict[str, Any]) -> None:
+        self.gate = asyncio.Event()
+        self.prompt: list[str] | None = None
+        self.is_aborted = False
+        self._app, self._script, self._question = app, events_of(step), message(step["request"]["messages"][-1])
+        self._paused_after: int | None = None
+        # A model gets steering questions only at a worker with this option.
+        options = app.options | options_of(step) | ({"overlap": "steer"} if "steer" in self._script else {})
+        self._worker = Resumable(self._route, mainstem=app.client, **options)
+        self.call = app.ask(worker=self._worker, **step["request"])
+        self.id = ""
+
+    async def has_paused(self) -> bool:
+        # A page gets the ID of a waiting question only with its response.
+        self.id = next((run.turn.id for runs in self._worker._runs._runs.values() for run in runs), self.id)
+        waiting = (await self._app.chats.history(self._app.name)).waiting
+        info = await self._app.client.info(f"{self._app.name}/answers/{self.id}") if self.id else None
+        return (
+            self.call.task.done() or self._question in waiting or bool(info and info.next_index == self._paused_after)
+        )
+
+    async def _route(self, scope: Any, receive: Any, send: Any) -> None:
+        if messages := await answer_of(scope).accept():
+            events = self._model(messages, answer_of(scope))
+            await StreamingResponse(events, headers=AI_SDK, media_type="text/event-stream")(scope, receive, send)
+
+    async def _model(self, messages: list[Any], answer: RunningAnswer) -> AsyncIterator[str]:
+        self.prompt, self.is_aborted = summary(messages), True
+        for i, step in enumerate(self._script):
+            if isinstance(step, str):
+                self._paused_after = i
+                await (self.gate.wait() if step == "pause" else eventually(answer.steering))
+            else:
+                yield f"data: {json.dumps(step)}\n\n"
+        self.is_aborted = False
+
+
+def options_of(step: dict[str, Any]) -> dict[str, Any]:
+    return {"overlap": step["overlap"]} if "overlap" in step else {}
 
 
 def events_of(step: dict[str, Any]) -> list[Any]:

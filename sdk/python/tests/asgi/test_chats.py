@@ -8,7 +8,6 @@ from contextlib import aclosing, nullcontext
 from typing import Any
 
 import pytest
-from aiohttp import web
 from chats import SCENARIOS, Application, chunks_in, message, say, summary
 from starlette.responses import JSONResponse
 from test_protocol import Call
@@ -16,8 +15,7 @@ from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem._chats.log import Log
-from mainstem._chats.signals import Moment, Signals
-from mainstem.asgi import _recording, answer_of
+from mainstem.asgi import answer_of
 
 from support import Connect, Proxy
 
@@ -25,7 +23,7 @@ from support import Connect, Proxy
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr(_recording, "WATCH_SECONDS", 0.1)
+    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
     # A request whose route has failed then also lasts until the store has its end.
     monkeypatch.setattr("mainstem.asgi._body.END_SECONDS", 90)
 
@@ -220,7 +218,7 @@ async def test_approval_waits_for_the_running_answer(app: Application, gains_par
 
 
 def entrances(worker: Any, app: Application) -> list[str | None]:
-    return [answer.recording.entrance for answer in worker._running.get(app.name, [])]
+    return [run.state.value for run in worker._runs._runs.get(app.name, [])]
 
 
 async def test_deletions_store_each_id_only_a_few_times(app: Application) -> None:
@@ -338,14 +336,7 @@ async def test_deletion_leaves_nothing_of_a_running_answer(app: Application, whe
     assert [one.name async for one in app.client.list(f"{app.name}/")] == []
 
 
-@pytest.mark.parametrize("has_labels", [True, False])
-async def test_list_has_titles_states_and_pages(connect: Connect, proxy: Proxy, has_labels: bool) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if "Stream-Labels" in request.headers and not has_labels:
-            return web.json_response({"reason": "UPGRADE_UNFINISHED"}, status=503)
-        return await proxy.forward(request)
-
-    proxy.handle = handle
+async def test_list_has_titles_states_and_pages(connect: Connect, proxy: Proxy) -> None:
     app = Application(connect(proxy.url))
     await app.chats.add_messages(f"{app.folder}a%2F%40", [message("q= Hello\n  world " + "é" * 200)])
     await asyncio.sleep(0.01)
@@ -356,7 +347,7 @@ async def test_list_has_titles_states_and_pages(connect: Connect, proxy: Proxy, 
     second = await app.chats.list(app.folder, before=first.before, limit=1)
     rows = [(one.id, one.title, one.state) for one in first.chats + second.chats]
     assert (rows, second.before) == ([("c", "q1", "running"), ("a/@", "Hello world " + "é" * 122, "idle")], None)
-    assert has_labels != any("/log?" in request.raw_path for request in proxy.requests[count:])
+    assert not any("/log?" in request.raw_path for request in proxy.requests[count:])
 
     view = json.loads((await Call(app.worker(), "GET /chat")).body)
     changed = Call(app.worker(), f"GET /chat?after={view['position']}")
@@ -428,22 +419,3 @@ async def test_without_a_history_a_page_asks_two_models_at_once(client: Mainstem
 
 async def has_last_run(client: Mainstem, app: Application) -> bool:
     return (await Log.read(client, f"{app.name}/log", 1)).run.get("id") == app.answers[-1].id
-
-
-async def test_signal_before_a_request_misses_it_although_writes_are_slow(
-    connect: Connect, proxy: Proxy, name: str
-) -> None:
-    async def respond_late(request: web.BaseRequest) -> web.StreamResponse:
-        if request.method != "POST":
-            return await proxy.forward(request)
-        async with await proxy.send(request) as source:
-            await asyncio.sleep(0.2)
-            return web.Response(status=source.status, headers=source.headers)
-
-    proxy.handle = respond_late
-    signals, slow = Signals(connect(), name), Signals(connect(proxy.url), name)
-    await signals.add({"type": "delete"})
-    assert await Moment(slow).signals() == []
-
-    earlier = Moment(slow, age_seconds=3600)
-    assert {"type": "delete"} in await earlier.signals()

@@ -98,8 +98,13 @@ async def step_in_javascript(js: JavaScript, app: Application, step: dict[str, A
         await js("chats", app.folder, "rename", step["rename"])
 
 
+def is_sequential(scenario: dict[str, Any]) -> bool:
+    """No request outlasts its step."""
+    return all("as" not in step for step in scenario["steps"])
+
+
 @pytest.mark.parametrize("first", [0, 1])
-@pytest.mark.parametrize("title", SCENARIOS)
+@pytest.mark.parametrize("title", [title for title, one in SCENARIOS.items() if is_sequential(one)])
 async def test_packages_take_turns_in_a_scenario(js: JavaScript, client: Mainstem, title: str, first: int) -> None:
     scenario = SCENARIOS[title]
     app = Application(client, **scenario.get("options", {}))

@@ -22,8 +22,9 @@ from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import InvalidRequestError, Mainstem
+from mainstem._chats import recording
 from mainstem._chats.turn import Turn
-from mainstem.asgi import Resumable, _answer, _body, _recording, _replay, stoppable
+from mainstem.asgi import Resumable, _answer, _body, _replay, stoppable
 from mainstem.asgi._events import EventSplitter
 
 from cluster import Cluster
@@ -106,8 +107,7 @@ def numbers(body: bytes) -> list[int]:
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
     monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 90)
-    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 90)
-    monkeypatch.setattr(_recording, "STALL_SECONDS", 90)
+    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 90)
 
 
 def test_events_do_not_depend_on_chunks() -> None:
@@ -230,9 +230,9 @@ async def test_late_response_does_not_replace_a_newer_one(
 ) -> None:
     model, gates, announce = Model(allowed=1), [], Turn.announce
 
-    async def announce_late(turn: Turn, *, replaces: bool) -> None:
+    async def announce_late(turn: Turn, log: Any) -> Any:
         await asyncio.sleep(announcing_seconds)
-        await announce(turn, replaces=replaces)
+        return await announce(turn, log)
 
     monkeypatch.setattr(Turn, "announce", announce_late)
 
@@ -357,7 +357,7 @@ async def test_stoppable_passes_values_and_errors() -> None:
 
 
 async def test_client_that_does_not_read_blocks_nobody(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_recording, "BUFFER_BYTES_MAX", 2000)
+    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
     app = wrap(chat_app(Model(allowed=300, length=300)), client)
     asked = ask(app)
     asked.reads.clear()
@@ -370,8 +370,8 @@ async def test_client_that_does_not_read_blocks_nobody(client: Mainstem, monkeyp
 async def test_stalled_store_and_client_bound_the_buffers(
     cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_recording, "BUFFER_BYTES_MAX", 2000)
-    monkeypatch.setattr(_recording, "STALL_SECONDS", 0.05)
+    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
+    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 0.05)
     produced = []
     chunks = (produced.append(i) or b"data: <%d>\n\n" % i for i in range(300))
     async with Mainstem(cluster.urls, token=asyncio.Event().wait) as stalled:

@@ -13,8 +13,10 @@ from test_protocol import Call, ask, numbers, streaming, wrap
 from workers import Model, chat_app, eventually
 
 from mainstem import Mainstem
+from mainstem._chats.chat import announced_runs
+from mainstem._chats.log import Log
 from mainstem._connection import Request
-from mainstem.asgi import Resumable, _answer, _readers, _replay
+from mainstem.asgi import Resumable, _answer, _readers
 
 from cluster import Cluster
 from support import Proxy
@@ -25,7 +27,6 @@ RESUME, STOP = "GET /chat/a/stream", "DELETE /chat/a/stream"
 @pytest.fixture(autouse=True)
 def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 0)
 
 
 class Chat:
@@ -56,7 +57,10 @@ class Chat:
         return asked
 
     async def _has_question(self) -> bool:
-        return "next" in (await self.client.page(f"answers/{self.owner}/%2Fchat/a/log", limit=1)).messages[-1]["state"]
+        return bool(await self.announced())
+
+    async def announced(self) -> list[str]:
+        return announced_runs(await Log.read(self.client, f"answers/{self.owner}/%2Fchat/a/log", 1))
 
     async def reload(self) -> Call:
         """Returns a request that waits for the response."""
@@ -97,15 +101,37 @@ async def test_stop_reaches_a_route_before_its_response(client: Mainstem, worker
     assert numbers((await Call(chat.second, RESUME)).body) == [3]
 
 
-async def test_slow_route_does_not_replace_the_next_question(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._chats.chat.ORDER_SECONDS", 900)
+async def test_slow_route_does_not_replace_the_next_question(client: Mainstem) -> None:
     chat = Chat(client)
     slow = await chat.ask_again()
-    await asyncio.sleep(0.5)
     await ask(wrap(streaming([b"data: <3>\n\n"]), client, owner=lambda _: chat.owner))
     chat.responses.put_nowait(streaming([b"data: <2>\n\n"]))
     await slow
     assert numbers((await Call(chat.second, RESUME)).body) == [3]
+
+
+@pytest.mark.parametrize("end", ["both answer", "the later one is refused", "stop"])
+async def test_two_slow_routes_keep_their_order(client: Mainstem, end: str) -> None:
+    chat, other = Chat(client), Chat(client)
+    other.owner = chat.owner
+    first, second = await chat.ask_again(), ask(other.first)
+
+    async def are_announced() -> bool:
+        return len(await chat.announced()) == 2
+
+    await eventually(are_announced)
+    if end == "stop":
+        await Call(chat.second, STOP)
+        assert ((await first).status, (await second).status) == (204, 204)
+        return
+    if end == "the later one is refused":
+        other.responses.put_nowait(JSONResponse("Wait a minute.", 429))
+        await second
+    chat.responses.put_nowait(streaming([b"data: <2>\n\n"]))
+    assert numbers((await first).body) == [2]
+    other.responses.put_nowait(streaming([b"data: <3>\n\n"]))
+    await second
+    assert numbers((await Call(chat.second, RESUME)).body) == [3 if end == "both answer" else 2]
 
 
 async def test_refused_question_keeps_the_earlier_answer(client: Mainstem) -> None:
@@ -260,7 +286,6 @@ async def test_answer_that_nobody_reads_is_stopped(client: Mainstem, monkeypatch
     model, owner = Model(allowed=1), uuid.uuid4().hex
     name = f"answers/{owner}/%2Fchat/a.read"
     first, second = (wrap(chat_app(model), client, owner=lambda _: owner, unread_seconds=1) for _ in "ab")
-    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 90)
     asked = ask(first)
     await eventually(lambda: info(name.replace(".read", "/log")))
     tab = Call(second, RESUME)

@@ -11,7 +11,6 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
-from typing import Any
 
 import aiohttp
 import pytest
@@ -22,7 +21,7 @@ from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
 from mainstem import Mainstem
-from mainstem.asgi import _http, _recording, _replay
+from mainstem.asgi import _http, _replay
 
 from cluster import Cluster, free_address
 from support import Connect, Proxy
@@ -78,14 +77,6 @@ async def two(start: Start, model: Model) -> tuple[str, str]:
 @pytest.fixture
 def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 0)
-    monkeypatch.setattr(_replay, "ANY_RUN_SECONDS", 0)
-
-
-@pytest.fixture
-def later(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Awaitable[None]]:
-    """Returns a pause after which a request has clearly arrived later than those before it."""
-    monkeypatch.setattr("mainstem._chats.chat.ORDER_SECONDS", 0)
-    return lambda: asyncio.sleep(0.5)
 
 
 async def stored_answer(client: Mainstem, where: Environment, owner: str) -> str:
@@ -163,41 +154,43 @@ async def test_stop_reaches_a_silent_model(two: tuple[str, str], model: Model, u
 
 
 @everywhere
-async def test_stop_can_overtake_the_question(start: Start, environment: Environment, model: Model, user: User) -> None:
+async def test_stop_reaches_an_unlogged_run(start: Start, environment: Environment, model: Model, user: User) -> None:
     other = start(chat_app(model))
+    body = {"id": "chat", "messages": [{"id": "q", "role": "user", "parts": [{"type": "text", "text": "Hi"}]}]}
     model.allowed = 2
-    # The second question has the ID of an answer that has ended.
+    # The second question has the chat of an answer that has ended.
     for runs in 1, 2:
         gate = Gate(environment)
-        asked = await (await user.ask(start(chat_app(model), mainstem=gate.store), "chat")).until(1)
-        assert await user.stop(other, "chat") == 204
+        asked = await (await user.ask(start(chat_app(model), mainstem=gate.store), json=body)).until(1)
+        assert await user.stop(other, asked.answer) == 204
         gate.opened.set()
         assert (await asked.to_end()).events[-1].text == STOPPED
-        assert (await (await user.follow(other, "chat", asked.events[0].id)).to_end()).events[-1].text == STOPPED
         await eventually(lambda runs=runs: model.runs == ["interrupted"] * runs)
 
     # These stops do not apply to a later question.
-    asked = await (await user.ask(other, "chat")).until(1)
+    asked = await (await user.ask(other, json=body)).until(1)
     tab = await (await user.follow(other, "chat", asked.events[0].id)).until(1)
     model.finish()
     assert (await tab.to_end()).tokens == ALL[1:]
 
 
 async def test_slow_stop_spares_a_later_question(
-    start: Start, client: Mainstem, model: Model, user: User, monkeypatch: pytest.MonkeyPatch, later: Any
+    start: Start, proxy: Proxy, connect: Connect, model: Model, user: User
 ) -> None:
-    is_held, released, append = asyncio.Event(), asyncio.Event(), client.append
+    is_held, released = asyncio.Event(), asyncio.Event()
 
-    async def held_append(*args: Any, **options: Any) -> object:
-        is_held.set()
-        await released.wait()
-        return await append(*args, **options)
+    async def hold_close(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "POST":
+            is_held.set()
+            await released.wait()
+        return await proxy.forward(request)
 
-    monkeypatch.setattr(client, "append", held_append)
-    slow, other = start(chat_app(model), mainstem=client), start(chat_app(model))
+    proxy.handle = hold_close
+    slow, other = start(chat_app(model), mainstem=connect(proxy.url)), start(chat_app(model))
+    await user.ask(other, "chat")
+    (await user.follow(other, "chat")).leave()
     stopping = asyncio.create_task(user.stop(slow, "chat"))
     await is_held.wait()
-    await later()
     await user.ask(other, "chat")
     tab = await user.follow(other, "chat")
     released.set()
@@ -223,24 +216,6 @@ async def test_repeated_request_replaces_the_run(
     assert (await resumed.to_end()).events == (await second.to_end()).events[1:]
     assert second.tokens == ALL
     assert (await (await user.resume(two[1], "chat", first.events[0].id)).to_end()).events == first.events[1:]
-
-
-@everywhere
-async def test_late_run_does_not_replace_a_newer_one(
-    start: Start, environment: Environment, model: Model, user: User, later: Any
-) -> None:
-    gate = Gate(environment)
-    slow, other = start(chat_app(model), mainstem=gate.store), start(chat_app(model))
-    model.allowed = 1
-    first = await (await user.ask(slow, "chat")).until(0)
-    await later()
-    second = await user.ask(other, "chat")
-    tab = await user.follow(other, "chat")
-    gate.opened.set()
-    assert (await first.to_end()).events[-1].text == STOPPED
-    model.finish()
-    assert (await tab.to_end()).events == (await second.to_end()).events
-    assert tab.tokens == ALL
 
 
 async def test_killed_worker_ends_the_answer(
@@ -395,9 +370,8 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
     monkeypatch: pytest.MonkeyPatch,
     failure: str,
     how: str,
-    later: Any,
 ) -> None:
-    monkeypatch.setattr(_recording, "WATCH_SECONDS", 0.02)
+    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.02)
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
     monkeypatch.setattr("mainstem._writer._EXPLAIN_SECONDS", 90)
     model, owner = Model(allowed=1), uuid.uuid4().hex
@@ -422,10 +396,12 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
     # The answer continues while the worker reads the store.
     proxy.handle = proxy.forward
     count = len(proxy.requests)
-    await eventually(lambda: len(proxy.requests) > count + 8 or model.runs != ["running"])
+    if failure == "at the start":
+        (await user.follow(other, "chat")).leave()
+    else:
+        await eventually(lambda: len(proxy.requests) > count + 8 or model.runs != ["running"])
     model.allowed = 3
     await asked.until(2)
-    await later()
     if how == "stop":
         assert await user.stop(other, "chat") == 204
     else:

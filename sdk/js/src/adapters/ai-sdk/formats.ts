@@ -17,7 +17,9 @@ const agUiTexts: Record<string, TextKind | undefined> = {
 
 /** Returns the chunks of a UI message. The text of a body becomes a text part. */
 export function chunksOfEvents(events: unknown[], format: string): UIMessageChunk[] {
-  const hasData = format !== "raw" && !!events.find((event) => typeof event === "string")?.includes("data:")
+  // A run enters the log before its body shows that it is plain text with the content type of events.
+  const body = events.find((event) => typeof event === "string") ?? ""
+  const hasData = format !== "raw" && /^\s*(data|event|id|retry|):/.test(body)
   const translator = new Translator()
   for (const event of events) {
     for (const value of typeof event === "string" && hasData ? valuesOfBody(event) : [event]) {

@@ -1,7 +1,8 @@
 """Chats in the format of docs/chat-format.md, which the JavaScript package shares.
 
-log, tree, runs, signals   the format: entries, branches, the streams of runs, and stops
-chat                       the streams of one chat, and the atomic change of its log
+log, tree, runs            the format: entries, branches, and the streams of runs
+chat                       the streams of one chat, the atomic change of its log, and the stop
+run, recording             the states of a run from its request to its end, and its events
 placement, turn            what a request adds to the log
 history, messages          from entries to messages
 formats                    from the events of other formats to those of the AI SDK

@@ -1,9 +1,9 @@
-"""The streams of one chat, and the atomic change of its log."""
+"""The streams of one chat, the atomic change of its log, and the stop of its runs."""
 
 import asyncio
 import logging
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import Literal, TypeVar
@@ -12,22 +12,22 @@ from .._client import Mainstem
 from .._connection import Request
 from .._names import escape_name
 from ..errors import InvalidRequestError, MainstemError, NotFoundError, UnavailableError
-from .log import Json, Log, expecting_format
-from .runs import RunStreams, is_removed, is_run_id, lacks_room
-from .signals import Moment, Signals, time_of
+from ..errors import PermissionError as DeniedError
+from .log import Log, expecting_format
+from .runs import RunStreams, is_removed, is_run_id
 from .summary import summary_of
 
 T = TypeVar("T")
 Overlap = Literal["replace", "wait", "steer"]
 
-# The log orders two requests, unless one has arrived this much later. The time of an append is known only roughly.
-ORDER_SECONDS = 1.0
 # The last turn and the state fit into this number of entries.
 _TAIL_ENTRIES = 16
 _ATTEMPTS_MAX = 100
 # The writer of a long change counts as dead if the log has not grown in this time.
 _PARTIAL_SECONDS = 1.0
 _MISSING_LOG_SECONDS = 1.0
+# A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
+_RESCUE_SECONDS = 2.0
 
 logger = logging.getLogger("mainstem.asgi")
 
@@ -71,28 +71,55 @@ class Chat:
         self.name = name
         self.log_name = f"{name}/log"
         self.runs = RunStreams(mainstem, f"{name}/answers/")
-        self.signals = Signals(mainstem, f"{name}.signals")
 
     async def state(self) -> Log:
         return await Log.read(self.mainstem, self.log_name, 1)
 
-    async def change(self, edit: Callable[[Log], Awaitable[T]]) -> T:
-        """Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again."""
+    async def tail(self, entries: int = _TAIL_ENTRIES) -> Log:
+        return await Log.read(self.mainstem, self.log_name, entries)
+
+    async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T:
+        """Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again.
+
+        The first attempt uses `log`, which the caller has read or written before.
+        """
+        partial_at, attempts = None, 0
         with expecting_format(self.log_name):
-            return await self._transact(edit, _TAIL_ENTRIES, self._commit)
+            while attempts < _ATTEMPTS_MAX:
+                current, log = log or await self.tail(), None
+                result = await edit(current)
+                if not current.is_changed:
+                    return result
+                # Two long changes would otherwise interrupt each other for ever.
+                if current.is_partial and current.offset != partial_at:
+                    partial_at = current.offset
+                    await asyncio.sleep(_PARTIAL_SECONDS)
+                    continue
+                if await self._commit(current):
+                    return result
+                await asyncio.sleep(0.01 * attempts * random.random())
+                attempts += 1
+        raise UnavailableError(f"Other clients keep changing {self.log_name}. Try again.")
 
     async def read(self, view: Callable[[Log], Awaitable[T]], entries: int = _TAIL_ENTRIES) -> T:
-        """Like `change`, but the changes only save work for the next reader. A full quota so prevents no read."""
-
-        async def commit(log: Log) -> bool:
-            try:
-                return await self._commit(log)
-            except MainstemError as error:
-                logger.warning("The log %s lacks the end of an answer. %s", self.log_name, error)
-                return True
-
+        """Calls `view` with the latest log. An end that it adds to the log remains in memory."""
         with expecting_format(self.log_name):
-            return await self._transact(view, entries, commit)
+            log = await self.tail(entries)
+            result = await view(log)
+            if log.is_changed and log.head is not None:
+                is_lost = (await log.get(log.head)).get("outcome") == "lost"
+                self.mainstem._connection.start(self.save_end(0 if is_lost else _RESCUE_SECONDS))
+            return result
+
+    async def save_end(self, after_seconds: float = 0) -> None:
+        """Adds the end of a run whose writer is gone, because its stream expires. A failure leaves this to others."""
+        await asyncio.sleep(after_seconds)
+        try:
+            await self.change(self.runs.end)
+        except DeniedError:
+            pass
+        except MainstemError as error:
+            logger.warning("The log %s lacks the end of an answer. %s", self.log_name, error)
 
     async def wait_for_change(self, offset: str | None, seconds: float) -> None:
         """Waits until the log ends at another offset, but at most for a time."""
@@ -114,75 +141,33 @@ class Chat:
             if not is_removed(error):
                 raise
 
-    async def is_later(self, run: Json, moment: Moment, margin_seconds: float | None = None) -> bool:
-        """Reports whether the request of a run has clearly arrived after a moment."""
-        margin = ORDER_SECONDS if margin_seconds is None else margin_seconds
-        if moment.age_seconds <= margin or "at" not in run or "ageMs" not in run:
-            return False
-        stored_at = await time_of(self.mainstem, self.log_name, run["at"])
-        return stored_at is not None and await moment.precedes(stored_at - run["ageMs"] / 1000 - margin)
-
-    async def stop(self, answer: str | None = None) -> bool:
+    async def stop(self, answer: str | None = None, *, spared: Collection[str] = ()) -> bool:
         """Stops the run with this ID, or the one that writes this message, or else the current one.
 
-        It returns whether it has closed a stream. It also stops a run that has not yet reached the log.
+        It closes the stream of the run, and returns whether this stream was open. The writer then ends the model.
         """
-        moment = Moment(self.signals)
-        closed = await self.close_runs(answer, moment)
-        try:
-            # A stop that has found its run must not hit the next one.
-            await self.signals.add({"type": "stop", "answer": closed or answer})
-        except MainstemError as error:
-            if not (closed and lacks_room(error)):
-                raise
-        if closed or await self.close_runs(answer, moment):
+        if answer and is_run_id(answer) and await self.runs.close(answer):
             return True
-        return bool(answer and is_run_id(answer) and await self.runs.close(answer))
-
-    async def close_runs(self, answer: str | None, moment: Moment) -> str | None:
-        """Closes the streams that a stop means, and returns the ID of the last one that was open."""
         log = await self.state()
-        closed = None
-        for run in filter(None, [log.run, next_run(log)]):
-            is_meant = await self._is_meant(log, run, answer) if answer else not await self.is_later(run, moment)
-            if is_meant and await self.runs.close(run["id"]):
-                closed = run["id"]
-        return closed
+        last = log.run.get("id")
+        if not answer:
+            ids = [id for id in [last, *announced_runs(log)] if id and id not in spared]
+        else:
+            ids = [last] if last and answer != last and answer == await self._message_of_run(log) else []
+        if any([await self.runs.close(id) for id in ids]):
+            return True
+        if last and last in (answer, *ids):
+            await self.runs.stop_failed(last)
+        elif answer and is_run_id(answer):
+            await self.runs.stop_failed(answer, or_prevent=True)
+        return False
 
     async def delete(self, *, erase: bool) -> None:
-        """Deletes the folder, also if a run has started and is not yet in the log."""
-        try:
-            await self.signals.add({"type": "delete"})
-        except MainstemError as error:
-            if not lacks_room(error):
-                raise
         await self.mainstem.delete_prefix(f"{self.name}/", erase=erase)
 
-    async def _is_meant(self, log: Log, run: Json, answer: str) -> bool:
-        if answer == run["id"]:
-            return True
-        continued = (await log.find(run["entry"], "run")).get("continues") if "entry" in run else None
-        return answer == (continued or (await self.runs.read(run["id"]))[0].message_id)
-
-    async def _transact(
-        self, edit: Callable[[Log], Awaitable[T]], entries: int, commit: Callable[[Log], Awaitable[bool]]
-    ) -> T:
-        partial_at, attempts = None, 0
-        while attempts < _ATTEMPTS_MAX:
-            log = await Log.read(self.mainstem, self.log_name, entries)
-            result = await edit(log)
-            if not log.is_changed:
-                return result
-            # Two long changes would otherwise interrupt each other for ever.
-            if log.is_partial and log.offset != partial_at:
-                partial_at = log.offset
-                await asyncio.sleep(_PARTIAL_SECONDS)
-                continue
-            if await commit(log):
-                return result
-            await asyncio.sleep(0.01 * attempts * random.random())
-            attempts += 1
-        raise UnavailableError(f"Other clients keep changing {self.log_name}. Try again.")
+    async def _message_of_run(self, log: Log) -> str | None:
+        start = await log.find(log.run["entry"], "run") if "entry" in log.run else {}
+        return start.get("continues") or (await self.runs.read(log.run["id"])).message_id
 
     async def _commit(self, log: Log) -> bool:
         ttl_seconds = self.options.log_ttl_seconds
@@ -195,7 +180,10 @@ class Chat:
         return await log.commit(ttl_seconds, await summary_of(log) if self.options.history else {})
 
 
-def next_run(log: Log) -> Json:
-    """Returns the run that is announced to follow the last one. The result is empty if there is none."""
-    run: Json = log.state.get("next") or {}
-    return run if run.get("after") == log.run.get("id") else {}
+def announced_runs(log: Log) -> list[str]:
+    """Returns the IDs of the runs whose callers can still withdraw them, oldest first."""
+    last = log.run.get("id")
+    # Version 0.2.0 announces one run, in the field `next`.
+    released, announced = log.state.get("next") or {}, log.state.get("announced") or {}
+    ids = [released["id"]] if released and released.get("after") == last else []
+    return ids + announced["ids"] if announced and announced.get("after") == last else ids

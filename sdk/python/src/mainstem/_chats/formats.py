@@ -1,6 +1,7 @@
 """Turns the events of each format into those of the AI SDK, so that all messages have one form."""
 
 import json
+import re
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
@@ -15,12 +16,14 @@ _TEXT_PATHS: list[tuple[str | int, ...]] = [
     ("delta", "text"),
     ("choices", 0, "delta", "content"),
 ]
+_EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _TEXTS = {"TEXT_MESSAGE": "text", "REASONING_MESSAGE": "reasoning", "THINKING_TEXT_MESSAGE": "reasoning"}
 
 
 def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
     """Returns the chunks of a UI message. Text of a body becomes a text part."""
-    has_events = format != "raw" and next((one for one in events if isinstance(one, str)), "").find("data:") >= 0
+    # A run enters the log before its body shows that it is plain text with the content type of events.
+    has_events = format != "raw" and _EVENT.match(next((one for one in events if isinstance(one, str)), ""))
     translator = _Translator()
     for event in events:
         values = _values_of(event) if isinstance(event, str) and has_events else [event]

@@ -24,8 +24,8 @@ from .tree import (
 _ENTRIES_PER_TURN = 5
 # A chat without questions has pages too.
 _MESSAGES_PER_TURN_MAX = 10
-# A larger first read would be wasted after an edit of an early question, and in an imported chat.
-_ENTRIES_MAX = 64
+# The first read has at most the entries of a default page. More would be wasted after an edit of an early question.
+_ENTRIES_MAX = 26 * _ENTRIES_PER_TURN
 
 
 @dataclass

@@ -1,6 +1,7 @@
 """The list of chats. The labels of each log have a copy of its title and state."""
 
 import asyncio
+import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -13,7 +14,6 @@ from .._reader import StreamEntry
 from ..errors import InvalidRequestError
 from .chat import Chat, Options, logger
 from .log import DamagedError, Log
-from .signals import seconds_of
 from .summary import summary_of
 
 
@@ -122,3 +122,10 @@ class Lister:
 def _with_milliseconds(time: str) -> str:
     moment = datetime.fromtimestamp(seconds_of(time), timezone.utc)
     return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def seconds_of(text: str) -> float:
+    """Returns a time of RFC 3339 as a number. Python 3.10 reads only three or six digits of a second."""
+    fraction = re.search(r"\.\d+", text)
+    whole = datetime.fromisoformat(re.sub(r"\.\d+", "", text).replace("Z", "+00:00"))
+    return whole.timestamp() + (float(fraction[0]) if fraction else 0)

@@ -11,7 +11,7 @@ from .._connection import JSON, NO_RULES, Request
 from .._labels import label_headers
 from .._messages import array_of, decode, encode
 from .._reader import Page
-from ..errors import ConflictError, GoneError, MainstemError, NotFoundError
+from ..errors import ConflictError, GoneError, MainstemError, NotFoundError, UnavailableError
 
 # An entry, a message or an event, with the field names of the format.
 Json = dict[str, Any]
@@ -135,7 +135,10 @@ class Log:
         return roll_back
 
     async def commit(self, ttl_seconds: int | None, labels: dict[str, str]) -> bool:
-        """Stores the changes, and returns False if another client has written first. The TTL is for a new log."""
+        """Stores the changes, and returns False if another client has written first. The TTL is for a new log.
+
+        After a success, the object can take the next change.
+        """
         self._appends[-1].append(encode({"type": "state", "write": self._write, "state": present(self.state)}))
         offset, first = self.offset, self._stored_length
         for texts in self._appends:
@@ -147,6 +150,10 @@ class Log:
             offset = stored or await self._find_own(first - 1)
             if not offset:
                 return False
+        self.offset, self.length, self._stored_length = offset, first, first
+        self.is_partial, self._stored_state = False, present(self.state)
+        self.state = copy.deepcopy(self._stored_state)
+        self._write, self._appends = str(uuid.uuid4()), [[]]
         return True
 
     async def delete(self) -> None:
@@ -204,7 +211,7 @@ class Log:
                 "PUT", body, headers | ({"Stream-TTL": str(ttl_seconds)} if ttl_seconds else {}), 201
             )
         except MainstemError as error:
-            if error.status not in (409, 410):
+            if error.status not in (409, 410) or error.reason == "FOLDER_BLOCKED":
                 raise
             if await self._mainstem.info(self._name):
                 return None
@@ -227,10 +234,10 @@ class Log:
         try:
             response = await connection.request(request)
         except MainstemError as error:
-            if error.reason != "UPGRADE_UNFINISHED" or "Stream-Labels" not in headers:
+            if error.reason != "UPGRADE_UNFINISHED":
                 raise
-            # The labels only save work for the list of chats.
-            return await self._send(method, body, {k: v for k, v in headers.items() if k != "Stream-Labels"}, success)
+            text = "Chats need nodes of version 0.2.0 or later. Upgrade all nodes of the cluster."
+            raise UnavailableError(text, status=error.status, reason=error.reason) from error
         return response.headers["Stream-Next-Offset"] if response.status == success else None
 
     # A repetition after a lost response is refused like the append of a rival. The state entry shows which it was.

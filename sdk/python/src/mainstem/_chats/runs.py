@@ -1,17 +1,25 @@
 """The events of a run: in its own stream while it runs, and afterwards in the log."""
 
 import re
+import uuid
 from contextlib import suppress
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from .._client import Mainstem
+from .._connection import JSON, NO_RULES, Request
+from .._labels import label_headers
+from .._messages import array_of, encode
 from .._names import path
-from ..errors import MainstemError, NotFoundError
+from .._reader import StreamInfo, batches
+from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
+from ..errors import PermissionError as DeniedError
 from .kept_events import KeptEvents
 from .log import Json, Log, present
 from .tree import drop_waiting
 
 Format = Literal["ai-sdk", "ag-ui", "sse", "raw"]
+# What the writer or a stop states. A run that has ended without such a statement is "lost".
+Outcome = Literal["finished", "stopped", "failed"]
 
 ABORT = {"type": "abort"}
 WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
@@ -19,6 +27,9 @@ WILL = {"type": "error", "errorText": "The answer is incomplete, because its wri
 FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
 ATTEMPT = {"mainstem": "attempt"}
 COMPLETE = {"mainstem": "complete"}
+
+# A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
+_EARLY_STOP_SECONDS = 300
 
 
 class Events:
@@ -54,7 +65,7 @@ class Events:
 
     @property
     def outcome(self) -> str:
-        """The outcome, if the events are complete. A page ignores what follows an error."""
+        """The outcome of a closed stream whose writer states none, as those of version 0.2.0."""
         if errors := self.of_type("error", "RUN_ERROR"):
             return "lost" if errors[0] == WILL else "failed"
         if self.lacks_beginning:
@@ -76,24 +87,39 @@ class RunStreams:
         info = await self._mainstem.info(self.name_of(id))
         return bool(info and not info.closed)
 
-    async def read(self, id: str) -> tuple[Events, Literal["open", "closed", "missing"]]:
+    async def read(self, id: str) -> Events:
         """Returns what a run has written so far."""
-        events, is_closed, count = Events(), False, 0
+        events, count = Events(), 0
         with suppress(NotFoundError):
-            # Unlike a read, `info` ignores a rule with wait_for_creation.
-            if await self._mainstem.info(self.name_of(id)):
-                async for batch in self._mainstem.read(self.name_of(id), live=False):
-                    events.lacks_beginning |= (batch.index or 0) > count
-                    count += len(batch.messages)
-                    for record in batch.messages:
-                        events.add(record)
-                    is_closed = batch.closed
-                return events, "closed" if is_closed else "open"
-        return events, "missing"
+            async for batch in batches(self._mainstem._connection, self.name_of(id), {}, False, NO_RULES):
+                events.lacks_beginning |= (batch.index or 0) > count
+                count += len(batch.messages)
+                for record in batch.messages:
+                    events.add(record)
+        return events
 
     async def close(self, id: str) -> bool:
-        """Stops a run, and returns whether it was running."""
-        return await close_stream(self._mainstem, self.name_of(id), ABORT)
+        """Stops a run, and returns whether its stream was open."""
+        return await close_stream(self._mainstem, self.name_of(id), ABORT, "stopped")
+
+    async def stop_failed(self, id: str, *, or_prevent: bool = False) -> None:
+        """Stops a model that goes on after its stream has failed. Its writer polls the label `stop`.
+
+        With `or_prevent`, it creates a missing stream closed, which stops an unlogged run.
+        """
+        name = self.name_of(id)
+        info = await self._mainstem.info(name)
+        try:
+            if info and stated_outcome(info) in ("failed", "lost"):
+                await self._mainstem.set_labels(name, {"stop": "true"})
+            elif not info and or_prevent:
+                labels, headers = outcome_label("stopped"), {"Stream-Closed": "true"}
+                await self._mainstem.create(name, ttl_seconds=_EARLY_STOP_SECONDS, labels=labels, headers=headers)
+        except ConflictError:
+            await self.close(id)  # The writer has just created it.
+        except MainstemError as error:
+            if not (lacks_room(error) or isinstance(error, DeniedError | NotFoundError)):
+                raise
 
     async def end(self, log: Log, *, assumes_stop: bool = False) -> bool:
         """Adds the end of the last run, if the log lacks it. Returns False if the run is still going on.
@@ -102,11 +128,16 @@ class RunStreams:
         """
         if "entry" not in log.run:
             return True
-        if not assumes_stop and await self.is_open(log.run["id"]):
+        info = await self._mainstem.info(self.name_of(log.run["id"]))
+        if info and not info.closed and not assumes_stop:
             return False
-        events, state = await self.read(log.run["id"])
-        await add_end(log, events, {"closed": events.outcome, "open": "stopped", "missing": "lost"}[state])
-        return state != "open"
+        events = await self.read(log.run["id"]) if info else Events()
+        if info and not info.closed:
+            await add_end(log, events, "stopped")
+            return False
+        is_lost = not info or events.lacks_beginning
+        await add_end(log, events, "lost" if is_lost else stated_outcome(info) or events.outcome)
+        return True
 
 
 async def add_end(log: Log, events: Events, outcome: str) -> None:
@@ -121,16 +152,41 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
         log.state["run"] = present({**log.run, "entry": None})
 
 
-async def close_stream(mainstem: Mainstem, name: str, last: object) -> bool:
-    """Closes a stream, and returns whether it was open. Without room for the last message, it omits this message."""
-    with suppress(NotFoundError):
+async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Outcome) -> bool:
+    """Closes a stream, and returns whether it was open. Without room, it omits the message, and then the label."""
+    connection, label = mainstem._connection, label_headers(outcome_label(outcome))
+    reason = {"Stream-Close-Reason": "lease_expired"} if outcome == "failed" else {}
+    # With producer headers, a repetition gets the same result.
+    producer = {"Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", "Producer-Seq": "0"}
+    headers = {**JSON, **NO_RULES, **producer, **reason, "Stream-Closed": "true"}
+    for body, labels in (array_of([encode(last)]), label), (b"", label), (b"", {}):
         try:
-            return await mainstem.stop(name, last)
+            await connection.stream(Request("POST", connection.path_of(name), headers | labels, body))
+        except (ClosedError, NotFoundError):
+            return False
         except MainstemError as error:
-            if not lacks_room(error):
+            if not (labels and (lacks_room(error) or error.reason == "UPGRADE_UNFINISHED")):
                 raise
-        return await mainstem.stop(name)
-    return False
+        else:
+            break
+    return True
+
+
+def outcome_label(outcome: Outcome) -> dict[str, str]:
+    return {"outcome": outcome}
+
+
+def stated_outcome(info: StreamInfo | None) -> str | None:
+    """Returns the outcome of a closed stream, or None if a writer of version 0.2.0 has closed it."""
+    if info and info.labels.get("outcome") in get_args(Outcome):
+        return info.labels["outcome"]
+    return "lost" if not info or info.close_reason == "lease_expired" else None
+
+
+def outcome_of_event(record: object) -> Outcome | None:
+    """Returns the outcome that an event of a model states."""
+    kind = type_of(record)
+    return "failed" if kind in ("error", "RUN_ERROR") else "stopped" if kind == "abort" else None
 
 
 def is_run_id(id: object) -> bool:
@@ -156,6 +212,11 @@ def type_of(record: object) -> str:
 def lacks_room(error: MainstemError) -> bool:
     """Reports whether a quota or a disk is full."""
     return error.status in (413, 507)
+
+
+def is_blocked(error: object) -> bool:
+    """Reports whether an erase has blocked the folder of a new stream."""
+    return isinstance(error, MainstemError) and error.reason == "FOLDER_BLOCKED"
 
 
 def is_removed(error: MainstemError) -> bool:

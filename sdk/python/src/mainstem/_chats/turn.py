@@ -1,32 +1,47 @@
 """The changes that one request makes in the log: its messages with the start of its run, and the end of this run."""
 
-import asyncio
+import enum
 import secrets
 import time
-from contextlib import suppress
-from typing import Literal
+from collections.abc import Awaitable, Callable
+from typing import Literal, TypeVar
 
-from .._erasures import IN_FLIGHT_SECONDS
-from .._messages import encode
-from ..errors import NotFoundError
-from .chat import Chat, next_run
+from .._tasks import both
+from .._writer import Writer
+from ..errors import ConflictError
+from .chat import Chat, announced_runs
 from .history import page_of
 from .log import Json, Log, present
 from .messages import deny_earlier_approvals, omit_empty_steps, settle_earlier_tools
 from .placement import RECENT_MESSAGES, ChatRequest, place
-from .runs import Events, Format, add_end
-from .signals import Moment, time_of, was_erased
+from .runs import WILL, Events, Format, add_end, outcome_label
 from .tree import add_waiting, drop_waiting, last_nodes, move_head, take_waiting
+
+T = TypeVar("T")
 
 # running     the log has the run
 # waiting     the question or the approval follows another run
 # late, stale see `Placement`
-# overtaken   a stop or a later request has reached the log first
-# deleted     the chat was deleted after the request had arrived
+# overtaken   a request that was announced later, or not at all, has entered the log first
+# deleted     the chat was deleted after the request had found it
 Entrance = Literal["running", "waiting", "late", "stale", "overtaken", "deleted"]
 
+# Each append repeats the IDs of the announced runs.
+_ANNOUNCED_MAX = 16
 # A question waits this long for each earlier one, whose server can have died. It then answers them together.
 PRECEDENCE_SECONDS = 2.0
+
+
+class _Step(enum.IntEnum):
+    """What the log has of a request."""
+
+    NOTHING = enum.auto()
+    ANNOUNCED = enum.auto()
+    """The state has the ID of its run."""
+    QUEUED = enum.auto()
+    """Its question is a `waiting` entry."""
+    LOGGED = enum.auto()
+    """Its run has started."""
 
 
 class Turn:
@@ -39,21 +54,32 @@ class Turn:
         """The run stops no other one, and a later one only takes its place in the log. It has no history."""
         self.context: list[Json] | None = None
         """The messages for the model, if they come from the store."""
-        self.offset: str | None = None
-        """The end of the log that the last attempt to enter has seen."""
-        self.arrival = Moment(chat.signals)
         # A page of useChat that has loaded an answer from a database would show it a second time.
         self._replays = not (is_parallel and format == "ai-sdk")
-        # The run that was announced before this request arrived.
-        self._overtakes: str | None = None
         self._overlap = chat.options.overlap if request.is_question else "replace"
         self.is_checked = self._overlap != "steer"
         """The question may wait in the log. One that steers reaches the model from there, so its route checks first."""
+        self._step = _Step.NOTHING
+        # The log as this turn has last seen or written it.
+        self._log: Log | None = None
+        self._has_created_log = False
+        self._replaces_released = False
         self._has_waited = False
-        self._is_queued = False
         self._idle_since: float | None = None
         # The fields of the state before the messages of the request.
         self._before: Json = {}
+
+    @property
+    def is_logged(self) -> bool:
+        return self._step is _Step.LOGGED
+
+    @property
+    def is_queued(self) -> bool:
+        return self._step is _Step.QUEUED
+
+    @property
+    def offset(self) -> str | None:
+        return self._log.offset if self._log else None
 
     @property
     def needs_log(self) -> bool:
@@ -67,52 +93,55 @@ class Turn:
         """The messages for the model."""
         return omit_empty_steps(deny_earlier_approvals(self.context or settle_earlier_tools(self.request.messages)))
 
-    async def has_missed_erase(self) -> bool:
-        """Call it when the stream of the run is new, or missing. The erase itself finds that of a faster start."""
-        is_slow = self.arrival.age_seconds >= IN_FLIGHT_SECONDS
-        return is_slow and await was_erased(self.chat.mainstem, self.chat.name, self.arrival)
+    async def create_stream(self) -> Writer | None:
+        """Returns the writer of the run, or None if a stop has created its stream closed."""
+        options, name = self.chat.options, self.chat.runs.name_of(self.id)
+        try:
+            writer = await self.chat.mainstem.writer(
+                name, will=WILL, lease_seconds=options.lease_seconds, ttl_seconds=options.ttl_seconds
+            )
+        except ConflictError as error:
+            if error.reason != "CONFIG_MISMATCH":
+                raise
+            return None
+        writer._failure_labels = outcome_label("failed")
+        return writer
 
-    async def find_signal(self) -> Literal["stop", "delete"] | None:
-        """Returns the stop or the deletion that means this run, if any."""
-        signals = await self.arrival.signals()
-        if any(signal.get("type") == "delete" for signal in signals):
-            return "delete"
-        # While a question waits, a stop without an ID means the run before it.
-        meant = [self.id] if self._has_waited else [self.id, None]
-        return "stop" if any(one.get("type") == "stop" and one.get("answer") in meant for one in signals) else None
+    async def read(self) -> Log:
+        """Returns the log for `announce` or `enter`, and looks for an answer of version 0.1.0 at the same time."""
+        log, released = await both(self.chat.tail(), self.chat.mainstem.info(self.chat.name))
+        self._replaces_released = bool(released)
+        return log
 
-    async def announce(self, *, replaces: bool) -> None:
-        """Lets readers and stops find the stream of a run whose request can still be refused."""
+    async def announce(self, log: Log) -> Log | None:
+        """Lets readers and stops find a run whose request can still be withdrawn. Returns the log for `enter`."""
 
         async def edit(log: Log) -> None:
-            # A repetition must not create the log of a deleted chat again.
-            if (replaces or (log.offset and not next_run(log))) and not await self._is_overtaken(log):
-                await self._note_announced(log)
-                log.state["next"] = present({"id": self.id, "after": log.run.get("id"), **self._arrival_in(log)})
+            if self.id not in (ids := announced_runs(log)):
+                _set_announced(log, [*ids, self.id])
 
-        await self.chat.change(edit)
+        is_deleted = await self._change(edit, log)
+        self._step = _Step.ANNOUNCED
+        return None if is_deleted else self._log
 
     async def withdraw(self) -> None:
         async def edit(log: Log) -> None:
-            if next_run(log).get("id") == self.id:
-                del log.state["next"]
+            if self.id in (ids := announced_runs(log)):
+                _set_announced(log, [id for id in ids if id != self.id])
 
-        await self.chat.change(edit)
+        await self._change(edit)
 
-    async def enter(self) -> Entrance:
+    async def enter(self, log: Log | None = None) -> Entrance:
         """Tries to enter the log. The stream of the run must exist, because readers take a missing one for lost."""
-        chat, signal = self.chat, await self.find_signal()
+        chat = self.chat
 
         async def edit(log: Log) -> Entrance:
-            self.offset, self.context = log.offset, None
-            if signal == "delete" or (self._has_waited and not log.offset):
-                return "deleted"
-            if log.run and not self._has_waited:
-                if signal and await chat.runs.is_open(log.run["id"]):
-                    return "overtaken"
-                if self._overlap == "replace" and await self._is_overtaken(log):
-                    return "running" if self.is_parallel else "overtaken"
-            await self._note_announced(log)
+            # An earlier attempt has succeeded without a response.
+            if log.run.get("id") == self.id:
+                return "running"
+            self.context = None
+            if self._step is _Step.ANNOUNCED and self.id not in announced_runs(log):
+                return "running" if self.is_parallel else "overtaken"
             if chat.options.history:
                 entrance = await self._add_messages(log)
                 if entrance != "running":
@@ -127,22 +156,35 @@ class Turn:
             await self._add_start(log)
             return "running"
 
-        entrance = await chat.change(edit)
+        entrance = await self._change(edit, log)
         self._has_waited |= entrance == "waiting"
-        self._is_queued |= entrance == "waiting" and self.is_checked
+        if entrance == "running":
+            self._step = _Step.LOGGED
+        elif entrance == "waiting" and self.is_checked and self._overlap != "replace":
+            self._step = _Step.QUEUED
         return entrance
 
-    async def confirm(self) -> Literal["stop", "delete"] | None:
-        """Looks for signals after the run has entered the log. An erase has taken the stream."""
-        name = self.chat.runs.name_of(self.id)
-        signal, info = await asyncio.gather(self.find_signal(), self.chat.mainstem.info(name))
-        return signal if info else "delete"
+    async def end(self, events: Events, outcome: str) -> None:
+        """Adds the end, unless another run has followed. It reads the log only if another client has changed it."""
+
+        async def edit(log: Log) -> None:
+            if log.run.get("id") == self.id:
+                await _end(log, self.id, events, outcome)
+
+        await self._change(edit, self._log)
+
+    async def is_stopped(self) -> bool:
+        """Reports whether a run whose writer has failed was stopped, replaced or deleted."""
+        info, log = await both(self.chat.mainstem.info(self.chat.runs.name_of(self.id)), self.chat.state())
+        if info and ("stop" in info.labels or info.labels.get("outcome") == "stopped"):
+            return True
+        return self.is_logged and (not info or (not self.is_parallel and log.run.get("id") != self.id))
 
     async def undo(self) -> None:
         """Removes what this run has created after the deletion of the chat."""
         chat = self.chat
-        if self.offset is None and (await chat.state()).run.get("id") == self.id:
-            await chat.mainstem.delete(chat.log_name)
+        if self._has_created_log and (log := await chat.state()).offset and log.run.get("id") in (None, self.id):
+            await log.delete()
         await chat.mainstem.delete(chat.runs.name_of(self.id))
 
     async def take_back(self) -> None:
@@ -155,10 +197,10 @@ class Turn:
                 log.state.update(self._before, title=title, run=present({**log.run, "entry": None}))
 
         # A route can fail after it has run a tool, so an approval remains used.
-        if self.offset is None or not self.request.has_approval:
-            await self.chat.change(edit)
+        if self._has_created_log or not self.request.has_approval:
+            await self._change(edit)
         # A visitor whom the route does not know must not fill the store.
-        if self.offset is None:
+        if self._has_created_log:
             log = await self.chat.state()
             if log.run.get("id") == self.id and log.head is None and not log.waiting:
                 await log.delete()
@@ -187,19 +229,22 @@ class Turn:
                 move_head(log, head)
             return None
 
-        if await self.find_signal() != "delete" and not await self.has_missed_erase():
-            await self.chat.change(edit)
+        await self._change(edit)
 
-    async def _is_overtaken(self, log: Log) -> bool:
-        return log.run.get("overtakes") == self.id or await self.chat.is_later(log.run, self.arrival)
+    # Like `Chat.change`, but it does not bring back a deleted chat.
+    async def _change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T | Literal["deleted"]:
+        is_new = False
 
-    # `is_later` cannot order two requests within a second, and the slower route would replace the later question.
-    async def _note_announced(self, log: Log) -> None:
-        other = next_run(log)
-        if other and other["id"] not in (self.id, self._overtakes):
-            stored_at = await time_of(self.chat.mainstem, self.chat.log_name, other["at"])
-            if stored_at is not None and not await self.arrival.precedes(stored_at):
-                self._overtakes = other["id"]
+        async def guarded(log: Log) -> T | Literal["deleted"]:
+            nonlocal is_new
+            if self.offset and not log.offset:
+                return "deleted"
+            self._log, is_new = log, not log.offset
+            return await edit(log)
+
+        result = await self.chat.change(guarded, log)
+        self._has_created_log |= is_new and bool(self.offset)
+        return result
 
     async def _add_messages(self, log: Log) -> Entrance:
         runs, options = self.chat.runs, self.chat.options
@@ -240,7 +285,7 @@ class Turn:
             return "waiting"
         if all(one["id"] != message["id"] for one in log.waiting):
             # The run has taken the question as a part of its answer, or a later request has taken it along.
-            if self._is_queued:
+            if self.is_queued:
                 return "late"
             if is_free:
                 return None
@@ -276,32 +321,25 @@ class Turn:
     async def _add_start(self, log: Log) -> None:
         if self.chat.options.context == "store" and not self.context:
             await self._read_context(log)
-        run: Json = {"id": self.id, "replays": None if self._replays else False, "overtakes": self._overtakes}
+        run: Json = {"id": self.id, "replays": None if self._replays else False}
         if self.chat.options.history:
             start = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
             run["entry"] = log.extend(start)
         else:
             run["unrecorded"] = True
-        log.state.update(run=present({**run, **self._arrival_in(log)}), next=None)
-
-    def _arrival_in(self, log: Log) -> Json:
-        return {"at": log.length, "ageMs": round(self.arrival.age_seconds * 1000)}
-
-
-async def end_run(chat: Chat, id: str, events: Events) -> None:
-    """Adds the end of a run whose writer is alive, unless another run has followed."""
-
-    async def edit(log: Log) -> None:
-        if log.run.get("id") == id and not log.run.get("unrecorded"):
-            await _end(log, id, events, living_outcome(events))
-
-    with suppress(NotFoundError):
-        await chat.change(edit)
+        if self._replaces_released:
+            await self.chat.mainstem.delete(self.chat.name)
+            log.state["released"] = True
+        # This run overtakes those that were announced before it.
+        ids = announced_runs(log)
+        later = ids[ids.index(self.id) + 1 :] if self.id in ids else []
+        log.state["run"] = present(run)
+        _set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
 
 
-def living_outcome(events: Events) -> str:
-    """The will is also the last event of a source that has raised an exception."""
-    return "failed" if events.outcome == "lost" else events.outcome
+def _set_announced(log: Log, ids: list[str]) -> None:
+    announced = present({"ids": ids[-_ANNOUNCED_MAX:], "after": log.run.get("id")})
+    log.state.update(announced=announced if ids else None, next=None)
 
 
 async def _end(log: Log, id: str, events: Events, outcome: str) -> None:
@@ -310,7 +348,7 @@ async def _end(log: Log, id: str, events: Events, outcome: str) -> None:
         end = {} if log.head is None else await log.get(log.head)
         if end.get("type") != "end" or (await log.find(end["parent"], "run")).get("id") != id:
             return
-        if end["outcome"] == outcome and len(encode(end["events"])) >= len(encode(events.joined())):
+        if end["outcome"] == outcome and end["events"] == events.joined():
             return
         log.state["head"] = end["parent"]
     await add_end(log, events, outcome)

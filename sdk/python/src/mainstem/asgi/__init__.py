@@ -2,8 +2,8 @@
 
 _middleware, _owner, _place     route the requests, and find their user and chat
 _question                       finds the chat and the messages in a body
-_answer, _handler, _request     the states of one question, and the call of the application
-_body, _outbox, _recording      pass the events to the client that has asked and to the store
+_answer, _handler, _request     call the application as the model of a run
+_body, _outbox                  pass the events to the client that has asked and to the run
 _resume, _replay, _readers      find a run, read it, and notice that nobody reads it
 _pages                          serves the history and the list of chats
 _events, _http, _released       the wire formats, and the stored format of 0ad1fcd
@@ -11,6 +11,6 @@ _events, _http, _released       the wire formats, and the stored format of 0ad1f
 
 from ._answer import RunningAnswer, answer_of
 from ._middleware import Resumable
-from ._tasks import stoppable
+from ._stoppable import stoppable
 
 __all__ = ["Resumable", "RunningAnswer", "answer_of", "stoppable"]

@@ -1,25 +1,27 @@
-"""One question, from its request until its handler has ended.
+"""Calls the application as the model of a run.
 
-    waiting     the handler has not begun its response. If the client has chosen the ID, the log announces it
-    passing     the response is no answer, and passes unchanged
-    streaming   the body goes to the client and to the store
-    ended       complete, stopped or incomplete. A waiting answer can end too
+The route can refuse a question, so the run enters the log when the response begins: that `send` returns once the log
+has the run and the headers have left. A slow route is announced before that. If the options need the log, the run
+enters it before the route is called. A response that is no answer passes unchanged.
 
 The handler gets no disconnect when the client leaves, and gets one when a client stops the answer. So the framework
 ends a stopped handler in its own way, with its cleanups and background tasks.
 """
 
 import asyncio
+import enum
 import functools
 import time
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import Any
+from typing import Any, Literal
 
 from .. import _connection
 from .._chats.log import Json
+from .._chats.run import LocalRuns, Run, State, patience_of
 from .._chats.turn import Turn
 from .._messages import encode
+from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _body, _events, _readers
 from ._body import Body
@@ -29,9 +31,7 @@ from ._handler import ANSWER_KEY, Handler
 from ._http import App, BrokenResponseError, Headers, Message, Receive, Scope, Send, header, log, reply, send_body
 from ._place import Place, id_of_run
 from ._question import Question, with_body
-from ._recording import Recording
 from ._request import Request
-from ._tasks import is_set_within, keep
 
 # Most handlers begin or refuse their response within this time. They need no announcement.
 QUESTION_SECONDS = 0.05
@@ -44,8 +44,18 @@ _LAST_SEND_SECONDS = 0.01
 # A cancelled request has this time to send the event for an incomplete answer.
 _CLOSING_SECONDS = 0.1
 
-# The answers of a worker that have not yet ended in the store, by the name of their chat. The oldest is the first.
-Running = dict[str, list["Answer"]]
+
+class _Response(enum.Enum):
+    """What becomes of the response of the route. `Run.state` says whether the answer is running."""
+
+    AWAITED = enum.auto()
+    """The route has not begun it."""
+    STREAMED = enum.auto()
+    """It is the answer, and goes to the client and to the run."""
+    PASSED = enum.auto()
+    """It is no answer, and goes to the client unchanged."""
+    DROPPED = enum.auto()
+    """The question needs no answer of its own, or its folder is blocked. The middleware responds instead."""
 
 
 class RunningAnswer:
@@ -63,7 +73,7 @@ class RunningAnswer:
     @property
     def messages(self) -> list[Json]:
         """The messages for the model, with the option `history`. Each interrupted tool call has an error as result."""
-        if not self._answer.recording.entered.is_set() and self._answer.is_checking:
+        if self._answer.run.state is State.WAITING:
             log.warning("The messages for %s lack the running answer. Use await answer.accept().", self.chat)
         return self._answer.turn.prompt
 
@@ -92,7 +102,7 @@ def answer_of(scope: Mapping[str, Any]) -> RunningAnswer:
 
 
 class Answer:
-    def __init__(self, place: Place, question: Question, running: Running, headers: Headers, scope: Scope) -> None:
+    def __init__(self, place: Place, question: Question, local: LocalRuns, headers: Headers, scope: Scope) -> None:
         """`headers` are added to a streaming response."""
         chat, has_header = place.chat, bool(header(scope["headers"], b"answer-id"))
         is_by_body = bool(question.chat_id) and not has_header
@@ -101,7 +111,6 @@ class Answer:
         self.answer_id = id_of_run(place.answer_id, self.turn.id) if is_by_body else place.answer_id
         self._place = place
         self._question = question
-        self._running = running
         self._headers = [*headers, (b"answer-id", self.answer_id.encode())]
         if chat.options.history:
             self._headers.append((b"mainstem-answer", self.turn.id.encode()))
@@ -109,14 +118,12 @@ class Answer:
         self._send_to_server: Send | None = None
         # Without an ID of the client, nobody can ask for the answer before its response.
         self._is_named = has_header or is_by_body
-        self.recording = Recording(self.turn, self._end)
-        self.is_checking = False
-        """The route was called before the log had its question."""
+        self.run = Run(self.turn, local, self._on_stop)
         self._body: Body | None = None
         self._sending: asyncio.Task[None] | None = None
         # The task of the application that has begun the response.
         self._starter: asyncio.Task[Any] | None = None
-        self._is_passing = False
+        self._response = _Response.AWAITED
         self._interruption: Interruption | None = None
         self._ended_at: float | None = None
         self._has_refused = False
@@ -125,45 +132,41 @@ class Answer:
         # The handler may get a disconnect: the answer has ended, or the response is no answer.
         self._released = asyncio.Event()
 
-    def stop(self) -> bool:
-        """Reports whether the answer was running."""
-        return self._end("stopped")
-
     def cancel(self) -> None:
         self._handler.cancel()
 
     async def pass_check(self) -> bool:
         """Waits for the turn of the question, and reports whether the route has to answer it."""
-        if self.is_checking:
-            self.recording.pass_check()
-            await self.recording.entered.wait()
-            if self._is_dismissed:
-                self.stop()
-        return self._is_running
+        if self.turn.needs_log and not self.turn.is_logged:
+            await self.run.enter()
+            if not self.run.is_active and self._response is _Response.AWAITED:
+                self._response = _Response.DROPPED
+        return self.run.is_active
 
     async def take_steering(self) -> list[Json]:
         body = self._body
-        if self.turn.chat.options.overlap != "steer" or not (body and body.count and self._is_running):
+        if self.turn.chat.options.overlap != "steer" or not (body and body.count and self.run.is_active):
             return []
         try:
-            messages = await _connection.impatiently(self.recording.take_steering())
+            messages = await _connection.impatiently(self.run.take_steering())
         except MainstemError as error:
             log.error("The answer %s cannot read new questions. %s", self.turn.chat.name, error)
             return []
-        if not self._is_running:
+        if not self.run.is_active:
             return []
         for message in messages:
             body.steer(message)
         return messages
 
-    async def serve(self, app: App, receive: Receive, send: Send) -> None:
+    async def serve(self, app: App, receive: Receive, send: Send, handled: set["Answer"]) -> None:
+        """`handled` has this answer until its handler has ended, which can be after this call."""
         self._send_to_server = send
         self._request = Request(self._scope, receive)
         route = functools.partial(self._call_after_log, app) if self.turn.needs_log else app
         self._handler = Handler(route, self._scope, self._receive, self._intercept, RunningAnswer(self))
         self._handler.task.add_done_callback(lambda _: self._on_handled())
-        self.recording.task.add_done_callback(lambda _: self._forget())
-        self._running.setdefault(self._place.chat.name, []).append(self)
+        handled.add(self)
+        self._handler.task.add_done_callback(lambda _: handled.discard(self))
         self._timer = asyncio.get_running_loop().call_later(QUESTION_SECONDS, self._announce)
         self._watching = keep(asyncio.create_task(self._stop_if_unread())) if self._place.unread_seconds else None
         try:
@@ -186,30 +189,34 @@ class Answer:
 
     # A cancellation after the client has left is meant for the connection. That of uvicorn states its reason.
     def _outlives(self, cancellation: asyncio.CancelledError) -> bool:
-        can_resume = self._is_running and (self._is_named or self._body is not None)
+        can_resume = self.run.is_active and (self._is_named or self._body is not None)
         return can_resume and self._request.left.is_set() and "shutdown" not in str(cancellation)
-
-    @property
-    def _is_running(self) -> bool:
-        return self._ended_at is None and not self._is_passing
-
-    @property
-    def _is_dismissed(self) -> bool:
-        """The route has accepted its question, but the log has started no run for it."""
-        return self.turn.is_checked and self.recording.entered.is_set() and self.recording.entrance != "running"
 
     async def _finish(self) -> None:
         handling = self._handler.task
         has_failed = handling.cancelled() or (handling.exception() is not None and not self._has_refused)
         if self._sending:
             await self._sending
-        elif self._interruption == "stopped" and not self._is_passing and not has_failed:
+        elif self._response is _Response.DROPPED and not has_failed:
+            await self._respond_for_route()
+        elif self._response is _Response.AWAITED and self._interruption == "stopped" and not has_failed:
             # The handler takes the client for gone, and has not responded.
             await reply(self._send, 204, headers=self._headers)
         # A server waits only for its requests at a shutdown, and a serverless host freezes the process after them.
-        await asyncio.wait([self.recording.task], timeout=_body.END_SECONDS if has_failed else self._patience)
+        await asyncio.wait([self.run.task], timeout=_body.END_SECONDS if has_failed else patience_of(self.turn.chat))
         if has_failed:
             handling.result()
+
+    async def _respond_for_route(self) -> None:
+        if self.run.refusal == "stale":
+            return await reply(self._send, 409, _events.STALE_TEXT)
+        if self.run.refusal in ("blocked", "unavailable"):
+            return await reply(self._send, *failure_of(self.run.cause))
+        # The question is stopped, or another answer has taken it.
+        if self.turn.format == "ai-sdk":
+            content_type, *others = _events.AI_SDK_HEADERS
+            return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
+        return await reply(self._send, 204, headers=self._headers)
 
     def _on_handled(self) -> None:
         self._end("incomplete")
@@ -217,64 +224,23 @@ class Answer:
         self._request.close()
         if self._watching:
             self._watching.cancel()
-        self._forget()
-
-    def _forget(self) -> None:
-        name = self._place.chat.name
-        if self._handler.task.done() and self.recording.task.done() and self in self._running.get(name, ()):
-            self._running[name].remove(self)
-            if not self._running[name]:
-                del self._running[name]
-
-    @property
-    def _patience(self) -> float:
-        return max(self.turn.chat.mainstem._cluster.retry_seconds or 0, _connection.IMPATIENT_SECONDS)
-
-    @property
-    def _others(self) -> tuple[list["Answer"], list["Answer"]]:
-        """The earlier and the later answers of the chat at this worker."""
-        answers = self._running[self._place.chat.name]
-        return answers[: answers.index(self)], answers[answers.index(self) + 1 :]
 
     # The log decides whether and when the route runs, and can give it the messages for its model.
     async def _call_after_log(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
-        recording, fields = self.recording, self._question.fields
-        recording.accept([other.recording for other in self._others[0]])
-        if not await is_set_within(self._patience, recording.needs_route) and recording.entrance != "waiting":
-            recording.give_up("The store does not respond.")
-        await recording.needs_route.wait()
-        self.is_checking = not recording.entered.is_set()
-        if (self.is_checking or recording.entrance == "running") and self._is_running:
-            if self.turn.context and fields:
-                receive = with_body(scope, receive, encode({**fields, "messages": self.turn.prompt}))
-            await app(scope, receive, self._send_after_check if self.is_checking else send)
-            if self._is_passing or not self._is_dismissed:
-                return None
-        if recording.entrance == "stale":
-            return await reply(send, 409, _events.STALE_TEXT)
-        if recording.entrance is None or recording.has_failed:
-            return await reply(send, *failure_of(recording.cause))
-        # The question is stopped, or another answer has taken it.
-        if self.turn.format == "ai-sdk":
-            content_type, *others = _events.AI_SDK_HEADERS
-            return await reply(send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
-        return await reply(send, 204, headers=self._headers)
-
-    # The beginning of an answer accepts the question too. `_call_after_log` responds in place of a dismissed route.
-    async def _send_after_check(self, message: Message) -> None:
-        if message["type"] == "http.response.start" and _is_streaming(message):
-            await self.pass_check()
-        if self._is_passing or not self._is_dismissed:
-            return await self._intercept(message)
-        self.stop()
-        return await self._drop(time.monotonic() - (self._ended_at or 0), message.get("more_body", False))
+        await self.run.enter(is_checked=False)
+        if not self.run.is_active:
+            self._response = _Response.DROPPED
+            return
+        if self.turn.context and (fields := self._question.fields):
+            receive = with_body(scope, receive, encode({**fields, "messages": self.turn.prompt}))
+        await app(scope, receive, send)
 
     async def _receive(self) -> Message:
         while self._request.has_body:
             if message := await self._request.body():
                 return message
         await self._released.wait()
-        if self._is_passing and self._ended_at is None:
+        if self._response is _Response.PASSED and self._ended_at is None:
             await self._request.left.wait()
         async with self._sending_lock:
             return {"type": "http.disconnect"}
@@ -284,54 +250,50 @@ class Answer:
             await self._send_to_server(message)
 
     async def _intercept(self, message: Message) -> None:
-        if self._body and message["type"] == "http.response.body":
-            return await self._on_body(self._body, bytes(message.get("body", b"")), message.get("more_body", False))
-        if message["type"] == "http.response.start" and not self._body:
+        if message["type"] == "http.response.start" and self._response is _Response.AWAITED:
             self._timer.cancel()
             self._handler.share_scope()
             if _is_streaming(message):
                 return await self._begin(message)
-            self._is_passing = True
+            self._response = _Response.PASSED
             self._released.set()
-            if self.recording.entrance == "running" and 400 <= message["status"] < 500:
-                await self._take_back()
-            self.recording.end("incomplete" if self.recording.is_accepted else None)
+            await self.run.withdraw(takes_back=400 <= message["status"] < 500)
+        elif self._response is _Response.DROPPED:
+            return await self._drop(message.get("more_body", False))
+        elif self._body and message["type"] == "http.response.body":
+            return await self._on_body(self._body, bytes(message.get("body", b"")), message.get("more_body", False))
         return await self._send(message)
 
-    # It precedes the end of the run, for which other questions wait.
-    async def _take_back(self) -> None:
-        try:
-            await _connection.impatiently(self.turn.take_back())
-        except MainstemError as error:
-            log.error("The history of %s keeps a question that the route has refused. %s", self.turn.chat.name, error)
-
     def _announce(self) -> None:
-        if self._is_named and self._is_running:
-            self.recording.announce()
+        if self._is_named and self.run.is_active:
+            self.run.announce()
 
     # The earlier answer of the chat remains until the response begins, because the handler can still refuse.
     async def _begin(self, start: Message) -> None:
         headers, turn = list(start.get("headers", ())), self.turn
         self._starter = asyncio.current_task()
-        if not turn.needs_log:
-            earlier, later = self._others
-            # The later question remains, even if the response to the earlier one begins after it.
-            if not turn.is_parallel and any(other._body and not other.turn.is_parallel for other in later):
-                self.recording.end(None)
-                self.stop()
-            # Only the log can refuse a request, and it refuses no question.
-            elif self._is_running and (turn.request.is_question if turn.chat.options.history else not turn.is_parallel):
-                for other in earlier:
-                    other.stop()
-            self.recording.accept([other.recording for other in earlier])
-            if _events.format_of(headers) == "ai-sdk":
-                turn.format = "ai-sdk"
-        body = self._body = Body(turn, EventId(self.answer_id, turn.id, 0), self.recording, self._scope, headers)
+        async with self._sending_lock:
+            if turn.needs_log:
+                await self.pass_check()
+            else:
+                format = _events.format_of(headers)
+                turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
+                await self.run.enter()
+            if self.run.refusal == "blocked":
+                self._response = _Response.DROPPED
+            if self._response is _Response.AWAITED:
+                await self._stream(start, headers)
+        # The framework needs a moment for the disconnect, which keeps it from starting the model.
+        if not self.run.is_active:
+            await asyncio.sleep(_LAST_SEND_SECONDS)
+
+    async def _stream(self, start: Message, headers: Headers) -> None:
+        self._response = _Response.STREAMED
+        body = self._body = Body(self.run, EventId(self.answer_id, self.turn.id, 0), self._scope, headers)
         if self._interruption:
             body.end(self._interruption)
         try:
-            async with self._sending_lock:
-                await self._send({**start, "headers": headers + self._headers})
+            await self._send({**start, "headers": headers + self._headers})
         except OSError:
             body.outbox.close()
             return
@@ -344,7 +306,7 @@ class Answer:
 
     async def _on_body(self, body: Body, part: bytes, has_more: bool) -> None:
         if self._ended_at is not None:
-            return await self._drop(time.monotonic() - self._ended_at, has_more)
+            return await self._drop(has_more)
         body.add(part)
         async with self._sending_lock:
             await (body.room() if has_more else asyncio.sleep(_LAST_SEND_SECONDS))
@@ -357,7 +319,8 @@ class Answer:
 
     # An error in another task than that of the handler can leave the rest of the application waiting, as in a2wsgi. So
     # such a task gets the error only from a server that would raise it too.
-    async def _drop(self, seconds: float, has_more: bool) -> None:
+    async def _drop(self, has_more: bool) -> None:
+        seconds = time.monotonic() - (self._ended_at or 0)
         if seconds >= BURST_SECONDS:
             await asyncio.sleep(0)
         can_raise = self._handler.server_raises or asyncio.current_task() is self._handler.task
@@ -365,25 +328,30 @@ class Answer:
             self._has_refused = True
             raise ConnectionResetError("The answer was stopped.")
 
-    def _end(self, interruption: Interruption | None) -> bool:
-        if not self._is_running:
-            return False
+    # The handler gets its disconnect, and the client the event for a stop.
+    def _on_stop(self) -> None:
+        self._release("stale" if self.run.refusal == "stale" else "stopped")
+        # A reload must not get the earlier answer of the chat.
+        if self._is_named and self.run.outcome:
+            self.run.announce()
+
+    def _end(self, interruption: Literal["incomplete"] | None) -> None:
+        if self.run.is_active:
+            self._release(interruption)
+            self.run.end("failed" if interruption else "finished")
+
+    def _release(self, interruption: Interruption | None) -> None:
         self._ended_at, self._interruption = time.monotonic(), interruption
-        self.recording.has_lost_client = self._request.left.is_set()
+        self.run.has_lost_client = self._request.left.is_set()
         self._released.set()
         if self._body:
             self._body.end(interruption)
-            return True
-        if interruption == "stopped" and self._is_named:
-            self.recording.announce()
-        self.recording.end(interruption)
-        return True
 
     async def _stop_if_unread(self) -> None:
         await self._request.left.wait()
-        if self._is_running:
+        if self.run.is_active:
             await _readers.until_unread(self._place)
-            self.stop()
+            self.run.stop()
 
 
 def _is_streaming(start: Message) -> bool:

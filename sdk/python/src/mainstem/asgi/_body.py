@@ -8,17 +8,15 @@ from contextlib import aclosing
 from .. import _connection
 from .._chats.formats import data_of, json_or_text
 from .._chats.log import Json
-from .._chats.runs import Format, control_of, response_record, type_of
-from .._chats.turn import Turn
+from .._chats.run import Run
+from .._chats.runs import COMPLETE, Format, control_of, response_record, type_of
 from .._messages import encode
 from ..errors import InvalidRequestError, MainstemError
 from . import _events, _replay
 from ._events import EventId, EventSplitter, Interruption
 from ._http import BrokenResponseError, Headers, Scope, header, log
 from ._outbox import Outbox
-from ._recording import Recording
 from ._replay import Replay
-from ._tasks import is_set_within
 
 # The end of a response waits this long for the store, so that the next request finds the answer ended.
 END_SECONDS = 1.0
@@ -29,7 +27,7 @@ _STORED_HEADERS = (b"content-type", b"content-encoding")
 
 
 class Body:
-    def __init__(self, turn: Turn, start: EventId, recording: Recording, scope: Scope, headers: Headers) -> None:
+    def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers) -> None:
         self.format = _events.format_of(headers)
         self.count = 0
         """The number of events, or of chunks if the body has no events."""
@@ -38,10 +36,10 @@ class Body:
         """The handler has ended the response properly, even if the answer is incomplete."""
         self.start = start
         """The position before the first event."""
-        self._turn = turn
+        self._run = run
+        self._turn = run.turn
         self._headers = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
-        self._message_id = turn.request.continues
-        self._recording = recording
+        self._message_id = run.turn.request.continues
         self._is_for_sdk = _events.is_from_sdk(scope["headers"])
         self._splitter = EventSplitter()
         self._last = b""
@@ -81,14 +79,14 @@ class Body:
     def steer(self, message: Json) -> None:
         """Adds the event which shows that the model has taken a question."""
         record = {"type": "steering-message", "id": message["id"], "parts": message["parts"]}
-        self._recording.add(record)
+        self._run.add(record)
         if self.format != "raw":
             self._send_event(_events.text_of(self.format, record))
 
     async def room(self) -> None:
         """Waits for room in the buffers. The end of the answer ends the wait."""
-        await self._recording.room()
-        await self.outbox.room(lambda: self._recording.is_active)
+        await self._run.room()
+        await self.outbox.room(lambda: self._run.is_stored)
         # A handler that never waits would keep the client and the store from running.
         await asyncio.sleep(0)
 
@@ -98,8 +96,9 @@ class Body:
             self.outbox.add(rest, self.count)
         else:
             self._add_text(rest)
+            if not interruption:
+                self._run.add(COMPLETE)
         self._interruption = interruption
-        self._recording.end(interruption, has_end_record=self.format != "ai-sdk")
         self.outbox.end()
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
@@ -114,14 +113,15 @@ class Body:
             # Until the first byte of a body, a server or a middleware can still respond with status 500.
             if self._interruption == "incomplete" and not self._has_begun:
                 raise BrokenResponseError
-            # A short answer can end before the log has refused its request.
-            if not self._interruption and self._turn.chat.options.history and not self._turn.request.is_question:
-                await is_set_within(_connection.IMPATIENT_SECONDS, self._recording.entered)
-                self._interruption = "stale" if self._recording.entrance == "stale" else None
+            # A short unlogged answer can end before the log has refused its request.
+            turn = self._turn
+            if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
+                await asyncio.wait([self._run.task], timeout=_connection.IMPATIENT_SECONDS)
+                self._interruption = "stale" if self._run.refusal == "stale" else None
             if self._interruption:
                 last_id = self.start.at(None)
                 yield _events.closing_event(self.format, self._interruption, self._last, last_id, self._is_for_sdk)
-            await asyncio.wait([self._recording.task], timeout=END_SECONDS)
+            await asyncio.wait([self._run.task], timeout=END_SECONDS)
         # The closing events of the other formats are errors in their own protocols.
         if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
             raise BrokenResponseError
@@ -143,9 +143,7 @@ class Body:
 
     def _set_format(self, format: Format) -> None:
         self.format = format
-        self._recording.add(response_record(format, self._headers))
-        if not self._turn.needs_log and (format != "sse" or self._turn.format != "ag-ui"):
-            self._turn.format = format
+        self._run.add(response_record(format, self._headers))
 
     # The stream of this format has only chunks, as that of the JavaScript package.
     def _add_chunk(self, event: bytes) -> None:
@@ -164,7 +162,7 @@ class Body:
                 event = _events.text_of("ai-sdk", chunk)
         elif self._turn.request.messages and not self.count:
             self._add_chunk(b'data: {"type":"start"}')
-        self._recording.add(chunk)
+        self._run.add(chunk)
         self._send_event(event)
 
     def _add_event(self, event: bytes) -> None:
@@ -173,7 +171,7 @@ class Body:
         is_plain = self.format == "ag-ui" and b"\n" not in event and len(event) <= _PART_LENGTH
         record = _object_of(event) if is_plain else None
         if record and record["type"].isupper():
-            self._recording.add(record)
+            self._run.add(record)
         else:
             self._store_text(event + b"\n\n")
         self._send_event(event)
@@ -187,7 +185,7 @@ class Body:
     def _store_text(self, data: bytes) -> None:
         text = data.decode("utf-8", "surrogateescape")
         for i in range(0, len(text), _PART_LENGTH):
-            self._recording.add(text[i : i + _PART_LENGTH])
+            self._run.add(text[i : i + _PART_LENGTH])
             # A reader counts each message of a body without events.
             self.count += i > 0 and self.format == "raw"
 

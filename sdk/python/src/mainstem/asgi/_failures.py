@@ -1,7 +1,7 @@
 """The response to a request that the store has failed."""
 
 from .._chats.log import DamagedError
-from .._chats.runs import lacks_room
+from .._chats.runs import is_blocked, lacks_room
 from ..errors import MainstemError
 from ._resume import UNAVAILABLE
 
@@ -10,6 +10,8 @@ def failure_of(cause: object) -> tuple[int, str]:
     """Returns the status and the text. They show nothing of the store, so the log needs the cause itself."""
     if isinstance(cause, DamagedError):
         return 500, "The chat is damaged. Delete it."
+    if is_blocked(cause):
+        return 409, "The chats of this user have just been erased. Try again later."
     if isinstance(cause, MainstemError) and cause.status:
         if cause.status == 414:
             return 414, "The path is too long for the name of an answer. Use shorter IDs."

@@ -3,8 +3,8 @@
 import asyncio
 import contextvars
 
+from .._tasks import keep
 from ._http import App, Receive, Scope, Send
-from ._tasks import keep
 
 ANSWER_KEY = "mainstem.answer"
 _MISSING = object()

@@ -7,20 +7,20 @@ import re
 import secrets
 import sys
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import suppress
 from typing import Literal
 from urllib.parse import parse_qsl
 from uuid import UUID
 
 from .._chats.chat import Chat, Options, Overlap
 from .._chats.log import Json
-from .._chats.signals import Moment
+from .._chats.run import LocalRuns
 from .._client import Mainstem
 from .._connection import impatiently
 from .._names import escape_name, path
+from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from . import _body, _pages, _released
-from ._answer import Answer, Running
+from ._answer import Answer
 from ._events import ANSWER_ID, EventId, is_from_sdk
 from ._failures import failure_of
 from ._http import App, Headers, Message, Receive, Scope, Send, header, log, reply, until_disconnect
@@ -29,7 +29,6 @@ from ._place import Place, has_event, split_id
 from ._question import Question, is_ag_ui, question_of, read_body
 from ._readers import show_reader
 from ._resume import reconnect, resume, send_records
-from ._tasks import is_set_within, kept_tasks
 
 OwnerId = str | int | UUID | None
 
@@ -102,7 +101,9 @@ class Resumable:
         )
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended
-        self._running: Running = {}
+        self._runs = LocalRuns()
+        # The answers whose handlers have not ended.
+        self._answers: set[Answer] = set()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
@@ -156,7 +157,8 @@ class Resumable:
         if not re.fullmatch(ANSWER_ID, answer_id):
             return await reply(send, 400, _INVALID_ID)
         place = self._place(owner.id, route, split_id(answer_id)[0])
-        return await Answer(place, question, self._running, owner.headers, scope).serve(self.app, receive, send)
+        answer = Answer(place, question, self._runs, owner.headers, scope)
+        return await answer.serve(self.app, receive, send, self._answers)
 
     def _folder(self, owner: str | int | UUID, route: str) -> str:
         if "{owner}" in self._prefix:
@@ -171,9 +173,8 @@ class Resumable:
     async def _receive_lifespan(self, receive: Receive) -> Message:
         message = await receive()
         if message["type"] == "lifespan.shutdown":
-            for answers in self._running.values():
-                for answer in answers:
-                    answer.cancel()
+            for answer in self._answers:
+                answer.cancel()
             await kept_tasks(SHUTDOWN_SECONDS)
         return message
 
@@ -207,7 +208,10 @@ class Resumable:
         if scope["method"] == "GET":
             return await _pages.send_list(self._mainstem, self._options, folder, query, owner.headers, send)
         chat = Chat(self._mainstem, folder + path("{}", query["id"]), self._options)
-        return await _pages.change_chat(chat, scope, receive, send)
+        if scope["method"] == "PATCH":
+            return await _pages.rename_chat(chat, scope, receive, send)
+        await self._runs.delete(chat)
+        return await reply(send, 204)
 
     async def _resume_or_stop(
         self,
@@ -235,7 +239,7 @@ class Resumable:
                 send, 204, headers=_stopped(await self._stop(place.chat, query.get("answer") or place.run))
             )
         if not last:
-            await self._settle(place.chat)
+            await self._runs.settle(place.chat, _body.END_SECONDS)
         if "after" in query or "before" in query:
             return await _pages.send_history(place.chat, query, owner.headers, send)
         showing = asyncio.create_task(show_reader(place)) if place.unread_seconds else None
@@ -254,25 +258,11 @@ class Resumable:
 
     async def _exists(self, chat: Chat) -> bool:
         info = self._mainstem.info
-        return bool(chat.name in self._running or await info(chat.log_name) or await info(chat.name))
-
-    # Waits until the log has the answers that have begun at this worker, but not for long.
-    async def _settle(self, chat: Chat) -> None:
-        for answer in self._running.get(chat.name, [])[-1:]:
-            if answer.recording.is_accepted and answer.recording.entrance != "waiting":
-                await is_set_within(_body.END_SECONDS, answer.recording.entered)
+        return bool(self._runs.of(chat) or await info(chat.log_name) or await info(chat.name))
 
     # Reports whether the stop has reached a running answer.
     async def _stop(self, chat: Chat, id: str) -> bool:
-        answers = self._running.get(chat.name, [])
-        meant = [one for one in answers if (one.turn.id == id if id else one.recording.entrance != "waiting")]
-        were_running = [answer.stop() for answer in meant]
-        if not any(were_running):
-            return any(await asyncio.gather(chat.stop(id or None), _released.stop_answer(chat)))
-        # Another worker can have replaced the answer a moment ago, but this stop does not depend on the store.
-        with suppress(MainstemError, asyncio.TimeoutError):
-            await asyncio.wait_for(chat.close_runs(id or None, Moment(chat.signals)), _body.END_SECONDS)
-        return True
+        return await self._runs.stop(chat, id or None, _body.END_SECONDS) or await _released.stop_answer(chat)
 
 
 async def _with_errors(serving: Awaitable[None], scope: Scope, send: Send) -> None:

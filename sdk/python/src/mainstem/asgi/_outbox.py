@@ -3,9 +3,9 @@
 import asyncio
 from collections.abc import Callable
 
-from . import _recording
-from ._recording import MESSAGE_OVERHEAD
-from ._tasks import is_set_within
+from .._chats import recording
+from .._chats.recording import MESSAGE_OVERHEAD
+from .._tasks import is_set_within
 
 # With a full buffer, the handler waits this long for the client. The client then gets the rest from the store.
 _SLOW_CLIENT_SECONDS = 0.25
@@ -33,7 +33,7 @@ class Outbox:
 
     async def room(self, is_stored: Callable[[], bool]) -> None:
         """Waits while the buffer is full. Without the store, only the client can end the wait."""
-        while self._size > _recording.BUFFER_BYTES_MAX and not self._has_ended:
+        while self._size > recording.BUFFER_BYTES_MAX and not self._has_ended:
             self._taken.clear()
             if not await is_set_within(_SLOW_CLIENT_SECONDS, self._taken) and is_stored():
                 self.has_overflowed = True

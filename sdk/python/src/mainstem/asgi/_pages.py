@@ -58,10 +58,7 @@ async def send_list(
     await (_send_json(send, view, headers) if view else reply(send, 204, headers=headers))
 
 
-async def change_chat(chat: Chat, scope: Scope, receive: Receive, send: Send) -> None:
-    if scope["method"] == "DELETE":
-        await chat.delete(erase=False)
-        return await reply(send, 204)
+async def rename_chat(chat: Chat, scope: Scope, receive: Receive, send: Send) -> None:
     body, _ = await read_body(scope, receive, is_needed=True)
     try:
         await chat.change(lambda log: summary.rename(log, body.get("title", "") if isinstance(body, dict) else ""))

@@ -8,12 +8,13 @@ Such an answer is one stream with the name that its chat has today, and with the
     {"part"}                             the beginning of the next text, if that is long
     {"end"}                              "complete", "stopped" or "incomplete"
 
-Each new run deletes this stream. If it exists, it is therefore the last answer of its chat.
+Each new run deletes this stream. If it exists, it is therefore the last answer of its chat. Readers look
+for it only if the log has no run, or shows with the field `released` that a run has found such a stream.
 """
 
 import re
 import time
-from typing import Any
+from typing import Any, Literal
 
 from .._chats.chat import Chat
 from .._chats.runs import close_stream
@@ -39,8 +40,8 @@ class _ReleasedReplay(Replay):
             self.end = record["end"]
 
     # The stream has the whole body and its end.
-    def _on_closed(self) -> None:
-        pass
+    async def _end_without_message(self) -> Literal["stopped"]:
+        return "stopped"
 
     def _done(self) -> bytes:
         return b""
@@ -58,9 +59,5 @@ async def open_answer(chat: Chat, after: EventId, seconds: float = 0) -> Replay 
 
 async def stop_answer(chat: Chat) -> bool:
     is_stored = await chat.mainstem.info(chat.name)
-    return bool(is_stored) and await close_stream(chat.mainstem, chat.name, {"end": "stopped", "at": time.time()})
-
-
-async def delete_answer(chat: Chat) -> None:
-    if await chat.mainstem.info(chat.name):
-        await chat.mainstem.delete(chat.name)
+    last = {"end": "stopped", "at": time.time()}
+    return bool(is_stored) and await close_stream(chat.mainstem, chat.name, last, "stopped")

@@ -8,18 +8,19 @@ from typing import Any, Literal, TypeVar
 
 from .._chats.joining import without_calls
 from .._chats.log import Json
-from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed
+from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome, type_of
 from .._client import Mainstem
-from ..errors import GoneError, MainstemError
+from .._connection import NO_RULES
+from .._reader import Batch, batches
+from ..errors import GoneError, MainstemError, NotFoundError
 from . import _events
 from ._events import EventId, Interruption
 from ._http import BrokenResponseError, Headers, log
 
 R = TypeVar("R", bound="Replay")
 
-# A client can know of an answer before the store does. A request waits this long if it names a run, or if it does not.
+# A client can have the ID of an unlogged run before the store has its stream. Its request waits this long.
 KNOWN_RUN_SECONDS = 5.0
-ANY_RUN_SECONDS = 1.0
 POLL_SECONDS = 0.1
 
 
@@ -38,7 +39,7 @@ class Replay:
         self._mainstem = mainstem
         self._name = name
         # Up to the current end of the stream, this generator holds no connection.
-        self._batches = mainstem.read(name)
+        self._batches = self._read_stream()
         self._earlier = earlier
         self._joined: list[tuple[Json, int]] = []
         self._count = 0
@@ -46,6 +47,7 @@ class Replay:
         self._has_shown = bool(after.number)
         self._has_ended = False
         self._is_current = False
+        self._last_type = ""
         self._part = b""
         self._last = b""
         self._texts: list[bytes] = []
@@ -53,12 +55,8 @@ class Replay:
     async def open(self: R, seconds: float = 0) -> R | None:
         """Reads the beginning. Returns None if it is gone, or if the stream is still missing after this time."""
         deadline = time.monotonic() + seconds
-        # Unlike a read, `info` ignores a rule with wait_for_creation.
-        while not await self._mainstem.info(self._name):
-            if time.monotonic() >= deadline:
-                return None
-            await asyncio.sleep(POLL_SECONDS)
         try:
+            await self._take_first_batch(deadline)
             while not (self._texts or self._has_ended or self._is_current):
                 await self._take_batch()
         except MainstemError as error:
@@ -111,6 +109,19 @@ class Replay:
                 raise BrokenResponseError from error
             self._has_ended = True
 
+    async def _take_first_batch(self, deadline: float) -> None:
+        while True:
+            try:
+                return await self._take_batch()
+            except NotFoundError:
+                if time.monotonic() >= deadline:
+                    raise
+            await asyncio.sleep(POLL_SECONDS)
+            self._batches = self._read_stream()
+
+    def _read_stream(self) -> AsyncGenerator[Batch, None]:
+        return batches(self._mainstem._connection, self._name, {}, True, NO_RULES)
+
     async def _take_batch(self) -> None:
         batch = await anext(self._batches)
         if (batch.index or 0) > self._records:
@@ -119,18 +130,25 @@ class Replay:
         for record in batch.messages:
             if not self.end:
                 self._take(record)
+                self._last_type = type_of(record)
         self._is_current = batch.up_to_date
-        if batch.closed:
-            self._on_closed()
+        if batch.closed and not self.end:
+            self.end = await self._end_without_message()
         # A complete answer ends with its stream, so that the next request of the client finds it ended.
         self._has_ended = batch.closed or self.end not in (None, "complete")
         if self._joined and self._earlier is not None and (self._is_current or self._has_ended):
             self._join(self._earlier)
 
-    # Only this format has no message for its end.
-    def _on_closed(self) -> None:
-        if self.format == "ai-sdk":
-            self.end = self.end or "complete"
+    # The format ai-sdk has no message for its end, and a full store has no room for one.
+    async def _end_without_message(self) -> Interruption | Literal["complete"]:
+        if self._last_type in ("finish", "abort"):
+            return "complete"
+        info = await self._mainstem.info(self._name)
+        outcome = stated_outcome(info) if info else "stopped"
+        # The route has reported its error itself.
+        if outcome in ("failed", "lost") and self._last_type != "error":
+            return "incomplete"
+        return "complete" if self.format == "ai-sdk" and outcome != "stopped" else "stopped"
 
     def _take(self, record: Any) -> None:
         control = control_of(record)

@@ -6,12 +6,11 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 
-from .._chats.chat import next_run
+from .._chats.chat import announced_runs
 from .._chats.history import before_run
 from .._chats.joining import chunks_of_message
 from .._chats.log import Json, Log
-from .._chats.runs import ABORT, is_removed, type_of
-from .._chats.signals import Moment
+from .._chats.runs import ABORT, WILL, is_removed, stated_outcome, type_of
 from ..errors import MainstemError
 from . import _events, _released, _replay
 from ._events import EventId
@@ -21,6 +20,8 @@ from ._replay import Replay
 
 UNAVAILABLE = "The answer is not available at the moment. Try again."
 _MISSING = "The answer has expired or was not stored. Ask again."
+# A question, the start and the end of its run, and two states.
+_LAST_TURN_ENTRIES = 5
 _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 # A link can lead to a resumed answer. If it has no content type, a browser must not take the text of a model for HTML.
 _RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
@@ -54,7 +55,7 @@ async def reconnect(place: Place, request: Json, send: Send) -> None:
         ids = {"threadId": request["threadId"], "runId": request["runId"]}
         events = (_events.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
         return await reply(send, 200, b"".join(events).decode(), content_type=b"text/event-stream")
-    stored, _ = await place.chat.runs.read(replay.end_id.run)
+    stored = await place.chat.runs.read(replay.end_id.run)
     own = {event.get(key) for event in stored.joined() if isinstance(event, dict) for key in _AG_UI_IDS}
     messages = [one for one in request.get("messages") or () if isinstance(one, dict)]
     earlier = list(itertools.takewhile(lambda message: str(message.get("id")) not in own, messages))
@@ -82,20 +83,25 @@ async def send_records(place: Place, run: str, first: int, send: Send) -> None:
 
     async def chunks() -> AsyncGenerator[bytes, None]:
         # The user who asks gets tokens before the store does. The stream can then end before `first`.
-        number, skipped = max(min(first, (info.next_index or 0) - 1), 0), None
+        number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
         try:
             async with aclosing(mainstem.read(name, index=number)) as batches:
                 async for batch in batches:
                     records = batch.messages[max(first - number, 0) :]
                     number += len(batch.messages)
-                    skipped = None if records else [skipped, *batch.messages][-1]
+                    if batch.messages:
+                        last, is_sent = batch.messages[-1], bool(records)
                     yield b"".join(_events.text_of("ai-sdk", record) + b"\n\n" for record in records)
+            # A full store has no room for the last message.
+            if type_of(last) not in ("finish", "abort", "error"):
+                outcome = stated_outcome(await mainstem.info(name))
+                last, is_sent = {"stopped": ABORT, "failed": WILL, "lost": WILL}.get(outcome or ""), False
         except MainstemError as error:
             if not is_removed(error):
                 raise BrokenResponseError from error
-            skipped = ABORT
-        if type_of(skipped) in ("abort", "error"):
-            yield _events.text_of("ai-sdk", skipped) + b"\n\n"
+            last, is_sent = ABORT, False
+        if not is_sent and type_of(last) in ("abort", "error"):
+            yield _events.text_of("ai-sdk", last) + b"\n\n"
         yield _events.DONE + b"\n\n"
 
     return await _respond(send, _events.AI_SDK_HEADERS, chunks(), None)
@@ -120,23 +126,14 @@ async def _continue(place: Place, last: EventId) -> Replay | None:
 
 
 async def _find(place: Place, replay_ended: bool) -> Replay | None:
-    chat, arrival = place.chat, Moment(place.chat.signals)
-    deadline = time.monotonic() + _replay.ANY_RUN_SECONDS
-    has_missed = False
-    while True:
-        log, old = await asyncio.gather(chat.state(), chat.mainstem.info(chat.name))
-        run: Json = {"id": place.run} if place.run else next_run(log) or ({} if old else log.run)
-        if old and not run:
-            start = EventId(place.answer_id, "", 0)
-            return await _released.open_answer(chat, start) if replay_ended or not old.closed else None
-        if run:
-            # A page that asks while this request waits would show its answer twice.
-            is_own = has_missed and await chat.is_later(run, arrival, run.get("ageMs", 0) / 2000)
-            return None if is_own else await _open_run(place, log, run, replay_ended)
-        if time.monotonic() >= deadline:
-            return None
-        has_missed = True
-        await asyncio.sleep(_replay.POLL_SECONDS)
+    chat = place.chat
+    log = await chat.tail(_LAST_TURN_ENTRIES)
+    if id := place.run or next(reversed(announced_runs(log)), None):
+        return await _open_run(place, log, {"id": id}, replay_ended)
+    if (not log.run or log.state.get("released")) and (old := await chat.mainstem.info(chat.name)):
+        start = EventId(place.answer_id, "", 0)
+        return await _released.open_answer(chat, start) if replay_ended or not old.closed else None
+    return await _open_run(place, log, log.run, replay_ended) if log.run else None
 
 
 async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Replay | None:
@@ -155,7 +152,8 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Re
         return replay
     # A later question can have taken the place of this one, or the earlier answer goes on after its refusal.
     latest = await chat.state()
-    other = next_run(latest) or latest.run
+    ids = announced_runs(latest)
+    other = {"id": ids[-1]} if ids else latest.run
     is_other = other.get("id") not in (None, run["id"])
     if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):
         return await _open_run(place, latest, other, replay_ended)

@@ -1,32 +1,12 @@
-"""Tasks that outlive their caller."""
+"""A source that can await its cleanup after a stop."""
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterable
-from contextlib import suppress
 from typing import TypeVar
 
+from .._tasks import keep
+
 T = TypeVar("T")
-
-# The event loop has only weak references to its tasks.
-_tasks: set[asyncio.Task[None]] = set()
-
-
-def keep(task: asyncio.Task[None]) -> asyncio.Task[None]:
-    _tasks.add(task)
-    task.add_done_callback(_tasks.discard)
-    return task
-
-
-async def kept_tasks(seconds: float) -> None:
-    """Waits at most this time for the tasks of the running event loop."""
-    if tasks := [task for task in _tasks.copy() if task.get_loop() is asyncio.get_running_loop()]:
-        await asyncio.wait(tasks, timeout=seconds)
-
-
-async def is_set_within(seconds: float | None, event: asyncio.Event) -> bool:
-    with suppress(asyncio.TimeoutError):
-        await asyncio.wait_for(event.wait(), seconds)
-    return event.is_set()
 
 
 async def stoppable(source: AsyncIterable[T]) -> AsyncGenerator[T, None]:

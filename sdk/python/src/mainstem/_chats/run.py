@@ -1,0 +1,421 @@
+"""One call of a model, from its request to its end in the log.
+
+    await run.enter()       creates the stream of the run while it reads the log, and then appends to the log
+    if run.is_active:       the caller sends the headers with the ID, and starts the model
+        run.add(event)      for each event
+        run.end("finished") closes the stream with the outcome, and appends the end to the log
+
+A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
+with which the caller ends its model.
+"""
+
+import asyncio
+import enum
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Literal
+
+from .. import _connection
+from .._tasks import both, is_set_within, keep
+from .._writer import Writer
+from ..errors import MainstemError
+from .chat import Chat, logger
+from .log import Json, Log
+from .recording import Recording
+from .runs import WILL, Outcome, close_stream, is_blocked, is_removed
+from .tree import waiting_messages
+from .turn import Turn
+
+# The model starts without the log after this time, unless its options need the log.
+UNLOGGED_SECONDS = 1.0
+# After a failure of the store, a run tries it again at this interval. A waiting run checks the one before it as often.
+WATCH_SECONDS = 1.0
+# With a full buffer, the answer continues without the store when the store has taken nothing for this time.
+STALL_SECONDS = 3.0
+# A run leaves this time to a stopped one of its process, whose end can have more events than its stream.
+_SETTLE_SECONDS = 1.0
+
+
+class State(enum.Enum):
+    ENTERING = "entering"
+    """The request is on its way into the log. No model runs."""
+    WAITING = "waiting"
+    """Another run goes first. The log has the question, if it is checked. An approval waits without an entry."""
+    RUNNING = "running"
+    """The log has the run, and the model runs."""
+    UNLOGGED = "unlogged"
+    """The store has not responded in time, or has refused the run. The model runs, and the log catches up."""
+    ENDING = "ending"
+    """The model has ended or was stopped, and the end is on its way into the log."""
+    ENDED = "ended"
+    """Nothing remains to do."""
+    REFUSED = "refused"
+    """The log has refused the request, and no model has run. `Run.refusal` has the reason."""
+
+
+_TRANSITIONS = {
+    State.ENTERING: (State.WAITING, State.RUNNING, State.UNLOGGED, State.ENDING, State.REFUSED),
+    State.WAITING: (State.RUNNING, State.ENDING, State.REFUSED),
+    State.UNLOGGED: (State.RUNNING, State.ENDING),
+    State.RUNNING: (State.ENDING,),
+    State.ENDING: (State.ENDED,),
+}
+
+# late, stale, overtaken, deleted   see `Entrance`
+# blocked                           an erase has blocked the folder of the chat
+# unavailable                       the model needs the log, and the store has failed
+Refusal = Literal["late", "stale", "overtaken", "deleted", "blocked", "unavailable"]
+
+
+class Run:
+    """A failure of the store never reaches the caller as an exception. It goes to the logger and to `cause`."""
+
+    def __init__(self, turn: Turn, local: "LocalRuns", on_stop: Callable[[], object]) -> None:
+        self.turn = turn
+        self.state = State.ENTERING
+        self.refusal: Refusal | None = None
+        """Why the log has refused the request. An unlogged run can learn of it late, and then ends as stopped."""
+        self.outcome: Outcome | None = None
+        """How the run has ended. A request that its caller has withdrawn has none."""
+        self.cause: object = None
+        """The first failure of the store."""
+        self.has_lost_client = False
+        """The client that has asked has left, so no page has more of the answer than its stream."""
+        self._local = local
+        self._on_stop = on_stop
+        self._recording = Recording(turn.chat.options.history)
+        self._steered: set[str] = set()
+        self._is_accepted = False
+        self._changed = asyncio.Event()
+        self._entering: asyncio.Task[None] | None = None
+        self.task = keep(asyncio.create_task(self._live()))
+        """Ends when the store has all that it gets of this run."""
+        local.add(self)
+
+    @property
+    def is_active(self) -> bool:
+        """The model runs, or will run."""
+        return self.state in (State.ENTERING, State.WAITING, State.RUNNING, State.UNLOGGED)
+
+    @property
+    def is_stored(self) -> bool:
+        """The stream gets all events, so a client can continue from there."""
+        return self.is_active and not self._recording.is_given_up and bool(self._recording.writer or not self.cause)
+
+    def announce(self) -> None:
+        """Lets reloads and stops find a request that its caller can still withdraw. It changes no message."""
+        self._entering = self._entering or keep(asyncio.create_task(self._enter()))
+
+    async def enter(self, *, is_checked: bool = True) -> None:
+        """Returns when the model may start, or when the run is no longer active.
+
+        With `is_checked=False`, a question that would steer stays out of the log. The state is then WAITING, and the
+        caller calls this method again after its checks.
+        """
+        turn = self.turn
+        turn.is_checked |= is_checked
+        if self.is_active and not self._is_accepted:
+            self._accept()
+        self._notify()
+        if not turn.needs_log:
+            await self._until(lambda: self.state is not State.ENTERING or self.cause, UNLOGGED_SECONDS)
+            self._move(State.UNLOGGED)
+        elif not await self._until(lambda: self.state is not State.ENTERING, patience_of(turn.chat)):
+            self._fail("The store does not respond.")
+            self.refuse("unavailable")
+            self._cancel_entering()
+        elif turn.is_checked:
+            await self._until(lambda: self.state is not State.WAITING)
+
+    def add(self, record: object) -> None:
+        if self.is_active:
+            self._recording.add(record)
+
+    async def room(self) -> None:
+        """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
+        recording = self._recording
+        while recording.is_full and self.is_active:
+            seconds = STALL_SECONDS if self.is_stored else 0
+            if not await self._until(lambda: recording.writer or not self.is_active, seconds):
+                self._cancel_entering()
+            elif not self.is_active or await recording.drain(seconds):
+                continue
+            self._fail("The store is slower than the answer.")
+            recording.give_up()
+
+    def end(self, outcome: Outcome) -> None:
+        """Ends the run. An `error` or `abort` among the events of a finished one takes the place of this outcome."""
+        if self._move(State.ENDING):
+            self.outcome = self._recording.end(outcome)
+
+    def stop(self) -> bool:
+        """Ends the run and its model, and reports whether it was active."""
+        if not self.is_active:
+            return False
+        self.end("stopped")
+        self._on_stop()
+        return True
+
+    def refuse(self, refusal: Refusal) -> None:
+        """Ends a request that the log does not take."""
+        self.refusal = refusal
+        if self._move(State.REFUSED):
+            self.outcome = self._recording.end("failed" if refusal == "unavailable" else "stopped")
+            self._on_stop()
+        self.stop()
+
+    async def withdraw(self, *, takes_back: bool) -> None:
+        """Ends a request that gets no answer. With `takes_back`, its messages also leave the history."""
+        if takes_back and self.turn.is_logged:
+            try:
+                await _connection.impatiently(self.turn.take_back())
+            except MainstemError as error:
+                logger.error("The history of %s keeps a refused question. %s", self.turn.chat.name, error)
+        if self._is_accepted:
+            self.end("failed")
+        self._move(State.ENDING)
+
+    async def take_steering(self) -> list[Json]:
+        """Returns the questions for the running answer that no earlier call has returned."""
+        log = await self.turn.chat.state()
+        if log.run.get("id") != self.turn.id:
+            return []
+        ids = {one["id"] for one in log.waiting if one.get("asks") == "steer"} - self._steered
+        messages = [message for message in await waiting_messages(log) if message["id"] in ids]
+        self._steered.update(message["id"] for message in messages)
+        return messages
+
+    def _move(self, state: State) -> bool:
+        """Changes the state, and returns False if the run is beyond this step."""
+        if state not in _TRANSITIONS.get(self.state, ()):
+            return False
+        self.state = state
+        self._notify()
+        return True
+
+    # The runs of one process keep their order without the store.
+    def _accept(self) -> None:
+        turn, (earlier, later) = self.turn, self._local.around(self)
+        if not turn.needs_log and not turn.is_parallel:
+            if any(one._is_accepted and not (one.turn.needs_log or one.turn.is_parallel) for one in later):
+                self._move(State.ENDING)
+                self._on_stop()
+                return
+            # The log refuses no question, but it can refuse an edit or a regeneration.
+            if turn.request.is_question or not turn.chat.options.history:
+                for other in earlier:
+                    other.stop()
+        self._is_accepted = True
+        self.announce()
+
+    async def _live(self) -> None:
+        watching = keep(asyncio.create_task(self._watch()))
+        try:
+            await self._until(lambda: not self.is_active)
+            if self._entering:
+                await asyncio.wait([self._entering])
+            watching.cancel()
+            await self._finish()
+        except Exception as error:
+            if not is_blocked(error):
+                logger.error("The history of %s lacks an answer. %s", self.turn.chat.name, error)
+        finally:
+            watching.cancel()
+            self._move(State.ENDED)
+
+    async def _enter(self) -> None:
+        while True:
+            try:
+                return await self._try_to_enter()
+            except Exception as error:  # The token function of the application can raise anything.
+                if is_blocked(error):
+                    self.cause = error
+                    return self.refuse("blocked")
+                self._fail(error)
+            if self.turn.needs_log:
+                return self.refuse("unavailable")
+            if await self._until(lambda: not self.is_active, WATCH_SECONDS):
+                return None
+
+    async def _try_to_enter(self) -> None:
+        turn = self.turn
+        log: Log | None
+        _, log = await both(self._create_stream(), turn.read())
+        if not self._recording.writer:
+            return None
+        if not self._is_accepted:
+            log = await turn.announce(log)
+            await self._until(lambda: self._is_accepted or not self.is_active)
+            if not self._is_accepted:
+                return None
+        if await self._let_earlier_runs_write():
+            log = None
+        entrance = await turn.enter(log)
+        while entrance == "waiting":
+            self._move(State.WAITING)
+            if turn.is_checked:
+                await turn.chat.wait_for_change(turn.offset, WATCH_SECONDS)
+            else:
+                await self._until(lambda: turn.is_checked or not self.is_active)
+            # A stopped question that waits in the log keeps its turn, and gets an empty answer.
+            if not self.is_active and not (turn.is_queued and self.outcome == "stopped" and not self.refusal):
+                return None
+            entrance = await turn.enter()
+        if entrance == "running":
+            # The writer can learn of a stop a moment later, and the model would start.
+            if self.state is State.WAITING and not await turn.chat.runs.is_open(turn.id):
+                self.stop()
+            self._move(State.RUNNING)
+            return None
+        return self.refuse(entrance)
+
+    async def _create_stream(self) -> None:
+        if self._recording.writer:
+            return
+        if writer := await self.turn.create_stream():
+            writer._on_abort = lambda: self._on_abort(writer)
+            self._recording.attach(writer)
+            self._notify()
+        else:
+            self.stop()
+
+    # Reports whether this process has any.
+    async def _let_earlier_runs_write(self) -> bool:
+        earlier = [] if self.turn.is_parallel else self._local.around(self)[0]
+        for other in earlier:
+            if other._entering and other._is_accepted and not (other.turn.needs_log or self.turn.needs_log):
+                await asyncio.wait([other._entering])
+            if not other.is_active:
+                await asyncio.wait([other.task], timeout=_SETTLE_SECONDS)
+        return bool(earlier)
+
+    def _on_abort(self, writer: Writer) -> None:
+        error = writer.error
+        self._recording.give_up()
+        if error and writer._is_stop(error):
+            self.stop()
+        elif isinstance(error, MainstemError) and is_removed(error):
+            self.refuse("deleted")
+        else:
+            self._fail(error)
+
+    async def _finish(self) -> None:
+        turn, events, outcome = self.turn, self._recording.events, self.outcome
+        # A reader that finds the stream closed looks into the log again.
+        if not outcome and self._recording.writer:
+            with suppress(MainstemError):
+                await turn.withdraw()
+        writer = self._recording.writer
+        if writer and writer.error and self.cause:
+            # The stream lacks events. If it remained open, the next question would call the run stopped.
+            with suppress(MainstemError):
+                await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
+        await self._recording.close(outcome)
+        if self.refusal in ("deleted", "blocked"):
+            await turn.undo()
+        if not (events and outcome and self._is_accepted):
+            return
+        if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
+            await turn.chat.change(turn.chat.runs.end)
+        elif turn.is_logged:
+            await turn.end(events, outcome)
+        elif not turn.needs_log and self.refusal in (None, "overtaken"):
+            await turn.catch_up(events, outcome)
+
+    # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
+    async def _watch(self) -> None:
+        chat = self.turn.chat
+        renew_seconds, renewed_at = min(chat.options.log_ttl_seconds or 3600, 3600) / 4, time.monotonic()
+        while True:
+            await asyncio.sleep(min(WATCH_SECONDS, renew_seconds))
+            # The writer reports a failure of the store.
+            with suppress(Exception):
+                if self._recording.is_given_up and self.is_active and await self.turn.is_stopped():
+                    self.stop()
+                if time.monotonic() - renewed_at >= renew_seconds:
+                    renewed_at = time.monotonic()
+                    await chat.mainstem.info(chat.log_name)
+
+    def _fail(self, cause: object) -> None:
+        if not self.cause:
+            logger.error("The answer %s continues, but cannot be resumed. %s", self.turn.chat.name, cause)
+            self.cause = cause
+            self._notify()
+
+    def _cancel_entering(self) -> None:
+        if self._entering:
+            self._entering.cancel()
+
+    def _notify(self) -> None:
+        self._changed.set()
+        self._changed = asyncio.Event()
+
+    async def _until(self, condition: Callable[[], object], seconds: float | None = None) -> bool:
+        """Waits for a condition, but at most for a time, and reports whether it holds."""
+        start = time.monotonic()
+        while not condition():
+            rest = None if seconds is None else start + seconds - time.monotonic()
+            if not await is_set_within(rest, self._changed):
+                return bool(condition())
+        return True
+
+
+class LocalRuns:
+    """The runs of one process that the store has not yet got whole. Stops and deletions reach them directly."""
+
+    def __init__(self) -> None:
+        # By the name of their chat. The oldest is the first.
+        self._runs: dict[str, list[Run]] = {}
+
+    def of(self, chat: Chat) -> list[Run]:
+        return self._runs.get(chat.name, [])
+
+    def around(self, run: Run) -> tuple[list[Run], list[Run]]:
+        """Returns the earlier and the later runs of the same chat."""
+        runs = self.of(run.turn.chat)
+        return runs[: runs.index(run)], runs[runs.index(run) + 1 :]
+
+    def add(self, run: Run) -> None:
+        self._runs.setdefault(run.turn.chat.name, []).append(run)
+        run.task.add_done_callback(lambda _: self._remove(run))
+
+    async def stop(self, chat: Chat, id: str | None, seconds: float) -> bool:
+        """Like `Chat.stop`. If it has stopped a run of this process, it waits at most `seconds` for the store."""
+        meant = [run for run in self.of(chat) if (run.turn.id == id if id else run.state is not State.WAITING)]
+        stopped = [run for run in meant if run.stop()]
+        if not stopped:
+            return await chat.stop(id)
+
+        # A stopped run closes its own stream, with its last events. Another process can have replaced it a moment ago.
+        work: list[Awaitable[object]] = [asyncio.wait([run.task for run in stopped])]
+        if not id:
+            work.append(chat.stop(spared=[run.turn.id for run in stopped]))
+        with suppress(asyncio.TimeoutError):
+            await asyncio.wait_for(asyncio.gather(*work, return_exceptions=True), seconds)
+        return True
+
+    async def delete(self, chat: Chat) -> None:
+        runs = self.of(chat).copy()
+        await chat.delete(erase=False)
+        # The deletion has not reached a run outside of the log, which would bring the chat back.
+        for run in runs:
+            if not run.turn.is_logged:
+                run.refuse("deleted")
+
+    async def settle(self, chat: Chat, seconds: float) -> None:
+        """Waits at most this time until the log has the last run of this process."""
+        for run in self.of(chat)[-1:]:
+            if run._entering and run._is_accepted and run.state is not State.WAITING and not run.cause:
+                await asyncio.wait([run._entering], timeout=seconds)
+
+    def _remove(self, run: Run) -> None:
+        name = run.turn.chat.name
+        self._runs[name].remove(run)
+        if not self._runs[name]:
+            del self._runs[name]
+
+
+def patience_of(chat: Chat) -> float:
+    """Returns for how many seconds a request waits for a store that it needs."""
+    return max(chat.mainstem._cluster.retry_seconds or 0, _connection.IMPATIENT_SECONDS)

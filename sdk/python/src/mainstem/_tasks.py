@@ -1,0 +1,40 @@
+"""Tasks that outlive their caller, and waits."""
+
+import asyncio
+from collections.abc import Awaitable
+from contextlib import suppress
+from typing import TypeVar
+
+A = TypeVar("A")
+B = TypeVar("B")
+
+# The event loop has only weak references to its tasks.
+_tasks: set[asyncio.Task[None]] = set()
+
+
+def keep(task: asyncio.Task[None]) -> asyncio.Task[None]:
+    _tasks.add(task)
+    task.add_done_callback(_tasks.discard)
+    return task
+
+
+async def kept_tasks(seconds: float) -> None:
+    """Waits at most this time for the tasks of the running event loop."""
+    if tasks := [task for task in _tasks.copy() if task.get_loop() is asyncio.get_running_loop()]:
+        await asyncio.wait(tasks, timeout=seconds)
+
+
+async def is_set_within(seconds: float | None, event: asyncio.Event) -> bool:
+    with suppress(asyncio.TimeoutError):
+        await asyncio.wait_for(event.wait(), seconds)
+    return event.is_set()
+
+
+async def both(first: Awaitable[A], second: Awaitable[B]) -> tuple[A, B]:
+    """Runs two steps at the same time. Unlike `gather`, it raises an error only when neither is running."""
+    a, b = await asyncio.gather(first, second, return_exceptions=True)
+    if isinstance(a, BaseException):
+        raise a
+    if isinstance(b, BaseException):
+        raise b
+    return a, b

@@ -1,0 +1,309 @@
+"""The order of the steps of a run, their requests, and the outcomes that they store."""
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from aiohttp import web
+from chats import TOKEN_SCENARIOS, Application, chunks_in, message, say, summary
+from test_protocol import Call
+from workers import eventually
+
+from mainstem import AuthenticationError, Chats, ConflictError, Mainstem, MainstemError, UnavailableError
+from mainstem._chats import chat, run
+from mainstem.asgi import _answer
+
+from support import Connect, Proxy
+
+RESUME, HISTORY = "GET /chat/c/stream", "GET /chat/c/stream?after="
+FINISH = {"type": "finish"}
+
+
+@pytest.fixture(autouse=True)
+def calm(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
+    """No timer adds a request or changes the sequence, however slow the machine is."""
+    for name in "_HEARTBEAT_SECONDS", "_PAUSE_SECONDS":
+        monkeypatch.setattr(f"mainstem._writer.{name}", 900)
+    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 900)
+    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 900)
+    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 900)
+    monkeypatch.setattr(chat, "_RESCUE_SECONDS", 900)
+
+
+@pytest.fixture
+def live(monkeypatch: pytest.MonkeyPatch, calm: None) -> None:
+    """The tokens reach the stream while the model pauses, and a stop reaches the model."""
+    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 0.01)
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
+    monkeypatch.setattr(run, "WATCH_SECONDS", 0.05)
+
+
+def refuse(proxy: Proxy, status: int, reason: str, is_refused: Callable[[web.BaseRequest], object]) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if is_refused(request):
+            return web.json_response({"reason": reason}, status=status)
+        return await proxy.forward(request)
+
+    proxy.handle = handle
+
+
+async def methods_of(proxy: Proxy, work: Any) -> list[str]:
+    count = len(proxy.requests)
+    await work
+    return sorted(request.method for request in proxy.requests[count:])
+
+
+@pytest.mark.parametrize("options", [{}, {"history": False}, {"context": "store"}, {"overlap": "steer"}])
+async def test_requests_of_a_turn_and_of_an_idle_chat(proxy: Proxy, connect: Connect, options: dict[str, Any]) -> None:
+    app, messages = Application(connect(proxy.url), **options), []
+    assert await methods_of(proxy, Call(app.worker(), RESUME)) == ["GET"] * 2
+    for i in range(12):
+        script = [{"type": "start", "messageId": f"a{i}"}, *say(f"a{i}"), FINISH]
+        question = [f"q{i}"] if "context" in options else [*messages, f"q{i}"]
+        methods = await methods_of(proxy, app.ask(question, script))
+        # The history of a long chat needs a further read.
+        assert len(methods) <= (7 if "context" in options else 6)
+        messages += [f"q{i}", f"a{i}"]
+    for worker in app.worker(), app.worker(replay_ended=False):
+        assert await methods_of(proxy, Call(worker, RESUME)) == ["GET"] * 2
+    assert await methods_of(proxy, app.chats.history(app.name)) == ["GET"]
+    if app.options["history"]:
+        assert await methods_of(proxy, Call(app.worker(), HISTORY)) == ["GET"]
+        assert await app.texts() == messages
+
+
+async def test_slow_route_needs_one_further_request(
+    proxy: Proxy, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 0)
+    app = Application(connect(proxy.url))
+
+    async def route(scope: Any, receive: Any, send: Any) -> None:
+        await eventually(lambda: connect().info(f"{app.name}/log"))
+        await app.response(say("a"), app.answers[0])(scope, receive, send)
+
+    assert len(await methods_of(proxy, app.ask(["q"], route))) == 7
+    assert await app.texts() == ["q", "a"]
+
+
+async def test_log_precedes_the_headers_and_the_model(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
+    app, is_held, released = Application(connect(proxy.url)), asyncio.Event(), asyncio.Event()
+
+    async def hold_log(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method == "PUT" and request.path.endswith("/log"):
+            is_held.set()
+            await released.wait()
+        return await proxy.forward(request)
+
+    proxy.handle = hold_log
+    asked = app.ask(["q"], [*say("a"), gate := asyncio.Event()])
+    await is_held.wait()
+    assert (asked.status, asked.body) == (0, b"")
+    released.set()
+    await eventually(lambda: asked.status)
+    history = await Chats(client).history(app.name)
+    assert (summary(history.messages), history.answer_id) == (["q"], asked.headers["mainstem-answer"])
+    gate.set()
+    await asked
+    names = {one.name.removeprefix(app.name) async for one in client.list(app.folder)}
+    assert names == {"/log", f"/answers/{history.answer_id}"}
+
+
+async def test_refused_request_starts_no_model(client: Mainstem) -> None:
+    app = Application(client)
+    await app.chats.add_messages(app.name, [*map(message, ["q0", "a0", "q1"])])
+    asked = await app.ask(["q0"], [RuntimeError("The model has started.")], trigger="regenerate-message")
+    assert b"has changed" in asked.body and await app.texts() == ["q0", "a0", "q1"]
+
+
+@pytest.mark.usefixtures("live")
+async def test_unlogged_run_enters_the_log_while_it_runs(
+    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
+    app, store = Application(client), proxy.hold()
+    asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
+    await eventually(lambda: b'"a"' in asked.body)
+    store.set()
+    await app.until_stored("text-end")
+    assert await app.chats.stop(app.name)
+    await asked
+    assert (await app.texts(), list((await app.chats.history(app.name)).outcomes.values())) == (["q", "a"], ["stopped"])
+
+
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize("how", ["stop", "deletion"])
+async def test_unlogged_run_obeys(
+    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch, how: str
+) -> None:
+    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
+    app, store = Application(client), asyncio.Event()
+
+    async def hold_streams(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method != "DELETE":
+            await store.wait()
+        return await proxy.forward(request)
+
+    proxy.handle = hold_streams
+    asked = app.ask(["q"], [*say("a"), asyncio.Event()], worker := app.worker(mainstem=connect(proxy.url)))
+    await eventually(lambda: b'"a"' in asked.body)
+    await (app.chats.stop(app.name, app.answers[0].id) if how == "stop" else Call(worker, "DELETE /chat?id=c"))
+    store.set()
+    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
+    assert await app.texts() == (["q", "a"] if how == "stop" else [])
+    assert how == "stop" or not [one async for one in client.list(app.folder)]
+
+
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize("has_log", [False, True])
+async def test_deletion_before_the_append_leaves_nothing(
+    proxy: Proxy, connect: Connect, client: Mainstem, has_log: bool
+) -> None:
+    app = Application(client)
+
+    async def delete_first(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method in ("PUT", "POST") and request.path.endswith("/log"):
+            proxy.handle = proxy.forward
+            await app.chats.delete(app.name)
+        return await proxy.forward(request)
+
+    await app.chats.add_messages(app.name, ["earlier"] * has_log)
+    proxy.handle = delete_first
+    await app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
+    assert not [one async for one in client.list(app.folder)]
+
+
+@pytest.mark.parametrize("options", [{}, {"context": "store"}])
+async def test_blocked_folder_refuses_a_question(client: Mainstem, options: dict[str, str]) -> None:
+    app = Application(client, **options)
+    await client.delete_prefix(app.folder, block_seconds=600)
+    asked = await app.ask(["q"], [RuntimeError("The model has started.")])
+    assert (asked.status, b"erased" in asked.body) == (409, True)
+    for change in app.chats.reserve(app.name, "q"), app.chats.add_messages(app.name, ["q"]):
+        with pytest.raises(ConflictError) as raised:
+            await change
+        assert raised.value.reason == "FOLDER_BLOCKED"
+
+
+async def test_block_stops_an_unlogged_run(
+    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
+    app, store = Application(client), proxy.hold()
+    asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
+    await eventually(lambda: b'"a"' in asked.body)
+    await client.delete_prefix(app.folder, erase=True, block_seconds=600)
+    store.set()
+    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
+    assert not [one async for one in client.list(app.folder)]
+
+
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize("state", ["idle", "running", "stopped"])
+async def test_reads_write_nothing(proxy: Proxy, connect: Connect, client: Mainstem, state: str) -> None:
+    app, reader = Application(client), connect(proxy.url)
+    await app.ask(["q1"], say("a1"))
+    if state != "idle":
+        job = await Chats(client, deadline_seconds=3600).reserve(app.name, "q2")
+    if state == "stopped":
+        await client.stop(f"{app.name}/answers/{job}", {"type": "abort"})
+    chats, worker = Chats(reader), app.worker(mainstem=reader)
+    assert list((await chats.history(app.name)).outcomes.values()) == ["stopped"] * (state == "stopped")
+    assert (await chats.list(app.folder)).chats[0].state == ("running" if state == "running" else "idle")
+    await chats.branches(app.name)
+    for line in HISTORY, "GET /chat", *[RESUME] * (state != "running"):
+        assert (await Call(worker, line)).status == 200
+    assert {request.method for request in proxy.requests} == {"GET"}
+
+
+@pytest.mark.parametrize("can_write", [True, False])
+async def test_reader_saves_the_end_of_a_dead_writer_but_does_not_wait(
+    proxy: Proxy, connect: Connect, client: Mainstem, name: str, can_write: bool
+) -> None:
+    chats, released = Chats(client, deadline_seconds=3600), asyncio.Event()
+    stream = f"{name}/answers/{await chats.reserve(name, 'q')}"
+    await client.append(
+        stream, "data: a\n\n", headers={"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
+    )
+
+    async def hold_writes(request: web.BaseRequest) -> web.StreamResponse:
+        if request.method != "GET":
+            await released.wait()
+            if not can_write:
+                return web.json_response({"reason": "NOT_ALLOWED"}, status=403)
+        return await proxy.forward(request)
+
+    async def is_saved() -> bool:
+        return "entry" not in (await client.page(f"{name}/log")).messages[-1]["state"]["run"]
+
+    proxy.handle = hold_writes
+    history = await Chats(connect(proxy.url)).history(name)
+    assert (summary(history.messages), list(history.outcomes.values())) == (["q", "a"], ["lost"])
+    released.set()
+    await eventually(is_saved if can_write else lambda: proxy.appends() and not proxy.open)
+    assert await is_saved() == can_write
+
+
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize(("how", "last"), [("failed", "error"), ("stopped", "abort")])
+async def test_full_quota_keeps_the_outcome(
+    proxy: Proxy, connect: Connect, errors: list[logging.LogRecord], how: str, last: str
+) -> None:
+    app = Application(connect(proxy.url))
+    asked = app.ask(["q"], [*say("a"), gate := asyncio.Event(), *say("b"), FINISH])
+    await app.until_stored("text-end")
+    refuse(proxy, 413, "QUOTA_EXCEEDED", lambda request: request.content_length)
+    gate.set() if how == "failed" else await Call(app.worker(), "DELETE /chat/c/stream")
+    assert chunks_in((await asked).body)[-1]["type"] == ("finish" if how == "failed" else "abort")
+    history = await app.chats.history(app.name)
+    assert (summary(history.messages), list(history.outcomes.values())) == (["q", "a"], [how])
+    for line in RESUME, f"{RESUME}?answer={app.answers[0].id}":
+        assert chunks_in((await Call(app.worker(), line)).body)[-1]["type"] == last
+    assert "lacks an answer" in errors[-1].getMessage()
+    errors.clear()
+
+
+@pytest.mark.parametrize(
+    ("script", "outcome"),
+    [([FINISH], "finished"), ([{"type": "error", "errorText": "No."}], "failed"), ([{"type": "abort"}], "stopped")],
+)
+async def test_close_states_the_outcome(client: Mainstem, script: list[Any], outcome: str) -> None:
+    app = Application(client, history=False)
+    await app.ask(["q"], script)
+    assert not await app.chats.stop(app.name)
+    assert (await client.info(f"{app.name}/answers/{app.answers[0].id}")).labels["outcome"] == outcome
+
+
+async def test_older_nodes_give_a_clear_error(proxy: Proxy, connect: Connect, name: str) -> None:
+    refuse(proxy, 503, "UPGRADE_UNFINISHED", lambda request: "Stream-Labels" in request.headers)
+    with pytest.raises(UnavailableError, match=r"Chats need nodes of version 0\.2\.0"):
+        await Chats(connect(proxy.url)).add_messages(name, ["q"])
+
+
+@pytest.mark.parametrize("title", TOKEN_SCENARIOS)
+async def test_scenario_of_tokens(proxy: Proxy, connect: Connect, monkeypatch: pytest.MonkeyPatch, title: str) -> None:
+    now, left = time.monotonic(), {}
+    monkeypatch.setattr("mainstem._credentials.time", SimpleNamespace(monotonic=lambda: now))
+
+    async def token() -> str:
+        if isinstance(result := left["returns"].pop(0) if left["returns"] else "unexpected", str):
+            return result
+        raise AuthenticationError("signed out") if result["throws"] == "AuthenticationError" else RuntimeError("down")
+
+    async def node(request: web.BaseRequest) -> web.StreamResponse:
+        left["sent"].append(request.headers["Authorization"].removeprefix("Bearer "))
+        return web.json_response([], status=left["statuses"].pop(0), headers={"Stream-Next-Offset": "0"})
+
+    proxy.handle, client = node, connect(proxy.url, token=token)
+    for read in (step["read"] for step in TOKEN_SCENARIOS[title]["steps"]):
+        now += read.get("afterSeconds", 0)
+        left, failure = {"returns": [*read["returns"]], "statuses": [*read["statuses"]], "sent": []}, None
+        try:
+            await client.info("s")
+        except MainstemError as error:
+            failure = type(error).__name__
+        assert (left, failure) == ({"returns": [], "statuses": [], "sent": read["sent"]}, read.get("error"))
