@@ -6,7 +6,7 @@ import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import { Sharing } from "./sharing.ts"
 import { noop, within } from "./streams.ts"
-import { momentMs, patienceMs } from "./times.ts"
+import { patienceMs } from "./times.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
 
@@ -56,9 +56,6 @@ interface DeletionPage {
   blocked_until?: string
   next?: string
 }
-
-/** An adapter sends the first tokens of an answer while the request that creates its stream is on its way. */
-export const inFlightMs = 2 * momentMs
 
 /** Reads, writes and deletes JSON streams. It is the client for servers. Create one and share it. */
 export class Mainstem extends Reader {

@@ -1,13 +1,10 @@
 // What a chat stores: its costs, its limits, and the chats of earlier releases.
 import assert from "node:assert/strict"
-import { execFileSync } from "node:child_process"
-import { mkdirSync, symlinkSync } from "node:fs"
-import { join } from "node:path"
 import { before, describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import type * as adapter from "../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../src/adapters/ai-sdk.ts"
-import { apiKey, connect, directory, urls } from "./cluster.ts"
+import { apiKey, connect, importRelease, urls } from "./cluster.ts"
 import { Agent, answer, approve, message, messageOf, openServer, plain, question, routesOf, say, summary } from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
@@ -198,13 +195,7 @@ describe("the format of chats", { concurrency: true, timeout }, () => {
 describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, timeout }, () => {
   let released: typeof adapter
   before(async () => {
-    const [root, copy] = [join(import.meta.dirname, ".."), join(directory, "0ad1fcd")]
-    mkdirSync(copy)
-    execFileSync("tar", ["-xC", copy], {
-      input: execFileSync("git", ["archive", "0ad1fcd", "src", "package.json"], { cwd: root }),
-    })
-    symlinkSync(join(root, "node_modules"), join(copy, "node_modules"))
-    released = (await import(join(copy, "src/adapters/ai-sdk.ts"))) as typeof adapter
+    released = await importRelease("0ad1fcd")
   })
 
   function setUp(prefix?: string) {
@@ -230,7 +221,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
 
   for (const servers of ["oooooooon", "ononononn", "nononoono"]) {
     it(`loses no message if old and new servers take turns as in ${servers}`, async () => {
-      const { id, agent, today, routes, idle } = setUp()
+      const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
       let server: "o" | "n"
       const page = agent.open(id, (url, init) => routes[server](url, init))
       const steps = [
@@ -250,6 +241,8 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
         await idle()
         // In the first scenario, a new server sees the chat only at its end.
         if (servers.startsWith("oo") && i < 7) continue
+        // The list or the next question finds the first turn of an old server in a chat that a new one has begun.
+        if (servers.startsWith("no") && i === 1) await today.list()
         assert.deepEqual(plain((await today.history(id)).messages), plain(page.messages), `step ${i}`)
       }
       assert.equal(agent.calls.length, 2)
@@ -267,20 +260,22 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
   }
 
   it("keeps the answer that an old server has regenerated for an earlier question of a new server", async () => {
-    const { id, agent, today, routes, idle } = setUp()
+    const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
     let server: "o" | "n" = "n"
     const page = agent.open(id, (url, init) => routes[server](url, init))
     for (const text of ["one", "two"]) await page.sendMessage({ text }).then(idle)
     server = "o"
     await page.regenerate({ messageId: page.messages[1]!.id }).then(idle)
+    await today.list()
     assert.deepEqual(plain((await today.history(id)).messages), plain(page.messages))
     assert.equal((await today.branches(id)).length, 1)
   })
 
   it("takes a turn once if it reaches the old stream after the page has brought it", async () => {
-    const { id, old, today, idle } = setUp()
+    const { id, old, today, idle } = setUp(`${unique()}/`)
     await today.start({ id, messages: ["q1", "a1", "q2"].map(messageOf) }, answer("a2")).then(idle)
     await old.start(question(id, "q1"), () => streamOf({ type: "start", messageId: "a1" }, ...say("a1"))).then(idle)
+    await today.list()
     assert.deepEqual(await texts(today, id), ["q1", "a1", "q2", "a2"])
   })
 

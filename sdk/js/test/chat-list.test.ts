@@ -17,10 +17,6 @@ const kindsOfNodes: Record<string, typeof fetch> = {
     headers.delete("Stream-Labels")
     return fetch(url, { ...init, headers })
   },
-  "an unfinished upgrade": (url, init) =>
-    new Headers(init?.headers).has("Stream-Labels")
-      ? Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))
-      : fetch(url, init),
 }
 
 function follow(t: TestContext, chats: Chats, limit?: number) {

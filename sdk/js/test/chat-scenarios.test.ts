@@ -1,4 +1,4 @@
-// Runs sdk/chat-scenarios.json, which the Python package runs too. docs/chat-format.md describes its fields.
+// Runs sdk/chat-scenarios.json, which the Python package runs too. sdk/chat-scenarios.md describes its fields.
 import assert from "node:assert/strict"
 import { describe, it, type TestContext } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"

@@ -4,8 +4,7 @@ import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
 import { createChats, directFetch, type GenerateAnswer } from "../src/adapters/ai-sdk.ts"
 import { InvalidRequestError, type MainstemError } from "../src/index.ts"
-import { inFlightMs } from "../src/mainstem.ts"
-import { sleep, within } from "../src/streams.ts"
+import { sleep } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { Agent, approve, expire, message, openServer, plain, question, routesOf, say, summary, switchable } from "./pages.ts"
 import { aborted, all, deferred, gatedFetch, range, streamOf, timeout, unique, until } from "./support.ts"
@@ -208,99 +207,39 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     assert.deepEqual([summary(whole.messages), whole.outcomes], [["q", "a b"], undefined])
   })
 
-  it("has a question for a page that loads before the nodes have it", async () => {
-    const [id, log] = [unique(), deferred()]
-    const slow: typeof fetch = async (url, init) => (
-      (url as string).endsWith("/log") && (await log.promise),
-      fetch(url, init)
-    )
-    const { chats, idle } = openServer({}, { fetch: slow })
-    await chats.answer(question(id, "q"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
-    await until("the stream", async () => (await all(mainstem.list(`chats/${id}/`))).length)
-    // The question arrives when the page has found no log twice.
-    const watching: typeof fetch = async (url, init) => {
-      const response = await fetch(url, init)
-      if ((url as string).includes("/v1/streams?"))
-        await until("the log", () => (log.resolve(), mainstem.info(`chats/${id}/log`)))
-      return response
-    }
-    const { messages, isAnswering } = await openServer({}, { fetch: watching }).chats.history(id)
-    assert.deepEqual([summary(messages), isAnswering], [["q"], true])
-    await chats.stop(id).then(idle)
-  })
-
-  for (const [when, held] of [
-    ["its stream", /./],
-    ["its log", /\/log$/],
-  ] as const) {
-    it(`leaves nothing of an answer that creates ${when} after the erase of its user has begun`, async () => {
-      const [user, gate] = [`${unique()}/`, deferred()]
-      const slow: typeof fetch = async (url, init) => (
-        held.test(url as string) && (await gate.promise),
-        fetch(url, init)
-      )
-      const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: slow })
-      await chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), aborted(signal)))
-      const exists = (name: string) =>
-        until(name, async () => (await all(mainstem.list(`${user}chats/c/${name}`))).length)
-      if (when === "its log") await exists("answers/")
-      const erasing: typeof fetch = async (url, init) => {
-        // Without the permission for the signal, only the second look remains.
-        if ((url as string).includes("/mainstem-erased/")) return Response.json({ reason: "NOT_ALLOWED" }, { status: 403 })
-        if (when === "its stream" && (url as string).includes("dry_run")) await (gate.resolve(), exists("log"))
-        return fetch(url, init)
-      }
-      await connect({ fetch: erasing }).deletePrefix(user, { erase: true })
-      gate.resolve()
-      await idle()
-      assert.deepEqual(await all(mainstem.list(user)), [])
-    })
-  }
-
-  it("leaves nothing of an answer of the same client, however late its stream is created", async () => {
-    const [user, erased] = [`${unique()}/`, deferred()]
-    // The creation takes longer than an erase with its second look.
-    const slow: typeof fetch = async (url, init) => {
-      if (init?.method === "PUT") await within(2000, erased.promise)
-      return fetch(url, init)
-    }
-    const [client, work] = [connect({ fetch: slow }), [] as Promise<unknown>[]]
-    const options = { prefix: `${user}chats/`, history: true, onError() {}, waitUntil: work.push.bind(work) }
-    await createChats(client, options).answer(question("c", "private"), () => streamOf(...say("a"), erased.promise))
-    await client.deletePrefix(user, { erase: true })
-    erased.resolve()
-    await Promise.all(work)
+  it("leaves nothing of an answer whose log is created after the erase of its user", async () => {
+    const [user, gate] = [`${unique()}/`, deferred()]
+    const slow: typeof fetch = async (url, init) => ((url as string).endsWith("/log") && (await gate.promise), fetch(url, init))
+    const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: slow })
+    await chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), aborted(signal)))
+    await until("the stream", async () => (await all(mainstem.list(user))).length)
+    await mainstem.deletePrefix(user, { erase: true })
+    gate.resolve()
+    await idle()
     assert.deepEqual(await all(mainstem.list(user)), [])
   })
 
-  it("leaves nothing of an answer that reaches the nodes after the erase of its user, and keeps other answers", async () => {
-    const [root, gate, network] = [unique(), gatedFetch(), switchable()]
-    const start = async (user: string, connection: Parameters<typeof openServer>[1], id = "c") => {
+  it("leaves nothing of an answer that reaches the nodes after an erase with a block, and keeps other answers", async () => {
+    const [root, gate, network, recovered] = [unique(), gatedFetch(), switchable(), deferred()]
+    const start = async (user: string, connection: Parameters<typeof openServer>[1], end: (signal: AbortSignal) => Promise<void>) => {
       const server = openServer({ prefix: `${root}/${user}/chats/` }, connection)
-      const model = () => streamOf(...say("a"), network.fetch === connection?.fetch ? recovered.promise : Promise.resolve())
-      await server.chats.answer(question(id, "private"), model)
+      await server.chats.answer(question("c", "private"), (signal) => streamOf(...say("a"), end(signal)))
       return server
     }
-    const recovered = deferred()
     network.fail()
-    const servers = [
-      await start("é", { fetch: gate.fetch }),
-      await start("é", { fetch: network.fetch, retrySeconds: 0 }, "cut off"),
-      await start("other", { fetch: gate.fetch }),
-    ]
-    await until("the failure", () => servers[1]!.errors.length)
-    await mainstem.deletePrefix(`${root}/%c3%a9/`, { erase: true })
+    const servers = await Promise.all([
+      start("é", { fetch: gate.fetch }, aborted),
+      start("é", { fetch: network.fetch, retrySeconds: 0 }, () => recovered.promise),
+      start("other", { fetch: gate.fetch }, () => recovered.promise),
+    ])
+    await until("the failure", () => servers[1].errors.length)
+    await mainstem.deletePrefix(`${root}/%c3%a9/`, { erase: true, blockSeconds: 600 })
     gate.open()
     network.recover()
     recovered.resolve()
     await Promise.all(servers.map(({ idle }) => idle()))
     assert.deepEqual(await all(mainstem.list(`${root}/é/`)), [])
-    assert.deepEqual(summary((await servers[2]!.chats.history("c")).messages), ["private", "a"])
-
-    // A slow request that has arrived after the erase is stored.
-    const later = await start("é", { fetch: async (url, init) => (init?.method === "PUT" && (await sleep(inFlightMs)), fetch(url, init)) })
-    await later.idle()
-    assert.deepEqual(summary((await later.chats.history("c")).messages), ["private", "a"])
+    assert.deepEqual(summary((await servers[2].chats.history("c")).messages), ["private", "a"])
   })
 
   it("shows nothing of a deleted chat that a cache still has", async () => {
@@ -345,14 +284,6 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
       await chats.delete("c")
       assert.equal(await mainstem.info(`${prefix}c/log`), undefined)
     }
-  })
-
-  it("reads an idle history without a write if each model waits for the log", async () => {
-    const [id, methods] = [unique(), new Set<string | undefined>()]
-    await reader.addMessages(id, [message("q")])
-    const noting: typeof fetch = (url, init) => (methods.add(init?.method), fetch(url, init))
-    await openServer({ context: "store" }, { fetch: noting }).chats.history(id)
-    assert.deepEqual([...methods], [undefined])
   })
 
   it("refuses an ID that is too long for the stream of an answer before the model starts", async () => {
@@ -492,11 +423,14 @@ describe("a question during an answer", { concurrency: true, timeout }, () => {
 
   it("finds a stop with its ID that has reached the nodes first", async () => {
     const [id, nodes] = [unique(), gatedFetch()]
-    const { chats } = openServer({}, { fetch: nodes.fetch })
+    const { chats, errors, idle } = openServer({}, { fetch: nodes.fetch })
     const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
     await reader.stop(id, { answer: response.headers.get("Mainstem-Answer") })
     nodes.open()
     assert.match(await response.text(), /"abort"/)
+    await idle()
+    const { messages, outcomes } = await reader.history(id)
+    assert.deepEqual([summary(messages), Object.values(outcomes!), errors], [["q", "a"], ["stopped"], []])
   })
 })
 

@@ -2,10 +2,11 @@
 import { execFileSync, spawn } from "node:child_process"
 import { generateKeyPairSync } from "node:crypto"
 import { once } from "node:events"
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs"
+import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
 import { createServer } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import type * as adapter from "../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, Mainstem } from "../src/index.ts"
 import { until } from "./support.ts"
 
@@ -85,6 +86,28 @@ export const urls = nodes.map((node) => node.url)
 /** Returns a new client, which shares nothing with the others. */
 export function connect(options: Partial<ConnectionOptions> = {}): Mainstem {
   return new Mainstem({ url: urls, token: apiKey, ...options })
+}
+
+/** Starts a single node without access control, and returns its URL. */
+export async function startNode(env: Record<string, string>): Promise<string> {
+  const [addr, peer, gossip] = await freeAddresses(3)
+  const flags = { "data-dir": mkdtempSync(join(directory, "single-")), addr, "peer-addr": peer, "gossip-addr": gossip }
+  const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)
+  const child = spawn(program, ["serve", ...args], { env, stdio: "ignore" })
+  child.unref()
+  process.prependListener("exit", () => child.kill("SIGKILL"))
+  const url = `http://${addr}`
+  await until("the single node", async () => (await status(url).catch(() => undefined))?.leader)
+  return url
+}
+
+/** Returns the adapter for the AI SDK that a release has. */
+export async function importRelease(commit: string): Promise<typeof adapter> {
+  const [root, copy] = [join(import.meta.dirname, ".."), join(directory, commit)]
+  mkdirSync(copy)
+  execFileSync("tar", ["-xC", copy], { input: execFileSync("git", ["archive", commit, "src", "package.json"], { cwd: root }) })
+  symlinkSync(join(root, "node_modules"), join(copy, "node_modules"))
+  return (await import(join(copy, "src/adapters/ai-sdk.ts"))) as typeof adapter
 }
 
 /** The conditions under which the adapters are tested. */

@@ -66,6 +66,11 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
       const [id, nodes, settings] = [idOf(), gatedFetch(), { leaseSeconds: 60 }]
       const asker = collect(frameworks[framework](connect({ fetch: nodes.fetch }), settings).ask(id, waitingModel))
       await until("the token", () => asker.values.length)
+      // Without the ID of the answer, the stop of a chat needs the log. chats.test.ts has the case with the ID.
+      if (framework === "AI SDK") {
+        nodes.open()
+        await until("the run", () => createChats(mainstem).lastAnswer(id))
+      }
       await frameworks[framework](connect(), settings).stop(id)
       nodes.open()
       assert.deepEqual([await asker.ended, asker.values], [undefined, ["a"]])
@@ -100,23 +105,6 @@ describe("the user who asks", { concurrency: true, timeout }, () => {
       for (const { ended, values } of [asker, joiner]) assert.deepEqual([await ended, values], [undefined, ["a", "b"]])
     })
   }
-
-  // The resume waits at most 10 s for a write.
-  it("can resume on another server at once, also if writes are slow and reads are not", () =>
-    withLimits([10, 10, 10], async () => {
-      const [id, disk] = [unique(), gatedFetch()]
-      const writer = server({ fetch: disk.fetch })
-      const asker = page(await writer.chats.answer(id, () => streamOf(delta("a"))))
-      // The disk becomes free after the reads of half a second, and then stores the writes in their order.
-      let reads = 0
-      const send: typeof fetch = async (url, init) => {
-        if (init?.method === "POST") await writer.idle()
-        else if (++reads === 4) setTimeout(disk.open, 200)
-        return fetch(url, init)
-      }
-      assert.match(await (await server({ fetch: send }).chats.resume(id)).text(), /"a"/)
-      await asker.text()
-    }))
 
   it("keeps the answer if onError and waitUntil throw", async (t) => {
     const logged = t.mock.method(console, "error", () => {})

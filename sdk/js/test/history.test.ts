@@ -121,8 +121,8 @@ describe("history", { concurrency: true, timeout }, () => {
   it("lets a stopped question that reaches the nodes late neither stop nor follow the next one", async () => {
     const [nodes, gate] = [gatedFetch(), deferred()]
     const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
-    await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
-    await other.stop(id)
+    const response = await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
+    await other.stop(id, { answer: response.headers.get("Mainstem-Answer") })
     const name = await other.start(question(id, "q2"), () => streamOf(gate.promise, ...say("a2")))
     nodes.open()
     await idle()
@@ -188,8 +188,8 @@ describe("history", { concurrency: true, timeout }, () => {
     let send = late.fetch
     const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
     await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
-    await other.delete(id)
     send = fetch
+    await chats.delete(id)
     await (await chats.answer(question(id, "q2"), answer("a2"))).text()
     late.open()
     await idle()
@@ -233,8 +233,9 @@ describe("history", { concurrency: true, timeout }, () => {
     const nodes = gatedFetch()
     const { id, chats, other, idle } = setUp(environments["with rules"], nodes.fetch)
     await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
-    await other.delete(id)
+    const deleted = chats.delete(id)
     nodes.open()
+    await deleted
     await idle()
     assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
     await chats.start(question(id, "q"), answer("a"))

@@ -1,10 +1,12 @@
 // The adapter for the Vercel AI SDK. docs/chat-format.md describes what it stores. The files of the folder ai-sdk are:
 //
-//   log.ts, tree.ts, events.ts, signals.ts   the format: entries, branches, the streams of runs, and stops
-//   old-format.ts                            the chats of earlier releases
-//   chat.ts                                  the streams of one chat, and the atomic change of its log
+//   run.ts                                   one request: its states, its model, and how a stop aborts this model
+//   run-streams.ts                           the stream of each run, which a stop closes
+//   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
 //   placement.ts, turn.ts                    what a request adds to the log
-//   run.ts                                   the model of a request, and the delivery of its answer
+//   log.ts, tree.ts                          the format: entries and branches
+//   events.ts, kept-events.ts                the events that the end of a run keeps
+//   old-format.ts                            the chats of earlier releases
 //   history.ts, messages.ts, formats.ts      from entries to messages
 //   resume.ts, replay.ts, responses.ts       the responses for pages
 //   summary.ts, list.ts                      the title and the state of a chat, and the list of all chats
@@ -14,7 +16,7 @@ import type { UIMessage } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { noop, within } from "../streams.ts"
-import { patienceMs } from "../times.ts"
+import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
 import {
@@ -25,7 +27,7 @@ import {
   listBranches,
   openBranch,
   type PageOptions,
-  readLatestPage,
+  readPage,
 } from "./ai-sdk/history.ts"
 import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
 import type { Log } from "./ai-sdk/log.ts"
@@ -34,7 +36,7 @@ import { responseOf, responseOfMistake, responseOfRun, responseOfView, staleText
 import { follow, resume } from "./ai-sdk/resume.ts"
 import { type Answer, Run, type RunningAnswer, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
 import { checkTitle } from "./ai-sdk/summary.ts"
-import { guarded, inBackground, prefixOf, recheck } from "./shared.ts"
+import { guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "./ai-sdk/chat-list.ts"
@@ -117,6 +119,7 @@ export interface Chats {
 }
 
 const missingText = "The chat does not exist."
+const refusalTexts = { stale: staleText, blocked: "The chat has been deleted." }
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
@@ -149,8 +152,8 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   const chats: Chats = {
     answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
     async start(chat, generate, more) {
-      const { entrance, name } = await run(chat, generate, more, true)
-      if (entrance === "stale") throw new ConflictError(staleText)
+      const { refusal, name } = await run(chat, generate, more, true)
+      if (refusal === "stale" || refusal === "blocked") throw new ConflictError(refusalTexts[refusal])
       return name
     },
     resume: guarded(options, async (chatId, { ended } = {}) => resume(chatOf(chatId), !!ended)),
@@ -187,6 +190,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     ...listMethods(mainstem, prefix, options, () => chats),
     delete: guarded(options, async (chatId, { erase } = {}) => {
       const chat = chatOf(chatId)
+      for (const run of runsOf(chat)) run.stop({ isDeleted: true })
       await chat.delete(() => stop(chat, undefined), { erase })
       return new Response(null, { status: 204 })
     }),
@@ -202,8 +206,7 @@ function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, 
     const [chat, text] = [new Chat(mainstem, prefix, chatId, options), checkTitle(title)]
     await settleRuns(chat)
     const set = (log: Log) => (log.state.head === undefined ? undefined : (log.state.title = { text }))
-    // Another server can have the first question.
-    return !!((await chat.change(set)) ?? (await recheck(() => chat.change(set))))
+    return !!(await chat.change(set))
   })
 
   async function serve(request: Request): Promise<Response> {
@@ -234,19 +237,19 @@ function needHistory({ history }: ChatsOptions): void {
 }
 
 function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions): Response {
-  if (run.entrance === "stale") return new Response(staleText, { status: 409 })
+  if (run.refusal === "stale" || run.refusal === "blocked") return new Response(refusalTexts[run.refusal], { status: 409 })
   if (options.storedOnly || options.direct) {
     return withAnswerId(responseOfRun(mainstem, { stream: run.name }, options), run.id)
   }
   const response = responseOf(async function* (signal) {
     for await (const [, chunk] of run.delivery.entries(signal)) yield chunk
-    if (run.entrance === "stale") yield { type: "error", errorText: staleText }
+    if (run.refusal === "stale") yield { type: "error", errorText: staleText }
   }, options)
   return withAnswerId(response, run.id)
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {
-  const page = await readLatestPage(chat, options)
+  const { page } = await readPage(chat, options)
   // A resumed response has the earlier part of a continued answer. The model of this answer needs it here.
   const isForModel = runsOf(chat).some(({ id, isStarting }) => isStarting && id === page.answerId)
   if (page.isAnswering && !isForModel && page.messages.at(-1)?.role === "assistant") page.messages.pop()
@@ -255,11 +258,15 @@ async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPa
 
 // If this client runs the answer, the stop does not depend on the store.
 async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
-  const local = runsOf(chat).filter((run) => (answer === undefined ? run.isRunning : run.id === answer))
+  const local = runsOf(chat).filter((run) => (answer === undefined ? run.isCurrent : run.id === answer))
   for (const run of local) run.stop()
-  const stopped = chat.stop(answer).then(() => Promise.all(local.map((run) => run.settled())))
-  if (local.length) inBackground(stopped, chat.options)
-  await (local.length ? within(patienceMs, stopped) : stopped)
+  if (local.length) {
+    const settled = () => Promise.all(local.map((run) => run.settled()))
+    // The close of the run goes first, because it has the last tokens.
+    const stopped = chat.stop(answer, within(momentMs, settled())).then(settled)
+    inBackground(stopped, chat.options)
+    await within(patienceMs, stopped)
+  } else await chat.stop(answer)
   return new Response(null, { status: 204 })
 }
 

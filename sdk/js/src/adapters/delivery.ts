@@ -12,8 +12,8 @@ export interface DeliverySettings<T> extends RecordingOptions<T> {
   firstIndex: number
   /** Reports whether a stop or a failure has appended this message. */
   isInterruption: (message: T) => boolean
-  /** Gets the JSON of each message of the answer. */
-  onMessage?: ((json: string) => void) | undefined
+  /** Gets each message of the answer, and its JSON. */
+  onMessage?: ((json: string, message: T) => void) | undefined
   /** Is called when no message follows, with a promise for the close of the stream. */
   onEnd?: (closed: Promise<void>) => void
 }
@@ -72,7 +72,7 @@ export class Delivery<T> {
   async add(message: T): Promise<void> {
     if (this.#ended) return
     const json = jsonOf(message)
-    this.#settings.onMessage?.(json.text)
+    this.#settings.onMessage?.(json.text, message)
     this.#enqueue(message, json.text.length)
     await this.recording.add(message, json)
     if (this.#state !== "direct" || this.#queuedLength <= bufferMax) return
@@ -85,7 +85,7 @@ export class Delivery<T> {
   end(last?: T, options?: CloseOptions): Promise<void> {
     const end = async () => {
       if (last !== undefined) {
-        this.#settings.onMessage?.(jsonOf(last).text)
+        this.#settings.onMessage?.(jsonOf(last).text, last)
         this.#enqueue(last, 0)
       }
       const closed = this.recording.close(last, options)

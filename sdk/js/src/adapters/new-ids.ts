@@ -3,7 +3,7 @@
 import { ConflictError, ignore, NotFoundError } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
 import type { Writer } from "../writer.ts"
-import { recheckAfterWrites, stopOrPrevent } from "./shared.ts"
+import { recheck, stopOrPrevent } from "./shared.ts"
 
 // An ID that has left this set still works, but its model waits.
 const unusedMax = 1000
@@ -36,7 +36,7 @@ export async function confirmNew<T>(mainstem: Mainstem, name: string, elected: P
 /** Returns the end of a stream. If its answer can be ahead of the store, it waits for the creation. */
 export async function findStream(mainstem: Mainstem, name: string) {
   const find = () => mainstem.info(name)
-  return (await find()) ?? (canBeAhead(name) ? recheckAfterWrites(mainstem, name, find) : undefined)
+  return (await find()) ?? (canBeAhead(name) ? recheck(find) : undefined)
 }
 
 /** Closes a stream, also one that another server is about to create. */
@@ -44,7 +44,7 @@ export async function stopStream(mainstem: Mainstem, name: string, options: Crea
   if (canBeAhead(name)) return stopOrPrevent(mainstem, name, options)
   // An application can use another ID after its stop, so the stop must leave no stream.
   const stop = () => mainstem.stop(name).catch(ignore(NotFoundError))
-  if ((await stop()) === undefined) await recheckAfterWrites(mainstem, name, stop)
+  if ((await stop()) === undefined) await recheck(stop)
 }
 
 function canBeAhead(name: string): boolean {

@@ -1,4 +1,5 @@
 import { ClosedError, ConflictError, LeaseExpiredError, NotFoundError, UnavailableError } from "../errors.ts"
+import type { Labels } from "../labels.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
@@ -15,6 +16,8 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
   stopsWithoutWriter?: boolean
   /** The last message after a stop. */
   stopMessage?: T
+  /** Returns the labels of the request that closes the stream with this message. */
+  labelsOfEnd?: (last: T | undefined) => Labels
 }
 
 /** The characters of an answer that can wait for the store, and as many for the user who asks. */
@@ -144,7 +147,8 @@ export class Recording<T> {
 
   /** Stores the waiting messages and `last`, and closes the stream. It reports errors, and does not throw. */
   close(last?: T, options?: CloseOptions): Promise<void> {
-    return this.#close((writer) => writer.close(last, options))
+    const labels = this.#options.labelsOfEnd?.(last)
+    return this.#close((writer) => writer.close(last, { labels, ...options }))
   }
 
   /** Closes the stream as a stop does, and aborts the signal. */

@@ -1,8 +1,8 @@
-import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError, UnavailableError } from "../errors.ts"
-import { type CreateOptions, inFlightMs, type Mainstem } from "../mainstem.ts"
-import { noRules, type Reader } from "../reader.ts"
-import { noop, sleep } from "../streams.ts"
-import { backoffMs, patienceMs, silenceMs } from "../times.ts"
+import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError, PermissionError, UnavailableError } from "../errors.ts"
+import type { CreateOptions, Mainstem } from "../mainstem.ts"
+import type { Reader } from "../reader.ts"
+import { sleep } from "../streams.ts"
+import { backoffMs, beatMs, patienceMs } from "../times.ts"
 import type { LeaseOptions, Writer } from "../writer.ts"
 
 export interface StorageOptions {
@@ -77,28 +77,27 @@ export async function stopOrPrevent(mainstem: Mainstem, name: string, options: C
  * reached the store. It waits longer for a result that is expected.
  */
 export async function recheck<T>(check: () => Promise<T | undefined>, isExpected = false): Promise<T | undefined> {
-  for (let attempt = 1, restMs = isExpected ? patienceMs : inFlightMs; restMs > 0; restMs -= backoffMs(attempt++)) {
+  for (let attempt = 1, restMs = isExpected ? patienceMs : beatMs; restMs > 0; restMs -= backoffMs(attempt++)) {
     await sleep(Math.min(backoffMs(attempt), restMs))
     const result = await check()
     if (result !== undefined) return result
   }
 }
 
-/**
- * Looks for an answer that another server may have just started. Its start takes two writes, and a slow disk delays
- * them but no read. The last check therefore follows two writes of this client, which close a stream that never exists.
- */
-export async function recheckAfterWrites<T>(reader: Reader, name: string, check: () => Promise<T | undefined>) {
-  const written = twoWrites(reader, name)
-  return (await recheck(check)) ?? written.then(check)
+/** Reports whether a quota or a disk is full. */
+export function lacksRoom(error: unknown): boolean {
+  const status = (error as MainstemError | undefined)?.status
+  return status === 413 || status === 507
 }
 
-/** Takes as long as two writes, and stores nothing. */
-export async function twoWrites(reader: Reader, name: string): Promise<void> {
-  const headers = { "Stream-Closed": "true", ...noRules }
-  const write = () =>
-    reader.fetch(reader.url(`${name}/none`), { method: "POST", headers, signal: AbortSignal.timeout(silenceMs) })
-  await write().then(write).catch(noop)
+/** Reports whether the deletion of a folder has refused a new stream. */
+export function isBlocked(error: unknown): boolean {
+  return error instanceof ConflictError && error.reason === "FOLDER_BLOCKED"
+}
+
+/** A handler for `catch` after a write that its caller does not need. The token can be one that only reads. */
+export function unlessRefused(error: unknown): undefined {
+  if (!(error instanceof PermissionError) && !lacksRoom(error) && !isBlocked(error)) throw error
 }
 
 /** Warns once about a prefix with which an ID can select the streams of another prefix. */

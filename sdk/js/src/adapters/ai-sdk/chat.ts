@@ -1,4 +1,3 @@
-import type { UIMessageChunk } from "ai"
 import { errorOf, GoneError, ignore, InvalidRequestError, NotFoundError, UnavailableError } from "../../errors.ts"
 import type { DeleteOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
@@ -8,14 +7,14 @@ import {
   type AnswerOptions,
   type BackgroundOptions,
   type DeliveryOptions,
-  incompleteText,
+  inBackground,
   report,
   ttlOf,
+  unlessRefused,
 } from "../shared.ts"
-import { RunStreams } from "./events.ts"
 import { isDamage, Log } from "./log.ts"
-import { readOldFormat } from "./old-format.ts"
-import { Signals } from "./signals.ts"
+import { addOldFormat, type OldStream } from "./old-format.ts"
+import { RunStreams } from "./run-streams.ts"
 import { addTitle, labelsOf } from "./summary.ts"
 
 /** What a question does if an answer is running. */
@@ -27,8 +26,8 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   /** Stores the questions and the answers. Without its own `ttlSeconds`, the history has no TTL. */
   history?: boolean | { ttlSeconds?: number }
   /**
-   * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and the
-   * model waits for the nodes. Default: `"page"`.
+   * Where the messages for the model come from. With `"store"`, only the last message of a request counts, and no
+   * model starts without the nodes. Default: `"page"`.
    */
   context?: "page" | "store"
   /** The number of questions, each with its answer, that a model gets from the store. Default: 50. */
@@ -37,6 +36,15 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   overlap?: Overlap
   /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
   keepAliveSeconds?: number
+}
+
+interface LoadOptions {
+  /** The number of the last entries that the first request reads. */
+  entries?: number
+  /** The stream of 0ad1fcd that has what the caller needs. Default: the history, or without one the list of runs. */
+  oldStream?: OldStream
+  /** Looks for this stream although the log has imported nothing. A read otherwise does so only without a log. */
+  expectsOld?: boolean
 }
 
 // The last turn and the state fit into this number of entries.
@@ -50,7 +58,6 @@ export class Chat {
   readonly folder: string
   readonly logName: string
   readonly runs: RunStreams
-  readonly signals: Signals
 
   constructor(mainstem: Mainstem, prefix: string, id: string, options: ChatsOptions) {
     if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
@@ -59,7 +66,6 @@ export class Chat {
     this.folder = prefix + path`${id}/`
     this.logName = `${this.folder}log`
     this.runs = new RunStreams(mainstem, `${this.folder}answers/`)
-    this.signals = new Signals(mainstem, prefix + path`${id}.signals`)
   }
 
   /** The TTL of the log, unless it is left to the rules. */
@@ -69,19 +75,46 @@ export class Chat {
     return history === true ? undefined : history.ttlSeconds
   }
 
-  /** Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again. */
-  change<T>(edit: (log: Log) => T | Promise<T>): Promise<T> {
-    return this.#transact(edit, tailEntries, (log) => this.#commit(log))
+  /**
+   * Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again. `known`
+   * saves the first read, so `edit` must change it.
+   */
+  async change<T>(edit: (log: Log) => T | Promise<T>, known?: Log): Promise<T> {
+    let partialAt: string | undefined
+    for (let attempt = 0; attempt < attemptsMax; known = undefined) {
+      const log = known ?? (await this.#load({ expectsOld: true }))
+      const result = await edit(log)
+      if (!log.isChanged) return result
+      await addTitle(log)
+      // Two long changes would otherwise interrupt each other for ever.
+      if (log.isPartial && log.offset !== partialAt) {
+        partialAt = log.offset
+        await sleep(beatMs) // If the log does not grow meanwhile, the other writer counts as dead.
+      } else if (await this.#commit(log)) return result
+      else await sleep((backoffMs(attempt++) * Math.random()) / 4)
+    }
+    throw new UnavailableError(`Other clients keep changing ${this.logName}. Try again.`)
   }
 
-  /** Like `change`, but the changes only save work for the next reader. A full quota therefore prevents no read. */
-  read<T>(view: (log: Log) => T | Promise<T>, entries = tailEntries): Promise<T> {
-    const commit = (log: Log) => this.#commit(log).catch((error: unknown) => (report(error, this.options), true))
-    return this.#transact(view, entries, commit)
+  /**
+   * Calls `view` with the latest log. It needs no right to write, but tries to store two things once: the import of an
+   * old chat, and the end of a run that `view` has derived.
+   */
+  async read<T>(view: (log: Log) => T | Promise<T>, options: LoadOptions = {}): Promise<T> {
+    let log = await this.#load(options)
+    if (log.isChanged) {
+      // The cursors of a page are numbers of entries, which another import could take.
+      const imported = this.change((log) => log, log).catch(unlessRefused)
+      log = (await imported.catch((error: unknown) => report(error, this.options))) ?? log
+    }
+    const isStored = !log.isChanged
+    const result = await view(log)
+    if (isStored && log.isChanged) inBackground(this.#saveEnd(log).catch(unlessRefused), this.options)
+    return result
   }
 
   async lastRunId(): Promise<string | undefined> {
-    return this.read((log) => log.state.run?.id, 1)
+    return this.read((log) => log.state.run?.id, { entries: 1, oldStream: "answers" })
   }
 
   /** Waits until the log ends at another offset, but at most for a time. */
@@ -102,52 +135,46 @@ export class Chat {
     }
   }
 
-  /** Stops the run with this ID or the one that writes this message. Without an ID, it stops the current run. */
-  async stop(answer: string | undefined): Promise<void> {
-    const stopLast = () =>
-      this.read(async (log) => {
-        const { id, entry } = log.state.run ?? {}
-        if (id === undefined) return {}
-        const isMeant = answer === undefined || answer === id || answer === (await this.#messageIdOf(log, id, entry))
-        return isMeant ? { id, wasRunning: await this.runs.close(id) } : {}
-      })
-    const { id, wasRunning } = await stopLast()
-    // A stop that has found its run must not hit the next one.
-    const isNoted = await this.signals.add({ type: "stop", answer: wasRunning ? id : answer })
-    if (!wasRunning) await Promise.all([stopLast(), answer !== undefined && this.runs.close(answer)])
-    if (id && isNoted === false) await this.#dropUnfinished(id)
+  /**
+   * Stops the run with this ID or the one that writes this message. Without an ID, it stops the current run. It finds
+   * the run at once, and closes its stream after `ready`.
+   */
+  async stop(answer: string | undefined, ready?: Promise<unknown>): Promise<void> {
+    const findMeant = async (log: Log) => {
+      const { id, entry } = log.state.run ?? {}
+      if (id === undefined || answer === undefined || answer === id) return id
+      return answer === (await this.#messageIdOf(log, id, entry)) ? id : undefined
+    }
+    const id = await this.read(findMeant, { oldStream: "answers", expectsOld: true })
+    await ready
+    if (id !== undefined) await this.runs.stop(id)
+    else if (answer !== undefined) await this.runs.stopEarly(answer)
   }
 
-  /** Deletes the folder, also if a run has started and is not yet in the log. `stop` ends the running one. */
+  /** Deletes the folder. `stop` ends the running answer. */
   async delete(stop: () => Promise<unknown>, options: DeleteOptions): Promise<void> {
     // The deletion is the remedy for a damaged log, and also ends a run.
-    const stopped = stop().catch((error: unknown) => {
+    await stop().catch((error: unknown) => {
       if (!isDamage(error)) throw error
     })
-    await Promise.all([this.signals.add({ type: "delete" }), stopped])
     await this.mainstem.deletePrefix(this.folder, options)
   }
 
-  async #transact<T>(edit: (log: Log) => T | Promise<T>, entries: number, commit: (log: Log) => Promise<boolean>) {
-    let partialAt: string | undefined
-    for (let attempt = 0; attempt < attemptsMax;) {
-      const [log, addOldFormat] = await Promise.all([
-        Log.read(this.mainstem, this.logName, entries),
-        readOldFormat(this.mainstem, this.folder, this.runs),
-      ])
-      await addOldFormat(log)
+  // Returns the log with all that servers of 0ad1fcd have added to their own streams.
+  async #load({ entries = tailEntries, oldStream, expectsOld }: LoadOptions): Promise<Log> {
+    const findOld = () => this.mainstem.info(this.folder + (oldStream ?? (this.options.history ? "messages" : "answers")))
+    const [log, old] = await Promise.all([Log.read(this.mainstem, this.logName, entries), expectsOld && findOld()])
+    if (log.state.imported || (expectsOld ? old : !log.offset && (await findOld()))) {
+      await addOldFormat(log, this.mainstem, this.folder, this.runs)
       await addTitle(log)
-      const result = await edit(log)
-      if (!log.isChanged) return result
-      await addTitle(log)
-      // Two long changes would otherwise interrupt each other for ever.
-      if (log.isPartial && log.offset !== partialAt) {
-        partialAt = log.offset
-        await sleep(beatMs) // If the log does not grow meanwhile, the other writer counts as dead.
-      } else if (await commit(log)) return result
-      else await sleep((backoffMs(attempt++) * Math.random()) / 4)
     }
-    throw new UnavailableError(`Other clients keep changing ${this.logName}. Try again.`)
+    return log
+  }
+
+  // The stream of a run expires, and its text would go with it. A writer that is alive gets the time to add the end.
+  async #saveEnd({ added }: Log): Promise<void> {
+    if (!added.some((entry) => entry.type === "end" && entry.outcome === "lost")) await sleep(beatMs)
+    await this.change((log) => this.runs.end(log))
   }
 
   async #commit(log: Log): Promise<boolean> {
@@ -165,15 +192,5 @@ export class Chat {
   async #messageIdOf(log: Log, id: string, entry: number | undefined): Promise<string | undefined> {
     const start = entry === undefined ? undefined : await log.expect(entry, "run").catch(ignore(GoneError))
     return start?.continues ?? (await this.runs.read(id)).events.messageId
-  }
-
-  // Without room, an answer continues unstored. The deletion of its stream is the only stop that can reach it.
-  async #dropUnfinished(id: string): Promise<void> {
-    const name = this.runs.nameOf(id)
-    const page = await this.mainstem.page<UIMessageChunk>(name, { limit: 1 }).catch(ignore(NotFoundError))
-    const last = page?.messages.at(-1)
-    const hasFailed = last?.type === "error" && last.errorText !== incompleteText
-    const isFinished = last?.type === "finish" || last?.type === "abort" || hasFailed
-    if (page && !isFinished) await this.mainstem.delete(name)
   }
 }

@@ -1,7 +1,7 @@
 // What an application reads from a log, and the changes that it makes without a model.
 import type { UIMessage } from "ai"
 import { ConflictError, GoneError, ignore, InvalidRequestError } from "../../errors.ts"
-import { recheck, report, twoWrites } from "../shared.ts"
+import { report } from "../shared.ts"
 import type { Chat } from "./chat.ts"
 import type { Log } from "./log.ts"
 import { build, settleEarlierTools, settleTools } from "./messages.ts"
@@ -55,8 +55,8 @@ export interface Branch<M extends UIMessage = UIMessage> {
 const entriesPerTurn = 5
 // A chat without questions has pages too.
 const messagesPerTurnMax = 10
-// A larger first read would be wasted after an edit of an early question, and in an imported chat.
-const entriesMax = 64
+// The default page takes one request. More would be wasted after an edit of an early question, and in an imported chat.
+const entriesMax = 26 * entriesPerTurn
 
 /** Returns a page of the history, and the offset of the log. It includes the message that a running answer continues. */
 export async function readPage(chat: Chat, options: PageOptions): Promise<{ page: HistoryPage; offset?: string }> {
@@ -77,23 +77,7 @@ export async function readPage(chat: Chat, options: PageOptions): Promise<{ page
     if (isAnswering) Object.assign(page, { isAnswering, answerId: log.state.run!.id }, waiting.length && { waiting })
     else page.messages = settleEarlierTools([...page.messages, ...waiting])
     return { page, offset: log.offset }
-  }, entries)
-}
-
-/**
- * Like `readPage`, but it also finds a run that another server has just started. The user who asks gets the first token
- * before the log has the question, and can load a page at once. Two writes take as long as the start of a run.
- */
-export async function readLatestPage(chat: Chat, options: PageOptions): Promise<HistoryPage> {
-  const { mainstem, logName } = chat
-  const { page, offset } = await readPage(chat, options)
-  const { context, storedOnly, direct } = chat.options
-  const startsInLog = context === "store" || storedOnly || direct
-  if (page.isAnswering || options.before || options.branch || startsInLog) return page
-  await twoWrites(mainstem, logName)
-  const hasChanged = async () => (await mainstem.info(logName))?.offset !== offset || undefined
-  const isNewer = (await hasChanged()) ?? (!offset && (await chat.runs.hasOpen()) && (await recheck(hasChanged, true)))
-  return isNewer ? (await readPage(chat, options)).page : page
+  }, { entries })
 }
 
 /** Returns the last `limit` turns of the branch that ends with an entry. */

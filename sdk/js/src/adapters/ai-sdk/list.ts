@@ -103,7 +103,7 @@ export class Listing {
         await chat.runs.end(log)
         const state = await stateOf(log)
         return state && { title: log.state.title?.text ?? "", state }
-      })
+      }, { expectsOld: true })
     } catch (error) {
       // One damaged log must not hide the other chats.
       if (!isDamage(error)) throw error

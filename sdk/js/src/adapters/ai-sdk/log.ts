@@ -1,8 +1,10 @@
 // The log of a chat. docs/chat-format.md is its specification.
 import type { UIMessage } from "ai"
-import { ConflictError, errorOf, ignore, MainstemError, NotFoundError } from "../../errors.ts"
+import { ConflictError, errorOf, GoneError, ignore, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"
+import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
+import { isBlocked } from "../shared.ts"
 
 export type Outcome = "finished" | "stopped" | "failed" | "lost"
 
@@ -39,10 +41,10 @@ export interface State {
   /** The last entry of the current branch. */
   head?: number | undefined
   /**
-   * The last run. `entry` is its start, as long as the log lacks its end. Its request had arrived `ageMs` before the
-   * append with the entry `at`. An `unrecorded` run has no entries, because its server keeps no history.
+   * The last run. `entry` is its start, as long as the log lacks its end. An `unrecorded` run has no entries, because
+   * its server keeps no history.
    */
-  run?: { id: string; entry?: number | undefined; unrecorded?: true; at?: number; ageMs?: number } | undefined
+  run?: { id: string; entry?: number | undefined; unrecorded?: true } | undefined
   /** The messages that follow the run. `asks` is a question whose request waits to answer it. */
   waiting?: { id: string; entry: number; asks?: "wait" | "steer" }[] | undefined
   branches?: number | undefined
@@ -70,15 +72,15 @@ const walkEntries = 128
 export class Log {
   state: State
   /** The end of the stored log, or `undefined` if it does not exist. */
-  readonly offset: string | undefined
+  offset: string | undefined
   /** Another client is in the middle of a change that takes several appends, or has died there. */
-  readonly isPartial: boolean
+  isPartial: boolean
   readonly #mainstem: Mainstem
   readonly #name: string
   readonly #entries = new Map<number, StoredEntry>()
-  readonly #storedLength: number
-  readonly #storedState: string
-  readonly #write = crypto.randomUUID()
+  #storedLength: number
+  #storedState: string
+  #write = crypto.randomUUID()
   #appends: string[][] = [[]]
   #appendLength = 0
   #length: number
@@ -88,6 +90,7 @@ export class Log {
     this.#mainstem = mainstem
     this.#name = name
     this.offset = page?.offset
+    if (page?.messages.length && page.index === undefined) throw needsUpgrade()
     this.#length = this.#storedLength = (page?.index ?? 0) + (page?.messages.length ?? 0)
     if (page) this.#keep(page)
     const last = page?.messages.at(-1)
@@ -166,19 +169,29 @@ export class Log {
     }
   }
 
-  /** Stores the changes, and returns `false` if another client has written first. `ttlSeconds` is for a new log. */
+  /**
+   * Stores the changes, and returns `false` if another client has written first. After `true`, the log can take further
+   * changes. `ttlSeconds` is for a new log.
+   */
   async commit(ttlSeconds: number | undefined, labels?: Record<string, string>): Promise<boolean> {
-    this.#appends.at(-1)!.push(JSON.stringify({ type: "state", write: this.#write, state: this.state }))
+    const state = JSON.stringify(this.state)
     let [offset, first] = [this.offset, this.#storedLength]
-    for (const texts of this.#appends) {
-      const body = `[${texts.join()}]`
-      const write = (headers: Record<string, string>) =>
-        offset ? this.#append(body, offset, first, headers) : this.#create(body, ttlSeconds, headers)
-      const stored = await (labels && texts === this.#appends.at(-1) ? withLabels(labels, write) : write({}))
+    for (const entries of this.#appends) {
+      const isLast = entries === this.#appends.at(-1)
+      const texts = isLast ? [...entries, `{"type":"state","write":"${this.#write}","state":${state}}`] : entries
+      const [body, headers] = [`[${texts.join()}]`, labelHeaders(isLast ? labels : undefined)]
+      const stored = await (offset ? this.#append(body, offset, first, headers) : this.#create(body, ttlSeconds, headers))
       first += texts.length
       offset = stored ?? (await this.#findOwn(first - 1))
       if (!offset) return false
     }
+    this.offset = offset
+    this.isPartial = false
+    this.#length = this.#storedLength = first
+    this.#storedState = state
+    this.#write = crypto.randomUUID()
+    this.#appends = [[]]
+    this.#appendLength = 0
     return true
   }
 
@@ -233,7 +246,7 @@ export class Log {
     if (response.status === 201) return infoOf(response).offset
     if (response.ok) return undefined
     const error = await errorOf(response, `PUT ${this.#name}`)
-    if (response.status !== 409 && response.status !== 410) throw error
+    if ((response.status !== 409 && response.status !== 410) || isBlocked(error)) throw error
     if (await this.#mainstem.info(this.#name)) return undefined
     throw new ConflictError(`${this.#name} is deleted and has forks. Use a new chat.`, { cause: error })
   }
@@ -249,15 +262,18 @@ export class Log {
     if (!hasLost && !(error instanceof NotFoundError)) throw error
   }
 
-  #send(method: string, body: string, headers: Record<string, string>): Promise<Response> {
+  async #send(method: string, body: string, headers: Record<string, string>): Promise<Response> {
     const init = { method, body, headers: { "Content-Type": "application/json", ...headers } }
-    return this.#mainstem.fetch(this.#mainstem.url(this.#name), init)
+    const response = await this.#mainstem.fetch(this.#mainstem.url(this.#name), init)
+    const reason = response.status === 503 && (await errorOf(response.clone(), method)).reason
+    if (reason === "UPGRADE_UNFINISHED") throw needsUpgrade()
+    return response
   }
 
   // A repetition after a lost response is refused like the append of a rival. The state entry shows which it was.
   async #findOwn(number: number): Promise<string | undefined> {
     const log = await Log.read(this.#mainstem, this.#name, 1)
-    const entry = number < log.length ? await log.#get(number) : undefined
+    const entry = number < log.length ? await log.#get(number).catch(ignore(GoneError)) : undefined
     return entry?.type === "state" && entry.write === this.#write ? log.#offsetAfter(number) : undefined
   }
 
@@ -298,12 +314,9 @@ function parse(text: string): Entry | undefined {
   }
 }
 
-// The labels only copy the state, so a cluster in the middle of an upgrade gets the append without them.
-function withLabels<T>(labels: Record<string, string>, write: (headers: Record<string, string>) => Promise<T>) {
-  return write({ "Stream-Labels": new URLSearchParams(labels).toString() }).catch((error: unknown) => {
-    if ((error as MainstemError).reason !== "UPGRADE_UNFINISHED") throw error
-    return write({})
-  })
+function needsUpgrade(): Error {
+  const text = "Chats need Mainstem 0.2.0 or later on all nodes. Upgrade them."
+  return new UnavailableError(text, { status: 503, reason: "UPGRADE_UNFINISHED" })
 }
 
 // A piece does not end within a surrogate pair, so that it is Unicode text in each language.

@@ -1,14 +1,18 @@
-// Reads the chats of the releases d9fb790 and 0ad1fcd. Their streams stay unchanged, and each read of a log first adds
-// what they have gained since the last time. A server of these releases can therefore go on writing during a deploy.
+// Reads the chats of the releases d9fb790 and 0ad1fcd. Their streams stay unchanged, and the log takes over what they
+// have gained since the last time. A server of these releases can therefore go on writing during a deploy.
 //
 // The stream `answers` lists the IDs of the runs, whose streams have today's names and events. The stream `messages` of
 // 0ad1fcd has the history.
 import type { UIMessage } from "ai"
 import { GoneError, ignore, InvalidRequestError, NotFoundError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
-import { format, type RunStreams } from "./events.ts"
+import { unlessRefused } from "../shared.ts"
+import { format } from "./events.ts"
 import type { Log } from "./log.ts"
+import type { RunStreams } from "./run-streams.ts"
 import { isSame, lastNodes, moveHead, type Node, nodesFrom } from "./tree.ts"
+
+export type OldStream = "messages" | "answers"
 
 /** The start of a run. Its message is a question, or an answer that the page has continued with tool results. */
 interface Turn {
@@ -29,38 +33,36 @@ interface Reply {
 // An old server does not know the messages of the log, so it cannot say that it replaces one of them.
 const recentMessages = 50
 
-/** Reads the ends of the old streams, and returns a function that brings a log up to date with them. */
-export async function readOldFormat(mainstem: Mainstem, folder: string, runs: RunStreams) {
+/** Brings a log up to date with the old streams. */
+export async function addOldFormat(log: Log, mainstem: Mainstem, folder: string, runs: RunStreams): Promise<void> {
   const name = `${folder}messages`
   const lastListed = async () =>
     (await mainstem.page<string>(`${folder}answers`, { limit: 1 }).catch(ignore(NotFoundError)))?.messages.at(-1)
   const [history, listed] = await Promise.all([mainstem.info(name), lastListed()])
 
-  return async (log: Log): Promise<void> => {
-    const imported = { ...log.state.imported }
-    const ids = new Set<string>()
-    let answer = listed
-    if (history?.nextIndex && history.offset !== imported.offset) {
-      const entries: (Turn | Reply)[] = []
-      const read = async (offset = "-1") => {
-        for await (const batch of mainstem.read<Turn | Reply>(name, { from: { offset }, live: false })) {
-          for (const entry of batch.messages) entries.push(entry)
-          offset = batch.offset
-        }
-        return offset
+  const imported = { ...log.state.imported }
+  const ids = new Set<string>()
+  let answer = listed
+  if (history?.nextIndex && history.offset !== imported.offset) {
+    const entries: (Turn | Reply)[] = []
+    const read = async (offset = "-1") => {
+      for await (const batch of mainstem.read<Turn | Reply>(name, { from: { offset }, live: false })) {
+        for (const entry of batch.messages) entries.push(entry)
+        offset = batch.offset
       }
-      // The stream can have expired and been created again.
-      imported.offset = (await read(imported.offset).catch(ignore(GoneError))) ?? (await read())
-      for (const entry of entries) if ("turn" in entry) ids.add(entry.turn)
-      await addEntries(log, entries, runs)
-      answer = await lastListed() // It must not be older than the last turn.
+      return offset
     }
-    if (answer && answer !== imported.answer && answer !== log.state.run?.id && !ids.has(answer)) {
-      await runs.replace(log)
-      log.state.run = { id: answer, unrecorded: true }
-    }
-    if (history?.nextIndex || answer) log.state.imported = { ...imported, answer: answer ?? imported.answer }
+    // The stream can have expired and been created again.
+    imported.offset = (await read(imported.offset).catch(ignore(GoneError))) ?? (await read())
+    for (const entry of entries) if ("turn" in entry) ids.add(entry.turn)
+    await addEntries(log, entries, runs)
+    answer = await lastListed() // It must not be older than the last turn.
   }
+  if (answer && answer !== imported.answer && answer !== log.state.run?.id && !ids.has(answer)) {
+    await replace(log, runs)
+    log.state.run = { id: answer, unrecorded: true }
+  }
+  if (history?.nextIndex || answer) log.state.imported = { ...imported, answer: answer ?? imported.answer }
 }
 
 /** Returns the entry before which the page of a cursor of 0ad1fcd ends. Such a cursor ends with the ID of a turn. */
@@ -89,6 +91,8 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
   }
   const known = new Set((await lastNodes(log, recentMessages)).map(({ id }) => id))
   const knowsAll = known.size < recentMessages
+  const { run, imported } = log.state
+  const newRun = run?.id === imported?.answer ? undefined : run
   const turns = inOrder(entries.filter((entry) => "turn" in entry))
   for (const [i, { turn, message, replaces }] of turns.entries()) {
     const reply = replies.get(turn)
@@ -98,8 +102,8 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
     if (isContinued && message.id === next.id) continue
     // The page has already brought this turn to a new server, and has gone on.
     const isKnown = !replaces && known.has(message.id) && message.role === "user"
-    if (isKnown && (await wasBrought(log, message, reply))) continue
-    if (log.state.run?.id !== turn && (log.state.run?.entry !== undefined || i === 0)) await runs.replace(log)
+    if (isKnown && newRun && log.state.run?.id === newRun.id && (await wasBrought(log, message, reply))) continue
+    if (log.state.run?.id !== turn && (log.state.run?.entry !== undefined || i === 0)) await replace(log, runs)
     const mayExist = known.has(message.id) || (replaces && !knowsAll)
     await addMessage(log, message, mayExist ? await find(log, message.id) : undefined)
     known.add(message.id)
@@ -112,6 +116,12 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
     if (reply) await addAnswer(log, reply)
     else log.state.run.entry = entry
   }
+}
+
+// A reader can lack the right to stop the run.
+async function replace(log: Log, runs: RunStreams): Promise<void> {
+  await runs.replace(log).catch(unlessRefused)
+  await runs.end(log, true)
 }
 
 async function addMessage(log: Log, message: UIMessage, stored: Node | undefined): Promise<void> {
@@ -133,7 +143,6 @@ async function find(log: Log, id: string | undefined): Promise<Node | undefined>
 
 // Only a new server starts a run after a question that it has not got from the old stream.
 async function wasBrought(log: Log, message: UIMessage, reply: UIMessage | undefined): Promise<boolean> {
-  if (log.state.run?.at === undefined) return false
   const nodes = await lastNodes(log, recentMessages)
   const index = nodes.findIndex((node) => isSame(node, message))
   const next = nodes[index - 1]

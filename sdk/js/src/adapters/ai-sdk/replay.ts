@@ -2,7 +2,8 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
-import { controlOf } from "./events.ts"
+import { abortChunk, controlOf, will } from "./events.ts"
+import { typeOf } from "./formats.ts"
 import { replay, type ToolPart, toolsOf } from "./messages.ts"
 
 const restartChunk: UIMessageChunk = { type: "error", errorText: "The answer has started again. Reload the page." }
@@ -28,6 +29,24 @@ export async function* joinRun(
     yield* withoutCalls([...earlier, ...stored])
     stored = undefined
   }
+}
+
+/** Returns the events of a run, and adds the last one if a full folder had room only for the outcome. */
+export async function* withOutcome(
+  reader: Reader,
+  name: string,
+  events: AsyncIterable<UIMessageChunk>,
+  signal: AbortSignal,
+): AsyncGenerator<UIMessageChunk, void, void> {
+  let hasEnd = false
+  for await (const event of events) {
+    hasEnd ||= ["finish", "abort", "error"].includes(typeOf(event))
+    yield event
+  }
+  if (hasEnd || signal.aborted) return
+  const outcome = (await reader.info(name))?.labels.outcome
+  if (outcome === "stopped") yield abortChunk
+  if (outcome === "failed") yield will
 }
 
 /**

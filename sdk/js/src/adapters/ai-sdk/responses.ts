@@ -5,7 +5,7 @@ import { noop } from "../../streams.ts"
 import { silenceMs } from "../../times.ts"
 import { readForUser } from "../shared.ts"
 import type { ChatsOptions } from "./chat.ts"
-import { joinRun } from "./replay.ts"
+import { joinRun, withOutcome } from "./replay.ts"
 
 /** The response to a question has the ID of its answer in this header. */
 export const answerHeader = "Mainstem-Answer"
@@ -23,10 +23,9 @@ interface Direct {
 export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions): Response {
   if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
   const { stream, earlier } = direct
-  return responseOf(
-    (signal) => (earlier ? joinRun(reader, stream, earlier, signal) : reader.messages(stream, { signal })),
-    options,
-  )
+  const events = (signal: AbortSignal) =>
+    earlier ? joinRun(reader, stream, earlier, signal) : reader.messages<UIMessageChunk>(stream, { signal })
+  return responseOf((signal) => withOutcome(reader, stream, events(signal), signal), options)
 }
 
 /**

@@ -1,14 +1,12 @@
 // The responses for pages that have not asked.
 import type { UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import { entriesFrom, recheck, recheckAfterWrites } from "../shared.ts"
+import { entriesFrom } from "../shared.ts"
 import type { Chat } from "./chat.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
-import type { State } from "./log.ts"
-import { chunksOf } from "./replay.ts"
+import { chunksOf, withOutcome } from "./replay.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
-import { runsOf, settleRuns } from "./run.ts"
-import { timeOf } from "./signals.ts"
+import { settleRuns } from "./run.ts"
 
 /** The response to a request with `after`. Its last message can be the one that the running answer continues. */
 export interface View extends HistoryPage {
@@ -20,21 +18,10 @@ export interface View extends HistoryPage {
 export const pollMs = 25_000
 
 export async function resume(chat: Chat, ended: boolean): Promise<Response> {
-  const askedAt = performance.now()
-  const { mainstem, runs } = chat
-  const earlier = runsOf(chat).map(({ id }) => id)
   await settleRuns(chat)
   const id = await chat.lastRunId()
-  const info = id ? await mainstem.info(runs.nameOf(id)) : undefined
-  if (id && info && (ended || !info.closed)) return replay(chat, id)
-
-  const findNewer = () => chat.read(({ state }) => (state.run?.id === id ? undefined : state.run), 1)
-  let newer = await recheckAfterWrites(mainstem, chat.logName, findNewer)
-  if (!newer && !id && (await runs.hasOpen())) newer = await recheck(findNewer, true)
-  // The page can have asked after this request. It then gets the answer as the response to its question.
-  const isLocal = runsOf(chat).some((run) => run.id === newer?.id)
-  const isEarlier = newer && (earlier.includes(newer.id) || (!isLocal && (await startedBefore(chat, newer, askedAt))))
-  return isEarlier ? replay(chat, newer!.id) : new Response(null, { status: 204 })
+  const info = id ? await chat.mainstem.info(chat.runs.nameOf(id)) : undefined
+  return id && info && (ended || !info.closed) ? replay(chat, id) : new Response(null, { status: 204 })
 }
 
 /** Responds to a GET of `SharedChatTransport`. */
@@ -58,14 +45,8 @@ function eventsOf({ mainstem, runs, options }: Chat, id: string, from: string): 
   const name = runs.nameOf(id)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The page counts the records, so it gets those that are no events too.
-  return responseOf(async function* (signal) {
+  async function* records(signal: AbortSignal) {
     for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption })) yield record
-  }, options)
-}
-
-// Both times are those of the cluster. In doubt, a page rather gets the answer twice than not at all.
-async function startedBefore(chat: Chat, { at, ageMs }: NonNullable<State["run"]>, time: number): Promise<boolean> {
-  if (at === undefined || ageMs === undefined) return true
-  const [storedAt, asked] = await Promise.all([timeOf(chat.mainstem, chat.logName, at), chat.signals.momentOf(time)])
-  return storedAt === undefined || !asked || storedAt - 1.5 * ageMs <= asked.latest
+  }
+  return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
 }

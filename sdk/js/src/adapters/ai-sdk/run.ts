@@ -1,5 +1,7 @@
+// One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
+// gets its end. A stop closes the stream of the run (run-streams.ts). The writer notices this, and aborts the model.
 import { convertToModelMessages, type UIMessage, type UIMessageChunk, type UserModelMessage } from "ai"
-import { InvalidRequestError, UnavailableError, WrongUrlError } from "../../errors.ts"
+import { ConflictError, InvalidRequestError, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, within } from "../../streams.ts"
@@ -7,14 +9,15 @@ import { beatMs, patienceMs, silenceMs } from "../../times.ts"
 import { type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
 import { orderMs } from "../recording.ts"
-import { inBackground, report, throwToHandler, ttlOf } from "../shared.ts"
+import { inBackground, isBlocked, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { abortChunk, Events, will } from "./events.ts"
+import type { Outcome } from "./log.ts"
 import { denyEarlierApprovals, omitEmptySteps, settleEarlierTools } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
 import { staleText } from "./responses.ts"
 import { messagesOf } from "./tree.ts"
-import { type Entrance, Turn } from "./turn.ts"
+import { type Refusal, Turn } from "./turn.ts"
 
 /** The result of `streamText`, or the chunks of a UI message. */
 export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
@@ -34,6 +37,34 @@ export interface RunningAnswer {
 
 type Generate = (signal: AbortSignal, messages: UIMessage[], answer: RunningAnswer) => Answer | Promise<Answer>
 
+export type RunState =
+  /** The request is on its way into the log. No model runs. */
+  | "entering"
+  /** The log has the question, or the approval waits. Another run goes first. */
+  | "waiting"
+  /** The log has the run, and the model runs. */
+  | "running"
+  /** The store has failed, or has not responded within a beat. The model runs, and the log catches up. */
+  | "unlogged"
+  /** The model has ended or was stopped, and the end is on its way into the log. */
+  | "ending"
+  /** Nothing remains to do. */
+  | "ended"
+  /** The log has refused the request. `refusal` has the reason. */
+  | "refused"
+
+// A stopped request still takes its place in the log, so "ending" cannot follow "entering" or "waiting". If the store
+// fails in these states, the request ends without a model.
+const successors: Record<RunState, RunState[]> = {
+  entering: ["waiting", "running", "unlogged", "refused", "ended"],
+  waiting: ["running", "refused", "ended"],
+  running: ["ending"],
+  unlogged: ["running", "refused", "ending"],
+  ending: ["ended"],
+  ended: [],
+  refused: [],
+}
+
 // A stream without its own TTL can have one from a rule. The renewal assumes this one.
 const ruleTtlSeconds = 30
 
@@ -50,124 +81,178 @@ export async function settleRuns(chat: Chat): Promise<void> {
   await within(patienceMs, Promise.all(runsOf(chat).map((run) => run.settled())))
 }
 
-/** One request, from its arrival to the end of its answer. */
 export class Run {
   readonly id: string
   readonly name: string
   readonly delivery: Delivery<UIMessageChunk>
-  /** What the log has made of the request. */
-  entrance: Entrance | undefined
-  /** The model has been called, and has not yet returned a chunk. */
-  isStarting = false
-  /** Stops the model. In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort. */
-  stop!: () => void
+  refusal: Refusal | undefined
   readonly #chat: Chat
-  readonly #request: ChatRequest
   readonly #turn: Turn
-  readonly #events = new Events()
-  readonly #ended = new AbortController()
   readonly #storedOnly: boolean
-  // The model starts only when the log has the request.
+  // The request cannot be "unlogged".
   readonly #needsLog: boolean
-  readonly #accepted: Promise<unknown>
-  #accept!: () => void
-  #stored: Promise<void> | undefined
+  #state: RunState = "entering"
+  // What the model has returned. Before its first chunk, it has no outcome.
+  readonly #events = new Events()
+  #outcome: Outcome | undefined
+  // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
+  readonly #steps = { stopped: deferred(), waits: deferred(), done: deferred() }
+  // Ends the work that accompanies the model.
+  readonly #modelEnd = new AbortController()
 
   constructor(chat: Chat, request: ChatRequest, { overlap, storedOnly }: { overlap: Overlap; storedOnly: boolean }) {
     const { history, context, onError } = chat.options
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#request = request
     this.#turn = new Turn(chat, request, overlap)
     this.id = this.#turn.id
     this.name = chat.runs.nameOf(this.id)
-    // The model starts before the nodes could refuse the name.
+    // After a refusal of the nodes, the model would run without the log.
     if (isTooLong(this.name)) {
       throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
     }
     this.#storedOnly = storedOnly
-    this.#needsLog = !!history && (mayWait || context === "store" || hasApproval(request))
+    this.#needsLog = storedOnly || (!!history && (mayWait || context === "store" || hasApproval(request)))
     // Only the log can refuse a request, and it refuses no question.
-    if (!history || (isQuestion(request) && !mayWait)) for (const run of earlier) if (run.isRunning) run.stop()
-    const waits = new Promise<void>((resolve) => (this.#accept = resolve))
+    if (!history || (isQuestion(request) && !mayWait)) for (const run of earlier) if (run.isCurrent) run.stop()
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
       key: this.name,
       firstIndex: 0,
       open: () => this.#open(earlier),
       stopMessage: abortChunk,
+      labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
       isInterruption: ({ type }) => type === "abort" || type === "error",
-      onMessage: history ? (json) => this.#events.add(JSON.parse(json) as UIMessageChunk) : undefined,
-      onEnd: (closed) => void (this.#stored = this.#store(closed)),
+      onMessage: (json, chunk) => {
+        this.#outcome = outcomeAfter(this.#outcome, chunk)
+        if (history) this.#events.add(JSON.parse(json))
+      },
+      onEnd: (closed) => void this.#end(closed),
       storedOnly,
       onError,
     })
-    this.#accepted = Promise.race([waits, this.delivery.recording.opened])
-    this.#accepted.catch(noop)
-    void new Promise<void>((resolve) => (this.stop = resolve)).then(() => this.delivery.recording.stop())
+    const { recording } = this.delivery
+    recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
+    void this.#steps.stopped.promise.then(() => recording.stop())
     this.#setLocalRuns([...earlier, this])
   }
 
-  get isWaiting(): boolean {
-    return this.entrance === "waiting"
+  /** A stop without an ID means this run. */
+  get isCurrent(): boolean {
+    return this.#state === "entering" || this.#state === "running" || this.#state === "unlogged"
   }
 
-  get isRunning(): boolean {
-    return !this.isWaiting && !this.#stored
+  /** The model has not yet returned a chunk. */
+  get isStarting(): boolean {
+    return !this.#outcome
+  }
+
+  /** Stops the model without the store. After the deletion of the chat, the log does not catch up. */
+  stop({ isDeleted = false } = {}): void {
+    if (isDeleted) this.refusal ??= "deleted"
+    this.#steps.stopped.resolve()
   }
 
   /** Waits until the log shows that the run has begun, or that it has ended if it is about to. */
   async settled(): Promise<void> {
-    await this.#accepted.catch(noop)
-    const { recording } = this.delivery
-    // A model that is starting can read the history itself, and a failure of the store does not end a model.
-    if (this.isWaiting || this.isStarting || !(this.#stored || recording.signal.aborted)) return
-    if (!this.#stored) await new Promise((resolve) => this.#ended.signal.addEventListener("abort", resolve))
-    await this.#stored
+    await this.#logged().catch(noop)
+    // A model that is starting can read the history itself.
+    if (this.#state === "ending" && !this.isStarting) await this.#steps.done.promise
   }
 
-  /** Starts the model, and leaves the rest to the background. With `storedOnly`, it waits until the stream exists. */
+  /** Waits for the log, starts the model, and leaves the rest to the background. */
   async start(generate: Generate): Promise<void> {
-    const { options } = this.#chat
-    const watching = this.#watch(this.#ended.signal)
-    const finish = (work: Promise<void>) =>
-      inBackground(
-        work.finally(() => Promise.all([this.#stored, watching])),
-        options,
-      )
-    let source: Puller<UIMessageChunk>
+    const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
+    const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
     try {
-      if (this.#needsLog) await this.#accepted.catch(throwToHandler)
-      source = this.isWaiting ? lazily(this.#generateLater(generate)) : await this.#generate(generate)
+      await (this.#needsLog ? this.#logged().catch(throwToHandler) : within(beatMs, this.#logged()))
+      this.#moveTo("unlogged") // This has no effect if the log has responded.
+      const source = this.#state === "waiting" ? lazily(this.#generateLater(generate)) : await this.#generate(generate)
+      finish(this.#pipe(source))
     } catch (error) {
       const ended = this.delivery.end(will, { failed: true })
       finish(ended)
       await within(beatMs, ended)
       throw error
     }
-    finish(this.#pipe(source))
-    if (this.#storedOnly) await this.#accepted.catch(throwToHandler)
+  }
+
+  // The log, the model and a stop do not wait for each other, so a change can come too late. It then has no effect.
+  #moveTo(state: RunState): void {
+    if (!successors[this.#state].includes(state)) return
+    this.#state = state
+    if (state === "waiting") this.#steps.waits.resolve()
+    else if (!this.isCurrent) this.#modelEnd.abort()
+    else if (this.delivery.recording.signal.aborted) this.#moveTo("ending")
+  }
+
+  // Waits until the log has the request or has refused it. It throws a failure of the store.
+  #logged(): Promise<unknown> {
+    return Promise.race([this.#steps.waits.promise, this.delivery.recording.opened])
+  }
+
+  // Creates the stream, and enters the log. Without a writer, the answer is not stored.
+  async #open(earlier: Run[]): Promise<Writer | undefined> {
+    const { mainstem, options, runs } = this.#chat
+    const creating = mainstem.writer(this.name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    creating.catch(noop)
+    try {
+      if (earlier.length) {
+        // The requests of one client enter the log in their order, also after an outage.
+        await within(orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
+        await within(patienceMs, Promise.all(earlier.map((run) => run.settled())))
+      }
+      await this.#enter(creating)
+      return await creating
+    } catch (error) {
+      await creating.then((writer) => void writer.fail().catch(noop), noop)
+      if (isBlocked(error)) this.#refuse("blocked")
+      else if (error instanceof ConflictError && (await runs.findStop(this.id))) this.delivery.recording.stop()
+      else throw error
+    }
+  }
+
+  async #enter(creating: Promise<Writer>): Promise<void> {
+    const [chat, turn] = [this.#chat, this.#turn]
+    let entrance
+    while ((entrance = await turn.enter(creating)) === "waiting") {
+      this.#moveTo("waiting")
+      await chat.waitForChange(turn.offset, beatMs) // No change of the log shows that a writer has died.
+    }
+    // If the page already has the ID, a stop or a deletion can have preceded the entry.
+    const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
+    if (entrance === "deleted" || stop === "deleted" || this.refusal === "deleted") {
+      this.#refuse("deleted")
+      await turn.undo()
+    } else if (entrance !== "running") this.#refuse(entrance)
+    else if (stop) this.delivery.recording.stop()
+    this.#moveTo("running")
+  }
+
+  #refuse(refusal: Refusal): void {
+    this.refusal = refusal
+    // A model that has not started needs no stop.
+    if (this.#state === "unlogged" || refusal === "deleted") this.stop()
+    this.#moveTo("refused")
   }
 
   async #generateLater(generate: Generate): Promise<Puller<UIMessageChunk>> {
     await this.delivery.recording.opened.catch(throwToHandler)
     // The response has begun, and the page reads only the stream of the run.
-    if (this.entrance === "stale" && this.#storedOnly) return only({ type: "error", errorText: staleText })
+    if (this.refusal === "stale" && this.#storedOnly) return only({ type: "error", errorText: staleText })
     return this.#generate(generate)
   }
 
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
-    const { signal } = this.delivery.recording
-    if (this.#needsLog && (this.entrance !== "running" || signal.aborted)) return nothing
+    if (!this.isCurrent) return nothing
     const steer = <S extends Steering>(steering: S) => {
       this.#steer(steering).catch((error: unknown) => report(error, this.#chat.options))
       return steering
     }
-    this.isStarting = true
-    const context = this.#turn.context ?? settleEarlierTools(this.#request.messages)
+    const context = this.#turn.context ?? settleEarlierTools(this.#turn.request.messages)
     const messages = omitEmptySteps(denyEarlierApprovals(context))
-    const answer = await generate(signal, messages, { id: this.id, steer })
+    const answer = await generate(this.delivery.recording.signal, messages, { id: this.id, steer })
     const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
     return this.#chat.options.history ? withStart(source) : source
   }
@@ -175,7 +260,6 @@ export class Run {
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {
     let messageId = this.#turn.continues
     const convert = (chunk: UIMessageChunk) => {
-      this.isStarting = false
       // The answer keeps its first ID. With a second one, the page would show its beginning twice.
       if (this.#chat.options.history && chunk.type === "start") {
         return { ...chunk, messageId: (messageId ??= chunk.messageId ?? this.id) }
@@ -186,70 +270,43 @@ export class Run {
     await this.delivery.pipe(source, { will, patienceMs, convert, isAbort: ({ type }) => type === "abort" })
   }
 
-  async #open(earlier: Run[]): Promise<Writer> {
-    const { mainstem, options } = this.#chat
-    const creating = mainstem.writer(this.name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
-    creating.catch(noop)
-    try {
-      // Each request takes CPU time, which the first token should not wait for.
-      if (!this.#needsLog) await sleep(0)
-      // The requests of one client enter the log in their order, also after an outage.
-      await within(orderMs, Promise.allSettled(earlier.map((run) => run.#accepted)))
-      await within(patienceMs, Promise.all(earlier.map((run) => run.settled())))
-      await this.#enter(creating)
-      return await creating
-    } catch (error) {
-      await creating.then((writer) => void writer.fail().catch(noop), noop)
-      throw error
-    }
-  }
-
-  async #enter(creating: Promise<Writer>): Promise<void> {
-    const [chat, turn] = [this.#chat, this.#turn]
-    while ((this.entrance = await turn.enter(creating)) === "waiting") {
-      this.#accept()
-      await chat.waitForChange(turn.offset, beatMs) // No change of the log shows that a writer has died.
-    }
-    if (this.entrance === "running") {
-      // An erase of the user that has followed the creation of the stream has taken it.
-      const [signal, info] = await Promise.all([turn.findSignal(), chat.mainstem.info(this.name)])
-      if (signal === "stop") this.delivery.recording.stop()
-      if (signal !== "delete" && info) return
-      this.entrance = "deleted"
-      await turn.undo()
-    }
-    // A model that has not started needs no stop.
-    if (!this.#needsLog || this.entrance === "deleted" || this.entrance === "overtaken") this.delivery.recording.stop()
-    if (this.entrance === "deleted") await chat.mainstem.delete(this.name)
-  }
-
-  async #store(closed: Promise<void>): Promise<void> {
-    const { recording } = this.delivery
-    this.isStarting = false
-    this.#ended.abort()
+  async #end(closed: Promise<void>): Promise<void> {
+    const { options, runs } = this.#chat
+    this.#moveTo("ending")
     try {
       await closed
-      if (!this.#chat.options.history) return
-      // The will is also the last event of a source that has thrown.
-      const outcome = this.#events.outcome === "lost" ? "failed" : this.#events.outcome
-      const hasFewer = this.#storedOnly && recording.signal.aborted
-      const wasCutOff = !this.entrance && !this.#needsLog && !this.#storedOnly && isOutage(recording.failure)
-      if (this.entrance === "running") await this.#turn.end(hasFewer ? undefined : this.#events, outcome)
-      else if (wasCutOff || this.entrance === "overtaken")
-        await persist(() => this.#turn.catchUp(this.#events, outcome))
+      // Without room for the will, the stream is still open. The next question would close it as a stopped one.
+      if (this.#turn.isLogged && lacksRoom(this.delivery.recording.failure)) await runs.close(this.id, "failed")
+      if (options.history && !this.refusal) await this.#addEnd()
     } catch (error) {
-      report(error, this.#chat.options)
+      const isReported = lacksRoom(error) && lacksRoom(this.delivery.recording.failure)
+      if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
+      this.#moveTo("ended")
       this.#setLocalRuns(runsOf(this.#chat).filter((run) => run !== this))
+      this.#steps.done.resolve()
     }
+  }
+
+  async #addEnd(): Promise<void> {
+    const { signal, failure } = this.delivery.recording
+    const [turn, outcome] = [this.#turn, this.#outcome ?? "finished"]
+    if (!turn.isLogged) {
+      const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
+      if (mayCatchUp) await persist(() => turn.catchUp(this.#events, outcome))
+    } else if (this.#storedOnly && signal.aborted) {
+      // The user has only the events of the stream.
+      const stored = await this.#chat.runs.read(this.id)
+      if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome)
+    } else await turn.end(this.#events, outcome)
   }
 
   // The events of the answer show which questions it has taken. The others keep waiting, so none is lost or doubled.
   async #steer(steering: Steering): Promise<void> {
-    const { signal } = this.#ended
+    const { signal } = this.#modelEnd
     const passed = new Set<string>()
     await this.delivery.recording.opened.catch(noop)
-    while (this.entrance === "running" && !signal.aborted) {
+    while (this.#state === "running") {
       const offset = await this.#chat.read(async (log) => {
         for (const { id, entry, asks } of log.state.run?.id === this.id ? (log.state.waiting ?? []) : []) {
           if (asks !== "steer" || passed.has(id)) continue
@@ -263,8 +320,8 @@ export class Run {
     }
   }
 
-  // Renews the streams of the chat, which a long answer would outlast. After a failure, a stop cannot close the stream
-  // of the answer, so it also looks for stops, deletions and later runs.
+  // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
+  // this loop then looks for one.
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
     const { mainstem, logName, options, ttlSeconds } = this.#chat
@@ -281,9 +338,9 @@ export class Run {
   }
 
   async #findsStop(signal: AbortSignal): Promise<boolean> {
-    if (await this.#turn.findSignal(signal)) return true
-    if (this.entrance !== "running") return false
-    return !(await this.#chat.mainstem.info(this.name, { signal })) || (await this.#chat.lastRunId()) !== this.id
+    const stop = await this.#chat.runs.findStop(this.id, signal)
+    if (!this.#turn.isLogged) return stop === "stopped"
+    return !!stop || (await this.#chat.lastRunId()) !== this.id
   }
 
   #setLocalRuns(runs: Run[]): void {
@@ -292,6 +349,17 @@ export class Run {
     if (runs.length) localRuns.set(mainstem, folders.set(folder, runs))
     else folders.delete(folder)
   }
+}
+
+// A page ignores what follows an error.
+function outcomeAfter(outcome: Outcome | undefined, chunk: UIMessageChunk | undefined): Outcome {
+  if (outcome === "failed" || chunk?.type === "error") return "failed"
+  return chunk?.type === "abort" ? "stopped" : (outcome ?? "finished")
+}
+
+function deferred(): { promise: Promise<void>; resolve: () => void } {
+  let resolve!: () => void
+  return { promise: new Promise((settle) => (resolve = settle)), resolve }
 }
 
 const nothing: Puller<UIMessageChunk> = { next: () => Promise.resolve({ done: true }), cancel: () => Promise.resolve() }
@@ -317,8 +385,8 @@ function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageCh
   return { next: () => pull(), cancel }
 }
 
-function isOutage(error: unknown): boolean {
-  return (error instanceof UnavailableError && error.status !== 507) || error instanceof WrongUrlError
+function isTemporary(error: unknown): boolean {
+  return error instanceof UnavailableError || error instanceof WrongUrlError || lacksRoom(error)
 }
 
 // A new client gives up sooner than a node can restart.

@@ -1,7 +1,6 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
 import type { UIMessage } from "ai"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
-import { inFlightMs } from "../../mainstem.ts"
 import { beatMs } from "../../times.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { addEnd, type Events, format } from "./events.ts"
@@ -9,15 +8,15 @@ import { pageOf } from "./history.ts"
 import type { Log, Outcome } from "./log.ts"
 import { settleEarlierTools } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion, place } from "./placement.ts"
-import { type Signal, wasErased } from "./signals.ts"
 import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, takeWaiting } from "./tree.ts"
 
 /**
- * "running": the log has the run. "waiting": the question or the approval follows another run. "late" and "stale": see
- * `Placement`. "overtaken": the run was stopped before it reached the log, and another one is running. "deleted": the
- * chat was deleted after the request had arrived.
+ * Why the log has not taken a request. For "late" and "stale", see `Placement`. "deleted": the chat was deleted after
+ * the request had arrived. "blocked": a deletion blocks the folder of the chat.
  */
-export type Entrance = "running" | "waiting" | "late" | "stale" | "overtaken" | "deleted"
+export type Refusal = "late" | "stale" | "deleted" | "blocked"
+
+type Entrance = "running" | "waiting" | Refusal
 
 // A question waits this long for each earlier one, whose server can have died. It then answers them together.
 const precedenceMs = 2 * beatMs
@@ -25,79 +24,68 @@ const recentMessages = 16
 
 export class Turn {
   readonly id = crypto.randomUUID()
+  readonly request: ChatRequest
   /** The messages for the model, if they come from the store. */
   context: UIMessage[] | undefined
   /** The end of the log that the last attempt to enter has seen. */
   offset: string | undefined
   readonly #chat: Chat
-  readonly #request: ChatRequest
   readonly #overlap: Overlap
-  readonly #startedAt = performance.now()
-  readonly #signals: (abort?: AbortSignal) => Promise<Signal[]>
+  // The log with the start of the run. The end needs no read unless another client has written since.
+  #log: Log | undefined
   #hasWaited = false
   #idleSince: number | undefined
 
   constructor(chat: Chat, request: ChatRequest, overlap: Overlap) {
     this.#chat = chat
-    this.#request = request
+    this.request = request
     this.#overlap = isQuestion(request) ? overlap : "replace"
-    this.#signals = chat.signals.since(this.#startedAt)
   }
 
   /** The ID of the message that the run continues. */
   get continues(): string | undefined {
-    const last = this.#request.messages.at(-1)
+    const last = this.request.messages.at(-1)
     return last?.role === "assistant" ? last.id : undefined
   }
 
-  /** Returns the stop or the deletion that means this run, if any. */
-  async findSignal(abort?: AbortSignal): Promise<"stop" | "delete" | undefined> {
-    const signals = await this.#signals(abort)
-    if (signals.some(({ type }) => type === "delete")) return "delete"
-    // While a question waits, a stop without an ID means the run before it.
-    const isMeant = (answer: string | undefined) => (answer === undefined ? !this.#hasWaited : answer === this.id)
-    return signals.some((signal) => signal.type === "stop" && isMeant(signal.answer)) ? "stop" : undefined
+  /** The log has the start of the run. */
+  get isLogged(): boolean {
+    return !!this.#log
   }
 
   /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
   async enter(created: Promise<unknown>): Promise<Entrance> {
-    const checks = Promise.all([this.findSignal(), created.then(() => !this.#hasWaited && this.#hasMissedErase())])
-    checks.catch(() => {}) // The read of the log can fail first.
-    const entrance = await this.#chat.change(async (log): Promise<Entrance> => {
-      const [signal, isErased] = await checks
+    const { log, entrance } = await this.#chat.change(async (log) => {
+      await created
       this.offset = log.offset
       this.context = undefined
-      if (signal === "delete" || isErased || (this.#hasWaited && !log.offset)) return "deleted"
-      const last = log.state.run?.id
-      if (signal && !this.#hasWaited && last && (await this.#chat.runs.isOpen(last))) return "overtaken"
+      if (this.#hasWaited && !log.offset) return { log, entrance: "deleted" as const }
       if (!this.#chat.options.history) await this.#chat.runs.replace(log)
       const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
       if (entrance === "running") await this.#addStart(log)
-      return entrance
+      return { log, entrance }
     })
     this.#hasWaited ||= entrance === "waiting"
+    if (entrance === "running") this.#log = log
     return entrance
   }
 
-  /** Removes a log that this run has created after the deletion of the chat. */
+  /** Removes what this run has created after the deletion of the chat. */
   async undo(): Promise<void> {
-    const { mainstem, logName } = this.#chat
+    const { mainstem, logName, runs } = this.#chat
     if (this.offset === undefined && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
+    await mainstem.delete(runs.nameOf(this.id))
   }
 
-  /** Adds the end of the run. Without `events`, it takes those of the stream. */
-  async end(events: Events | undefined, outcome: Outcome): Promise<void> {
-    const end = async (log: Log) => {
-      if (log.state.run?.id !== this.id) return
-      await (events ? this.#addEnd(log, events, outcome) : this.#chat.runs.end(log))
-    }
-    await this.#chat.change(end).catch(ignore(NotFoundError))
+  /** Adds the end of the run, unless a later run has begun. */
+  async end(events: Events, outcome: Outcome): Promise<void> {
+    const end = (log: Log) => (log.state.run?.id === this.id ? this.#addEnd(log, events, outcome) : undefined)
+    await this.#chat.change(end, this.#log).catch(ignore(NotFoundError))
   }
 
   /** Adds the whole turn, if it could not enter the log while it was running. It stops no other run. */
   async catchUp(events: Events, outcome: Outcome): Promise<void> {
-    if ((await this.findSignal()) === "delete" || (await this.#hasMissedErase())) return
-    const message = this.#request.messages.at(-1)!
+    const message = this.request.messages.at(-1)!
     await this.#chat.change(async (log) => {
       if (log.state.run?.id === this.id) return this.#addEnd(log, events, outcome)
       const isIdle = await this.#chat.runs.end(log)
@@ -105,12 +93,12 @@ export class Turn {
       if ((await lastNodes(log, recentMessages)).some(({ id }) => id === events.messageId && id !== this.continues))
         return
       if (isIdle) {
-        const placement = await place(log, this.#request, true)
+        const placement = await place(log, this.request, true)
         if (placement === "late" || placement === "stale") return
         await this.#addStart(log)
         return addEnd(log, events, outcome)
       }
-      if (!isQuestion(this.#request)) return
+      if (!isQuestion(this.request)) return
       // The turn becomes a branch beside the running one.
       const { head } = log.state
       log.state.head = (await lastNodes(log, 2)).at(-1)?.parent
@@ -119,12 +107,6 @@ export class Turn {
       await addEnd(log, events, outcome)
       moveHead(log, head)
     })
-  }
-
-  // The second look of an erase finds the streams of a faster start.
-  async #hasMissedErase(): Promise<boolean> {
-    const { mainstem, folder } = this.#chat
-    return performance.now() - this.#startedAt >= inFlightMs && wasErased(mainstem, folder, this.#startedAt)
   }
 
   async #addMessages(log: Log): Promise<Entrance> {
@@ -137,21 +119,21 @@ export class Turn {
     const rollBack = log.mark()
     const { id: last, unrecorded } = log.state.run ?? {}
     const isIdle = await runs.end(log, true)
-    if (isQuestion(this.#request)) await takeWaiting(log)
-    const placement = await place(log, this.#request, options.context !== "store")
+    if (isQuestion(this.request)) await takeWaiting(log)
+    const placement = await place(log, this.request, options.context !== "store")
     const isRefused = placement === "late" || placement === "stale"
     if (isRefused || !isIdle) rollBack()
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
-    if (!isIdle && hasApproval(this.#request)) return "waiting"
+    if (!isIdle && hasApproval(this.request)) return "waiting"
     if (this.#hasWaited && this.continues && options.context !== "store") await this.#completeContext(log)
-    if (!isIdle || unrecorded) await runs.close(last!)
+    if (!isIdle || unrecorded) await runs.close(last!, "stopped")
     return isIdle ? "running" : this.#addMessages(log)
   }
 
   // Returns no result if the question has nothing to wait for.
   async #wait(log: Log, asks: "wait" | "steer"): Promise<Entrance | undefined> {
-    const message = this.#request.messages.at(-1)!
+    const message = this.request.messages.at(-1)!
     const isIdle = await this.#chat.runs.end(log)
     if (!log.state.waiting?.some(({ id }) => id === message.id)) {
       // The run has taken the question as a part of its answer, or a later request has taken it along.
@@ -180,15 +162,14 @@ export class Turn {
   // The page lacks what the answer has gained while the approval was waiting.
   async #completeContext(log: Log): Promise<void> {
     const stored = (await pageOf(this.#chat, log, log.state.head, 1)).messages.find(({ id }) => id === this.continues)
-    if (stored) this.context = settleEarlierTools([...this.#request.messages.slice(0, -1), stored])
+    if (stored) this.context = settleEarlierTools([...this.request.messages.slice(0, -1), stored])
   }
 
   async #addStart(log: Log): Promise<void> {
     const { history, context } = this.#chat.options
     if (context === "store" && !this.context) await this.#readContext(log)
     const entry = history ? log.extend({ type: "run", id: this.id, format, continues: this.continues }) : undefined
-    const ageMs = Math.round(performance.now() - this.#startedAt)
-    log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }), at: log.length, ageMs }
+    log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
   }
 
   async #addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
@@ -197,7 +178,7 @@ export class Turn {
       const end = log.state.head === undefined ? undefined : await log.get(log.state.head).catch(ignore(GoneError))
       if (end?.type !== "end") return
       if ((await log.expect(end.parent!, "run").catch(ignore(GoneError)))?.id !== this.id) return
-      if (end.outcome === outcome && JSON.stringify(end.events).length >= JSON.stringify(events.list).length) return
+      if (end.outcome === outcome && JSON.stringify(end.events) === JSON.stringify(events.list)) return
       log.state.head = end.parent
     }
     await addEnd(log, events, outcome)
