@@ -114,6 +114,10 @@ for (const [id, want] of [["complete", "<0><1> ä<2>|Finished"], ["stopped", "<0
   await expectStream(`old/python/${id}`, [want])
 }
 
+// A stop in a full folder has room only for its label.
+await send("PUT", "full/answers/r", said("Half"), { ...closed, ...labelled({ outcome: "stopped" }) })
+await expectStream("full/answers/r", ["Half|Stopped"])
+
 // A writer dies. Its chat still has the label of a running one.
 await putLog("chats/dead", [{ type: "message", message: question("q") }, { type: "run", parent: 0, id: "r", format: "ai-sdk" }],
   { head: 1, run: { id: "r", entry: 1 } }, labelled({ title: "Café", state: "running", run: "r" }))

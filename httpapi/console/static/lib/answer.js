@@ -99,7 +99,8 @@ export class Turn {
   }
 
   /** close decides how an answer has ended whose stream is closed. @param {Entry} stream */
-  close({ close_reason: reason }) {
+  close({ close_reason: reason, labels: { outcome = "" } = {} }) {
+    if (["finished", "stopped", "failed"].includes(outcome)) this.outcome = outcome
     if (reason === "lease_expired" && (!this.outcome || this.outcome === "incomplete")) this.outcome = "lost"
     if (reason === "request" && this.outcome === "incomplete") this.outcome = "failed"
     this.outcome ??= this.#needsEnd ? "stopped" : "finished"

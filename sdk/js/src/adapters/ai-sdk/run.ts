@@ -271,15 +271,17 @@ export class Run {
   }
 
   async #end(closed: Promise<void>): Promise<void> {
-    const { options, runs } = this.#chat
+    const [{ options, runs }, { recording }] = [this.#chat, this.delivery]
     this.#moveTo("ending")
     try {
       await closed
-      // Without room for the will, the stream is still open. The next question would close it as a stopped one.
-      if (this.#turn.isLogged && lacksRoom(this.delivery.recording.failure)) await runs.close(this.id, "failed")
+      if (this.#turn.isLogged && lacksRoom(recording.failure)) {
+        // Without room for the will, the stream is still open. The next question would close it as a stopped one.
+        await runs.close(this.id, this.#outcome === "stopped" && !this.#storedOnly ? "stopped" : "failed")
+      }
       if (options.history && !this.refusal) await this.#addEnd()
     } catch (error) {
-      const isReported = lacksRoom(error) && lacksRoom(this.delivery.recording.failure)
+      const isReported = lacksRoom(error) && lacksRoom(recording.failure)
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {
       this.#moveTo("ended")
