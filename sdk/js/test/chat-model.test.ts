@@ -9,7 +9,7 @@ import type { UIMessage } from "ai"
 import { settleTools } from "../src/adapters/ai-sdk/messages.ts"
 import { within } from "../src/streams.ts"
 import { Agent, approve, openServer, type Page, plain, routesOf, summary } from "./pages.ts"
-import { range, timeout, unique, until } from "./support.ts"
+import { deferred, range, timeout, unique, until } from "./support.ts"
 
 const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
 const stepsPerChat = 30
@@ -33,6 +33,8 @@ class World {
   /** The answers whose tool call has a result. */
   readonly answered = new Map<string, UIMessage>()
   fault: "outage" | "lost writes" | "lost response" | undefined
+  /** The nodes get no request until the next response has begun, so its model starts without the log. */
+  hold: ReturnType<typeof deferred<void>> | undefined
   #state: number
   #losesWrite = false
 
@@ -48,6 +50,7 @@ class World {
   open(messages: UIMessage[]): Page {
     const send: typeof fetch = async (url, init) => {
       const response = await this.pick(this.servers).routes(url, init)
+      this.hold?.resolve()
       if (this.fault !== "lost response") return response
       await response.body?.cancel()
       throw new TypeError("fetch failed")
@@ -66,6 +69,7 @@ class World {
 
   async #toNodes(url: RequestInfo | URL, init?: RequestInit): Promise<Response> {
     if (this.fault === "outage") return Response.json({ reason: "NO_LEADER" }, { status: 503 })
+    await this.hold?.promise
     const response = await fetch(url, init)
     const isWriteOfLog = (url as string).endsWith("/log")
     if (this.fault !== "lost writes" || !isWriteOfLog || !(this.#losesWrite = !this.#losesWrite)) return response
@@ -107,6 +111,7 @@ async function step(world: World, n: number): Promise<string> {
   const action = world.pick(actions)
   const fault = (world.fault = world.pick([undefined, undefined, undefined, "lost writes", "lost response"] as const))
   if (action === "outage") world.fault = undefined
+  if (["ask", "pay", "look", "fail", "slow"].includes(action) && world.pick([true, false, false, false])) world.hold = deferred()
 
   let isDone = false
   const acted = act(world, page, action, n).finally(() => (isDone = true))
