@@ -15,7 +15,7 @@ export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
 export class Events {
   // A run in another format has begun, and is not complete.
   #lacksEnd = false
-  #kept = new KeptEvents()
+  readonly #kept = new KeptEvents()
 
   get list(): RunEvent[] {
     return this.#kept.list
@@ -24,9 +24,8 @@ export class Events {
   /** Takes over a record of the stream of a run. */
   add(record: unknown): void {
     const control = controlOf(record)
-    if (control === "attempt") this.#kept = new KeptEvents()
-    else if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
-    else if (typeof record === "string" || (isFields(record) && !control)) this.#kept.add(record)
+    if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
+    this.#kept.add(record)
   }
 
   ofType(...types: string[]): Record<string, unknown>[] {

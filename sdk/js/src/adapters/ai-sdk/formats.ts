@@ -18,13 +18,12 @@ const agUiTexts: Record<string, TextKind | undefined> = {
 /** Returns the chunks of a UI message. The text of a body becomes a text part. */
 export function chunksOfEvents(events: unknown[], format: string): UIMessageChunk[] {
   // A run enters the log before its body shows that it is plain text with the content type of events.
-  const body = events.find((event) => typeof event === "string") ?? ""
-  const hasData = format !== "raw" && /^\s*(data|event|id|retry|):/.test(body)
+  const isSse = format !== "raw" && beginsEvent(events.find((event) => typeof event === "string") ?? "")
   const translator = new Translator()
   for (const event of events) {
-    for (const value of typeof event === "string" && hasData ? valuesOfBody(event) : [event]) {
+    for (const value of typeof event === "string" && isSse ? valuesOfBody(event) : [event]) {
       const type = typeOf(value)
-      if (type !== type.toLowerCase() && type === type.toUpperCase()) translator.addAgUi(type, value as Fields)
+      if (isAgUi(value)) translator.addAgUi(type, value as Fields)
       else if (typeof value === "string" || value !== event) translator.addText("text", "body", textOf(value))
       else if (type) translator.addChunk(value as UIMessageChunk)
     }
@@ -41,6 +40,16 @@ export function typeOf(event: unknown): string {
 
 export function isFields(value: unknown): value is Fields {
   return typeof value === "object" && value !== null && !Array.isArray(value)
+}
+
+export function isAgUi(event: unknown): boolean {
+  const type = typeOf(event)
+  return type !== type.toLowerCase() && type === type.toUpperCase()
+}
+
+/** Reports whether a text begins like a server-sent event. */
+export function beginsEvent(text: string): boolean {
+  return /^\s*(data|event|id|retry|):/.test(text)
 }
 
 class Translator {
@@ -88,8 +97,8 @@ class Translator {
   }
 }
 
-// Returns the data of each server-sent event: an object, or else its text.
-function valuesOfBody(body: string): (string | Fields)[] {
+/** Returns the data of each server-sent event: an object, or else its text. */
+export function valuesOfBody(body: string): (string | Fields)[] {
   return body.split("\n\n").flatMap((event) => {
     const lines = event.split("\n").filter((line) => line.startsWith("data:"))
     const data = lines.map((line) => line.replace(/^data: ?/, "")).join("\n")
@@ -99,7 +108,7 @@ function valuesOfBody(body: string): (string | Fields)[] {
   })
 }
 
-function textOf(value: unknown): string | undefined {
+export function textOf(value: unknown): string | undefined {
   const at = (keys: string[]) => keys.reduce((inner, key) => (inner as Fields | null | undefined)?.[key], value)
   return [value, ...textPaths.map(at)].find((text) => typeof text === "string")
 }

@@ -7,7 +7,6 @@ from contextlib import suppress
 from typing import Any
 
 from .log import Json
-from .runs import type_of
 
 # The fields in which the events of common models have their text.
 _TEXT_PATHS: list[tuple[str | int, ...]] = [
@@ -23,10 +22,10 @@ _TEXTS = {"TEXT_MESSAGE": "text", "REASONING_MESSAGE": "reasoning", "THINKING_TE
 def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
     """Returns the chunks of a UI message. Text of a body becomes a text part."""
     # A run enters the log before its body shows that it is plain text with the content type of events.
-    has_events = format != "raw" and _EVENT.match(next((one for one in events if isinstance(one, str)), ""))
+    has_events = format != "raw" and begins_event(next((one for one in events if isinstance(one, str)), ""))
     translator = _Translator()
     for event in events:
-        values = _values_of(event) if isinstance(event, str) and has_events else [event]
+        values = values_of(event) if isinstance(event, str) and has_events else [event]
         for value in values:
             if isinstance(value, dict) and type_of(value).isupper():
                 yield from translator.ag_ui(value)
@@ -35,11 +34,21 @@ def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
             elif value is event:
                 yield from translator.end() if type_of(event) == "steering-message" else ()
                 yield event
-            elif (text := _text_of(value)) is not None:
+            elif (text := text_of(value)) is not None:
                 yield from translator.delta("text", "body", text)
     # An interrupted text remains open, as in the format ai-sdk.
     if not events or type_of(events[-1]) != "abort":
         yield from translator.end()
+
+
+def type_of(record: object) -> str:
+    kind = record.get("type") if isinstance(record, dict) else None
+    return kind if isinstance(kind, str) else ""
+
+
+def begins_event(text: str) -> bool:
+    """Reports whether a text begins like a server-sent event."""
+    return bool(_EVENT.match(text))
 
 
 def data_of(lines: list[str]) -> str | None:
@@ -94,8 +103,8 @@ class _Translator:
             yield {"type": "tool-output-available", "toolCallId": id, "output": event.get("content")}
 
 
-# Returns the data of each event: an object, or else its text.
-def _values_of(body: str) -> Iterator[str | Json]:
+def values_of(body: str) -> Iterator[str | Json]:
+    """Returns the data of each server-sent event: an object, or else its text."""
     for event in body.split("\n\n"):
         data = data_of(event.split("\n"))
         if data is not None and data != "[DONE]":
@@ -103,7 +112,7 @@ def _values_of(body: str) -> Iterator[str | Json]:
             yield value if isinstance(value, str | dict) else data
 
 
-def _text_of(value: Any) -> str | None:
+def text_of(value: Any) -> str | None:
     for keys in _TEXT_PATHS:
         with suppress(LookupError, TypeError):
             inner = value

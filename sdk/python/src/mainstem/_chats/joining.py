@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from .._messages import encode
 from .log import Json, present
-from .runs import type_of
+from .formats import type_of
 
 
 def chunks_of_message(message: Json) -> list[Json]:

@@ -13,6 +13,7 @@ from .._names import path
 from .._reader import StreamInfo, batches
 from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ..errors import PermissionError as DeniedError
+from .formats import type_of
 from .kept_events import KeptEvents
 from .log import Json, Log, present
 from .tree import drop_waiting
@@ -44,12 +45,9 @@ class Events:
     def add(self, record: object) -> None:
         """Takes over a message of the stream of a run."""
         control = control_of(record)
-        if control == "attempt":
-            self._kept = KeptEvents()
-        elif control in ("response", "complete"):
+        if control in ("response", "complete"):
             self._lacks_end = control == "response"
-        elif isinstance(record, str | dict) and not control:
-            self._kept.add(record)
+        self._kept.add(record)
 
     def joined(self) -> list[Any]:
         return self._kept.events()
@@ -202,11 +200,6 @@ def response_record(format: Format, headers: dict[str, str]) -> Json:
 def control_of(record: object) -> str | None:
     """Returns the kind of a message that is no event."""
     return record.get("mainstem") if isinstance(record, dict) else None
-
-
-def type_of(record: object) -> str:
-    kind = record.get("type") if isinstance(record, dict) else None
-    return kind if isinstance(kind, str) else ""
 
 
 def lacks_room(error: MainstemError) -> bool:

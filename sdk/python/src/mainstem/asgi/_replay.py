@@ -8,7 +8,8 @@ from typing import Any, Literal, TypeVar
 
 from .._chats.joining import without_calls
 from .._chats.log import Json
-from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome, type_of
+from .._chats.formats import type_of
+from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome
 from .._client import Mainstem
 from .._connection import NO_RULES
 from .._reader import Batch, batches
