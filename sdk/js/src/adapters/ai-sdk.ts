@@ -31,6 +31,7 @@ import {
 } from "./ai-sdk/history.ts"
 import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
 import type { Log } from "./ai-sdk/log.ts"
+import { checkQuestion } from "./ai-sdk/page-input.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { responseOf, responseOfMistake, responseOfRun, responseOfView, staleText, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, resume } from "./ai-sdk/resume.ts"
@@ -118,6 +119,8 @@ export interface Chats {
   delete: (chatId: string, options?: { erase?: boolean }) => Promise<Response>
 }
 
+// Each append repeats the ID of the first question.
+const idLengthMax = 1024
 const missingText = "The chat does not exist."
 const refusalTexts = { stale: staleText, blocked: "The chat has been deleted." }
 
@@ -281,7 +284,7 @@ function checkOptions({ history, context = "page", overlap = "replace", contextT
   }
 }
 
-function requestOf(chat: string | ChatRequest, { history }: ChatsOptions): ChatRequest {
+function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
   if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
   const { messages, seen } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
@@ -289,10 +292,14 @@ function requestOf(chat: string | ChatRequest, { history }: ChatsOptions): ChatR
       "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
     )
   }
-  const { role } = messages.at(-1)!
+  const { id, role } = messages.at(-1)!
   if (history && role !== "user" && role !== "assistant") {
     throw new InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
   }
+  if (history && id.length > idLengthMax) {
+    throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
+  }
+  if (context === "store") checkQuestion(messages.at(-1)!)
   return { ...(chat as ChatRequest), messages: [...messages], seen: areTexts(seen) ? seen : undefined }
 }
 

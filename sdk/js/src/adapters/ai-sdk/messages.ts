@@ -52,14 +52,28 @@ export function toolsOf(message: UIMessage | undefined): ToolPart[] {
 /** Returns the results and approvals that the page has for the open tool calls of the stored message. */
 export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
   const calls = new Map(toolsOf(ofPage).map((call) => [call.toolCallId, call]))
-  return toolsOf(stored).flatMap(({ toolCallId, state: before }) => {
-    const { state, output, errorText, approval } = calls.get(toolCallId) ?? {}
-    const isResult = (state === "output-available" || state === "output-error") && isOpen(before)
-    if (!isResult && !(state === "approval-responded" && before === "approval-requested")) return []
-    const decision =
-      approval?.approved === undefined ? undefined : { approved: approval.approved, reason: approval.reason }
-    return [{ toolCallId, state, output, errorText, approval: decision }]
+  return toolsOf(stored).flatMap((before): ToolResult[] => {
+    const { toolCallId } = before
+    const call = calls.get(toolCallId)
+    if (!call || !isOpen(before.state)) return []
+    const { state } = call
+    const approval = decisionOf(before, call)
+    if (state === "output-available") return [{ toolCallId, state, output: call.output, approval }]
+    if (state === "output-error") return [{ toolCallId, state, errorText: textOrNone(call.errorText) ?? "", approval }]
+    const isDecision = state === "approval-responded" && before.state === "approval-requested"
+    return isDecision && approval ? [{ toolCallId, state, approval }] : []
   })
+}
+
+// A page can only respond to the approval that the server has requested, and only once.
+function decisionOf(stored: ToolPart, ofPage: ToolPart): ToolResult["approval"] {
+  if (!stored.approval || stored.approval.id !== ofPage.approval?.id) return undefined
+  const { approved, reason } = (stored.approval.approved === undefined ? ofPage : stored).approval ?? {}
+  return typeof approved === "boolean" ? { approved, reason: textOrNone(reason) } : undefined
+}
+
+function textOrNone(value: unknown): string | undefined {
+  return typeof value === "string" ? value : undefined
 }
 
 export function withResults<M extends UIMessage>(message: M, results: ToolResult[]): M {

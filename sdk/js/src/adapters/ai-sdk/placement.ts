@@ -4,6 +4,7 @@ import { noop } from "../../streams.ts"
 import { typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
 import { build, resultsOf, toolsOf } from "./messages.ts"
+import { permittedResults } from "./page-input.ts"
 import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
 
 /** The body that `useChat` sends. */
@@ -47,17 +48,18 @@ export async function place(log: Log, request: ChatRequest, trustsPage: boolean)
   const isStored = index === messages.length - 1
 
   if (last.role === "assistant") {
-    if (hidden.length || (!isStored && !trustsPage)) return "stale"
+    if (hidden.length || deleted.has(last.id) || (!isStored && !trustsPage)) return "stale"
     if (isStored && !(await canContinue(node!, last, trustsPage))) return "stale"
-    await addAfter(log, match, messages, trustsPage)
+    await goBack(log, match, messages, trustsPage)
+    if (!isStored) addMissing(log, match, messages, trustsPage, true)
     return "again"
   }
   if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
 
-  // Without `seen`, a page that has removed messages cannot be told from one that has never had them.
-  const hasRemoved = hasSeenAll ?? (trustsPage && node?.role === "assistant" && !endsImport(log, node, hidden))
-  if (!hidden.length || hasRemoved) await addAfter(log, match, messages, trustsPage)
-  else log.extend({ type: "message", message: last })
+  // Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
+  // may hide them, so the question of such a page goes to the end of the chat.
+  if (hasSeenAll) await goBack(log, match, messages, trustsPage)
+  addMissing(log, match, messages, trustsPage, !!hasSeenAll)
   return "question"
 }
 
@@ -68,7 +70,8 @@ export function isQuestion({ messages, trigger, messageId }: ChatRequest): boole
 
 /** Reports whether the answer to a request carries out an approval. */
 export function hasApproval({ messages }: ChatRequest): boolean {
-  return toolsOf(messages.at(-1)).some(({ state }) => state === "approval-responded")
+  const last = messages.at(-1)
+  return last?.role === "assistant" && toolsOf(last).some(({ state }) => state === "approval-responded")
 }
 
 function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {
@@ -114,16 +117,20 @@ async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
   return match
 }
 
-// Continues the branch of the match with what the page has and the log lacks.
-async function addAfter(log: Log, { node, index, later }: Match, messages: UIMessage[], trustsPage: boolean) {
-  if (node) {
-    moveHead(log, node.last)
-    await complete(log, node, messages[index]!, trustsPage)
-  }
-  // A greeting before the first question belongs to the application.
-  const first = !trustsPage ? -1 : node ? index + 1 : messages.findIndex(({ role }) => role === "user")
+// Continues the chat after the match.
+async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], trustsPage: boolean): Promise<void> {
+  if (!node) return
+  moveHead(log, node.last)
+  await complete(log, node, messages[index]!, trustsPage)
+}
+
+// Adds the messages that the page has and the log lacks.
+function addMissing(log: Log, match: Match, messages: UIMessage[], trustsPage: boolean, followsMatch: boolean): void {
+  const { node, index, later } = match
+  // An answer needs its question before it. A greeting before the first question belongs to the application.
+  const first = node && followsMatch ? index + 1 : messages.findIndex(({ role }, i) => i > index && role === "user")
   const steered = new Set([node, ...later].flatMap((other) => other?.steered ?? []))
-  for (const message of index === messages.length - 1 ? [] : messages.slice(first)) {
+  for (const message of messages.slice(trustsPage ? first : -1)) {
     const isAllowed = message.role === "user" || message.role === "assistant"
     if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message })
   }
@@ -133,7 +140,8 @@ async function addAfter(log: Log, { node, index, later }: Match, messages: UIMes
 async function complete(log: Log, node: Node, ofPage: UIMessage, trustsPage: boolean): Promise<void> {
   if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofPage).length)) return
   const stored = await build(node.id, node.steps, noop)
-  const results = stored ? resultsOf(stored, ofPage) : []
+  const offered = stored ? resultsOf(stored, ofPage) : []
+  const results = trustsPage ? offered : await permittedResults(node, offered)
   if (trustsPage && isAhead(node, stored, ofPage)) log.extend({ type: "message", message: ofPage, replaces: true })
   else if (results.length) log.extend({ type: "results", results })
 }
@@ -141,20 +149,17 @@ async function complete(log: Log, node: Node, ofPage: UIMessage, trustsPage: boo
 async function canContinue(node: Node, ofPage: UIMessage, trustsPage: boolean): Promise<boolean> {
   const stored = await build(node.id, node.steps, noop)
   if (stored && countParts(stored) > countParts(ofPage)) return false
+  const results = stored ? resultsOf(stored, ofPage) : []
+  if (!trustsPage && (await permittedResults(node, results)).length < results.length) return false
   const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
   return toolsOf(ofPage).every(({ toolCallId, state, approval }) => {
     const call = calls.get(toolCallId)
-    if (state !== "approval-responded" || call?.state === "approval-requested") return true
+    if (state !== "approval-responded") return true
+    if (call?.state === "approval-requested") return results.some((result) => result.toolCallId === toolCallId)
     if (call?.approval?.approved === undefined) return trustsPage && isAhead(node, stored, ofPage)
     // A run has ended without a result for this call, and the page has completed another one.
-    return call.state === state && call.approval.approved === approval?.approved && !!resultsOf(stored!, ofPage).length
+    return call.state === state && call.approval.approved === approval?.approved && !!results.length
   })
-}
-
-// During a deploy, an old server shows a page only the messages up to this one.
-function endsImport(log: Log, node: Node, later: Node[]): boolean {
-  const isImported = ({ role, steps }: Node) => role === "assistant" && steps.at(-1)!.type === "message"
-  return !!log.state.imported?.offset && isImported(node) && !later.some(isImported)
 }
 
 function isCut({ outcome }: Node): boolean {

@@ -4,9 +4,9 @@ import copy
 from collections.abc import Iterable
 from typing import Any, get_args
 
-from .formats import chunks_of_events
+from .formats import chunks_of_events, type_of
 from .log import Json, present
-from .runs import Format, type_of
+from .runs import Format
 
 _OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
 # The fields of the chunks that become a part as they are.
@@ -62,12 +62,16 @@ def results_of(stored: Json, of_page: Json) -> list[Json]:
     results = []
     for before in tools_of(stored):
         call = calls.get(before["toolCallId"], {})
-        states = before.get("state"), call.get("state")
-        is_result = states[0] in _OPEN_STATES and states[1] in ("output-available", "output-error")
-        if is_result or states == ("approval-requested", "approval-responded"):
-            results.append(_pick(call, "toolCallId", "state", "output", "errorText"))
-            if approved_of(call) is not None:
-                results[-1]["approval"] = _pick(call["approval"], "approved", "reason")
+        state, decision = call.get("state"), _decision_of(before, call)
+        result = present({"toolCallId": before["toolCallId"], "state": state, "approval": decision})
+        if before.get("state") not in _OPEN_STATES:
+            continue
+        if state == "output-available":
+            results.append({**result, **_pick(call, "output")})
+        elif state == "output-error":
+            results.append({**result, "errorText": _text_or_none(call.get("errorText")) or ""})
+        elif (before["state"], state) == ("approval-requested", "approval-responded") and decision:
+            results.append(result)
     return results
 
 
@@ -249,6 +253,19 @@ class _Builder:
 def _approval_of(call: Json) -> Json:
     approval = call.get("approval")
     return approval if isinstance(approval, dict) else {}
+
+
+# A page can only respond to the approval that the server has requested, and only once.
+def _decision_of(stored: Json, of_page: Json) -> Json | None:
+    if not _approval_of(stored) or _approval_of(stored).get("id") != _approval_of(of_page).get("id"):
+        return None
+    approval = _approval_of(of_page if approved_of(stored) is None else stored)
+    decision = present({"approved": approval.get("approved"), "reason": _text_or_none(approval.get("reason"))})
+    return decision if isinstance(approval.get("approved"), bool) else None
+
+
+def _text_or_none(value: object) -> str | None:
+    return value if isinstance(value, str) else None
 
 
 def _pick(fields: Json, *keys: str) -> Json:

@@ -5,9 +5,10 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from ..errors import InvalidRequestError
+from .formats import type_of
 from .log import Json, Log
 from .messages import approved_of, build, results_of, tools_of
-from .runs import type_of
+from .page_input import permitted_results
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
 # "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
@@ -93,7 +94,7 @@ def _is_too_deep(message: Json) -> bool:
 async def place(log: Log, request: ChatRequest, *, trusts_page: bool) -> Placement:
     """Adds the messages of a request to the log, whose last run must have its end."""
     if request.results:
-        return await _place_results(log, request.results)
+        return await _place_results(log, request.results, trusts_page)
     last = request.messages[-1]
     match = await _find_match(log, request)
     node = match.node
@@ -105,24 +106,28 @@ async def place(log: Log, request: ChatRequest, *, trusts_page: bool) -> Placeme
     is_stored = match.index == len(request.messages) - 1
 
     if last["role"] == "assistant":
-        if hidden or not (_can_continue(node, last, trusts_page) if node and is_stored else trusts_page):
+        can_continue = _can_continue(node, last, trusts_page) if node and is_stored else trusts_page
+        if hidden or last["id"] in deleted or not can_continue:
             return "stale"
     elif node and is_stored:
         return _place_again(log, request, node, hidden, has_seen_all)
-    elif hidden:
-        # Without `seen`, a page that has removed messages cannot be told from one that has never had them.
-        has_removed = (trusts_page and node and node.role == "assistant") if has_seen_all is None else has_seen_all
-        if not has_removed:
-            log.extend({"type": "message", "message": last})
-            return "placed"
-    _add_after(log, match, request.messages, trusts_page)
+    # Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
+    # may hide them, so the question of such a page goes to the end of the chat.
+    if node and has_seen_all:
+        move_head(log, node.last)
+        _complete(log, node, request.messages[match.index], trusts_page)
+    if not is_stored:
+        _add_missing(log, match, request.messages, trusts_page, follows_match=bool(node and has_seen_all))
     return "placed"
 
 
-async def _place_results(log: Log, results: list[Json]) -> Placement:
+async def _place_results(log: Log, results: list[Json], trusts_page: bool) -> Placement:
     for node in await last_nodes(log, 1):
         stored, _ = build(node.id, node.steps)
-        if stored and (new := results_of(stored, {"parts": results})):
+        new = results_of(stored, {"parts": results}) if stored else []
+        if not trusts_page and permitted_results(node, new) != new:
+            return "stale"
+        if new:
             log.extend({"type": "results", "results": new})
     return "placed"
 
@@ -176,15 +181,11 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
     return match
 
 
-# Continues the branch of the match with what the page has and the log lacks.
-def _add_after(log: Log, match: _Match, messages: list[Json], trusts_page: bool) -> None:
-    if match.node:
-        move_head(log, match.node.last)
-        _complete(log, match.node, messages[match.index], trusts_page)
-    if match.index == len(messages) - 1:
-        return
-    # A greeting before the first question belongs to the application.
-    first = match.index + 1 if match.node else next((i for i, one in enumerate(messages) if one["role"] == "user"), -1)
+# Adds the messages that the page has and the log lacks.
+def _add_missing(log: Log, match: _Match, messages: list[Json], trusts_page: bool, *, follows_match: bool) -> None:
+    # An answer needs its question before it. A greeting before the first question belongs to the application.
+    questions = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
+    first = match.index + 1 if follows_match else next(questions, -1)
     steered = {id for node in [match.node, *match.later] if node for id in node.steered}
     for message in messages[first if trusts_page else -1 :]:
         if message["role"] != "system" and message["id"] not in steered:
@@ -196,9 +197,11 @@ def _complete(log: Log, node: Node, of_page: Json, trusts_page: bool) -> None:
     if node.role != "assistant":
         return
     stored, _ = build(node.id, node.steps)
+    offered = results_of(stored, of_page) if stored else []
+    results = offered if trusts_page else permitted_results(node, offered)
     if trusts_page and _is_ahead(node, stored, of_page):
         log.extend({"type": "message", "message": of_page, "replaces": True})
-    elif stored and (results := results_of(stored, of_page)):
+    elif results:
         log.extend({"type": "results", "results": results})
 
 
@@ -206,17 +209,20 @@ def _can_continue(node: Node, of_page: Json, trusts_page: bool) -> bool:
     stored, _ = build(node.id, node.steps)
     if stored and _count_parts(stored) > _count_parts(of_page):
         return False
+    results = results_of(stored, of_page) if stored else []
+    if not trusts_page and permitted_results(node, results) != results:
+        return False
     calls = {call["toolCallId"]: call for call in tools_of(stored)}
 
     def is_allowed(approval: Json) -> bool:
         call = calls.get(approval["toolCallId"], {})
         if call.get("state") == "approval-requested":
-            return True
+            return any(result["toolCallId"] == approval["toolCallId"] for result in results)
         if not stored or approved_of(call) is None:
             return trusts_page and _is_ahead(node, stored, of_page)
         # A run has ended without a result for this call, and the page has completed another one.
         is_same = call.get("state") == "approval-responded" and approved_of(call) == approved_of(approval)
-        return is_same and bool(results_of(stored, of_page))
+        return is_same and bool(results)
 
     return all(is_allowed(call) for call in tools_of(of_page) if call.get("state") == "approval-responded")
 

@@ -13,6 +13,7 @@ from uuid import UUID
 
 from .._chats.chat import Chat, Options, Overlap
 from .._chats.log import Json
+from .._chats.page_input import check_question
 from .._chats.run import LocalRuns
 from .._client import Mainstem
 from .._connection import impatiently
@@ -149,6 +150,8 @@ class Resumable:
             try:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
                 question = question_of(body, has_history=has_history)
+                if self._options.context == "store" and question.request.messages:
+                    check_question(question.request.messages[-1])
             except InvalidRequestError as error:
                 return await reply(send, 400, str(error))
             except Exception as error:

@@ -1,0 +1,53 @@
+"""What a page may add to a chat whose context comes from the store: questions, approvals, and results of its own tools.
+
+A page that supplies the context can tell the model anything, so these rules would not restrict it.
+"""
+
+from ..errors import InvalidRequestError
+from .formats import type_of
+from .log import Json
+from .messages import approved_of, build, tools_of
+from .tree import Node
+
+_ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")
+# After a step with such an end, the AI SDK runs no tool.
+_CUT_REASONS = ("length", "content-filter", "error")
+
+
+def check_question(message: Json) -> None:
+    """Refuses a question with a part that only a model makes. Pages and applications would take it for the model's."""
+    for part in message["parts"] if message["role"] == "user" else ():
+        if part["type"].startswith("tool-") or part["type"] in _ANSWER_PARTS or "toolCallId" in part:
+            cause = "The question has a part of an answer, such as a tool call."
+            raise InvalidRequestError(f"{cause} Send text, files and data.")
+
+
+def permitted_results(node: Node, results: list[Json]) -> list[Json]:
+    """Returns the approvals, and the results of the tools of the page.
+
+    The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
+    finished run could have run, and has not, is one of the page.
+    """
+    if not results:
+        return []
+    # No run has seen the approvals after the last one.
+    last = max(i for i, step in enumerate(node.steps) if step["type"] != "results")
+    left_to_page = set()
+    for call in tools_of(build(node.id, node.steps[: last + 1])[0]):
+        state = call.get("state")
+        could_run = state == "input-available" or (state == "approval-responded" and approved_of(call))
+        if could_run and not call.get("providerExecuted") and not _is_withheld(node.steps[last], call["toolCallId"]):
+            left_to_page.add(call["toolCallId"])
+    return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in left_to_page]
+
+
+# Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI.
+def _is_withheld(step: Json, id: str) -> bool:
+    for event in step.get("events", ()):
+        if type_of(event) == "finish" and event.get("finishReason") in _CUT_REASONS:
+            return True
+        outcome = event.get("outcome") if type_of(event) == "RUN_FINISHED" else None
+        interrupts = outcome.get("interrupts") if isinstance(outcome, dict) else None
+        if isinstance(interrupts, list) and any(isinstance(i, dict) and i.get("toolCallId") == id for i in interrupts):
+            return True
+    return False
