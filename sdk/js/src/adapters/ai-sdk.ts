@@ -107,7 +107,7 @@ export interface Chats {
   /** Hides messages in all branches. Their bytes stay until the chat is deleted. */
   deleteMessages: (chatId: string, messageIds: string[]) => Promise<void>
   /**
-   * Returns the chats below the prefix, the one with the last change first. It lists all streams of the prefix, so give
+   * Returns the chats below the prefix, the one with the last message first. It lists all streams of the prefix, so give
    * each user a prefix.
    */
   list: (options?: ListChatsOptions) => Promise<ChatListPage>

@@ -15,7 +15,7 @@ import {
 import { isDamage, Log } from "./log.ts"
 import { addOldFormat, type OldStream } from "./old-format.ts"
 import { RunStreams } from "./run-streams.ts"
-import { addTitle, labelsOf } from "./summary.ts"
+import { addTitle, keepTime, labelsOf } from "./summary.ts"
 
 /** What a question does if an answer is running. */
 export type Overlap = "replace" | "wait" | "steer"
@@ -186,6 +186,7 @@ export class Chat {
       if (!response.ok) ignore(NotFoundError)(await errorOf(response, `PATCH ${this.logName}`))
       log.state.temporary = undefined
     }
+    if (history) await keepTime(log, this.mainstem, this.folder)
     return log.commit(this.ttlSeconds, history ? await labelsOf(log) : undefined)
   }
 

@@ -15,6 +15,8 @@ export interface SharedState<M extends UIMessage = UIMessage> {
   waiting: M[]
   /** The answers that have not finished, as in the result of `history`. */
   outcomes: NonNullable<HistoryPage["outcomes"]>
+  /** The time of each stored message by its ID, as in the result of `history`. */
+  times?: HistoryPage["times"]
   /** `loadOlder` has more messages. */
   hasOlder: boolean
   /** Why the page is not following the chat at the moment. The transport keeps trying. */
@@ -61,6 +63,7 @@ export class Follower<M extends UIMessage> {
   #position = ""
   #before: string | undefined
   #outcomes = new Map<string, SharedState["outcomes"][string]>()
+  #times: HistoryPage["times"]
   #error: Error | undefined
 
   constructor(options: FollowOptions<M>, backend: Backend<M>, own: ReadonlySet<OwnRequest>) {
@@ -104,6 +107,7 @@ export class Follower<M extends UIMessage> {
       isAnswering: own.size > 0 || !!this.answerId,
       waiting: (this.#view?.waiting ?? []).filter(({ id }) => !own.has(id)) as M[],
       outcomes: Object.fromEntries(this.#outcomes),
+      times: this.#times,
       hasOlder: !!this.#before,
       error: this.#error,
     })
@@ -115,7 +119,7 @@ export class Follower<M extends UIMessage> {
     const page = (await (await this.#backend.request(this.id, { before })).json()) as HistoryPage<M>
     if (this.#before !== before) return
     this.#before = page.before
-    this.#addOutcomes(page)
+    this.#addDetails(page)
     this.#options.setMessages((messages) => [...page.messages, ...messages])
     this.notify()
   }
@@ -187,7 +191,7 @@ export class Follower<M extends UIMessage> {
       const hasOlderPages = !!this.#position && !!view.before
       this.#position = view.position
       this.seen = stored.slice(-2).map(({ id }) => id)
-      this.#addOutcomes(view)
+      this.#addDetails(view)
       for (const { id } of [...stored, ...(view.waiting ?? [])]) this.unsentIds.delete(id)
       this.#options.setMessages((shown) => {
         const older = hasOlderPages
@@ -205,7 +209,8 @@ export class Follower<M extends UIMessage> {
     this.notify()
   }
 
-  #addOutcomes({ messages, outcomes = {} }: HistoryPage): void {
+  #addDetails({ messages, outcomes = {}, times }: HistoryPage): void {
+    this.#times = { ...this.#times, ...times }
     for (const { id } of messages) this.#outcomes.delete(id)
     for (const [id, outcome] of Object.entries(outcomes)) this.#outcomes.set(id, outcome)
   }

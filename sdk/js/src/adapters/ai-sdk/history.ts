@@ -17,6 +17,7 @@ import {
   type Node,
   nodesFrom,
   otherLeaves,
+  waitingEntries,
 } from "./tree.ts"
 
 export interface HistoryPage<M extends UIMessage = UIMessage> {
@@ -32,6 +33,8 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   waiting?: M[]
   /** The answers that have not finished, by the ID of their message, or of their question if they have none. */
   outcomes?: Record<string, "stopped" | "failed" | "lost">
+  /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
+  times?: Record<string, string>
 }
 
 export interface PageOptions {
@@ -74,6 +77,9 @@ export async function readPage(chat: Chat, options: PageOptions): Promise<{ page
     const isAnswering = !(await chat.runs.end(log))
     const page = await pageOf(chat, log, log.state.head, limit)
     const waiting = await messagesOf(log, log.state.waiting)
+    for (const { message, time } of await waitingEntries(log, log.state.waiting)) {
+      if (time) page.times = { ...page.times, [message.id]: time }
+    }
     if (isAnswering) Object.assign(page, { isAnswering, answerId: log.state.run!.id }, waiting.length && { waiting })
     else page.messages = settleEarlierTools([...page.messages, ...waiting])
     return { page, offset: log.offset }
@@ -85,6 +91,7 @@ export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, lim
   const deleted = await deletedIds(log)
   const messages: UIMessage[] = []
   const outcomes: [string, "stopped" | "failed" | "lost"][] = []
+  const times: [string, string][] = []
   let [turns, before, outcome]: [number, number | undefined, Node["outcome"]] = [0, undefined, undefined]
   for await (const node of nodesFrom(log, leaf)) {
     if (deleted.has(node.id)) continue
@@ -97,6 +104,7 @@ export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, lim
     if (outcome && outcome !== "finished") outcomes.push([message.id, outcome])
     outcome = undefined
     messages.push(message)
+    if (node.time) times.push([message.id, node.time])
     if (node.role === "user") turns++
     if (turns < limit && messages.length < limit * messagesPerTurnMax) continue
     before = node.parent
@@ -107,6 +115,7 @@ export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, lim
     before: before?.toString(),
     isAnswering: false,
     ...(outcomes.length && { outcomes: Object.fromEntries(outcomes) }),
+    ...(times.length && { times: Object.fromEntries(times) }),
   }
 }
 

@@ -4,13 +4,12 @@ import { InvalidRequestError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
 import { childOf, sleep } from "../../streams.ts"
-import { patienceMs } from "../../times.ts"
 import { report } from "../shared.ts"
 import type { ChatListPage, ChatState, ListedChat } from "./chat-list.ts"
 import { Chat, type ChatsOptions } from "./chat.ts"
 import { isDamage } from "./log.ts"
 import { pollMs } from "./resume.ts"
-import { stateOf } from "./summary.ts"
+import { stateOf, timeOf } from "./summary.ts"
 
 export interface ListChatsOptions {
   before?: string | null | undefined
@@ -130,17 +129,8 @@ function rowsOf(streams: StreamEntry[], prefix: string): Row[] {
   }
   return [...folders.values()]
     .filter(({ log, messages }) => log ?? messages)
-    .map((folder) => ({ ...folder, time: timeOf(folder) }))
+    .map((folder) => ({ ...folder, time: timeOf(folder.log, folder.messages) }))
     .sort(newestFirst)
-}
-
-// The import of an old chat is no activity, so an upgrade keeps the order of the list. Without labels, a log that has
-// not grown since its creation counts as an import.
-function timeOf({ log, messages }: Folder): string {
-  const writtenAt = (entry: StreamEntry | undefined) => (entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0)
-  const { run, importedRun } = log?.labels ?? {}
-  const isImport = run ? run === importedRun : !log || writtenAt(log) - Date.parse(log.created_at) < patienceMs
-  return new Date(Math.max(writtenAt(messages), messages && isImport ? 0 : writtenAt(log))).toISOString()
 }
 
 function newestFirst(a: { time: string; id: string }, b: { time: string; id: string }): number {

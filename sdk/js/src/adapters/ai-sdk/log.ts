@@ -17,16 +17,16 @@ export interface ToolResult {
   approval?: { approved: boolean; reason?: string | undefined } | undefined
 }
 
-/** An entry of a branch, without its parent. */
+/** An entry of a branch, without its parent. The entries of earlier releases have no `time`. */
 export type Step =
-  | { type: "message"; message: UIMessage; replaces?: true }
+  | { type: "message"; message: UIMessage; replaces?: true; time?: string | undefined }
   | { type: "results"; results: ToolResult[] }
-  | { type: "run"; id: string; format: string; continues?: string | undefined }
+  | { type: "run"; id: string; format: string; continues?: string | undefined; time?: string | undefined }
   | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[] }
 
 export type Entry =
   | (Step & { parent?: number | undefined })
-  | { type: "waiting"; message: UIMessage }
+  | { type: "waiting"; message: UIMessage; time?: string | undefined }
   | { type: "branch"; leaf: number; opens?: number | undefined; previous?: number | undefined }
   | { type: "deleted"; ids: string[]; previous?: number | undefined }
 
@@ -51,6 +51,9 @@ export interface State {
   deleted?: number | undefined
   /** `message` is the ID of the question whose beginning the text is. */
   title?: { text: string; message?: string } | undefined
+  /** The time of the last message. It is out of date unless `timeRun` is the ID of `run`, because 0.2.0 keeps both. */
+  time?: string | undefined
+  timeRun?: string | undefined
   /** The log has the TTL of an answer, because a server without a history has created it. */
   temporary?: true | undefined
   imported?: { offset?: string | undefined; answer?: string | undefined }
@@ -139,8 +142,13 @@ export class Log {
     return entry as Extract<Entry, { type: T }>
   }
 
-  /** Adds an entry, and returns its number. */
+  /** Adds an entry, and returns its number. A message or a run without the field `time` happens now. */
   add(entry: Entry): number {
+    if ((entry.type === "message" || entry.type === "waiting" || entry.type === "run") && !("time" in entry)) {
+      this.state.time = new Date().toISOString()
+      this.state.timeRun = entry.type === "run" ? entry.id : this.state.run?.id
+      entry = { ...entry, time: this.state.time }
+    }
     let text = JSON.stringify(entry)
     if (text.length > entryLengthMax) {
       const pieces = split(text).map((piece) => this.#push(JSON.stringify({ type: "piece", text: piece })))

@@ -32,6 +32,8 @@ interface Reply {
 
 // An old server does not know the messages of the log, so it cannot say that it replaces one of them.
 const recentMessages = 50
+// The time of the import is not that of a message.
+const noTime = { time: undefined }
 
 /** Brings a log up to date with the old streams. */
 export async function addOldFormat(log: Log, mainstem: Mainstem, folder: string, runs: RunStreams): Promise<void> {
@@ -112,7 +114,7 @@ async function addEntries(log: Log, entries: (Turn | Reply)[], runs: RunStreams)
     if (isContinued) continue
     const continues = message.role === "assistant" ? message.id : undefined
     // A page that resumes a continuation needs the message as it was at the start of the run.
-    const entry = !reply || continues ? log.extend({ type: "run", id: turn, format, continues }) : undefined
+    const entry = !reply || continues ? log.extend({ type: "run", id: turn, format, continues, ...noTime }) : undefined
     if (reply) await addAnswer(log, reply)
     else log.state.run.entry = entry
   }
@@ -128,13 +130,13 @@ async function addMessage(log: Log, message: UIMessage, stored: Node | undefined
   if (stored?.role === "assistant" && stored.last === log.state.head) return addAnswer(log, message)
   const isKept = stored?.role === "user" && isSame(stored, message)
   if (stored) moveHead(log, isKept ? stored.last : stored.parent)
-  if (!isKept) log.extend({ type: "message", message })
+  if (!isKept) log.extend({ type: "message", message, ...noTime })
 }
 
 async function addAnswer(log: Log, message: UIMessage): Promise<void> {
   if (!message.parts.some(({ type }) => type !== "step-start")) return
   const [last] = await lastNodes(log, 1)
-  log.extend({ type: "message", message, ...(last?.id === message.id && { replaces: true }) })
+  log.extend({ type: "message", message, ...noTime, ...(last?.id === message.id && { replaces: true }) })
 }
 
 async function find(log: Log, id: string | undefined): Promise<Node | undefined> {

@@ -1,6 +1,10 @@
 // What the list of chats shows of one chat. Each change copies it to the labels of the log, so that a listing has it.
 import type { UIMessage, UIMessageChunk } from "ai"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
+import type { Mainstem } from "../../mainstem.ts"
+import type { StreamEntry } from "../../reader.ts"
+import { noop } from "../../streams.ts"
+import { patienceMs } from "../../times.ts"
 import type { ChatState } from "./chat-list.ts"
 import { typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
@@ -20,6 +24,33 @@ export async function addTitle(log: Log): Promise<void> {
     log.state.title = { text, message: entry.message.id }
     return
   }
+}
+
+/** Gives a chat that an earlier release has changed last the time that the list shows, before a write replaces it. */
+export async function keepTime(log: Log, mainstem: Mainstem, folder: string): Promise<void> {
+  const { state } = log
+  if (state.head === undefined || (state.time && state.timeRun === state.run?.id)) return
+  const streams = new Map<string | undefined, StreamEntry>()
+  const list = async () => {
+    for await (const entry of mainstem.list(folder, { shallow: true })) streams.set(entry.name.split("/").at(-1), entry)
+  }
+  await list().catch(noop) // A proxy can permit only the paths of streams. The application then has no list either.
+  if (!streams.has("log") && !streams.has("messages")) return
+  state.time = timeOf(streams.get("log"), streams.get("messages"))
+  state.timeRun = state.run?.id
+}
+
+/** Returns the time of the last message from the entries of a listing. `messages` is the history of 0ad1fcd. */
+export function timeOf(log: StreamEntry | undefined, messages: StreamEntry | undefined): string {
+  const { time = "", timeRun, run, imported, importedRun } = log?.labels ?? {}
+  const isCurrent = timeRun === run && /^\d{4}-[\d\-T:.]+Z$/.test(time) && Date.parse(time) >= 0
+  if (isCurrent && (!messages || messages.next_offset === imported)) return new Date(time).toISOString()
+  // Earlier releases stored no time, so the last write stands for it. The import of an old chat is no message. Without
+  // labels, a log that has not grown since its creation counts as an import.
+  const writtenAt = (entry: StreamEntry | undefined) => (entry ? Date.parse(entry.last_write_at ?? entry.created_at) : 0)
+  const isImport = run ? run === importedRun : !log || writtenAt(log) - Date.parse(log.created_at) < patienceMs
+  const ofLog = isCurrent ? Date.parse(time) : messages && isImport ? 0 : writtenAt(log)
+  return new Date(Math.max(writtenAt(messages), ofLog)).toISOString()
 }
 
 /** Returns a title that the application has chosen, without the white space at its ends. */
@@ -48,11 +79,13 @@ export async function stateOf(log: Log): Promise<ChatState | undefined> {
 
 /** An empty value removes a label. */
 export async function labelsOf(log: Log): Promise<Record<string, string>> {
-  const { title, run, imported } = log.state
+  const { title, run, time, timeRun, imported } = log.state
   return {
     title: title?.text ?? "",
     state: (await stateOf(log)) ?? "",
     run: run?.id ?? "",
+    time: time ?? "",
+    timeRun: timeRun ?? "",
     ...(imported && { imported: imported.offset ?? "", importedRun: imported.answer ?? "" }),
   }
 }

@@ -13,6 +13,8 @@ export interface Node {
   first: number
   last: number
   parent: number | undefined
+  /** When the message has reached the log, or its first run has started. */
+  time: string | undefined
   /** How its last run has ended. */
   outcome: Outcome | undefined
   /** The IDs of the messages that have become parts of this answer. */
@@ -42,7 +44,8 @@ export async function* nodesFrom(log: Log, leaf: number | undefined): AsyncGener
         ? [step.message.id, step.message.role]
         : [ends.at(-1)?.messageId ?? (step as { id: string }).id, "assistant" as const]
     const steered = ends.flatMap((end) => end.steered ?? [])
-    yield { id, role, steps: steps.reverse(), first, last: last!, parent: number, outcome: ends[0]?.outcome, steered }
+    const [{ time }, outcome] = [step as { time?: string }, ends[0]?.outcome]
+    yield { id, role, steps: steps.reverse(), first, last: last!, parent: number, time, outcome, steered }
     steps = []
     last = number
   }
@@ -119,18 +122,19 @@ function canonical(value: unknown): string {
 /** Moves the first `count` waiting messages to the current branch. */
 export async function takeWaiting(log: Log, count = Infinity): Promise<void> {
   const taken = log.state.waiting?.splice(0, count)
-  for (const message of await messagesOf(log, taken)) log.extend({ type: "message", message })
+  for (const { message, time } of await waitingEntries(log, taken)) log.extend({ type: "message", message, time })
   dropWaiting(log, [])
 }
 
-/** Returns waiting messages, except for those that a retention has removed. */
-export async function messagesOf(log: Log, waiting: { entry: number }[] = []): Promise<UIMessage[]> {
-  const messages = []
-  for (const { entry } of waiting) {
-    const stored = await log.expect(entry, "waiting").catch(ignore(GoneError))
-    if (stored) messages.push(stored.message)
-  }
-  return messages
+/** Returns the entries of waiting messages, except for those that a retention has removed. */
+export async function waitingEntries(log: Log, waiting: { entry: number }[] = []) {
+  const entries = []
+  for (const { entry } of waiting) entries.push(await log.expect(entry, "waiting").catch(ignore(GoneError)))
+  return entries.filter((entry) => !!entry)
+}
+
+export async function messagesOf(log: Log, waiting?: { entry: number }[]): Promise<UIMessage[]> {
+  return (await waitingEntries(log, waiting)).map(({ message }) => message)
 }
 
 export function dropWaiting({ state }: Log, ids: string[]): void {

@@ -8,7 +8,7 @@ import { pageOf } from "./history.ts"
 import type { Log, Outcome } from "./log.ts"
 import { settleEarlierTools } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion, place } from "./placement.ts"
-import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, takeWaiting } from "./tree.ts"
+import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, takeWaiting, waitingEntries } from "./tree.ts"
 
 /**
  * Why the log has not taken a request. For "late" and "stale", see `Placement`. "deleted": the chat was deleted after
@@ -93,7 +93,7 @@ export class Turn {
       if ((await lastNodes(log, recentMessages)).some(({ id }) => id === events.messageId && id !== this.continues))
         return
       if (isIdle) {
-        const placement = await place(log, this.request, true)
+        const placement = await place(log, this.request, this.#chat.options.context !== "store")
         if (placement === "late" || placement === "stale") return
         await this.#addStart(log)
         return addEnd(log, events, outcome)
@@ -149,8 +149,9 @@ export class Turn {
     if (this.#idleSince === undefined || performance.now() - this.#idleSince < earlier * precedenceMs) return "waiting"
     await takeWaiting(log, index)
     // A retention can have removed the entry of this question.
+    const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
     dropWaiting(log, [message.id])
-    log.extend({ type: "message", message })
+    log.extend({ type: "message", message, time: own?.time })
     await this.#readContext(log)
     return "running"
   }

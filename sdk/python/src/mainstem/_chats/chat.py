@@ -15,7 +15,7 @@ from ..errors import InvalidRequestError, MainstemError, NotFoundError, Unavaila
 from ..errors import PermissionError as DeniedError
 from .log import Log, expecting_format
 from .runs import RunStreams, is_removed, is_run_id
-from .summary import summary_of
+from .summary import keep_time, summary_of
 
 T = TypeVar("T")
 Overlap = Literal["replace", "wait", "steer"]
@@ -177,6 +177,8 @@ class Chat:
             connection, headers = self.mainstem._connection, {"Stream-TTL": str(ttl_seconds or "none")}
             with suppress(NotFoundError):
                 await connection.request(Request("PATCH", connection.path_of(self.log_name), headers))
+        if self.options.history:
+            await keep_time(log, self.mainstem, self.name)
         return await log.commit(ttl_seconds, await summary_of(log) if self.options.history else {})
 
 

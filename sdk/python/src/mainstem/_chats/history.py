@@ -17,6 +17,7 @@ from .tree import (
     move_head,
     nodes_from,
     other_leaves,
+    waiting_entries,
     waiting_messages,
 )
 
@@ -42,6 +43,8 @@ class History:
     """The ID of the running answer."""
     waiting: list[Json] = field(default_factory=list)
     """The messages that follow when the running answer has ended."""
+    times: dict[str, str] = field(default_factory=dict)
+    """The time of each message by its ID, as in RFC 3339. That of an answer is its start. Version 0.2.0 stored none."""
 
 
 @dataclass(frozen=True)
@@ -67,6 +70,7 @@ async def read_page(chat: Chat, cursor: str | None = None, limit: int = 25) -> t
             return page, None
         is_idle = await chat.runs.end(log)
         page, waiting = await page_of(log, log.head, limit), await waiting_messages(log)
+        page.times |= {one["message"]["id"]: one["time"] for one in await waiting_entries(log) if "time" in one}
         if is_idle:
             page.messages = settle_earlier_tools([*page.messages, *waiting])
         else:
@@ -91,6 +95,8 @@ async def page_of(log: Log, leaf: int | None, limit: int) -> History:
             page.outcomes[message["id"]] = outcome
         outcome = None
         page.messages.append(message)
+        if "time" in node.steps[0]:
+            page.times[message["id"]] = node.steps[0]["time"]
         turns += node.role == "user"
         if turns >= limit or len(page.messages) >= limit * _MESSAGES_PER_TURN_MAX:
             page.before = None if node.parent is None else str(node.parent)

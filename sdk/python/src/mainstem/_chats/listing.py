@@ -1,11 +1,9 @@
-"""The list of chats. The labels of each log have a copy of its title and state."""
+"""The list of chats. The labels of each log have a copy of its title, time and state."""
 
 import asyncio
-import re
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from dataclasses import dataclass
-from datetime import datetime, timezone
 from urllib.parse import unquote
 
 from .._client import Mainstem
@@ -14,7 +12,7 @@ from .._reader import StreamEntry
 from ..errors import InvalidRequestError
 from .chat import Chat, Options, logger
 from .log import DamagedError, Log
-from .summary import summary_of
+from .summary import summary_of, time_of, with_milliseconds
 
 
 @dataclass(frozen=True)
@@ -23,7 +21,7 @@ class ChatEntry:
     """The last segment of the name of the chat, without escapes."""
     title: str
     time: str
-    """The time of the last change, as in RFC 3339."""
+    """The time of the last message, as in RFC 3339."""
     state: str
     """One of "running", "needs-approval", "failed" and "idle"."""
 
@@ -31,7 +29,7 @@ class ChatEntry:
 @dataclass(frozen=True)
 class ChatList:
     chats: list[ChatEntry]
-    """The chat that has changed last is the first one."""
+    """The chat with the last message is the first one."""
     before: str | None
     """The argument `before` for the next page, or None if there is none."""
 
@@ -44,11 +42,10 @@ class Lister:
             raise InvalidRequestError('prefix is no folder. End it with a slash, as in "chats/".')
         if type(limit) is not int or limit < 1:
             raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
-        try:
-            time, _, id = (before or "").partition("~")
-            self._before = (seconds_of(time), id) if before else None
-        except ValueError:
-            raise InvalidRequestError("before is invalid. Pass a value that list has returned.") from None
+        time, _, self._before_id = (before or "").partition("~")
+        self._before_time = with_milliseconds(time)
+        if before and not (self._before_time and self._before_id):
+            raise InvalidRequestError("before is invalid. Pass a value that list has returned.")
         self._mainstem = mainstem
         self._options = options
         self._prefix = prefix
@@ -76,25 +73,26 @@ class Lister:
         for stream in streams:
             id, *rest = stream.name.split("/")[self._depth - 1 :]
             if rest == ["log"]:
-                time = stream.last_write_at or stream.created_at
-                logs.append(((seconds_of(time), id), time, stream))
+                logs.append((time_of(stream), unquote(id), stream))
             elif len(rest) == 2 and rest[0] == "answers" and not stream.closed:
-                open_runs.setdefault(id, set()).add(unquote(rest[1]))
-        logs = sorted((log for log in logs if not self._before or log[0] < self._before), key=lambda log: log[0])
+                open_runs.setdefault(unquote(id), set()).add(unquote(rest[1]))
+        # The first chat is last. Chats with the same time have the order of their IDs.
+        logs = sorted((log for log in logs if self._follows_cursor(*log[:2])), key=lambda log: log[1], reverse=True)
+        logs.sort(key=lambda log: log[0])
         chats: list[ChatEntry] = []
         before = None
         while logs and len(chats) < self._limit:
             batch = [logs.pop() for _ in range(min(len(logs), self._limit - len(chats)))]
-            summaries = await asyncio.gather(
-                *(self._summary(log, open_runs.get(key[1], set())) for key, _, log in batch)
-            )
-            for ((_, id), time, _), summary in zip(batch, summaries, strict=True):
+            summaries = await asyncio.gather(*(self._summary(log, open_runs.get(id, set())) for _, id, log in batch))
+            for (time, id, _), summary in zip(batch, summaries, strict=True):
                 before = f"{time}~{id}"
                 if summary.get("state"):
-                    chats.append(
-                        ChatEntry(unquote(id), summary.get("title", ""), _with_milliseconds(time), summary["state"])
-                    )
+                    chats.append(ChatEntry(id, summary.get("title", ""), time, summary["state"]))
         return ChatList(chats, before if logs else None)
+
+    def _follows_cursor(self, time: str, id: str) -> bool:
+        before = self._before_time
+        return not before or time < before or (time == before and id > self._before_id)
 
     # The labels do not show a dead writer, and older nodes have none.
     async def _summary(self, stream: StreamEntry, open_runs: set[str]) -> dict[str, str]:
@@ -116,16 +114,3 @@ class Lister:
                 logger.error("%s", error)
                 self._read[key] = {**labels, "state": "failed"}
         return self._read[key]
-
-
-# The nodes omit final zeros, and the JavaScript package does not.
-def _with_milliseconds(time: str) -> str:
-    moment = datetime.fromtimestamp(seconds_of(time), timezone.utc)
-    return moment.isoformat(timespec="milliseconds").replace("+00:00", "Z")
-
-
-def seconds_of(text: str) -> float:
-    """Returns a time of RFC 3339 as a number. Python 3.10 reads only three or six digits of a second."""
-    fraction = re.search(r"\.\d+", text)
-    whole = datetime.fromisoformat(re.sub(r"\.\d+", "", text).replace("Z", "+00:00"))
-    return whole.timestamp() + (float(fraction[0]) if fraction else 0)

@@ -4,6 +4,7 @@ import copy
 import uuid
 from collections.abc import Callable, Iterator
 from contextlib import aclosing, contextmanager, suppress
+from datetime import datetime, timezone
 from typing import Any
 
 from .._client import Mainstem
@@ -103,7 +104,14 @@ class Log:
         return {}
 
     def add(self, entry: Json) -> int:
-        """Adds an entry without its fields that are None, and returns its number."""
+        """Adds an entry without its fields that are None, and returns its number.
+
+        A message or a run without the field `time` happens now.
+        """
+        if entry["type"] in ("message", "waiting", "run") and "time" not in entry:
+            now = datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+            self.state.update(time=now, timeRun=(entry if entry["type"] == "run" else self.run).get("id"))
+            entry = {**entry, "time": now}
         entry = present(entry)
         data = encode(entry)
         if len(text := data.decode()) > _ENTRY_LENGTH_MAX:

@@ -1,6 +1,11 @@
-"""The title and the state of a chat."""
+"""The title, the time and the state of a chat."""
 
-from ..errors import InvalidRequestError, NotFoundError
+import re
+from contextlib import suppress
+
+from .._client import Mainstem
+from .._reader import StreamEntry
+from ..errors import InvalidRequestError, MainstemError, NotFoundError
 from .log import TITLE_BYTES_MAX, Log
 from .messages import build, tools_of
 from .tree import deleted_ids, last_nodes
@@ -9,7 +14,32 @@ from .tree import deleted_ids, last_nodes
 async def summary_of(log: Log) -> dict[str, str]:
     """Returns the labels of a log. An empty value removes its label."""
     title = (log.state.get("title") or {}).get("text", "")
-    return {"title": title, "run": log.run.get("id", ""), "state": await _state_of(log)}
+    times = {label: log.state.get(label) or "" for label in ("time", "timeRun")}
+    return {"title": title, "run": log.run.get("id", ""), "state": await _state_of(log), **times}
+
+
+async def keep_time(log: Log, mainstem: Mainstem, name: str) -> None:
+    """Gives a chat that version 0.2.0 has changed last the time that the list shows, before a write replaces it."""
+    if log.head is None or (log.state.get("time") and log.state.get("timeRun") == log.run.get("id")):
+        return
+    # A proxy can permit only the paths of streams. The application then has no list either.
+    with suppress(MainstemError):
+        async for stream in mainstem.list(f"{name}/", shallow=True):
+            if stream.name.endswith("/log"):
+                log.state.update(time=time_of(stream), timeRun=log.run.get("id"))
+
+
+def time_of(log: StreamEntry) -> str:
+    """Returns the time of the last message. Version 0.2.0 stores none, so its last write stands for it."""
+    labels = log.labels or {}
+    stored = with_milliseconds(labels.get("time", "")) if labels.get("timeRun") == labels.get("run") else None
+    return stored or with_milliseconds(log.last_write_at or log.created_at) or ""
+
+
+def with_milliseconds(time: str) -> str | None:
+    """Returns a time in UTC with three digits of a second, so that times sort as texts. It is None for another text."""
+    match = re.fullmatch(r"(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d+))?Z", time)
+    return f"{match[1]}.{(match[2] or '').ljust(3, '0')[:3]}Z" if match else None
 
 
 async def rename(log: Log, title: str) -> None:

@@ -119,16 +119,19 @@ async def _deletions(log: Log) -> list[tuple[int, list[str]]]:
     return entries
 
 
-async def waiting_messages(log: Log, count: int | None = None) -> list[Json]:
-    """Returns the first `count` waiting messages, or all. It omits those that a retention has removed."""
-    entries = [await log.find(one["entry"], "waiting") for one in log.waiting[:count]]
-    return [entry["message"] for entry in entries if entry]
+async def waiting_entries(log: Log, count: int | None = None) -> list[Json]:
+    """Returns the entries of the first `count` waiting messages, or all, unless a retention has removed them."""
+    return [entry for one in log.waiting[:count] if (entry := await log.find(one["entry"], "waiting"))]
+
+
+async def waiting_messages(log: Log) -> list[Json]:
+    return [entry["message"] for entry in await waiting_entries(log)]
 
 
 async def take_waiting(log: Log, count: int | None = None) -> None:
     """Moves the first `count` waiting messages, or all, to the current branch."""
-    for message in await waiting_messages(log, count):
-        log.extend({"type": "message", "message": message})
+    for entry in await waiting_entries(log, count):
+        log.extend({"type": "message", "message": entry["message"], "time": entry.get("time")})
     drop_waiting(log, [one["id"] for one in log.waiting[:count]])
 
 

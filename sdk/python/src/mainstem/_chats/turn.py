@@ -217,7 +217,7 @@ class Turn:
             recent = await last_nodes(log, RECENT_MESSAGES)
             if any(node.id == events.message_id != request.continues for node in recent):
                 return None
-            if is_idle and await place(log, request, trusts_page=True) == "placed":
+            if is_idle and await place(log, request, trusts_page=self.chat.options.context == "page") == "placed":
                 await self._add_start(log)
                 await add_end(log, events, outcome)
             elif not is_idle and request.is_question:
@@ -301,13 +301,14 @@ class Turn:
         await take_waiting(log, index)
         self._note_state(log)
         # A retention can have removed the entry of this question.
+        own = await log.find(log.waiting[0]["entry"], "waiting")
         drop_waiting(log, [message["id"]])
-        log.extend({"type": "message", "message": message})
+        log.extend({"type": "message", "message": message, "time": own.get("time")})
         await self._read_context(log)
         return "running"
 
     def _note_state(self, log: Log) -> None:
-        self._before = {field: log.state.get(field) for field in ("head", "branches", "title")}
+        self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time")}
 
     async def _read_context(self, log: Log) -> None:
         self.context = (await page_of(log, log.head, self.chat.options.context_turns)).messages

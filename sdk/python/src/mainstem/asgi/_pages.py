@@ -69,6 +69,7 @@ async def rename_chat(chat: Chat, scope: Scope, receive: Receive, send: Send) ->
 
 def _json_of(page: History) -> Json:
     fields = {"before": page.before, "answerId": page.answer_id, "waiting": page.waiting, "outcomes": page.outcomes}
+    fields["times"] = page.times
     return {"messages": page.messages, "isAnswering": bool(page.answer_id), **{k: v for k, v in fields.items() if v}}
 
 
