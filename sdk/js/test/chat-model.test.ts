@@ -113,6 +113,7 @@ async function step(world: World, n: number): Promise<string> {
   if (action === "outage") world.fault = undefined
   if (["ask", "pay", "look", "fail", "slow"].includes(action) && world.pick([true, false, false, false])) world.hold = deferred()
 
+  const known = new Set(page.messages.map(({ id }) => id))
   let isDone = false
   const acted = act(world, page, action, n).finally(() => (isDone = true))
   // An old question can be slow too, so each step stops what waits.
@@ -132,7 +133,12 @@ async function step(world: World, n: number): Promise<string> {
     // An old page can show an approval that another page has answered. Its question must not undo that.
     const isOpen = (message: UIMessage) => summary([message])[0] === "approval-requested"
     const latest = (message: UIMessage) => (isOpen(message) && world.answered.get(message.id)) || message
-    assert.deepEqual(settled(after), settled(page.messages.map(latest)))
+    const shown = page.messages.map(latest)
+    // A question hides nothing, so it follows the messages that its page lacks or has removed.
+    const added = shown.slice(shown.findIndex(({ id }) => !known.has(id)))
+    const want = question && action !== "edit" ? [...before, ...added] : shown
+    assert.deepEqual(settled(after), settled(want))
+    if (want.map(({ id }) => id).join() !== shown.map(({ id }) => id).join()) world.pages[index] = world.open(plain(after))
     if (question) world.questions.add(question)
   }
   if (page.error) world.pages[index] = world.open(plain(after))

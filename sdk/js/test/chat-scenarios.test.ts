@@ -30,6 +30,7 @@ interface Step {
   listed?: { title: string; state: string }
   history: string[]
   outcomes?: Record<string, string>
+  times?: Record<string, string | null>
   branches?: string[][]
   read?: Read
 }
@@ -136,9 +137,12 @@ class Stage {
     if (step.listed) {
       assert.deepEqual((await chats.list()).chats.map(({ title, state }) => ({ title, state })), [step.listed])
     }
-    const { messages, outcomes = {}, waiting = [], answerId } = await chats.history(id)
+    const { messages, outcomes = {}, waiting = [], answerId, times = {} } = await chats.history(id)
     assert.deepEqual(summary(messages), step.history)
     if (step.outcomes) assert.deepEqual(outcomes, step.outcomes)
+    for (const [id, time] of Object.entries(step.times ?? {})) {
+      assert.equal(Math.abs(Date.now() - Date.parse(times[id]!)) < timeout ? "now" : (times[id] ?? null), time)
+    }
     if (step.waiting) assert.deepEqual(summary(waiting), step.waiting)
     if (step.answering) assert.equal(answerId, this.#asked.get(step.answering)!.id)
     if (step.branches) {

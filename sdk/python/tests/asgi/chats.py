@@ -4,6 +4,7 @@ import asyncio
 import json
 import uuid
 from collections.abc import AsyncIterator
+from datetime import datetime, timezone
 from typing import Any
 
 from starlette.requests import Request
@@ -41,6 +42,11 @@ def summary(messages: list[dict[str, Any]]) -> list[str]:
         return f"({summary([part])[0]})" if part["type"] == "steering-message" else part.get("text", part.get("state"))
 
     return [" ".join(filter(None, map(text_of, one["parts"]))) for one in messages]
+
+
+def is_recent(time: str | None) -> bool:
+    age = time and datetime.now(timezone.utc) - datetime.fromisoformat(time.replace("Z", "+00:00"))
+    return time is not None and abs(age.total_seconds()) < 600
 
 
 def chunks_in(body: bytes) -> list[Any]:
@@ -150,6 +156,8 @@ class Application:
             assert summary(history.waiting) == step["waiting"]
         if "answering" in step:
             assert history.answer_id == self.named[step["answering"]].id
+        for id, want in step.get("times", {}).items():
+            assert ("now" if is_recent(history.times.get(id)) else history.times.get(id)) == want
         if "branches" in step:
             assert [await self.texts(branch=one.id) for one in await self.chats.branches(self.name)] == step["branches"]
 

@@ -10,7 +10,7 @@ export interface ListedChat {
   id: string
   /** The beginning of the first question, until the chat is renamed. It is empty if no question has a text. */
   title: string
-  /** The time of the last change, by the clocks of the nodes, in the format of `Date.toISOString`. */
+  /** The time of the last message, by the clock of its server, in the format of `Date.toISOString`. */
   time: string
   state: ChatState
 }
