@@ -58,7 +58,9 @@ class Dice(random.Random):
 
     def results(self, id: str) -> list[Any]:
         more = {}, {"preliminary": True}, {"providerExecuted": True}, {"toolMetadata": {"a": self.pick(1, 2)}}
-        outputs = [self.event("tool-output-available", toolCallId=id, output=i, **self.pick(*more)) for i in self.some()]
+        outputs = [
+            self.event("tool-output-available", toolCallId=id, output=i, **self.pick(*more)) for i in self.some()
+        ]
         return outputs + self.pick([], [], [self.event("tool-output-error", toolCallId=id, errorText="down")])
 
     def tool(self, id: str) -> list[Any]:

@@ -4,12 +4,13 @@
 //   run-streams.ts                           the stream of each run, which a stop closes
 //   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
 //   placement.ts, turn.ts                    what a request adds to the log
+//   page-input.ts                            what a page may add if the store has the context
 //   log.ts, tree.ts                          the format: entries and branches
 //   events.ts, kept-events.ts                the events that the end of a run keeps
 //   old-format.ts                            the chats of earlier releases
 //   history.ts, messages.ts, formats.ts      from entries to messages
 //   resume.ts, replay.ts, responses.ts       the responses for pages
-//   summary.ts, list.ts                      the title and the state of a chat, and the list of all chats
+//   summary.ts, list.ts                      the title, time and state of a chat, and the list of all chats
 //   transport.ts, follower.ts, backend.ts    the page that follows a chat
 //   chat-list.ts, polling.ts                 the page that follows the list
 import type { UIMessage } from "ai"

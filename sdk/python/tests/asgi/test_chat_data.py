@@ -53,7 +53,9 @@ async def test_times_follow_the_messages_and_outlast_other_changes_and_a_copy(cl
     copy = f"copy/{app.folder}"
     for log in await collect(client.list(app.folder)):
         entries = await collect(client.messages(log.name, live=False))
-        await client.append_all(f"copy/{log.name}", entries, create=True, headers={"Stream-Labels": urlencode(log.labels)})
+        await client.append_all(
+            f"copy/{log.name}", entries, create=True, headers={"Stream-Labels": urlencode(log.labels)}
+        )
     assert (await rows(app, copy), (await app.chats.history(f"{copy}z")).times) == (before, times)
 
 

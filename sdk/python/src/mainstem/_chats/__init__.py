@@ -4,8 +4,10 @@ log, tree, runs            the format: entries, branches, and the streams of run
 chat                       the streams of one chat, the atomic change of its log, and the stop
 run, recording             the states of a run from its request to its end, and its events
 placement, turn            what a request adds to the log
+page_input                 what a page may add if the store has the context
+kept_events                the events that the end of a run keeps
 history, messages          from entries to messages
 formats                    from the events of other formats to those of the AI SDK
 joining                    the events for a page that joins a run
-summary, listing           the title and the state of a chat, and the list of chats
+summary, listing           the title, time and state of a chat, and the list of chats
 """

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from .._messages import encode
-from .log import Json, present
 from .formats import type_of
+from .log import Json, present
 
 
 def chunks_of_message(message: Json) -> list[Json]:

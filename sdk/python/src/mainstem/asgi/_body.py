@@ -6,10 +6,9 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from .. import _connection
-from .._chats.formats import data_of, json_or_text
+from .._chats.formats import data_of, json_or_text, type_of
 from .._chats.log import Json
 from .._chats.run import Run
-from .._chats.formats import type_of
 from .._chats.runs import COMPLETE, Format, control_of, response_record
 from .._messages import encode
 from ..errors import InvalidRequestError, MainstemError

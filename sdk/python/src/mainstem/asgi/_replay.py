@@ -6,9 +6,9 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, Literal, TypeVar
 
+from .._chats.formats import type_of
 from .._chats.joining import without_calls
 from .._chats.log import Json
-from .._chats.formats import type_of
 from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome
 from .._client import Mainstem
 from .._connection import NO_RULES

@@ -7,10 +7,10 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 
 from .._chats.chat import announced_runs
+from .._chats.formats import type_of
 from .._chats.history import before_run
 from .._chats.joining import chunks_of_message
 from .._chats.log import Json, Log
-from .._chats.formats import type_of
 from .._chats.runs import ABORT, WILL, is_removed, stated_outcome
 from ..errors import MainstemError
 from . import _events, _released, _replay
