@@ -355,7 +355,7 @@ const lateResponse = once(late, "response")
 await new Promise((resolve) => late.write(body[0], resolve))
 await fetch(`${first}/api/account`, { method: "DELETE", headers })
 late.end(body.slice(1))
-assert.deepEqual([(await lateResponse)[0].resume().statusCode, await names(admin, `users/${eve.user}/`)], [401, []])
+assert.deepEqual([(await lateResponse)[0].resume().statusCode, await names(admin, `users/${eve.user}/`)], [409, []])
 await admin.append(evesSession, { user: eve.user, name: eve.name }, { create: true }) // as a late sign-in does
 await cookieOf("Eve", "password of another Eve")
 assert.equal((await fetch(`${first}/api/account`, { method: "DELETE", headers })).status, 401)

@@ -57,18 +57,10 @@ export function signOut(mainstem: Mainstem, cookie: string): Promise<void> {
 }
 
 export async function deleteAccount(mainstem: Mainstem, { user, name }: Account): Promise<void> {
-  // The chats go first, so the user can repeat the request after a failure. This also ends the running answers.
-  await mainstem.deletePrefix(folderOf(user), { erase: true })
+  // The chats go first, so the user can repeat the request after a failure. This also ends the running answers. A slow
+  // request can pass the login before the deletion and write after it, so the folder stays blocked for an hour.
+  await mainstem.deletePrefix(folderOf(user), { erase: true, blockSeconds: 3600 })
   await mainstem.deletePrefix(accountOf(keyOf(name)), { erase: true })
-  // Another tab can have asked a question before its session ended.
-  await mainstem.deletePrefix(folderOf(user), { erase: true })
-}
-
-/** Call this after a write that creates streams. A slow request can pass the login before a deletion, and write after it. */
-export async function eraseIfDeleted(mainstem: Mainstem, account: Account): Promise<boolean> {
-  if (await exists(mainstem, account)) return false
-  await mainstem.deletePrefix(folderOf(account.user), { erase: true })
-  return true
 }
 
 async function exists(mainstem: Mainstem, { user, name }: Account): Promise<boolean> {

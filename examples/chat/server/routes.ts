@@ -9,7 +9,7 @@ import { csrf } from "hono/csrf"
 import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
 import type { Session } from "../session.ts"
-import { type Account, deleteAccount, eraseIfDeleted, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
+import { type Account, deleteAccount, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
 import { chatsOf, generateWith } from "./chats.ts"
 
 interface Options {
@@ -53,10 +53,7 @@ export function createApp({ mainstem, impatient, model, modelName }: Options) {
   app.post("/api/chat", async (c) => {
     // `answer` checks the body.
     const body = await c.req.json<(ChatRequest & { overlap?: Overlap }) | null>().catch(() => null)
-    const response = await chats(c).answer(body!, generateWith(model), { overlap: body?.overlap })
-    if (!(await eraseIfDeleted(mainstem, c.var.account))) return response
-    await response.body?.cancel()
-    return c.text("Sign in first.", 401)
+    return chats(c).answer(body!, generateWith(model), { overlap: body?.overlap })
   })
   app.on(["GET", "PATCH", "DELETE"], "/api/chat", (c) => chats(c).serveList(c.req.raw))
   app.on(["GET", "DELETE"], "/api/chat/:id/stream", (c) => chats(c).serve(c.req.param("id"), c.req.raw))
