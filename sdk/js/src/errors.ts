@@ -113,7 +113,12 @@ export function ignore(Type: typeof MainstemError): (error: unknown) => undefine
   }
 }
 
+/** Reports whether the deletion of a folder has refused a new stream. */
+export function isBlocked(error: unknown): boolean {
+  return error instanceof ConflictError && error.reason === "FOLDER_BLOCKED"
+}
+
 /** A handler for `catch` of a creation that may find another stream with its name. A blocked folder stays an error. */
 export function ignoreExisting(error: unknown): undefined {
-  if (!(error instanceof ConflictError) || error.reason === "FOLDER_BLOCKED") throw error
+  if (!(error instanceof ConflictError) || isBlocked(error)) throw error
 }

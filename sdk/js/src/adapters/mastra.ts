@@ -9,7 +9,7 @@ import {
   type SubscribeOptions,
 } from "@mastra/core/events"
 import { fromBase64, toBase64 } from "../base64.ts"
-import { ClosedError, ConflictError, ignore, InvalidRequestError, NotFoundError } from "../errors.ts"
+import { ClosedError, ignore, ignoreExisting, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { path } from "../names.ts"
 import { Json } from "../producer.ts"
@@ -363,7 +363,7 @@ export class MainstemPubSub extends PubSub {
   // A subscriber can precede the first event, so it creates the stream.
   async *#read(name: string, from: Position, signal: AbortSignal): AsyncGenerator<Batch<Stored>> {
     const exists = await this.#mainstem.info(name)
-    if (!exists && !signal.aborted) await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignore(ConflictError))
+    if (!exists && !signal.aborted) await this.#mainstem.create(name, ttlOf(this.#options)).catch(ignoreExisting)
     yield* this.#mainstem.read<Stored>(name, { from: exists ? from : "start", signal })
   }
 

@@ -1,4 +1,13 @@
-import { ConflictError, ignore, InvalidRequestError, MainstemError, NotFoundError, PermissionError, UnavailableError } from "../errors.ts"
+import {
+  ignore,
+  ignoreExisting,
+  InvalidRequestError,
+  isBlocked,
+  MainstemError,
+  NotFoundError,
+  PermissionError,
+  UnavailableError,
+} from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
 import type { Reader } from "../reader.ts"
 import { sleep } from "../streams.ts"
@@ -61,15 +70,19 @@ export async function elect<T>(
   first: T,
   options: CreateOptions & LeaseOptions,
 ): Promise<Writer<T> | undefined> {
-  const writer = await mainstem.writer<T>(name, options).catch(ignore(ConflictError))
+  const writer = await mainstem.writer<T>(name, options).catch(ignoreExisting)
   return (await writer?.claim(first)) ? writer : undefined
 }
 
 /** Closes a stream. An answer can start before its stream exists, so a missing stream is created and closed. */
 export async function stopOrPrevent(mainstem: Mainstem, name: string, options: CreateOptions, last?: unknown) {
   if ((await mainstem.stop(name, last).catch(ignore(NotFoundError))) !== undefined) return
-  await mainstem.create(name, options).catch(ignore(ConflictError))
-  await mainstem.stop(name, last)
+  try {
+    await mainstem.create(name, options).catch(ignoreExisting)
+    await mainstem.stop(name, last)
+  } catch (error) {
+    if (!isBlocked(error)) throw error // No answer can start in a blocked folder.
+  }
 }
 
 /**
@@ -88,11 +101,6 @@ export async function recheck<T>(check: () => Promise<T | undefined>, isExpected
 export function lacksRoom(error: unknown): boolean {
   const status = (error as MainstemError | undefined)?.status
   return status === 413 || status === 507
-}
-
-/** Reports whether the deletion of a folder has refused a new stream. */
-export function isBlocked(error: unknown): boolean {
-  return error instanceof ConflictError && error.reason === "FOLDER_BLOCKED"
 }
 
 /** A handler for `catch` after a write that its caller does not need. The token can be one that only reads. */

@@ -1,10 +1,9 @@
 // The log of a chat. docs/chat-format.md is its specification.
 import type { UIMessage } from "ai"
-import { ConflictError, errorOf, GoneError, ignore, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"
+import { ConflictError, errorOf, GoneError, ignore, isBlocked, MainstemError, NotFoundError, UnavailableError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { infoOf, noRules, type Page } from "../../reader.ts"
-import { isBlocked } from "../shared.ts"
 
 export type Outcome = "finished" | "stopped" | "failed" | "lost"
 

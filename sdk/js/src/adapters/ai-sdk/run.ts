@@ -1,7 +1,7 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
 // gets its end. A stop closes the stream of the run (run-streams.ts). The writer notices this, and aborts the model.
 import { convertToModelMessages, type UIMessage, type UIMessageChunk, type UserModelMessage } from "ai"
-import { ConflictError, InvalidRequestError, UnavailableError, WrongUrlError } from "../../errors.ts"
+import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, within } from "../../streams.ts"
@@ -9,7 +9,7 @@ import { beatMs, patienceMs, silenceMs } from "../../times.ts"
 import { type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
 import { orderMs } from "../recording.ts"
-import { inBackground, isBlocked, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
+import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { abortChunk, Events, will } from "./events.ts"
 import type { Outcome } from "./log.ts"
