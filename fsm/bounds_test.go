@@ -53,8 +53,9 @@ const (
 
 func streamBounds() map[string]bound {
 	const appendKeys, copyKeys = stateKeys + updateKeys, 64 * 2 * stateKeys
+	const createKeys = stateKeys + appendKeys + blockKeys
 	return map[string]bound{
-		"stream.Create": {reads: 2*stateKeys + updateKeys + blockKeys, writes: stateKeys + appendKeys, records: 4, copied: 4 << 10, random: func(w *largeState) any {
+		"stream.Create": {reads: createKeys, writes: stateKeys + appendKeys, records: 4, copied: 4 << 10, random: func(w *largeState) any {
 			return []stream.Create{
 				create(w.newName()+stream.Name(strings.Repeat("%2F", 70*w.IntN(2))), "x"), forkOf(w.newName(), w.anyName(), nil, 0),
 				forkOf(w.newName(), "wide", &stream.Offset{}, 1<<w.IntN(18)), forkOf(w.newName(), "wide", &stream.Offset{}, 100_000),

@@ -32,7 +32,8 @@ func TestADeletionBlocksItsFolder(t *testing.T) {
 			t.Fatalf("a dry run returns %s", r.text())
 		}
 		do(s, "PUT", base+"u/%C3%A9/a", "").want(t, 201)
-		wantStatusWith(t, do(s, "DELETE", "/v1/streams?prefix=u/%25c3%25a9/&block=60&erase=true", ""), 200, `"deleted":1,`, until, "erase_id")
+		deleted := do(s, "DELETE", "/v1/streams?prefix=u/%25c3%25a9/&block=60&erase=true", "")
+		wantStatusWith(t, deleted, 200, `"deleted":1,`, until, "erase_id")
 		for _, r := range []*response{
 			do(s, "PUT", base+"u/%c3%a9/a", ""), do(s, "POST", base+"u/%C3%A9/b/c", "x", "Content-Type", "text/plain"),
 			do(s, "PUT", base+"u/%C3%A9/fork", "", "Stream-Forked-From", base+"source"),
