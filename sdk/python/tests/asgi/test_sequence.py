@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import time
+from asyncio.subprocess import DEVNULL
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
@@ -15,8 +16,10 @@ from workers import eventually
 
 from mainstem import AuthenticationError, Chats, ConflictError, Mainstem, MainstemError, UnavailableError
 from mainstem._chats import chat, run
+from mainstem._connection import Request
 from mainstem.asgi import _answer
 
+from cluster import PROGRAM, free_address
 from support import Connect, Proxy
 
 RESUME, HISTORY = "GET /chat/c/stream", "GET /chat/c/stream?after="
@@ -189,6 +192,13 @@ async def test_blocked_folder_refuses_a_question(client: Mainstem, options: dict
         assert raised.value.reason == "FOLDER_BLOCKED"
 
 
+async def test_blocked_folder_ends_a_slow_route(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 0)
+    app = Application(client)
+    await client.delete_prefix(app.folder, block_seconds=600)
+    assert (await app.ask(["q"], lambda _, receive, __: receive())).status == 409
+
+
 async def test_block_stops_an_unlogged_run(
     proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -218,6 +228,29 @@ async def test_reads_write_nothing(proxy: Proxy, connect: Connect, client: Mains
     for line in HISTORY, "GET /chat", *[RESUME] * (state != "running"):
         assert (await Call(worker, line)).status == 200
     assert {request.method for request in proxy.requests} == {"GET"}
+
+
+async def test_reads_add_no_entries_to_the_raft_log() -> None:
+    """The node is its own, because the leases of other tests add entries."""
+    address = free_address()
+    node = await asyncio.create_subprocess_exec(PROGRAM, "dev", "--addr", address, stdout=DEVNULL, stderr=DEVNULL)
+    try:
+        async with Mainstem(f"http://{address}", retry_seconds=120) as client:
+
+            async def entries() -> int:
+                return (await client._connection.request(Request("GET", "/v1/cluster/status"))).json()["commit_index"]
+
+            app = Application(client)
+            await app.ask(["q"], [*say("a"), FINISH])
+            before = await entries()
+            for _ in range(20):
+                assert await app.texts() == ["q", "a"] and (await app.chats.list(app.folder)).chats
+                assert [(await Call(app.worker(), line)).status for line in (HISTORY, RESUME)] == [200, 200]
+            # The node itself adds a few, for example to renew the TTL of the answer once.
+            assert await entries() - before < 10
+    finally:
+        node.terminate()
+        await node.wait()
 
 
 @pytest.mark.parametrize("can_write", [True, False])

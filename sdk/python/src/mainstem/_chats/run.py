@@ -251,6 +251,8 @@ class Run:
                 return None
         if await self._let_earlier_runs_write():
             log = None
+        if self.refusal:
+            return None
         entrance = await turn.enter(log)
         while entrance == "waiting":
             self._move(State.WAITING)

@@ -279,8 +279,6 @@ class Answer:
                 format = _events.format_of(headers)
                 turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
                 await self.run.enter()
-            if self.run.refusal == "blocked":
-                self._response = _Response.DROPPED
             if self._response is _Response.AWAITED:
                 await self._stream(start, headers)
         # The framework needs a moment for the disconnect, which keeps it from starting the model.
@@ -331,6 +329,8 @@ class Answer:
     # The handler gets its disconnect, and the client the event for a stop.
     def _on_stop(self) -> None:
         self._release("stale" if self.run.refusal == "stale" else "stopped")
+        if self.run.refusal == "blocked" and self._response is _Response.AWAITED:
+            self._response = _Response.DROPPED
         # A reload must not get the earlier answer of the chat.
         if self._is_named and self.run.outcome:
             self.run.announce()
