@@ -171,8 +171,8 @@ func (u *user) prepareGreed(t *testing.T, kinds map[string]userRequest) {
 }
 
 // repeat sends requests without a pause until ctx ends. Each fourth connection abandons its requests early.
-// It returns the number of responses with the usual status.
-func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, connection int) (served int64) {
+// It calls served for each response with the usual status.
+func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, connection int, served func()) {
 	t.Helper()
 	for ctx.Err() == nil {
 		limit := patience
@@ -186,12 +186,11 @@ func (u *user) repeat(ctx context.Context, t *testing.T, kinds []userRequest, co
 				t.Errorf("%s %s: %s", r.method, r.target, res.Status)
 			}
 			if res.StatusCode == r.status || res.StatusCode == http.StatusOK { // A repeated PUT gets 200.
-				served++
+				served()
 			}
 			_, _ = io.Copy(io.Discard, res.Body)
 			res.Body.Close()
 		}
 		cancel()
 	}
-	return served
 }

@@ -172,17 +172,23 @@ func actGreedily(t *testing.T, phase string) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var greed sync.WaitGroup
-	var served atomic.Int64
+	served, markServed := context.WithCancel(ctx)
+	defer markServed()
 	for i := range greedyConnections {
-		greed.Go(func() { served.Add(bob.repeat(ctx, t, kinds, i)) })
+		greed.Go(func() { bob.repeat(ctx, t, kinds, i, markServed) })
 	}
 	fmt.Println("started")
 	_, _ = io.Copy(io.Discard, os.Stdin) // Each end of the input ends the phase.
+	if harness.Soak() {
+		// A request with two scans waits twice behind the other requests of its user, which can outlast the phase.
+		select {
+		case <-served.Done():
+		case <-time.After(patience):
+			t.Error("the node has refused all requests, so they have tested nothing")
+		}
+	}
 	cancel()
 	greed.Wait()
-	if harness.Soak() && served.Load() == 0 {
-		t.Error("the node has refused all requests, so they have tested nothing")
-	}
 }
 
 // work appends, reads, lists and reads live for some time, all at once. It returns a report for each kind.
