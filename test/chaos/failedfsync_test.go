@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +14,10 @@ import (
 	"mainstem/test/harness"
 )
 
-const exitWithin = 30 * time.Second
+const (
+	failureWithin = 5 * time.Minute
+	exitWithin    = 30 * time.Second // after the failure
+)
 
 // failedCallMax limits which call of a thread fails. The node calls fdatasync for each write to the
 // Raft log, and fsync only for new segments, directories and snapshots.
@@ -56,8 +60,15 @@ func (r *powerRig) failFsync(c *clients, call string) {
 		s.t.Fatal(err)
 	}
 	defer tracer.Kill() // It usually exits with the node.
+	// strace counts the calls of each thread, so a slow node needs long to reach the failing one.
+	var calls []byte
+	harness.Eventually(s.t, failureWithin, "the failed "+call, func() error {
+		if calls, _ = os.ReadFile(trace); !bytes.Contains(calls, []byte("INJECTED")) {
+			return fmt.Errorf("no thread of %s has made %d calls", n.ID, when)
+		}
+		return nil
+	})
 	code := n.Exit(exitWithin)
-	calls, _ := os.ReadFile(trace) // for the name of the fault
 	where := "a directory"
 	if found := failedIn.FindSubmatch(calls); found != nil {
 		where = string(found[1])
