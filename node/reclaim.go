@@ -76,19 +76,22 @@ type backlog struct {
 	sinceLast     uint64 // the same since the last round of any kind
 	canDropLog    bool   // The last round has kept the log for a member, which is back.
 	disk          diskspace.Level
-	rested        time.Duration // since the last round
+	rested        time.Duration // since the last round, or the start of the node
+	isFirst       bool          // The node has had no round since its start.
 	isIdle        bool
 }
 
 func (b backlog) nextRound() roundKind {
 	isLarge := b.sinceLast >= removedBytesLarge
 	isTimely := isLarge || b.isIdle || b.disk == diskspace.Low || b.rested >= smallRoundSpacing
-	isFullDue := b.rested >= roundSpacing &&
+	// The cluster rejects appends for a member that returns with a full disk.
+	isRested := b.rested >= roundSpacing || b.isFirst && b.disk == diskspace.Full
+	isFullDue := isRested &&
 		(b.sinceFull > 0 && b.disk == diskspace.Full || b.sinceFull >= max(removedBytesMin, b.stored/removedShare) && isTimely)
 	switch {
 	case b.hasErase && !b.isEraseEarly && (!b.isEraseCostly || isFullDue): // Both kinds rewrite the same tables.
 		return eraseRound
-	case b.rested < roundSpacing, b.hasErase && !b.isEraseCostly:
+	case !isRested, b.hasErase && !b.isEraseCostly:
 		return noRound
 	case isFullDue:
 		return fullRound
@@ -136,8 +139,9 @@ type reclaimer struct {
 
 // reclaim runs rounds until ctx ends.
 func (n *Node) reclaim(ctx context.Context) {
+	now := time.Now()
 	r := &reclaimer{Node: n, tables: n.Engine.Reclaimer(), erases: rate.NewLimiter(rate.Every(eraseSpacing), eraseBurst),
-		startedAt: time.Now(), endedAt: time.Now(), turn: turn{grace: n.cfg.EraseGrace}}
+		startedAt: now, endedAt: now, turn: turn{grace: n.cfg.EraseGrace}}
 	r.notices.Interval = time.Minute
 	r.saved = r.tables.InheritedOwed()
 	r.inherited, r.keptLog = r.saved.SinceFull, r.saved.HasLog
@@ -213,7 +217,7 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 		purge = purges[len(purges)-1].ID
 	}
 	tables, g, rested := r.tables.Backlog(), r.Engine.Globals(), time.Since(r.endedAt)
-	if !r.isEstimated && rested >= roundSpacing { // Earlier versions and received snapshots have no storage.Owed.
+	if !r.isEstimated && time.Since(r.startedAt) >= roundSpacing { // Earlier versions and received snapshots have no storage.Owed.
 		estimate := r.tables.EstimateRemoved()
 		r.inherited, r.isEstimated = r.inherited+estimate-min(estimate, r.countRemoved()), true
 	}
@@ -227,6 +231,7 @@ func (r *reclaimer) measure(ctx context.Context) (_ backlog, purge uint64, _ err
 		stored: stored, sinceFull: removed - r.removedAtFull, sinceLast: removed - r.removedAtLast,
 		canDropLog: r.keptLog && (r.appendsNeedLog() || !slices.ContainsFunc(r.members(ctx), claim.isHeldBy)),
 		disk:       r.diskLevel(), rested: rested, isIdle: time.Since(r.changedAt) >= idleTime,
+		isFirst: r.endedAt.Equal(r.startedAt),
 	}, purge, errors.Join(purgesErr, err)
 }
 

@@ -32,6 +32,9 @@ func TestTheBacklogSelectsTheRound(t *testing.T) {
 		"large directly after a round":   {removed(200*mib, 0, time.Second, true), noRound},
 		"large in a much larger store":   {removed(200*mib, 1<<40, roundSpacing, false), largeRound},
 		"full disk":                      {backlog{sinceFull: 1, stored: 1 << 40, disk: diskspace.Full, rested: roundSpacing}, fullRound},
+		"full disk after a round":        {backlog{sinceFull: 1, stored: 1 << 40, disk: diskspace.Full}, noRound},
+		"full disk at the start":         {backlog{sinceFull: 1, stored: 1 << 40, disk: diskspace.Full, isFirst: true}, fullRound},
+		"room at the start":              {backlog{sinceFull: 200 * mib, sinceLast: 200 * mib, isFirst: true}, noRound},
 		"full disk without a removal":    {backlog{disk: diskspace.Full, rested: time.Hour}, noRound},
 		"a member is back after a round": {backlog{canDropLog: true, rested: roundSpacing}, largeRound},
 	} {
