@@ -33,7 +33,7 @@ func (s *Storage) openInventory() (err error) {
 }
 
 // checkDatabase returns an error if the database has entries that are neither in the log nor in a snapshot. The node would
-// skip the new entries with their indexes. This finds an older log also without an inventory.
+// skip the new entries with their indexes. Without an inventory, an older log that ends before the snapshot remains unnoticed.
 func (s *Storage) checkDatabase() error {
 	applied := s.Engine.Globals().Applied
 	last, err := s.Stores.Log.LastIndex()

@@ -52,7 +52,8 @@ func (had content) lossesIn(dir datadir.Dir, has content, first uint64) (losses 
 	case has.Log.Log == 0 && (had.Log.Log != 0 || has.Writes > 0): // All releases create the log before they write a term.
 		lost(dir.Log(), "the Raft log or its file log.json is missing; this folder is not for log messages, it holds acknowledged data")
 	case had.Log.Log != 0 && has.Log.Log != had.Log.Log:
-		lost(dir.Log(), "it is not the Raft log that this node has written")
+		lost(dir.Log(), "it is not the Raft log that this node has written; if release 0.2.0 or an earlier one has filled this "+
+			"directory again after a rollback, delete the file %s", dir.Inventory())
 	case has.Log.Before(had.Log):
 		lost(dir.Log(), "it is an older copy, or its last segment %s is missing or damaged: it ends at entry %d, but the node has "+
 			"acknowledged entry %d", raftlog.LastSegment(dir.Log()), has.Log.Last, had.Log.Last)

@@ -6,7 +6,8 @@
 //
 // A store reports each write after its fsync, and before it is acknowledged. The file is overwritten in place and
 // synced only by Close, so it is exact after a stop or a kill, and can be some seconds old after a power cut. It is never
-// ahead of a store. Its own loss or damage is thus harmless, and a version that does not know it can run in between.
+// ahead of a store. Its own loss or damage is thus harmless, and a version that does not know it can run in between,
+// unless that version gets an empty directory with the old inventory.
 //
 //	file.go     writes the file
 //	compare.go  compares the stores with it
