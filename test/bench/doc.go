@@ -11,6 +11,8 @@
 //	compare_test.go     make bench-compare
 //	tier_test.go        make bench-tier
 //
+// sdk/js/test/turns.bench.ts adds the section on the turn of a chat; rival/recipe has its rival.
+//
 // To print only some rows: make bench ROWS="answers|expiry" ROUNDS=7. A pattern has _ in place of a space.
 // SERVERS="one_node|Redis" selects their servers in the same way.
 // To try a change in a minute or two: make bench FLAGS="-short -out /tmp/benchmarks.md".

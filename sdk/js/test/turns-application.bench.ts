@@ -1,0 +1,152 @@
+// The application that turns.bench.ts measures. Its arguments are "mainstem" or "recipe", and one of the loads below.
+// It prints a line when the measured part begins, and then a line with its Figures.
+import assert from "node:assert/strict"
+import { setTimeout as sleep } from "node:timers/promises"
+import { convertToModelMessages, streamText, type UIMessage } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
+import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
+import { readableOf, valuesOf } from "../src/streams.ts"
+import { aborted, range, unique } from "./support.ts"
+
+export type Load = "one reader" | "two readers" | "stops"
+
+/** The times are in milliseconds. */
+export interface Figures {
+  turns: number
+  cpuMs: number
+  delays: Record<"firstToken" | "secondReader" | "stopWhileWriting" | "stopWhileSilent", number[]>
+}
+
+interface Backend {
+  history: (chat: string) => Promise<UIMessage[]>
+  ask: (chat: string, messages: UIMessage[]) => Promise<Response>
+  resume: (chat: string) => Promise<Response>
+}
+
+/** What the model does for a question, and what it has done. */
+interface Script {
+  /** The model is silent after this number of tokens, until it is stopped. */
+  silentAfter?: number
+  sentAt: number[]
+  signal?: AbortSignal | undefined
+}
+
+const [chatCount, turnCount, tokenCount, tokenMs, thinkMs] = [20, 3, 100, 50, 200]
+const [target, load] = process.argv.slice(2) as ["mainstem" | "recipe", Load]
+const scripts = new Map<string, Script>()
+const newDelays = (): Figures["delays"] => ({
+  firstToken: [],
+  secondReader: [],
+  stopWhileWriting: [],
+  stopWhileSilent: [],
+})
+let delays = newDelays()
+
+async function* partsOf(script: Script) {
+  await sleep(thinkMs)
+  yield { type: "text-start", id: "text" }
+  for (let i = 0; i < tokenCount; i++) {
+    if (i === script.silentAfter) await aborted(script.signal!)
+    script.sentAt.push(performance.now())
+    yield { type: "text-delta", id: "text", delta: `<${i}> ` }
+    await sleep(tokenMs)
+  }
+  yield { type: "text-end", id: "text" }
+  yield { type: "finish", finishReason: { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } }
+}
+
+async function generate(abortSignal: AbortSignal | undefined, messages: UIMessage[]) {
+  const script = scripts.get(messages.at(-1)!.id)!
+  script.signal = abortSignal
+  const doStream = () => Promise.resolve({ stream: readableOf(() => partsOf(script)) as ReadableStream<never> })
+  const model = new MockLanguageModelV3({ doStream })
+  return streamText({ model, messages: await convertToModelMessages(messages), abortSignal })
+}
+
+const newServer = () => createChats(new Mainstem({ url: process.env.STREAMS_URL! }), { history: true })
+
+async function openBackend(): Promise<Backend> {
+  if (target === "recipe") {
+    const path = "../../../test/bench/rival/recipe/chats.mjs"
+    return ((await import(path)) as { open: (model: typeof generate) => Promise<Backend> }).open(generate)
+  }
+  const chats = newServer()
+  return {
+    history: async (chat) => (await chats.history(chat)).messages,
+    ask: (id, messages) => chats.answer({ id, messages }, generate),
+    resume: (chat) => chats.serve(chat, new Request("http://application.test/stream")),
+  }
+}
+
+const backend = await openBackend()
+
+function questionFor(script: Script): UIMessage {
+  const id = unique()
+  scripts.set(id, script)
+  return { id, role: "user", parts: [{ type: "text", text: "What happened next?" }] }
+}
+
+/** Returns the time at which each token has arrived. */
+async function receive(response: Response): Promise<number[]> {
+  const [decoder, arrivals] = [new TextDecoder(), [] as number[]]
+  for await (const bytes of valuesOf(response.body!)) {
+    for (const [, index] of decoder.decode(bytes).matchAll(/<(\d+)>/g)) {
+      assert.equal(Number(index), arrivals.length, "a token is missing or doubled")
+      arrivals.push(performance.now())
+    }
+  }
+  return arrivals
+}
+
+// Only the tokens that the model sends after the reader has come show its delay.
+async function follow(chat: string, { sentAt }: Script): Promise<void> {
+  await sleep(1000)
+  const response = await backend.resume(chat)
+  const earlier = sentAt.length
+  const arrivals = await receive(response)
+  assert.equal(arrivals.length, tokenCount)
+  delays.secondReader.push(...arrivals.map((time, i) => time - sentAt[i]!).slice(earlier))
+}
+
+async function converse(turns: number): Promise<void> {
+  const chat = unique()
+  for (let turn = 0; turn < turns; turn++) {
+    const history = await backend.history(chat)
+    assert.equal(history.length, 2 * turn)
+    const script = { sentAt: [] }
+    const askedAt = performance.now()
+    const response = await backend.ask(chat, [...history, questionFor(script)])
+    const [arrivals] = await Promise.all([receive(response), load === "two readers" && follow(chat, script)])
+    assert.equal(arrivals.length, tokenCount)
+    delays.firstToken.push(arrivals[0]! - askedAt - thinkMs)
+    await sleep(300)
+  }
+}
+
+// The other server has its own client, so its stop must pass the node.
+async function stopFrom(other: ReturnType<typeof newServer>, isSilent: boolean): Promise<void> {
+  const [chat, script] = [unique(), { sentAt: [], ...(isSilent && { silentAfter: 15 }) } as Script]
+  const received = receive(await backend.ask(chat, [questionFor(script)]))
+  await sleep(1000 + 1000 * Math.random())
+  const stoppedAt = performance.now()
+  const stopped = other.stop(chat)
+  await aborted(script.signal!)
+  delays[isSilent ? "stopWhileSilent" : "stopWhileWriting"].push(performance.now() - stoppedAt)
+  await Promise.all([stopped, received])
+}
+
+/** The chats begin within a second. */
+function inAllChats(work: (index: number) => Promise<void>): Promise<unknown> {
+  return Promise.all(range(0, chatCount).map((i) => sleep((1000 * i) / chatCount + 50 * Math.random()).then(() => work(i))))
+}
+
+const other = newServer()
+const round = (turns: number) => inAllChats((i) => (load === "stops" ? stopFrom(other, i % 2 === 0) : converse(turns)))
+await round(1) // The compiler and the connections become warm.
+delays = newDelays()
+console.log("measuring")
+const before = process.cpuUsage()
+await round(turnCount)
+const { user, system } = process.cpuUsage(before)
+const figures: Figures = { turns: chatCount * turnCount, cpuMs: (user + system) / 1000, delays }
+process.stdout.write(`${JSON.stringify(figures)}\n`, () => process.exit())
