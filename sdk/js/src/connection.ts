@@ -56,6 +56,9 @@ export interface RequestOptions extends RequestInit {
   keepsToken?: boolean
 }
 
+// Without a reason, the abort at the end of each request would create an error with a stack trace.
+const finished = new Error("The request has ended.")
+
 /**
  * Sends requests. `Failover` chooses their node, `Credentials` their token, and retries.ts decides about repetitions.
  *
@@ -196,7 +199,7 @@ export class Connection {
           watch()
         }
       } finally {
-        attempt.abort()
+        attempt.abort(finished)
       }
     }
 
@@ -217,11 +220,8 @@ export class Connection {
           return wholeEvents(chunks(stream), init.signal)
         })
       } else {
-        const parts = []
-        for await (const chunk of stream ? chunks(stream) : [await response.arrayBuffer()]) parts.push(chunk)
-        attempt.abort()
-        body = await new Blob(parts).arrayBuffer()
-        if (!body.byteLength) body = null
+        body = await join(stream ? chunks(stream) : [new Uint8Array(await response.arrayBuffer())])
+        attempt.abort(finished)
       }
       return Object.defineProperty(new Response(body, response), "url", { value: response.url || url })
     } catch (cause) {
@@ -256,6 +256,19 @@ function foreign(response: Response): Error {
 
 function urlOf({ url }: Response): string {
   return url.split("?")[0]!
+}
+
+// Returns the bytes of a body, or null if it is empty. A Blob would copy them twice.
+async function join(chunks: AsyncIterable<Uint8Array> | Uint8Array[]): Promise<Uint8Array<ArrayBuffer> | null> {
+  const parts = []
+  for await (const chunk of chunks) parts.push(chunk)
+  const whole = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
+  let position = 0
+  for (const part of parts) {
+    whole.set(part, position)
+    position += part.length
+  }
+  return whole.length ? whole : null
 }
 
 // Passes on whole events, and a data event only together with the control event that has its offset. A broken

@@ -55,10 +55,14 @@ export function unlessAborted<T>(work: T | Promise<T>, signal: AbortSignal): Pro
 /** Waits for a time, or until `signal` is aborted. */
 export function sleep(ms: number, signal?: AbortSignal | null): Promise<void> {
   return new Promise((resolve) => {
-    const end = childOf(signal)
-    if (end.signal.aborted) return resolve()
-    const timer = setTimeout(() => end.abort(), ms)
-    end.signal.onabort = () => resolve(clearTimeout(timer))
+    if (signal?.aborted) return resolve()
+    const end = () => {
+      clearTimeout(timer)
+      signal?.removeEventListener("abort", end)
+      resolve()
+    }
+    const timer = setTimeout(end, ms)
+    signal?.addEventListener("abort", end)
   })
 }
 
