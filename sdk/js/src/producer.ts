@@ -97,6 +97,11 @@ export class Producer {
     return { ...headers, "Producer-Id": id, "Producer-Epoch": `${epoch}`, "Producer-Seq": `${this.#seq}` }
   }
 
+  /** The number of stored appends. */
+  get seq(): number {
+    return this.#seq
+  }
+
   /** No append waits or is in flight. */
   get isIdle(): boolean {
     return !this.#appends.length

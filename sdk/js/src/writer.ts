@@ -59,7 +59,6 @@ export class Writer<T = unknown> {
   readonly #renewing: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #claiming: Promise<unknown> | undefined
-  #wasActive = false
   // "off": only appends and heartbeats notice a stop. "armed": a pause starts a read. "reading": this read waits.
   #watch: "off" | "armed" | "reading" = "off"
   #pause: ReturnType<typeof setTimeout> | undefined
@@ -92,7 +91,7 @@ export class Writer<T = unknown> {
       sharing,
       headers: this.#binding,
       explain: (error) => this.#explain(error),
-      onIdle: (error) => (error ? this.#abort(error) : this.#onStored()),
+      onIdle: (error) => (error ? this.#abort(error) : this.#readAfterPause()),
     })
     this.#lease = leaseHeaders(options)
     if (this.#lease["Stream-Lease"]) this.#renewing = this.#renew(options.ttlSeconds, put.status === 201)
@@ -203,11 +202,6 @@ export class Writer<T = unknown> {
     return (this.#closing ??= this.#add(messages, { ...headers, "Stream-Closed": "true" }).then(() => this.#end()))
   }
 
-  #onStored(): void {
-    this.#wasActive = true
-    this.#readAfterPause()
-  }
-
   #readAfterPause(): void {
     clearTimeout(this.#pause)
     if (this.#watch !== "armed" || this.#closing || this.#heartbeats.signal.aborted) return
@@ -268,12 +262,11 @@ export class Writer<T = unknown> {
     // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
     await sleep(isNew ? intervalMs : 0, signal)
     if (!isNew) await this.#claiming?.catch(noop)
-    for (let hasLease = isNew; !signal.aborted; await sleep(intervalMs, signal)) {
-      if (this.#wasActive && hasLease) {
-        this.#wasActive = false
-        continue
-      }
-      if (!(await this.#beat(hasLease))) return
+    for (let hasLease = isNew, seq = 0; !signal.aborted; await sleep(intervalMs, signal)) {
+      // An append has the effect of a heartbeat.
+      const isDue = !hasLease || seq === this.#producer.seq
+      seq = this.#producer.seq
+      if (isDue && !(await this.#beat(hasLease))) return
       hasLease = true
     }
   }
