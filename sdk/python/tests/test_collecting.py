@@ -61,7 +61,13 @@ async def test_ticks_keep_their_distance_and_only_a_first_append_waits_after_a_p
     connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sharing, start = connect()._local.sharing, time.monotonic()
-    for now, is_first, want in (0, True, 0.2), (0.15, False, 0.05), (0.25, True, 0.15), (9, False, 0), (9.1, False, 0.1):
+    for now, is_first, want in (
+        (0, True, 0.2),
+        (0.15, False, 0.05),
+        (0.25, True, 0.15),
+        (9, False, 0),
+        (9.1, False, 0.1),
+    ):
         monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda now=now: start + now))
         assert sharing.next_tick(is_first=is_first) == pytest.approx(want, abs=1e-6)
 

@@ -196,10 +196,10 @@ class Writer:
         request = Request("GET", f"{self._path}?offset=now&live=long-poll", NO_RULES, is_live=True, keeps_token=True)
         with suppress(MainstemError):
             while True:
-                await asyncio.sleep(_PAUSE_SECONDS)
-                while (rest := self._producer.sent_at + _PAUSE_SECONDS - time.monotonic()) > 0:
-                    await asyncio.sleep(rest)
-                if self._producer.backlog or self._closing:
+                rest = self._producer.sent_at + _PAUSE_SECONDS - time.monotonic()
+                seq = self._producer.seq
+                await asyncio.sleep(rest if rest > 0 else _PAUSE_SECONDS)
+                if seq != self._producer.seq or self._producer.backlog or self._closing:
                     continue
                 if "Stream-Closed" in (await self._connection.request(request)).headers:
                     break
