@@ -272,7 +272,7 @@ async function join(chunks: AsyncIterable<Uint8Array> | Uint8Array[]): Promise<U
 }
 
 // Passes on whole events, and a data event only together with the control event that has its offset. A broken
-// response becomes a normal end, after which the official client reconnects. Mainstem ends lines with LF.
+// response becomes a normal end, after which the client reconnects. Mainstem ends lines with LF.
 async function* wholeEvents(chunks: AsyncIterable<Uint8Array>, signal: AbortSignal | null | undefined) {
   const decoder = new TextDecoder()
   let incomplete = ""

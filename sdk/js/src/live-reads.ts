@@ -60,7 +60,7 @@ export class LiveReads {
     const state = { keepsToken: false, refusedUntil: this.#shared ? 0 : Infinity }
     while (!signal?.aborted) {
       const end = childOf(signal)
-      // The official client hangs or fails if its tab is hidden while it connects, so each change starts a new round.
+      // Each change starts a new round, which pauses if the tab is hidden.
       if (read.pausesWhenHidden) {
         runtime.document?.addEventListener?.("visibilitychange", () => end.abort(), { signal: end.signal })
       }
@@ -102,7 +102,7 @@ export class LiveReads {
     yield value
     signal.throwIfAborted()
     if (!part) return
-    if (read.pausesWhenHidden && runtime.document?.hidden) await unlessAborted(new Promise(noop), signal)
+    if (read.pausesWhenHidden) await whileHidden(signal)
     if (!isRefused && (yield* this.#share(read, part, end))) state.refusedUntil = performance.now() + refusedMs
     await sleep(Math.max(0, start + pollMs - performance.now()), signal)
   }
@@ -143,6 +143,12 @@ export class LiveReads {
       /^h[23]/.test(nextHopProtocol ?? "") && this.#nodes.some((node) => name.startsWith(`${node}/`))
     return connections.size < connectionsMax || !!performance.getEntriesByType?.("resource").some(isMultiplexed)
   }
+}
+
+/** In a hidden tab, waits for the abort that ends the round, and throws. */
+export async function whileHidden(signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted()
+  if (runtime.document?.hidden) await unlessAborted(new Promise(noop), signal)
 }
 
 /**

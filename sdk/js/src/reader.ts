@@ -1,12 +1,11 @@
-import { BackoffDefaults, stream } from "@durable-streams/client"
 import { Connection, type ConnectionOptions, isEventStream } from "./connection.ts"
 import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
 import type { Labels } from "./labels.ts"
-import { type LiveRead, LiveReads, whenCreated } from "./live-reads.ts"
+import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
 import { escapeName } from "./names.ts"
 import { type Control, eventsOf, type ServerEvent } from "./shared-reads.ts"
-import { childOf, noop, sleep, valuesOf } from "./streams.ts"
-import { beatMs, momentMs } from "./times.ts"
+import { childOf, noop, sleep } from "./streams.ts"
+import { backoffMs, beatMs, momentMs } from "./times.ts"
 
 /**
  * Where a read begins. `index` begins exactly at this message, and `offset` after the batch that returned it. `tail`
@@ -322,41 +321,40 @@ export class Reader {
     }
   }
 
+  // The stored data comes without SSE, because these responses are compressed and state the content type. The official
+  // client would create a Response for each batch, and pass it through several more streams.
   async *#session<T>(name: string, offset: string, signal: AbortSignal): AsyncGenerator<Batch<T>> {
-    let index: number | undefined
-    let isFirst = true
-    const session = await stream<T>({
-      url: this.url(name),
-      offset,
-      live: "sse",
-      signal,
-      fetch: async (url, init) => {
-        signal.throwIfAborted() // The client can reconnect after an abort.
-        const response = await this.connection.stream(name, { ...init, keepsToken: !isFirst }, new URL(url as string).search)
-        if (isFirst) index = firstIndexOf(response, name)
-        isFirst = false
-        return response
-      },
-      // The connection repeats requests. By default, the client would end silently after three short responses.
-      backoffOptions: { ...BackoffDefaults, maxRetries: 0 },
-      sseResilience: { maxShortConnections: Infinity, backoffMaxDelay: beatMs },
-      warnOnHttp: false,
-    })
-    const { readable, writable } = new TransformStream<Batch<T>, Batch<T>>()
-    const queue = writable.getWriter()
-    const fail = (error: unknown) => void queue.abort(error).catch(noop)
-    signal.addEventListener("abort", fail)
-    session.closed.catch(fail)
-    try {
-      signal.throwIfAborted()
-      session.subscribeJson(({ items, offset, upToDate, streamClosed }) => {
-        const batch = { messages: [...items], index, offset, upToDate, closed: streamClosed }
-        if (index !== undefined) index += items.length
-        return queue.write(batch)
-      })
-      yield* valuesOf(readable)
-    } finally {
-      session.cancel()
+    const query = () => `?offset=${encodeURIComponent(offset)}`
+    const connect = async (cursor?: string) => {
+      await whileHidden(signal)
+      const live = `${query()}&live=sse${cursor ? `&cursor=${encodeURIComponent(cursor)}` : ""}`
+      return this.connection.stream(name, { signal, keepsToken: true }, live)
+    }
+    let connecting: Promise<Response> | undefined
+    let index: number | undefined // The events of older nodes have no numbers.
+    for (let keepsToken = false; !connecting; keepsToken = true) {
+      const batch = await batchOf<T>(await this.connection.stream(name, { signal, keepsToken }, query()), name)
+      offset = batch.offset
+      index = batch.index === undefined ? undefined : batch.index + batch.messages.length
+      // The connection opens while the caller works on the stored messages.
+      if (batch.upToDate && !batch.closed) (connecting = connect()).catch(noop)
+      yield batch
+    }
+    for (let shortResponses = 0, control = "{}"; ; ) {
+      const response = await connecting
+      const start = performance.now()
+      for await (const events of eventsOf(response)) {
+        for (const { type, data } of events) if (type === "control") control = data
+        for (const batch of batchesOf<T>(events)) {
+          batch.index = index
+          if (index !== undefined) index += batch.messages.length
+          offset = batch.offset
+          yield batch
+        }
+      }
+      shortResponses = performance.now() - start < beatMs ? shortResponses + 1 : 0
+      if (shortResponses) await sleep(backoffMs(shortResponses) * Math.random(), signal)
+      connecting = connect((JSON.parse(control) as Control).streamCursor)
     }
   }
 }

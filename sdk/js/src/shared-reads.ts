@@ -11,6 +11,7 @@ export interface ServerEvent {
 export interface Control {
   streamNextOffset: string
   streamNextIndex?: number
+  streamCursor?: string
   upToDate?: boolean
   streamClosed?: boolean
 }
