@@ -133,7 +133,7 @@ const section = `${title}
 
 One Node.js process serves 20 chats at the same time with the AI SDK. A turn loads the history and asks a question. The model
 thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader joins the answer after a second.
-\`make bench-turns\` measures only this section. It ran on ${new Date().toISOString().slice(0, 10)} with ${rounds} rounds, on ${availableParallelism()} processors with a load average of ${loadAtStart.toFixed(1)}.
+\`make bench-turns\` measures only this section. It ran on ${new Date().toISOString().slice(0, 10)} with ${rounds} ${rounds === 1 ? "round" : "rounds"}, on ${availableParallelism()} processors with a load average of ${loadAtStart.toFixed(1)}.
 
 The rival is the usual recipe: Postgres for the messages, and Redis with the package \`resumable-stream\`. **The rival stores no tokens.**
 They stay in the memory of the application, and pass Redis only for a second reader. If the application dies, the whole answer is
