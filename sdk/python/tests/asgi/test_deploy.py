@@ -123,6 +123,17 @@ async def test_slow_route_loses_no_question(app: Deploy) -> None:
     assert sorted(text for text in await app.texts() if text[0] == "q") == ["q1", "q2"]
 
 
+async def test_stop_reaches_the_slow_route_of_the_other_worker(app: Deploy) -> None:
+    async def slow(_: Any, receive: Any, __: Any) -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+
+    asked = app.ask(["q"], slow, app.first())
+    await eventually(lambda: app.client.info(f"{app.name}/log"))
+    assert (await Call(app.second(), "DELETE /chat/c/stream")).headers["answer-stopped"] == "true"
+    assert (await asked).status == 204
+
+
 async def test_approval_at_both_workers_pays_once(app: Deploy) -> None:
     call = {"type": "tool-input-available", "toolCallId": "t", "toolName": "pay", "input": {}}
     asks = {"type": "tool-approval-request", "toolCallId": "t", "approvalId": "p"}

@@ -13,7 +13,7 @@ from .._connection import Request
 from .._names import escape_name
 from ..errors import InvalidRequestError, MainstemError, NotFoundError, UnavailableError
 from ..errors import PermissionError as DeniedError
-from .log import Log, expecting_format
+from .log import Json, Log, expecting_format
 from .runs import RunStreams, is_removed, is_run_id
 from .summary import keep_time, summary_of
 
@@ -184,8 +184,5 @@ class Chat:
 
 def announced_runs(log: Log) -> list[str]:
     """Returns the IDs of the runs whose callers can still withdraw them, oldest first."""
-    last = log.run.get("id")
-    # Version 0.2.0 announces one run, in the field `next`.
-    released, announced = log.state.get("next") or {}, log.state.get("announced") or {}
-    ids = [released["id"]] if released and released.get("after") == last else []
-    return ids + announced["ids"] if announced and announced.get("after") == last else ids
+    run: Json = log.state.get("next") or {}
+    return [*run.get("earlier", ()), run["id"]] if run and run.get("after") == log.run.get("id") else []

@@ -339,8 +339,9 @@ class Turn:
 
 
 def _set_announced(log: Log, ids: list[str]) -> None:
-    announced = present({"ids": ids[-_ANNOUNCED_MAX:], "after": log.run.get("id")})
-    log.state.update(announced=announced if ids else None, next=None)
+    # Version 0.2.0 fails without the field `at`, and ignores a number that no entry has.
+    fields = {"after": log.run.get("id"), "earlier": ids[-_ANNOUNCED_MAX:-1] or None, "at": -1}
+    log.state["next"] = present({"id": ids[-1], **fields}) if ids else None
 
 
 async def _end(log: Log, id: str, events: Events, outcome: str) -> None:
