@@ -24,7 +24,11 @@ class World {
   readonly reader = openServer().chats
   readonly servers = [-60_000, 0, 60_000].map((offset) => {
     const server = openServer({}, { fetch: (url, init) => this.#toNodes(url, init), retrySeconds: 0 })
-    const routes = routesOf(server.chats, this.agent.generate)
+    // On a busy machine, a model would answer before the log refuses its request. lastAnswer waits for the log.
+    const routes = routesOf(server.chats, async (...args) => {
+      if (!this.hold && this.fault !== "outage") await server.chats.lastAnswer(this.id)
+      return this.agent.generate(...args)
+    })
     return { ...server, routes: (...args: Parameters<typeof fetch>) => clockOffset.run(offset, routes, ...args) }
   })
   readonly pages = range(0, 3).map(() => this.open([]))
@@ -51,6 +55,7 @@ class World {
     const send: typeof fetch = async (url, init) => {
       const response = await this.pick(this.servers).routes(url, init)
       this.hold?.resolve()
+      this.hold = undefined
       if (this.fault !== "lost response") return response
       await response.body?.cancel()
       throw new TypeError("fetch failed")

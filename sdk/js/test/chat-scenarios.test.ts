@@ -153,12 +153,18 @@ class Stage {
     assert.deepEqual(this.#errors, [])
   }
 
-  #openServer() {
-    return openServer({ ...this.#options, prefix: `${this.id}/`, onError: (error) => this.#errors.push(error) })
+  /** Lets the models end, which would otherwise keep the process alive after a failure. */
+  close(): Promise<unknown> {
+    return this.#openServer().chats.delete(this.id)
+  }
+
+  #openServer(more?: ChatsOptions) {
+    return openServer({ ...this.#options, ...more, prefix: `${this.id}/`, onError: (error) => this.#errors.push(error) })
   }
 
   async #ask({ request, answer, overlap, as, refused, model }: Step): Promise<void> {
-    const { chats, idle } = this.#openServer()
+    // On a busy machine, the model would answer without the log, and so before its refusal.
+    const { chats, idle } = this.#openServer(refused ? { storedOnly: true } : {})
     const asked = new Asked(answer!)
     const body = { ...request, id: this.id, messages: request!.messages.map(messageOf) }
     const response = await chats.answer(body, asked.generate, { overlap })
@@ -203,8 +209,9 @@ async function runReads(t: TestContext, reads: Read[]): Promise<void> {
 
 describe("the scenarios of chats", { concurrency: true, timeout }, () => {
   for (const [title, scenario] of scenarios.filter(([, { steps }]) => !steps[0]!.read)) {
-    it(title, async () => {
+    it(title, async (t) => {
       const stage = new Stage(scenario.options)
+      t.after(() => stage.close())
       await stage.load(scenario)
       for (const step of scenario.steps) {
         await stage.act(step)
