@@ -92,6 +92,7 @@ type receiver struct {
 	// Only run uses the following fields.
 	unchecked int64  // bytes of entries since the last measurement that has found room
 	awaited   uint64 // Replica.Awaited, but until Raft has also restored the snapshot
+	failed    uint64 // index of the newest stored snapshot at the last failed installation
 	ranOut    bool   // The last snapshot has needed more room than its size, for the holes of its files.
 	warnings  loglimit.Limiter
 }
@@ -135,13 +136,19 @@ func (v *receiver) handle(rpc raft.RPC) {
 		rpc.Respond(v.install(q, rpc.Reader))
 		return
 	case *raft.AppendEntriesRequest:
-		if v.awaited > 0 || !v.hasRoomFor(q) {
+		if v.awaited > 0 || v.isUnrestored(q.PrevLogEntry) || !v.hasRoomFor(q) {
 			rpc.Respond(v.rejectEntries(q))
 			return
 		}
 		v.skipApplied(q)
 	}
 	v.pass(rpc)
+}
+
+// isUnrestored reports whether a snapshot with this index is stored, but its restore has failed. Raft would take the
+// snapshot for this entry (see retainingLog.GetLog), accept the next ones, and panic at the gap before them.
+func (v *receiver) isUnrestored(index uint64) bool {
+	return index > 0 && index == v.failed && index > v.raft.LastIndex()
 }
 
 // skipApplied lets this node accept a request that begins long before the end of its log. After rejectEntries, the leader
@@ -252,6 +259,8 @@ func (v *receiver) install(q *raft.InstallSnapshotRequest, data io.Reader) (*raf
 		v.awaited, v.ranOut, v.unchecked = 0, false, 0
 		v.installed.Store(time.Now())
 		v.wanted.Store(0)
+	case err != nil:
+		v.failed, _ = newestSnapshotIndex(v.snapshots) // Without the list, retainingLog invents no entry either.
 	}
 	return a, err
 }
@@ -314,7 +323,7 @@ func (v *receiver) checkBehind(q *raft.InstallSnapshotRequest) error {
 	if err := errors.Join(probeErr, err); err != nil {
 		return err
 	}
-	if has.Success || has.Term > q.Term || own >= q.LastLogIndex {
+	if has.Term > q.Term || (has.Success || own >= q.LastLogIndex) && !v.isUnrestored(q.LastLogIndex) {
 		return errNotBehind
 	}
 	return nil

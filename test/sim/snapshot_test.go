@@ -110,3 +110,31 @@ func TestNodeSurvivesACrashDuringARestore(t *testing.T) {
 		c.WaitEqual()
 	})
 }
+
+func TestSnapshotIsSentAgainAfterAFailedRestore(t *testing.T) {
+	inBubble(t, func(t *testing.T, dir string) {
+		var failures atomic.Int64
+		c := New(t, Options{Dir: dir, Seed: 4,
+			Cluster: func(cfg *cluster.Config) {
+				cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 50, time.Second, 10
+			},
+			Machine: func(_ *Node, inner cluster.Machine) cluster.Machine { return failingMachine{inner, &failures} },
+		})
+		request(t, c.Node("n1"), "PUT", "s", text, "", 201)
+		absent := c.Others(c.WaitLeader().ID)[0]
+		c.Crash(absent)
+		for range 300 {
+			request(t, c.WaitLeader(), "POST", "s", text, "x", 204)
+			time.Sleep(10 * time.Millisecond)
+		}
+		time.Sleep(3 * time.Second)
+		request(t, c.WaitLeader(), "POST", "s", text, "y", 204)
+		failures.Store(2)
+		n := c.Start(absent)
+		c.WaitReady()
+		if got := request(t, n, "GET", "s?offset=-1", nil, "", 200); len(got.Body) != 301 || failures.Load() >= 0 {
+			t.Errorf("got %d bytes after %d restores, want 301 after 3", len(got.Body), 2-failures.Load())
+		}
+		c.WaitEqual()
+	})
+}
