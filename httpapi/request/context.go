@@ -182,6 +182,9 @@ func (c *Context) WaitAsRequested() error {
 	return session.WaitUntilCurrent(c.Ctx())
 }
 
+// unknownStaleness is the Stream-Staleness of a node that has had no leader since its start.
+const unknownStaleness = "unknown"
+
 // SetStaleness sets Stream-Staleness if the response may be outdated.
 func (c *Context) SetStaleness(session *replica.Session) {
 	if !session.IsLocal() && !session.IsStale() {
@@ -191,7 +194,7 @@ func (c *Context) SetStaleness(session *replica.Session) {
 	h[header.CacheControl] = header.NoStore
 	age, ok := c.pipeline.cfg.Replica.LeaderAbsence()
 	if !ok {
-		h[header.Staleness] = []string{"unknown"}
+		h[header.Staleness] = []string{unknownStaleness}
 		return
 	}
 	h[header.Staleness] = []string{strconv.FormatInt(age.Milliseconds(), 10)}

@@ -33,6 +33,10 @@ var (
 var ErrIncarnationGone = problem.StreamNotFound.Text(
 	"the stream that Stream-Incarnation names was deleted or has expired; stop using it")
 
+// errNotCaughtUp replaces the rejection NotFound for a local read on a node that has had no leader since its start.
+var errNotCaughtUp = problem.StreamNotFound.Text("this node does not have the stream, but the stream can exist: the node has " +
+	"not caught up since its start, because it has had no leader; try another node, or try again when there is a leader")
+
 // writeError writes the response for an error of a handler. If the response has already begun, it
 // logs the error and the client receives an incomplete response. A response is also written if the
 // client seems to have disconnected, because net/http sends 200 for a handler that writes nothing.
@@ -48,7 +52,7 @@ func (c *Context) writeError(err error) {
 	h := c.response.Header()
 	if rejection, ok := errors.AsType[*stream.Rejection](err); ok {
 		setRejectionHeaders(h, rejection)
-		err = cmp.Or(c.explainCondition(rejection), err)
+		err = cmp.Or(c.explainLocalRead(rejection), c.explainCondition(rejection), err)
 	}
 	refusal := c.refusalOf(err)
 	refusal.SetRetryAfter(h)
@@ -113,6 +117,15 @@ func (c *Context) problemBody(refusal *problem.Error, err error) []byte {
 			Value: subscriptionError{Code: refusal.Kind.Reason, Message: refusal.Detail, Holder: r.Holder, Generation: r.Generation}})
 	}
 	return refusal.Details(more...).JSON()
+}
+
+// explainLocalRead returns the error for a stream that a node can lack only because it has restarted, and otherwise nil.
+// Such a node does not know which entries of its log are committed.
+func (c *Context) explainLocalRead(rejection *stream.Rejection) error {
+	if rejection.Code == stream.NotFound && c.response.Header().Get(header.Staleness) == unknownStaleness {
+		return errNotCaughtUp
+	}
+	return nil
 }
 
 // explainCondition returns the error for a rejection whose usual form does not suit Stream-Expected-Offset or
