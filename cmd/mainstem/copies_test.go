@@ -215,6 +215,20 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 	}
 }
 
+func TestTheAdviceForACopyWithoutItsLeaseWorks(t *testing.T) {
+	_, from := dev(t)
+	_, to := dev(t)
+	streamRequest(t, "PUT", from+"/s", "a", "Stream-Lease", "3600")
+	early, notes, _ := tool(t, from, "", "export")
+	if !strings.Contains(notes, "--on-conflict replace") {
+		t.Fatalf("got the advice %q", notes)
+	}
+	works(t, to, early, "", "import")
+	streamRequest(t, "POST", from+"/s", "", "Stream-Closed", "true", "Stream-Close-Reason", "lease_expired")
+	works(t, to, works(t, from, "", "", "export"), "", "import", "--on-conflict", "replace")
+	wantStreams(t, to, describeAll(t, from))
+}
+
 func TestACopyHasTheEndOfAStreamThatFailsWhileItIsRead(t *testing.T) {
 	_, from := dev(t)
 	_, to := dev(t)

@@ -19,8 +19,9 @@ const (
 	// LostCheckpoints is visible only in a backup.
 	LostCheckpoints Loss = "has checkpoints, which its copy lacks"
 
-	lostLease Loss = "has a writer with a lease, which its copy lacks; the copy stays open, and its readers wait, " +
-		"until a client closes it"
+	lostLease Loss = "has a writer with a lease, which its copy lacks; the copy stays open, and its readers wait; " +
+		"after the original has ended, copy it again with --on-conflict replace, from a new export or backup if you use one; " +
+		"do not close the copy, because a failed answer would look complete"
 	lostNumbers Loss = "was trimmed, so the numbers of its messages change; those of the copy begin at 0"
 	lostSource  Loss = "is a fork; its copy has all data, but no forked_from"
 	lostReason  Loss = "was closed because its writer had failed, but its copy lacks the reason lease_expired and " +
