@@ -70,7 +70,8 @@ func (m *Machine) Restore(source io.ReadCloser) (err error) {
 	defer m.mu.Unlock()
 	m.staged.writing.Wait()
 	if err := m.engine.Replace(c.Checkpoint()); err != nil {
-		if errors.Is(err, storage.ErrNewerFormat) && m.fatal != nil { // The leader would send the snapshot without end.
+		// The leader would send the snapshot without end, and at a start, Raft would drop the cause.
+		if m.fatal != nil && (errors.Is(err, storage.ErrNewerFormat) || errors.Is(err, storage.ErrCorrupt)) {
 			m.fatal(fmt.Errorf("restore a snapshot: %w", err))
 		}
 		return fmt.Errorf("fsm: replace database: %w", err)

@@ -139,7 +139,7 @@ func (a *archiver) writeContent(w io.Writer, file archiveFile) error {
 	}
 	f, err := a.fs.Open(a.fs.PathJoin(a.dir, file.name))
 	if err != nil {
-		return err
+		return missingIsCorrupt(a.fs.PathJoin(a.dir, file.name), err)
 	}
 	defer f.Close()
 	if _, err = io.CopyN(w, f, file.size); err != nil && !errors.Is(err, io.ErrClosedPipe) {

@@ -43,6 +43,9 @@ func (e *Engine) Checkpoint(dir string) error {
 	if err == nil {
 		err = in.segments.linkInto(dir)
 	}
+	if err == nil {
+		err = in.segments.checkLinked(dir)
+	}
 	if err == nil { // The list is read last, so it has each erase of the checkpoint.
 		err = in.erases.copyTo(dir, &in.erased)
 	}

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
@@ -30,6 +29,7 @@ import (
 //	segmentsweep.go   clears everything in a segment that nothing needs any more
 //	segmentsend.go    sends the bodies of a snapshot to another node
 //	segmentverify.go  verifies the bodies
+//	segmentwatch.go   detects a file that is missing or was replaced
 //
 // These tables follow prefixSegments. They differ between replicas, so checksums and exports omit them:
 //
@@ -85,21 +85,22 @@ type keptSegments struct {
 
 	sparesNothing atomic.Bool // Round.MarkSpared has searched all bodies.
 
-	mu      sync.Mutex                 // guards the following fields
-	garbage map[raftlog.SegmentID]bool // the segments with keys in tableGarbage
-	tried   raftlog.SegmentID          // the last segment that link has received
-	linked  bool                       // its result
+	mu      sync.Mutex                        // guards the following fields
+	garbage map[raftlog.SegmentID]bool        // the segments with keys in tableGarbage
+	files   map[raftlog.SegmentID]segmentFile // all segments
+	tried   raftlog.SegmentID                 // the last segment that link has received
+	linked  bool                              // its result
 }
 
 // load finds the segments that have garbage. These include the files without any body, which a crash
 // leaves between the link and the next flush.
 func (s *keptSegments) load() error {
-	s.garbage = map[raftlog.SegmentID]bool{}
-	files, err := listSegments(s.cfg.FS, s.dir)
-	if err != nil {
-		return err
+	s.garbage, s.files = map[raftlog.SegmentID]bool{}, map[raftlog.SegmentID]segmentFile{}
+	files, err := presentSegments(s.cfg.FS, s.dir, s.db)
+	for i := 0; err == nil && i < len(files); i++ {
+		err = s.rememberFile(files[i])
 	}
-	if err := s.checkPresent(files); err != nil {
+	if err != nil {
 		return err
 	}
 	return iterate(s.db, []byte{prefixSegments}, []byte{prefixSegments + 1}, func(it *pebble.Iterator) error {
@@ -122,30 +123,6 @@ func (s *keptSegments) load() error {
 	})
 }
 
-// checkPresent returns an error if a segment with live bodies is not among the sorted files. A power cut can bring back the
-// keys of the other bodies after a sweep has removed their file.
-func (s *keptSegments) checkPresent(files []raftlog.SegmentID) error {
-	newLive := sync.OnceValues(func() (liveBodies, error) { return newLiveBodies(s.db) })
-	var id raftlog.SegmentID
-	for {
-		next, found, err := nextSegment(s.db, id)
-		if err != nil || !found {
-			return err
-		}
-		id = next
-		if _, isPresent := slices.BinarySearchFunc(files, id, func(a, b raftlog.SegmentID) int { return bytes.Compare(a[:], b[:]) }); isPresent {
-			continue
-		}
-		live, err := newLive()
-		if err != nil {
-			return err
-		}
-		if bodies, err := live.of(id); err != nil || len(bodies) > 0 {
-			return cmp.Or(err, durable.Corruptf(s.cfg.FS.PathJoin(s.dir, segmentName(id)), "it is missing, and has large appends"))
-		}
-	}
-}
-
 // link makes a segment a durable part of an instance. It returns false if the bodies must be copied instead.
 func (s *keptSegments) link(id raftlog.SegmentID) bool {
 	s.mu.Lock()
@@ -157,7 +134,7 @@ func (s *keptSegments) link(id raftlog.SegmentID) bool {
 	if err == nil {
 		s.garbage[id] = true
 		s.exist.Store(true)
-		err = durable.SyncDir(s.cfg.FS, s.dir)
+		err = errors.Join(s.rememberFile(id), durable.SyncDir(s.cfg.FS, s.dir))
 	}
 	if err != nil && (s.linked || s.tried == raftlog.SegmentID{}) {
 		s.cfg.Log.Info("large appends are copied from the raft log to the database", "reason", err)

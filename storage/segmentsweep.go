@@ -187,6 +187,9 @@ func (s *keptSegments) clearSegment(id raftlog.SegmentID) (err error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if len(bodies) == 0 {
+		s.forgetFile(id)
+	}
 	s.setGarbage(id, false)
 	return s.commitLocal(batch)
 }

@@ -138,6 +138,10 @@ func (k *SnapshotSink) finish() (*snapshot, error) {
 		if err := k.unpack.Wait(); err != nil {
 			return nil, err
 		}
+		// A snapshot that cannot be restored must not replace the previous one.
+		if err := checkCheckpoint(k.store.cfg.FS, k.store.databaseDir(k.meta.ID)); err != nil {
+			return nil, fmt.Errorf("the sender has a damaged snapshot, and needs a re-sync: %w", err)
+		}
 	}
 	fs := k.store.cfg.FS
 	files, size, err := listArchive(fs, k.store.databaseDir(k.meta.ID))

@@ -25,6 +25,8 @@ type SnapshotsConfig struct {
 	Log     *slog.Logger // nil: no messages
 	Metrics *Metrics     // nil: not counted
 	Fatal   func(error)  // see Config.Fatal
+	// Damaged is called if a snapshot cannot be opened or sent because it is damaged. It may be nil.
+	Damaged func(error)
 	// Stored is called when a snapshot is durable, with the new result of NewestSnapshot. It may be nil.
 	Stored func(index uint64)
 }
@@ -214,17 +216,36 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 		return nil, nil, fmt.Errorf("open snapshot %s: it does not exist", id)
 	}
 	archive := &archiver{fs: s.cfg.FS, dir: s.databaseDir(id), files: snap.files}
-	r := &SnapshotReader{archive, sync.OnceValue(func() error {
+	r := &SnapshotReader{archive, s.reportDamage, sync.OnceValue(func() error {
 		defer s.release(snap)
 		return archive.Close()
 	})}
 	bodies, err := archive.addSegments()
 	if err != nil {
-		return nil, nil, errors.Join(wrapError("open snapshot "+id, archive.dir, err), r.Close())
+		err = wrapError("open snapshot "+id, archive.dir, err)
+		s.reportDamage(err)
+		return nil, nil, errors.Join(err, r.Close())
 	}
 	meta := snap.meta
 	meta.Size += bodies
 	return &meta, r, nil
+}
+
+// CheckNewest returns an error that wraps ErrCorrupt if the newest snapshot lacks a file that a restore needs.
+func (s *Snapshots) CheckNewest() error {
+	return s.withNewest(func(snap *snapshot) error {
+		if snap.awaited > 0 {
+			return nil
+		}
+		return checkCheckpoint(s.cfg.FS, s.databaseDir(snap.meta.ID))
+	})
+}
+
+// reportDamage ignores other errors, and nil.
+func (s *Snapshots) reportDamage(err error) {
+	if errors.Is(err, ErrCorrupt) && s.cfg.Damaged != nil {
+		s.cfg.Damaged(s.cfg.Metrics.countDamage(storeSnapshots, err))
+	}
 }
 
 // acquire returns the newest snapshot that matches, or nil. The snapshot stays until release.
@@ -312,15 +333,26 @@ func (s *Snapshots) remove(id string) error {
 
 // SnapshotReader reads a snapshot as an archive.
 type SnapshotReader struct {
-	archive *archiver
-	close   func() error
+	archive      *archiver
+	reportDamage func(error)
+	close        func() error
 }
 
 // Checkpoint returns the directory of the checkpoint, for Engine.Replace. It exists until Close and
 // must not be changed.
 func (r *SnapshotReader) Checkpoint() (dir string) { return r.archive.dir }
 
-func (r *SnapshotReader) Read(p []byte) (int, error) { return r.archive.Read(p) }
+func (r *SnapshotReader) Read(p []byte) (int, error) {
+	if r.archive.pipe == nil { // The files of the archive do not show that one is missing.
+		if err := checkCheckpoint(r.archive.fs, r.archive.dir); err != nil {
+			r.reportDamage(err)
+			return 0, err
+		}
+	}
+	n, err := r.archive.Read(p)
+	r.reportDamage(err)
+	return n, err
+}
 
 // Close releases the snapshot. It is safe to call it twice.
 func (r *SnapshotReader) Close() error { return r.close() }

@@ -101,7 +101,7 @@ func (s *Snapshots) verifyNewest(ctx context.Context, pace Pace) error {
 			return err
 		}
 	}
-	return nil
+	return s.CheckNewest()
 }
 
 // missingIsCorrupt converts an error about a missing file to an error that wraps ErrCorrupt.

@@ -59,3 +59,11 @@ func CheckPresent(path string) error {
 func isGone(err error) bool {
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, syscall.ESTALE)
 }
+
+// Inode returns the number of a file within its file system, or 0 for a file in memory.
+func Inode(info os.FileInfo) uint64 {
+	if s, ok := info.Sys().(*syscall.Stat_t); ok {
+		return s.Ino
+	}
+	return 0
+}
