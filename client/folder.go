@@ -196,6 +196,8 @@ type EraseStatus struct {
 	} `json:"members"`
 	TierComplete bool     `json:"tier_complete"`
 	Holds        []string `json:"holds"` // of the backups that can keep objects with the data in the tier
+	// Quarantines are the IDs of the members with a directory quarantine-TIME, which can contain the data.
+	Quarantines []string `json:"quarantines,omitempty"`
 }
 
 // EraseStatus returns the status of the erase with an ID, or for 0, of the last one. Only Mainstem supports it.

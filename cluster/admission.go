@@ -129,7 +129,8 @@ func (a *admission) advice() string {
 		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader, and all members need a " +
 			"version that supports read replicas"
 	case len(members) > 0:
-		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node"
+		return "run `mainstem doctor` with the URL of a member; the cluster needs a leader to add this node; " +
+			"if half of the voters or more have lost their data, " + seeLostMajority
 	case own != "" && !a.cfg.ReadReplica:
 		return "the data directory has node.json, but no data; if this is the only node, stop it and see \"A single node has " +
 			"lost all its data\" in docs/guides/troubleshooting.md: put the folders back, restore a backup, or start with an " +

@@ -38,6 +38,8 @@ type Local interface {
 	Note() json.RawMessage
 	// Purged returns the ID of the last stream.Purge that is complete on this node.
 	Purged() uint64
+	// HasQuarantine reports whether this node has old data from before a recovery.
+	HasQuarantine() bool
 	// UsedLevel returns the feature level that the database of this node requires, or 0 if it has not stored one.
 	UsedLevel() byte
 	// ReachesTier reports whether this node can use the object store of the tier.
@@ -61,6 +63,9 @@ func (DefaultLocal) HasReaders() bool { return true }
 
 // Purged implements Local.
 func (DefaultLocal) Purged() uint64 { return 0 }
+
+// HasQuarantine implements Local.
+func (DefaultLocal) HasQuarantine() bool { return false }
 
 // UsedLevel implements Local.
 func (DefaultLocal) UsedLevel() byte { return 0 }

@@ -48,6 +48,25 @@ func TestSummaryFollowsFailures(t *testing.T) {
 	})
 }
 
+func TestSummaryNamesAMajorityThatHasReturnedEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Of(t, 3, options())
+		survivor := c.WaitLeader()
+		lost := slices.DeleteFunc(c.IDs(), func(id string) bool { return id == survivor.ID })
+		for _, id := range lost {
+			c.Crash(id)
+			c.Wipe(id)
+		}
+		c.Start(lost[0], 3, survivor.ID)
+		time.Sleep(10 * time.Second)
+		wantSummary(t, survivor, cluster.SeverityCritical, lost[0]+" runs without its data", lost[1]+" is unreachable")
+		c.Start(lost[1], 3, survivor.ID)
+		time.Sleep(10 * time.Second)
+		wantSummary(t, survivor, cluster.SeverityCritical, lost[1]+" runs without its data", "A majority is lost")
+		wantSummary(t, c.Node(lost[0]), cluster.SeverityCritical, "A majority is lost")
+	})
+}
+
 func TestClusterChecksFailDuringARestart(t *testing.T) {
 	for name, stop := range map[string]func(*clustertest.Cluster, string){
 		"crashed":  (*clustertest.Cluster).Crash,

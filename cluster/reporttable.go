@@ -42,8 +42,9 @@ type report struct {
 	Damage      string    `json:"damage,omitempty"`    // of the database
 	NotReady    string    `json:"not_ready,omitempty"` // error of Node.Ready
 
-	ReachesTier bool             `json:"reaches_tier,omitempty"` // Local.ReachesTier
-	Concerns    []vitals.Concern `json:"concerns,omitempty"`     // Local.Concerns
+	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
+	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
+	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns
 
 	Access     *accessReport   `json:"access,omitempty"`      // nil without Config.Access, and up to feature level 4
 	Conflicts  []Conflict      `json:"conflicts,omitempty"`   // that the sender has detected

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"mainstem/cluster/consensus"
@@ -70,7 +71,11 @@ type Member struct {
 	Purged uint64          `json:"-"` // Local.Purged of the member
 	Note   json.RawMessage `json:"-"` // Local.Note of the member; nil for this node
 
-	ReachesTier bool `json:"-"` // Local.ReachesTier of the member; false for this node
+	ReachesTier   bool `json:"-"` // Local.ReachesTier of the member; false for this node
+	HasQuarantine bool `json:"-"` // Local.HasQuarantine of the member
+
+	// isEmpty is true for an unreachable voter that runs without its data while there is no leader.
+	isEmpty bool
 
 	// behind is true if the member lagged by more than ReadyLagMax entries when its report arrived. Lag
 	// also counts the entries since then.
@@ -101,6 +106,9 @@ func (n *Node) Status(context.Context) Status {
 			m.behind = m.Lag > n.cfg.ReadyLagMax
 		}
 	}
+	if leader == "" && raft.LastIndex > 1 { // The other voters of a new cluster are empty too.
+		markEmptyVoters(st.Members, n.discovery.Nodes())
+	}
 	st.FailureTolerance = failureTolerance(st.Members)
 	st.Conflicts, st.Concerns = n.conflicts(st.Members), n.concerns(st.Members)
 	if !n.admission.isMember() {
@@ -109,6 +117,14 @@ func (n *Node) Status(context.Context) Status {
 	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
 	st.Summary = n.summary.summarize(st, n.commitProblem(), n.cfg.Now())
 	return st
+}
+
+// markEmptyVoters marks the voters that have returned without their data. They answer only through gossip.
+func markEmptyVoters(members []Member, nodes []gossip.Node) {
+	for i, m := range members {
+		isNew := func(n gossip.Node) bool { return n.NodeID == m.NodeID && n.ClusterID == "" }
+		members[i].isEmpty = m.Voter && !m.Reachable && slices.ContainsFunc(nodes, isNew)
+	}
 }
 
 func (n *Node) concerns(members []Member) []vitals.Concern {
@@ -126,6 +142,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 	if m.NodeID == n.cfg.NodeID {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
 		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
+		m.HasQuarantine = n.cfg.Local.HasQuarantine()
 		raft := n.group.Status()
 		m.Purged, m.LogEnd, m.Stalled = n.cfg.Local.Purged(), raft.LastIndex, n.reports.commits.stalled(raft.LastIndex, raft.Stalled)
 		return m
@@ -135,6 +152,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = r.HTTPAddr, r.Version, n.reports.isRecent(r), r.Applied
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
 		m.Purged, m.ReachesTier, m.LogEnd, m.Stalled = r.Purged, r.ReachesTier, r.LogEnd, r.Stalled
+		m.HasQuarantine = r.HasQuarantine
 		m.behind = r.caughtUpSince.IsZero()
 		if !m.Reachable {
 			m.UnreachableSeconds, m.Stalled = int64(time.Since(r.at).Seconds()), ""

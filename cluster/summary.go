@@ -12,6 +12,8 @@ import (
 	"mainstem/internal/tasks"
 )
 
+const seeLostMajority = `see "A majority is lost" in docs/guides/troubleshooting.md`
+
 // Severity rates the state of a cluster.
 type Severity string
 
@@ -144,6 +146,9 @@ func problemOf(m Member) (message, fix string) {
 	switch {
 	case m.OtherJoinToken:
 		return "has another join token", "give all nodes the same cluster.join_token_file"
+	case m.isEmpty:
+		return "runs without its data, and only a leader can add it again",
+			"start the voters that have their data; if they are no majority, " + seeLostMajority
 	case !m.Reachable:
 		return "is unreachable", "start the node, or check the network to " + m.PeerAddr
 	case m.Damage != "":

@@ -2371,6 +2371,10 @@ components:
           type: array
           items: {type: string}
           description: The holds of backups that can keep such data in the tier.
+        quarantines:
+          type: array
+          items: {type: string}
+          description: The IDs of the members with a quarantine directory, which can contain the data. Absent if there is none.
     EraseMember:
       type: object
       required: [node_id, reachable, complete]

@@ -22,6 +22,8 @@ type EraseStatus struct {
 	Members      []EraseMember `json:"members"`
 	TierComplete bool          `json:"tier_complete"`
 	Holds        []string      `json:"holds"` // of the backups that can keep objects with the data in the tier
+	// Quarantines are the IDs of the members with a directory quarantine-TIME, which can contain the data.
+	Quarantines []string `json:"quarantines,omitempty"`
 }
 
 // EraseMember is the progress of one member.

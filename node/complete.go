@@ -77,6 +77,20 @@ func (s *Storage) watchFiles(check func() error) {
 	})
 }
 
+// checkSegments returns an error only on the last replica, which nothing else would show as damaged. Another member keeps
+// running, because the cluster can need its vote.
+func (s *Storage) checkSegments() error {
+	if s.Health.Damage() != "" {
+		return nil
+	}
+	err := s.Engine.CheckSegments()
+	if err == nil || s.clusterRef.IsLastReplica() {
+		return err
+	}
+	s.Health.ReportCorruption(err)
+	return nil
+}
+
 // fatal is Environment.Fatal for the log and the vote. If only they are gone, it first flushes the database, whose memory
 // has the last copy of acknowledged appends. A recovery then finds them.
 func (s *Storage) fatal(err error) {

@@ -134,3 +134,48 @@ func TestIdleNodeSavesItsDatabaseAndEndsWhenItsLogIsGone(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleNodeEndsWhenItsIdentityOrAKeptSegmentIsGone(t *testing.T) {
+	for _, pattern := range []string{"node.json", "database/*/*.seg"} {
+		if strings.HasSuffix(pattern, ".seg") && runtime.GOOS != "linux" {
+			continue
+		}
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			fatal := make(chan error, 1)
+			n := openWith(t, node.Config{Dir: datadir.Dir(dir), WatchFiles: true, Environment: node.Environment{Fatal: func(err error) {
+				fatal <- err
+				runtime.Goexit()
+			}}})
+			submit(t, n, stream.Create{Name: "s", ContentType: "text/plain"})
+			time.Sleep(5 * time.Second)
+			submit(t, n, stream.Append{Name: "s", ContentType: "text/plain", Body: stream.Payload{Data: make([]byte, 64<<10)}})
+			time.Sleep(2 * time.Second)
+			paths, _ := filepath.Glob(filepath.Join(dir, pattern))
+			if len(paths) != 1 || len(fatal) > 0 {
+				t.Fatalf("got %v for %s, and %d errors", paths, pattern, len(fatal))
+			}
+			must(t, os.Remove(paths[0]))
+			time.Sleep(2 * time.Second)
+			if len(fatal) == 0 || !errors.Is(<-fatal, durable.ErrGone) {
+				t.Fatalf("the node has not noticed the loss of %s", pattern)
+			}
+		})
+	}
+}
+
+func TestStatusKnowsAQuarantineUntilItIsRemoved(t *testing.T) {
+	dir := t.TempDir()
+	quarantine := filepath.Join(dir, datadir.QuarantinePrefix+"1")
+	must(t, os.Mkdir(quarantine, 0o700))
+	synctest.Test(t, func(t *testing.T) {
+		n := openWith(t, node.Config{Dir: datadir.Dir(dir), WatchFiles: true})
+		for _, want := range []bool{true, false} {
+			time.Sleep(2 * time.Second)
+			if got := n.Cluster.Status(t.Context()).Members[0].HasQuarantine; got != want {
+				t.Fatalf("got %t, want %t", got, want)
+			}
+			must(t, os.RemoveAll(quarantine))
+		}
+	})
+}

@@ -14,6 +14,16 @@ import (
 // Purged returns the ID of the last purge that is complete on this node.
 func (n local) Purged() uint64 { return n.Engine.Reclaimer().Backlog().Purged }
 
+// HasQuarantine reports whether the data directory has old data that no erase reaches.
+func (n local) HasQuarantine() bool { return n.hasQuarantine.Load() }
+
+// forgetRemovedQuarantines needs no search for new ones, because only a stopped node gets one.
+func (s *Storage) forgetRemovedQuarantines() {
+	if s.hasQuarantine.Load() {
+		s.hasQuarantine.Store(len(s.cfg.dataDir().Quarantines(s.cfg.FS)) > 0)
+	}
+}
+
 // recordPurged lets the leader write to the log which purge all members have completed.
 func (n *Node) recordPurged(ctx context.Context) error {
 	purged := local{n}.Purged()
@@ -62,6 +72,9 @@ func (n eraseProgress) EraseStatus(ctx context.Context, id uint64) (status httpa
 	for _, m := range n.Cluster.Status(ctx).Members {
 		status.Members = append(status.Members,
 			httpapi.EraseMember{NodeID: m.NodeID, Reachable: m.Reachable, Complete: max(m.Purged, recorded) >= id})
+		if m.HasQuarantine { // Also a later one can have the data, because the member may have missed the erase.
+			status.Quarantines = append(status.Quarantines, m.NodeID)
+		}
 	}
 	holds, err := tables.Holds()
 	for _, h := range holds {

@@ -16,7 +16,7 @@ var _ consensus.MeasuredLog = (*raftlog.Log)(nil)
 func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	env, dir := s.cfg.Environment, s.cfg.dataDir()
 	snapshots, err := storage.OpenSnapshots(storage.SnapshotsConfig{Dir: dir.Snapshots(), FS: env.FS,
-		Log: env.Log, Metrics: metrics, Fatal: env.Fatal, Stored: s.inventory.SnapshotStored})
+		Log: env.Log, Metrics: metrics, Fatal: env.Fatal, Damaged: s.Health.ReportCorruption, Stored: s.inventory.SnapshotStored})
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,13 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 	}
 	s.opened.Push("term and vote", stable.Close)
 	if s.cfg.WatchFiles {
-		s.watchFiles(func() error { return cmp.Or(s.raftLog.CheckFiles(), stable.CheckFiles(), s.Engine.CheckFiles()) })
+		s.watchFiles(func() error {
+			if err := cmp.Or(s.raftLog.CheckFiles(), stable.CheckFiles(), s.Engine.CheckFiles(), dir.CheckIdentityFile()); err != nil {
+				return err
+			}
+			s.forgetRemovedQuarantines()
+			return s.checkSegments()
+		})
 	}
 	s.keptLog.Log = s.raftLog
 	stores.Log, stores.Stable = s.raftLog, stable

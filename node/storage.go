@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
@@ -34,6 +35,8 @@ type Storage struct {
 	clusterRef *clusterRef
 	pacers     pacers
 	opened     closers.Stack
+
+	hasQuarantine atomic.Bool // The status of the node reads it, and must not wait for the disk.
 }
 
 // OpenStorage opens the data of a node, and creates it in an empty directory. It returns an error that
@@ -63,6 +66,7 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	if err := s.openInventory(); err != nil {
 		return s, err
 	}
+	s.hasQuarantine.Store(len(dir.Quarantines(cfg.FS)) > 0)
 	s.Health = scrub.NewHealth(scrub.HealthConfig{Replica: replica{s.clusterRef, cfg.FS, dir}, Now: cfg.Now, Log: cfg.Log})
 	metrics := storage.NewMetrics(cfg.Metrics)
 	if err := s.openDatabase(metrics); err != nil {
@@ -104,13 +108,17 @@ func (s *Storage) openDatabase(metrics *storage.Metrics) (err error) {
 }
 
 // isBehindSnapshot reports whether the newest snapshot is newer than the database. This is the case if
-// the node stopped after it had received a snapshot and before it had restored it.
+// the node stopped after it had received a snapshot and before it had restored it. Raft would not say why it cannot
+// restore a snapshot, so a damaged one is an error here.
 func (s *Storage) isBehindSnapshot() (bool, error) {
 	list, err := s.Stores.Snapshots.List()
 	if err != nil {
 		return false, fmt.Errorf("list snapshots: %w", err)
 	}
-	return len(list) > 0 && s.snapshots.Awaited() == 0 && list[0].Index > s.Engine.Globals().Applied, nil
+	if len(list) == 0 || s.snapshots.Awaited() > 0 || list[0].Index <= s.Engine.Globals().Applied {
+		return false, nil
+	}
+	return true, s.snapshots.CheckNewest()
 }
 
 // Close closes all data. The Node must be closed before.

@@ -137,8 +137,11 @@ func TestEraseOfAFolderLeavesNoBytes(t *testing.T) {
 	a.run("stream", "delete", "--prefix", "users/42/", "--erase", "--yes")
 	mustFail(t, "member "+away.ID, "stream", "erase-status", "--url", a.Nodes[0].URL())
 	if harness.Soak() {
+		a.must(os.Mkdir(filepath.Join(away.Dir, "quarantine-1"), 0o700))
 		away.Start()
-		a.run("stream", "erase-status", "--wait")
+		if report := a.run("stream", "erase-status", "--wait"); !strings.Contains(report, "member "+away.ID+" has old data") {
+			t.Errorf("the report does not name the quarantine:\n%s", report)
+		}
 		if found := placesOf(t, []string{a.want["users/42/a"][:26]}, roots...); len(found) > 0 {
 			t.Errorf("after the return of the member, the data is still in %v", found)
 		}

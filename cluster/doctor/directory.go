@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
@@ -18,6 +19,7 @@ type Directory struct {
 	Err         error  // why the directory could not be examined
 	Free, Total uint64 // bytes
 	Damage      error
+	Quarantines []string                // names of the subdirectories with old data
 	Fsync       *hdrhistogram.Histogram // durations of writes in microseconds; nil if there was no space to measure them
 }
 
@@ -41,6 +43,10 @@ func checkDirectories(x Examination) (results []result) {
 		}
 		free := 100 * d.Free / max(1, d.Total)
 		r := okay("%s: %d%% of the disk is free", d.Path, free).withFix("free disk space, or enlarge the volume")
+		if len(d.Quarantines) > 0 { // no warning, because the operator may need them for a while
+			r.message += fmt.Sprintf("; no erase reaches the old data in %s, so remove it when the node has caught up",
+				strings.Join(d.Quarantines, ", "))
+		}
 		switch {
 		case free < freeCritical:
 			r.level = Critical

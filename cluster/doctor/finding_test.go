@@ -157,10 +157,12 @@ func directoryProblems() map[string]problem {
 			f.directories = []Directory{
 				{Path: "/x", Err: errors.New("no such directory")},
 				{Path: "/y", Free: 2, Total: 100, Fsync: slow, Damage: errors.New("marked as damaged")},
+				{Path: "/z", Free: 5, Total: 100, Quarantines: []string{"quarantine-1"}},
 			}
 		}, []string{
 			"critical data directory: /x could not be examined", "critical data directory: /y: marked as damaged",
 			"critical data directory: /y: 2% of", "critical data directory: too slow",
+			"warning data directory: no erase reaches the old data in quarantine-1",
 		}},
 	}
 }

@@ -97,8 +97,8 @@ func (p Plan) Apply(ctx context.Context, dir datadir.Dir, o Options) (done Done,
 }
 
 func quarantined(j datadir.Journal) string {
-	return fmt.Sprintf("its data was moved into %s; when it is started with --join, it re-syncs and gets its role back",
-		j.Quarantine)
+	return fmt.Sprintf("its data was moved into %s; when it is started with --join, it re-syncs and gets its role back; "+
+		"then remove %[1]s, because it keeps its disk space and no erase reaches it", j.Quarantine)
 }
 
 // startChange stores and returns the journal for a directory, or returns the existing journal of an

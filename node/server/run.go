@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"go.opentelemetry.io/otel/trace"
@@ -305,10 +306,14 @@ func adviseRecovery(err error, dir string) error {
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
+	arguments := dir
+	if _, _, err := datadir.ReadIdentity(vfs.Default, datadir.Dir(dir)); errors.Is(err, storage.ErrCorrupt) {
+		arguments += " --node-id NODE --cluster-id CLUSTER (mainstem cluster status --url ANOTHER-NODE prints both)"
+	}
 	return fmt.Errorf("%w; if the other nodes of the cluster have a quorum, run mainstem recover resync --data-dir %s "+
 		"and start this node again with --join: the command keeps the old data in another directory, "+
 		"and the node receives its data from the other nodes; if this is the only node, put back what was moved away, "+
-		"or see \"A single node is damaged\" in docs/guides/troubleshooting.md", err, dir)
+		"or see \"A single node is damaged\" in docs/guides/troubleshooting.md", err, arguments)
 }
 
 func (s *server) servesClients() bool {

@@ -123,3 +123,6 @@ func (id Identity) CheckNodeID(nodeID string) error {
 		"use another --data-dir",
 		id.NodeID, nodeID, id.NodeID)
 }
+
+// CheckIdentityFile returns an error that wraps durable.ErrGone if node.json is missing on the local disk.
+func (d Dir) CheckIdentityFile() error { return durable.CheckPresent(d.identity()) }

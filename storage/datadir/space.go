@@ -199,7 +199,7 @@ func (s *Space) logLevel(status SpaceStatus, available int64) {
 	}
 	switch status.Level {
 	case diskspace.Full:
-		s.cfg.Log.Error("disk full: the cluster rejects new data until space is freed", attrs...)
+		s.cfg.Log.Error("disk full: free space on this node; if it is a voter that has caught up, the cluster rejects new data", attrs...)
 	case diskspace.Low:
 		s.cfg.Log.Warn("disk space is low", attrs...)
 	default:

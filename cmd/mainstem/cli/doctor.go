@@ -173,6 +173,7 @@ func checkDir(ctx context.Context, path string) doctor.Directory {
 	}
 	d.Free, d.Total = usage.AvailBytes, usage.TotalBytes
 	d.Damage = datadir.CheckUndamaged(vfs.Default, datadir.Dir(path))
+	d.Quarantines = datadir.Dir(path).Quarantines(vfs.Default)
 	if d.Free < 4*diskTestBytes {
 		return d // The node needs the free space.
 	}

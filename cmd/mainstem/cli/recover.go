@@ -274,7 +274,7 @@ func existingDirs(names []string) (dirs []datadir.Dir, err error) {
 
 func (r *recoverCommands) options(dir string) recovery.Options {
 	return recovery.Options{
-		Quarantine: "quarantine-" + time.Now().UTC().Format("20060102T150405Z"),
+		Quarantine: datadir.QuarantinePrefix + time.Now().UTC().Format("20060102T150405Z"),
 		Force:      r.force,
 		Progress:   r.progress(dir),
 		Fatal: func(err error) { // After an error of the disk, the state of the files is unknown.

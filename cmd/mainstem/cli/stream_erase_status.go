@@ -46,8 +46,8 @@ func (s *streamCommands) eraseStatusCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "erase-status [ID]", Short: "Show whether the bytes of an erased folder are gone (Mainstem only)", Args: argCount(0, 1),
 		Long: "Show whether the bytes of `mainstem stream delete --prefix FOLDER --erase` have left each member and the tier. " +
-			"Without ID, the command shows the last erase. The exit code is 1 until the erase is complete. Backups do not " +
-			"affect the exit code.",
+			"Without ID, the command shows the last erase. The exit code is 1 until the erase is complete. Backups and " +
+			"quarantines do not affect the exit code.",
 		Example: "  mainstem stream erase-status --wait --backups s3://backups/mainstem",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) (err error) {
 			id, ok := stream.ParseInteger(strings.Join(args, ""))
@@ -165,6 +165,10 @@ func (s *streamCommands) printEraseReport(r eraseReport) error {
 			text += "; it waits for an unreachable voter for at most storage.erase_grace"
 		}
 		fmt.Fprintf(w, "member %s\t%s\n", escapeControls(m.NodeID, ""), text)
+	}
+	for _, id := range r.Quarantines {
+		fmt.Fprintf(w, "quarantine\tmember %s has old data that no erase reaches; remove quarantine-* from its data directory\n",
+			escapeControls(id, ""))
 	}
 	if !r.TierComplete {
 		fmt.Fprintln(w, "tier\tnot complete; it needs tier.delete_after and some minutes; see `mainstem tier status`")

@@ -16,6 +16,7 @@ func TestTheReportOfAnEraseNamesWhatKeepsTheData(t *testing.T) {
 		"hold without a location":  {`{"holds":["OLD"]}`, nil, "hold OLD", "none contains"},
 		"hold of a removed backup": {`{"holds":["OLD"],"backups":[]}`, []string{"NEW"}, "mainstem tier release OLD", "none contains"},
 		"hold of a listed backup":  {`{"holds":["OLD"],"backups":[{"id":"b"}]}`, []string{"OLD"}, "backup b", "release"},
+		"quarantine":               {`{"quarantines":["n2"]}`, nil, "member n2 has old data", "hold"},
 		"member away":              {`{"members":[{"reachable":true},{}]}`, nil, "storage.erase_grace", "hold"},
 		"complete member away":     {`{"members":[{"reachable":true},{"complete":true}]}`, nil, "not complete", "storage.erase_grace"},
 	} {
