@@ -124,7 +124,7 @@ var clusterMutants = []mutant{
 	{
 		name:   "a member discards what it may have acknowledged",
 		breaks: "a member deletes entries that a quorum needs",
-		edits:  []edit{{"cluster/consensus/receiver.go", "if has.Success || has.Term", "if has.Term"}},
+		edits:  []edit{{"cluster/consensus/receiver.go", "(has.Success || own >= q.LastLogIndex)", "own >= q.LastLogIndex"}},
 		caught: []catcher{inUnit("cluster/consensus", "TestANodeDiscardsOnlyDataThatASnapshotMakesUseless")},
 	},
 	{
