@@ -257,7 +257,8 @@ def _approval_of(call: Json) -> Json:
 
 # A page can only respond to the approval that the server has requested, and only once.
 def _decision_of(stored: Json, of_page: Json) -> Json | None:
-    if not _approval_of(stored) or _approval_of(stored).get("id") != _approval_of(of_page).get("id"):
+    is_requested = _approval_of(stored) or stored.get("state") == "approval-requested"
+    if not is_requested or _approval_of(stored).get("id") != _approval_of(of_page).get("id"):
         return None
     approval = _approval_of(of_page if approved_of(stored) is None else stored)
     decision = present({"approved": approval.get("approved"), "reason": _text_or_none(approval.get("reason"))})
