@@ -42,7 +42,7 @@ const functions = {
     return result instanceof Response ? result.text() : result
   },
   list: (prefix) => chatsIn(prefix).list(),
-  erase: (folder) => mainstem.deletePrefix(folder, { erase: true }),
+  erase: (folder) => mainstem.deletePrefix(folder, { erase: true, blockSeconds: 600 }),
   /** Starts an answer whose requests wait until the next call of release. */
   async answerLate(prefix, request, events) {
     const gate = new Promise((resolve) => (functions.release = resolve))

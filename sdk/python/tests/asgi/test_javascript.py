@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import nullcontext
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -15,7 +16,7 @@ from test_chats import unfinished
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Mainstem, path
+from mainstem import ConflictError, Mainstem, path
 
 from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect, until
@@ -328,7 +329,7 @@ async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, star
 async def test_erase_reaches_a_late_run_of_javascript(js: JavaScript, client: Mainstem, name: str) -> None:
     user = f"{name}/é*(a@b)/"
     await js("answerLate", f"{user}chats/", {"messages": [message("q")]}, say("a"))
-    await client.delete_prefix(user, erase=True)
+    await client.delete_prefix(user, erase=True, block_seconds=600)
     await js("release")
     await js("idle")
     assert await collect(client.list(user)) == []
@@ -354,11 +355,11 @@ async def test_erase_of_javascript_reaches_a_late_run(
     gate.set()
     if run == "catches up":
         end.set()
-    await asked
+    with pytest.raises(ConflictError) if run == "is reserved" else nullcontext():
+        await asked
     assert await collect(client.list(user)) == []
 
-    # A slow request that has arrived after the erase is stored.
-    gate, app.scripts = proxy.hold(), []
-    asyncio.get_running_loop().call_later(0.6, gate.set)
+    await client.unblock_prefix(user)
+    app.scripts = []
     await app.ask(["q"], say("a"))
     assert summary((await app.chats.history(f"{user}chats/c")).messages) == ["q", "a"]
