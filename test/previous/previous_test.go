@@ -26,7 +26,10 @@ const attempts = 3
 type version struct{ source, program string }
 
 // pair is what a suite compares.
-type pair struct{ previous, current version }
+type pair struct {
+	previous, current version
+	notes             []note // about their differences
+}
 
 // suite finds differences. prepare returns a function for one attempt.
 type suite struct {
@@ -61,14 +64,13 @@ func TestBehaviourOfThePreviousRelease(t *testing.T) {
 		commit = lastRelease(t)
 	}
 	p := pair{previous: build(t, commit), current: build(t, *currentCommit)}
-	var notes []note
 	if *currentCommit == "" {
-		notes = readDifferences(t)[commit]
+		p.notes = readDifferences(t)[commit]
 	}
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
 			harness.Parallel(t, s.group)
-			unlisted, unused := judge(s.prepare(t, p), linesOf(notes, s.name))
+			unlisted, unused := judge(s.prepare(t, p), linesOf(p.notes, s.name))
 			reportUnlisted(t, commit, s.name, unlisted)
 			for _, line := range unused {
 				t.Errorf("this difference no longer occurs; remove it from %s:\n  %s %s", differencesFile, s.name, line)
@@ -80,7 +82,7 @@ func TestBehaviourOfThePreviousRelease(t *testing.T) {
 // judge returns the unlisted differences of the steps that have one in each attempt, and the listed lines that match a
 // difference in no attempt. It does not ask for the same difference each time, because that can have a random value.
 func judge(run attempt, listed []string) (unlisted map[string]string, unused []string) {
-	unused = slices.Clone(listed)
+	unused = slices.DeleteFunc(slices.Clone(listed), func(line string) bool { return strings.HasSuffix(line, ": "+hangs) })
 	for i := range attempts {
 		found := run(keys(unlisted))
 		remaining := map[string]string{}

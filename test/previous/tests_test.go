@@ -18,6 +18,9 @@ import (
 // fails is the change in the difference of a test.
 const fails = "fails"
 
+// hangs replaces fails in the line of a JavaScript test that would keep its group waiting. Such a test does not run.
+const hangs = "hangs"
+
 var goTestForm = regexp.MustCompile(`(?m)^func (Test\w+)`)
 
 // result is the end of a test of the release. Its outcome is passed, failed, or excluded by a rule.
@@ -120,16 +123,22 @@ func javaScriptTests(t *testing.T, p pair) attempt {
 	node := strings.TrimSpace(mustRun(t, tools, "./setup.sh", "node"))
 	mustRun(t, sdk, "cp", "-R", filepath.Join(p.current.source, "sdk/js/src"), "today")
 	mustRun(t, sdk, node, filepath.Join(tools, "test/previous/select.ts"), ".")
+	patternOf := func(name string) string { return "^" + regexp.QuoteMeta(strings.ReplaceAll(name, " > ", " ")) + "$" }
 	return attemptOf(t, func(names []string) []result {
 		results := filepath.Join(t.TempDir(), "results")
 		args := []string{"--test-force-exit", "--test-reporter-destination=" + results,
 			"--test-reporter=" + filepath.Join(tools, "test/previous/reporter.ts")}
+		for _, line := range linesOf(p.notes, "javascript") {
+			if name, ok := strings.CutSuffix(line, ": "+hangs); ok {
+				args = append(args, "--test-skip-pattern="+patternOf(name))
+			}
+		}
 		for _, name := range names {
 			// The tests of one group can wait for each other, so a test runs again with its whole group.
 			if i := strings.LastIndex(name, " > "); i >= 0 {
 				name = name[:i]
 			}
-			args = append(args, "--test-name-pattern=^"+regexp.QuoteMeta(strings.ReplaceAll(name, " > ", " "))+"$")
+			args = append(args, "--test-name-pattern="+patternOf(name))
 		}
 		return runTests(t, results, command(sdk, node, append(args, "test/all.ts")...))
 	})
