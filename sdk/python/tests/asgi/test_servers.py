@@ -162,6 +162,10 @@ async def test_middleware_changes_nothing_else(server: Server, client: Mainstem)
         )
         if scenario.target.startswith("/fastapi?then=fails"):
             alone[0]["is broken"] = True  # FastAPI alone can hide the failure from its client.
+        if scenario.target == "/fastapi?then=fails at once":
+            # FastAPI starts the generator while the headers wait for the log.
+            for _, notes in alone, wrapped:
+                notes.sort(key=str)
         if alone != wrapped:
             differences.append(f"{scenario.target} {scenario.headers}\n  alone   {alone}\n  wrapped {wrapped}")
     for name in "deploysta", "deploysse":

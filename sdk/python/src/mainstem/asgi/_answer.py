@@ -120,6 +120,7 @@ class Answer:
         self._is_named = has_header or is_by_body
         self.run = Run(self.turn, local, self._on_stop)
         self._body: Body | None = None
+        self._starting: asyncio.Task[None] | None = None
         self._sending: asyncio.Task[None] | None = None
         # The task of the application that has begun the response.
         self._starter: asyncio.Task[Any] | None = None
@@ -183,8 +184,8 @@ class Answer:
             raise
         finally:
             self._send_to_server = None
-            if self._sending:
-                self._sending.cancel()
+            for task in filter(None, [self._starting, self._sending]):
+                task.cancel()
             self._handler.share_context()
 
     # A cancellation after the client has left is meant for the connection. That of uvicorn states its reason.
@@ -195,6 +196,8 @@ class Answer:
     async def _finish(self) -> None:
         handling = self._handler.task
         has_failed = handling.cancelled() or (handling.exception() is not None and not self._has_refused)
+        if self._starting:
+            await asyncio.wait([self._starting])
         if self._sending:
             await self._sending
         elif self._response is _Response.DROPPED and not has_failed:
@@ -270,8 +273,16 @@ class Answer:
 
     # The earlier answer of the chat remains until the response begins, because the handler can still refuse.
     async def _begin(self, start: Message) -> None:
-        headers, turn = list(start.get("headers", ())), self.turn
         self._starter = asyncio.current_task()
+        # A framework cancels this call if its generator fails meanwhile. The client still gets the headers.
+        self._starting = asyncio.create_task(self._enter_and_respond(start))
+        await asyncio.shield(self._starting)
+        # The framework needs a moment for the disconnect, which keeps it from starting the model.
+        if not self.run.is_active:
+            await asyncio.sleep(_LAST_SEND_SECONDS)
+
+    async def _enter_and_respond(self, start: Message) -> None:
+        headers, turn = list(start.get("headers", ())), self.turn
         async with self._sending_lock:
             if turn.needs_log:
                 await self.pass_check()
@@ -281,9 +292,6 @@ class Answer:
                 await self.run.enter()
             if self._response is _Response.AWAITED:
                 await self._stream(start, headers)
-        # The framework needs a moment for the disconnect, which keeps it from starting the model.
-        if not self.run.is_active:
-            await asyncio.sleep(_LAST_SEND_SECONDS)
 
     async def _stream(self, start: Message, headers: Headers) -> None:
         self._response = _Response.STREAMED
