@@ -18,8 +18,17 @@ import (
 // fails is the change in the difference of a test.
 const fails = "fails"
 
-// hangs replaces fails in the line of a JavaScript test that would keep its group waiting. Such a test does not run.
+// hangs replaces fails in the line of a test in JavaScript or Python that would wait for minutes. Such a test does not run.
 const hangs = "hangs"
+
+func (p pair) hanging(suite string) (names []string) {
+	for _, line := range linesOf(p.notes, suite) {
+		if name, ok := strings.CutSuffix(line, ": "+hangs); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
 
 var goTestForm = regexp.MustCompile(`(?m)^func (Test\w+)`)
 
@@ -128,10 +137,8 @@ func javaScriptTests(t *testing.T, p pair) attempt {
 		results := filepath.Join(t.TempDir(), "results")
 		args := []string{"--test-force-exit", "--test-reporter-destination=" + results,
 			"--test-reporter=" + filepath.Join(tools, "test/previous/reporter.ts")}
-		for _, line := range linesOf(p.notes, "javascript") {
-			if name, ok := strings.CutSuffix(line, ": "+hangs); ok {
-				args = append(args, "--test-skip-pattern="+patternOf(name))
-			}
+		for _, name := range p.hanging("javascript") {
+			args = append(args, "--test-skip-pattern="+patternOf(name))
 		}
 		for _, name := range names {
 			// The tests of one group can wait for each other, so a test runs again with its whole group.
@@ -150,7 +157,11 @@ func pythonTests(t *testing.T, p pair) attempt {
 	return attemptOf(t, func(names []string) []result {
 		results := filepath.Join(t.TempDir(), "results")
 		// The repetitions of a test with rules and with latency use no other names.
-		cmd := command(sdk, python, append([]string{script, results, "-q", "-k", "not (rules or latency)"}, names...)...)
+		args := []string{script, results, "-q", "-k", "not (rules or latency)"}
+		for _, name := range p.hanging("python") {
+			args = append(args, "--deselect="+name)
+		}
+		cmd := command(sdk, python, append(args, names...)...)
 		cmd.Env = append(cmd.Env, "PYTHONPATH="+filepath.Join(sdk, "src"))
 		return runTests(t, results, cmd)
 	})

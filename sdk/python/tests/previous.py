@@ -22,13 +22,6 @@ import pytest
 PRIVATE = re.compile(r"mainstem(\.\w+)*\._")
 CONSTANT = re.compile(r"[\w.]+\.[A-Z_]+")
 EXCLUDED = Path("excluded.json")
-# These tests of 76d0d314 wait for the effect of a signal or of a clock probe, and would fail only after six minutes.
-# test/releases/differences.txt has the note on the removal of both.
-ENDLESS = (
-    "test_stop_can_overtake_the_question",
-    "test_slow_stop_spares_a_later_question",
-    "test_late_run_does_not_replace_a_newer_one",
-)
 
 
 class Module:
@@ -38,7 +31,7 @@ class Module:
         self.path, self.tree = path, ast.parse(path.read_text())
         # The whole name of each imported one, and the names that depend on a private one.
         self.origins: dict[str, str] = {}
-        self.private: set[str] = set(ENDLESS)
+        self.private: set[str] = set()
         for node in self.tree.body:
             if isinstance(node, ast.Import | ast.ImportFrom):
                 prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
