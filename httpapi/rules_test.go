@@ -105,6 +105,21 @@ func TestAppendThatOvertakesTheFirstOneWaits(t *testing.T) {
 	})
 }
 
+func TestAppendOfABoundWriterDoesNotWaitForItsDeletedStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, result := newNode(t).serve(withRules()), make(chan *response, 1)
+		postText(s, runPath, "a", asProducer("0")...).want(t, 200)
+		bound := do(s, "HEAD", runPath, "").Header().Get("Stream-Incarnation")
+		do(s, "DELETE", runPath, "").want(t, 204)
+		go func() { result <- postText(s, runPath, "b", append(asProducer("1"), "Stream-Incarnation", bound)...) }()
+		synctest.Wait()
+		if len(result) == 0 {
+			t.Error("the append waits for the stream")
+		}
+		(<-result).want(t, 404)
+	})
+}
+
 func TestCreatingAppendNeedsThePermissionsAndLimitsOfPut(t *testing.T) {
 	n, cfg := newLaggingNode(t), withRules()
 	authenticator, key := authenticatorWith(t, []string{"append"}, "**")

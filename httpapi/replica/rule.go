@@ -117,7 +117,9 @@ func (w *write) handleMissingStream(ctx context.Context, notFound *stream.Reject
 		return isFirstTry && c.refusal == nil, cmp.Or(c.refusal, error(notFound))
 	}
 	mayOvertake := cmd.Producer != nil && cmd.Producer.Seq > 0 && cmd.Producer.Seq <= overtakingSeqMax
-	if isFirstTry && mayOvertake && w.replica.awaitStream(ctx, w.name) {
+	// If the append names an incarnation, its stream was deleted. The writer must learn this at once.
+	hasExisted := cmd.If != nil && cmd.If.Incarnation != 0
+	if isFirstTry && mayOvertake && !hasExisted && w.replica.awaitStream(ctx, w.name) {
 		return true, nil
 	}
 	return false, &stream.Rejection{Code: stream.NotFound, Detail: "the stream does not exist or has expired; only an " +
