@@ -4,6 +4,7 @@ import { describe, it, type TestContext } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import data from "../../chat-scenarios.json" with { type: "json" }
 import type { ChatRequest, ChatsOptions, GenerateAnswer, Overlap } from "../src/adapters/ai-sdk.ts"
+import { toolsOf } from "../src/adapters/ai-sdk/messages.ts"
 import { AuthenticationError, Mainstem } from "../src/index.ts"
 import { connect } from "./cluster.ts"
 import { messageOf, openServer, say, summary } from "./pages.ts"
@@ -16,6 +17,7 @@ interface Step {
   as?: string
   refused?: boolean
   model?: string[]
+  calls?: [string, unknown][]
   add?: string[]
   delete?: string[]
   openBranch?: number
@@ -59,6 +61,7 @@ class Asked {
   readonly gate = deferred()
   id: string | undefined
   prompt: string[] | null = null
+  calls: [string, unknown][] = []
   isAborted = false
   /** The number of the events before the pause, when the model has reached it. */
   pausedAfter: number | undefined
@@ -73,6 +76,7 @@ class Asked {
 
   readonly generate: GenerateAnswer = (signal, messages, answer) => {
     this.prompt = summary(messages)
+    this.calls = messages.flatMap(toolsOf).map(({ type, input }) => [type, input])
     signal.addEventListener("abort", () => (this.isAborted = true))
     const steered = deferred<UIMessageChunk>()
     answer.steer({
@@ -162,7 +166,7 @@ class Stage {
     return openServer({ ...this.#options, ...more, prefix: `${this.id}/`, onError: (error) => this.#errors.push(error) })
   }
 
-  async #ask({ request, answer, overlap, as, refused, model }: Step): Promise<void> {
+  async #ask({ request, answer, overlap, as, refused, model, calls }: Step): Promise<void> {
     // On a busy machine, the model would answer without the log, and so before its refusal.
     const { chats, idle } = this.#openServer(refused ? { storedOnly: true } : {})
     const asked = new Asked(answer!)
@@ -172,6 +176,7 @@ class Stage {
     asked.ended = response.text().finally(() => idle().then(() => (asked.hasEnded = true)))
     if (!as) {
       assert.deepEqual([/has changed/.test(await asked.ended), model && asked.prompt], [!!refused, model])
+      if (calls) assert.deepEqual(asked.calls, calls)
       return
     }
     this.#asked.set(as, asked)

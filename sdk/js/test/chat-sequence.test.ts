@@ -94,11 +94,39 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     const prefix = `${unique()}/`
     const { chats, errors, idle } = openServer({ prefix, context: "store" })
     await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
-    assert.equal((await chats.answer(question("c", "q"), () => assert.fail())).status, 409)
-    await assert.rejects(chats.start(question("c", "q"), () => assert.fail()), /has been deleted/)
+    const text = "These chats have been deleted, and new ones are blocked for a while."
+    const response = await chats.answer(question("c", "q"), () => assert.fail())
+    assert.deepEqual([response.status, await response.text()], [409, text])
+    await assert.rejects(chats.start(question("c", "q"), () => assert.fail()), { message: text })
+    await assert.rejects(chats.addMessages("c", [message("q")]), { message: text, status: 409 })
     await idle()
     assert.deepEqual([await all(mainstem.list(prefix)), errors], [[], []])
   })
+
+  it("aborts the model after the deletion of its folder, and reports no error", async () => {
+    const prefix = `ruled/${unique()}/`
+    const { chats, errors, idle } = openServer({ prefix })
+    await chats.start(question("c", "q"), (signal) => streamOf<UIMessageChunk>(...say("a"), aborted(signal)))
+    await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
+    await idle()
+    assert.deepEqual([await all(mainstem.list(prefix)), errors], [[], []])
+  })
+
+  for (const [format, texts] of Object.entries({ sse: ['data: "1 "\n\n', 'data: "2"\n\n'], raw: ["1 ", "2"] })) {
+    it(`resumes a running answer of Python in the format ${format} with chunks of the AI SDK`, async () => {
+      const [id, state] = [unique(), { head: 1, run: { id: "r", entry: 1 } }]
+      const entries = [{ type: "message", message: message("q") }, { type: "run", parent: 0, id: "r", format }]
+      const name = `chats/${id}/answers/r`
+      await mainstem.appendAll(`chats/${id}/log`, [...entries, { type: "state", write: "w", state }], { create: true })
+      await mainstem.appendAll(name, [{ mainstem: "response", format, headers: {} }, texts[0]], { create: true })
+      const response = await openServer().chats.resume(id)
+      await mainstem.appendAll(name, [texts[1], { mainstem: "complete" }], { headers: { "Stream-Closed": "true" } })
+      const events = [...(await response.text()).matchAll(/^data: (\{.*)/gm)]
+      const chunks = events.map(([, json]) => JSON.parse(json!) as { type: string; delta?: string })
+      assert.deepEqual(chunks[0], { type: "start", messageId: "r" })
+      assert.deepEqual([chunks.map(({ delta }) => delta).join(""), chunks.at(-1)!.type], ["1 2", "text-end"])
+    })
+  }
 
   it("names the remedy if the nodes are too old", async () => {
     const refusal = () => Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))

@@ -1,6 +1,6 @@
 // The adapter for the Vercel AI SDK. docs/chat-format.md describes what it stores. The files of the folder ai-sdk are:
 //
-//   run.ts                                   one request: its states, its model, and how a stop aborts this model
+//   run.ts                                   one request: its states and its model
 //   run-streams.ts                           the stream of each run, which a stop closes
 //   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
 //   placement.ts, turn.ts                    what a request adds to the log
@@ -13,6 +13,12 @@
 //   summary.ts, list.ts                      the title, time and state of a chat, and the list of all chats
 //   transport.ts, follower.ts, backend.ts    the page that follows a chat
 //   chat-list.ts, polling.ts                 the page that follows the list
+//
+// Three files show how a stop reaches a run:
+//
+//   ai-sdk/run-streams.ts   `stop` closes the stream of the run
+//   ../writer.ts            the next append, heartbeat or live read notices this, and `#abort` aborts the writer's signal
+//   recording.ts            `#interrupt` then aborts the signal of the recording, which is the `abortSignal` of the model
 import type { UIMessage } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
@@ -38,7 +44,7 @@ import { responseOf, responseOfMistake, responseOfRun, responseOfView, staleText
 import { follow, resume } from "./ai-sdk/resume.ts"
 import { type Answer, Run, type RunningAnswer, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
 import { checkTitle } from "./ai-sdk/summary.ts"
-import { guarded, inBackground, prefixOf } from "./shared.ts"
+import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "./ai-sdk/chat-list.ts"
@@ -123,7 +129,7 @@ export interface Chats {
 // Each append repeats the ID of the first question.
 const idLengthMax = 1024
 const missingText = "The chat does not exist."
-const refusalTexts = { stale: staleText, blocked: "The chat has been deleted." }
+const refusalTexts = { stale: staleText, blocked: blockedText }
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {

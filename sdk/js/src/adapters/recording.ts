@@ -180,7 +180,7 @@ export class Recording<T> {
   #interrupt(error: Error): void {
     if (!isStop(error)) return this.#fail(error)
     if (this.#closed && !this.failure) return
-    if (!(error instanceof ClosedError)) report(error, this.#options)
+    if (error instanceof ConflictError) report(error, this.#options) // A stop or a deletion is no error.
     this.stop()
   }
 

@@ -42,6 +42,7 @@ export interface BackgroundOptions {
 }
 
 export const incompleteText = "The answer is incomplete, because its writer has failed. Ask again."
+export const blockedText = "These chats have been deleted, and new ones are blocked for a while."
 
 let hasWarned = false
 
@@ -129,6 +130,7 @@ export function forUser<E>(error: E): E | MainstemError {
   const Type = error.constructor as typeof MainstemError
   let text = error instanceof NotFoundError ? "The answer does not exist." : "The answer is not available. Try again."
   if (error.status === 414) text = "The ID is too long. Use a shorter one."
+  if (isBlocked(error)) text = blockedText
   return new Type(text, { reason: error.reason, cause: error })
 }
 
@@ -149,7 +151,7 @@ export function throwToHandler(error: unknown): never {
 export function guarded<A extends unknown[], R>(options: BackgroundOptions, method: (...args: A) => Promise<R>) {
   return (...args: A): Promise<R> =>
     method(...args).catch((error: unknown) => {
-      if (isOfStore(error)) report(error, options)
+      if (isOfStore(error) && !isBlocked(error)) report(error, options)
       return throwToHandler(error)
     })
 }

@@ -123,6 +123,9 @@ class Application:
             asked = await self.ask(script=events_of(step), worker=self.worker(**options_of(step)), **step["request"])
             assert (b"has changed" in asked.body) == step.get("refused", False)
             assert "model" not in step or summary(self.answers[-1].messages) == step["model"]
+            for messages in (self.answers[-1].messages, self.bodies[-1]["messages"]) if "calls" in step else ():
+                calls = [[part["type"], part["input"]] for one in messages for part in one["parts"] if "input" in part]
+                assert calls == step["calls"]
             self.scripts.clear()
         if "add" in step:
             await self.chats.add_messages(self.name, map(message, step["add"]))

@@ -185,7 +185,7 @@ async def test_blocked_folder_refuses_a_question(client: Mainstem, options: dict
     app = Application(client, **options)
     await client.delete_prefix(app.folder, block_seconds=600)
     asked = await app.ask(["q"], [RuntimeError("The model has started.")])
-    assert (asked.status, b"erased" in asked.body) == (409, True)
+    assert (asked.status, asked.body) == (409, b"These chats have been deleted, and new ones are blocked for a while.")
     for change in app.chats.reserve(app.name, "q"), app.chats.add_messages(app.name, ["q"]):
         with pytest.raises(ConflictError) as raised:
             await change

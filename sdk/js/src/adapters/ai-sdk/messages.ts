@@ -91,22 +91,31 @@ export function settleEarlierTools<M extends UIMessage>(messages: M[]): M[] {
   return messages.map((message, i) => (i < messages.length - 1 ? settleTools(message) : message))
 }
 
-/** Models reject a tool call without a result, so it gets an error. A call whose input is incomplete is omitted. */
+/** Gives an error to each tool call without a final result, as models need one. It omits a call with a partial input. */
 export function settleTools<M extends UIMessage>(message: M): M {
   const parts = message.parts.flatMap((part): Part[] => {
     // A page or an import can bring a part that has the ID of a call, and no state.
     if (!("toolCallId" in part) || typeof part.state !== "string") return [part]
     if (part.state === "input-streaming") return []
+    if (part.state === "output-available" && part.preliminary) return [interrupted(part)]
     // A page of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
     if (part.state.startsWith("output-") && part.approval && part.approval.approved === undefined) {
       return [{ ...part, approval: { ...part.approval, approved: part.state !== "output-denied" } } as Part]
     }
     const isRunning =
       part.state === "input-available" || (part.state === "approval-responded" && part.approval?.approved)
-    if (!isRunning) return [part]
-    return [{ ...part, state: "output-error", errorText: "The tool call was interrupted." } as Part]
+    return [isRunning ? interrupted(part) : part]
   })
   return { ...message, parts }
+}
+
+function interrupted(call: ToolPart): Part {
+  const part: Record<string, unknown> = { ...call, state: "output-error", errorText: "The tool call was interrupted." }
+  delete part.output
+  delete part.preliminary
+  // A call with a preliminary result has run, so it was approved.
+  if (call.state === "output-available" && call.approval) part.approval = { ...call.approval, approved: true }
+  return part as Part
 }
 
 /** Denies the open approvals in all messages but the last. Version 6 of the AI SDK rejects a prompt that has one. */

@@ -3,7 +3,7 @@ import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
 import { typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
-import { build, resultsOf, toolsOf } from "./messages.ts"
+import { build, resultsOf, type ToolPart, toolsOf } from "./messages.ts"
 import { permittedResults } from "./page-input.ts"
 import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
 
@@ -34,6 +34,7 @@ interface Match {
 
 // A request with only a new question has nothing to search for. These messages show whether it is a repetition.
 const recentMessages = 16
+const resultStates = ["output-available", "output-error", "output-denied"]
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
 export async function place(log: Log, request: ChatRequest, trustsPage: boolean): Promise<Placement> {
@@ -71,7 +72,10 @@ export function isQuestion({ messages, trigger, messageId }: ChatRequest): boole
 /** Reports whether the answer to a request carries out an approval. */
 export function hasApproval({ messages }: ChatRequest): boolean {
   const last = messages.at(-1)
-  return last?.role === "assistant" && toolsOf(last).some(({ state }) => state === "approval-responded")
+  // The AI SDK runs each approved call that has no result, whatever its state is.
+  const isDecided = ({ state, approval }: ToolPart) =>
+    state === "approval-responded" || (!!approval?.approved && !resultStates.includes(state))
+  return last?.role === "assistant" && toolsOf(last).some(isDecided)
 }
 
 function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {

@@ -2,13 +2,13 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
-import { abortChunk, controlOf, will } from "./events.ts"
-import { typeOf } from "./formats.ts"
+import { abortChunk, controlOf, Events, will } from "./events.ts"
+import { chunksOfEvents, typeOf } from "./formats.ts"
 import { replay, type ToolPart, toolsOf } from "./messages.ts"
 
 const restartChunk: UIMessageChunk = { type: "error", errorText: "The answer has started again. Reload the page." }
 
-/** Returns `earlier` and the events of a run from its start. */
+/** Returns `earlier` and the events of a run from its start. A run in another format follows whole at its end. */
 export async function* joinRun(
   reader: Reader,
   name: string,
@@ -19,6 +19,7 @@ export async function* joinRun(
   for await (const { messages, upToDate, closed } of reader.read<UIMessageChunk>(name, { signal })) {
     for (const record of messages) {
       const control = controlOf(record)
+      if (control === "response") return yield* translate(reader, name, earlier, signal)
       if (control === "attempt" && !stored) return yield restartChunk
       if (control === "attempt") stored = []
       if (control !== undefined) continue
@@ -57,6 +58,19 @@ export async function chunksOf({ id, metadata, parts }: UIMessage): Promise<UIMe
   const chunks = parts.flatMap((part, i) => chunksOfPart(part, `earlier-${i}`))
   const isKnown = (await knowsApprovalResponses()) ? () => true : isNoApprovalResponse
   return [{ type: "start", messageId: id, messageMetadata: metadata }, ...chunks.filter(isKnown)]
+}
+
+// Returns the chunks from which the history builds the message of a run in another format.
+async function* translate(reader: Reader, name: string, earlier: UIMessageChunk[], signal: AbortSignal) {
+  const events = new Events()
+  let format = "raw"
+  for await (const record of reader.messages<{ format: string }>(name, { signal })) {
+    if (controlOf(record) === "response") format = record.format
+    events.add(record)
+  }
+  const messageId = events.messageId ?? name.slice(name.lastIndexOf("/") + 1)
+  const start: UIMessageChunk[] = earlier.length ? earlier : [{ type: "start", messageId }]
+  yield* withoutCalls([...start, ...chunksOfEvents(events.list, format)])
 }
 
 // The chunk tool-input-available calls onToolCall. The page builds the same input from a delta, and calls nothing.

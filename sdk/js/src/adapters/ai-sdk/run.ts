@@ -1,5 +1,5 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
-// gets its end. A stop closes the stream of the run (run-streams.ts). The writer notices this, and aborts the model.
+// gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
 import { convertToModelMessages, type UIMessage, type UIMessageChunk, type UserModelMessage } from "ai"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"

@@ -126,7 +126,7 @@ export class Turn {
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
     if (!isIdle && hasApproval(this.request)) return "waiting"
-    if (this.#hasWaited && this.continues && options.context !== "store") await this.#completeContext(log)
+    if (hasApproval(this.request) && options.context !== "store") await this.#completeContext(log)
     if (!isIdle || unrecorded) await runs.close(last!, "stopped")
     return isIdle ? "running" : this.#addMessages(log)
   }
@@ -160,7 +160,8 @@ export class Turn {
     this.context = (await pageOf(this.#chat, log, log.state.head, this.#chat.options.contextTurns ?? 50)).messages
   }
 
-  // The page lacks what the answer has gained while the approval was waiting.
+  // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
+  // answer has gained while the approval was waiting.
   async #completeContext(log: Log): Promise<void> {
     const stored = (await pageOf(this.#chat, log, log.state.head, 1)).messages.find(({ id }) => id === this.continues)
     if (stored) this.context = settleEarlierTools([...this.request.messages.slice(0, -1), stored])

@@ -10,4 +10,10 @@ history, messages          from entries to messages
 formats                    from the events of other formats to those of the AI SDK
 joining                    the events for a page that joins a run
 summary, listing           the title, time and state of a chat, and the list of chats
+
+Three files show how a stop reaches a run:
+
+chat.py          `Chat.stop` closes the stream of the run
+../_writer.py    the next append, heartbeat or live read notices this, and `_abort` calls `_on_abort`
+run.py           `Run._on_abort` stops the run, and calls `on_stop`, with which the middleware disconnects the route
 """

@@ -96,12 +96,13 @@ def settle_earlier_tools(messages: list[Json]) -> list[Json]:
 
 
 def settle_tools(message: Json) -> Json:
-    """Models reject a tool call without a result, so it gets an error. A call whose input is incomplete is omitted."""
+    """Gives an error to each tool call without a final result, as models need one. Omits calls with a partial input."""
     parts = []
     for part in message["parts"]:
         state = part.get("state") if "toolCallId" in part else None
-        if state == "input-available" or (state == "approval-responded" and approved_of(part)):
-            parts.append({**part, "state": "output-error", "errorText": "The tool call was interrupted."})
+        is_running = state == "input-available" or (state == "approval-responded" and approved_of(part))
+        if is_running or (state == "output-available" and part.get("preliminary")):
+            parts.append(_interrupted(part))
         elif str(state).startswith("output-") and _approval_of(part) and approved_of(part) is None:
             # A page of version 6 of the AI SDK that resumes an answer gets no chunk for the response to an approval.
             parts.append({**part, "approval": {**part["approval"], "approved": state != "output-denied"}})
@@ -247,6 +248,14 @@ class _Builder:
 
     def _step_start(self) -> int:
         return max((i + 1 for i, part in enumerate(self._parts) if part["type"] == "step-start"), default=0)
+
+
+def _interrupted(call: Json) -> Json:
+    part = {key: value for key, value in call.items() if key not in ("output", "preliminary")}
+    # A call with a preliminary result has run, so it was approved.
+    if call["state"] == "output-available" and _approval_of(call):
+        part["approval"] = {**call["approval"], "approved": True}
+    return {**part, "state": "output-error", "errorText": "The tool call was interrupted."}
 
 
 # A page or an import can bring any value.

@@ -21,6 +21,7 @@ RECENT_MESSAGES = 16
 _ID_LENGTH_MAX = 1024
 # Python copies and decodes with recursion, and could store a message that it cannot read.
 _DEPTH_MAX = 200
+_RESULT_STATES = ("output-available", "output-error", "output-denied")
 
 
 @dataclass
@@ -48,7 +49,9 @@ class ChatRequest:
     @property
     def has_approval(self) -> bool:
         calls = tools_of(self.messages[-1]) if self.continues else []
-        return any(call.get("state") == "approval-responded" for call in calls)
+        # The AI SDK runs each approved call that has no result, whatever its state is.
+        open_calls = [call for call in calls if call.get("state") not in _RESULT_STATES]
+        return any(call.get("state") == "approval-responded" or approved_of(call) for call in open_calls)
 
 
 @dataclass

@@ -64,7 +64,6 @@ class Turn:
         self._log: Log | None = None
         self._has_created_log = False
         self._replaces_released = False
-        self._has_waited = False
         self._idle_since: float | None = None
         # The fields of the state before the messages of the request.
         self._before: Json = {}
@@ -157,7 +156,6 @@ class Turn:
             return "running"
 
         entrance = await self._change(edit, log)
-        self._has_waited |= entrance == "waiting"
         if entrance == "running":
             self._step = _Step.LOGGED
         elif entrance == "waiting" and self.is_checked and self._overlap != "replace":
@@ -265,7 +263,7 @@ class Turn:
             if not is_idle and self.request.has_approval:
                 roll_back()
                 return "waiting"
-            if self._has_waited and self.request.continues and options.context == "page":
+            if self.request.has_approval and options.context == "page":
                 await self._complete_context(log)
             if not is_idle or last.get("unrecorded"):
                 await runs.close(last["id"])
@@ -313,7 +311,8 @@ class Turn:
     async def _read_context(self, log: Log) -> None:
         self.context = (await page_of(log, log.head, self.chat.options.context_turns)).messages
 
-    # The page lacks what the answer has gained while the approval was waiting.
+    # An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
+    # answer has gained while the approval was waiting.
     async def _complete_context(self, log: Log) -> None:
         for stored in (await page_of(log, log.head, 1)).messages:
             if stored["id"] == self.request.continues:

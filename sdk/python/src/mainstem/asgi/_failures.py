@@ -11,7 +11,7 @@ def failure_of(cause: object) -> tuple[int, str]:
     if isinstance(cause, DamagedError):
         return 500, "The chat is damaged. Delete it."
     if is_blocked(cause):
-        return 409, "The chats of this user have just been erased. Try again later."
+        return 409, "These chats have been deleted, and new ones are blocked for a while."
     if isinstance(cause, MainstemError) and cause.status:
         if cause.status == 414:
             return 414, "The path is too long for the name of an answer. Use shorter IDs."
