@@ -81,8 +81,6 @@ async function names(client, prefix) {
   return all
 }
 
-const isLasting = (name) => !name.endsWith(".signals")
-
 async function signIn(page, name, password) {
   await page.getByLabel("Name").fill(name)
   await page.getByLabel("Password").fill(password)
@@ -304,8 +302,7 @@ await click(ada, "Delete")
 await until("the end of the model's request", () => call.closed)
 await see(ada, "What would you like to know?")
 await ada.getByRole("link", { name: "A mistake" }).waitFor({ state: "detached" })
-// The signal of the deletion expires by itself.
-assert.deepEqual((await names(admin, `users/${user}/`)).filter(isLasting), kept.streams.filter(isLasting))
+assert.deepEqual(await names(admin, `users/${user}/`), kept.streams)
 await ada.goto(kept.url)
 await expectAnswer([ada], "five")
 console.log("outages and deletions work")

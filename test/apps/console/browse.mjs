@@ -158,6 +158,7 @@ await page.route(/erase=true/, async (route) => {
 await open("streams/users/42/", "106 streams")
 await click("Delete folder")
 await page.getByLabel("Erase the data").check()
+await page.getByLabel("Block the folder").check()
 await page.getByLabel("to confirm").fill("users/42/")
 await inspect("delete-folder")
 await enter("to confirm", "users/42/")
@@ -165,6 +166,7 @@ await see("Deleted 106 streams (530 B)", "dialog")
 await see(/Erase \d+ waits for|The erase is complete/, "dialog")
 await click("Done")
 await see("No name begins with users/42/")
+assert.equal((await fetch(`${nodes[0]}/v1/stream/users/42/late`, { method: "PUT" })).status, 409)
 
 // A read replica is no voter.
 await open("access", "requires no key")

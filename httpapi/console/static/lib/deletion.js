@@ -5,6 +5,7 @@ import { confirmByName, fill, h, refill, sleep } from "./dom.js"
 import { bytes, count, number } from "./format.js"
 
 const PREVIEW_PAGES_MAX = 10
+const BLOCK_SECONDS = 3600
 
 /**
  * deletePages repeats the request for each page, until proceed returns false.
@@ -41,7 +42,9 @@ export async function deleteFolder(prefix) {
     " You cannot undo it.", forks(found)]
   const option = h("label.check", h("input", { type: "checkbox", name: "erase" }), "Erase the data", h("small",
     "The bytes also leave forks, the disks and the tier. Earlier backups still contain them."))
-  const dialog = confirmByName("Delete folder", prefix, effect, async (/** @type {{erase?: string}} */ { erase }) => {
+  const blockOption = h("label.check", h("input", { type: "checkbox", name: "block" }), "Block the folder for an hour",
+    h("small", "It takes no new streams, so requests that are on their way leave nothing behind."))
+  const dialog = confirmByName("Delete folder", prefix, effect, async (/** @type {Record<string, string>} */ { erase, block }) => {
     /** @param {Deletion} sum */
     const showProgress = (sum) => {
       const isKnown = !found.next && sum.deleted <= found.deleted
@@ -50,7 +53,8 @@ export async function deleteFolder(prefix) {
       return dialog.open
     }
     showProgress({ ...found, deleted: 0 })
-    const sum = await deletePages({ prefix, ...(erase && { erase: true }) }, showProgress)
+    const query = { prefix, ...(erase && { erase: true }), ...(block && { block: BLOCK_SECONDS }) }
+    const sum = await deletePages(query, showProgress)
     // A fork in the folder no longer keeps data, so only a new dry run has the final number.
     const kept = !erase && sum.with_forks > 0 && forks(await preview(prefix).catch(() => sum))
     fill(status)
@@ -59,7 +63,7 @@ export async function deleteFolder(prefix) {
     dialog.querySelector("button").focus()
     if (sum.erase_id) watchErase(sum.erase_id, status, dialog)
     return true
-  }, option, status)
+  }, h("div.stack", option, blockOption), status)
 }
 
 /** @param {number} id @param {Element} status @param {HTMLDialogElement} dialog */
