@@ -5,10 +5,13 @@ import { canonicalName, escapeName } from "./names.ts"
 import { encode, headersOf, Producer, type WriteOptions } from "./producer.ts"
 import { type Abortable, infoOf, listPath, noRules, Reader, type StreamInfo } from "./reader.ts"
 import { Sharing } from "./sharing.ts"
-import { noop, within } from "./streams.ts"
-import { patienceMs } from "./times.ts"
+import { noop, sleep, within } from "./streams.ts"
+import { momentMs, patienceMs } from "./times.ts"
 import { type Wake, WebhookVerifier, type WebhookRequest } from "./webhooks.ts"
 import { leaseHeaders, type LeaseOptions, Writer } from "./writer.ts"
+
+/** A request that was on its way during an erase has usually arrived after this time. */
+export const inFlightMs = 2 * momentMs
 
 export interface CreateOptions {
   /** The server deletes the stream after this time without a read or write. By default, its rules apply. */
@@ -138,16 +141,28 @@ export class Mainstem extends Reader {
 
   /**
    * Deletes all streams of a folder, such as path`users/${user}/`. The prefix must end with a slash. After a failure,
-   * call it again. Without `blockSeconds`, a stream that another client creates meanwhile can remain.
+   * call it again. Without `blockSeconds`, a stream that is created meanwhile can remain. An erase then waits for the
+   * streams that this client is creating, and looks for those of other clients again after half a second.
    */
-  async deletePrefix(prefix: string, { erase, dryRun, blockSeconds, signal }: DeleteOptions = {}): Promise<Deletion> {
-    const folder = escapeName(prefix)
-    const blocks = blockSeconds !== undefined
-    if (erase && !dryRun && !blocks) {
-      const creations = [...this.#creations].filter(([, name]) => name.startsWith(folder))
-      await within(patienceMs, Promise.allSettled(creations.map(([created]) => created)))
+  async deletePrefix(prefix: string, options: DeleteOptions = {}): Promise<Deletion> {
+    if (!options.erase || options.dryRun || options.blockSeconds !== undefined) return this.#deletePrefix(prefix, options)
+    const creations = [...this.#creations].filter(([, name]) => name.startsWith(escapeName(prefix)))
+    await within(patienceMs, Promise.allSettled(creations.map(([created]) => created)))
+    const first = await this.#deletePrefix(prefix, options)
+    await sleep(inFlightMs, options.signal)
+    if (!(await this.#deletePrefix(prefix, { ...options, dryRun: true })).deleted) return first
+    const second = await this.#deletePrefix(prefix, options)
+    return {
+      deleted: first.deleted + second.deleted,
+      sizeBytes: first.sizeBytes + second.sizeBytes,
+      withForks: first.withForks + second.withForks,
+      eraseId: second.eraseId ?? first.eraseId,
     }
-    let path = listPath(folder) + (erase ? "&erase=true" : "") + (dryRun ? "&dry_run=true" : "")
+  }
+
+  async #deletePrefix(prefix: string, { erase, dryRun, blockSeconds, signal }: DeleteOptions): Promise<Deletion> {
+    const blocks = blockSeconds !== undefined
+    let path = listPath(escapeName(prefix)) + (erase ? "&erase=true" : "") + (dryRun ? "&dry_run=true" : "")
     if (blocks) path += `&block=${encodeURIComponent(blockSeconds)}`
     const total: Deletion = { deleted: 0, sizeBytes: 0, withForks: 0, eraseId: undefined }
     for (let after = ""; ;) {

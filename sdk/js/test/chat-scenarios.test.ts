@@ -15,7 +15,7 @@ interface Step {
   answer?: string | (UIMessageChunk | "pause" | "steer")[]
   overlap?: Overlap
   as?: string
-  refused?: boolean
+  refused?: true | "unpermitted"
   model?: string[]
   calls?: [string, unknown][]
   add?: string[]
@@ -175,7 +175,9 @@ class Stage {
     asked.id = response.headers.get("Mainstem-Answer") ?? undefined
     asked.ended = response.text().finally(() => idle().then(() => (asked.hasEnded = true)))
     if (!as) {
-      assert.deepEqual([/has changed/.test(await asked.ended), model && asked.prompt], [!!refused, model])
+      const text = await asked.ended
+      const refusal = /pageTools/.test(text) ? "unpermitted" : /has changed/.test(text) || undefined
+      assert.deepEqual([refusal, model && asked.prompt], [refused, model])
       if (calls) assert.deepEqual(asked.calls, calls)
       return
     }

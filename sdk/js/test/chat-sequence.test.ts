@@ -128,6 +128,31 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     })
   }
 
+  for (const hasLog of [false, true]) {
+    for (const isShort of [false, true]) {
+      const [chat, length] = [hasLog ? "an old" : "a new", isShort ? "short" : "long"]
+      it(`leaves nothing of ${chat} chat with a ${length} answer that is deleted just before the append`, async () => {
+        const prefix = `${unique()}/`
+        const other = openServer({ prefix }).chats
+        if (hasLog) await other.addMessages("c", [message("old")])
+        let deleted: Promise<unknown> | undefined
+        const send: typeof fetch = async (url, init) => {
+          if (init?.body && (url as string).endsWith("/log")) await (deleted ??= other.delete("c"))
+          return fetch(url, init)
+        }
+        const { chats, idle } = openServer({ prefix }, { fetch: send })
+        const model = (signal: AbortSignal) => streamOf(...say("a"), isShort ? Promise.resolve() : aborted(signal))
+        await (await chats.answer({ id: "c", messages: [message("old"), message("q")] }, model)).text()
+        await idle()
+        assert.deepEqual(await all(mainstem.list(prefix)), [])
+      })
+    }
+  }
+
+  it("refuses a value of pageTools that is no list of names", () => {
+    assert.throws(() => createChats(mainstem, { pageTools: "look" as never }), /Pass a list with the names/)
+  })
+
   it("names the remedy if the nodes are too old", async () => {
     const refusal = () => Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))
     const send: typeof fetch = (url, init) => (new Headers(init?.headers).has("Stream-Labels") ? refusal() : fetch(url, init))

@@ -4,7 +4,7 @@ import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
 import { createChats, directFetch, type GenerateAnswer } from "../src/adapters/ai-sdk.ts"
 import { InvalidRequestError, type MainstemError } from "../src/index.ts"
-import { sleep } from "../src/streams.ts"
+import { sleep, within } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { Agent, approve, expire, message, openServer, plain, question, routesOf, say, summary, switchable } from "./pages.ts"
 import { aborted, all, deferred, gatedFetch, range, streamOf, timeout, unique, until } from "./support.ts"
@@ -216,6 +216,34 @@ describe("a history that can be trusted", { concurrency: true, timeout }, () => 
     await mainstem.deletePrefix(user, { erase: true })
     gate.resolve()
     await idle()
+    assert.deepEqual(await all(mainstem.list(user)), [])
+  })
+
+  it("leaves nothing of an answer of the same client, however late its stream is created", async () => {
+    const [user, erased] = [`${unique()}/`, deferred()]
+    // The creation takes longer than an erase with its second look.
+    const slow: typeof fetch = async (url, init) => {
+      if (init?.method === "PUT") await within(2000, erased.promise)
+      return fetch(url, init)
+    }
+    const [client, work] = [connect({ fetch: slow }), [] as Promise<unknown>[]]
+    const options = { prefix: `${user}chats/`, history: true, onError() {}, waitUntil: work.push.bind(work) }
+    await createChats(client, options).answer(question("c", "private"), () => streamOf(...say("a"), erased.promise))
+    await client.deletePrefix(user, { erase: true })
+    erased.resolve()
+    await Promise.all(work)
+    assert.deepEqual(await all(mainstem.list(user)), [])
+  })
+
+  it("leaves nothing of an answer that reaches the nodes before the second look of an erase", async () => {
+    const [user, gate] = [`${unique()}/`, gatedFetch()]
+    const { chats, idle } = openServer({ prefix: `${user}chats/` }, { fetch: gate.fetch })
+    await chats.answer(question("c", "private"), () => streamOf(...say("a")))
+    const erasing: typeof fetch = async (url, init) => {
+      if ((url as string).includes("dry_run")) await (gate.open(), idle())
+      return fetch(url, init)
+    }
+    assert.equal((await connect({ fetch: erasing }).deletePrefix(user, { erase: true })).deleted, 2)
     assert.deepEqual(await all(mainstem.list(user)), [])
   })
 

@@ -10,6 +10,12 @@ import { aborted, all, deferred, gatedFetch, range, slowFetch, streamOf, timeout
 
 const toolCall: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "search", input: {} }
 
+const untilStream = (folder: string) => until("the stream", async () => (await all(connect().list(folder))).length)
+
+function onlyForLog(send: typeof fetch): typeof fetch {
+  return (url, init) => (new URL(url as string).pathname.endsWith("/log") ? send : fetch)(url, init)
+}
+
 function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(latencyMs)) {
   const id = unique()
   const work: Promise<unknown>[] = []
@@ -183,18 +189,22 @@ describe("history", { concurrency: true, timeout }, () => {
     })
   }
 
-  it("keeps the question that follows the deletion of one that has not reached the nodes", async () => {
-    const late = gatedFetch()
-    let send = late.fetch
-    const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
-    await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
-    send = fetch
-    await chats.delete(id)
-    await (await chats.answer(question(id, "q2"), answer("a2"))).text()
-    late.open()
-    await idle()
-    assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
-  })
+  for (const server of ["its own", "another"]) {
+    it(`keeps the question that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
+      const late = gatedFetch()
+      // Another server notices only a question that has its stream.
+      let send = server === "another" ? onlyForLog(late.fetch) : late.fetch
+      const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
+      await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
+      if (server === "another") await untilStream(`plain/${id}/`)
+      send = fetch
+      await (server === "another" ? other : chats).delete(id)
+      await (await chats.answer(question(id, "q2"), answer("a2"))).text()
+      late.open()
+      await idle()
+      assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
+    })
+  }
 
   it("resumes, stops and continues a chat in the layout of the release d9fb790", async () => {
     const [{ id, chats, other, idle }, mainstem] = [setUp(), connect()]
@@ -229,19 +239,25 @@ describe("history", { concurrency: true, timeout }, () => {
     await renewed.then(idle)
   })
 
-  it("deletes a chat whose first question has not reached the nodes", async () => {
-    const nodes = gatedFetch()
-    const { id, chats, other, idle } = setUp(environments["with rules"], nodes.fetch)
-    await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
-    const deleted = chats.delete(id)
-    nodes.open()
-    await deleted
-    await idle()
-    assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
-    await chats.start(question(id, "q"), answer("a"))
-    await idle()
-    assert.deepEqual(summary((await other.history(id)).messages), ["q", "a"])
-  })
+  for (const how of ["at its own server", "at another server", "with a block"]) {
+    it(`deletes a chat whose first question has not reached the log, ${how}`, async () => {
+      const nodes = gatedFetch()
+      const send = how === "at another server" ? onlyForLog(nodes.fetch) : nodes.fetch
+      const { id, chats, other, idle } = setUp(environments["with rules"], send)
+      await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
+      if (how === "at another server") await untilStream(`ruled/${id}/`).then(() => other.delete(id))
+      if (how === "with a block") await other.delete(id, { blockSeconds: 600 })
+      const deleted = how === "at its own server" && chats.delete(id)
+      nodes.open()
+      await deleted
+      await idle()
+      assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
+      assert.equal(await connect().unblockPrefix(`ruled/${id}/`), how === "with a block")
+      await chats.start(question(id, "q"), answer("a"))
+      await idle()
+      assert.deepEqual(summary((await other.history(id)).messages), ["q", "a"])
+    })
+  }
 
   it("reports a question that the history of a deleted chat with a fork cannot take", async () => {
     const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]

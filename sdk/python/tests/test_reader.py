@@ -238,6 +238,22 @@ async def test_follows_a_folder_across_a_new_connection(connect: Connect, proxy:
     await following.aclose()
 
 
+@pytest.mark.parametrize(("block_seconds", "deleted"), [(None, 2), (600, 1)])
+async def test_erase_looks_again_unless_it_blocks(
+    proxy: Proxy, connect: Connect, name: str, block_seconds: int | None, deleted: int
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if "dry_run" in request.query:
+            await other.create(f"{name}/late")
+        return await proxy.forward(request)
+
+    proxy.handle, other = handle, connect()
+    await other.create(f"{name}/early")
+    deletion = await connect(proxy.url).delete_prefix(f"{name}/", erase=True, block_seconds=block_seconds)
+    assert (deletion.deleted, len(proxy.requests)) == (deleted, 1 if block_seconds else 3)
+    assert await collect(other.list(f"{name}/")) == []
+
+
 async def test_blocks_a_folder_only_on_request_until_the_block_is_lifted(connect: Connect, name: str) -> None:
     client, folder = connect(), f"{name}/é/"
     await client.delete_prefix(folder, erase=True)

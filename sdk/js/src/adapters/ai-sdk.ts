@@ -40,7 +40,7 @@ import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
 import type { Log } from "./ai-sdk/log.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
-import { responseOf, responseOfMistake, responseOfRun, responseOfView, staleText, withAnswerId } from "./ai-sdk/responses.ts"
+import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, resume } from "./ai-sdk/resume.ts"
 import { type Answer, Run, type RunningAnswer, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
 import { checkTitle } from "./ai-sdk/summary.ts"
@@ -122,14 +122,16 @@ export interface Chats {
   rename: (chatId: string, title: string) => Promise<void>
   /** Responds to a GET, PATCH or DELETE of `useChatList` or `ChatList`. */
   serveList: (request: Request) => Promise<Response>
-  /** Stops the current answer, deletes all streams of the chat, and returns status 204. */
-  delete: (chatId: string, options?: { erase?: boolean }) => Promise<Response>
+  /**
+   * Stops the current answer, deletes all streams of the chat, and returns status 204. `blockSeconds` refuses questions
+   * for this chat for a time, so that none that is on its way brings the chat back.
+   */
+  delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
 }
 
 // Each append repeats the ID of the first question.
 const idLengthMax = 1024
 const missingText = "The chat does not exist."
-const refusalTexts = { stale: staleText, blocked: blockedText }
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
@@ -162,9 +164,10 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   const chats: Chats = {
     answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
     async start(chat, generate, more) {
-      const { refusal, name } = await run(chat, generate, more, true)
-      if (refusal === "stale" || refusal === "blocked") throw new ConflictError(refusalTexts[refusal])
-      return name
+      const started = await run(chat, generate, more, true)
+      const conflict = conflictOf(started)
+      if (conflict) throw new ConflictError(conflict)
+      return started.name
     },
     resume: guarded(options, async (chatId, { ended } = {}) => resume(chatOf(chatId), !!ended)),
     stop: guarded(options, async (chatId, { answer } = {}) => stop(chatOf(chatId), answer || undefined)),
@@ -198,10 +201,10 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       await chat.change((log) => deleteMessages(log, ids))
     }),
     ...listMethods(mainstem, prefix, options, () => chats),
-    delete: guarded(options, async (chatId, { erase } = {}) => {
+    delete: guarded(options, async (chatId, { erase, blockSeconds } = {}) => {
       const chat = chatOf(chatId)
       for (const run of runsOf(chat)) run.stop({ isDeleted: true })
-      await chat.delete(() => stop(chat, undefined), { erase })
+      await chat.delete(() => stop(chat, undefined), { erase, blockSeconds })
       return new Response(null, { status: 204 })
     }),
   }
@@ -246,14 +249,20 @@ function needHistory({ history }: ChatsOptions): void {
   if (!history) throw new InvalidRequestError("The chats have no history. Set the option history.")
 }
 
+function conflictOf({ refusal }: Run): string | undefined {
+  return refusal === "blocked" ? blockedText : errorTextOf(refusal)
+}
+
 function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions): Response {
-  if (run.refusal === "stale" || run.refusal === "blocked") return new Response(refusalTexts[run.refusal], { status: 409 })
+  const conflict = conflictOf(run)
+  if (conflict) return new Response(conflict, { status: 409 })
   if (options.storedOnly || options.direct) {
     return withAnswerId(responseOfRun(mainstem, { stream: run.name }, options), run.id)
   }
   const response = responseOf(async function* (signal) {
     for await (const [, chunk] of run.delivery.entries(signal)) yield chunk
-    if (run.refusal === "stale") yield { type: "error", errorText: staleText }
+    const errorText = errorTextOf(run.refusal)
+    if (errorText) yield { type: "error", errorText }
   }, options)
   return withAnswerId(response, run.id)
 }
@@ -280,7 +289,8 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
   return new Response(null, { status: 204 })
 }
 
-function checkOptions({ history, context = "page", overlap = "replace", contextTurns = 1 }: ChatsOptions): void {
+function checkOptions({ history, context = "page", overlap = "replace", contextTurns = 1, pageTools = [] }: ChatsOptions): void {
+  if (!areTexts(pageTools)) throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(
       'An option is invalid. context is "page" or "store", overlap "replace", "wait" or "steer", and contextTurns at least 1.',

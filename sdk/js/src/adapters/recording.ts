@@ -80,6 +80,8 @@ export class Recording<T> {
   readonly opened: Promise<Writer | undefined>
   /** Why the store lacks the rest of the answer. */
   failure: Error | undefined
+  /** A client has deleted the stream while it was taking the answer. */
+  isDeleted = false
   readonly #aborted = new AbortController()
   readonly #options: RecordingOptions<T>
   readonly #unregister: () => void
@@ -173,11 +175,18 @@ export class Recording<T> {
       const writer = await this.opened
       if (writer) await write(writer)
     } catch (error) {
+      this.#noteDeletion(error)
       if (!isStop(error)) this.#fail(error as Error)
     }
   }
 
+  // A stream that has failed can also be deleted by a stop.
+  #noteDeletion(error: unknown): void {
+    if (error instanceof NotFoundError && !this.failure) this.isDeleted = true
+  }
+
   #interrupt(error: Error): void {
+    this.#noteDeletion(error)
     if (!isStop(error)) return this.#fail(error)
     if (this.#closed && !this.failure) return
     if (error instanceof ConflictError) report(error, this.#options) // A stop or a deletion is no error.

@@ -88,9 +88,12 @@ class Chats:
             await impatiently(one.save_end())
         return was_open
 
-    async def delete(self, chat: str, *, erase: bool = False) -> None:
-        """Stops the current answer, and deletes all streams of the chat."""
-        await impatiently(self._chat(chat).delete(erase=erase))
+    async def delete(self, chat: str, *, erase: bool = False, block_seconds: int | None = None) -> None:
+        """Stops the current answer, and deletes all streams of the chat.
+
+        `block_seconds` refuses questions for this chat for a time, so that none that is on its way brings it back.
+        """
+        await impatiently(self._chat(chat).delete(erase=erase, block_seconds=block_seconds))
 
     async def list(self, prefix: str, *, before: str | None = None, limit: int = 50) -> ChatList:
         """Returns a page of the chats in a folder."""

@@ -27,6 +27,9 @@ from .errors import PermissionError as DeniedError
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
+# A request that was on its way during an erase has usually arrived after this time.
+_IN_FLIGHT_SECONDS = 0.5
+
 
 @dataclass(frozen=True)
 class Deletion:
@@ -330,7 +333,21 @@ class Mainstem:
         `erase` also removes the data that forks use, and the bytes on the disks and in the tier. `dry_run` only counts
         the streams. `block_seconds` refuses new streams in the folder for this time, at most seven days: they get a
         `ConflictError` with the reason `FOLDER_BLOCKED`. Without it, a stream that is created meanwhile can remain.
+        An erase then looks for such streams again after half a second.
         """
+        first = await self._delete_prefix(prefix, erase=erase, dry_run=dry_run, block_seconds=block_seconds)
+        if not erase or dry_run or block_seconds is not None:
+            return first
+        await asyncio.sleep(_IN_FLIGHT_SECONDS)
+        if not (await self._delete_prefix(prefix, erase=True, dry_run=True)).deleted:
+            return first
+        last = await self._delete_prefix(prefix, erase=True, dry_run=False)
+        sums = first.deleted + last.deleted, first.size_bytes + last.size_bytes, first.with_forks + last.with_forks
+        return Deletion(*sums, last.erase_id or first.erase_id)
+
+    async def _delete_prefix(
+        self, prefix: str, *, erase: bool, dry_run: bool, block_seconds: int | None = None
+    ) -> Deletion:
         path = _reader.list_path(escape_name(prefix))
         path += ("&erase=true" if erase else "") + ("&dry_run=true" if dry_run else "")
         blocks = block_seconds is not None

@@ -66,6 +66,8 @@ class Application:
         self.named: dict[str, Asked] = {}
         self.headers = AI_SDK
         self.options = {"paths": ["/chat"], "owner": lambda _: self.owner, "prefix": "users/{owner}/chats/"}
+        # The scenarios have the names of JavaScript.
+        options = {name.replace("pageTools", "page_tools"): value for name, value in options.items()}
         self.options |= {"lease_seconds": 3600, "history": True, **options}
 
     def worker(self, **options: Any) -> Resumable:
@@ -121,7 +123,8 @@ class Application:
             await eventually(self.named[step["as"]].has_paused)
         elif "request" in step:
             asked = await self.ask(script=events_of(step), worker=self.worker(**options_of(step)), **step["request"])
-            assert (b"has changed" in asked.body) == step.get("refused", False)
+            refusal = "unpermitted" if b"page_tools" in asked.body else b"has changed" in asked.body
+            assert refusal == step.get("refused", False)
             assert "model" not in step or summary(self.answers[-1].messages) == step["model"]
             for messages in (self.answers[-1].messages, self.bodies[-1]["messages"]) if "calls" in step else ():
                 calls = [[part["type"], part["input"]] for one in messages for part in one["parts"] if "input" in part]

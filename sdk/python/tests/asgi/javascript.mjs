@@ -57,7 +57,7 @@ const functions = {
       .start({ ...request, id: "c" }, (signal) => streamOf(events, isEndless && signal))
       .then(
         () => true,
-        (error) => (/has changed/.test(error.message) ? false : Promise.reject(error)),
+        (error) => (/has changed|pageTools/.test(error.message) ? false : Promise.reject(error)),
       ),
 
   open: (name, api, messages) => void openPage(name, messages, new DefaultChatTransport({ api })),

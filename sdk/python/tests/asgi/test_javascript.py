@@ -85,7 +85,7 @@ async def until_shown(js: JavaScript, page: str, texts: list[str], status: str |
 async def step_in_javascript(js: JavaScript, app: Application, step: dict[str, Any], options: object) -> None:
     if "request" in step:
         request = {**step["request"], "messages": [*map(message, step["request"]["messages"])]}
-        assert await js("answer", app.folder, options, request, events_of(step)) != step.get("refused", False)
+        assert await js("answer", app.folder, options, request, events_of(step)) != ("refused" in step)
         await js("idle")
     if "add" in step:
         await js("chats", app.folder, "addMessages", [*map(message, step["add"])])

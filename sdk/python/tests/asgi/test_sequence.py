@@ -163,8 +163,9 @@ async def test_unlogged_run_obeys(
 
 @pytest.mark.usefixtures("live")
 @pytest.mark.parametrize("has_log", [False, True])
+@pytest.mark.parametrize("is_short", [False, True])
 async def test_deletion_before_the_append_leaves_nothing(
-    proxy: Proxy, connect: Connect, client: Mainstem, has_log: bool
+    proxy: Proxy, connect: Connect, client: Mainstem, has_log: bool, is_short: bool
 ) -> None:
     app = Application(client)
 
@@ -176,7 +177,8 @@ async def test_deletion_before_the_append_leaves_nothing(
 
     await app.chats.add_messages(app.name, ["earlier"] * has_log)
     proxy.handle = delete_first
-    await app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
+    script = say("a") if is_short else [*say("a"), asyncio.Event()]
+    await app.ask(["q"], script, app.worker(mainstem=connect(proxy.url)))
     assert not [one async for one in client.list(app.folder)]
 
 
@@ -190,6 +192,19 @@ async def test_blocked_folder_refuses_a_question(client: Mainstem, options: dict
         with pytest.raises(ConflictError) as raised:
             await change
         assert raised.value.reason == "FOLDER_BLOCKED"
+
+
+async def test_deletion_of_a_chat_can_block_it(client: Mainstem) -> None:
+    app = Application(client)
+    await app.chats.delete(app.name, block_seconds=600)
+    assert (await app.ask(["q"], say("a"))).status == 409
+    await app.chats.add_messages(f"{app.name}2", ["q"])
+
+
+@pytest.mark.parametrize("tools", ["look", [1], 1])
+async def test_page_tools_must_be_names(client: Mainstem, tools: object) -> None:
+    with pytest.raises(MainstemError, match="Pass a list with the names"):
+        Application(client, page_tools=tools).worker()
 
 
 async def test_blocked_folder_ends_a_slow_route(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -32,6 +32,11 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   context?: "page" | "store"
   /** The number of questions, each with its answer, that a model gets from the store. Default: 50. */
   contextTurns?: number
+  /**
+   * The names of all tools that run on the page. With `context: "store"`, a page can supply only their results.
+   * Default: the tools that a finished answer could have run, and has left without a result.
+   */
+  pageTools?: readonly string[]
   /** A question stops the running answer, waits for its end, or enters it between two steps. Default: `"replace"`. */
   overlap?: Overlap
   /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */

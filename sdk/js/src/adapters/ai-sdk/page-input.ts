@@ -9,8 +9,8 @@ import { build, toolsOf } from "./messages.ts"
 import type { Node } from "./tree.ts"
 
 const answerPart = /^(tool-.*|dynamic-tool|reasoning|reasoning-file|steering-message)$/s
-// After a step with such an end, the AI SDK runs no tool.
-const cutReasons: unknown[] = ["length", "content-filter", "error"]
+// The AI SDK runs the tools of a step only after such an end.
+const toolReasons: unknown[] = ["stop", "tool-calls"]
 
 /** Throws if a question has a part that only a model makes. Pages and applications would take it for the model's. */
 export function checkQuestion({ role, parts }: UIMessage): void {
@@ -19,12 +19,23 @@ export function checkQuestion({ role, parts }: UIMessage): void {
   }
 }
 
-/**
- * Returns the approvals, and the results of the tools of the page. The log does not say where a tool runs. But the server
- * runs each of its own as soon as it may, so a call that a finished run could have run, and has not, is one of the page.
- */
-export async function permittedResults({ id, steps }: Node, results: ToolResult[]): Promise<ToolResult[]> {
+/** Returns the approvals, and the results of the tools of the page. */
+export async function permittedResults(node: Node, results: ToolResult[], pageTools?: readonly string[]): Promise<ToolResult[]> {
   if (!results.length) return []
+  const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToPage(node))
+  return results.filter(({ toolCallId, state }) => state === "approval-responded" || own.has(toolCallId))
+}
+
+async function callsOf({ id, steps }: Node, tools: readonly string[]): Promise<Set<string>> {
+  const calls = toolsOf(await build(id, steps, noop)).filter((call) =>
+    tools.some((name) => (call.type === "dynamic-tool" ? call.toolName === name : call.type === `tool-${name}`)),
+  )
+  return new Set(calls.map(({ toolCallId }) => toolCallId))
+}
+
+// The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
+// finished run could have run, and has not, is one of the page.
+async function callsLeftToPage({ id, steps }: Node): Promise<Set<string>> {
   // No run has seen the approvals after the last one.
   const settled = steps.slice(0, steps.map(({ type }) => type !== "results").lastIndexOf(true) + 1)
   const leftToPage = new Set<string>()
@@ -32,13 +43,14 @@ export async function permittedResults({ id, steps }: Node, results: ToolResult[
     const couldRun = state === "input-available" || (state === "approval-responded" && approval?.approved)
     if (couldRun && !providerExecuted && !isWithheld(settled.at(-1)!, toolCallId)) leftToPage.add(toolCallId)
   }
-  return results.filter(({ toolCallId, state }) => state === "approval-responded" || leftToPage.has(toolCallId))
+  return leftToPage
 }
 
-// Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI.
+// Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
+// sources state no reason for their end, and the tools of their pages must work.
 function isWithheld(step: Step, toolCallId: string): boolean {
   return (step.type === "end" ? step.events.filter(isFields) : []).some((event) => {
-    if (typeOf(event) === "finish") return cutReasons.includes(event.finishReason)
+    if (typeOf(event) === "finish") return !!event.finishReason && !toolReasons.includes(event.finishReason)
     const interrupts: unknown = typeOf(event) === "RUN_FINISHED" && isFields(event.outcome) && event.outcome.interrupts
     return Array.isArray(interrupts) && interrupts.some((one) => isFields(one) && one.toolCallId === toolCallId)
   })

@@ -1,6 +1,7 @@
 // Decides where the messages of a request belong. docs/chat-format.md has the rules as a table.
 import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
+import type { ChatsOptions } from "./chat.ts"
 import { typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
 import { build, resultsOf, type ToolPart, toolsOf } from "./messages.ts"
@@ -18,10 +19,10 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
 }
 
 /**
- * "question" is a new question, and "again" an edit, a regeneration or a continuation. Both need an answer. "late" is a
- * request whose question is stored and answered. "stale" would hide messages or repeat an approval.
+ * "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
+ * repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
  */
-export type Placement = "question" | "again" | "late" | "stale"
+export type Placement = "placed" | "late" | "stale" | "unpermitted"
 
 /** The newest stored message that the request has too. */
 interface Match {
@@ -37,7 +38,8 @@ const recentMessages = 16
 const resultStates = ["output-available", "output-error", "output-denied"]
 
 /** Adds the messages of a request to the log, whose last run must have its end. */
-export async function place(log: Log, request: ChatRequest, trustsPage: boolean): Promise<Placement> {
+export async function place(log: Log, request: ChatRequest, options: ChatsOptions): Promise<Placement> {
+  const trustsPage = options.context !== "store"
   const { messages, seen } = request
   const last = messages.at(-1)!
   const match = await findMatch(log, request)
@@ -50,18 +52,19 @@ export async function place(log: Log, request: ChatRequest, trustsPage: boolean)
 
   if (last.role === "assistant") {
     if (hidden.length || deleted.has(last.id) || (!isStored && !trustsPage)) return "stale"
-    if (isStored && !(await canContinue(node!, last, trustsPage))) return "stale"
-    await goBack(log, match, messages, trustsPage)
+    const placement = isStored ? await placeContinuation(node!, last, options) : "placed"
+    if (placement !== "placed") return placement
+    await goBack(log, match, messages, options)
     if (!isStored) addMissing(log, match, messages, trustsPage, true)
-    return "again"
+    return "placed"
   }
   if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
 
   // Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
   // may hide them, so the question of such a page goes to the end of the chat.
-  if (hasSeenAll) await goBack(log, match, messages, trustsPage)
+  if (hasSeenAll) await goBack(log, match, messages, options)
   addMissing(log, match, messages, trustsPage, !!hasSeenAll)
-  return "question"
+  return "placed"
 }
 
 /** Reports whether a request can only add a question, or repeat one that has done so. */
@@ -89,7 +92,7 @@ function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], 
   if (!isRepetition && !(hasSeenAll ?? !(meansLast && hidden.some(({ role }) => role === "user")))) return "stale"
   moveHead(log, isEdit ? node.parent : node.last)
   if (isEdit) log.extend({ type: "message", message })
-  return "again"
+  return "placed"
 }
 
 async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
@@ -122,10 +125,10 @@ async function findMatch(log: Log, request: ChatRequest): Promise<Match> {
 }
 
 // Continues the chat after the match.
-async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], trustsPage: boolean): Promise<void> {
+async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], options: ChatsOptions): Promise<void> {
   if (!node) return
   moveHead(log, node.last)
-  await complete(log, node, messages[index]!, trustsPage)
+  await complete(log, node, messages[index]!, options)
 }
 
 // Adds the messages that the page has and the log lacks.
@@ -141,22 +144,24 @@ function addMissing(log: Log, match: Match, messages: UIMessage[], trustsPage: b
 }
 
 // Adds the tool results of the page to an answer, or the tokens that the store has missed.
-async function complete(log: Log, node: Node, ofPage: UIMessage, trustsPage: boolean): Promise<void> {
+async function complete(log: Log, node: Node, ofPage: UIMessage, options: ChatsOptions): Promise<void> {
+  const trustsPage = options.context !== "store"
   if (node.role !== "assistant" || (!isCut(node) && !toolsOf(ofPage).length)) return
   const stored = await build(node.id, node.steps, noop)
   const offered = stored ? resultsOf(stored, ofPage) : []
-  const results = trustsPage ? offered : await permittedResults(node, offered)
+  const results = trustsPage ? offered : await permittedResults(node, offered, options.pageTools)
   if (trustsPage && isAhead(node, stored, ofPage)) log.extend({ type: "message", message: ofPage, replaces: true })
   else if (results.length) log.extend({ type: "results", results })
 }
 
-async function canContinue(node: Node, ofPage: UIMessage, trustsPage: boolean): Promise<boolean> {
+async function placeContinuation(node: Node, ofPage: UIMessage, { context, pageTools }: ChatsOptions): Promise<Placement> {
+  const trustsPage = context !== "store"
   const stored = await build(node.id, node.steps, noop)
-  if (stored && countParts(stored) > countParts(ofPage)) return false
+  if (stored && countParts(stored) > countParts(ofPage)) return "stale"
   const results = stored ? resultsOf(stored, ofPage) : []
-  if (!trustsPage && (await permittedResults(node, results)).length < results.length) return false
+  if (!trustsPage && (await permittedResults(node, results, pageTools)).length < results.length) return "unpermitted"
   const calls = new Map(toolsOf(stored).map((call) => [call.toolCallId, call]))
-  return toolsOf(ofPage).every(({ toolCallId, state, approval }) => {
+  const areApprovalsValid = toolsOf(ofPage).every(({ toolCallId, state, approval }) => {
     const call = calls.get(toolCallId)
     if (state !== "approval-responded") return true
     if (call?.state === "approval-requested") return results.some((result) => result.toolCallId === toolCallId)
@@ -164,6 +169,7 @@ async function canContinue(node: Node, ofPage: UIMessage, trustsPage: boolean): 
     // A run has ended without a result for this call, and the page has completed another one.
     return call.state === state && call.approval.approved === approval?.approved && !!results.length
   })
+  return areApprovalsValid ? "placed" : "stale"
 }
 
 function isCut({ outcome }: Node): boolean {

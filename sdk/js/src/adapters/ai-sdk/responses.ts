@@ -6,10 +6,10 @@ import { silenceMs } from "../../times.ts"
 import { readForUser } from "../shared.ts"
 import type { ChatsOptions } from "./chat.ts"
 import { joinRun, withOutcome } from "./replay.ts"
+import type { Refusal } from "./turn.ts"
 
 /** The response to a question has the ID of its answer in this header. */
 export const answerHeader = "Mainstem-Answer"
-export const staleText = "The chat has changed on another page. Reload this one."
 
 const directType = "application/vnd.mainstem.answer+json"
 
@@ -17,6 +17,13 @@ const directType = "application/vnd.mainstem.answer+json"
 interface Direct {
   stream: string
   earlier?: UIMessageChunk[] | undefined
+}
+
+/** Returns the error for a page whose request the log has refused for its content. */
+export function errorTextOf(refusal: Refusal | undefined): string | undefined {
+  if (refusal === "stale") return "The chat has changed on another page. Reload this one."
+  if (refusal !== "unpermitted") return undefined
+  return "The page may not supply the result of this tool. If the tool runs on the page, name it in the option pageTools."
 }
 
 /** Returns the response with the events of a run, or with the option `direct` the one that names its stream. */

@@ -15,7 +15,7 @@ import { abortChunk, Events, will } from "./events.ts"
 import type { Outcome } from "./log.ts"
 import { denyEarlierApprovals, omitEmptySteps, settleEarlierTools } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
-import { staleText } from "./responses.ts"
+import { errorTextOf } from "./responses.ts"
 import { messagesOf } from "./tree.ts"
 import { type Refusal, Turn } from "./turn.ts"
 
@@ -50,16 +50,17 @@ export type RunState =
   | "ending"
   /** Nothing remains to do. */
   | "ended"
-  /** The log has refused the request. `refusal` has the reason. */
+  /** The log has refused the request, and no model has run. `refusal` has the reason. */
   | "refused"
 
 // A stopped request still takes its place in the log, so "ending" cannot follow "entering" or "waiting". If the store
-// fails in these states, the request ends without a model.
+// fails in these states, the request ends without a model. Python differs here: it enters the log in a task that
+// outlasts these states, and the route of the application can withdraw a request.
 const successors: Record<RunState, RunState[]> = {
   entering: ["waiting", "running", "unlogged", "refused", "ended"],
   waiting: ["running", "refused", "ended"],
   running: ["ending"],
-  unlogged: ["running", "refused", "ending"],
+  unlogged: ["running", "ending"],
   ending: ["ended"],
   ended: [],
   refused: [],
@@ -85,6 +86,7 @@ export class Run {
   readonly id: string
   readonly name: string
   readonly delivery: Delivery<UIMessageChunk>
+  /** An unlogged run can learn of it late, and then ends as stopped. */
   refusal: Refusal | undefined
   readonly #chat: Chat
   readonly #turn: Turn
@@ -227,7 +229,7 @@ export class Run {
       await turn.undo()
     } else if (entrance !== "running") this.#refuse(entrance)
     else if (stop) this.delivery.recording.stop()
-    this.#moveTo("running")
+    if (!this.refusal) this.#moveTo("running")
   }
 
   #refuse(refusal: Refusal): void {
@@ -240,7 +242,8 @@ export class Run {
   async #generateLater(generate: Generate): Promise<Puller<UIMessageChunk>> {
     await this.delivery.recording.opened.catch(throwToHandler)
     // The response has begun, and the page reads only the stream of the run.
-    if (this.refusal === "stale" && this.#storedOnly) return only({ type: "error", errorText: staleText })
+    const errorText = errorTextOf(this.refusal)
+    if (errorText && this.#storedOnly) return only({ type: "error", errorText })
     return this.#generate(generate)
   }
 
@@ -275,6 +278,11 @@ export class Run {
     this.#moveTo("ending")
     try {
       await closed
+      if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
+        // The deletion of the chat has come between the creation of the stream and that of the log.
+        this.refusal = "deleted"
+        await this.#turn.undo()
+      }
       if (this.#turn.isLogged && lacksRoom(recording.failure)) {
         // Without room for the will, the stream is still open. The next question would close it as a stopped one.
         await runs.close(this.id, this.#outcome === "stopped" && !this.#storedOnly ? "stopped" : "failed")

@@ -11,10 +11,10 @@ import { type ChatRequest, hasApproval, isQuestion, place } from "./placement.ts
 import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, takeWaiting, waitingEntries } from "./tree.ts"
 
 /**
- * Why the log has not taken a request. For "late" and "stale", see `Placement`. "deleted": the chat was deleted after
- * the request had arrived. "blocked": a deletion blocks the folder of the chat.
+ * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
+ * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat.
  */
-export type Refusal = "late" | "stale" | "deleted" | "blocked"
+export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked"
 
 type Entrance = "running" | "waiting" | Refusal
 
@@ -27,7 +27,7 @@ export class Turn {
   readonly request: ChatRequest
   /** The messages for the model, if they come from the store. */
   context: UIMessage[] | undefined
-  /** The end of the log that the last attempt to enter has seen. */
+  /** The end of the log that an attempt to enter has last seen. */
   offset: string | undefined
   readonly #chat: Chat
   readonly #overlap: Overlap
@@ -53,13 +53,19 @@ export class Turn {
     return !!this.#log
   }
 
+  /** The log did not exist before the start of the run. */
+  get hasCreatedLog(): boolean {
+    return this.isLogged && this.offset === undefined
+  }
+
   /** Tries to enter the log. It writes only after `created`, because readers take a missing stream for a lost run. */
   async enter(created: Promise<unknown>): Promise<Entrance> {
     const { log, entrance } = await this.#chat.change(async (log) => {
-      await created
-      this.offset = log.offset
+      const isDeleted = this.#isDeleted(log)
+      this.offset = log.offset ?? this.offset
       this.context = undefined
-      if (this.#hasWaited && !log.offset) return { log, entrance: "deleted" as const }
+      await created
+      if (isDeleted) return { log, entrance: "deleted" as const }
       if (!this.#chat.options.history) await this.#chat.runs.replace(log)
       const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
       if (entrance === "running") await this.#addStart(log)
@@ -73,7 +79,7 @@ export class Turn {
   /** Removes what this run has created after the deletion of the chat. */
   async undo(): Promise<void> {
     const { mainstem, logName, runs } = this.#chat
-    if (this.offset === undefined && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
+    if (this.hasCreatedLog && (await this.#chat.lastRunId()) === this.id) await mainstem.delete(logName)
     await mainstem.delete(runs.nameOf(this.id))
   }
 
@@ -87,14 +93,14 @@ export class Turn {
   async catchUp(events: Events, outcome: Outcome): Promise<void> {
     const message = this.request.messages.at(-1)!
     await this.#chat.change(async (log) => {
+      if (this.#isDeleted(log)) return
       if (log.state.run?.id === this.id) return this.#addEnd(log, events, outcome)
       const isIdle = await this.#chat.runs.end(log)
       // The next request of the page can have brought the answer.
       if ((await lastNodes(log, recentMessages)).some(({ id }) => id === events.messageId && id !== this.continues))
         return
       if (isIdle) {
-        const placement = await place(log, this.request, this.#chat.options.context !== "store")
-        if (placement === "late" || placement === "stale") return
+        if ((await place(log, this.request, this.#chat.options)) !== "placed") return
         await this.#addStart(log)
         return addEnd(log, events, outcome)
       }
@@ -109,6 +115,11 @@ export class Turn {
     })
   }
 
+  // The request would bring the chat back, with all messages of its page.
+  #isDeleted(log: Log): boolean {
+    return this.offset !== undefined && log.offset === undefined
+  }
+
   async #addMessages(log: Log): Promise<Entrance> {
     const { runs, options } = this.#chat
     if (this.#overlap !== "replace") {
@@ -120,8 +131,8 @@ export class Turn {
     const { id: last, unrecorded } = log.state.run ?? {}
     const isIdle = await runs.end(log, true)
     if (isQuestion(this.request)) await takeWaiting(log)
-    const placement = await place(log, this.request, options.context !== "store")
-    const isRefused = placement === "late" || placement === "stale"
+    const placement = await place(log, this.request, options)
+    const isRefused = placement !== "placed"
     if (isRefused || !isIdle) rollBack()
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.

@@ -43,8 +43,12 @@ class Options:
     context: Literal["page", "store"] = "page"
     context_turns: int = 50
     overlap: Overlap = "replace"
+    page_tools: Collection[str] | None = None
 
     def __post_init__(self) -> None:
+        tools = () if self.page_tools is None else self.page_tools
+        if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
+            raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
         for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns":
             value = getattr(self, option)
             if (type(value) is not int or value < 1) and (option, value) != ("history_ttl_seconds", None):
@@ -55,6 +59,10 @@ class Options:
                 raise InvalidRequestError(f"{option} is {value!r}. Pass one of {', '.join(values)}.")
             if value != values[0] and not self.history:
                 raise InvalidRequestError(f"{option} is {value!r}, which needs a history. Pass history=True.")
+
+    @property
+    def trusts_page(self) -> bool:
+        return self.context == "page"
 
     @property
     def log_ttl_seconds(self) -> int | None:
@@ -162,8 +170,8 @@ class Chat:
             await self.runs.stop_failed(answer, or_prevent=True)
         return False
 
-    async def delete(self, *, erase: bool) -> None:
-        await self.mainstem.delete_prefix(f"{self.name}/", erase=erase)
+    async def delete(self, *, erase: bool, block_seconds: int | None = None) -> None:
+        await self.mainstem.delete_prefix(f"{self.name}/", erase=erase, block_seconds=block_seconds)
 
     async def _message_of_run(self, log: Log) -> str | None:
         start = await log.find(log.run["entry"], "run") if "entry" in log.run else {}

@@ -3,6 +3,8 @@
 A page that supplies the context can tell the model anything, so these rules would not restrict it.
 """
 
+from collections.abc import Collection
+
 from ..errors import InvalidRequestError
 from .formats import type_of
 from .log import Json
@@ -10,8 +12,8 @@ from .messages import approved_of, build, tools_of
 from .tree import Node
 
 _ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")
-# After a step with such an end, the AI SDK runs no tool.
-_CUT_REASONS = ("length", "content-filter", "error")
+# The AI SDK runs the tools of a step only after such an end.
+_TOOL_REASONS = ("stop", "tool-calls")
 
 
 def check_question(message: Json) -> None:
@@ -22,14 +24,24 @@ def check_question(message: Json) -> None:
             raise InvalidRequestError(f"{cause} Send text, files and data.")
 
 
-def permitted_results(node: Node, results: list[Json]) -> list[Json]:
-    """Returns the approvals, and the results of the tools of the page.
-
-    The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
-    finished run could have run, and has not, is one of the page.
-    """
+def permitted_results(node: Node, results: list[Json], page_tools: Collection[str] | None) -> list[Json]:
+    """Returns the approvals, and the results of the tools of the page."""
     if not results:
         return []
+    own = _calls_left_to_page(node) if page_tools is None else _calls_of(node, page_tools)
+    return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in own]
+
+
+def _calls_of(node: Node, tools: Collection[str]) -> set[str]:
+    def name_of(call: Json) -> str:
+        return str(call.get("toolName") if call["type"] == "dynamic-tool" else call["type"].removeprefix("tool-"))
+
+    return {call["toolCallId"] for call in tools_of(build(node.id, node.steps)[0]) if name_of(call) in tools}
+
+
+# The log does not say where a tool runs. But the server runs each of its own as soon as it may, so a call that a
+# finished run could have run, and has not, is one of the page.
+def _calls_left_to_page(node: Node) -> set[str]:
     # No run has seen the approvals after the last one.
     last = max(i for i, step in enumerate(node.steps) if step["type"] != "results")
     left_to_page = set()
@@ -38,13 +50,14 @@ def permitted_results(node: Node, results: list[Json]) -> list[Json]:
         could_run = state == "input-available" or (state == "approval-responded" and approved_of(call))
         if could_run and not call.get("providerExecuted") and not _is_withheld(node.steps[last], call["toolCallId"]):
             left_to_page.add(call["toolCallId"])
-    return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in left_to_page]
+    return left_to_page
 
 
-# Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI.
+# Reports whether the run has been cut short before its tools, or waits for this call with an interrupt of AG-UI. Many
+# sources state no reason for their end, and the tools of their pages must work.
 def _is_withheld(step: Json, id: str) -> bool:
     for event in step.get("events", ()):
-        if type_of(event) == "finish" and event.get("finishReason") in _CUT_REASONS:
+        if type_of(event) == "finish" and event.get("finishReason") and event["finishReason"] not in _TOOL_REASONS:
             return True
         outcome = event.get("outcome") if type_of(event) == "RUN_FINISHED" else None
         interrupts = outcome.get("interrupts") if isinstance(outcome, dict) else None

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from ..errors import InvalidRequestError
+from .chat import Options
 from .formats import type_of
 from .log import Json, Log
 from .messages import approved_of, build, results_of, tools_of
@@ -12,8 +13,8 @@ from .page_input import permitted_results
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
 # "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
-# repeat an approval.
-Placement = Literal["placed", "late", "stale"]
+# repeat an approval. "unpermitted" has the result of a tool that is not the page's own.
+Placement = Literal["placed", "late", "stale", "unpermitted"]
 
 # A request with only a new question has nothing to search for. These messages show whether it is a repetition.
 RECENT_MESSAGES = 16
@@ -94,10 +95,10 @@ def _is_too_deep(message: Json) -> bool:
     return True
 
 
-async def place(log: Log, request: ChatRequest, *, trusts_page: bool) -> Placement:
+async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     """Adds the messages of a request to the log, whose last run must have its end."""
     if request.results:
-        return await _place_results(log, request.results, trusts_page)
+        return await _place_results(log, request.results, options)
     last = request.messages[-1]
     match = await _find_match(log, request)
     node = match.node
@@ -109,27 +110,28 @@ async def place(log: Log, request: ChatRequest, *, trusts_page: bool) -> Placeme
     is_stored = match.index == len(request.messages) - 1
 
     if last["role"] == "assistant":
-        can_continue = _can_continue(node, last, trusts_page) if node and is_stored else trusts_page
-        if hidden or last["id"] in deleted or not can_continue:
+        if hidden or last["id"] in deleted or not (is_stored or options.trusts_page):
             return "stale"
+        if node and is_stored and (placement := _place_continuation(node, last, options)) != "placed":
+            return placement
     elif node and is_stored:
         return _place_again(log, request, node, hidden, has_seen_all)
     # Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
     # may hide them, so the question of such a page goes to the end of the chat.
     if node and has_seen_all:
         move_head(log, node.last)
-        _complete(log, node, request.messages[match.index], trusts_page)
+        _complete(log, node, request.messages[match.index], options)
     if not is_stored:
-        _add_missing(log, match, request.messages, trusts_page, follows_match=bool(node and has_seen_all))
+        _add_missing(log, match, request.messages, options.trusts_page, follows_match=bool(node and has_seen_all))
     return "placed"
 
 
-async def _place_results(log: Log, results: list[Json], trusts_page: bool) -> Placement:
+async def _place_results(log: Log, results: list[Json], options: Options) -> Placement:
     for node in await last_nodes(log, 1):
         stored, _ = build(node.id, node.steps)
         new = results_of(stored, {"parts": results}) if stored else []
-        if not trusts_page and permitted_results(node, new) != new:
-            return "stale"
+        if not options.trusts_page and permitted_results(node, new, options.page_tools) != new:
+            return "unpermitted"
         if new:
             log.extend({"type": "results", "results": new})
     return "placed"
@@ -196,25 +198,25 @@ def _add_missing(log: Log, match: _Match, messages: list[Json], trusts_page: boo
 
 
 # Adds the tool results of the page to an answer, or the tokens that the store has missed.
-def _complete(log: Log, node: Node, of_page: Json, trusts_page: bool) -> None:
+def _complete(log: Log, node: Node, of_page: Json, options: Options) -> None:
     if node.role != "assistant":
         return
     stored, _ = build(node.id, node.steps)
     offered = results_of(stored, of_page) if stored else []
-    results = offered if trusts_page else permitted_results(node, offered)
-    if trusts_page and _is_ahead(node, stored, of_page):
+    results = offered if options.trusts_page else permitted_results(node, offered, options.page_tools)
+    if options.trusts_page and _is_ahead(node, stored, of_page):
         log.extend({"type": "message", "message": of_page, "replaces": True})
     elif results:
         log.extend({"type": "results", "results": results})
 
 
-def _can_continue(node: Node, of_page: Json, trusts_page: bool) -> bool:
+def _place_continuation(node: Node, of_page: Json, options: Options) -> Placement:
     stored, _ = build(node.id, node.steps)
     if stored and _count_parts(stored) > _count_parts(of_page):
-        return False
+        return "stale"
     results = results_of(stored, of_page) if stored else []
-    if not trusts_page and permitted_results(node, results) != results:
-        return False
+    if not options.trusts_page and permitted_results(node, results, options.page_tools) != results:
+        return "unpermitted"
     calls = {call["toolCallId"]: call for call in tools_of(stored)}
 
     def is_allowed(approval: Json) -> bool:
@@ -222,12 +224,13 @@ def _can_continue(node: Node, of_page: Json, trusts_page: bool) -> bool:
         if call.get("state") == "approval-requested":
             return any(result["toolCallId"] == approval["toolCallId"] for result in results)
         if not stored or approved_of(call) is None:
-            return trusts_page and _is_ahead(node, stored, of_page)
+            return options.trusts_page and _is_ahead(node, stored, of_page)
         # A run has ended without a result for this call, and the page has completed another one.
         is_same = call.get("state") == "approval-responded" and approved_of(call) == approved_of(approval)
         return is_same and bool(results)
 
-    return all(is_allowed(call) for call in tools_of(of_page) if call.get("state") == "approval-responded")
+    approvals = (call for call in tools_of(of_page) if call.get("state") == "approval-responded")
+    return "placed" if all(map(is_allowed, approvals)) else "stale"
 
 
 # The user who asks gets tokens before the store does.

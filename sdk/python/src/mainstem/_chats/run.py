@@ -54,6 +54,8 @@ class State(enum.Enum):
     """The log has refused the request, and no model has run. `Run.refusal` has the reason."""
 
 
+# Unlike in JavaScript, ENDING can follow ENTERING and WAITING. The route of the application can withdraw a request, and
+# a stopped one takes its place in the log in a task that outlasts these states.
 _TRANSITIONS = {
     State.ENTERING: (State.WAITING, State.RUNNING, State.UNLOGGED, State.ENDING, State.REFUSED),
     State.WAITING: (State.RUNNING, State.ENDING, State.REFUSED),
@@ -62,10 +64,10 @@ _TRANSITIONS = {
     State.ENDING: (State.ENDED,),
 }
 
-# late, stale, overtaken, deleted   see `Entrance`
-# blocked                           an erase has blocked the folder of the chat
-# unavailable                       the model needs the log, and the store has failed
-Refusal = Literal["late", "stale", "overtaken", "deleted", "blocked", "unavailable"]
+# blocked       a deletion has blocked the folder of the chat
+# unavailable   the model needs the log, and the store has failed. JavaScript throws the error instead
+# the others    see `Entrance`
+Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "blocked", "unavailable"]
 
 
 class Run:

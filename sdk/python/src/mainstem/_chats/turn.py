@@ -21,10 +21,11 @@ T = TypeVar("T")
 
 # running     the log has the run
 # waiting     the question or the approval follows another run
-# late, stale see `Placement`
-# overtaken   a request that was announced later, or not at all, has entered the log first
+# late, stale, unpermitted   see `Placement`
+# overtaken   a request that was announced later, or not at all, has entered the log first. JavaScript has no such
+#             refusal: its handler checks a request before the adapter gets it, so it announces none
 # deleted     the chat was deleted after the request had found it
-Entrance = Literal["running", "waiting", "late", "stale", "overtaken", "deleted"]
+Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overtaken", "deleted"]
 
 # Each append repeats the IDs of the announced runs.
 _ANNOUNCED_MAX = 16
@@ -215,7 +216,7 @@ class Turn:
             recent = await last_nodes(log, RECENT_MESSAGES)
             if any(node.id == events.message_id != request.continues for node in recent):
                 return None
-            if is_idle and await place(log, request, trusts_page=self.chat.options.context == "page") == "placed":
+            if is_idle and await place(log, request, self.chat.options) == "placed":
                 await self._add_start(log)
                 await add_end(log, events, outcome)
             elif not is_idle and request.is_question:
@@ -255,7 +256,7 @@ class Turn:
             if self.request.is_question:
                 await take_waiting(log)
             self._note_state(log)
-            placement = await place(log, self.request, trusts_page=options.context == "page")
+            placement = await place(log, self.request, options)
             if placement != "placed":
                 roll_back()
                 return placement

@@ -213,6 +213,8 @@ class Answer:
     async def _respond_for_route(self) -> None:
         if self.run.refusal == "stale":
             return await reply(self._send, 409, _events.STALE_TEXT)
+        if self.run.refusal == "unpermitted":
+            return await reply(self._send, 409, _events.UNPERMITTED_TEXT)
         if self.run.refusal in ("blocked", "unavailable"):
             return await reply(self._send, *failure_of(self.run.cause))
         # The question is stopped, or another answer has taken it.

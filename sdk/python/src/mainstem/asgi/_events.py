@@ -17,6 +17,9 @@ VERCEL_HEADER = b"x-vercel-ai-ui-message-stream"
 AI_SDK_HEADERS = [(b"content-type", b"text/event-stream; charset=utf-8"), (VERCEL_HEADER, b"v1")]
 DONE = b"data: [DONE]"
 STALE_TEXT = "The chat has changed on another page. Reload this one."
+UNPERMITTED_TEXT = (
+    "The page may not supply the result of this tool. If the tool runs on the page, name it in the option page_tools."
+)
 
 _FIELDS = (b"data:", b"event:", b"id:", b"retry:", b":")
 

@@ -63,6 +63,8 @@ class Resumable:
         history_ttl_seconds: For how long a history remains after its last read or write. Default: no limit.
         context: With "store", the messages for the model come from the history, and the route waits for it.
         context_turns: The number of questions, each with its answer, that a model gets from the history.
+        page_tools: The names of all tools that run on the page. With context="store", a page can supply only their
+            results. Default: the tools that a finished answer could have run, and has left without a result.
         overlap: A question stops the running answer of its chat, waits for its end, or enters it.
     """
 
@@ -82,6 +84,7 @@ class Resumable:
         history_ttl_seconds: int | None = None,
         context: Literal["page", "store"] = "page",
         context_turns: int = 50,
+        page_tools: Sequence[str] | None = None,
         overlap: Overlap = "replace",
     ) -> None:
         if not isinstance(mainstem, Mainstem):
@@ -98,7 +101,7 @@ class Resumable:
         self._owner = owner
         self._prefix = prefix
         self._options = Options(
-            ttl_seconds, lease_seconds, history, history_ttl_seconds, context, context_turns, overlap
+            ttl_seconds, lease_seconds, history, history_ttl_seconds, context, context_turns, overlap, page_tools
         )
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended
