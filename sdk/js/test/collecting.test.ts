@@ -28,10 +28,10 @@ function observed(options: Partial<ConnectionOptions> = {}, send = fetch) {
   const record = async (storedOnly = false) => {
     const name = unique()
     const open = () => mainstem.writer(name, { leaseSeconds: 600 })
-    const recording = new Recording<string>(mainstem, { key: name, open, storedOnly, stopMessage: "stopped" })
+    const recording = new Recording<unknown>(mainstem, { key: name, open, storedOnly, stopMessage: "stopped" })
     await recording.opened
     // Each message arrives in its own turn of the event loop, as a token does.
-    const add = async (...messages: string[]) => {
+    const add = async (...messages: unknown[]) => {
       for (const message of messages) await recording.add(message).then(() => nextTurn())
     }
     return { name, recording, add }
@@ -62,6 +62,22 @@ describe("collected messages", { timeout }, () => {
     assert.deepEqual(await stored(name), ["a", "b"])
     await add("c", "x".repeat(200_000))
     await until("the full append", async () => (await stored(name)).includes("c"))
+    await recording.close()
+  })
+
+  it("leave at once with a tool call, a final result, an approval or a steering question", async (t) => {
+    manualTicks(t)
+    const { bodies, record } = observed()
+    const { name, recording, add } = await record()
+    const held = ["a", { type: "tool-input-delta" }, { type: "tool-output-available", preliminary: true }]
+    const types = ["tool-input-available", "tool-output-available", "tool-output-error", "tool-approval-request"]
+    const events = [...types, "steering-message", "TOOL_CALL_END", "TOOL_CALL_RESULT"].map((type) => ({ type }))
+    const texts = ['data: {"type":"tool-output-available"}\n\n', '0:"a"\na:{"toolCallId":"c"}\n']
+    for (const event of [...events, { type: "CUSTOM", name: "approval-requested" }, ...texts]) {
+      await add(...held, event)
+      await until("the event", async () => JSON.stringify((await stored(name)).at(-1)) === JSON.stringify(event))
+      assert.deepEqual(bodies.splice(0), [JSON.stringify([...held, event])])
+    }
     await recording.close()
   })
 

@@ -9,6 +9,7 @@ import pytest
 from aiohttp import web
 
 from mainstem import ClosedError, Writer, _sharing, _writer
+from mainstem._chats.recording import Recording
 
 from support import LEASE, Connect, Proxy, collect, until
 
@@ -38,6 +39,27 @@ async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
     bodies = [json.loads(await request.read()) for request in proxy.appends()]
     assert bodies == [["a", "b"], ["c"], [large], ["d", "e", "f"]]
     assert proxy.appends()[-1].headers["Stream-Labels"] == "outcome=finished"
+
+
+async def test_an_event_with_an_effect_precedes_the_tick(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_sharing, "_TICK_SECONDS", 1000)
+    recording, early = Recording(has_history=False), {"type": "tool-input-available"}
+    recording.add(early)
+    recording.attach(writer := await connect(proxy.url).writer(name, **LEASE))
+    await until(lambda: not writer.backlog)
+    held = ["a", {"type": "tool-input-delta"}, {"type": "tool-output-available", "preliminary": True}]
+    types = ["tool-output-available", "tool-approval-request", "steering-message", "TOOL_CALL_END", "TOOL_CALL_RESULT"]
+    events = [*({"type": type} for type in types), 'data: {"type": "TOOL_CALL_RESULT"}\n\n']
+    for event in events:
+        for record in [*held, event]:
+            recording.add(record)
+            await asyncio.sleep(0.001)
+        await until(lambda: not writer.backlog)
+    bodies = [json.loads(await request.read()) for request in proxy.appends()]
+    assert bodies == [[early], *([*held, event] for event in events)]
+    await recording.close("finished")
 
 
 async def test_two_answers_share_one_request(connect: Connect, proxy: Proxy, name: str) -> None:

@@ -7,6 +7,7 @@ import { noop, sleep } from "../streams.ts"
 import { momentMs } from "../times.ts"
 import type { Writer } from "../writer.ts"
 import { Delivery } from "./delivery.ts"
+import { hasEffect } from "./effects.ts"
 import { confirmNew, findStream, stopStream, takeNew } from "./new-ids.ts"
 import { settleHere, stopAnswer } from "./recording.ts"
 import {
@@ -78,6 +79,7 @@ export function createResumableStreamStore(mainstem: Mainstem, options: StoreOpt
     // Without a binding, the writer of a deleted stream with this ID notices the new stream only at an append.
     void producers.get(streamId)?.writer?.write({})
     const delivery = new Delivery<Message>(mainstem, {
+      hasEffect: (message) => typeof message === "string" && hasEffect(atob(message)),
       ...options,
       name,
       key: name,

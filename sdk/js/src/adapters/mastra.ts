@@ -17,6 +17,7 @@ import type { Batch, Position } from "../reader.ts"
 import { noop, within } from "../streams.ts"
 import { beatMs, outageMs } from "../times.ts"
 import type { Writer } from "../writer.ts"
+import { hasEffect } from "./effects.ts"
 import { takeNew } from "./new-ids.ts"
 import { bufferFull, bufferMax, messageOverhead } from "./recording.ts"
 import {
@@ -231,7 +232,8 @@ export class MainstemPubSub extends PubSub {
     if (backlog.length > bufferMax) fail(bufferFull())
     const length = json.text.length + messageOverhead
     backlog.length += length
-    const collect = backlog.isRunning && !isEnd && !startTypes.has(event.type)
+    const isUrgent = isEnd || startTypes.has(event.type) || hasEffect(event) || hasEffect(event.data)
+    const collect = backlog.isRunning && !isUrgent
     const stored = (backlog.hasFailed ? Promise.resolve() : this.#store(topic, event.type, () => json, collect))
       .catch(fail)
       .then(() => (backlog.length -= length))

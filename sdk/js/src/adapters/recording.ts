@@ -5,6 +5,7 @@ import { encode, Json } from "../producer.ts"
 import { noop, within } from "../streams.ts"
 import { momentMs, outageMs, patienceMs } from "../times.ts"
 import type { CloseOptions, Writer } from "../writer.ts"
+import { hasEffect } from "./effects.ts"
 import { type BackgroundOptions, type DeliveryOptions, inBackground, report } from "./shared.ts"
 
 export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOptions, "onError"> {
@@ -18,6 +19,8 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
   stopMessage?: T
   /** Returns the labels of the request that closes the stream with this message. */
   labelsOfEnd?: (last: T | undefined) => Labels
+  /** Replaces the function of this name, for messages that are encoded. */
+  hasEffect?: (message: T) => boolean
 }
 
 /** The characters of an answer that can wait for the store, and as many for the user who asks. */
@@ -71,7 +74,7 @@ export async function stopAnswer(
 /**
  * Stores an answer in the background. Unlike a `Writer`, it takes messages before its stream exists, and a failure of
  * the store neither delays nor ends the answer. Without `storedOnly`, no user waits for the store, so the writer
- * collects the messages.
+ * collects the messages that have no effect beyond text.
  */
 export class Recording<T> {
   /** Is aborted when a client stops or deletes the answer. With `storedOnly`, also when the store fails. */
@@ -125,7 +128,7 @@ export class Recording<T> {
     const length = json.text.length + messageOverhead
     if (!this.#backlog) this.#progressAt = Date.now()
     this.#backlog += length
-    const collect = !this.#options.storedOnly
+    const collect = !this.#options.storedOnly && !(this.#options.hasEffect ?? hasEffect)(message)
     this.#written = this.#write((writer) => writer.write(json, { collect })).then(() => {
       this.#backlog -= length
       this.#progressAt = Date.now()

@@ -155,11 +155,12 @@ class Producer:
 
     def _result(self, append: _Append) -> Stored:
         stored = _Result(loop=self._connection.loop)
-        stored.on_wait = self._hurry
+        stored.on_wait = self.hurry
         append.callers.append((stored, len(append.messages)))
         return stored
 
-    def _hurry(self) -> None:
+    def hurry(self) -> None:
+        """Sends the queued messages without a wait for a tick or a turn."""
         if self._appends:
             self._appends[-1].is_awaited = True
         self._end_wait()

@@ -190,7 +190,7 @@ class Writer:
         # The caller gets the errors of the arguments, and can change the message after the call.
         text = encode(message)
         headers = checkpoint_headers(checkpoint) | label_headers(labels)
-        stored = _Stored(functools.partial(self._thread.call, self._writer._producer._hurry))
+        stored = _Stored(functools.partial(self._thread.call, self._writer._producer.hurry))
 
         def write() -> None:
             # This bypasses the method with which a caller reports that it waits.

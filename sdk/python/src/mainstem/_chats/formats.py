@@ -16,6 +16,12 @@ _TEXT_PATHS: list[tuple[str | int, ...]] = [
     ("choices", 0, "delta", "content"),
 ]
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
+_EFFECTS = (
+    "tool-input-(available|error)|tool-output-(available|error|denied)|tool-approval-(request|response)"
+    "|steering-message|TOOL_CALL_(END|RESULT)|approval-requested"
+)
+_EFFECT = re.compile(_EFFECTS)
+_EFFECT_IN_BODY = re.compile(f'"type": ?"({_EFFECTS})"')
 _TEXTS = {"TEXT_MESSAGE": "text", "REASONING_MESSAGE": "reasoning", "THINKING_TEXT_MESSAGE": "reasoning"}
 
 
@@ -44,6 +50,14 @@ def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
 def type_of(record: object) -> str:
     kind = record.get("type") if isinstance(record, dict) else None
     return kind if isinstance(kind, str) else ""
+
+
+def has_effect(record: object) -> bool:
+    """Reports whether an event, or a part of a body, has a complete tool call, a result, an approval or a question."""
+    if not isinstance(record, dict):
+        return isinstance(record, str) and bool(_EFFECT_IN_BODY.search(record))
+    kind = str(record.get("name")) if type_of(record) == "CUSTOM" else type_of(record)
+    return bool(_EFFECT.fullmatch(kind)) and not record.get("preliminary")
 
 
 def begins_event(text: str) -> bool:

@@ -6,6 +6,7 @@ from contextlib import suppress
 from .._messages import encode
 from .._writer import Writer
 from ..errors import MainstemError
+from .formats import has_effect
 from .runs import ABORT, WILL, Events, Outcome, outcome_label, outcome_of_event
 
 # The bytes of an answer that can wait for the store, and as many for the client that has asked.
@@ -24,6 +25,7 @@ class Recording:
         self.is_given_up = False
         """The stream gets no further events."""
         self._queue: list[bytes] = []
+        self._queue_has_effect = False
         # The memory of the messages since the stream last had all.
         self._size = 0
         self._stated: Outcome | None = None
@@ -39,6 +41,8 @@ class Recording:
         for message in self._queue:
             writer._producer.put(message)
         self._queue.clear()
+        if self._queue_has_effect:
+            self._hurry()
 
     def add(self, record: object) -> None:
         if self._stated != "failed":
@@ -49,6 +53,16 @@ class Recording:
             message = encode(record)
             self._size += len(message) + MESSAGE_OVERHEAD
             (self.writer._producer.put if self.writer else self._queue.append)(message)
+            if has_effect(record):
+                self._hurry()
+
+    # If a stop or a crash lost this event, the store would hide what a tool has done. So it waits for no tick.
+    def _hurry(self) -> None:
+        if self.writer:
+            # The other parts of a long event follow in this turn of the loop.
+            asyncio.get_running_loop().call_soon(self.writer._producer.hurry)
+        else:
+            self._queue_has_effect = True
 
     async def drain(self, seconds: float) -> bool:
         """Waits at most this time until the stream has all messages. Returns False if it has taken none."""
