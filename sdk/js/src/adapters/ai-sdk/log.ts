@@ -18,7 +18,7 @@ export interface ToolResult {
 
 /** An entry of a branch, without its parent. The entries of earlier releases have no `time`. */
 export type Step =
-  | { type: "message"; message: UIMessage; replaces?: true; time?: string | undefined }
+  | { type: "message"; message: UIMessage; replaces?: true; revised?: true | undefined; time?: string | undefined }
   | { type: "results"; results: ToolResult[] }
   | { type: "run"; id: string; format: string; continues?: string | undefined; time?: string | undefined }
   | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[] }

@@ -55,7 +55,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
     const placement = isStored ? await placeContinuation(node!, last, options) : "placed"
     if (placement !== "placed") return placement
     await goBack(log, match, messages, options)
-    if (!isStored) addMissing(log, match, messages, trustsPage, true)
+    if (!isStored) addMissing(log, match, request, trustsPage, true)
     return "placed"
   }
   if (isStored) return placeAgain(log, request, node!, hidden, hasSeenAll)
@@ -63,7 +63,7 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   // Without `seen`, a page that has removed messages cannot be told from one that has never had them. Only the first
   // may hide them, so the question of such a page goes to the end of the chat.
   if (hasSeenAll) await goBack(log, match, messages, options)
-  addMissing(log, match, messages, trustsPage, !!hasSeenAll)
+  addMissing(log, match, request, trustsPage, !!hasSeenAll)
   return "placed"
 }
 
@@ -84,6 +84,9 @@ export function hasApproval({ messages }: ChatRequest): boolean {
 function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], hasSeenAll?: boolean): Placement {
   const message = request.messages.at(-1)!
   const isEdit = !isSame(node, message)
+  const revised = node.steps.some((step) => step.type === "message" && step.revised) || undefined
+  // An edit or a regeneration has overtaken the request that first asked the question.
+  if (revised && isQuestion(request)) return "late"
   // A later request of the page has brought the question and its answer first.
   if (!isEdit && isQuestion(request) && hidden.some(({ steps }) => steps[0]!.type === "message")) return "late"
   // Without an ID, regenerate means the last answer that the page has.
@@ -91,7 +94,7 @@ function placeAgain(log: Log, request: ChatRequest, node: Node, hidden: Node[], 
   const isRepetition = !isEdit && isQuestion(request)
   if (!isRepetition && !(hasSeenAll ?? !(meansLast && hidden.some(({ role }) => role === "user")))) return "stale"
   moveHead(log, isEdit ? node.parent : node.last)
-  if (isEdit) log.extend({ type: "message", message })
+  if (isEdit) log.extend({ type: "message", message, revised })
   return "placed"
 }
 
@@ -132,14 +135,16 @@ async function goBack(log: Log, { node, index }: Match, messages: UIMessage[], o
 }
 
 // Adds the messages that the page has and the log lacks.
-function addMissing(log: Log, match: Match, messages: UIMessage[], trustsPage: boolean, followsMatch: boolean): void {
+function addMissing(log: Log, match: Match, request: ChatRequest, trustsPage: boolean, followsMatch: boolean): void {
+  const { messages } = request
   const { node, index, later } = match
   // An answer needs its question before it. A greeting before the first question belongs to the application.
   const first = node && followsMatch ? index + 1 : messages.findIndex(({ role }, i) => i > index && role === "user")
   const steered = new Set([node, ...later].flatMap((other) => other?.steered ?? []))
   for (const message of messages.slice(trustsPage ? first : -1)) {
     const isAllowed = message.role === "user" || message.role === "assistant"
-    if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message })
+    const revised = (message === messages.at(-1) && message.role === "user" && !isQuestion(request)) || undefined
+    if (isAllowed && !steered.has(message.id)) log.extend({ type: "message", message, revised })
   }
 }
 

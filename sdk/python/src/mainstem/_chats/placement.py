@@ -122,7 +122,7 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
         move_head(log, node.last)
         _complete(log, node, request.messages[match.index], options)
     if not is_stored:
-        _add_missing(log, match, request.messages, options.trusts_page, follows_match=bool(node and has_seen_all))
+        _add_missing(log, match, request, options.trusts_page, follows_match=bool(node and has_seen_all))
     return "placed"
 
 
@@ -141,6 +141,10 @@ def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node],
     message = request.messages[-1]
     is_edit = not node.is_same(message)
     is_repetition = not is_edit and request.is_question
+    revised = node.steps[0].get("revised")
+    # An edit or a regeneration has overtaken the request that first asked the question.
+    if revised and request.is_question:
+        return "late"
     # A later request of the page has brought the question and its answer first.
     if is_repetition and any(one.steps[0]["type"] == "message" for one in hidden):
         return "late"
@@ -151,7 +155,7 @@ def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node],
         return "stale"
     move_head(log, node.parent if is_edit else node.last)
     if is_edit:
-        log.extend({"type": "message", "message": message})
+        log.extend({"type": "message", "message": message, "revised": revised})
     return "placed"
 
 
@@ -187,14 +191,16 @@ async def _find_match(log: Log, request: ChatRequest) -> _Match:
 
 
 # Adds the messages that the page has and the log lacks.
-def _add_missing(log: Log, match: _Match, messages: list[Json], trusts_page: bool, *, follows_match: bool) -> None:
+def _add_missing(log: Log, match: _Match, request: ChatRequest, trusts_page: bool, *, follows_match: bool) -> None:
+    messages = request.messages
     # An answer needs its question before it. A greeting before the first question belongs to the application.
     questions = (i for i, one in enumerate(messages) if i > match.index and one["role"] == "user")
     first = match.index + 1 if follows_match else next(questions, -1)
     steered = {id for node in [match.node, *match.later] if node for id in node.steered}
     for message in messages[first if trusts_page else -1 :]:
         if message["role"] != "system" and message["id"] not in steered:
-            log.extend({"type": "message", "message": message})
+            is_revised = message is messages[-1] and message["role"] == "user" and not request.is_question
+            log.extend({"type": "message", "message": message, "revised": is_revised or None})
 
 
 # Adds the tool results of the page to an answer, or the tokens that the store has missed.
