@@ -74,6 +74,26 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     assert.deepEqual(await texts(openServer().chats, id), ["q", "a"])
   })
 
+  for (const fails of ["every request", "the log"]) {
+    it(`enters the log while its model runs, if ${fails} has failed at first`, async () => {
+      let isDown = true
+      const send: typeof fetch = (url, init) =>
+        isDown && (fails !== "the log" || (url as string).includes("/log"))
+          ? Promise.reject(new TypeError("refused"))
+          : fetch(url, init)
+      const [id, other] = [unique(), openServer()]
+      const { chats, errors, idle } = openServer({}, { fetch: send, retrySeconds: 0 })
+      const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
+      const name = `chats/${id}/answers/${response.headers.get("Mainstem-Answer")}`
+      await until("the failure", () => errors.length)
+      isDown = false
+      await until("the tokens", async () => (await mainstem.info(name))?.nextIndex === 4)
+      await other.chats.stop(id).then(idle)
+      const { messages, outcomes } = await other.chats.history(id)
+      assert.deepEqual([summary(messages), Object.values(outcomes!), errors.length], [["q", "a"], ["stopped"], 1])
+    })
+  }
+
   it("states each outcome in a label", async () => {
     const { chats, idle } = openServer({ history: false })
     const models: Record<string, adapter.Generate> = {

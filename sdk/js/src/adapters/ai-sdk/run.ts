@@ -98,12 +98,14 @@ export class Run {
   readonly #events = new Events()
   #outcome: Outcome | undefined
   // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
-  readonly #steps = { stopped: deferred(), waits: deferred(), done: deferred() }
+  readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
+  // Why the first attempt to enter the log has failed. It is reported at once, and only then.
+  #outage: unknown
   // Ends the work that accompanies the model.
   readonly #modelEnd = new AbortController()
 
   constructor(chat: Chat, request: ChatRequest, { overlap, storedOnly }: { overlap: Overlap; storedOnly: boolean }) {
-    const { history, context, onError } = chat.options
+    const { history, context } = chat.options
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
@@ -132,7 +134,7 @@ export class Run {
       },
       onEnd: (closed) => void this.#end(closed),
       storedOnly,
-      onError,
+      onError: (error) => void (error !== this.#outage && report(error, chat.options)),
     })
     const { recording } = this.delivery
     recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
@@ -168,7 +170,8 @@ export class Run {
     const rest = [this.#watch(this.#modelEnd.signal), this.#steps.done.promise]
     const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
     try {
-      await (this.#needsLog ? this.#logged().catch(throwToHandler) : within(beatMs, this.#logged()))
+      if (this.#needsLog) await this.#logged().catch(throwToHandler)
+      else await within(beatMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
       const source = this.#state === "waiting" ? lazily(this.#generateLater(generate)) : await this.#generate(generate)
       finish(this.#pipe(source))
@@ -197,22 +200,36 @@ export class Run {
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
   async #open(earlier: Run[]): Promise<Writer | undefined> {
     const { mainstem, options, runs } = this.#chat
-    const creating = mainstem.writer(this.name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    const create = () => mainstem.writer(this.name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    let creating = create()
     creating.catch(noop)
     try {
       if (earlier.length) {
+        if (this.#needsLog) await creating // Its user waits, so it must fail sooner than an unlogged run.
         // The requests of one client enter the log in their order, also after an outage.
         await within(orderMs, Promise.allSettled(earlier.map((run) => run.#logged())))
         await within(patienceMs, Promise.all(earlier.map((run) => run.settled())))
       }
-      await this.#enter(creating)
+      while (!(await this.#enter(creating).then(() => true, (error: unknown) => this.#awaitRetry(error)))) {
+        creating = creating.catch(create)
+        creating.catch(noop)
+      }
       return await creating
     } catch (error) {
       await creating.then((writer) => void writer.fail().catch(noop), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof ConflictError && (await runs.findStop(this.id))) this.delivery.recording.stop()
-      else throw error
+      else throw this.#outage ?? error
     }
+  }
+
+  // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
+  async #awaitRetry(error: unknown): Promise<void> {
+    if (this.#needsLog || !isUnreachable(error)) throw error
+    if (!this.#outage) report((this.#outage = error), this.#chat.options)
+    this.#steps.retries.resolve()
+    await sleep(beatMs, this.#modelEnd.signal)
+    if (!this.isCurrent) throw error
   }
 
   async #enter(creating: Promise<Writer>): Promise<void> {
@@ -395,8 +412,12 @@ function withStart({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageCh
   return { next: () => pull(), cancel }
 }
 
+function isUnreachable(error: unknown): boolean {
+  return error instanceof UnavailableError || error instanceof WrongUrlError
+}
+
 function isTemporary(error: unknown): boolean {
-  return error instanceof UnavailableError || error instanceof WrongUrlError || lacksRoom(error)
+  return isUnreachable(error) || lacksRoom(error)
 }
 
 // A new client gives up sooner than a node can restart.

@@ -66,6 +66,8 @@ export class Turn {
       this.context = undefined
       await created
       if (isDeleted) return { log, entrance: "deleted" as const }
+      // An earlier attempt has succeeded without a response.
+      if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
       if (!this.#chat.options.history) await this.#chat.runs.replace(log)
       const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
       if (entrance === "running") await this.#addStart(log)
