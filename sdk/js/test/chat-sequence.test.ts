@@ -169,6 +169,21 @@ describe("the sequence of a run", { concurrency: true, timeout }, () => {
     }
   }
 
+  it("keeps a new chat if only the stream of its running answer is deleted", async () => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const rest = deferred()
+    const model = (signal: AbortSignal) => streamOf(...say("a"), rest.promise, ...say("b"), aborted(signal))
+    // The second text is sent only after the writer has the response to the first.
+    const name = await chats.start({ id, messages: [message("q")] }, model)
+    const stored = (count: number) => until("the text", async () => (await mainstem.info(name))!.nextIndex! >= count)
+    await stored(4)
+    rest.resolve()
+    await stored(7)
+    await mainstem.delete(name)
+    await idle()
+    assert.equal((await chats.history(id)).messages[0]?.id, "q")
+  })
+
   it("refuses a value of pageTools that is no list of names", () => {
     assert.throws(() => createChats(mainstem, { pageTools: "look" as never }), /Pass a list with the names/)
   })

@@ -83,11 +83,12 @@ export class Recording<T> {
   readonly opened: Promise<Writer | undefined>
   /** Why the store lacks the rest of the answer. */
   failure: Error | undefined
-  /** A client has deleted the stream while it was taking the answer. */
+  /** A client has deleted the stream before it had any message. */
   isDeleted = false
   readonly #aborted = new AbortController()
   readonly #options: RecordingOptions<T>
   readonly #unregister: () => void
+  #hasStored = false
   #backlog = 0
   #progressAt = 0
   #onProgress: () => void = noop
@@ -176,7 +177,9 @@ export class Recording<T> {
   async #write(write: (writer: Writer) => Promise<unknown>): Promise<void> {
     try {
       const writer = await this.opened
-      if (writer) await write(writer)
+      if (!writer) return
+      await write(writer)
+      this.#hasStored = true
     } catch (error) {
       this.#noteDeletion(error)
       if (!isStop(error)) this.#fail(error as Error)
@@ -185,7 +188,7 @@ export class Recording<T> {
 
   // A stream that has failed can also be deleted by a stop.
   #noteDeletion(error: unknown): void {
-    if (error instanceof NotFoundError && !this.failure) this.isDeleted = true
+    if (error instanceof NotFoundError && !this.failure && !this.#hasStored) this.isDeleted = true
   }
 
   #interrupt(error: Error): void {
