@@ -325,7 +325,8 @@ const bobsStreams = await names(admin, `users/${(await api(bob, "session")).user
 // Ada deletes her account during an answer. Only the login, the session and the streams of Bob remain.
 call = await askMock(ada, "Last question")
 await click(ada, "Delete my account")
-await click(ada, "Delete everything")
+// The page can notice the end of its session before the response to the deletion loads it again.
+await Promise.all([ada.waitForEvent("load"), click(ada, "Delete everything")])
 await see(ada, "A new name creates an account.")
 await until("the end of the model's request", () => call.closed)
 await see(tab, "A new name creates an account.")
