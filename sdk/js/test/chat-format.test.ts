@@ -5,7 +5,7 @@ import type { UIMessage, UIMessageChunk } from "ai"
 import type * as adapter from "../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../src/adapters/ai-sdk.ts"
 import { apiKey, connect, importRelease, urls } from "./cluster.ts"
-import { Agent, answer, approve, message, messageOf, openServer, plain, question, routesOf, say, summary } from "./pages.ts"
+import { Agent, answer, approve, message, messageOf, openServer, plain, question, routesOf, say, stepsOfEachKind, summary } from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
@@ -224,18 +224,7 @@ describe("a deploy that replaces the package of 0ad1fcd", { concurrency: true, t
       const { id, agent, today, routes, idle } = setUp(`${unique()}/`)
       let server: "o" | "n"
       const page = agent.open(id, (url, init) => routes[server](url, init))
-      const steps = [
-        () => page.sendMessage({ text: "one" }),
-        () => page.sendMessage({ text: "two" }),
-        () => page.regenerate(),
-        () => page.sendMessage({ text: "look" }),
-        () => page.sendMessage({ text: "pay" }),
-        () => approve(page),
-        () => page.sendMessage({ text: "three" }),
-        () => page.sendMessage({ text: "edited", messageId: page.messages.at(-2)!.id }),
-        () => page.sendMessage({ text: "four" }),
-      ]
-      for (const [i, step] of steps.entries()) {
+      for (const [i, step] of stepsOfEachKind(page).entries()) {
         server = servers[i] as "o" | "n"
         await step()
         await idle()

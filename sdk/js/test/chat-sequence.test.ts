@@ -6,7 +6,7 @@ import type * as adapter from "../src/adapters/ai-sdk.ts"
 import { type Chats, createChats } from "../src/adapters/ai-sdk.ts"
 import type { MainstemError } from "../src/index.ts"
 import { apiKey, connect, importRelease, startNode, urls } from "./cluster.ts"
-import { Agent, answer, approve, expire, message, openServer, plain, question, routesOf, say, summary } from "./pages.ts"
+import { Agent, answer, approve, expire, message, openServer, plain, question, routesOf, say, stepsOfEachKind, summary } from "./pages.ts"
 import { aborted, all, deferred, range, streamOf, timeout, unique, until, withLimits } from "./support.ts"
 
 const mainstem = connect()
@@ -283,18 +283,7 @@ describe("a deploy that replaces the package of 0.2.0", { concurrency: true, tim
       const { id, agent, open, idle } = setUp()
       let server: string
       const page = agent.open(id, (url, init) => routesOf(open(server), agent.generate)(url, init))
-      const steps = [
-        () => page.sendMessage({ text: "one" }),
-        () => page.sendMessage({ text: "two" }),
-        () => page.regenerate(),
-        () => page.sendMessage({ text: "look" }),
-        () => page.sendMessage({ text: "pay" }),
-        () => approve(page),
-        () => page.sendMessage({ text: "three" }),
-        () => page.sendMessage({ text: "edited", messageId: page.messages.at(-2)!.id }),
-        () => page.sendMessage({ text: "four" }),
-      ]
-      for (const [i, step] of steps.entries()) {
+      for (const [i, step] of stepsOfEachKind(page).entries()) {
         server = servers[i]!
         await step().then(idle)
         for (const reader of "on") assert.deepEqual(plain((await open(reader).history(id)).messages), plain(page.messages))

@@ -225,3 +225,18 @@ export function expire(name: string): Promise<boolean> {
     errorText: "The answer is incomplete, because its writer has failed. Ask again.",
   })
 }
+
+/** Returns nine requests of a page, with a regeneration, an edit, and two calls of tools. */
+export function stepsOfEachKind(page: Page) {
+  return [
+    () => page.sendMessage({ text: "one" }),
+    () => page.sendMessage({ text: "two" }),
+    () => page.regenerate(),
+    () => page.sendMessage({ text: "look" }),
+    () => page.sendMessage({ text: "pay" }),
+    () => approve(page),
+    () => page.sendMessage({ text: "three" }),
+    () => page.sendMessage({ text: "edited", messageId: page.messages.at(-2)!.id }),
+    () => page.sendMessage({ text: "four" }),
+  ]
+}

@@ -123,14 +123,22 @@ async def test_refused_request_starts_no_model(client: Mainstem) -> None:
     assert b"has changed" in asked.body and await app.texts() == ["q0", "a0", "q1"]
 
 
-@pytest.mark.usefixtures("live")
-async def test_unlogged_run_enters_the_log_while_it_runs(
+async def start_unlogged(
     proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
-) -> None:
+) -> tuple[Application, Any, asyncio.Event]:
+    """Returns when the model has answered without the store. The event lets the requests pass."""
     monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
     app, store = Application(client), proxy.hold()
     asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
     await eventually(lambda: b'"a"' in asked.body)
+    return app, asked, store
+
+
+@pytest.mark.usefixtures("live")
+async def test_unlogged_run_enters_the_log_while_it_runs(
+    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    app, asked, store = await start_unlogged(proxy, connect, client, monkeypatch)
     store.set()
     await app.until_stored("text-end")
     assert await app.chats.stop(app.name)
@@ -217,10 +225,7 @@ async def test_blocked_folder_ends_a_slow_route(client: Mainstem, monkeypatch: p
 async def test_block_stops_an_unlogged_run(
     proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
-    app, store = Application(client), proxy.hold()
-    asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
-    await eventually(lambda: b'"a"' in asked.body)
+    app, asked, store = await start_unlogged(proxy, connect, client, monkeypatch)
     await client.delete_prefix(app.folder, erase=True, block_seconds=600)
     store.set()
     assert chunks_in((await asked).body)[-1] == {"type": "abort"}
