@@ -21,6 +21,11 @@ import pytest
 
 PRIVATE = re.compile(r"mainstem(\.\w+)*\._")
 CONSTANT = re.compile(r"[\w.]+\.[A-Z_]+")
+# The constants of the release that have another place today.
+MOVED = {
+    "asgi._replay.KNOWN_RUN_SECONDS": ["_chats.replay.KNOWN_RUN_SECONDS"],
+    "asgi._body.END_SECONDS": ["asgi._body.END_SECONDS", "_chats.serving.LOCAL_RUN_SECONDS"],
+}
 EXCLUDED = Path("excluded.json")
 
 
@@ -109,9 +114,10 @@ def names_of(node: ast.stmt) -> list[str]:
 
 
 def set_constant(monkeypatch: pytest.MonkeyPatch, target: str, value: object) -> None:
-    owner, _, name = f"mainstem.{target}".rpartition(".")
-    with suppress(ImportError, AttributeError):
-        monkeypatch.setattr(pkgutil.resolve_name(owner), name, value)
+    for moved in MOVED.get(target, [target]):
+        owner, _, name = f"mainstem.{moved}".rpartition(".")
+        with suppress(ImportError, AttributeError):
+            monkeypatch.setattr(pkgutil.resolve_name(owner), name, value)
 
 
 def remove_private_tests(directory: Path) -> list[str]:

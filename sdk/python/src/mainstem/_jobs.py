@@ -11,8 +11,10 @@ from contextlib import aclosing, suppress
 from typing import Literal
 
 from ._chats.chat import Chat
+from ._chats.events import EventId, with_id
 from ._chats.log import last_page
 from ._chats.placement import ChatRequest
+from ._chats.replay import Replay
 from ._chats.runs import (
     ATTEMPT,
     COMPLETE,
@@ -25,14 +27,13 @@ from ._chats.runs import (
     stated_outcome,
 )
 from ._chats.turn import Turn
+from ._chats.wire import BrokenResponseError, KeepAlive
 from ._connection import Response, impatience
 from ._labels import Labels
 from ._messages import encode
 from ._tasks import both
 from ._writer import Lease, Writer
-from .asgi._events import EventId, with_id
-from .asgi._http import BrokenResponseError, KeepAlive, Receive, Scope, Send, log, send_body, until_disconnect
-from .asgi._replay import Replay
+from .asgi._http import Receive, Scope, Send, log, send_body, until_disconnect
 from .errors import ClosedError, GoneError, InvalidRequestError, MainstemError, NotFoundError
 
 # A WSGI server notices a client that has left only when it sends something.

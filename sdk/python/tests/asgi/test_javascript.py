@@ -61,7 +61,7 @@ def client(connect: Connect) -> Mainstem:
 @pytest.fixture
 def js(node: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch) -> JavaScript:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem.asgi._pages.POLL_SECONDS", 0.5)
+    monkeypatch.setattr("mainstem._chats.serving.POLL_SECONDS", 0.5)
 
     async def call(*arguments: object) -> Any:
         node.stdin.write(json.dumps(arguments).encode() + b"\n")

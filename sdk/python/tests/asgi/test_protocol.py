@@ -22,10 +22,10 @@ from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import InvalidRequestError, Mainstem
-from mainstem._chats import recording
+from mainstem._chats import recording, replay
+from mainstem._chats.events import EventSplitter
 from mainstem._chats.turn import Turn
-from mainstem.asgi import Resumable, _answer, _body, _replay, stoppable
-from mainstem.asgi._events import EventSplitter
+from mainstem.asgi import Resumable, _answer, _body, stoppable
 
 from cluster import Cluster
 
@@ -106,7 +106,7 @@ def numbers(body: bytes) -> list[int]:
 
 @pytest.fixture(autouse=True)
 def patience(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
-    monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 90)
+    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 90)
     monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 90)
 
 

@@ -21,7 +21,8 @@ from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
 from mainstem import Mainstem
-from mainstem.asgi import _http, _replay
+from mainstem._chats import replay, wire
+from mainstem.asgi import _http
 
 from cluster import Cluster, free_address
 from support import Connect, Proxy
@@ -76,7 +77,7 @@ async def two(start: Start, model: Model) -> tuple[str, str]:
 
 @pytest.fixture
 def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 0)
+    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 0)
 
 
 async def stored_answer(client: Mainstem, where: Environment, owner: str) -> str:
@@ -112,7 +113,7 @@ async def test_reload_continues_on_another_worker(two: tuple[str, str], model: M
 async def test_both_ids_of_an_answer_continue_its_events(
     two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_replay, "KNOWN_RUN_SECONDS", 90)
+    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 90)
     model.finish()
     body = {"id": "chat", "messages": [{"id": "q", "role": "user", "parts": [{"type": "text", "text": "Hi"}]}]}
     asked = await (await user.ask(two[0], json=body)).to_end()
@@ -524,7 +525,7 @@ async def test_other_user_can_neither_read_nor_stop(
     start: Start, model: Model, user: User, credentials: str, no_patience: None
 ) -> None:
     async def owner(scope: _http.Scope) -> str | None:
-        return _http.header(scope["headers"], b"x-user") or None
+        return wire.header(scope["headers"], b"x-user") or None
 
     url = start(chat_app(model), owner=owner if credentials == "function" else None)
     async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:

@@ -10,6 +10,9 @@ history, messages          from entries to messages
 formats                    from the events of other formats to those of the AI SDK
 joining                    the events for a page that joins a run
 summary, listing           the title, time and state of a chat, and the list of chats
+serving, wire              the routes that ask no question, and their requests and responses
+place, resuming, replay    find the run that a request means, and read it
+events, released           server-sent events, and the stored answers of 0ad1fcd
 
 Three files show how a stop reaches a run:
 

@@ -17,19 +17,21 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from .. import _connection
+from .._chats import events
+from .._chats.events import EventId, Interruption
 from .._chats.log import Json
+from .._chats.place import Place, id_of_run
 from .._chats.run import LocalRuns, Run, State, patience_of
+from .._chats.serving import failure_of
 from .._chats.turn import Turn
+from .._chats.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._messages import encode
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
-from . import _body, _events, _readers
+from . import _body, _readers
 from ._body import Body
-from ._events import EventId, Interruption
-from ._failures import failure_of
 from ._handler import ANSWER_KEY, Handler
-from ._http import App, BrokenResponseError, Headers, Message, Receive, Scope, Send, header, log, reply, send_body
-from ._place import Place, id_of_run
+from ._http import App, Message, Receive, Scope, Send, log, reply, send_body
 from ._question import Question, with_body
 from ._request import Request
 
@@ -212,14 +214,14 @@ class Answer:
 
     async def _respond_for_route(self) -> None:
         if self.run.refusal == "stale":
-            return await reply(self._send, 409, _events.STALE_TEXT)
+            return await reply(self._send, 409, events.STALE_TEXT)
         if self.run.refusal == "unpermitted":
-            return await reply(self._send, 409, _events.UNPERMITTED_TEXT)
+            return await reply(self._send, 409, events.UNPERMITTED_TEXT)
         if self.run.refusal in ("blocked", "unavailable"):
             return await reply(self._send, *failure_of(self.run.cause))
         # The question is stopped, or another answer has taken it.
         if self.turn.format == "ai-sdk":
-            content_type, *others = _events.AI_SDK_HEADERS
+            content_type, *others = events.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
 
@@ -289,7 +291,7 @@ class Answer:
             if turn.needs_log:
                 await self.pass_check()
             else:
-                format = _events.format_of(headers)
+                format = events.format_of(headers)
                 turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
                 await self.run.enter()
             if self._response is _Response.AWAITED:
@@ -310,7 +312,7 @@ class Answer:
 
     async def _send_body(self, body: Body) -> None:
         with suppress(BrokenResponseError):
-            await send_body(self._send, body.chunks(), lambda: body.format != "raw", body.start.line())
+            await send_body(self._send, body.chunks(), lambda: body.format != "raw", KeepAlive(body.start.line()))
 
     async def _on_body(self, body: Body, part: bytes, has_more: bool) -> None:
         if self._ended_at is not None:

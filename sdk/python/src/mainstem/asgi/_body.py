@@ -6,17 +6,19 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from .. import _connection
+from .._chats import events
+from .._chats import replay as replays
+from .._chats.events import EventId, EventSplitter, Interruption
 from .._chats.formats import data_of, json_or_text, type_of
 from .._chats.log import Json
+from .._chats.replay import Replay
 from .._chats.run import Run
 from .._chats.runs import COMPLETE, Format, control_of, response_record
+from .._chats.wire import BrokenResponseError, Headers, header
 from .._messages import encode
 from ..errors import InvalidRequestError, MainstemError
-from . import _events, _replay
-from ._events import EventId, EventSplitter, Interruption
-from ._http import BrokenResponseError, Headers, Scope, header, log
+from ._http import Scope, log
 from ._outbox import Outbox
-from ._replay import Replay
 
 # The end of a response waits this long for the store, so that the next request finds the answer ended.
 END_SECONDS = 1.0
@@ -28,7 +30,7 @@ _STORED_HEADERS = (b"content-type", b"content-encoding")
 
 class Body:
     def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers) -> None:
-        self.format = _events.format_of(headers)
+        self.format = events.format_of(headers)
         self.count = 0
         """The number of events, or of chunks if the body has no events."""
         self.outbox = Outbox()
@@ -40,7 +42,7 @@ class Body:
         self._turn = run.turn
         self._headers = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
         self._message_id = run.turn.request.continues
-        self._is_for_sdk = _events.is_from_sdk(scope["headers"])
+        self._is_for_sdk = events.is_from_sdk(scope["headers"])
         self._splitter = EventSplitter()
         self._last = b""
         # The first bytes of the body, until they show whether it has events.
@@ -58,7 +60,7 @@ class Body:
         self._has_begun = True
         if self.format == "sse" and self._beginning is not None:
             part = self._beginning + part
-            has_events = _events.begins_event(part)
+            has_events = events.begins_event(part)
             self._beginning = part if has_events is None else None
             if has_events is None:
                 return
@@ -81,7 +83,7 @@ class Body:
         record = {"type": "steering-message", "id": message["id"], "parts": message["parts"]}
         self._run.add(record)
         if self.format != "raw":
-            self._send_event(_events.text_of(self.format, record))
+            self._send_event(events.text_of(self.format, record))
 
     async def room(self) -> None:
         """Waits for room in the buffers. The end of the answer ends the wait."""
@@ -120,7 +122,7 @@ class Body:
                 self._interruption = "stale" if self._run.refusal == "stale" else None
             if self._interruption:
                 last_id = self.start.at(None)
-                yield _events.closing_event(self.format, self._interruption, self._last, last_id, self._is_for_sdk)
+                yield events.closing_event(self.format, self._interruption, self._last, last_id, self._is_for_sdk)
             await asyncio.wait([self._run.task], timeout=END_SECONDS)
         # The closing events of the other formats are errors in their own protocols.
         if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
@@ -131,7 +133,7 @@ class Body:
         chat = self._turn.chat
         stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
         try:
-            replay = await stored.open(_replay.KNOWN_RUN_SECONDS)
+            replay = await stored.open(replays.KNOWN_RUN_SECONDS)
         except MainstemError as error:
             log.error("A slow client cannot read the rest of the answer %s. %s", chat.name, error)
             replay = None
@@ -150,7 +152,7 @@ class Body:
         chunk = _object_of(event)
         if not chunk:
             is_done = event.replace(b" ", b"") == b"data:[DONE]"
-            self.outbox.add(_events.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
+            self.outbox.add(events.with_id(event, self.start.at(None)) if is_done else event + b"\n\n", self.count)
             return
         # A page that resumes replaces the message with the same ID. Without one, it would show the answer twice.
         if self._turn.request.messages and chunk["type"] == "start":
@@ -159,14 +161,14 @@ class Body:
             self._message_id = self._message_id or chunk.get("messageId") or new_id
             if chunk.get("messageId") != self._message_id:
                 chunk["messageId"] = self._message_id
-                event = _events.text_of("ai-sdk", chunk)
+                event = events.text_of("ai-sdk", chunk)
         elif self._turn.request.messages and not self.count:
             self._add_chunk(b'data: {"type":"start"}')
         self._run.add(chunk)
         self._send_event(event)
 
     def _add_event(self, event: bytes) -> None:
-        if not self.count and self.format == "sse" and _events.begins_ag_ui(event):
+        if not self.count and self.format == "sse" and events.begins_ag_ui(event):
             self._set_format("ag-ui")
         is_plain = self.format == "ag-ui" and b"\n" not in event and len(event) <= _PART_LENGTH
         record = _object_of(event) if is_plain else None
@@ -190,7 +192,7 @@ class Body:
             self.count += i > 0 and self.format == "raw"
 
     def _send_event(self, event: bytes) -> None:
-        self._send(_events.with_id(event, self.start.at(self.count + 1)))
+        self._send(events.with_id(event, self.start.at(self.count + 1)))
 
     def _send(self, data: bytes) -> None:
         self.count += 1

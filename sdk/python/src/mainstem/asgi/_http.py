@@ -6,48 +6,18 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mutab
 from contextlib import aclosing, suppress
 from typing import Any
 
+from .._chats.wire import BrokenResponseError, KeepAlive, Reply, text_reply
+
 Scope = MutableMapping[str, Any]
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
-Headers = list[tuple[bytes, bytes]]
 
 # Proxies end a response that is silent for 30 or 60 s.
 KEEP_ALIVE_SECONDS = 15.0
 
 log = logging.getLogger("mainstem.asgi")
-
-
-class BrokenResponseError(Exception):
-    """The response must not end normally, because the client would take it for the whole answer."""
-
-
-class KeepAlive:
-    """The text for a silent event stream. It repeats the last ID, adds a comment, and joins the next event.
-
-    Many handwritten parsers skip an event that begins with a comment. After an ID, others turn a further empty line
-    into an event without data, for example httpx-sse and the client of OpenAI.
-    """
-
-    def __init__(self, id_line: bytes | None) -> None:
-        """`id_line` is the position of the client, or None for a response without IDs."""
-        self._id_line = id_line
-
-    def notice(self, events: bytes) -> None:
-        if (start := events.rfind(b"\nid: ")) >= 0:
-            self._id_line = events[start + 1 :].partition(b"\n")[0]
-
-    def text(self) -> bytes:
-        return b"%b\n: keep-alive\n" % self._id_line if self._id_line else b": keep-alive\n\n"
-
-
-def header(headers: Iterable[tuple[bytes, bytes]], name: bytes, separator: bytes = b", ") -> str:
-    return separator.join(value for key, value in headers if key.lower() == name).decode("latin-1")
-
-
-def start_of(status: int, headers: Headers) -> Message:
-    return {"type": "http.response.start", "status": status, "headers": [*headers, (b"cache-control", b"no-store")]}
 
 
 async def reply(
@@ -58,18 +28,35 @@ async def reply(
     content_type: bytes = b"text/plain; charset=utf-8",
 ) -> None:
     """Sends a whole response."""
-    body = text.encode()
-    described = [(b"content-type", content_type), (b"content-length", b"%d" % len(body))]
-    with suppress(OSError):
-        await send(start_of(status, [*headers, *(described if body else ())]))
-        await send({"type": "http.response.body", "body": body})
+    await send_reply(send, text_reply(status, text, headers, content_type))
+
+
+async def send_reply(send: Send, response: Reply) -> None:
+    with suppress(BrokenResponseError, OSError):
+        await send({"type": "http.response.start", "status": response.status, "headers": response.headers})
+        if isinstance(response.body, bytes):
+            await send({"type": "http.response.body", "body": response.body})
+        else:
+            await send_body(send, response.body, lambda: bool(response.keep_alive), response.keep_alive)
+
+
+async def read_bytes(receive: Receive, bytes_max: int) -> bytes | None:
+    """Returns the body of a request, or None if it is larger or its client has left."""
+    body = bytearray()
+    while (message := await receive())["type"] == "http.request":
+        body += message.get("body", b"")
+        if len(body) > bytes_max:
+            break
+        if not message.get("more_body"):
+            return bytes(body)
+    return None
 
 
 async def send_body(
-    send: Send, chunks: AsyncGenerator[bytes, None], is_sse: Callable[[], bool], id_line: bytes | None = None
+    send: Send, chunks: AsyncGenerator[bytes, None], is_sse: Callable[[], bool], keep_alive: KeepAlive | None = None
 ) -> None:
     """Sends the body of a response. After a disconnect, `send` raises OSError (ASGI 2.4) or does nothing (2.3)."""
-    is_sending, keep_alive = False, KeepAlive(id_line)
+    is_sending, keep_alive = False, keep_alive or KeepAlive(None)
 
     async def write(chunk: bytes) -> None:
         await send({"type": "http.response.body", "body": chunk, "more_body": True})

@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+import json
 import math
 import re
 import secrets
@@ -11,25 +12,24 @@ from typing import Literal
 from urllib.parse import parse_qsl
 from uuid import UUID
 
+from .._chats import serving
 from .._chats.chat import Chat, Options, Overlap
+from .._chats.events import ANSWER_ID, EventId, is_ag_ui
 from .._chats.log import Json
 from .._chats.page_input import check_question
+from .._chats.place import Place, has_event, split_id
 from .._chats.run import LocalRuns
+from .._chats.wire import Reply, Request, header, text_reply
 from .._client import Mainstem
 from .._connection import impatiently
 from .._names import escape_name, path
 from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
-from . import _body, _pages, _released
 from ._answer import Answer
-from ._events import ANSWER_ID, EventId, is_from_sdk
-from ._failures import failure_of
-from ._http import App, Headers, Message, Receive, Scope, Send, header, log, reply, until_disconnect
+from ._http import App, Message, Receive, Scope, Send, read_bytes, reply, send_reply, until_disconnect
 from ._owner import Owner, default_owner
-from ._place import Place, has_event, split_id
-from ._question import Question, is_ag_ui, question_of, read_body
+from ._question import Question, question_of, read_body
 from ._readers import show_reader
-from ._resume import reconnect, resume, send_records
 
 OwnerId = str | int | UUID | None
 
@@ -124,8 +124,10 @@ class Resumable:
         last = EventId.parse(last_text)
         is_list = self._options.history and not answer_id and not last and scope["method"] != "POST"
         is_question = not answer_id and not last and not is_list
+        # With Last-Event-ID, a client can repeat its question to get the rest of the answer.
+        method = "GET" if last and not answer_id and scope["method"] != "DELETE" else scope["method"]
         if answer_id and last_text and not (last and has_event(answer_id, last)):
-            return await reply(send, 400, "Last-Event-ID is not from this answer. Send the ID of one of its events.")
+            return await reply(send, 400, serving.FOREIGN_EVENT)
         answer_id = last.answer if last else answer_id or header(scope["headers"], b"answer-id")
         if answer_id and not re.fullmatch(ANSWER_ID, answer_id):
             return await reply(send, 400, _INVALID_ID)
@@ -140,11 +142,12 @@ class Resumable:
             return await reply(send, 403, "The request has no user. Sign in.")
         if is_question:
             return await self._ask(owner, route, answer_id, scope, receive, send)
+        request = _request_of(method, scope, receive, reconnection)
         if is_list:
-            serving = self._serve_list(self._folder(owner.id, route), owner, scope, receive, send)
+            work = self._serve_list(self._folder(owner.id, route), owner, request, send)
         else:
-            serving = self._resume_or_stop(scope, owner, route, answer_id, last, reconnection, send)
-        guarded = impatiently(_with_errors(serving, scope, send))
+            work = self._serve_chat(owner, route, answer_id, request, send)
+        guarded = impatiently(work)
         return await (until_disconnect(guarded, receive) if scope["method"] in ("GET", "POST") else guarded)
 
     async def _ask(self, owner: Owner, route: str, answer_id: str, scope: Scope, receive: Receive, send: Send) -> None:
@@ -194,9 +197,8 @@ class Resumable:
         changes_chat = self._options.history and scope["method"] in ("PATCH", "DELETE") and "id" in _query_of(scope)
         if (changes_chat or scope["method"] in ("GET", "POST")) and self._routes.fullmatch(route):
             return scope["path"].rstrip("/") or "/", ""
-        match = (
-            re.fullmatch(rf"(.*)/({ANSWER_ID})/stream", route) if scope["method"] in ("GET", "POST", "DELETE") else None
-        )
+        has_method = scope["method"] in ("GET", "POST", "DELETE")
+        match = re.fullmatch(rf"(.*)/({ANSWER_ID})/stream", route) if has_method else None
         if match and self._routes.fullmatch(match[1]):
             return scope["path"].removesuffix(f"/{match[2]}/stream").rstrip("/") or "/", match[2]
         return "", ""
@@ -209,85 +211,65 @@ class Resumable:
         # `is_signed_in and user.id` returns False, which must not become one owner for all visitors.
         return None if owner is None or isinstance(owner, bool) or owner == "" else Owner(owner)
 
-    async def _serve_list(self, folder: str, owner: Owner, scope: Scope, receive: Receive, send: Send) -> None:
-        query = _query_of(scope)
-        if scope["method"] == "GET":
-            return await _pages.send_list(self._mainstem, self._options, folder, query, owner.headers, send)
-        chat = Chat(self._mainstem, folder + path("{}", query["id"]), self._options)
-        if scope["method"] == "PATCH":
-            return await _pages.rename_chat(chat, scope, receive, send)
-        await self._runs.delete(chat)
-        return await reply(send, 204)
+    async def _serve_list(self, folder: str, owner: Owner, request: Request, send: Send) -> None:
+        response = await serving.serve_list(self._mainstem, self._options, folder, request, self._runs)
+        if request.method == "GET":
+            response.headers += owner.headers
+        await send_reply(send, response)
 
-    async def _resume_or_stop(
-        self,
-        scope: Scope,
-        owner: Owner,
-        route: str,
-        answer_id: str,
-        last: EventId | None,
-        reconnection: Json | None,
-        send: Send,
-    ) -> None:
-        is_stop, query = scope["method"] == "DELETE", _query_of(scope) if self._options.history else {}
-        place = self._place(owner.id, route, answer_id)
-        earlier = self._place(owner.earlier_id, route, answer_id) if owner.earlier_id else None
-        if earlier and not await self._exists(place.chat) and await self._exists(earlier.chat):
-            place = earlier
-        elif owner.is_new:
-            if not owner.earlier_id and (last or is_stop or not owner.headers):
-                return await reply(send, 403, _NO_USER)
-            # With the cookie, a page can resume an answer whose headers it never got.
-            if not (last or reconnection or "after" in query):
-                return await reply(send, 204, headers=[*owner.headers, *_stopped(False) * is_stop])
-        if is_stop:
-            return await reply(
-                send, 204, headers=_stopped(await self._stop(place.chat, query.get("answer") or place.run))
-            )
-        if not last:
-            await self._runs.settle(place.chat, _body.END_SECONDS)
-        if "after" in query or "before" in query:
-            return await _pages.send_history(place.chat, query, owner.headers, send)
-        showing = asyncio.create_task(show_reader(place)) if place.unread_seconds else None
+    async def _serve_chat(self, owner: Owner, route: str, answer_id: str, request: Request, send: Send) -> None:
         try:
-            if reconnection:
-                return await reconnect(place, reconnection, send)
-            if "answer" not in query:
-                is_for_sdk = is_from_sdk(scope["headers"])
-                return await resume(place, last, send, replay_ended=self._replay_ended, is_for_sdk=is_for_sdk)
-            if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
-                return await reply(send, 400, "from is invalid. Pass the number of received events.")
-            return await send_records(place, query["answer"], int(query.get("from", "0")), send)
+            place = await self._place_for(owner, route, answer_id, request)
+        except MainstemError as error:
+            place = serving.reply_to_failure(error, request)
+        if isinstance(place, Reply):
+            return await send_reply(send, place)
+        is_page = serving.asks_for_page(place.chat, request)
+        is_reader = request.method in ("GET", "POST") and not is_page
+        showing = asyncio.create_task(show_reader(place)) if is_reader and place.unread_seconds else None
+        try:
+            response = await serving.serve(
+                place.chat, request, self._runs, answer_id=answer_id, replay_ended=self._replay_ended
+            )
+            if is_page:
+                response.headers += owner.headers
+            return await send_reply(send, response)
         finally:
             if showing:
                 showing.cancel()
+
+    # Returns the response instead if the owner is new, and so has no chats.
+    async def _place_for(self, owner: Owner, route: str, answer_id: str, request: Request) -> Place | Reply:
+        place = self._place(owner.id, route, answer_id)
+        earlier = self._place(owner.earlier_id, route, answer_id) if owner.earlier_id else None
+        if earlier and not await self._exists(place.chat) and await self._exists(earlier.chat):
+            return earlier
+        if not owner.is_new:
+            return place
+        is_change, last = request.method not in ("GET", "POST"), header(request.headers, b"last-event-id")
+        if not owner.earlier_id and (last or is_change or not owner.headers):
+            return text_reply(403, _NO_USER)
+        is_stop = request.method == "DELETE"
+        if last or request.method not in ("GET", "DELETE") or (self._options.history and "after" in request.query):
+            return place
+        # With the cookie, a page can resume an answer whose headers it never got.
+        return Reply(204, [*owner.headers, *serving.stopped_header(False) * is_stop])
 
     async def _exists(self, chat: Chat) -> bool:
         info = self._mainstem.info
         return bool(self._runs.of(chat) or await info(chat.log_name) or await info(chat.name))
 
-    # Reports whether the stop has reached a running answer.
-    async def _stop(self, chat: Chat, id: str) -> bool:
-        return await self._runs.stop(chat, id or None, _body.END_SECONDS) or await _released.stop_answer(chat)
 
+# The body of a reconnection has been read before.
+def _request_of(method: str, scope: Scope, receive: Receive, reconnection: Json | None) -> Request:
+    async def read(bytes_max: int) -> bytes | None:
+        return json.dumps(reconnection).encode() if reconnection else await read_bytes(receive, bytes_max)
 
-async def _with_errors(serving: Awaitable[None], scope: Scope, send: Send) -> None:
-    try:
-        await serving
-    except MainstemError as error:
-        if isinstance(error, InvalidRequestError) and not error.status:
-            return await reply(send, 400, str(error))
-        if error.status != 414:
-            log.error("A client cannot read or change the chat at %s. %s", scope["path"], error)
-        await reply(send, *failure_of(error))
+    return Request(method, scope["path"], _query_of(scope), scope["headers"], read)
 
 
 def _query_of(scope: Scope) -> dict[str, str]:
     return dict(parse_qsl(scope.get("query_string", b"").decode("latin-1"), keep_blank_values=True))
-
-
-def _stopped(has_reached: bool) -> Headers:
-    return [(b"answer-stopped", b"true" if has_reached else b"false")]
 
 
 # The function `owner` often calls the check of the routes. Its exception gets the response that a route would get.

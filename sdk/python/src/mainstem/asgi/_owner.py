@@ -10,7 +10,8 @@ import secrets
 from dataclasses import dataclass, field
 from uuid import UUID
 
-from ._http import Headers, Scope, header
+from .._chats.wire import Headers, header
+from ._http import Scope
 
 _COOKIE = "mainstem-owner"
 # These HTTP clients of backends keep cookies without being asked to. That of .NET sends no User-Agent.

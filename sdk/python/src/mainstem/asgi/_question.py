@@ -7,13 +7,14 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
+from .._chats.events import ANSWER_ID, is_ag_ui
 from .._chats.log import Json
 from .._chats.placement import ChatRequest, message_of
 from .._chats.runs import Format
+from .._chats.wire import header
 from .._messages import encode
 from ..errors import InvalidRequestError
-from ._events import ANSWER_ID
-from ._http import Message, Receive, Scope, header
+from ._http import Message, Receive, Scope
 
 # A larger body passes unread.
 BODY_BYTES_MAX = 32 * 1024 * 1024
@@ -102,10 +103,6 @@ def question_of(body: Any, *, has_history: bool) -> Question:
     if any(message["role"] == "system" for message in question.request.messages[-1:]):
         raise InvalidRequestError("The last message has a role that the history does not store. Use user or assistant.")
     return question
-
-
-def is_ag_ui(body: object) -> bool:
-    return isinstance(body, dict) and "threadId" in body and "runId" in body
 
 
 def with_body(scope: Scope, receive: Receive, body: bytes) -> Receive:

@@ -4,8 +4,8 @@ import asyncio
 import math
 from contextlib import suppress
 
+from .._chats.place import Place
 from .._connection import impatience
-from ._place import Place
 
 # In each `unread_seconds`, a reader appends this many signs to the stream CHAT.read, and the worker looks as often.
 _SIGNS = 4

@@ -3,7 +3,8 @@
 import asyncio
 from contextlib import suppress
 
-from ._http import Message, Receive, Scope, header
+from .._chats.wire import header
+from ._http import Message, Receive, Scope
 
 
 class Request:

@@ -6,17 +6,18 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 from typing import Any, Literal, TypeVar
 
-from .._chats.formats import type_of
-from .._chats.joining import without_calls
-from .._chats.log import Json
-from .._chats.runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome
 from .._client import Mainstem
 from .._connection import NO_RULES
 from .._reader import Batch, batches
 from ..errors import GoneError, MainstemError, NotFoundError
-from . import _events
-from ._events import EventId, Interruption
-from ._http import BrokenResponseError, Headers, log
+from . import events
+from .chat import logger
+from .events import EventId, Interruption
+from .formats import type_of
+from .joining import without_calls
+from .log import Json
+from .runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_outcome
+from .wire import BrokenResponseError, Headers
 
 R = TypeVar("R", bound="Replay")
 
@@ -30,7 +31,7 @@ class Replay:
 
     def __init__(self, mainstem: Mainstem, name: str, after: EventId, earlier: list[Json] | None = None) -> None:
         """With `earlier`, a page of the AI SDK joins the run, and these chunks precede its events."""
-        self.headers: Headers = _events.AI_SDK_HEADERS
+        self.headers: Headers = events.AI_SDK_HEADERS
         self.format: Format = "ai-sdk"
         self.has_begun = False
         """The response of the run has begun."""
@@ -94,19 +95,19 @@ class Replay:
                 self._has_shown = True
                 yield text
         if self.end != "complete":
-            yield _events.closing_event(self.format, self.end or "stopped", self._last, self.end_id, is_for_sdk)
+            yield events.closing_event(self.format, self.end or "stopped", self._last, self.end_id, is_for_sdk)
         elif done := self._done():
             yield done
 
     def _done(self) -> bytes:
-        return _events.with_id(_events.DONE, self.end_id) if self.format == "ai-sdk" else b""
+        return events.with_id(events.DONE, self.end_id) if self.format == "ai-sdk" else b""
 
     async def _read(self) -> None:
         try:
             await self._take_batch()
         except MainstemError as error:
             if not is_removed(error):
-                log.error("A client cannot read the rest of the answer %s. %s", self._name, error)
+                logger.error("A client cannot read the rest of the answer %s. %s", self._name, error)
                 raise BrokenResponseError from error
             self._has_ended = True
 
@@ -170,14 +171,14 @@ class Replay:
                 self._count += 1
                 self._joined.append((record, self._count))
             else:
-                self._add(_events.with_id(_events.text_of(self.format, record), self.after.at(self._count + 1)))
+                self._add(events.with_id(events.text_of(self.format, record), self.after.at(self._count + 1)))
 
     def _take_text(self, text: bytes) -> None:
         if self.format == "raw":
             return self._add(text)
         *events, self._part = (self._part + text).split(b"\n\n")
         for event in events:
-            self._add(_events.with_id(event, self.after.at(self._count + 1)))
+            self._add(events.with_id(event, self.after.at(self._count + 1)))
         return None
 
     def _begin(self, format: Format, headers: dict[str, str]) -> None:
@@ -195,8 +196,8 @@ class Replay:
         numbers = [0] * len(earlier) + [number for _, number in self._joined]
         groups = without_calls([*earlier, *(chunk for chunk, _ in self._joined)])
         for group, number in zip(groups, numbers, strict=True):
-            text = b"\n\n".join(_events.text_of("ai-sdk", chunk) for chunk in group)
-            self._texts.append(_events.with_id(text, self.after.at(number)) if number else text + b"\n\n")
+            text = b"\n\n".join(events.text_of("ai-sdk", chunk) for chunk in group)
+            self._texts.append(events.with_id(text, self.after.at(number)) if number else text + b"\n\n")
         self._earlier, self._joined = None, []
 
     # An attempt counts as an event, so an ID shows whether its client has seen the attempt begin.
@@ -208,4 +209,4 @@ class Replay:
             if self._has_shown and self.format == "ai-sdk":
                 self.end = "stale"
             elif self._has_shown:
-                self._texts = [_events.with_id(b"event: reset\ndata: {}", self.after.at(self._count))]
+                self._texts = [events.with_id(b"event: reset\ndata: {}", self.after.at(self._count))]

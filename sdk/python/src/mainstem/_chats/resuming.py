@@ -4,20 +4,21 @@ import asyncio
 import itertools
 import time
 from collections.abc import AsyncGenerator
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 
-from .._chats.chat import announced_runs
-from .._chats.formats import type_of
-from .._chats.history import before_run
-from .._chats.joining import chunks_of_message
-from .._chats.log import Json, Log
-from .._chats.runs import ABORT, WILL, is_removed, stated_outcome
 from ..errors import MainstemError
-from . import _events, _released, _replay
-from ._events import EventId
-from ._http import BrokenResponseError, Headers, Send, reply, send_body, start_of
-from ._place import Place
-from ._replay import Replay
+from . import events, released
+from . import replay as replays
+from .chat import announced_runs
+from .events import EventId
+from .formats import type_of
+from .history import before_run
+from .joining import chunks_of_message
+from .log import Json, Log
+from .place import Place
+from .replay import Replay
+from .runs import ABORT, WILL, is_removed, stated_outcome
+from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 UNAVAILABLE = "The answer is not available at the moment. Try again."
 _MISSING = "The answer has expired or was not stored. Ask again."
@@ -28,34 +29,34 @@ _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 _RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
 
 
-async def resume(place: Place, last: EventId | None, send: Send, *, replay_ended: bool, is_for_sdk: bool) -> None:
+async def resume(place: Place, last: EventId | None, *, replay_ended: bool, is_for_sdk: bool) -> Reply:
     """Status 204 tells EventSource and the AI SDK that there is nothing to resume."""
     if last and last.number is None:
-        return await reply(send, 204)
+        return text_reply(204)
     try:
         replay = await (_continue(place, last) if last else _find(place, replay_ended))
     except BrokenResponseError:
-        return await reply(send, 503, UNAVAILABLE)
+        return text_reply(503, UNAVAILABLE)
     if last and not replay:
-        return await reply(send, 404, _MISSING)
+        return text_reply(404, _MISSING)
     if replay and not replay.has_begun and replay.end == "incomplete":
-        return await reply(send, 404, "The answer has failed before it began. Ask again.")
+        return text_reply(404, "The answer has failed before it began. Ask again.")
     if not replay or replay.is_empty or not replay.has_begun:
-        return await reply(send, 204)
+        return text_reply(204)
     headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
-    return await _respond(send, headers, replay.chunks(is_for_sdk), replay)
+    return _reply_with(headers, replay.chunks(is_for_sdk), replay)
 
 
-async def reconnect(place: Place, request: Json, send: Send) -> None:
+async def reconnect(place: Place, request: Json) -> Reply:
     """Responds to the client of AG-UI, which can only post, and needs a run from its start."""
     try:
         replay = await _find(place, replay_ended=True)
     except BrokenResponseError:
-        return await reply(send, 503, UNAVAILABLE)
+        return text_reply(503, UNAVAILABLE)
     if not replay or replay.format != "ag-ui":
         ids = {"threadId": request["threadId"], "runId": request["runId"]}
-        events = (_events.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
-        return await reply(send, 200, b"".join(events).decode(), content_type=b"text/event-stream")
+        texts = (events.text_of("ag-ui", {"type": kind, **ids}) + b"\n\n" for kind in ("RUN_STARTED", "RUN_FINISHED"))
+        return text_reply(200, b"".join(texts).decode(), content_type=b"text/event-stream")
     stored = await place.chat.runs.read(replay.end_id.run)
     own = {event.get(key) for event in stored.joined() if isinstance(event, dict) for key in _AG_UI_IDS}
     messages = [one for one in request.get("messages") or () if isinstance(one, dict)]
@@ -63,24 +64,24 @@ async def reconnect(place: Place, request: Json, send: Send) -> None:
 
     # The client would append the events to what it already has of the answer. A snapshot removes that.
     async def chunks() -> AsyncGenerator[bytes, None]:
-        snapshot = _events.text_of("ag-ui", {"type": "MESSAGES_SNAPSHOT", "messages": earlier})
+        snapshot = events.text_of("ag-ui", {"type": "MESSAGES_SNAPSHOT", "messages": earlier})
         insertion = b"\n\n%b\n\n" % snapshot if earlier != messages else b"\n\n"
         async with aclosing(replay.chunks()) as rest:
             yield (await anext(rest)).replace(b"\n\n", insertion, 1)
             async for chunk in rest:
                 yield chunk
 
-    return await _respond(send, replay.headers, chunks(), replay)
+    return _reply_with(replay.headers, chunks(), replay)
 
 
-async def send_records(place: Place, run: str, first: int, send: Send) -> None:
+async def records(place: Place, run: str, first: int) -> Reply:
     """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
-    deadline = time.monotonic() + _replay.KNOWN_RUN_SECONDS
+    deadline = time.monotonic() + replays.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
         if time.monotonic() >= deadline:
-            return await reply(send, 404, _MISSING)
-        await asyncio.sleep(_replay.POLL_SECONDS)
+            return text_reply(404, _MISSING)
+        await asyncio.sleep(replays.POLL_SECONDS)
 
     async def chunks() -> AsyncGenerator[bytes, None]:
         # The user who asks gets tokens before the store does. The stream can then end before `first`.
@@ -88,11 +89,11 @@ async def send_records(place: Place, run: str, first: int, send: Send) -> None:
         try:
             async with aclosing(mainstem.read(name, index=number)) as batches:
                 async for batch in batches:
-                    records = batch.messages[max(first - number, 0) :]
+                    unseen = batch.messages[max(first - number, 0) :]
                     number += len(batch.messages)
                     if batch.messages:
-                        last, is_sent = batch.messages[-1], bool(records)
-                    yield b"".join(_events.text_of("ai-sdk", record) + b"\n\n" for record in records)
+                        last, is_sent = batch.messages[-1], bool(unseen)
+                    yield b"".join(events.text_of("ai-sdk", record) + b"\n\n" for record in unseen)
             # A full store has no room for the last message.
             if type_of(last) not in ("finish", "abort", "error"):
                 outcome = stated_outcome(await mainstem.info(name))
@@ -102,24 +103,23 @@ async def send_records(place: Place, run: str, first: int, send: Send) -> None:
                 raise BrokenResponseError from error
             last, is_sent = ABORT, False
         if not is_sent and type_of(last) in ("abort", "error"):
-            yield _events.text_of("ai-sdk", last) + b"\n\n"
-        yield _events.DONE + b"\n\n"
+            yield events.text_of("ai-sdk", last) + b"\n\n"
+        yield events.DONE + b"\n\n"
 
-    return await _respond(send, _events.AI_SDK_HEADERS, chunks(), None)
+    return _reply_with(events.AI_SDK_HEADERS, chunks(), None)
 
 
-async def _respond(send: Send, headers: Headers, chunks: AsyncGenerator[bytes, None], replay: Replay | None) -> None:
+def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], replay: Replay | None) -> Reply:
     """Without `replay`, the chunks are events without IDs."""
     has_events = not replay or replay.format != "raw"
-    with suppress(BrokenResponseError, OSError):
-        await send(start_of(200, [*headers, *_RESUMED_HEADERS]))
-        await send_body(send, chunks, lambda: has_events, replay.after.line() if replay else None)
+    keep_alive = KeepAlive(replay.after.line() if replay else None) if has_events else None
+    return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive)
 
 
 async def _continue(place: Place, last: EventId) -> Replay | None:
-    chat, seconds = place.chat, _replay.KNOWN_RUN_SECONDS
-    if _released.is_released(last.run):
-        return await _released.open_answer(chat, last, seconds)
+    chat, seconds = place.chat, replays.KNOWN_RUN_SECONDS
+    if released.is_released(last.run):
+        return await released.open_answer(chat, last, seconds)
     replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last).open(seconds)
     if replay:
         await replay.wait_for_response()
@@ -133,7 +133,7 @@ async def _find(place: Place, replay_ended: bool) -> Replay | None:
         return await _open_run(place, log, {"id": id}, replay_ended)
     if (not log.run or log.state.get("released")) and (old := await chat.mainstem.info(chat.name)):
         start = EventId(place.answer_id, "", 0)
-        return await _released.open_answer(chat, start) if replay_ended or not old.closed else None
+        return await released.open_answer(chat, start) if replay_ended or not old.closed else None
     return await _open_run(place, log, log.run, replay_ended) if log.run else None
 
 
@@ -146,7 +146,7 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Re
         return None
     earlier = chunks_of_message(continued) if continued else []
     replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), EventId(place.answer_id, run["id"], 0), earlier)
-    if not await replay.open(_replay.KNOWN_RUN_SECONDS if place.run else 0):
+    if not await replay.open(replays.KNOWN_RUN_SECONDS if place.run else 0):
         return None
     await replay.wait_for_response()
     if replay.has_begun or place.run:

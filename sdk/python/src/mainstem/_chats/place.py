@@ -3,8 +3,8 @@
 import re
 from dataclasses import dataclass
 
-from .._chats.chat import Chat
-from ._events import EventId
+from .chat import Chat
+from .events import EventId
 
 _WITH_RUN = re.compile(r"(.+)-run-([0-9a-f]{16})")
 

@@ -5,9 +5,9 @@ import re
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from .._chats.runs import WILL, Format
 from .._messages import encode
-from ._http import BrokenResponseError, Headers, header
+from .runs import WILL, Format
+from .wire import BrokenResponseError, Headers, header
 
 # A stale run was refused by the log.
 Interruption = Literal["stopped", "incomplete", "stale"]
@@ -102,6 +102,11 @@ def begins_event(beginning: bytes) -> bool | None:
     if text.startswith(_FIELDS):
         return True
     return None if any(field.startswith(text) for field in _FIELDS) else False
+
+
+def is_ag_ui(body: object) -> bool:
+    """Reports whether the body of a request is the input of AG-UI."""
+    return isinstance(body, dict) and "threadId" in body and "runId" in body
 
 
 def begins_ag_ui(event: bytes) -> bool:

@@ -16,10 +16,10 @@ import re
 import time
 from typing import Any, Literal
 
-from .._chats.chat import Chat
-from .._chats.runs import close_stream
-from ._events import EventId
-from ._replay import Replay
+from .chat import Chat
+from .events import EventId
+from .replay import Replay
+from .runs import close_stream
 
 
 class _ReleasedReplay(Replay):
