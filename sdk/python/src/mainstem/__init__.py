@@ -28,6 +28,7 @@ from .errors import (
 
 # The name is not in __all__, so that `import *` does not replace the built-in error.
 from .errors import PermissionError as PermissionError
+from .parts import Message
 
 __all__ = [
     "AnswerResponse",
@@ -47,6 +48,7 @@ __all__ = [
     "LeaseExpiredError",
     "Mainstem",
     "MainstemError",
+    "Message",
     "NotFoundError",
     "Page",
     "Position",

@@ -7,6 +7,7 @@ placement, turn            what a request adds to the log
 page_input                 what a page may add if the store has the context
 kept_events                the events that the end of a run keeps
 history, messages          from entries to messages
+declared                   from the values of a model to the events of its run
 formats                    from the events of other formats to those of the AI SDK
 joining                    the events for a page that joins a run
 summary, listing           the title, time and state of a chat, and the list of chats
