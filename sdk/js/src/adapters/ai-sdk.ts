@@ -1,6 +1,8 @@
 // The adapter for the Vercel AI SDK. docs/chat-format.md describes what it stores. The files of the folder ai-sdk are:
 //
+//   handler.ts                               one handler for all routes
 //   run.ts                                   one request: its states and its model
+//   context.ts                               the messages for the model
 //   run-streams.ts                           the stream of each run, which a stop closes
 //   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
 //   placement.ts, turn.ts                    what a request adds to the log
@@ -19,13 +21,14 @@
 //   ai-sdk/run-streams.ts   `stop` closes the stream of the run
 //   ../writer.ts            the next append, heartbeat or live read notices this, and `#abort` aborts the writer's signal
 //   recording.ts            `#interrupt` then aborts the signal of the recording, which is the `abortSignal` of the model
-import type { UIMessage } from "ai"
+import type { UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { noop, within } from "../streams.ts"
 import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
+import { type ChatBody, handle, type HandleOptions } from "./ai-sdk/handler.ts"
 import {
   addMessages,
   type Branch,
@@ -37,12 +40,12 @@ import {
   readPage,
 } from "./ai-sdk/history.ts"
 import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
-import type { Log } from "./ai-sdk/log.ts"
+import type { Log, Outcome } from "./ai-sdk/log.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, resume } from "./ai-sdk/resume.ts"
-import { type Answer, Run, type RunningAnswer, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
+import { type Answer, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
 import { checkTitle } from "./ai-sdk/summary.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
@@ -53,6 +56,7 @@ export type { ListChatsOptions } from "./ai-sdk/list.ts"
 export { directFetch } from "./ai-sdk/responses.ts"
 export type { FollowOptions, SharedState } from "./ai-sdk/follower.ts"
 export { SharedChatTransport } from "./ai-sdk/transport.ts"
+export type { ChatBody, HandleOptions, Outcome }
 export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, PageOptions, RunningAnswer, Steering }
 
 /** Starts the model. The signal is aborted when a client stops the answer. */
@@ -71,7 +75,7 @@ export type GenerateFrom<M extends UIMessage = UIMessage> = (
 export type GenerateAnswer<M extends UIMessage = UIMessage> = (
   abortSignal: AbortSignal,
   messages: M[],
-  answer: RunningAnswer,
+  answer: RunningAnswer<M>,
 ) => Answer | Promise<Answer>
 
 export interface RequestOptions {
@@ -79,7 +83,24 @@ export interface RequestOptions {
   overlap?: Overlap | undefined
 }
 
+export interface StopOptions {
+  /** The run to stop. Its request need not have arrived. Default: the current one. */
+  answerId?: string | null | undefined
+  /** The earlier name of `answerId`. */
+  answer?: string | null | undefined
+}
+
 export interface Chats {
+  /**
+   * Responds to each request of `useSharedChat` and `useChatList`, with any method. It needs the option `history`. A wrong
+   * request and a failure of the store get a status with a text for the user. An error of `generate` ends the answer,
+   * and goes to `onError`.
+   */
+  handle: <M extends UIMessage = UIMessage>(
+    request: Request,
+    generate: GenerateAnswer<M>,
+    options?: HandleOptions<M>,
+  ) => Promise<Response>
   /**
    * Starts an answer, and returns the response for `useChat`. `chat` is the body of the request. Without the option
    * `history`, the ID of the chat is sufficient.
@@ -98,7 +119,7 @@ export interface Chats {
   /** Returns the current answer from its start, or status 204. With `ended`, also one that has ended. */
   resume: (chatId: string, options?: { ended?: boolean }) => Promise<Response>
   /** Stops the answer with an ID, or else the current one, on whichever server it runs. It returns status 204. */
-  stop: (chatId: string, options?: { answer?: string | null | undefined }) => Promise<Response>
+  stop: (chatId: string, options?: StopOptions) => Promise<Response>
   /** Responds to a GET or DELETE of `SharedChatTransport`. Without a query, they are `resume` and `stop`. */
   serve: (chatId: string, request: Request) => Promise<Response>
   /** Returns the name of the stream of the last answer. */
@@ -131,6 +152,8 @@ export interface Chats {
 
 // Each append repeats the ID of the first question.
 const idLengthMax = 1024
+// Longer than the timeouts of common providers and tools.
+const handleSilenceSeconds = 600
 const missingText = "The chat does not exist."
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
@@ -138,19 +161,6 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
   checkOptions(options)
   const prefix = prefixOf(options, "chats/")
   const chatOf = (id: string) => new Chat(mainstem, prefix, id, options)
-
-  async function run<M extends UIMessage>(
-    chat: string | ChatRequest<M>,
-    generate: GenerateAnswer<M>,
-    { overlap = options.overlap ?? "replace" }: RequestOptions = {},
-    storedOnly = !!(options.storedOnly || options.direct),
-  ) {
-    checkOptions({ ...options, overlap })
-    const request = requestOf(chat, options)
-    const run = new Run(chatOf(request.id), request, { overlap, storedOnly })
-    await run.start(generate as GenerateAnswer)
-    return run
-  }
 
   /** Returns a method for chats with a history. */
   const withHistory = <A extends unknown[], R>(method: (chat: Chat, ...args: A) => Promise<R>) =>
@@ -162,15 +172,9 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     })
 
   const chats: Chats = {
-    answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
-    async start(chat, generate, more) {
-      const started = await run(chat, generate, more, true)
-      const conflict = conflictOf(started)
-      if (conflict) throw new ConflictError(conflict)
-      return started.name
-    },
+    ...answerMethods(mainstem, prefix, options, () => chats),
     resume: guarded(options, async (chatId, { ended } = {}) => resume(chatOf(chatId), !!ended)),
-    stop: guarded(options, async (chatId, { answer } = {}) => stop(chatOf(chatId), answer || undefined)),
+    stop: guarded(options, async (chatId, { answerId, answer } = {}) => stop(chatOf(chatId), answerId || answer || undefined)),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
       if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
@@ -209,6 +213,48 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     }),
   }
   return chats
+}
+
+function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
+  async function run<M extends UIMessage>(
+    chat: string | ChatRequest<M>,
+    generate: GenerateAnswer<M>,
+    { overlap = options.overlap ?? "replace" }: RequestOptions = {},
+    { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false }: Partial<RunOptions> = {},
+  ) {
+    const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
+    const own = { ...optionsFor(chat, options), silenceSeconds }
+    checkOptions({ ...own, overlap })
+    const request = requestOf(chat, own)
+    const run = new Run(new Chat(mainstem, prefix, request.id, own), request, { overlap, storedOnly, respondsEarly })
+    await run.start(generate as unknown as GenerateAnswer)
+    return run
+  }
+
+  return {
+    async handle(request, generate, more = {}) {
+      needHistory(options)
+      const { serve, serveList } = chats()
+      const validate = (body: ChatRequest) => void requestOf(body, optionsFor(body, options))
+      const answer = async (body: Parameters<typeof run>[0], overlap: Overlap | undefined) => {
+        const started = await run(body, generate as unknown as GenerateAnswer, { overlap }, { respondsEarly: true })
+        return responseToQuestion(mainstem, started, options)
+      }
+      return handle(request, { validate, answer, serve, serveList }, more)
+    },
+    answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
+    async start(chat, generate, more) {
+      const started = await run(chat, generate, more, { storedOnly: true })
+      const conflict = conflictOf(started)
+      if (conflict) throw new ConflictError(conflict)
+      return started.name
+    },
+  } satisfies Partial<Chats>
+}
+
+// A page can only tighten the option context.
+function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
+  return (chat as ChatRequest | null)?.context === "store" ? { ...options, context: "store" } : options
 }
 
 function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
@@ -256,13 +302,14 @@ function conflictOf({ refusal }: Run): string | undefined {
 function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions): Response {
   const conflict = conflictOf(run)
   if (conflict) return new Response(conflict, { status: 409 })
-  if (options.storedOnly || options.direct) {
+  if (options.storedOnly || options.direct || run.refusal === "repeated") {
     return withAnswerId(responseOfRun(mainstem, { stream: run.name }, options), run.id)
   }
   const response = responseOf(async function* (signal) {
-    for await (const [, chunk] of run.delivery.entries(signal)) yield chunk
+    let last: UIMessageChunk | undefined
+    for await ([, last] of run.delivery.entries(signal)) yield last
     const errorText = errorTextOf(run.refusal)
-    if (errorText) yield { type: "error", errorText }
+    if (errorText && last?.type !== "error") yield { type: "error", errorText }
   }, options)
   return withAnswerId(response, run.id)
 }
@@ -289,7 +336,9 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
   return new Response(null, { status: 204 })
 }
 
-function checkOptions({ history, context = "page", overlap = "replace", contextTurns = 1, pageTools = [] }: ChatsOptions): void {
+function checkOptions(options: ChatsOptions): void {
+  const { history, context = "page", overlap = "replace", contextTurns = 1, pageTools = [], silenceSeconds = 0 } = options
+  if (!(silenceSeconds >= 0)) throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
   if (!areTexts(pageTools)) throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(

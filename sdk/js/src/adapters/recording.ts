@@ -164,6 +164,11 @@ export class Recording<T> {
     this.#aborted.abort()
   }
 
+  /** Aborts the signal of an answer that `close` has ended before its source. */
+  abort(): void {
+    this.#aborted.abort()
+  }
+
   /** Lets the other requests of this process use only the store. Call it when the answer has ended. */
   forget(): void {
     this.#unregister()

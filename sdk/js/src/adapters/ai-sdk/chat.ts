@@ -30,7 +30,10 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    * model starts without the nodes. Default: `"page"`.
    */
   context?: "page" | "store"
-  /** The number of questions, each with its answer, that a model gets from the store. Default: 50. */
+  /**
+   * The most questions, each with its answer, that a model gets from the store. Beyond them, it loses a third at once,
+   * so that the beginning of its prompt stays the same for the next turns. Default: 50.
+   */
   contextTurns?: number
   /**
    * The names of all tools that run on the page. With `context: "store"`, a page can supply only their results.
@@ -41,6 +44,11 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
   overlap?: Overlap
   /** A response sends a comment after this time without a chunk, so that proxies keep it open. Default: 15; 0: none. */
   keepAliveSeconds?: number
+  /**
+   * An answer fails if `generate` yields no chunk for this time, also during a tool. Default: 600 with `handle`, and
+   * otherwise 0, which sets no limit.
+   */
+  silenceSeconds?: number | undefined
 }
 
 interface LoadOptions {

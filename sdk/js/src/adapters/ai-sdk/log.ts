@@ -20,7 +20,15 @@ export interface ToolResult {
 export type Step =
   | { type: "message"; message: UIMessage; replaces?: true; revised?: true | undefined; time?: string | undefined }
   | { type: "results"; results: ToolResult[] }
-  | { type: "run"; id: string; format: string; continues?: string | undefined; time?: string | undefined }
+  | {
+      type: "run"
+      id: string
+      format: string
+      continues?: string | undefined
+      time?: string | undefined
+      /** The first entry of the messages that its model has got from the store, if there are older ones. */
+      window?: number | undefined
+    }
   | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[] }
 
 export type Entry =
@@ -53,6 +61,8 @@ export interface State {
   /** The time of the last message. It is out of date unless `timeRun` is the ID of `run`, because 0.2.0 keeps both. */
   time?: string | undefined
   timeRun?: string | undefined
+  /** The ID of the first question, and the entries of the system messages before it. */
+  opening?: { question?: string | undefined; notes?: number[] | undefined } | undefined
   /** The log has the TTL of an answer, because a server without a history has created it. */
   temporary?: true | undefined
   imported?: { offset?: string | undefined; answer?: string | undefined }
@@ -132,6 +142,13 @@ export class Log {
     if (!whole || !isWhole(whole)) throw this.#damaged(number)
     this.#entries.set(number, whole)
     return whole
+  }
+
+  /** Returns the first entries with their numbers. */
+  async *first(count: number): AsyncGenerator<[number, Entry], void> {
+    for (let number = 0; number < Math.min(count, this.#length); number++) {
+      if (number < this.#storedLength || this.#entries.has(number)) yield [number, await this.get(number)]
+    }
   }
 
   /** Returns an entry whose type follows from the field that has its number. */

@@ -3,10 +3,10 @@ import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
 import type { ChatsOptions } from "./chat.ts"
 import { typeOf } from "./formats.ts"
-import type { Log } from "./log.ts"
+import type { Log, Step } from "./log.ts"
 import { build, resultsOf, type ToolPart, toolsOf } from "./messages.ts"
 import { permittedResults } from "./page-input.ts"
-import { deletedIds, isSame, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
+import { deletedIds, isSame, lastNodes, moveHead, type Node, nodesFrom, otherLeaves } from "./tree.ts"
 
 /** The body that `useChat` sends. */
 export interface ChatRequest<M extends UIMessage = UIMessage> {
@@ -16,6 +16,13 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   messageId?: string | undefined
   /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
   seen?: string[] | undefined
+  /**
+   * The ID of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and
+   * a stop can name the run before the response. Another value is the application's own field.
+   */
+  answerId?: unknown
+  /** With `"store"`, the model gets its messages from the store, whatever the option `context` is. */
+  context?: unknown
 }
 
 /**
@@ -65,6 +72,30 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   if (hasSeenAll) await goBack(log, match, messages, options)
   addMissing(log, match, request, trustsPage, !!hasSeenAll)
   return "placed"
+}
+
+export function isAnswerId(value: unknown): value is string {
+  return typeof value === "string" && /^[\w-]{16,64}$/.test(value)
+}
+
+/** Returns the start and the end of a run that has answered the last message of a request, in any branch. */
+export async function findRun(log: Log, { messages }: ChatRequest, id: string): Promise<Step[] | undefined> {
+  const recent = await lastNodes(log, recentMessages)
+  const own = recent.find((node) => node.id === messages.at(-1)?.id)
+  const fork = own?.parent ?? -1
+  if (own) {
+    for await (const leaf of otherLeaves(log, fork)) {
+      for await (const node of nodesFrom(log, leaf)) {
+        if (node.last <= fork) break
+        recent.push(node)
+      }
+    }
+  }
+  for (const { steps } of recent) {
+    const index = steps.findIndex((step) => step.type === "run" && step.id === id)
+    if (index >= 0) return steps.slice(index, index + 2)
+  }
+  return log.state.run?.id === id ? [] : undefined
 }
 
 /** Reports whether a request can only add a question, or repeat one that has done so. */

@@ -1,15 +1,26 @@
 // The streams of the runs of one chat. Each run has its own, because a lease and a stop close a whole stream. The request
 // that closes it states the outcome in a label, and the first close decides.
-import { ClosedError, ConflictError, errorOf, ignore, NotFoundError, UnavailableError } from "../../errors.ts"
-import type { Mainstem } from "../../mainstem.ts"
+import { ClosedError, ConflictError, errorOf, ignore, ignoreExisting, NotFoundError, UnavailableError } from "../../errors.ts"
+import type { CreateOptions, Mainstem } from "../../mainstem.ts"
 import { path } from "../../names.ts"
 import { noRules, type StreamMetadata } from "../../reader.ts"
+import type { LeaseOptions, Writer } from "../../writer.ts"
 import { lacksRoom, unlessRefused } from "../shared.ts"
 import { abortChunk, addEnd, Events, will } from "./events.ts"
 import type { Log, Outcome } from "./log.ts"
 
 // A stop that precedes its stream must outlive the repetitions of the request that creates this stream.
 const earlyStopSeconds = 300
+
+/** The stream of a run whose ID the page has chosen exists. A stop or the same request has created it. */
+export class TakenError extends ConflictError {
+  readonly by: "stop" | "request"
+
+  constructor(name: string, by: "stop" | "request") {
+    super(`A ${by} has created ${name} before.`)
+    this.by = by
+  }
+}
 
 export class RunStreams {
   readonly #mainstem: Mainstem
@@ -22,6 +33,29 @@ export class RunStreams {
 
   nameOf(id: string): string {
     return this.#folder + path`${id}`
+  }
+
+  /** Creates the stream for one of all requests with this ID. The others get a `TakenError`. */
+  async createOnce(id: string, options: CreateOptions & LeaseOptions): Promise<Writer> {
+    // The label tells a repetition of the PUT after a lost response from another request.
+    const [name, request] = [this.nameOf(id), crypto.randomUUID()]
+    const create = (headers: Record<string, string>) => this.#mainstem.writer(name, { ...options, labels: { request }, headers })
+    const writer = await create({ "If-None-Match": "*" }).catch(ignoreExisting)
+    if (writer) return writer
+    const info = await this.#mainstem.info(name)
+    if (!info) return create({ "If-None-Match": "*" })
+    const { labels, closed } = info
+    if (labels.request === request && !closed) return create({})
+    const isStop = labels.outcome === "stopped" && (labels.request ?? request) === request
+    throw new TakenError(name, isStop ? "stop" : "request")
+  }
+
+  /** Deletes the stream of a request that has failed before its model, so that its repetition can create it again. */
+  async release(id: string): Promise<void> {
+    const info = await this.#mainstem.info(this.nameOf(id))
+    if (!info || info.labels.outcome === "stopped" || info.labels.stop) return
+    const init = { method: "DELETE", headers: { "If-Match": `"${info.offset}"` } }
+    await (await this.#mainstem.fetch(this.#mainstem.url(this.nameOf(id)), init)).body?.cancel()
   }
 
   /** Stops a run that the log has. */

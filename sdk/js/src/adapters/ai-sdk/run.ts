@@ -4,18 +4,20 @@ import { convertToModelMessages, type UIMessage, type UIMessageChunk, type UserM
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
-import { noop, sleep, within } from "../../streams.ts"
-import { beatMs, patienceMs, silenceMs } from "../../times.ts"
+import { noop, sleep, unlessAborted, within } from "../../streams.ts"
+import { beatMs, momentMs, patienceMs, silenceMs } from "../../times.ts"
 import { type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
 import { orderMs } from "../recording.ts"
-import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
+import { guarded, inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
 import type { Chat, Overlap } from "./chat.ts"
+import { Context } from "./context.ts"
 import { abortChunk, Events, will } from "./events.ts"
 import type { Outcome } from "./log.ts"
-import { denyEarlierApprovals, omitEmptySteps, settleEarlierTools } from "./messages.ts"
+import { denyEarlierApprovals, omitEmptySteps } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
 import { errorTextOf } from "./responses.ts"
+import { TakenError } from "./run-streams.ts"
 import { messagesOf } from "./tree.ts"
 import { type Refusal, Turn } from "./turn.ts"
 
@@ -28,14 +30,29 @@ export interface Steering {
 }
 
 /** The answer for which `generate` is called. */
-export interface RunningAnswer {
+export interface RunningAnswer<M extends UIMessage = UIMessage> {
   /** Its ID, for `stop`. */
+  answerId: string
+  /** The earlier name of `answerId`. */
   id: string
+  /** The body of its request, with the fields that the application has added on the page. */
+  body: Record<string, unknown>
+  /** The history has messages before those that the model gets. */
+  hasOlder: boolean
+  /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
+  loadOlder: (options?: { limit?: number }) => Promise<M[]>
   /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
   steer: <S extends Steering>(steering: S) => S
 }
 
 type Generate = (signal: AbortSignal, messages: UIMessage[], answer: RunningAnswer) => Answer | Promise<Answer>
+
+export interface RunOptions {
+  overlap: Overlap
+  storedOnly: boolean
+  /** `start` returns before `generate` does, whose error then ends the answer and goes to `onError`. */
+  respondsEarly: boolean
+}
 
 export type RunState =
   /** The request is on its way into the log. No model runs. */
@@ -90,13 +107,15 @@ export class Run {
   refusal: Refusal | undefined
   readonly #chat: Chat
   readonly #turn: Turn
-  readonly #storedOnly: boolean
+  readonly #options: RunOptions
   // The request cannot be "unlogged".
   readonly #needsLog: boolean
   #state: RunState = "entering"
   // What the model has returned. Before its first chunk, it has no outcome.
   readonly #events = new Events()
   #outcome: Outcome | undefined
+  // When the model was started, or has returned its last chunk.
+  #heardAt: number | undefined
   // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
   readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
   // Why the first attempt to enter the log has failed. It is reported at once, and only then.
@@ -104,22 +123,25 @@ export class Run {
   // Ends the work that accompanies the model.
   readonly #modelEnd = new AbortController()
 
-  constructor(chat: Chat, request: ChatRequest, { overlap, storedOnly }: { overlap: Overlap; storedOnly: boolean }) {
+  constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
+    const { overlap, storedOnly } = options
     const { history, context } = chat.options
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#turn = new Turn(chat, request, overlap)
+    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id))
     this.id = this.#turn.id
     this.name = chat.runs.nameOf(this.id)
     // After a refusal of the nodes, the model would run without the log.
     if (isTooLong(this.name)) {
       throwToHandler(new InvalidRequestError("The name is too long.", { status: 414, reason: "NAME_TOO_LONG" }))
     }
-    this.#storedOnly = storedOnly
-    this.#needsLog = storedOnly || (!!history && (mayWait || context === "store" || hasApproval(request)))
-    // Only the log can refuse a request, and it refuses no question.
-    if (!history || (isQuestion(request) && !mayWait)) for (const run of earlier) if (run.isCurrent) run.stop()
+    const { isNamed } = this.#turn
+    this.#options = options
+    this.#needsLog = storedOnly || isNamed || (!!history && (mayWait || context === "store" || hasApproval(request)))
+    // Only the store can refuse a request, and it refuses no question, unless this is a repetition.
+    const replaces = !isNamed && (!history || (isQuestion(request) && !mayWait))
+    if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
       key: this.name,
@@ -130,6 +152,7 @@ export class Run {
       isInterruption: ({ type }) => type === "abort" || type === "error",
       onMessage: (json, chunk) => {
         this.#outcome = outcomeAfter(this.#outcome, chunk)
+        this.#heardAt = performance.now()
         if (history) this.#events.add(JSON.parse(json))
       },
       onEnd: (closed) => void this.#end(closed),
@@ -173,8 +196,10 @@ export class Run {
       if (this.#needsLog) await this.#logged().catch(throwToHandler)
       else await within(beatMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
-      const source = this.#state === "waiting" ? lazily(this.#generateLater(generate)) : await this.#generate(generate)
-      finish(this.#pipe(source))
+      const isLater = this.#state === "waiting" || this.#options.respondsEarly
+      const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
+      const source = isLater ? undefined : await unlessStopped(starting, this.delivery.recording.signal)
+      finish(this.#pipe(source ?? lazily(starting)))
     } catch (error) {
       const ended = this.delivery.end(will, { failed: true })
       finish(ended)
@@ -200,7 +225,8 @@ export class Run {
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
   async #open(earlier: Run[]): Promise<Writer | undefined> {
     const { mainstem, options, runs } = this.#chat
-    const create = () => mainstem.writer(this.name, { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will })
+    const settings = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }
+    const create = () => (this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings))
     let creating = create()
     creating.catch(noop)
     try {
@@ -216,11 +242,39 @@ export class Run {
       }
       return await creating
     } catch (error) {
-      await creating.then((writer) => void writer.fail().catch(noop), noop)
+      await creating.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
-      else if (error instanceof ConflictError && (await runs.findStop(this.id))) this.delivery.recording.stop()
+      else if (error instanceof TakenError) await this.#yieldTo(error.by)
+      else if (error instanceof ConflictError && (await this.#hasEarlyStop())) this.delivery.recording.stop()
       else throw this.#outage ?? error
     }
+  }
+
+  // An unlogged run has sent its ID to the page before its stream exists.
+  async #hasEarlyStop(): Promise<boolean> {
+    return !this.#turn.isNamed && !!(await this.#chat.runs.findStop(this.id))
+  }
+
+  async #giveUp(writer: Writer): Promise<void> {
+    const failed = writer.fail().catch(noop)
+    if (!this.#turn.isNamed || this.#state !== "entering") return
+    await within(patienceMs, failed.then(() => this.#chat.runs.release(this.id)))
+  }
+
+  async #yieldTo(first: "stop" | "request"): Promise<void> {
+    if (first === "request") return this.#refuse("repeated")
+    const refusal = this.#chat.options.history ? await this.#turn.enterStopped() : undefined
+    if (refusal) return this.#refuse(refusal)
+    this.delivery.recording.stop()
+    this.#moveTo("running") // This leads on to "ending".
+  }
+
+  // A run of this client closes its own stream, because it has the last tokens.
+  async #replace(id: string): Promise<void> {
+    const local = runsOf(this.#chat).filter((run) => run.id === id && run.#state === "running")
+    for (const run of local) run.stop()
+    await within(momentMs, Promise.all(local.map((run) => run.settled())))
+    await this.#chat.runs.close(id, "stopped")
   }
 
   // A client can give up before the nodes are back. Until the log has the run, only a stop with its ID reaches it.
@@ -258,21 +312,28 @@ export class Run {
 
   async #generateLater(generate: Generate): Promise<Puller<UIMessageChunk>> {
     await this.delivery.recording.opened.catch(throwToHandler)
-    // The response has begun, and the page reads only the stream of the run.
-    const errorText = errorTextOf(this.refusal)
-    if (errorText && this.#storedOnly) return only({ type: "error", errorText })
     return this.#generate(generate)
   }
 
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
-    if (!this.isCurrent) return nothing
+    // With `storedOnly`, and after a repetition of its request, a page reads only the stream of the run.
+    const errorText = errorTextOf(this.refusal)
+    if (errorText && (this.#options.storedOnly || this.#turn.isNamed)) return sourceOf([{ type: "error", errorText }])
+    if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
     const steer = <S extends Steering>(steering: S) => {
       this.#steer(steering).catch((error: unknown) => report(error, this.#chat.options))
       return steering
     }
-    const context = this.#turn.context ?? settleEarlierTools(this.#turn.request.messages)
-    const messages = omitEmptySteps(denyEarlierApprovals(context))
-    const answer = await generate(this.delivery.recording.signal, messages, { id: this.id, steer })
+    const { request, context = new Context(this.#chat, request.messages) } = this.#turn
+    const prompt = () => omitEmptySteps(denyEarlierApprovals(context.messages))
+    const loadOlder = guarded(this.#chat.options, async ({ limit }: { limit?: number } = {}) => {
+      await context.loadOlder(limit)
+      running.hasOlder = context.hasOlder
+      return prompt()
+    })
+    const running = { answerId: this.id, id: this.id, body: { ...request }, hasOlder: context.hasOlder, loadOlder, steer }
+    this.#heardAt = performance.now()
+    const answer = await generate(this.delivery.recording.signal, prompt(), running)
     const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
     return this.#chat.options.history ? withStart(source) : source
   }
@@ -302,7 +363,7 @@ export class Run {
       }
       if (this.#turn.isLogged && lacksRoom(recording.failure)) {
         // Without room for the will, the stream is still open. The next question would close it as a stopped one.
-        await runs.close(this.id, this.#outcome === "stopped" && !this.#storedOnly ? "stopped" : "failed")
+        await runs.close(this.id, this.#outcome === "stopped" && !this.#options.storedOnly ? "stopped" : "failed")
       }
       if (options.history && !this.refusal) await this.#addEnd()
     } catch (error) {
@@ -321,7 +382,7 @@ export class Run {
     if (!turn.isLogged) {
       const mayCatchUp = !this.#needsLog && (!failure || isTemporary(failure))
       if (mayCatchUp) await persist(() => turn.catchUp(this.#events, outcome))
-    } else if (this.#storedOnly && signal.aborted) {
+    } else if (this.#options.storedOnly && signal.aborted) {
       // The user has only the events of the stream.
       const stored = await this.#chat.runs.read(this.id)
       if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome)
@@ -348,7 +409,7 @@ export class Run {
   }
 
   // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
-  // this loop then looks for one.
+  // this loop then looks for one. It also ends a silent model.
   async #watch(signal: AbortSignal): Promise<void> {
     const { recording } = this.delivery
     const { mainstem, logName, options, ttlSeconds } = this.#chat
@@ -357,11 +418,21 @@ export class Run {
     for (let renewedAt = Date.now(); ;) {
       await sleep(Math.min(beatMs, renewMs), signal)
       if (signal.aborted) return
+      this.#endIfSilent()
       if (recording.failure && (await this.#findsStop(signal).catch(noop))) recording.stop()
       if (Date.now() - renewedAt < renewMs) continue
       renewedAt = Date.now()
       await Promise.allSettled([logName, this.name].map((name) => mainstem.info(name, { signal })))
     }
+  }
+
+  #endIfSilent(): void {
+    const { silenceSeconds } = this.#chat.options
+    if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000) return
+    const text = `The model has sent nothing for ${silenceSeconds} seconds.`
+    report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
+    void this.delivery.end({ type: "error", errorText: `${text} Ask again.` }, { failed: true })
+    this.delivery.recording.abort()
   }
 
   async #findsStop(signal: AbortSignal): Promise<boolean> {
@@ -389,11 +460,17 @@ function deferred(): { promise: Promise<void>; resolve: () => void } {
   return { promise: new Promise((settle) => (resolve = settle)), resolve }
 }
 
-const nothing: Puller<UIMessageChunk> = { next: () => Promise.resolve({ done: true }), cancel: () => Promise.resolve() }
+function sourceOf(chunks: UIMessageChunk[]): Puller<UIMessageChunk> {
+  const values = chunks.values()
+  return { next: () => Promise.resolve(values.next()), cancel: () => Promise.resolve() }
+}
 
-function only(value: UIMessageChunk): Puller<UIMessageChunk> {
-  const results = [{ value }]
-  return { ...nothing, next: () => Promise.resolve(results.pop() ?? { done: true }) }
+// `generate` can search or connect before it returns. After a stop, it may throw or go on, and the answer is stopped.
+function unlessStopped<T>(starting: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return unlessAborted(starting, signal).catch((error: unknown) => {
+    if (!signal.aborted) throw error
+    return undefined
+  })
 }
 
 function lazily(source: Promise<Puller<UIMessageChunk>>): Puller<UIMessageChunk> {

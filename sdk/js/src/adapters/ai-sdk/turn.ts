@@ -1,20 +1,24 @@
 // The changes that one request makes in the log: its messages with the start of its run, and the end of this run.
-import type { UIMessage } from "ai"
+import type { UIMessageChunk } from "ai"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { beatMs } from "../../times.ts"
+import { report } from "../shared.ts"
 import type { Chat, Overlap } from "./chat.ts"
-import { addEnd, type Events, format } from "./events.ts"
-import { pageOf } from "./history.ts"
-import type { Log, Outcome } from "./log.ts"
-import { settleEarlierTools } from "./messages.ts"
-import { type ChatRequest, hasApproval, isQuestion, place } from "./placement.ts"
-import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, takeWaiting, waitingEntries } from "./tree.ts"
+import { Context, openingOf } from "./context.ts"
+import { abortChunk, addEnd, Events, format, will } from "./events.ts"
+import { chunksOfEvents } from "./formats.ts"
+import { addMessages } from "./history.ts"
+import type { Log, Outcome, Step } from "./log.ts"
+import { build } from "./messages.ts"
+import { type ChatRequest, findRun, hasApproval, isAnswerId, isQuestion, place } from "./placement.ts"
+import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, type Node, nodesFrom, takeWaiting, waitingEntries } from "./tree.ts"
 
 /**
  * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
- * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat.
+ * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat. "repeated": a request with
+ * the same `answerId` was first, and the stream of the run has its answer.
  */
-export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked"
+export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" | "repeated"
 
 type Entrance = "running" | "waiting" | Refusal
 
@@ -23,23 +27,36 @@ const precedenceMs = 2 * beatMs
 const recentMessages = 16
 
 export class Turn {
-  readonly id = crypto.randomUUID()
+  readonly id: string
   readonly request: ChatRequest
-  /** The messages for the model, if they come from the store. */
-  context: UIMessage[] | undefined
+  /** The messages for the model, when the log has the run. */
+  context: Context | undefined
+  /** The answer that the log has for a repeated request, if its stream had expired. */
+  earlierAnswer: UIMessageChunk[] | undefined
   /** The end of the log that an attempt to enter has last seen. */
   offset: string | undefined
   readonly #chat: Chat
   readonly #overlap: Overlap
+  readonly #stop: (id: string) => Promise<unknown>
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
   #hasWaited = false
+  // The log can have the start, although the attempt seems to have failed.
+  #hasSentStart = false
   #idleSince: number | undefined
 
-  constructor(chat: Chat, request: ChatRequest, overlap: Overlap) {
+  /** `stop` ends the run that this one replaces. */
+  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>) {
+    this.id = isAnswerId(request.answerId) ? request.answerId : crypto.randomUUID()
+    this.#stop = stop
     this.#chat = chat
     this.request = request
     this.#overlap = isQuestion(request) ? overlap : "replace"
+  }
+
+  /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
+  get isNamed(): boolean {
+    return this.id === this.request.answerId
   }
 
   /** The ID of the message that the run continues. */
@@ -63,19 +80,45 @@ export class Turn {
     const { log, entrance } = await this.#chat.change(async (log) => {
       const isDeleted = this.#isDeleted(log)
       this.offset = log.offset ?? this.offset
-      this.context = undefined
       await created
       if (isDeleted) return { log, entrance: "deleted" as const }
+      const canRepeat = this.isNamed && !this.#hasWaited && !this.#hasSentStart
+      const earlier = canRepeat && (await findRun(log, this.request, this.id))
+      if (earlier) {
+        this.earlierAnswer = chunksOfRun(earlier)
+        return { log, entrance: "repeated" as const }
+      }
       // An earlier attempt has succeeded without a response.
       if (log.state.run?.id === this.id) return { log, entrance: "running" as const }
+      this.context = undefined
       if (!this.#chat.options.history) await this.#chat.runs.replace(log)
       const entrance = this.#chat.options.history ? await this.#addMessages(log) : "running"
-      if (entrance === "running") await this.#addStart(log)
+      if (entrance !== "running") return { log, entrance }
+      if (this.#chat.options.history) this.context ??= await this.#contextOf(log)
+      await this.#addStart(log)
+      this.#hasSentStart = true
       return { log, entrance }
     })
     this.#hasWaited ||= entrance === "waiting"
     if (entrance === "running") this.#log = log
     return entrance
+  }
+
+  /** Adds a request whose stop was first, with an empty answer. It stops no other run. */
+  async enterStopped(): Promise<Refusal | undefined> {
+    return this.#chat.change(async (log) => {
+      if (await findRun(log, this.request, this.id)) return "repeated"
+      const isIdle = await this.#chat.runs.end(log)
+      if (isQuestion(this.request) && (!isIdle || log.state.waiting)) {
+        return void (await addMessages(this.#chat, log, this.request.messages.slice(-1)))
+      }
+      const placement = isIdle ? await place(log, this.request, this.#chat.options) : "stale"
+      if (placement !== "placed") return placement
+      const events = new Events()
+      events.add(abortChunk)
+      await this.#addStart(log)
+      await addEnd(log, events, "stopped")
+    })
   }
 
   /** Removes what this run has created after the deletion of the chat. */
@@ -139,8 +182,7 @@ export class Turn {
     if (isRefused) return placement
     // The run that has asked for an approval can still be running other tools.
     if (!isIdle && hasApproval(this.request)) return "waiting"
-    if (hasApproval(this.request) && options.context !== "store") await this.#completeContext(log)
-    if (!isIdle || unrecorded) await runs.close(last!, "stopped")
+    if (!isIdle || unrecorded) await this.#stop(last!)
     return isIdle ? "running" : this.#addMessages(log)
   }
 
@@ -165,25 +207,25 @@ export class Turn {
     const [own] = await waitingEntries(log, log.state.waiting!.slice(0, 1))
     dropWaiting(log, [message.id])
     log.extend({ type: "message", message, time: own?.time })
-    await this.#readContext(log)
+    this.context = await Context.ofStore(this.#chat, log)
     return "running"
   }
 
-  async #readContext(log: Log): Promise<void> {
-    this.context = (await pageOf(this.#chat, log, log.state.head, this.#chat.options.contextTurns ?? 50)).messages
-  }
-
-  // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
-  // answer has gained while the approval was waiting.
-  async #completeContext(log: Log): Promise<void> {
-    const stored = (await pageOf(this.#chat, log, log.state.head, 1)).messages.find(({ id }) => id === this.continues)
-    if (stored) this.context = settleEarlierTools([...this.request.messages.slice(0, -1), stored])
+  async #contextOf(log: Log): Promise<Context> {
+    if (this.#chat.options.context === "store") return Context.ofStore(this.#chat, log)
+    // An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what
+    // the answer has gained while the approval was waiting.
+    const node = hasApproval(this.request) ? await findNode(log, this.continues!) : undefined
+    const stored = node && (await build(node.id, node.steps, (error) => report(error, this.#chat.options)))
+    const { messages } = this.request
+    return Context.ofPage(this.#chat, log, stored ? [...messages.slice(0, -1), stored] : messages)
   }
 
   async #addStart(log: Log): Promise<void> {
-    const { history, context } = this.#chat.options
-    if (context === "store" && !this.context) await this.#readContext(log)
-    const entry = history ? log.extend({ type: "run", id: this.id, format, continues: this.continues }) : undefined
+    const { history } = this.#chat.options
+    if (history) await openingOf(log)
+    const start = { type: "run", id: this.id, format, continues: this.continues, window: this.context?.start } as const
+    const entry = history ? log.extend(start) : undefined
     log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
   }
 
@@ -198,4 +240,16 @@ export class Turn {
     }
     await addEnd(log, events, outcome)
   }
+}
+
+// A run whose stream has gone before its end is lost.
+function chunksOfRun([start, end]: Step[]): UIMessageChunk[] {
+  if (start?.type !== "run" || end?.type !== "end") return [will]
+  const chunks = chunksOfEvents(end.events, start.format)
+  if (end.outcome === "finished" || chunks.some(({ type }) => type === "abort" || type === "error")) return chunks
+  return [...chunks, end.outcome === "stopped" ? abortChunk : will]
+}
+
+async function findNode(log: Log, id: string): Promise<Node | undefined> {
+  for await (const node of nodesFrom(log, log.state.head)) if (node.id === id) return node
 }
