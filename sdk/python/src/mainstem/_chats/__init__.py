@@ -4,6 +4,7 @@ log, tree, runs            the format: entries, branches, and the streams of run
 chat                       the streams of one chat, the atomic change of its log, and the stop
 run, recording             the states of a run from its request to its end, and its events
 placement, turn            what a request adds to the log
+context                    the messages for the model
 page_input                 what a page may add if the store has the context
 kept_events                the events that the end of a run keeps
 history, messages          from entries to messages

@@ -2,7 +2,7 @@
 
 import copy
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from datetime import datetime, timezone
 from typing import Any
@@ -90,6 +90,12 @@ class Log:
             entry = self._entries[number] = decode("".join(reversed(texts)).encode())
         return entry
 
+    async def first(self, count: int) -> AsyncGenerator[tuple[int, Json], None]:
+        """Returns the first entries with their numbers."""
+        for number in range(min(count, self.length)):
+            if number < self._stored_length or number in self._entries:
+                yield number, await self.get(number)
+
     async def expect(self, number: int, kind: str) -> Json:
         """Returns an entry whose type follows from the field that has its number."""
         entry = await self.get(number)
@@ -139,6 +145,7 @@ class Log:
 
         def roll_back() -> None:
             self.state, self._appends, self.length = saved
+            self._entries = {number: entry for number, entry in self._entries.items() if number < self.length}
 
         return roll_back
 

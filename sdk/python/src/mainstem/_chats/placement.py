@@ -1,5 +1,6 @@
 """Decides where the messages of a request belong. docs/chat-format.md has the rules as a table."""
 
+import re
 import uuid
 from dataclasses import dataclass, field
 from typing import Literal
@@ -9,7 +10,7 @@ from .chat import Options
 from .formats import type_of
 from .log import Json, Log
 from .messages import approved_of, build, results_of, tools_of
-from .page_input import permitted_results
+from .page_input import check_question, permitted_results
 from .tree import Node, deleted_ids, last_nodes, move_head, nodes_from, other_leaves
 
 # "placed" needs an answer. "late" is a request whose question is stored and answered. "stale" would hide messages or
@@ -34,8 +35,22 @@ class ChatRequest:
     message_id: object = None
     # The IDs of the last messages that the page has shown.
     seen: list[object] | None = None
+    # The ID that the page has chosen for the run. A stop or a repetition of the request can then come first.
+    answer_id: str | None = None
+    # With "store", the model gets its messages from the store, whatever the option of the server is.
+    context: Literal["store"] | None = None
     # The tool results with which a page of AG-UI continues, in place of messages.
     results: list[Json] = field(default_factory=list)
+
+    def with_fields(self, body: Json) -> "ChatRequest":
+        """Takes `answerId` and `context` from a body. With other values, these are fields of the application."""
+        answer_id = body.get("answerId")
+        if isinstance(answer_id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", answer_id):
+            self.answer_id = answer_id
+        if body.get("context") == "store":
+            self.context = "store"
+            check_question(self.messages[-1])
+        return self
 
     @property
     def continues(self) -> str | None:
@@ -124,6 +139,23 @@ async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     if not is_stored:
         _add_missing(log, match, request, options.trusts_page, follows_match=bool(node and has_seen_all))
     return "placed"
+
+
+async def find_run(log: Log, request: ChatRequest, id: str) -> list[Json] | None:
+    """Returns the start and the end of a run that has answered the last message of a request, in any branch."""
+    nodes = await last_nodes(log, RECENT_MESSAGES)
+    if own := next((node for node in nodes if node.id == request.messages[-1]["id"]), None):
+        fork = -1 if own.parent is None else own.parent
+        async for leaf in other_leaves(log, fork):
+            async for node in nodes_from(log, leaf):
+                if node.last <= fork:
+                    break
+                nodes.append(node)
+    for node in nodes:
+        for i, step in enumerate(node.steps):
+            if step["type"] == "run" and step["id"] == id:
+                return node.steps[i : i + 2]
+    return [] if log.run.get("id") == id else None
 
 
 async def _place_results(log: Log, results: list[Json], options: Options) -> Placement:

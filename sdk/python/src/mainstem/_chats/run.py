@@ -21,6 +21,7 @@ from .._tasks import both, is_set_within, keep
 from .._writer import Writer
 from ..errors import MainstemError
 from .chat import Chat, logger
+from .events import STALE_TEXT, UNPERMITTED_TEXT
 from .log import Json, Log
 from .recording import Recording
 from .runs import WILL, Outcome, close_stream, is_blocked, is_removed
@@ -67,7 +68,8 @@ _TRANSITIONS = {
 # blocked       a deletion has blocked the folder of the chat
 # unavailable   the model needs the log, and the store has failed. JavaScript throws the error instead
 # the others    see `Entrance`
-Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "blocked", "unavailable"]
+Refusal = Literal["late", "stale", "unpermitted", "overtaken", "deleted", "repeated", "blocked", "unavailable"]
+_REFUSAL_TEXTS = {"stale": STALE_TEXT, "unpermitted": UNPERMITTED_TEXT}
 
 
 class Run:
@@ -163,7 +165,14 @@ class Run:
         """Ends a request that the log does not take."""
         self.refusal = refusal
         if self._move(State.REFUSED):
-            self.outcome = self._recording.end("failed" if refusal == "unavailable" else "stopped")
+            if self.turn.request.answer_id and refusal in ("late", "repeated", *_REFUSAL_TEXTS):
+                # A repetition of the request gets only the stream.
+                text = _REFUSAL_TEXTS.get(refusal)
+                for record in [{"type": "error", "errorText": text}] if text else self.turn.earlier_answer:
+                    self._recording.add(record)
+                self.outcome = self._recording.end("finished")
+            else:
+                self.outcome = self._recording.end("failed" if refusal == "unavailable" else "stopped")
             self._on_stop()
         self.stop()
 
@@ -245,7 +254,7 @@ class Run:
         log: Log | None
         _, log = await both(self._create_stream(), turn.read())
         if not self._recording.writer:
-            return None
+            return await self._yield_to_first() if turn.preceded_by else None
         if not self._is_accepted:
             log = await turn.announce(log)
             await self._until(lambda: self._is_accepted or not self.is_active)
@@ -281,8 +290,22 @@ class Run:
             writer._on_abort = lambda: self._on_abort(writer)
             self._recording.attach(writer)
             self._notify()
-        else:
+        elif not self.turn.preceded_by:
             self.stop()
+
+    # A stop or the same request has created the stream.
+    async def _yield_to_first(self) -> None:
+        turn = self.turn
+        if turn.preceded_by == "request" and self.outcome == "stopped":
+            await turn.chat.stop(turn.id)
+        await self._until(lambda: self._is_accepted or not self.is_active)
+        if not self._is_accepted:
+            return
+        entrance = "repeated" if turn.preceded_by == "request" else await turn.enter_stopped()
+        if entrance in ("running", "waiting"):
+            self.stop()
+        else:
+            self.refuse(entrance)
 
     # Reports whether this process has any.
     async def _let_earlier_runs_write(self) -> bool:
@@ -316,6 +339,10 @@ class Run:
             with suppress(MainstemError):
                 await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
         await self._recording.close(outcome)
+        has_failed_early = outcome in (None, "failed") and self.refusal in (None, "unavailable") and not turn.is_logged
+        if writer and turn.request.answer_id and has_failed_early and not turn.is_queued:
+            with suppress(MainstemError):
+                await _connection.impatiently(turn.chat.runs.release(turn.id))
         if self.refusal in ("deleted", "blocked"):
             await turn.undo()
         if not (events and outcome and self._is_accepted):

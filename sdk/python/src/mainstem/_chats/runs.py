@@ -1,5 +1,6 @@
 """The events of a run: in its own stream while it runs, and afterwards in the log."""
 
+import functools
 import re
 import uuid
 from contextlib import suppress
@@ -11,6 +12,7 @@ from .._labels import label_headers
 from .._messages import array_of, encode
 from .._names import path
 from .._reader import StreamInfo, batches
+from .._writer import Writer
 from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ..errors import PermissionError as DeniedError
 from .formats import type_of
@@ -80,6 +82,30 @@ class RunStreams:
 
     def name_of(self, id: str) -> str:
         return self._folder + path("{}", id)
+
+    async def create_once(self, id: str, **options: Any) -> Writer | Literal["stop", "request"]:
+        """Creates the stream for one of all requests with this ID. The others get what has created it first."""
+        # The label tells a repetition of the PUT after a lost response from another request.
+        name, own = self.name_of(id), uuid.uuid4().hex
+        create = functools.partial(self._mainstem.writer, name, labels={"request": own}, **options)
+        try:
+            return await create(headers={"If-None-Match": "*"})
+        except MainstemError as error:
+            if error.status != 412:
+                raise
+        if not (info := await self._mainstem.info(name)):
+            return await create(headers={"If-None-Match": "*"})
+        if info.labels.get("request") == own and not info.closed:
+            return await create()
+        is_stop = info.labels.get("outcome") == "stopped" and info.labels.get("request", own) == own
+        return "stop" if is_stop else "request"
+
+    async def release(self, id: str) -> None:
+        """Deletes the stream of a request that has failed before its model, so that its repetition can create it."""
+        connection, name = self._mainstem._connection, self.name_of(id)
+        info = await self._mainstem.info(name)
+        if info and info.labels.get("outcome") != "stopped" and "stop" not in info.labels:
+            await connection.request(Request("DELETE", connection.path_of(name), {"If-Match": f'"{info.offset}"'}))
 
     async def is_open(self, id: str) -> bool:
         info = await self._mainstem.info(self.name_of(id))

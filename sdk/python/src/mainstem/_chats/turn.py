@@ -1,5 +1,7 @@
 """The changes that one request makes in the log: its messages with the start of its run, and the end of this run."""
 
+import copy
+import dataclasses
 import enum
 import secrets
 import time
@@ -10,11 +12,13 @@ from .._tasks import both
 from .._writer import Writer
 from ..errors import ConflictError
 from .chat import Chat, announced_runs
-from .history import page_of
+from .context import Context, opening_of
+from .formats import chunks_of_events, type_of
+from .history import add_messages, page_of
 from .log import Json, Log, present
 from .messages import deny_earlier_approvals, omit_empty_steps, settle_earlier_tools
-from .placement import RECENT_MESSAGES, ChatRequest, place
-from .runs import WILL, Events, Format, add_end, outcome_label
+from .placement import RECENT_MESSAGES, ChatRequest, find_run, place
+from .runs import ABORT, WILL, Events, Format, add_end, outcome_label
 from .tree import add_waiting, drop_waiting, last_nodes, move_head, take_waiting
 
 T = TypeVar("T")
@@ -25,7 +29,8 @@ T = TypeVar("T")
 # overtaken   a request that was announced later, or not at all, has entered the log first. JavaScript has no such
 #             refusal: its handler checks a request before the adapter gets it, so it announces none
 # deleted     the chat was deleted after the request had found it
-Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overtaken", "deleted"]
+# repeated    a request with the same `answerId` was first, and the stream of the run has its answer
+Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overtaken", "deleted", "repeated"]
 
 # Each append repeats the IDs of the announced runs.
 _ANNOUNCED_MAX = 16
@@ -47,7 +52,10 @@ class _Step(enum.IntEnum):
 
 class Turn:
     def __init__(self, chat: Chat, request: ChatRequest, format: Format, *, is_parallel: bool = False) -> None:
-        self.id = secrets.token_hex(8)
+        if request.context:
+            chat = copy.copy(chat)
+            chat.options = dataclasses.replace(chat.options, context=request.context)
+        self.id = request.answer_id or secrets.token_hex(8)
         self.chat = chat
         self.request = request
         self.format = format
@@ -55,6 +63,13 @@ class Turn:
         """The run stops no other one, and a later one only takes its place in the log. It has no history."""
         self.context: list[Json] | None = None
         """The messages for the model, if they come from the store."""
+        self.preceded_by: Literal["stop", "request"] | None = None
+        """What has created the stream before this request, whose page has chosen the ID."""
+        self.earlier_answer: list[Json] = []
+        """The answer that the log has for a repeated request, if its stream had expired."""
+        self._window: Context | None = None
+        # The log can have the start, although the attempt seems to have failed.
+        self._has_sent_start = False
         # A page of useChat that has loaded an answer from a database would show it a second time.
         self._replays = not (is_parallel and format == "ai-sdk")
         self._overlap = chat.options.overlap if request.is_question else "replace"
@@ -86,23 +101,39 @@ class Turn:
         """The model may start only when the log has the request."""
         options = self.chat.options
         is_ordered = self._overlap != "replace" or options.context == "store" or self.request.has_approval
-        return options.history and is_ordered
+        return options.history and (is_ordered or bool(self.request.answer_id))
+
+    @property
+    def has_older(self) -> bool:
+        """The history has messages before those of `prompt`."""
+        return bool(self._window and self._window.has_older)
 
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model."""
         return omit_empty_steps(deny_earlier_approvals(self.context or settle_earlier_tools(self.request.messages)))
 
+    async def load_older(self, limit: int = 50) -> None:
+        """Adds this number of older questions with their answers to `prompt`."""
+        if self._window:
+            await self._window.load_older(self.chat, limit)
+            self.context = self._window.messages
+
     async def create_stream(self) -> Writer | None:
-        """Returns the writer of the run, or None if a stop has created its stream closed."""
-        options, name = self.chat.options, self.chat.runs.name_of(self.id)
+        """Returns the writer of the run, or None if a stop or the same request has created its stream."""
+        options, runs = self.chat.options, self.chat.runs
+        settings: Json = {"will": WILL, "lease_seconds": options.lease_seconds, "ttl_seconds": options.ttl_seconds}
         try:
-            writer = await self.chat.mainstem.writer(
-                name, will=WILL, lease_seconds=options.lease_seconds, ttl_seconds=options.ttl_seconds
-            )
+            if self.request.answer_id:
+                writer = await runs.create_once(self.id, **settings)
+            else:
+                writer = await self.chat.mainstem.writer(runs.name_of(self.id), **settings)
         except ConflictError as error:
             if error.reason != "CONFIG_MISMATCH":
                 raise
+            return None
+        if isinstance(writer, str):
+            self.preceded_by = writer
             return None
         writer._failure_labels = outcome_label("failed")
         return writer
@@ -136,10 +167,14 @@ class Turn:
         chat = self.chat
 
         async def edit(log: Log) -> Entrance:
+            can_repeat = self.request.answer_id and not (self.is_queued or self._has_sent_start)
+            if can_repeat and (earlier := await find_run(log, self.request, self.id)) is not None:
+                self.earlier_answer = _chunks_of_run(earlier)
+                return "repeated"
             # An earlier attempt has succeeded without a response.
             if log.run.get("id") == self.id:
                 return "running"
-            self.context = None
+            self.context = self._window = None
             if self._step is _Step.ANNOUNCED and self.id not in announced_runs(log):
                 return "running" if self.is_parallel else "overtaken"
             if chat.options.history:
@@ -154,6 +189,7 @@ class Turn:
                 await chat.runs.close(log.run["id"])
                 await chat.runs.end(log, assumes_stop=True)
             await self._add_start(log)
+            self._has_sent_start = True
             return "running"
 
         entrance = await self._change(edit, log)
@@ -162,6 +198,28 @@ class Turn:
         elif entrance == "waiting" and self.is_checked and self._overlap != "replace":
             self._step = _Step.QUEUED
         return entrance
+
+    async def enter_stopped(self) -> Entrance:
+        """Adds a request whose stop was first, with an empty answer. It stops no other run."""
+        chat, request = self.chat, self.request
+
+        async def edit(log: Log) -> Entrance:
+            if await find_run(log, request, self.id) is not None:
+                return "repeated"
+            is_idle = await chat.runs.end(log)
+            if request.is_question and (not is_idle or log.waiting):
+                await add_messages(chat, log, request.messages[-1:])
+                return "running"
+            placement = await place(log, request, chat.options) if is_idle else "stale"
+            if placement != "placed":
+                return placement
+            events = Events()
+            events.add(ABORT)
+            await self._add_start(log)
+            await add_end(log, events, "stopped")
+            return "running"
+
+        return await self._change(edit)
 
     async def end(self, events: Events, outcome: str) -> None:
         """Adds the end, unless another run has followed. It reads the log only if another client has changed it."""
@@ -307,10 +365,18 @@ class Turn:
         return "running"
 
     def _note_state(self, log: Log) -> None:
-        self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time")}
+        self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time", "opening")}
 
     async def _read_context(self, log: Log) -> None:
-        self.context = (await page_of(log, log.head, self.chat.options.context_turns)).messages
+        self._window = await Context.of_store(log, self.chat.options.context_turns)
+        self.context = self._window.messages
+
+    # The messages of the page stay, and get the notes that it has not loaded.
+    async def _relate_page(self, log: Log) -> None:
+        if messages := self.context or self.request.messages:
+            self._window = await Context.of_page(log, messages)
+            if len(self._window.messages) > len(messages):
+                self.context = self._window.messages
 
     # An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
     # answer has gained while the approval was waiting.
@@ -324,8 +390,11 @@ class Turn:
             await self._read_context(log)
         run: Json = {"id": self.id, "replays": None if self._replays else False}
         if self.chat.options.history:
+            await opening_of(log)
+            if not self._window:
+                await self._relate_page(log)
             start = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
-            run["entry"] = log.extend(start)
+            run["entry"] = log.extend({**start, "window": self._window and self._window.start})
         else:
             run["unrecorded"] = True
         if self._replaces_released:
@@ -336,6 +405,17 @@ class Turn:
         later = ids[ids.index(self.id) + 1 :] if self.id in ids else []
         log.state["run"] = present(run)
         _set_announced(log, [id for id in later if await self.chat.runs.is_open(id)])
+
+
+# A run whose stream has gone before its end is lost.
+def _chunks_of_run(steps: list[Json]) -> list[Json]:
+    if [step["type"] for step in steps] != ["run", "end"]:
+        return [WILL]
+    start, end = steps
+    chunks = [*chunks_of_events(end["events"], start["format"])]
+    if end["outcome"] == "finished" or any(type_of(chunk) in ("abort", "error") for chunk in chunks):
+        return chunks
+    return [*chunks, ABORT if end["outcome"] == "stopped" else WILL]
 
 
 def _set_announced(log: Log, ids: list[str]) -> None:

@@ -21,6 +21,7 @@ from .._chats import events
 from .._chats.events import EventId, Interruption
 from .._chats.log import Json
 from .._chats.place import Place, id_of_run
+from .._chats.resuming import records
 from .._chats.run import LocalRuns, Run, State, patience_of
 from .._chats.serving import failure_of
 from .._chats.turn import Turn
@@ -31,7 +32,7 @@ from ..errors import InvalidRequestError, MainstemError
 from . import _body, _readers
 from ._body import Body
 from ._handler import ANSWER_KEY, Handler
-from ._http import App, Message, Receive, Scope, Send, log, reply, send_body
+from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import Question, with_body
 from ._request import Request
 
@@ -213,6 +214,8 @@ class Answer:
             handling.result()
 
     async def _respond_for_route(self) -> None:
+        if self.run.refusal == "repeated":
+            return await self._respond_with_first()
         if self.run.refusal == "stale":
             return await reply(self._send, 409, events.STALE_TEXT)
         if self.run.refusal == "unpermitted":
@@ -224,6 +227,15 @@ class Answer:
             content_type, *others = events.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
+
+    # The request is a repetition, so it reads the run of the first one from its beginning.
+    async def _respond_with_first(self) -> None:
+        try:
+            response = await _connection.impatiently(records(self._place, self.turn.id, 0))
+        except MainstemError as error:
+            return await reply(self._send, *failure_of(error))
+        response.headers += self._headers
+        return await send_reply(self._send, response)
 
     def _on_handled(self) -> None:
         self._end("incomplete")

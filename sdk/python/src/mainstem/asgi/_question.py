@@ -94,7 +94,7 @@ def question_of(body: Any, *, has_history: bool) -> Question:
         seen = fields["seen"] if isinstance(fields.get("seen"), list) else None
         question.request = ChatRequest(
             [*map(message_of, messages)], fields.get("trigger"), fields.get("messageId"), seen
-        )
+        ).with_fields(fields)
     elif isinstance(last, dict) and last.get("role") == "tool":
         question.request = ChatRequest(results=[*map(_result_of, filter(_is_result, messages))])
     else:
