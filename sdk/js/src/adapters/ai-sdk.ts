@@ -11,6 +11,8 @@
 //   events.ts, kept-events.ts                the events that the end of a run keeps
 //   old-format.ts                            the chats of earlier releases
 //   history.ts, messages.ts, formats.ts      from entries to messages
+//   versions.ts, metadata.ts, claims.ts      the versions and metadata of messages, and which page runs a tool
+//   changes.ts, patches.ts                   what has changed for a page, and what a page changes without a model
 //   resume.ts, replay.ts, responses.ts       the responses for pages
 //   summary.ts, list.ts                      the title, time and state of a chat, and the list of all chats
 //   transport.ts, follower.ts, backend.ts    the page that follows a chat
@@ -24,7 +26,7 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
-import { noop, within } from "../streams.ts"
+import { within } from "../streams.ts"
 import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
@@ -40,19 +42,22 @@ import {
   readPage,
 } from "./ai-sdk/history.ts"
 import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
-import type { Log, Outcome } from "./ai-sdk/log.ts"
+import type { Outcome } from "./ai-sdk/log.ts"
+import type { Metadata } from "./ai-sdk/metadata.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
+import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
-import { follow, resume } from "./ai-sdk/resume.ts"
+import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
 import { type Answer, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
-import { checkTitle } from "./ai-sdk/summary.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
 export { ChatList } from "./ai-sdk/chat-list.ts"
 export type { ChatListOptions, ChatListPage, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
 export type { ListChatsOptions } from "./ai-sdk/list.ts"
+export type { Metadata } from "./ai-sdk/metadata.ts"
+export type { Versions } from "./ai-sdk/versions.ts"
 export { directFetch } from "./ai-sdk/responses.ts"
 export type { FollowOptions, SharedState } from "./ai-sdk/follower.ts"
 export { SharedChatTransport } from "./ai-sdk/transport.ts"
@@ -120,7 +125,7 @@ export interface Chats {
   resume: (chatId: string, options?: { ended?: boolean }) => Promise<Response>
   /** Stops the answer with an ID, or else the current one, on whichever server it runs. It returns status 204. */
   stop: (chatId: string, options?: StopOptions) => Promise<Response>
-  /** Responds to a GET or DELETE of `SharedChatTransport`. Without a query, they are `resume` and `stop`. */
+  /** Responds to the requests of a page for one chat. Without a query, GET and DELETE are `resume` and `stop`. */
   serve: (chatId: string, request: Request) => Promise<Response>
   /** Returns the name of the stream of the last answer. */
   lastAnswer: (chatId: string) => Promise<string | undefined>
@@ -128,7 +133,7 @@ export interface Chats {
   history: <M extends UIMessage = UIMessage>(chatId: string, options?: PageOptions) => Promise<HistoryPage<M>>
   /** Returns the other branches of a chat, the one that was left last first. The default of `limit` is 25. */
   branches: <M extends UIMessage = UIMessage>(chatId: string, options?: { limit?: number }) => Promise<Branch<M>[]>
-  /** Makes another branch the current one. */
+  /** Makes another branch the current one. It also takes an ID from `versions`. */
   openBranch: (chatId: string, branchId: string) => Promise<void>
   /** Adds messages to the end of a chat, or imports a whole chat. It starts no model. */
   addMessages: (chatId: string, messages: UIMessage[]) => Promise<void>
@@ -141,6 +146,11 @@ export interface Chats {
   list: (options?: ListChatsOptions) => Promise<ChatListPage>
   /** Sets the title of a chat, with at most 256 bytes. It throws a `NotFoundError` if the chat has no messages. */
   rename: (chatId: string, title: string) => Promise<void>
+  /**
+   * Merges values into the metadata of a chat, or of one of its messages. `null` removes a key. As JSON, a chat can have
+   * 256 bytes, and a message 1,024. It throws a `NotFoundError` if the chat has no messages.
+   */
+  setMetadata: (chatId: string, values: Metadata, options?: { messageId?: string | undefined }) => Promise<void>
   /** Responds to a GET, PATCH or DELETE of `useChatList` or `ChatList`. */
   serveList: (request: Request) => Promise<Response>
   /**
@@ -154,11 +164,11 @@ export interface Chats {
 const idLengthMax = 1024
 // Longer than the timeouts of common providers and tools.
 const handleSilenceSeconds = 600
-const missingText = "The chat does not exist."
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
   checkOptions(options)
+  checkPollSeconds(options)
   const prefix = prefixOf(options, "chats/")
   const chatOf = (id: string) => new Chat(mainstem, prefix, id, options)
 
@@ -178,7 +188,8 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
       if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
-      if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, DELETE" } })
+      if (request.method === "PATCH" && options.history) return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
+      if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
       if (!["answer", "after", "before"].some((name) => query.has(name))) return chats.resume(chatId, { ended: true })
       needHistory(options)
       return withHistory(follow)(chatId, query, request.signal).catch(responseOfMistake)
@@ -260,33 +271,33 @@ function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOpt
 function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
   const listing = (more: ListChatsOptions) => (needHistory(options), new Listing(mainstem, prefix, options, more))
 
-  const setTitle = guarded(options, async (chatId: string, title: unknown) => {
-    needHistory(options)
-    const [chat, text] = [new Chat(mainstem, prefix, chatId, options), checkTitle(title)]
-    await settleRuns(chat)
-    const set = (log: Log) => (log.state.head === undefined ? undefined : (log.state.title = { text }))
-    return !!(await chat.change(set))
-  })
+  const withChat = <T, R>(method: (chat: Chat, argument: T) => Promise<R>) =>
+    guarded(options, async (chatId: string, argument: T) => {
+      needHistory(options)
+      const chat = new Chat(mainstem, prefix, chatId, options)
+      await settleRuns(chat)
+      return method(chat, argument)
+    })
+
+  async function change(chatId: string, changes: Parameters<typeof describe>[1]): Promise<void> {
+    if (!(await withChat(describe)(chatId, changes))) throw new NotFoundError(missingText)
+  }
 
   async function serve(request: Request): Promise<Response> {
     const query = new URL(request.url).searchParams
     const id = query.get("id") ?? ""
     if (request.method === "DELETE") return chats().delete(id)
-    if (request.method === "PATCH") {
-      const body = (await request.json().catch(noop)) as { title?: unknown } | null | undefined
-      const exists = await setTitle(id, body?.title)
-      return exists ? new Response(null, { status: 204 }) : new Response(missingText, { status: 404 })
-    }
+    if (request.method === "PATCH") return withChat(patchListed)(id, request)
     if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
     const more = { before: query.get("before"), limit: query.has("limit") ? Number(query.get("limit")) : undefined }
-    return responseOfView(await guarded(options, () => listing(more).poll(query.get("after"), request.signal))())
+    return responseOfView(await guarded(options, () => listing(more).poll(query, request.signal))())
   }
 
   return {
     list: guarded(options, async (more: ListChatsOptions = {}) => listing(more).read()),
-    async rename(chatId: string, title: string) {
-      if (!(await setTitle(chatId, title))) throw new NotFoundError(missingText)
-    },
+    rename: (chatId: string, title: string) => change(chatId, { title }),
+    setMetadata: async (chatId: string, metadata: Metadata, more?: { messageId?: string | undefined }) =>
+      change(chatId, { metadata, messageId: more?.messageId }),
     serveList: async (request: Request) => (needHistory(options), serve(request).catch(responseOfMistake)),
   }
 }
@@ -348,6 +359,11 @@ function checkOptions(options: ChatsOptions): void {
   if (!history && (context !== "page" || overlap !== "replace")) {
     throw new InvalidRequestError("The options context and overlap need a history. Set the option history.")
   }
+}
+
+function checkPollSeconds({ pollSeconds = pollSecondsMax }: ChatsOptions): void {
+  if (typeof pollSeconds === "number" && pollSeconds > 0 && pollSeconds <= pollSecondsMax) return
+  throw new InvalidRequestError(`The option pollSeconds is invalid. Pass a number above 0, and at most ${pollSecondsMax}.`)
 }
 
 function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {

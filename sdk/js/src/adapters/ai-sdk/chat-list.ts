@@ -3,7 +3,7 @@ import { liveSilenceMs } from "../../retries.ts"
 import { childOf, sleep } from "../../streams.ts"
 import { nextView, pause, whileVisible } from "./polling.ts"
 
-/** `"failed"` also means that the server of the answer has died. */
+/** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
 export type ChatState = "idle" | "running" | "needs-approval" | "failed"
 
 export interface ListedChat {
@@ -13,6 +13,10 @@ export interface ListedChat {
   /** The time of the last message, by the clock of its server, in the format of `Date.toISOString`. */
   time: string
   state: ChatState
+  /** The state is `"needs-approval"` because the answer waits for the result of a tool of the page. */
+  needsResult?: true
+  /** What `setMetadata` has stored with the chat. */
+  metadata?: Record<string, unknown>
 }
 
 export interface ChatListPage {

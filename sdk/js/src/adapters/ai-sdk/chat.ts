@@ -49,6 +49,8 @@ export interface ChatsOptions extends AnswerOptions, BackgroundOptions, Delivery
    * otherwise 0, which sets no limit.
    */
   silenceSeconds?: number | undefined
+  /** For how long the request of a page waits for a change. Lower it if your host ends functions earlier. Default and maximum: 25. */
+  pollSeconds?: number
 }
 
 interface LoadOptions {

@@ -5,6 +5,7 @@ import { report } from "../shared.ts"
 import type { Chat } from "./chat.ts"
 import type { Log } from "./log.ts"
 import { build, settleEarlierTools, settleTools } from "./messages.ts"
+import { type Metadata, metadataRows } from "./metadata.ts"
 import { oldCursorOf } from "./old-format.ts"
 import {
   addDeleted,
@@ -12,13 +13,13 @@ import {
   deletedIds,
   dropWaiting,
   lastNodes,
-  messagesOf,
   moveHead,
   type Node,
   nodesFrom,
   otherLeaves,
   waitingEntries,
 } from "./tree.ts"
+import { branchOf, type Versions, versionsOf } from "./versions.ts"
 
 export interface HistoryPage<M extends UIMessage = UIMessage> {
   /** The messages for `useChat`, oldest first. They omit a running answer. */
@@ -35,13 +36,18 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   outcomes?: Record<string, "stopped" | "failed" | "lost">
   /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
   times?: Record<string, string>
+  /** The versions of each message that has several, by its ID. An edit or a regeneration adds one. */
+  versions?: Record<string, Versions>
+  /** What `setMetadata` has stored with the chat, and with each message by its ID. */
+  metadata?: Metadata
+  messageMetadata?: Record<string, Metadata>
 }
 
 export interface PageOptions {
   before?: string | null | undefined
   /** The number of questions, each with its answer. Default: 25. */
   limit?: number
-  /** The ID of a `Branch`. Default: the current branch. */
+  /** The ID of a `Branch`, or one from `versions`. Default: the current branch. */
   branch?: string | null | undefined
 }
 
@@ -54,45 +60,69 @@ export interface Branch<M extends UIMessage = UIMessage> {
   message: M
 }
 
+/** A message that a page shows. `outcome` is that of its answer if this has no message. */
+export interface Shown {
+  node: Node
+  message: UIMessage
+  outcome: "stopped" | "failed" | "lost" | undefined
+}
+
+/** The last messages of a branch, newest first. */
+interface Turns {
+  shown: Shown[]
+  before: number | undefined
+  /** The message before them, if the caller has it. */
+  kept?: Shown
+}
+
+export const pageTurns = 25
 // A turn has a question, the start and the end of a run, and two states.
 const entriesPerTurn = 5
 // A chat without questions has pages too.
 const messagesPerTurnMax = 10
-// The default page takes one request. More would be wasted after an edit of an early question, and in an imported chat.
-const entriesMax = 26 * entriesPerTurn
+
+/** Returns the number of entries that the first read for a page takes. */
+export function pageEntries(limit: number): number {
+  // The default page takes one request. More would be wasted after an edit of an early question, and in an imported chat.
+  return (Math.min(pageTurns, Math.ceil(limit)) + 1) * entriesPerTurn
+}
 
 /** Returns a page of the history, and the offset of the log. It includes the message that a running answer continues. */
 export async function readPage(chat: Chat, options: PageOptions): Promise<{ page: HistoryPage; offset?: string }> {
-  const { before, branch, limit = 25 } = options
+  const { before, branch, limit = pageTurns } = options
   if (!(limit >= 1)) throw new InvalidRequestError("limit is invalid. Pass a number of at least 1.")
-  const entries = before || branch ? 1 : Math.min(entriesMax, Math.ceil(limit + 1) * entriesPerTurn)
+  const entries = before || branch ? 1 : pageEntries(limit)
   return chat.read(async (log) => {
     if (before || branch) {
       const leaf = before?.includes("~")
         ? await oldCursorOf(chat.mainstem, chat.folder, log, before)
-        : await entryOf(log, (before || branch)!).catch(ignore(GoneError))
-      const page = await pageOf(chat, log, leaf, limit)
+        : await entryOf(log, await branchOf(log, (before || branch)!)).catch(ignore(GoneError))
+      const turns = await lastTurns(chat, log, leaf, limit)
+      const page = await withDetails(log, turns, pageWith(turns))
       return { page: { ...page, messages: page.messages.map(settleTools) } }
     }
     const isAnswering = !(await chat.runs.end(log))
-    const page = await pageOf(chat, log, log.state.head, limit)
-    const waiting = await messagesOf(log, log.state.waiting)
-    for (const { message, time } of await waitingEntries(log, log.state.waiting)) {
-      if (time) page.times = { ...page.times, [message.id]: time }
-    }
-    if (isAnswering) Object.assign(page, { isAnswering, answerId: log.state.run!.id }, waiting.length && { waiting })
-    else page.messages = settleEarlierTools([...page.messages, ...waiting])
-    return { page, offset: log.offset }
+    const turns = await lastTurns(chat, log, log.state.head, limit)
+    return { page: await lastPage(log, turns, isAnswering), offset: log.offset }
   }, { entries })
 }
 
-/** Returns the last `limit` turns of the branch that ends with an entry. */
+/** Returns the last `limit` turns of the branch that ends with an entry, without versions and metadata. */
 export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, limit: number): Promise<HistoryPage> {
+  return pageWith(await lastTurns(chat, log, leaf, limit))
+}
+
+/** Builds the messages of at most `limit` turns. It ends before the first message for which `isKept` is true. */
+export async function lastTurns(
+  chat: Chat,
+  log: Log,
+  leaf: number | undefined,
+  limit: number,
+  isKept?: (shown: Shown) => Promise<boolean>,
+): Promise<Turns> {
   const deleted = await deletedIds(log)
-  const messages: UIMessage[] = []
-  const outcomes: [string, "stopped" | "failed" | "lost"][] = []
-  const times: [string, string][] = []
-  let [turns, before, outcome]: [number, number | undefined, Node["outcome"]] = [0, undefined, undefined]
+  const shown: Shown[] = []
+  let [turns, outcome]: [number, Node["outcome"]] = [0, undefined]
   for await (const node of nodesFrom(log, leaf)) {
     if (deleted.has(node.id)) continue
     outcome ??= node.outcome
@@ -101,21 +131,55 @@ export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, lim
       report(error, chat.options)
     })
     if (!message) continue
-    if (outcome && outcome !== "finished") outcomes.push([message.id, outcome])
+    const one = { node, message, outcome: outcome === "finished" ? undefined : outcome }
     outcome = undefined
-    messages.push(message)
-    if (node.time) times.push([message.id, node.time])
+    if (await isKept?.(one)) return { shown, before: undefined, kept: one }
+    shown.push(one)
     if (node.role === "user") turns++
-    if (turns < limit && messages.length < limit * messagesPerTurnMax) continue
-    before = node.parent
-    break
+    if (turns >= limit || shown.length >= limit * messagesPerTurnMax) return { shown, before: node.parent }
   }
+  return { shown, before: undefined }
+}
+
+/** Returns the whole page with the last turns of the current branch. */
+export async function lastPage(log: Log, turns: Turns, isAnswering: boolean): Promise<HistoryPage> {
+  return withDetails(log, turns, await withEnd(log, turns, isAnswering))
+}
+
+/** Returns the last turns of the current branch with the running answer, the waiting messages and the chat's metadata. */
+export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Promise<HistoryPage> {
+  const { metadata, run } = log.state
+  const page: HistoryPage = { ...pageWith(turns), ...(metadata && { metadata }) }
+  const waiting: UIMessage[] = []
+  for (const { message, time } of await waitingEntries(log, log.state.waiting)) {
+    waiting.push(message)
+    if (time) page.times = { ...page.times, [message.id]: time }
+  }
+  if (isAnswering) return { ...page, isAnswering, answerId: run!.id, ...(waiting.length && { waiting }) }
+  return { ...page, messages: settleEarlierTools([...page.messages, ...waiting]) }
+}
+
+function pageWith({ shown, before }: Turns): HistoryPage {
+  const outcomes = shown.flatMap(({ message, outcome }) => (outcome ? [[message.id, outcome] as const] : []))
+  const times = shown.flatMap(({ message, node }) => (node.time ? [[message.id, node.time] as const] : []))
   return {
-    messages: settleEarlierTools(messages.reverse()),
+    messages: settleEarlierTools(shown.map(({ message }) => message).reverse()),
     before: before?.toString(),
     isAnswering: false,
     ...(outcomes.length && { outcomes: Object.fromEntries(outcomes) }),
     ...(times.length && { times: Object.fromEntries(times) }),
+  }
+}
+
+async function withDetails(log: Log, { shown }: Turns, page: HistoryPage): Promise<HistoryPage> {
+  const versions = (await versionsOf(log, shown.map(({ node }) => node))).filter(([, { branches }]) => branches.length > 1)
+  const ids = new Set([...page.messages, ...(page.waiting ?? [])].map(({ id }) => id))
+  const rows = (await metadataRows(log)).filter(({ id, values }) => ids.has(id) && Object.keys(values).length)
+  return {
+    ...page,
+    ...(versions.length && { versions: Object.fromEntries(versions) }),
+    ...(log.state.metadata && { metadata: log.state.metadata }),
+    ...(rows.length && { messageMetadata: Object.fromEntries(rows.map(({ id, values }) => [id, values])) }),
   }
 }
 
@@ -149,7 +213,8 @@ export async function listBranches(chat: Chat, log: Log, limit: number): Promise
   return branches
 }
 
-export async function openBranch(chat: Chat, log: Log, id: string): Promise<void> {
+export async function openBranch(chat: Chat, log: Log, branch: string): Promise<void> {
+  const id = await branchOf(log, branch)
   if (id === `${log.state.head}`) return
   if (!(await chat.runs.end(log))) throw new ConflictError("An answer is running. Stop it first.")
   for await (const leaf of otherLeaves(log)) if (`${leaf}` === id) return moveHead(log, leaf)

@@ -5,11 +5,11 @@ import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
 import { childOf, sleep } from "../../streams.ts"
 import { report } from "../shared.ts"
-import type { ChatListPage, ChatState, ListedChat } from "./chat-list.ts"
+import type { ChatListPage, ListedChat } from "./chat-list.ts"
 import { Chat, type ChatsOptions } from "./chat.ts"
 import { isDamage } from "./log.ts"
-import { pollMs } from "./resume.ts"
-import { stateOf, timeOf } from "./summary.ts"
+import { waitMsOf } from "./resume.ts"
+import { labelsOf, summaryOf, timeOf } from "./summary.ts"
 
 export interface ListChatsOptions {
   before?: string | null | undefined
@@ -28,9 +28,12 @@ interface Folder {
 }
 
 type Row = Folder & { time: string }
-type Summary = Pick<ListedChat, "title" | "state"> | undefined
+type Summary = ReturnType<typeof summaryOf>
 
 const concurrentReads = 8
+// A position has a mark for each of the first chats. With this number, a URL stays below the 2,048 characters of some servers.
+const markedChatsMax = 300
+const markLength = 6
 
 /** The list for one request. */
 export class Listing {
@@ -60,14 +63,21 @@ export class Listing {
   }
 
   /** Returns the page when its position differs from `after`, or `undefined` if it does not change in time. */
-  async poll(after: string | null, signal: AbortSignal): Promise<(ChatListPage & { position: string }) | undefined> {
-    if (!after) return withPosition(await this.read())
+  async poll(query: URLSearchParams, signal: AbortSignal): Promise<object | undefined> {
+    const waitMs = waitMsOf(query, this.#options)
+    const [after = "", marks = ""] = query.get("after")?.split(".") ?? []
+    const viewOf = async (page: ChatListPage) => {
+      const position = await hashOf(page)
+      if (position === after) return undefined
+      return query.get("changes") === "1" ? changesOf(page, position, marks) : { ...page, position }
+    }
+    if (!after || !waitMs) return viewOf(await this.read())
     const end = childOf(signal)
-    void sleep(pollMs, end.signal).then(() => end.abort())
+    void sleep(waitMs, end.signal).then(() => end.abort())
     try {
       for await (const { streams } of this.#mainstem.follow(this.#prefix, { signal: end.signal })) {
-        const view = await withPosition(await this.#pageOf(streams))
-        if (view.position !== after) return view
+        const view = await viewOf(await this.#pageOf(streams))
+        if (view) return view
       }
     } finally {
       end.abort()
@@ -87,9 +97,9 @@ export class Listing {
   }
 
   async #summaryOf({ id, log, messages, open }: Row): Promise<Summary> {
-    const { title = "", state, run, imported } = log?.labels ?? {}
+    const { state, run, imported } = log?.labels ?? {}
     const hasEnded = state === "running" && !open.includes(run)
-    if (state && !hasEnded && (!messages || messages.next_offset === imported)) return { title, state: state as ChatState }
+    if (state && !hasEnded && (!messages || messages.next_offset === imported)) return summaryOf(log!.labels!)
     const version = JSON.stringify([log?.next_offset, messages?.next_offset, open])
     if (this.#read.get(id)?.version !== version) this.#read.set(id, { version, summary: await this.#readChat(id) })
     return this.#read.get(id)!.summary
@@ -100,8 +110,7 @@ export class Listing {
     try {
       return await chat.read(async (log) => {
         await chat.runs.end(log)
-        const state = await stateOf(log)
-        return state && { title: log.state.title?.text ?? "", state }
+        return summaryOf(await labelsOf(log))
       }, { expectsOld: true })
     } catch (error) {
       // One damaged log must not hide the other chats.
@@ -147,7 +156,24 @@ function decoded(segment: string): string | undefined {
   }
 }
 
-async function withPosition(page: ChatListPage) {
-  const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(page)))
-  return { ...page, position: new DataView(hash).getBigUint64(0).toString(36) }
+// The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
+// becomes its index in the list of that page.
+async function changesOf({ chats, before }: ChatListPage, hash: string, known: string) {
+  const marks = await Promise.all(chats.map(markOf))
+  const indexes = new Map((known.match(new RegExp(`.{${markLength}}`, "g")) ?? []).map((mark, i) => [mark, i]))
+  const position = `${hash}.${marks.slice(0, markedChatsMax).join("")}`
+  return { chats: chats.map((chat, i) => indexes.get(marks[i]!) ?? chat), before, position, changes: true }
+}
+
+async function markOf({ id, title, time, state, needsResult, metadata = {} }: ListedChat): Promise<string> {
+  const bytes = new Uint8Array(await digestOf([id, title, time, state, !!needsResult, metadata]), 0, markLength)
+  return btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").slice(0, markLength)
+}
+
+async function hashOf(page: ChatListPage): Promise<string> {
+  return new DataView(await digestOf(page)).getBigUint64(0).toString(36)
+}
+
+function digestOf(value: unknown): Promise<ArrayBuffer> {
+  return crypto.subtle.digest("SHA-256", new TextEncoder().encode(JSON.stringify(value)))
 }

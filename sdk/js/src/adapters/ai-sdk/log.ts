@@ -31,11 +31,19 @@ export type Step =
     }
   | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[] }
 
+/** The whole metadata of a message. `at` is the length of the log before its last change. */
+export interface MetadataRow {
+  id: string
+  at: number
+  values: Record<string, unknown>
+}
+
 export type Entry =
   | (Step & { parent?: number | undefined })
   | { type: "waiting"; message: UIMessage; time?: string | undefined }
   | { type: "branch"; leaf: number; opens?: number | undefined; previous?: number | undefined }
   | { type: "deleted"; ids: string[]; previous?: number | undefined }
+  | { type: "metadata"; rows: MetadataRow[]; previous?: number | undefined }
 
 type StoredEntry =
   | Entry
@@ -56,6 +64,9 @@ export interface State {
   waiting?: { id: string; entry: number; asks?: "wait" | "steer" }[] | undefined
   branches?: number | undefined
   deleted?: number | undefined
+  messageMetadata?: number | undefined
+  /** The metadata of the chat. */
+  metadata?: Record<string, unknown> | undefined
   /** `message` is the ID of the question whose beginning the text is. */
   title?: { text: string; message?: string } | undefined
   /** The time of the last message. It is out of date unless `timeRun` is the ID of `run`, because 0.2.0 keeps both. */
@@ -76,6 +87,8 @@ const entryLengthMax = 64 * 1024
 // The numbers of entries that a read takes after a jump, and if it continues the previous read.
 const jumpEntries = 32
 const walkEntries = 128
+// The entries between two steps are states, metadata, and the pieces of a large step.
+const gapEntriesMax = 512
 
 /**
  * The log at one moment, and the entries that its user has added since. `commit` stores them only if no other client
@@ -156,6 +169,23 @@ export class Log {
     const entry = await this.get(number)
     if (entry.type !== type) throw this.#damaged(number)
     return entry as Extract<Entry, { type: T }>
+  }
+
+  /** Returns a stored state entry. A number from a client can name anything else, and then has no result. */
+  async stateAt(number: number): Promise<{ write?: string; state: State } | undefined> {
+    const entry = number >= 0 && number < this.#storedLength ? await this.#get(number).catch(ignore(GoneError)) : undefined
+    return entry?.type === "state" ? entry : undefined
+  }
+
+  /** Returns the first entry with one of some types after an entry, unless it is far away. */
+  async next(after: number, types: string[]): Promise<{ number: number; entry: Entry } | undefined> {
+    for (let number = after + 1; number < Math.min(this.#length, after + gapEntriesMax); number++) {
+      if (number >= this.#storedLength && !this.#entries.has(number)) continue // A piece that is not yet stored.
+      const entry = await this.get(number).catch(ignore(GoneError))
+      if (!entry) break
+      if (types.includes(entry.type)) return { number, entry }
+    }
+    return undefined
   }
 
   /** Adds an entry, and returns its number. A message or a run without the field `time` happens now. */
@@ -326,6 +356,7 @@ function isWhole(entry: StoredEntry): boolean {
   if (entry.type === "state") return isObject(entry.state) && areObjects(entry.state.waiting ?? [])
   if (entry.type === "results") return areObjects(entry.results)
   if (entry.type === "end") return Array.isArray(entry.events)
+  if (entry.type === "metadata") return areObjects(entry.rows) && entry.rows.every(({ values }) => isObject(values))
   if (entry.type === "deleted") return Array.isArray(entry.ids)
   return entry.type !== "large" || Array.isArray(entry.pieces)
 }

@@ -3,7 +3,7 @@
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { noop } from "../../streams.ts"
-import { isFields, typeOf } from "./formats.ts"
+import { chunksOfEvents, isFields, typeOf } from "./formats.ts"
 import type { Step, ToolResult } from "./log.ts"
 import { build, toolsOf } from "./messages.ts"
 import type { Node } from "./tree.ts"
@@ -24,6 +24,27 @@ export async function permittedResults(node: Node, results: ToolResult[], pageTo
   if (!results.length) return []
   const own = await (pageTools ? callsOf(node, pageTools) : callsLeftToPage(node))
   return results.filter(({ toolCallId, state }) => state === "approval-responded" || own.has(toolCallId))
+}
+
+/** Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID. */
+export async function callsAwaitingPage(node: Node): Promise<Map<string, number>> {
+  if (node.role !== "assistant" || !node.steps.some(mayLeaveCall)) return new Map()
+  const own = await callsLeftToPage(node)
+  const calls = own.size ? toolsOf(await build(node.id, node.steps, noop)) : []
+  const isOpen = (state: string) => state === "input-available" || state === "approval-responded"
+  return new Map(calls.flatMap(({ toolCallId, state }, i) => (own.has(toolCallId) && isOpen(state) ? [[toolCallId, i]] : [])))
+}
+
+// Most answers have a result for each call, and need not be built.
+function mayLeaveCall(step: Step): boolean {
+  if (step.type !== "end") return step.type === "message" && toolsOf(step.message).length > 0
+  const open = new Set<string>()
+  for (const chunk of chunksOfEvents(step.events, "sse")) {
+    if (!("toolCallId" in chunk)) continue
+    if (chunk.type.startsWith("tool-output-")) open.delete(chunk.toolCallId)
+    else open.add(chunk.toolCallId)
+  }
+  return open.size > 0
 }
 
 async function callsOf({ id, steps }: Node, tools: readonly string[]): Promise<Set<string>> {

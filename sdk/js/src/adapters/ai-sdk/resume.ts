@@ -2,7 +2,8 @@
 import type { UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { entriesFrom } from "../shared.ts"
-import type { Chat } from "./chat.ts"
+import { offsetOf, readChanges } from "./changes.ts"
+import type { Chat, ChatsOptions } from "./chat.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
 import { chunksOf, withOutcome } from "./replay.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -15,7 +16,7 @@ export interface View extends HistoryPage {
 }
 
 /** Proxies and serverless platforms commonly end a silent request after 30 s. */
-export const pollMs = 25_000
+export const pollSecondsMax = 25
 
 export async function resume(chat: Chat, ended: boolean): Promise<Response> {
   await settleRuns(chat)
@@ -29,9 +30,18 @@ export async function follow(chat: Chat, query: URLSearchParams, signal: AbortSi
   const [answer, after, before] = [query.get("answer"), query.get("after"), query.get("before")]
   if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0")
   if (before !== null) return responseOfView((await readPage(chat, { before })).page)
-  if (after) await chat.waitForChange(after === "none" ? undefined : after, pollMs, signal)
+  const waitMs = waitMsOf(query, chat.options)
+  if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, signal)
+  if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after ?? "", waitMs > 0))
   const { page, offset: position = "none" } = await readPage(chat, {})
   return responseOfView(position === after ? undefined : ({ ...page, position } satisfies View))
+}
+
+/** Returns for how long a request with `after` waits for a change. */
+export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax }: ChatsOptions): number {
+  const wait = query.get("wait")
+  if (wait !== null && !/^\d{1,9}$/.test(wait)) throw new InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+  return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
 }
 
 async function replay(chat: Chat, id: string): Promise<Response> {

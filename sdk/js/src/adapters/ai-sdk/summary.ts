@@ -5,11 +5,13 @@ import type { Mainstem } from "../../mainstem.ts"
 import type { StreamEntry } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { patienceMs } from "../../times.ts"
-import type { ChatState } from "./chat-list.ts"
+import type { ChatState, ListedChat } from "./chat-list.ts"
 import { typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
 import { toolsOf } from "./messages.ts"
-import { deletedIds } from "./tree.ts"
+import { parseObject } from "./metadata.ts"
+import { callsAwaitingPage } from "./page-input.ts"
+import { deletedIds, lastNodes } from "./tree.ts"
 
 // The labels of a stream have 1 KiB together.
 const titleBytesMax = 256
@@ -60,8 +62,8 @@ export function checkTitle(title: unknown): string {
   throw new InvalidRequestError(`The title is invalid. Pass Unicode text with 1 to ${titleBytesMax} bytes.`)
 }
 
-/** Returns the state of a chat, or `undefined` if it has no messages. It reads only the last entry of the branch. */
-export async function stateOf(log: Log): Promise<ChatState | undefined> {
+// Returns the state of a chat, or `undefined` if it has no messages. It reads only the last entry of the branch.
+async function stateOf(log: Log): Promise<ChatState | undefined> {
   if (log.state.head === undefined) return undefined
   if (log.state.run?.entry !== undefined) return "running"
   const last = await log.get(log.state.head).catch(ignore(GoneError))
@@ -79,15 +81,33 @@ export async function stateOf(log: Log): Promise<ChatState | undefined> {
 
 /** An empty value removes a label. */
 export async function labelsOf(log: Log): Promise<Record<string, string>> {
-  const { title, run, time, timeRun, imported } = log.state
+  const { title, run, time, timeRun, imported, metadata } = log.state
+  const state = await stateOf(log)
+  const needsResult = state === "idle" && (await awaitsPage(log))
   return {
     title: title?.text ?? "",
-    state: (await stateOf(log)) ?? "",
+    state: needsResult ? "needs-approval" : (state ?? ""),
+    // Version 0.2.0 keeps this label, so it names the run for which it is valid.
+    needsResult: needsResult ? (run?.id ?? "none") : "",
+    metadata: metadata ? JSON.stringify(metadata) : "",
     run: run?.id ?? "",
     time: time ?? "",
     timeRun: timeRun ?? "",
     ...(imported && { imported: imported.offset ?? "", importedRun: imported.answer ?? "" }),
   }
+}
+
+/** Returns what the list shows of a chat with these labels, or `undefined` if it has no messages. */
+export function summaryOf(labels: Record<string, string>): Omit<ListedChat, "id" | "time"> | undefined {
+  const { title = "", state, run } = labels
+  const needsResult = state === "needs-approval" && labels.needsResult === (run || "none")
+  const metadata = labels.metadata && parseObject(() => labels.metadata!)
+  return state ? { title, state: state as ChatState, ...(needsResult && { needsResult }), ...(metadata && { metadata }) } : undefined
+}
+
+async function awaitsPage(log: Log): Promise<boolean> {
+  const [node] = await lastNodes(log, 1)
+  return !!node && (await callsAwaitingPage(node)).size > 0 && !(await deletedIds(log)).has(node.id)
 }
 
 function hasOpenApproval(events: unknown[]): boolean {

@@ -1,7 +1,7 @@
 // The branches of a log. Each entry names its parent, so a reader follows one branch backwards and skips the others.
 import type { UIMessage } from "ai"
 import { ConflictError, GoneError, ignore } from "../../errors.ts"
-import type { Log, Outcome, Step } from "./log.ts"
+import type { Log, Outcome, State, Step } from "./log.ts"
 
 /** The consecutive entries of a branch that make one message. */
 export interface Node {
@@ -78,21 +78,21 @@ export function moveHead(log: Log, to: number | undefined): void {
   log.state.head = to
 }
 
-export async function deletedIds(log: Log): Promise<Set<string>> {
-  return new Set((await deletions(log)).flatMap(({ ids }) => ids))
+export async function deletedIds(log: Log, state = log.state): Promise<Set<string>> {
+  return new Set((await deletions(log, state)).flatMap(({ ids }) => ids))
 }
 
 /** Marks messages as deleted. The new entry takes over the small ones before it, so that a reader needs few of them. */
 export async function addDeleted(log: Log, ids: string[]): Promise<void> {
-  const earlier = await deletions(log)
+  const earlier = await deletions(log, log.state)
   while (earlier[0] && earlier[0].ids.length <= Math.max(fewIds, 2 * ids.length)) ids = [...earlier.shift()!.ids, ...ids]
   log.state.deleted = log.add({ type: "deleted", ids, previous: earlier[0]?.number })
 }
 
 // Returns the entries with the deleted IDs, newest first.
-async function deletions(log: Log): Promise<{ number: number; ids: string[] }[]> {
+async function deletions(log: Log, state: State): Promise<{ number: number; ids: string[] }[]> {
   const entries = []
-  for (let number = log.state.deleted; number !== undefined;) {
+  for (let number = state.deleted; number !== undefined;) {
     const entry = await log.expect(number, "deleted").catch(ignore(GoneError))
     if (!entry) break // A retention removes the messages before their deletion.
     entries.push({ number, ids: entry.ids })

@@ -1,0 +1,36 @@
+// Decides which page runs an open call of a page's tool. A claim is an empty stream with a TTL, so the clock of the nodes
+// ends it, and its renewals neither grow the log nor wake other pages.
+import { ConflictError, InvalidRequestError } from "../../errors.ts"
+import type { Chat } from "./chat.ts"
+import type { Log } from "./log.ts"
+import { callsAwaitingPage } from "./page-input.ts"
+import { deletedIds, lastNodes } from "./tree.ts"
+
+const claimSeconds = 15
+
+/** Takes or renews the claim. It throws a `ConflictError` if another page has it, or if the call needs no result. */
+export async function claim(chat: Chat, toolCallId: unknown, page: unknown): Promise<void> {
+  if (typeof toolCallId !== "string" || typeof page !== "string" || !/^[\w-]{1,64}$/.test(page)) {
+    throw new InvalidRequestError("The claim is invalid. Pass the ID of a tool call, and as page 1 to 64 letters, digits, - or _.")
+  }
+  const { mainstem } = chat
+  const findName = () => chat.read((log) => nameOf(chat, log, toolCallId))
+  const name = await findName()
+  const holder = async () => (await mainstem.info(name))?.labels.page
+  const before = await holder()
+  // This request also renews an existing stream, and leaves its labels.
+  if ((before ?? page) === page) await mainstem.create(name, { ttlSeconds: claimSeconds, labels: { page } })
+  if ((before ?? page) !== page || (await holder()) !== page) throw new ConflictError("Another page runs this tool call.")
+  // The claim of another page can have expired after this page has stored its result.
+  if (!before) await findName()
+}
+
+// The ID of a call can be long, and a later answer can use it again. So the name has its place in the chat.
+async function nameOf(chat: Chat, log: Log, toolCallId: string): Promise<string> {
+  const isFollowed = (await chat.runs.end(log)) && !!log.state.waiting
+  const [node] = await lastNodes(log, 1)
+  const isOpen = node && !isFollowed && !(await deletedIds(log)).has(node.id)
+  const index = isOpen ? (await callsAwaitingPage(node)).get(toolCallId) : undefined
+  if (index === undefined) throw new ConflictError("The chat does not wait for a result of this tool call.")
+  return `${chat.folder}claims/${node!.first}-${index}`
+}
