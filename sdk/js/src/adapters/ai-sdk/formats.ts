@@ -4,27 +4,35 @@ import type { UIMessageChunk } from "ai"
 
 type Fields = Record<string, unknown>
 type TextKind = "text" | "reasoning"
+type EarlierCall = { toolCallId: string; approval?: { approved?: boolean } }
 
 export const formats = ["ai-sdk", "ag-ui", "sse", "raw"]
 
 // The fields in which the events of common models have their text.
 const textPaths = [["text"], ["delta"], ["delta", "text"], ["choices", "0", "delta", "content"]]
+// A name or type of an event announces text if it has only these words, and one of the first kind. So "token" and
+// "response.output_text.delta" do, and "status", "reasoning-delta" and "response.output_text.done" do not.
+const pieceWords = ["text", "token", "delta", "chunk", "content", "stream"]
+const otherWords = ["ai", "answer", "assistant", "block", "chat", "completion", "llm", "message", "model", "output", "response"]
 const agUiTexts: Record<string, TextKind | undefined> = {
   TEXT_MESSAGE: "text",
   REASONING_MESSAGE: "reasoning",
   THINKING_TEXT_MESSAGE: "reasoning",
 }
 
-/** Returns the chunks of a UI message. The text of a body becomes a text part. */
-export function chunksOfEvents(events: unknown[], format: string): UIMessageChunk[] {
+/**
+ * Returns the chunks of a UI message. The text of a body becomes a text part. `earlierCalls` are the tool calls of the
+ * message that the run continues.
+ */
+export function chunksOfEvents(events: unknown[], format: string, earlierCalls: EarlierCall[] = []): UIMessageChunk[] {
   // A run enters the log before its body shows that it is plain text with the content type of events.
   const isSse = format !== "raw" && beginsEvent(events.find((event) => typeof event === "string") ?? "")
-  const translator = new Translator()
+  const translator = new Translator(earlierCalls)
   for (const event of events) {
     for (const value of typeof event === "string" && isSse ? valuesOfBody(event) : [event]) {
       const type = typeOf(value)
       if (isAgUi(value)) translator.addAgUi(type, value as Fields)
-      else if (typeof value === "string" || value !== event) translator.addText("text", "body", textOf(value))
+      else if (typeof value === "string") translator.addText("text", "body", value)
       else if (type) translator.addChunk(value as UIMessageChunk)
     }
   }
@@ -52,18 +60,39 @@ export function beginsEvent(text: string): boolean {
   return /^\s*(data|event|id|retry|):/.test(text)
 }
 
+/** Reports whether the first record of a run announces a body with one event in each line. */
+export function hasJsonLines({ format, headers }: Fields): boolean {
+  return format === "raw" && isFields(headers) && /ndjson|jsonl|json-lines/i.test(stringOf(headers, "content-type"))
+}
+
+// Returns what a run of AG-UI waits for, if the event is its end.
+function interruptsOf({ type, outcome }: Fields): Fields[] {
+  const interrupts: unknown = type === "RUN_FINISHED" && isFields(outcome) && outcome.interrupts
+  return Array.isArray(interrupts) ? interrupts.filter(isFields).filter(({ id }) => typeof id === "string") : []
+}
+
 class Translator {
   readonly chunks: UIMessageChunk[] = []
   #open: { kind: TextKind; id: string } | undefined
   readonly #calls = new Map<string, { toolName: string; input: string }>()
+  // The call that a further TOOL_CALL_CHUNK continues.
+  #chunked: string | undefined
+  // For each call of the message, whether the user has denied it.
+  readonly #isDenied: Map<string, boolean>
+  // The IDs of the messages that are not the model's, and that of the last message.
+  readonly #foreign = new Set<string>()
+  #messageId = ""
+
+  constructor(earlierCalls: EarlierCall[]) {
+    this.#isDenied = new Map(earlierCalls.map(({ toolCallId, approval }) => [toolCallId, approval?.approved === false]))
+  }
 
   addChunk(chunk: UIMessageChunk): void {
     if (chunk.type === "steering-message") this.endText()
     this.chunks.push(chunk)
   }
 
-  addText(kind: TextKind, id: string, delta: string | undefined): void {
-    if (delta === undefined) return
+  addText(kind: TextKind, id: string, delta: string): void {
     if (this.#open?.kind !== kind || this.#open.id !== id) {
       this.endText()
       this.#open = { kind, id }
@@ -78,39 +107,111 @@ class Translator {
   }
 
   addAgUi(type: string, event: Fields): void {
-    const kind = agUiTexts[type.replace(/_[^_]*$/, "")]
-    const [toolCallId, delta] = [String(event.toolCallId), typeof event.delta === "string" ? event.delta : ""]
-    const call = this.#calls.get(toolCallId)
-    if (kind && delta) this.addText(kind, String(event.messageId), delta)
+    const subject = type.replace(/_[^_]*$/, "")
+    const kind = agUiTexts[subject]
+    const continues = type === "TOOL_CALL_CHUNK" && (event.toolCallId ?? this.#chunked) === this.#chunked
+    if (this.#chunked && !continues && (kind || subject === "TOOL_CALL" || subject === "RUN")) {
+      this.#complete(this.#chunked)
+      this.#chunked = undefined
+    }
+    if (kind) this.#addPiece(kind, event)
+    if (subject === "TOOL_CALL") this.#addTool(type.slice(subject.length + 1), event)
+    if (type === "REASONING_ENCRYPTED_VALUE") this.#addSignature(event)
     if (type === "RUN_ERROR") this.chunks.push({ type: "error", errorText: String(event.message) })
-    if (type === "TOOL_CALL_START") this.#calls.set(toolCallId, { toolName: String(event.toolCallName), input: "" })
-    if (!call) return
-    if (type === "TOOL_CALL_ARGS") call.input += delta
-    if (type === "TOOL_CALL_END") {
-      this.endText()
-      const input = jsonOrText(call.input || "{}")
-      this.chunks.push({ type: "tool-input-available", toolCallId, toolName: call.toolName, input })
+    for (const interrupt of interruptsOf(event)) {
+      const [id, toolCallId] = [stringOf(interrupt, "id"), interrupt.toolCallId]
+      if (typeof toolCallId === "string" && this.#isDenied.has(toolCallId)) {
+        this.chunks.push({ type: "tool-approval-request", toolCallId, approvalId: id })
+      } else this.chunks.push({ type: "data-interrupt", id, data: interrupt })
     }
-    if (type === "TOOL_CALL_RESULT") {
-      this.chunks.push({ type: "tool-output-available", toolCallId, output: event.content ?? null })
+  }
+
+  #addPiece(kind: TextKind, event: Fields): void {
+    const id = (this.#messageId = stringOf(event, "messageId") || this.#messageId)
+    if (["user", "system", "developer"].includes(stringOf(event, "role"))) this.#foreign.add(id)
+    const delta = stringOf(event, "delta")
+    if (delta && !this.#foreign.has(id)) this.addText(kind, id, delta)
+  }
+
+  // A provider accepts earlier reasoning only with this value.
+  #addSignature(event: Fields): void {
+    const [open, encryptedValue] = [this.#open, stringOf(event, "encryptedValue")]
+    if (open?.kind !== "reasoning" || open.id !== event.entityId || !encryptedValue) return
+    this.chunks.push({ type: "reasoning-end", id: open.id, providerMetadata: { agUi: { encryptedValue } } })
+    this.#open = undefined
+  }
+
+  #addTool(step: string, event: Fields): void {
+    const toolCallId = stringOf(event, "toolCallId") || (this.#chunked ?? "")
+    if (step === "START" || (step === "CHUNK" && toolCallId && !this.#chunked)) {
+      this.#calls.set(toolCallId, { toolName: String(event.toolCallName), input: "" })
+      this.#chunked = step === "CHUNK" ? toolCallId : undefined
     }
+    const call = this.#calls.get(toolCallId)
+    if (call && (step === "ARGS" || step === "CHUNK")) call.input += stringOf(event, "delta")
+    if (call && step === "END") this.#complete(toolCallId)
+    if (step !== "RESULT" || !this.#isDenied.has(toolCallId)) return
+    if (this.#isDenied.get(toolCallId)) this.chunks.push({ type: "tool-output-denied", toolCallId })
+    else this.chunks.push({ type: "tool-output-available", toolCallId, output: event.content ?? null })
+  }
+
+  #complete(toolCallId: string): void {
+    const { toolName, input } = this.#calls.get(toolCallId)!
+    this.#isDenied.set(toolCallId, this.#isDenied.get(toolCallId) ?? false)
+    this.endText()
+    this.chunks.push({ type: "tool-input-available", toolCallId, toolName, input: jsonOrText(input || "{}") })
   }
 }
 
-/** Returns the data of each server-sent event: an object, or else its text. */
+/** Returns the object of AG-UI or the text of each server-sent event. It omits the events without known text. */
 export function valuesOfBody(body: string): (string | Fields)[] {
-  return body.split("\n\n").flatMap((event) => {
-    const lines = event.split("\n").filter((line) => line.startsWith("data:"))
-    const data = lines.map((line) => line.replace(/^data: ?/, "")).join("\n")
+  return body.split("\n\n").flatMap((event): (string | Fields)[] => {
+    const fields = (name: string) => event.split("\n").filter((line) => line.startsWith(`${name}:`))
+    const lines = fields("data").map((line) => line.replace(/^data: ?/, ""))
+    const data = lines.join("\n")
     if (!lines.length || data === "[DONE]") return []
     const value = jsonOrText(data)
-    return [typeof value === "string" || isFields(value) ? value : data]
+    if (isAgUi(value)) return [value as Fields]
+    const name = fields("event").at(-1)?.slice("event:".length).trim() ?? ""
+    const isText = name === "" || name === "message" || announcesText(name)
+    // A token can look like JSON, as 42 and [1] do.
+    const isToken = typeof value !== "string" && ![value].flat().some(isFields)
+    const text = textOfLangChain(value) ?? (isText ? (isToken ? data : textOf(value)) : undefined)
+    return text === undefined ? [] : [text]
   })
 }
 
-export function textOf(value: unknown): string | undefined {
-  const at = (keys: string[]) => keys.reduce((inner, key) => (inner as Fields | null | undefined)?.[key], value)
-  return [value, ...textPaths.map(at)].find((text) => typeof text === "string")
+/** Returns the text of an event that is a line of JSON. */
+export function textOfLine(line: string): string {
+  const value = jsonOrText(line)
+  return value === line ? "" : (textOfLangChain(value) ?? textOf(value) ?? "")
+}
+
+function textOf(value: unknown): string | undefined {
+  if (!isFields(value)) return typeof value === "string" ? value : undefined
+  const names = [stringOf(value, "type"), stringOf(value, "event")].filter(Boolean)
+  if (!names.every(announcesText) || (value.role ?? "assistant") !== "assistant") return undefined
+  const at = (keys: string[]) => keys.reduce<unknown>((inner, key) => (inner as Fields | null | undefined)?.[key], value)
+  return textPaths.map(at).find((text) => typeof text === "string")
+}
+
+// LangGraph sends a chunk together with its metadata.
+function textOfLangChain(value: unknown): string | undefined {
+  const chunk: unknown = Array.isArray(value) ? value[0] : value
+  if (!isFields(chunk) || chunk.type !== "AIMessageChunk") return undefined
+  if (!Array.isArray(chunk.content)) return stringOf(chunk, "content")
+  return chunk.content.map((block) => (typeOf(block) === "text" ? stringOf(block as Fields, "text") : "")).join("")
+}
+
+function announcesText(name: string): boolean {
+  const words = (name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())
+  const isPiece = (word: string) => pieceWords.includes(word)
+  return words.some(isPiece) && words.every((word) => isPiece(word) || otherWords.includes(word))
+}
+
+function stringOf(fields: Fields, key: string): string {
+  const value = fields[key]
+  return typeof value === "string" ? value : ""
 }
 
 function jsonOrText(text: string): unknown {

@@ -1,6 +1,6 @@
 // Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need about
 // as much room as the message. _chats/kept_events.py keeps the same events.
-import { beginsEvent, isAgUi, isFields, textOf, typeOf, valuesOfBody } from "./formats.ts"
+import { beginsEvent, hasJsonLines, isAgUi, isFields, textOfLine, typeOf, valuesOfBody } from "./formats.ts"
 
 type Fields = Record<string, unknown>
 export type RunEvent = string | Fields
@@ -40,10 +40,12 @@ export class KeptEvents {
     else if (typeOf(record)) this.#addEvent(record as Fields)
   }
 
-  #addControl({ mainstem, format }: Fields): void {
+  #addControl(record: Fields): void {
+    const { mainstem, format } = record
+    if (mainstem === "complete") this.#body.end()
     if (mainstem === "response") {
       this.#events.push(...this.#body.take())
-      this.#body = new Body(format !== "raw")
+      this.#body = new Body(format !== "raw", hasJsonLines(record))
     } else if (mainstem === "attempt") {
       this.#events = []
       this.#latest.clear()
@@ -101,8 +103,11 @@ class Body {
   // What has not been parsed.
   #rest = ""
   #endsLine = false
+  // The incomplete last line, if each line of the body is an event in JSON.
+  #line: string | undefined
 
-  constructor(canBeSse: boolean) {
+  constructor(canBeSse: boolean, hasLines = false) {
+    this.#line = hasLines ? "" : undefined
     this.#isSse = canBeSse ? undefined : false
   }
 
@@ -118,7 +123,8 @@ class Body {
   }
 
   /** Returns the events of AG-UI that the text completes. */
-  *add(text: string): Generator<unknown, void> {
+  *add(part: string): Generator<unknown, void> {
+    const text = this.#line === undefined ? part : this.#textOfLines(this.#line, part)
     const endsEvent = text.includes("\n\n") || (this.#endsLine && text.startsWith("\n"))
     this.#rest += text
     this.#endsLine = text.endsWith("\n")
@@ -127,11 +133,15 @@ class Body {
     const [events, rest] = [this.#rest.slice(0, end), this.#rest.slice(end)]
     this.#rest = ""
     for (const value of valuesOfBody(events)) {
-      const delta = textOf(value)
-      if (isAgUi(value)) yield value
-      else if (delta !== undefined) this.#text = (this.#text ?? "") + delta
+      if (typeof value === "string") this.#text = (this.#text ?? "") + value
+      else yield value
     }
     this.#rest = rest
+  }
+
+  /** Takes over a last line without a line break. */
+  end(): void {
+    if (this.#line) this.#rest += this.#textOfLines(this.#line, "\n")
   }
 
   take(): string[] {
@@ -139,6 +149,12 @@ class Body {
     this.#text = undefined
     this.#rest = ""
     return pending
+  }
+
+  #textOfLines(line: string, part: string): string {
+    const lines = part.includes("\n") ? (line + part).split("\n") : [line + part]
+    this.#line = lines.pop()
+    return lines.map(textOfLine).join("")
   }
 }
 

@@ -16,7 +16,7 @@ export async function build(id: string, steps: Step[], onError: (error: unknown)
     if (step.type === "results") message &&= withResults(message, step.results)
     if (step.type === "run") format = step.format
     if (step.type !== "end" || !formats.includes(format)) continue
-    message = await replay(id, message, chunksOfEvents(step.events, format), onError)
+    message = await replay(id, message, chunksOfEvents(step.events, format, toolsOf(message)), onError)
     if (step.outcome !== "finished") message &&= settleTools(message)
   }
   return message

@@ -70,7 +70,17 @@ async function* translate(reader: Reader, name: string, earlier: UIMessageChunk[
   }
   const messageId = events.messageId ?? name.slice(name.lastIndexOf("/") + 1)
   const start: UIMessageChunk[] = earlier.length ? earlier : [{ type: "start", messageId }]
-  yield* withoutCalls([...start, ...chunksOfEvents(events.list, format)])
+  yield* withoutCalls([...start, ...chunksOfEvents(events.list, format, callsOf(earlier))])
+}
+
+// Returns the tool calls of the message that some chunks build, with the decisions on them.
+function callsOf(chunks: UIMessageChunk[]) {
+  const calls: { toolCallId: string; approval?: { approved: boolean } }[] = []
+  for (const chunk of chunks) {
+    if (chunk.type === "tool-input-available") calls.push({ toolCallId: chunk.toolCallId })
+    if (chunk.type === "tool-approval-response" && calls.length) calls.at(-1)!.approval = chunk
+  }
+  return calls
 }
 
 // The chunk tool-input-available calls onToolCall. The page builds the same input from a delta, and calls nothing.

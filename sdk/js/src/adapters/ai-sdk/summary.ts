@@ -6,7 +6,7 @@ import type { StreamEntry } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { patienceMs } from "../../times.ts"
 import type { ChatState, ListedChat } from "./chat-list.ts"
-import { typeOf } from "./formats.ts"
+import { chunksOfEvents, typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
 import { toolsOf } from "./messages.ts"
 import { parseObject } from "./metadata.ts"
@@ -73,7 +73,7 @@ async function stateOf(log: Log): Promise<ChatState | undefined> {
     if (toolsOf(last.message).some(({ state }) => state === "approval-requested")) state = "needs-approval"
   } else if (last.type === "end") {
     if (last.outcome === "failed" || last.outcome === "lost") state = "failed"
-    if (last.outcome === "finished" && hasOpenApproval(last.events)) state = "needs-approval"
+    if (last.outcome === "finished" && hasOpenApproval(chunksOfEvents(last.events, "ag-ui"))) state = "needs-approval"
   } else return state
   const id = last.type === "end" ? last.messageId : last.message.id
   return state !== "idle" && (await deletedIds(log)).has(id) ? "idle" : state

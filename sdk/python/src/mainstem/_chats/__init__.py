@@ -3,6 +3,9 @@
 log, tree, runs            the format: entries, branches, and the streams of runs
 chat                       the streams of one chat, the atomic change of its log, and the stop
 run, recording             the states of a run from its request to its end, and its events
+question, ag_ui            what the body of a request asks
+interrupts                 the responses to the interrupts of AG-UI
+prompts                    the messages for a model
 placement, turn            what a request adds to the log
 context                    the messages for the model
 page_input                 what a page may add if the store has the context

@@ -2,7 +2,7 @@
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
@@ -15,6 +15,10 @@ _TEXT_PATHS: list[tuple[str | int, ...]] = [
     ("delta", "text"),
     ("choices", 0, "delta", "content"),
 ]
+# A name or type of an event announces text if it has only these words, and one of the first kind. So "token" and
+# "response.output_text.delta" do, and "status", "reasoning-delta" and "response.output_text.done" do not.
+_PIECE_WORDS = {"text", "token", "delta", "chunk", "content", "stream"}
+_OTHER_WORDS = {"ai", "answer", "assistant", "block", "chat", "completion", "llm", "message", "model", "output", "response"}
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _EFFECTS = (
     "tool-input-(available|error)|tool-output-(available|error|denied)|tool-approval-(request|response)"
@@ -25,11 +29,14 @@ _EFFECT_IN_BODY = re.compile(f'"type": ?"({_EFFECTS})"')
 _TEXTS = {"TEXT_MESSAGE": "text", "REASONING_MESSAGE": "reasoning", "THINKING_TEXT_MESSAGE": "reasoning"}
 
 
-def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
-    """Returns the chunks of a UI message. Text of a body becomes a text part."""
+def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Json] = ()) -> Iterator[Json]:
+    """Returns the chunks of a UI message. Text of a body becomes a text part.
+
+    `earlier_calls` are the tool calls of the message that the run continues.
+    """
     # A run enters the log before its body shows that it is plain text with the content type of events.
     has_events = format != "raw" and begins_event(next((one for one in events if isinstance(one, str)), ""))
-    translator = _Translator()
+    translator = _Translator(earlier_calls)
     for event in events:
         values = values_of(event) if isinstance(event, str) and has_events else [event]
         for value in values:
@@ -40,8 +47,6 @@ def chunks_of_events(events: list[Any], format: str) -> Iterator[Json]:
             elif value is event:
                 yield from translator.end() if type_of(event) == "steering-message" else ()
                 yield event
-            elif (text := text_of(value)) is not None:
-                yield from translator.delta("text", "body", text)
     # An interrupted text remains open, as in the format ai-sdk.
     if not events or type_of(events[-1]) != "abort":
         yield from translator.end()
@@ -77,11 +82,33 @@ def json_or_text(text: str) -> Any:
     return text
 
 
+def interrupts_of(event: object) -> list[Json]:
+    """Returns what a run of AG-UI waits for, if the event is its end."""
+    outcome = event.get("outcome") if isinstance(event, dict) and type_of(event) == "RUN_FINISHED" else None
+    interrupts = outcome.get("interrupts") if isinstance(outcome, dict) else None
+    listed = interrupts if isinstance(interrupts, list) else []
+    return [one for one in listed if isinstance(one, dict) and isinstance(one.get("id"), str)]
+
+
+def has_json_lines(response: Json) -> bool:
+    """Reports whether the first message of a run announces a body with one event in each line."""
+    headers = response.get("headers")
+    content_type = str(headers.get("content-type")) if isinstance(headers, dict) else ""
+    return response.get("format") == "raw" and bool(re.search("ndjson|jsonl|json-lines", content_type, re.IGNORECASE))
+
+
 class _Translator:
-    def __init__(self) -> None:
+    def __init__(self, earlier_calls: Iterable[Json]) -> None:
         self._open: tuple[str, str] | None = None
         # The name and the arguments of each tool call whose input is incomplete.
         self._calls: dict[str, tuple[str, str]] = {}
+        # The call that a further TOOL_CALL_CHUNK continues.
+        self._chunked: str | None = None
+        # For each call of the message, whether the user has denied it.
+        self._is_denied = {call["toolCallId"]: _is_denied(call) for call in earlier_calls}
+        # The IDs of the messages that are not the model's, and that of the last message.
+        self._foreign: set[str] = set()
+        self._message_id = ""
 
     def delta(self, kind: str, id: str, text: str) -> Iterator[Json]:
         if self._open != (kind, id):
@@ -97,41 +124,123 @@ class _Translator:
 
     def ag_ui(self, event: Json) -> Iterator[Json]:
         subject, _, step = event["type"].rpartition("_")
-        id, delta = str(event.get("toolCallId")), str(event.get("delta") or "")
-        if subject in _TEXTS and delta:
-            yield from self.delta(_TEXTS[subject], str(event.get("messageId")), delta)
+        continues = event["type"] == "TOOL_CALL_CHUNK" and event.get("toolCallId") in (None, self._chunked)
+        if self._chunked and not continues and subject in (*_TEXTS, "TOOL_CALL", "RUN"):
+            yield from self._complete(self._chunked)
+            self._chunked = None
+        if subject in _TEXTS:
+            yield from self._text(_TEXTS[subject], event)
+        elif subject == "TOOL_CALL":
+            yield from self._tool(step, event)
+        elif event["type"] == "REASONING_ENCRYPTED_VALUE":
+            yield from self._signature(event)
         elif event["type"] == "RUN_ERROR":
             yield {"type": "error", "errorText": event.get("message")}
-        elif subject != "TOOL_CALL":
-            return
-        elif step == "START":
+        for interrupt in interrupts_of(event):
+            id = interrupt.get("toolCallId")
+            if isinstance(id, str) and id in self._is_denied:
+                yield {"type": "tool-approval-request", "toolCallId": id, "approvalId": interrupt["id"]}
+            else:
+                yield {"type": "data-interrupt", "id": interrupt["id"], "data": interrupt}
+
+    def _text(self, kind: str, event: Json) -> Iterator[Json]:
+        self._message_id = id = _string_of(event, "messageId") or self._message_id
+        if event.get("role") in ("user", "system", "developer"):
+            self._foreign.add(id)
+        if (delta := _string_of(event, "delta")) and id not in self._foreign:
+            yield from self.delta(kind, id, delta)
+
+    # A provider accepts earlier reasoning only with this value.
+    def _signature(self, event: Json) -> Iterator[Json]:
+        if self._open == ("reasoning", event.get("entityId")) and (value := _string_of(event, "encryptedValue")):
+            for chunk in self.end():
+                yield {**chunk, "providerMetadata": {"agUi": {"encryptedValue": value}}}
+
+    def _tool(self, step: str, event: Json) -> Iterator[Json]:
+        id = _string_of(event, "toolCallId") or self._chunked or ""
+        if step == "START" or (step == "CHUNK" and id and not self._chunked):
             self._calls[id] = str(event.get("toolCallName")), ""
-        elif step == "ARGS" and id in self._calls:
-            self._calls[id] = self._calls[id][0], self._calls[id][1] + delta
+            self._chunked = id if step == "CHUNK" else None
+        if step in ("ARGS", "CHUNK") and id in self._calls:
+            self._calls[id] = self._calls[id][0], self._calls[id][1] + _string_of(event, "delta")
         elif step == "END" and id in self._calls:
-            name, arguments = self._calls[id]
-            yield from self.end()
-            input = json_or_text(arguments or "{}")
-            yield {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
-        elif step == "RESULT" and id in self._calls:
+            yield from self._complete(id)
+        elif step == "RESULT" and self._is_denied.get(id):
+            yield {"type": "tool-output-denied", "toolCallId": id}
+        elif step == "RESULT" and id in self._is_denied:
             yield {"type": "tool-output-available", "toolCallId": id, "output": event.get("content")}
 
+    def _complete(self, id: str) -> Iterator[Json]:
+        name, arguments = self._calls[id]
+        self._is_denied.setdefault(id, False)
+        yield from self.end()
+        input = json_or_text(arguments or "{}")
+        yield {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
 
-def values_of(body: str) -> Iterator[str | Json]:
-    """Returns the data of each server-sent event: an object, or else its text."""
+
+def values_of(body: str) -> Iterator[str | Json | None]:
+    """Returns for each server-sent event its object of AG-UI, its text, or None if it has no known text."""
     for event in body.split("\n\n"):
-        data = data_of(event.split("\n"))
-        if data is not None and data != "[DONE]":
-            value = json_or_text(data)
-            yield value if isinstance(value, str | dict) else data
+        lines = event.split("\n")
+        data = data_of(lines)
+        if data is None or data == "[DONE]":
+            continue
+        value = json_or_text(data)
+        name = next((line[6:].strip() for line in reversed(lines) if line.startswith("event:")), "")
+        if type_of(value).isupper():
+            yield value
+        elif (text := _text_of_langchain(value)) is not None:
+            yield text
+        elif name not in ("", "message") and not _announces_text(name):
+            yield None
+        else:
+            # A token can look like JSON, as 42 and [1] do.
+            has_fields = any(isinstance(one, dict) for one in (value if isinstance(value, list) else [value]))
+            yield _text_of(value) if has_fields or isinstance(value, str) else data
 
 
-def text_of(value: Any) -> str | None:
+def text_of_line(line: str) -> str | None:
+    """Returns the text of an event that is a line of JSON."""
+    value = json_or_text(line)
+    text = _text_of_langchain(value)
+    return None if value is line else _text_of(value) if text is None else text
+
+
+def _text_of(value: Any) -> str | None:
+    if not isinstance(value, dict):
+        return value if isinstance(value, str) else None
+    names = filter(None, (_string_of(value, "type"), _string_of(value, "event")))
+    if not all(map(_announces_text, names)) or value.get("role") not in (None, "assistant"):
+        return None
     for keys in _TEXT_PATHS:
         with suppress(LookupError, TypeError):
-            inner = value
+            inner: Any = value
             for key in keys:
                 inner = inner[key]
             if isinstance(inner, str):
                 return inner
     return None
+
+
+# LangGraph sends a chunk together with its metadata.
+def _text_of_langchain(value: Any) -> str | None:
+    chunk = value[0] if isinstance(value, list) and value else value
+    if type_of(chunk) != "AIMessageChunk":
+        return None
+    if not isinstance(chunk.get("content"), list):
+        return _string_of(chunk, "content")
+    return "".join(_string_of(block, "text") for block in chunk["content"] if type_of(block) == "text")
+
+
+def _announces_text(name: str) -> bool:
+    words = {word.lower() for word in re.findall("[A-Z]?[a-z]+|[A-Z]+(?![a-z])", name)}
+    return bool(words & _PIECE_WORDS) and words <= _PIECE_WORDS | _OTHER_WORDS
+
+
+def _is_denied(call: Json) -> bool:
+    approval = call.get("approval")
+    return isinstance(approval, dict) and approval.get("approved") is False
+
+
+def _string_of(fields: Json, key: str) -> str:
+    return fields[key] if isinstance(fields.get(key), str) else ""

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from .formats import begins_event, text_of, type_of, values_of
+from .formats import begins_event, has_json_lines, text_of_line, type_of, values_of
 from .log import Json
 
 # The field with the text of each type of delta.
@@ -37,6 +37,11 @@ class KeptEvents:
         # The AI SDK shows the start of a step only with the next change, so this change must stay behind it.
         self._is_step_empty = False
 
+    @property
+    def has_skipped(self) -> bool:
+        """The body had an event without known text."""
+        return self._body.has_skipped
+
     def events(self) -> list[Any]:
         return [*self._events, *self._body.pending()]
 
@@ -55,7 +60,9 @@ class KeptEvents:
     def _add_control(self, record: Json) -> None:
         if record["mainstem"] == "response":
             self._events += self._body.take()
-            self._body = _Body(can_be_sse=record.get("format") != "raw")
+            self._body = _Body(can_be_sse=record.get("format") != "raw", has_lines=has_json_lines(record))
+        elif record["mainstem"] == "complete":
+            self._body.end()
         elif record["mainstem"] == "attempt":
             self._events, self._latest, self._has_error = [], {}, False
             self._body.take()
@@ -105,9 +112,12 @@ class KeptEvents:
 class _Body:
     """The strings of a run since its last other event. Of server-sent events, it keeps only the text."""
 
-    def __init__(self, *, can_be_sse: bool) -> None:
+    def __init__(self, *, can_be_sse: bool, has_lines: bool = False) -> None:
+        # The incomplete last line, if each line of the body is an event in JSON.
+        self._line: list[str] | None = [] if has_lines else None
         # It is None until the first event is complete.
         self._is_sse: bool | None = None if can_be_sse else False
+        self.has_skipped = False
         self._texts: list[str] = []
         # What has not been parsed.
         self._rest: list[str] = []
@@ -125,6 +135,8 @@ class _Body:
 
     def add(self, text: str) -> Iterator[Json]:
         """Returns the events of AG-UI that the text completes."""
+        if self._line is not None:
+            text = self._text_of_lines(self._line, text)
         ends_event = "\n\n" in "".join(self._rest[-1:])[-1:] + text
         self._rest += [text] if text else []
         if ends_event and self._is_sse is None:
@@ -134,16 +146,33 @@ class _Body:
         events, _, rest = "".join(self._rest).rpartition("\n\n")
         self._rest = []
         for value in values_of(events):
-            if isinstance(value, dict) and type_of(value).isupper():
+            if isinstance(value, dict):
                 yield value
-            elif (delta := value if isinstance(value, str) else text_of(value)) is not None:
-                self._texts.append(delta)
+            elif value is None:
+                self.has_skipped = True
+            else:
+                self._texts.append(value)
         self._rest = [rest] if rest else []
+
+    def end(self) -> None:
+        """Takes over a last line without a line break."""
+        if self._line and (text := self._text_of_lines(self._line, "\n")):
+            self._rest.append(text)
 
     def take(self) -> list[str]:
         pending = self.pending()
         self._texts, self._rest = [], []
         return pending
+
+    def _text_of_lines(self, line: list[str], text: str) -> str:
+        line.append(text)
+        if "\n" not in text:
+            return ""
+        *lines, rest = "".join(line).split("\n")
+        line[:] = [rest]
+        texts = [text_of_line(one) for one in lines if one.strip()]
+        self.has_skipped |= None in texts
+        return "".join(filter(None, texts))
 
 
 # Returns a copy of an event with the fields that can affect its message, unless it has none.

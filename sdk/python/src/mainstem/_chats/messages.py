@@ -8,7 +8,7 @@ from .formats import chunks_of_events, type_of
 from .log import Json, present
 from .runs import Format
 
-_OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
+OPEN_STATES = ("input-available", "approval-requested", "approval-responded")
 # The fields of the chunks that become a part as they are.
 _PLAIN_PARTS = {
     "custom": ("kind", "providerMetadata"),
@@ -40,7 +40,7 @@ def build(id: str, steps: list[Json]) -> tuple[Json | None, bool]:
             format = step["format"]
         elif step["type"] == "end" and format in get_args(Format):
             builder = _Builder(copy.deepcopy(message) if message else {"id": id, "role": "assistant", "parts": []})
-            is_valid &= builder.add_all(chunks_of_events(step["events"], format))
+            is_valid &= builder.add_all(chunks_of_events(step["events"], format, tools_of(message)))
             message = builder.message if builder.is_shown else message
             if message and step["outcome"] != "finished":
                 message = settle_tools(message)
@@ -64,7 +64,7 @@ def results_of(stored: Json, of_page: Json) -> list[Json]:
         call = calls.get(before["toolCallId"], {})
         state, decision = call.get("state"), _decision_of(before, call)
         result = present({"toolCallId": before["toolCallId"], "state": state, "approval": decision})
-        if before.get("state") not in _OPEN_STATES:
+        if before.get("state") not in OPEN_STATES:
             continue
         if state == "output-available":
             results.append({**result, **_pick(call, "output")})
@@ -79,7 +79,7 @@ def with_results(message: Json, results: list[Json]) -> Json:
     by_id = {result["toolCallId"]: result for result in results}
 
     def complete(part: Json) -> Json:
-        result = by_id.get(part.get("toolCallId")) if part.get("state") in _OPEN_STATES else None
+        result = by_id.get(part.get("toolCallId")) if part.get("state") in OPEN_STATES else None
         if not result:
             return part
         whole = {key: value for key, value in {**part, **result}.items() if key != "approval"}
@@ -116,7 +116,7 @@ def deny_earlier_approvals(messages: list[Json]) -> list[Json]:
 
     def deny(part: Json) -> Json:
         approval = _approval_of(part)
-        if "toolCallId" not in part or part.get("state") not in _OPEN_STATES or not approval or approved_of(part):
+        if "toolCallId" not in part or part.get("state") not in OPEN_STATES or not approval or approved_of(part):
             return part
         reason = {} if approved_of(part) is False else {"reason": "The user has not responded."}
         return {**part, "state": "output-denied", "approval": {**approval, "approved": False, **reason}}

@@ -9,6 +9,7 @@ from ..errors import InvalidRequestError
 from .formats import type_of
 from .log import Json
 from .messages import approved_of, build, tools_of
+from .prompts import name_of
 from .tree import Node
 
 _ANSWER_PARTS = ("dynamic-tool", "reasoning", "reasoning-file", "steering-message")
@@ -33,9 +34,6 @@ def permitted_results(node: Node, results: list[Json], page_tools: Collection[st
 
 
 def _calls_of(node: Node, tools: Collection[str]) -> set[str]:
-    def name_of(call: Json) -> str:
-        return str(call.get("toolName") if call["type"] == "dynamic-tool" else call["type"].removeprefix("tool-"))
-
     return {call["toolCallId"] for call in tools_of(build(node.id, node.steps)[0]) if name_of(call) in tools}
 
 

@@ -8,6 +8,7 @@ from typing import Literal
 from ..errors import InvalidRequestError
 from .chat import Options
 from .formats import type_of
+from .interrupts import Resume, decisions_in, is_expired, open_interrupts, responds_to
 from .log import Json, Log
 from .messages import approved_of, build, results_of, tools_of
 from .page_input import check_question, permitted_results
@@ -41,6 +42,9 @@ class ChatRequest:
     context: Literal["store"] | None = None
     # The tool results with which a page of AG-UI continues, in place of messages.
     results: list[Json] = field(default_factory=list)
+    # Its responses to interrupts, and whether a request without them must wait for them.
+    resume: Resume | None = None
+    heeds_interrupts: bool = False
 
     def with_fields(self, body: Json) -> "ChatRequest":
         """Takes `answerId` and `context` from a body. With other values, these are fields of the application."""
@@ -55,15 +59,20 @@ class ChatRequest:
     @property
     def continues(self) -> str | None:
         """The ID of the message that the run continues."""
+        if self.resume:
+            return self.resume.continues
         return self.messages[-1]["id"] if self.messages and self.messages[-1]["role"] == "assistant" else None
 
     @property
     def is_question(self) -> bool:
         """The request can only add a question, or repeat one that has done so."""
-        return not (self.continues or self.results or self.trigger == "regenerate-message" or self.message_id)
+        is_revision = self.trigger == "regenerate-message" or self.message_id
+        return not (self.continues or self.results or self.resume or is_revision)
 
     @property
     def has_approval(self) -> bool:
+        if self.resume:
+            return True
         calls = tools_of(self.messages[-1]) if self.continues else []
         # The AI SDK runs each approved call that has no result, whatever its state is.
         open_calls = [call for call in calls if call.get("state") not in _RESULT_STATES]
@@ -112,6 +121,10 @@ def _is_too_deep(message: Json) -> bool:
 
 async def place(log: Log, request: ChatRequest, options: Options) -> Placement:
     """Adds the messages of a request to the log, whose last run must have its end."""
+    if request.resume:
+        return await _place_resume(log, request, request.resume, options)
+    if request.heeds_interrupts and await _ignores_interrupt(log, request):
+        return "stale"
     if request.results:
         return await _place_results(log, request.results, options)
     last = request.messages[-1]
@@ -167,6 +180,51 @@ async def _place_results(log: Log, results: list[Json], options: Options) -> Pla
         if new:
             log.extend({"type": "results", "results": new})
     return "placed"
+
+
+async def _place_resume(log: Log, request: ChatRequest, resume: Resume, options: Options) -> Placement:
+    recent = await last_nodes(log, RECENT_MESSAGES)
+    question = resume.question
+    resume.known, resume.continues = resume.entries, None
+    # The log cannot tell a new chat from one that has expired or comes from another database.
+    if not recent:
+        if question and options.trusts_page:
+            log.extend({"type": "message", "message": question})
+        return "placed" if question and options.trusts_page else "stale"
+    is_deleted = recent[0].id in await deleted_ids(log)
+    answer = recent[0] if recent[0].role == "assistant" and not is_deleted else None
+    interrupts, entries = open_interrupts(answer), {entry["interruptId"]: entry for entry in resume.entries}
+    if not all(responds_to(interrupt, entries.get(id)) for id, interrupt in interrupts.items()):
+        return "stale"
+    resume.known = [entry for entry in resume.entries if entry["interruptId"] in interrupts]
+    decisions = decisions_in(resume.known, interrupts)
+    ids = {id for node in recent for id in (node.id, *node.steered)}
+    new_question = question if question and resume.ends_with_question and question["id"] not in ids else None
+    # The result of a call belongs to its answer, which a new question ends. A repeated resume has no known entry.
+    if any(map(approved_of, decisions)) if new_question else entries and not resume.known:
+        return "stale"
+    decided = [interrupt.get("toolCallId") for interrupt in interrupts.values()]
+    results = [result for result in request.results if result["toolCallId"] not in decided]
+    if (placement := await _place_results(log, results, options)) != "placed":
+        return placement
+    if decisions:
+        log.extend({"type": "results", "results": decisions})
+    if new_question:
+        if not options.trusts_page:
+            check_question(new_question)
+        log.extend({"type": "message", "message": new_question})
+    elif answer:
+        resume.continues = answer.id
+    return "placed"
+
+
+# An edit or a repetition of the last question leaves the interrupted answer in another branch.
+async def _ignores_interrupt(log: Log, request: ChatRequest) -> bool:
+    recent = await last_nodes(log, RECENT_MESSAGES)
+    if not recent or all(map(is_expired, open_interrupts(recent[0]).values())):
+        return False
+    is_stored = any(node.id == message["id"] for node in recent for message in request.messages)
+    return not is_stored and recent[0].id not in await deleted_ids(log)
 
 
 def _place_again(log: Log, request: ChatRequest, node: Node, hidden: list[Node], has_seen: bool | None) -> Placement:

@@ -1,6 +1,7 @@
 """The events of a run: in its own stream while it runs, and afterwards in the log."""
 
 import functools
+import logging
 import re
 import uuid
 from contextlib import suppress
@@ -34,6 +35,12 @@ COMPLETE = {"mainstem": "complete"}
 # A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
 _EARLY_STOP_SECONDS = 300
 
+_UNKNOWN_EVENTS = (
+    "The history has no text of the answer %s, because the format of its events is unknown. "
+    "Send strings, or use Chats.answer with a declared format."
+)
+_logger = logging.getLogger("mainstem.asgi")
+
 
 class Events:
     """The events that the end of a run keeps."""
@@ -53,6 +60,11 @@ class Events:
 
     def joined(self) -> list[Any]:
         return self._kept.events()
+
+    @property
+    def has_lost_text(self) -> bool:
+        """The body had server-sent events, and none that the history can show."""
+        return self._kept.has_skipped and not self.joined()
 
     def of_type(self, *types: str) -> list[Json]:
         return [event for event in self.joined() if type_of(event) in types]
@@ -169,6 +181,8 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     start = await log.find(log.state["head"], "run") or log.run
     steered = [event["id"] for event in events.of_type("steering-message") if isinstance(event.get("id"), str)]
     message_id = start.get("continues") or events.message_id or start["id"]
+    if outcome == "finished" and events.has_lost_text:
+        _logger.warning(_UNKNOWN_EVENTS, start["id"])
     end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": events.joined()}
     log.extend({**end, "steered": steered or None})
     drop_waiting(log, steered)
@@ -210,7 +224,8 @@ def stated_outcome(info: StreamInfo | None) -> str | None:
 def outcome_of_event(record: object) -> Outcome | None:
     """Returns the outcome that an event of a model states."""
     kind = type_of(record)
-    return "failed" if kind in ("error", "RUN_ERROR") else "stopped" if kind == "abort" else None
+    is_cancelled = isinstance(record, dict) and kind == "RUN_FINISHED" and type_of(record.get("outcome")) == "cancelled"
+    return "failed" if kind in ("error", "RUN_ERROR") else "stopped" if kind == "abort" or is_cancelled else None
 
 
 def is_run_id(id: object) -> bool:

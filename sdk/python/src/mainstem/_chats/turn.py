@@ -16,8 +16,9 @@ from .context import Context, opening_of
 from .formats import chunks_of_events, type_of
 from .history import add_messages, page_of
 from .log import Json, Log, present
-from .messages import deny_earlier_approvals, omit_empty_steps, settle_earlier_tools
+from .messages import settle_earlier_tools
 from .placement import RECENT_MESSAGES, ChatRequest, find_run, place
+from .prompts import prompt_of
 from .runs import ABORT, WILL, Events, Format, add_end, outcome_label
 from .tree import add_waiting, drop_waiting, last_nodes, move_head, take_waiting
 
@@ -111,7 +112,7 @@ class Turn:
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model."""
-        return omit_empty_steps(deny_earlier_approvals(self.context or settle_earlier_tools(self.request.messages)))
+        return prompt_of(self.context or settle_earlier_tools(self.request.messages))
 
     async def load_older(self, limit: int = 50) -> None:
         """Adds this number of older questions with their answers to `prompt`."""
@@ -311,6 +312,10 @@ class Turn:
             # A request that is refused must not stop the running answer. So the first pass only assumes the stop.
             roll_back, last = log.mark(), log.run
             is_idle = await runs.end(log, assumes_stop=True)
+            # The interrupts are in the last event of a run, which its page can get before its stream does.
+            if not is_idle and self.request.resume:
+                roll_back()
+                return "waiting"
             if self.request.is_question:
                 await take_waiting(log)
             self._note_state(log)
@@ -381,7 +386,11 @@ class Turn:
     # An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
     # answer has gained while the approval was waiting.
     async def _complete_context(self, log: Log) -> None:
-        for stored in (await page_of(log, log.head, 1)).messages:
+        turn = (await page_of(log, log.head, 1)).messages
+        if self.request.resume:
+            self.context = turn if self.request.continues else None
+            return
+        for stored in turn:
             if stored["id"] == self.request.continues:
                 self.context = settle_earlier_tools([*self.request.messages[:-1], stored])
 

@@ -17,10 +17,11 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from .. import _connection
-from .._chats import events
+from .._chats import ag_ui, events
 from .._chats.events import EventId, Interruption
 from .._chats.log import Json
 from .._chats.place import Place, id_of_run
+from .._chats.question import Question
 from .._chats.resuming import records
 from .._chats.run import LocalRuns, Run, State, patience_of
 from .._chats.serving import failure_of
@@ -33,7 +34,7 @@ from . import _body, _readers
 from ._body import Body
 from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
-from ._question import Question, with_body
+from ._question import with_body
 from ._request import Request
 
 # Most handlers begin or refuse their response within this time. They need no announcement.
@@ -166,7 +167,7 @@ class Answer:
         """`handled` has this answer until its handler has ended, which can be after this call."""
         self._send_to_server = send
         self._request = Request(self._scope, receive)
-        route = functools.partial(self._call_after_log, app) if self.turn.needs_log else app
+        route = functools.partial(self._call_after_log if self.turn.needs_log else self._call, app)
         self._handler = Handler(route, self._scope, self._receive, self._intercept, RunningAnswer(self))
         self._handler.task.add_done_callback(lambda _: self._on_handled())
         handled.add(self)
@@ -216,6 +217,9 @@ class Answer:
     async def _respond_for_route(self) -> None:
         if self.run.refusal == "repeated":
             return await self._respond_with_first()
+        if self.run.refusal == "stale" and self.turn.request.resume:
+            text = events.text_of("ag-ui", ag_ui.REFUSED_RESUME).decode() + "\n\n"
+            return await reply(self._send, 200, text, content_type=b"text/event-stream")
         if self.run.refusal == "stale":
             return await reply(self._send, 409, events.STALE_TEXT)
         if self.run.refusal == "unpermitted":
@@ -250,8 +254,11 @@ class Answer:
         if not self.run.is_active:
             self._response = _Response.DROPPED
             return
-        if self.turn.context and (fields := self._question.fields):
-            receive = with_body(scope, receive, encode({**fields, "messages": self.turn.prompt}))
+        await self._call(app, scope, receive, send)
+
+    async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
+        if fields := self._question.with_messages(self.turn):
+            receive = with_body(scope, receive, encode(fields))
         await app(scope, receive, send)
 
     async def _receive(self) -> Message:

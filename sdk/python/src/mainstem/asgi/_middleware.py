@@ -18,6 +18,7 @@ from .._chats.events import ANSWER_ID, EventId, is_ag_ui
 from .._chats.log import Json
 from .._chats.page_input import check_question
 from .._chats.place import Place, has_event, split_id
+from .._chats.question import Question, question_of
 from .._chats.run import LocalRuns
 from .._chats.wire import Reply, Request, header, text_reply
 from .._client import Mainstem
@@ -28,7 +29,7 @@ from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
 from ._http import App, Message, Receive, Scope, Send, read_bytes, reply, send_reply, until_disconnect
 from ._owner import Owner, default_owner
-from ._question import Question, question_of, read_body
+from ._question import read_body
 from ._readers import show_reader
 
 OwnerId = str | int | UUID | None
@@ -155,7 +156,7 @@ class Resumable:
         if has_history or not answer_id:
             try:
                 body, receive = await read_body(scope, receive, is_needed=has_history)
-                question = question_of(body, has_history=has_history)
+                question = question_of(body, has_history=has_history, has_own_agent=True)
                 if self._options.context == "store" and question.request.messages:
                     check_question(question.request.messages[-1])
             except InvalidRequestError as error:
