@@ -15,8 +15,13 @@
 //   changes.ts, patches.ts                   what has changed for a page, and what a page changes without a model
 //   resume.ts, replay.ts, responses.ts       the responses for pages
 //   summary.ts, list.ts                      the title, time and state of a chat, and the list of all chats
-//   transport.ts, follower.ts, backend.ts    the page that follows a chat
-//   chat-list.ts, polling.ts                 the page that follows the list
+//   open-chat.ts, shared-chat.ts             the state of one chat in a page; page-types.ts has its interface
+//   outbox.ts, actions.ts, saved-actions.ts  what the user has done and the server has not confirmed
+//   page-tools.ts, results.ts                the tools that run in a page, and their results
+//   follower.ts, stored.ts                   the stored messages and the running answer in a page
+//   transport.ts, mirror.ts                  the same for a page with useChat
+//   chat-list.ts                             the page that follows the list
+//   polling.ts, backend.ts                   the requests of all pages
 //
 // Three files show how a stop reaches a run:
 //
@@ -59,9 +64,21 @@ export type { ListChatsOptions } from "./ai-sdk/list.ts"
 export type { Metadata } from "./ai-sdk/metadata.ts"
 export type { Versions } from "./ai-sdk/versions.ts"
 export { directFetch } from "./ai-sdk/responses.ts"
-export type { FollowOptions, SharedState } from "./ai-sdk/follower.ts"
-export { SharedChatTransport } from "./ai-sdk/transport.ts"
 export type { ChatBody, HandleOptions, Outcome }
+export type {
+  AskOptions,
+  FailedAction,
+  NewQuestion,
+  PageTool,
+  PendingAction,
+  SharedChatActions,
+  SharedChatOptions,
+  SharedChatState,
+  SharedChatStatus,
+  ToolOutput,
+} from "./ai-sdk/page-types.ts"
+export { SharedChat } from "./ai-sdk/shared-chat.ts"
+export { type FollowOptions, SharedChatTransport, type SharedState } from "./ai-sdk/transport.ts"
 export type { Answer, Branch, ChatRequest, ChatsOptions, HistoryPage, Overlap, PageOptions, RunningAnswer, Steering }
 
 /** Starts the model. The signal is aborted when a client stops the answer. */

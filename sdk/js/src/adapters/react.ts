@@ -1,15 +1,43 @@
 "use client"
-import { useEffect, useMemo, useRef, useState } from "react"
+// A program that uses only the list need not have the package `ai`, so no file that this one imports may import it.
+import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from "react"
 import { ChatList, type ChatListOptions, type ChatListState } from "./ai-sdk/chat-list.ts"
+import { OpenChat } from "./ai-sdk/open-chat.ts"
+import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "./ai-sdk/page-types.ts"
 
 export type { ChatListOptions, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
+export type {
+  AskOptions,
+  FailedAction,
+  NewQuestion,
+  PageTool,
+  PendingAction,
+  SharedChatActions,
+  SharedChatOptions,
+  SharedChatState,
+  SharedChatStatus,
+  ToolOutput,
+} from "./ai-sdk/page-types.ts"
 
 const loading: ChatListState = { chats: undefined, hasMore: false, error: undefined }
+
+/** Returns the state and the actions of a chat, and follows what all devices do in it. */
+export function useSharedChat<M extends ChatMessage = ChatMessage>(
+  options: SharedChatOptions<M>,
+): SharedChatState<M> & SharedChatActions<M> {
+  const { id, api } = options
+  const { chat, first, setOptions } = useMemo(() => open(options), [id, api])
+  // An action of the chat before can still be on its way, so each chat keeps its own options.
+  useEffect(() => setOptions(options))
+  const state = useSyncExternalStore(chat.subscribe, () => chat.state, () => first)
+  const { send, stop, edit, regenerate, approve, addToolOutput, showVersion, setMetadata, loadOlder, loadFile } = chat
+  return { ...state, send, stop, edit, regenerate, approve, addToolOutput, showVersion, setMetadata, loadOlder, loadFile }
+}
 
 /** Returns the chats of the user, the one with the last change first, and follows their changes on all devices. */
 export function useChatList(
   options: ChatListOptions = {},
-): ChatListState & Pick<ChatList, "loadMore" | "rename" | "remove"> {
+): ChatListState & Pick<ChatList, "loadMore" | "rename" | "remove" | "setMetadata"> {
   const { api, limit, credentials } = options
   // Each render brings new objects and functions, which must not restart the request.
   const latest = useRef(options)
@@ -24,6 +52,24 @@ export function useChatList(
   }, [api, limit, credentials])
   const [shown, setShown] = useState<{ list: ChatList; state: ChatListState }>()
   useEffect(() => list.follow((state) => setShown({ list, state })), [list])
-  const { loadMore, rename, remove } = list
-  return { ...(shown?.list === list ? shown.state : loading), loadMore, rename, remove }
+  const { loadMore, rename, remove, setMetadata } = list
+  return { ...(shown?.list === list ? shown.state : loading), loadMore, rename, remove, setMetadata }
+}
+
+// Each render brings new objects and functions. The chat reads an option when it needs it, so it gets the latest one.
+function open<M extends ChatMessage>(initial: SharedChatOptions<M>) {
+  let latest = initial
+  const options = new Proxy({} as SharedChatOptions<M>, { get: (_, name) => latest[name as keyof typeof latest] })
+  const chat = new OpenChat(options, loadReader)
+  return { chat, first: chat.state, setOptions: (next: SharedChatOptions<M>) => void (latest = next) }
+}
+
+// Bundlers accept a missing package only in a block with a catch.
+async function loadReader() {
+  try {
+    const { readUIMessageStream } = await import("ai")
+    return readUIMessageStream
+  } catch (cause) {
+    throw new Error("useSharedChat cannot load the package ai. Install it, or reload the page.", { cause })
+  }
 }

@@ -1,104 +1,147 @@
-// The requests of a page to its application, which passes them to `answer` and `serve`.
-import {
-  type ChatTransport,
-  DefaultChatTransport,
-  type HttpChatTransportInitOptions,
-  type UIMessage,
-  type UIMessageChunk,
-} from "ai"
-import { liveSilenceMs } from "../../retries.ts"
-import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
-import { pause } from "./polling.ts"
-import { answerHeader } from "./responses.ts"
+// The requests of a page to its application. docs/chat-routes.md has the routes.
+import type { UIMessageChunk } from "ai"
+import { liveSilenceMs, uploadMs } from "../../retries.ts"
+import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
+import { backoffMs } from "../../times.ts"
+import type { SharedChatOptions } from "./page-types.ts"
 
-export type Question<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
+/** The response to a question has the ID of its answer in this header. */
+export const answerHeader = "Mainstem-Answer"
 
-/** It sends all requests through `DefaultChatTransport`, which adds the headers and credentials of the options. */
-export class Backend<M extends UIMessage> {
-  readonly #options: HttpChatTransportInitOptions<M>
-  readonly #onError: (error: Error | undefined) => void
+/** Sends a request to one route, with the headers and credentials of the page. */
+export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
 
-  /** `onError` gets each error after which a read starts again, and `undefined` after a success. */
-  constructor(options: HttpChatTransportInitOptions<M>, onError: (error: Error | undefined) => void) {
-    this.#options = options
-    this.#onError = onError
-  }
+/** The error for a response without success. */
+export interface StatusError extends Error {
+  status: number
+  /** The body of the response. */
+  text: string
+}
 
-  /** Sends a request of `useChat`, and returns the ID of its answer and its chunks. */
-  async ask(question: Question<M>, seen: string[] | undefined) {
-    let id: string | undefined
-    const send: typeof fetch = async (url, init) => {
-      // The application can build the body itself, so the field is added last.
-      const body = seen && (init?.body as string).replace(/^\{(?=")/, () => `{"seen":${JSON.stringify(seen)},`)
-      const response = await (this.#options.fetch ?? fetch)(url, { ...init, ...(body && { body }) })
-      id = response.headers.get(answerHeader) ?? undefined
-      return withSilenceLimit(response)
+type Options = Pick<SharedChatOptions, "api" | "headers" | "credentials" | "fetch">
+
+/** Returns the URL of the list, or with an ID that of the chat. */
+export function urlOf({ api = "/api/chat" }: Options, chatId?: string): string {
+  if (chatId === undefined) return api
+  return api.replace(/\/?(?=\?|$)/, () => `/${encodeURIComponent(chatId)}/stream`)
+}
+
+export function withQuery(url: string, query: Record<string, string>): string {
+  const text = `${new URLSearchParams(query)}`
+  return text ? `${url}${url.includes("?") ? "&" : "?"}${text}` : url
+}
+
+/** Returns the requests to a URL. They throw unless they succeed. */
+export function routeOf(url: string, options: Options): Send {
+  return checked(async (query, init = {}) => {
+    const { credentials, headers: given, fetch: send = fetch } = options
+    const headers = new Headers(typeof given === "function" ? await given() : given)
+    if (typeof init.body === "string") headers.set("Content-Type", "application/json")
+    new Headers(init.headers).forEach((value, name) => headers.set(name, value))
+    return send(withQuery(url, query), { ...init, headers: Object.fromEntries(headers), credentials })
+  })
+}
+
+/** Lets requests throw if they do not succeed, or if the network falls silent. */
+export function checked(send: Send): Send {
+  return async (query, init = {}) => {
+    const end = childOf(init.signal)
+    const body = init.body instanceof Blob ? ({ length: init.body.size } as string) : init.body
+    const limitMs = liveSilenceMs + uploadMs(body, 1)
+    const timer = setTimeout(() => end.abort(new TypeError("The server does not respond.")), limitMs)
+    let response
+    try {
+      response = withSilenceLimit(await send(query, { ...init, signal: end.signal }), () => end.abort())
+    } catch (error) {
+      end.abort()
+      throw error
+    } finally {
+      clearTimeout(timer)
     }
-    const chunks = await new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(question)
-    return { id, chunks }
-  }
-
-  /** Sends a request to `serve`, and throws unless it succeeds. */
-  async request(chatId: string, query: Record<string, string>, init: RequestInit = {}): Promise<Response> {
-    let response!: Response
-    const send: typeof fetch = async (url, defaults) => {
-      const end = childOf(init.signal)
-      const timer = setTimeout(() => end.abort(new TypeError("The server does not respond.")), liveSilenceMs)
-      const address = `${url as string}${(url as string).includes("?") ? "&" : "?"}${new URLSearchParams(query)}`
-      try {
-        const whole = await (this.#options.fetch ?? fetch)(address, { ...defaults, ...init, signal: end.signal })
-        response = withSilenceLimit(whole, () => end.abort())
-      } catch (error) {
-        end.abort()
-        throw error
-      } finally {
-        clearTimeout(timer)
-      }
-      return new Response(null, { status: 204 })
-    }
-    await new DefaultChatTransport({ ...this.#options, fetch: send }).reconnectToStream({ chatId })
     if (response.ok) return response
-    const { status } = response
-    throw Object.assign(new Error(`The server has responded with ${status}. ${await response.text()}`), { status })
+    const [{ status }, text] = [response, await response.text()]
+    throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status, text })
   }
+}
 
-  /** Returns each record of a run once, beginning with those of `first`. After a break, it asks for the rest. */
-  async *records(
-    chatId: string,
-    answer: string | undefined,
-    signal: AbortSignal,
-    first?: ReadableStream<UIMessageChunk>,
-  ) {
-    for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
-      let last: UIMessageChunk | undefined
-      try {
-        const rest = () => this.request(chatId, { answer: answer!, from: `${count}` }, { signal })
-        const records = first ? valuesOf(first, signal) : recordsOf(await rest())
-        this.#onError(undefined)
-        for await (last of records) {
-          count++
-          failures = 0
-          yield last
-        }
-        // The first response does not show whether a proxy has ended it early.
-        if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
-      } catch (error) {
-        if (signal.aborted) return
-        if (!answer || isPermanent(error)) throw error
-        this.#onError(error as Error)
-        await pause(failures++, signal)
-      }
+/** Sends a request whose response has no content. */
+export async function change(send: Send, query: Record<string, string>, method: string, body?: object): Promise<void> {
+  await (await send(query, { method, ...(body && { body: JSON.stringify(body) }) })).text()
+}
+
+/** Repeats a request until it reaches the application, but not after the time `end` or after `signal` is aborted. */
+export async function repeat<T>(
+  request: () => Promise<T>,
+  { end, signal, onError }: { end: number; signal?: AbortSignal | undefined; onError: (error: Error | undefined) => void },
+): Promise<T> {
+  for (let failures = 0; ; failures++) {
+    try {
+      const result = await request()
+      if (failures) onError(undefined)
+      return result
+    } catch (error) {
+      if (!isUnreachable(error) || Date.now() >= end || signal?.aborted) throw error
+      onError(error as Error)
+      await pause(failures, signal)
+      signal?.throwIfAborted()
     }
   }
 }
 
-function isPermanent(error: unknown): boolean {
-  const { status = 500, name } = error as { status?: number; name?: string }
-  return (status < 500 && status !== 408 && status !== 429) || !!name?.startsWith("AI_")
+/** Waits before the next attempt. */
+export function pause(failures: number, signal: AbortSignal | undefined): Promise<void> {
+  return sleep(backoffMs(failures + 1) * (1 + Math.random()), signal)
 }
 
-// A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer.
-function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
+/**
+ * Returns each record of a run once, beginning with those of `first`. After a break, it asks for the rest. `onError`
+ * gets the reason of each break, and `undefined` after a success.
+ */
+export async function* recordsOfRun(
+  send: Send,
+  answer: string | undefined,
+  { signal, onError }: { signal: AbortSignal; onError: (error: Error | undefined) => void },
+  first?: AsyncIterable<UIMessageChunk>,
+): AsyncGenerator<UIMessageChunk, void> {
+  for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
+    let last: UIMessageChunk | undefined
+    try {
+      const records = first ?? recordsOf(await send({ answer: answer!, from: `${count}` }, { signal }), signal)
+      onError(undefined)
+      for await (last of records) {
+        count++
+        failures = 0
+        yield last
+      }
+      // The first response does not show whether a proxy has ended it early.
+      if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return
+    } catch (error) {
+      if (signal.aborted) return
+      if (!answer || isPermanent(error)) throw error
+      onError(error as Error)
+      await pause(failures++, signal)
+    }
+  }
+}
+
+/** Returns the records of a response with SSE. The server writes each as one line of data. */
+export async function* recordsOf(response: Response, signal: AbortSignal): AsyncGenerator<UIMessageChunk, void> {
+  const decoder = new TextDecoder()
+  let incomplete = ""
+  for await (const bytes of valuesOf(response.body!, signal)) {
+    const lines = decoder.decode(bytes, { stream: true }).split("\n")
+    lines[0] = incomplete + lines[0]
+    incomplete = lines.pop()!
+    for (const line of lines) {
+      if (line === "data: [DONE]") return
+      if (line.startsWith("data: ")) yield JSON.parse(line.slice("data: ".length)) as UIMessageChunk
+    }
+  }
+  throw new TypeError("The response has ended early.")
+}
+
+/** A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer. */
+export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
   const { body } = response
   // In Chromium, status 204 has a body too, with which no response can be built.
   if (!body || response.status === 204) return (onEnd(), response)
@@ -120,17 +163,13 @@ function withSilenceLimit(response: Response, onEnd: () => void = noop): Respons
   return new Response(readableOf(chunks), response)
 }
 
-// The server writes each record as one line of data.
-async function* recordsOf(response: Response): AsyncGenerator<UIMessageChunk, void> {
-  const decoder = new TextDecoder()
-  let incomplete = ""
-  for await (const bytes of valuesOf(response.body!)) {
-    const lines = (incomplete + decoder.decode(bytes, { stream: true })).split("\n")
-    incomplete = lines.pop()!
-    for (const line of lines) {
-      if (line === "data: [DONE]") return
-      if (line.startsWith("data: ")) yield JSON.parse(line.slice("data: ".length)) as UIMessageChunk
-    }
-  }
-  throw new TypeError("The response has ended early.")
+// Each other status is a decision of the application, such as a limit of its user, and the user must see it.
+function isUnreachable(error: unknown): boolean {
+  const { status, statusCode = status } = (error ?? {}) as { status?: number; statusCode?: number }
+  return statusCode === undefined ? error instanceof TypeError : [408, 502, 503, 504].includes(statusCode)
+}
+
+function isPermanent(error: unknown): boolean {
+  const { status = 500, name } = error as { status?: number; name?: string }
+  return (status < 500 && status !== 408 && status !== 429) || !!name?.startsWith("AI_")
 }

@@ -1,7 +1,6 @@
 // The list of chats in a page. This file needs no framework.
-import { liveSilenceMs } from "../../retries.ts"
-import { childOf, sleep } from "../../streams.ts"
-import { nextView, pause, whileVisible } from "./polling.ts"
+import { change, routeOf, type Send, urlOf } from "./backend.ts"
+import { Poller } from "./polling.ts"
 
 /** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
 export type ChatState = "idle" | "running" | "needs-approval" | "failed"
@@ -46,76 +45,71 @@ export interface ChatListState {
   error: Error | undefined
 }
 
+/** A number in `chats` is the index of an unchanged chat in the response before this one. */
+interface ListResponse {
+  chats: (ListedChat | number)[]
+  before?: string | undefined
+  position: string
+}
+
 /** Follows the chats of a user with one open request. */
 export class ChatList {
-  readonly #options: ChatListOptions
+  readonly #send: Send
+  readonly #poller: Poller<ListResponse>
+  readonly #listeners = new Set<(state: ChatListState) => void>()
   #pages = 1
-  #round = new AbortController()
   #state: ChatListState = { chats: undefined, hasMore: false, error: undefined }
 
   constructor(options: ChatListOptions = {}) {
-    this.#options = options
+    // The function of a released program can rely on an object of the class Headers.
+    const send: typeof fetch = (url, init) => (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
+    this.#send = routeOf(urlOf(options), { ...options, fetch: send })
+    this.#poller = new Poller({
+      // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
+      request: (query, signal) => this.#send({ ...query, limit: `${this.#pages * (options.limit ?? 50)}` }, { signal }),
+      onResponse: (response) => this.#apply(response),
+      onError: (error) => this.#update({ error }),
+      mistake: "The response is no list of chats. Call serveList.",
+    })
   }
 
   /** Calls `onChange` with the list and after each change, until the returned function is called. */
   follow(onChange: (state: ChatListState) => void): () => void {
-    const end = new AbortController()
-    const update = (change: Partial<ChatListState>) => onChange((this.#state = { ...this.#state, ...change }))
-    void whileVisible(end.signal, (round) => this.#poll((this.#round = round).signal, update))
-    return () => end.abort()
+    const listener = (state: ChatListState) => onChange(state)
+    this.#listeners.add(listener)
+    // A later listener needs a first call too.
+    this.#poller.reset()
+    this.#poller.setNeed("visible")
+    return () => {
+      this.#listeners.delete(listener)
+      if (!this.#listeners.size) this.#poller.setNeed("never")
+    }
   }
 
   readonly loadMore = (): void => {
     this.#pages++
-    this.#round.abort()
+    this.#poller.reset()
   }
 
-  readonly rename = async (id: string, title: string): Promise<void> => {
-    await this.#request({ id }, { method: "PATCH", body: JSON.stringify({ title }) })
-  }
+  readonly rename = (id: string, title: string): Promise<void> => change(this.#send, { id }, "PATCH", { title })
+
+  /** Merges values into the metadata of a chat. `null` removes a key. */
+  readonly setMetadata = (id: string, metadata: Record<string, unknown>): Promise<void> =>
+    change(this.#send, { id }, "PATCH", { metadata })
 
   /** Stops the answer of a chat, and deletes the chat. */
-  readonly remove = async (id: string): Promise<void> => {
-    await this.#request({ id }, { method: "DELETE" })
+  readonly remove = (id: string): Promise<void> => change(this.#send, { id }, "DELETE")
+
+  #apply(response: ListResponse | undefined): boolean {
+    const chats = response?.chats.map((chat) => (typeof chat === "number" ? this.#state.chats?.[chat] : chat))
+    if (chats?.includes(undefined)) return false
+    if (response) this.#update({ chats: chats as ListedChat[], hasMore: !!response.before, error: undefined })
+    else if (this.#state.error) this.#update({ error: undefined })
+    return true
   }
 
-  // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
-  async #poll(signal: AbortSignal, update: (change: Partial<ChatListState>) => void): Promise<void> {
-    const limit = `${this.#pages * (this.#options.limit ?? 50)}`
-    for (let after = "", failures = 0; !signal.aborted;) {
-      try {
-        const text = await nextView(after, signal, (after, signal) => this.#request({ after, limit }, { signal }))
-        if (signal.aborted || !text) continue
-        const view = JSON.parse(text) as ChatListPage & { position: string }
-        if (typeof view?.position !== "string") throw new Error("The response is no list of chats. Call serveList.")
-        if (view.position === after) continue
-        after = view.position
-        failures = 0
-        update({ chats: view.chats, hasMore: !!view.before, error: undefined })
-      } catch (error) {
-        if (signal.aborted) return
-        after = "" // A request that waits would not show that the connection is back.
-        update({ error: error as Error })
-        await pause(failures++, signal)
-      }
-    }
-  }
-
-  async #request(query: Record<string, string>, init: RequestInit): Promise<string> {
-    const { api = "/api/chat", credentials, headers: given, fetch: send = fetch } = this.#options
-    const headers = new Headers(typeof given === "function" ? await given() : given)
-    if (init.body) headers.set("Content-Type", "application/json")
-    const url = `${api}${api.includes("?") ? "&" : "?"}${new URLSearchParams(query)}`
-    const end = childOf(init.signal)
-    void sleep(liveSilenceMs, end.signal).then(() => end.abort(new TypeError("The server does not respond.")))
-    try {
-      const response = await send(url, { ...init, headers, credentials, signal: end.signal })
-      const [{ status }, text] = [response, await response.text()]
-      if (!response.ok) throw Object.assign(new Error(`The server has responded with ${status}. ${text}`), { status })
-      if (!init.method && status !== 204 && !text) throw new Error("The response is empty. Call serveList.")
-      return text
-    } finally {
-      end.abort()
-    }
+  #update(values: Partial<ChatListState>): void {
+    this.#state = { ...this.#state, ...values }
+    for (const listener of [...this.#listeners]) listener(this.#state)
   }
 }

@@ -1,224 +1,208 @@
-import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
+// Keeps the stored messages and the running answer of one chat up to date. `SharedChat` and `SharedChatTransport` both
+// show what it has. It gets the function of the AI SDK from its owner, because react.ts must load without that package.
+import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { momentMs } from "../../times.ts"
-import type { Backend } from "./backend.ts"
-import { controlOf } from "./events.ts"
-import type { HistoryPage } from "./history.ts"
-import { resultsOf, withResults } from "./messages.ts"
-import { nextView, pause, whileVisible } from "./polling.ts"
-import type { View } from "./resume.ts"
+import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
+import { type Need, Poller } from "./polling.ts"
+import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./stored.ts"
 
-export interface SharedState<M extends UIMessage = UIMessage> {
-  /** An answer is running, for this page or for another one. */
-  isAnswering: boolean
-  /** The messages of other pages that follow when the running answer has ended. */
-  waiting: M[]
-  /** The answers that have not finished, as in the result of `history`. */
-  outcomes: NonNullable<HistoryPage["outcomes"]>
-  /** The time of each stored message by its ID, as in the result of `history`. */
-  times?: HistoryPage["times"]
-  /** `loadOlder` has more messages. */
-  hasOlder: boolean
-  /** Why the page is not following the chat at the moment. The transport keeps trying. */
-  error: Error | undefined
-}
+export type LoadReader = () => Promise<typeof readUIMessageStream>
 
-export interface FollowOptions<M extends UIMessage = UIMessage> {
-  /** The ID of the chat. */
-  id: string
-  /** The function of `useChat`. */
-  setMessages: (update: (messages: M[]) => M[]) => void
-  onChange?: ((state: SharedState<M>) => void) | undefined
-}
-
-/** A request of this page. */
-export interface OwnRequest {
-  message: UIMessage | undefined
-  /** From its first chunk on, `useChat` builds the answer. */
-  isStreaming: boolean
-}
-
-/** The answer of another page. */
-interface Live {
-  id: string
-  end: AbortController
-  message?: UIMessage
-}
-
-/** Keeps the messages of a page equal to its chat, while no request of the page is changing them. */
-export class Follower<M extends UIMessage> {
+/** An answer whose events the page reads. */
+export interface LiveAnswer {
   readonly id: string
-  /** The IDs of the last messages that the page has shown. */
-  seen: string[] | undefined
-  /** The last answer that the page has got to its end as the response to its own request. */
-  receivedId: string | undefined
-  /** The IDs of the questions whose request has failed. The page keeps them, so that `regenerate` sends them again. */
-  readonly unsentIds = new Set<string>()
-  readonly #options: FollowOptions<M>
-  readonly #backend: Backend<M>
-  readonly #own: ReadonlySet<OwnRequest>
-  #round = new AbortController()
-  #view: View | undefined
-  // The position of the last view that the page has shown.
-  #position = ""
-  #before: string | undefined
-  #outcomes = new Map<string, SharedState["outcomes"][string]>()
-  #times: HistoryPage["times"]
-  #error: Error | undefined
+  readonly end: AbortController
+  /** It resolves after the last event. */
+  ended: Promise<void>
+  message?: UIMessage
+  /** The first error among its events. */
+  error?: Error
+}
 
-  constructor(options: FollowOptions<M>, backend: Backend<M>, own: ReadonlySet<OwnRequest>) {
-    this.id = options.id
-    this.#options = options
-    this.#backend = backend
-    this.#own = own
-  }
+interface Owner {
+  loadReader: LoadReader
+  /** Is called after each change. `isToken`: only the message of a running answer has changed. */
+  onChange: (isToken: boolean) => void
+  /** Gets each event of an answer that the page has asked for. */
+  onOwnEvent?: (event: UIMessageChunk) => void
+}
 
-  /** The ID of the running answer, as far as the page has learnt. */
-  get answerId(): string | undefined {
-    return this.#view?.answerId === this.receivedId ? undefined : this.#view?.answerId
-  }
+export class Follower {
+  /** `undefined` until the first response. */
+  stored: Stored | undefined
+  /** Why the page is not following the chat at the moment. */
+  error: Error | undefined
+  readonly #send: Send
+  readonly #owner: Owner
+  readonly #poller: Poller<PageResponse>
+  // The answer that was running at the last response.
+  #running: LiveAnswer | undefined
+  // The answers to the requests of this page that the stored chat has not shown yet. Those of waiting questions stay long.
+  readonly #requested = new Map<string, LiveAnswer>()
+  #last: LiveAnswer | undefined
 
-  run(signal: AbortSignal): Promise<void> {
-    return whileVisible(signal, (round) => {
-      this.#round = round
-      return [...this.#own].some(({ isStreaming }) => isStreaming) || this.#poll(round.signal)
+  constructor(send: Send, owner: Owner) {
+    this.#send = send
+    this.#owner = owner
+    this.#poller = new Poller({
+      request: (query, signal) => send(query, { signal }),
+      onResponse: (response) => this.#apply(response),
+      onError: this.setError,
+      mistake: "The response is no chat. Pass the request to handle or serve.",
     })
   }
 
-  /** Ends all reads, and begins them again if the page needs them. */
-  restart(): void {
-    this.#round.abort()
-    this.notify()
+  /** The stored messages with the running answer. */
+  get messages(): UIMessage[] {
+    return withMessage(this.stored?.messages ?? [], this.runningMessage)
   }
 
-  isWaiting({ message }: OwnRequest): boolean {
-    return !!this.#view?.waiting?.some(({ id }) => id === message?.id)
+  get runningMessage(): UIMessage | undefined {
+    return this.#running?.message
   }
 
-  setError(error: Error | undefined): void {
-    if (!error && !this.#error) return
-    this.#error = error
-    this.notify()
+  /** The error among the events of the last answer, if the page has read them. */
+  get answerError(): Error | undefined {
+    return this.#last?.error
   }
 
-  notify(): void {
-    const own = new Set([...this.#own].map(({ message }) => message?.id))
-    this.#options.onChange?.({
-      isAnswering: own.size > 0 || !!this.answerId,
-      waiting: (this.#view?.waiting ?? []).filter(({ id }) => !own.has(id)) as M[],
-      outcomes: Object.fromEntries(this.#outcomes),
-      times: this.#times,
-      hasOlder: !!this.#before,
-      error: this.#error,
+  setNeed(need: Need): void {
+    this.#poller.setNeed(need)
+  }
+
+  /** Waits until `stored` is at least as new as this call. */
+  refresh(): Promise<void> {
+    return this.#poller.refresh()
+  }
+
+  readonly setError = (error: Error | undefined): void => {
+    if (!error && !this.error) return
+    this.error = error
+    this.#owner.onChange(false)
+  }
+
+  /** Adds the messages before the first one, and returns them. */
+  async loadOlder(): Promise<UIMessage[]> {
+    const before = this.stored?.before
+    if (!before) return []
+    const response = (await (await this.#send({ before, changes: "1" })).json()) as PageResponse
+    if (this.stored?.before !== before) return []
+    const count = this.stored.messages.length
+    this.stored = withOlder(this.stored, response)
+    return this.stored.messages.slice(0, this.stored.messages.length - count)
+  }
+
+  /** Reads an answer from the response to its question, which has each token before the store does. */
+  receive(id: string, response: Response, continued: UIMessage | undefined): LiveAnswer {
+    const known = this.#running?.id === id ? this.#running : this.#requested.get(id)
+    if (known?.message && !known.end.signal.aborted) {
+      response.body?.cancel().catch(noop)
+      return known
+    }
+    known?.end.abort()
+    const answer = this.#read(id, continued, response)
+    if (this.#poller.signal.aborted) answer.end.abort()
+    return this.#expect(answer)
+  }
+
+  /** Takes note of an answer that its owner has read to the end. */
+  skip(id: string): void {
+    if (this.#running?.id === id) this.#running.end.abort()
+    this.#expect({ id, end: new AbortController(), ended: Promise.resolve() })
+  }
+
+  #expect(answer: LiveAnswer): LiveAnswer {
+    if (this.stored?.answerId === answer.id) this.#setRunning(answer)
+    else this.#requested.set(answer.id, (this.#last = answer))
+    // A response that is newer than the end of an answer shows it as running only if its writer has died.
+    void answer.ended.then(async () => {
+      await sleep(momentMs, this.#poller.signal)
+      if (this.#requested.get(answer.id) === answer) await this.refresh()
+      if (this.#requested.get(answer.id) === answer) this.#requested.delete(answer.id)
+    })
+    return answer
+  }
+
+  #apply(response: PageResponse | undefined): boolean {
+    const stored = response ? withChanges(this.stored ?? nothingStored, response) : this.stored
+    if (!stored) return false
+    const hasChanged = stored !== this.stored || !!this.error
+    ;[this.stored, this.error] = [stored, undefined]
+    const { answerId, messages, outcomes } = stored
+    if (this.#running && (this.#running.id !== answerId || this.#running.end.signal.aborted)) {
+      // Only the events have the text of an error.
+      if (outcomes[messages.at(-1)?.id ?? ""] !== "failed") this.#running.end.abort()
+      this.#running = undefined
+    }
+    if (hasChanged && answerId) this.#adopt(answerId)
+    if (hasChanged) this.#owner.onChange(false)
+    // The owner can have paused the requests, because it reads this answer itself.
+    if (answerId && !this.#running && !this.#poller.signal.aborted) {
+      this.#setRunning(this.#read(answerId, messages.at(-1)?.role === "assistant" ? messages.at(-1) : undefined))
+    }
+    return true
+  }
+
+  #adopt(id: string): void {
+    const answer = this.#requested.get(id)
+    this.#requested.delete(id)
+    if (answer && !answer.end.signal.aborted) this.#setRunning(answer)
+  }
+
+  #setRunning(answer: LiveAnswer): void {
+    this.#running = this.#last = answer
+    // The log changes after the end of an answer, unless the writer has died. A read then derives the end.
+    void answer.ended.then(async () => {
+      await sleep(momentMs, answer.end.signal)
+      if (this.#running === answer) void this.refresh()
     })
   }
 
-  async loadOlder(): Promise<void> {
-    const before = this.#before
-    if (!before) return
-    const page = (await (await this.#backend.request(this.id, { before })).json()) as HistoryPage<M>
-    if (this.#before !== before) return
-    this.#before = page.before
-    this.#addDetails(page)
-    this.#options.setMessages((messages) => [...page.messages, ...messages])
-    this.notify()
-  }
-
-  async #poll(signal: AbortSignal): Promise<void> {
-    let live: Live | undefined
-    // The log does not change while an answer runs, so only a new view leads back to this answer.
-    for (let after = this.#view?.answerId ? "" : this.#position, failures = 0; !signal.aborted;) {
-      try {
-        // After a failure, a request that waits for a change would not show that the connection is back.
-        const view = await nextView(failures ? "" : after, signal, async (after, signal) => {
-          const response = await this.#backend.request(this.id, { after }, { signal })
-          return response.status === 204 ? undefined : ((await response.json()) as View)
-        })
-        if (signal.aborted) return
-        failures = 0
-        this.setError(undefined)
-        if (!view || view.position === after) continue
-        after = view.position
-        this.#view = view
-        if (live?.id !== this.answerId) {
-          live?.end.abort()
-          live = this.answerId === undefined ? undefined : { id: this.answerId, end: childOf(signal) }
-          if (live) void this.#watch(live, view.messages.at(-1))
-        }
-        this.#show(live?.message)
-      } catch (error) {
-        if (signal.aborted) return
+  #read(id: string, continued: UIMessage | undefined, response?: Response): LiveAnswer {
+    const answer: LiveAnswer = { id, end: childOf(this.#poller.signal), ended: Promise.resolve() }
+    const { signal } = answer.end
+    const release = () => void response?.body?.cancel().catch(noop)
+    const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, response && recordsOf(response, signal))
+    answer.ended = this.#build(answer, records, continued, !!response)
+      .catch((error: unknown) => {
+        answer.end.abort() // The next response begins it again.
         this.setError(error as Error)
-        await pause(failures++, signal)
+      })
+      .finally(release)
+    return answer
+  }
+
+  async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined, isOwn: boolean) {
+    const owner = this.#owner
+    const readMessages = await owner.loadReader()
+    let [hasRestarted, failure] = [true, undefined as Error | undefined]
+    // Returns the next event. The AI SDK would swallow an error of the request.
+    async function next(): Promise<UIMessageChunk | undefined> {
+      for (let record; (record = await records.next().catch((error: Error) => void (failure = error)))?.done === false;) {
+        const event = record.value as (UIMessageChunk & { mainstem?: string }) | null
+        hasRestarted ||= event?.mainstem === "attempt"
+        if (hasRestarted) return
+        if (typeof event?.type !== "string" || event.mainstem !== undefined) continue
+        if (event.type === "error") answer.error ??= new Error(event.errorText)
+        if (isOwn) owner.onOwnEvent?.(event)
+        return event
       }
     }
-  }
-
-  // The chunks do not pass through `useChat`, which would run the tools of the page a second time.
-  async #watch(live: Live, last: UIMessage | undefined): Promise<void> {
-    const { signal } = live.end
-    const records = this.#backend.records(this.id, live.id, signal)
-    let hasRestarted = true
     async function* attempt(): AsyncGenerator<UIMessageChunk, void> {
-      for (let next; !(next = await records.next()).done && next.value.type !== "error";) {
-        hasRestarted = controlOf(next.value) === "attempt"
-        if (hasRestarted) return
-        if (controlOf(next.value) === undefined) yield next.value
-      }
+      for (let event; (event = await next()) && event.type !== "error";) yield event
     }
     while (hasRestarted) {
       hasRestarted = false
-      const message: UIMessage =
-        last?.role === "assistant" ? structuredClone(last) : { id: live.id, role: "assistant", parts: [] }
-      for await (live.message of valuesOf(
-        readUIMessageStream({ message, stream: readableOf(attempt), onError: noop }),
-      )) {
-        if (!signal.aborted) this.#show(live.message)
+      answer.error = undefined
+      const message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
+      for await (answer.message of valuesOf(readMessages({ message, stream: readableOf(attempt), onError: noop }))) {
+        if (!answer.end.signal.aborted) owner.onChange(true)
       }
+      if (answer.error) owner.onChange(false)
+      // A run can go on after an error.
+      while (!hasRestarted && (await next()));
     }
-    // A run can go on after an error.
-    while ((await records.next().catch(noop))?.done === false);
-    // The log changes after the end of an answer, unless the writer has died.
-    await sleep(momentMs, signal)
-    if (!signal.aborted) this.restart()
+    if (failure) throw failure
   }
-
-  #show(live: UIMessage | undefined): void {
-    const [view, own] = [this.#view!, [...this.#own]]
-    // A view is older than the page if it lacks a request of the page, or the end of an answer that the page has got.
-    if (own.every((request) => this.isWaiting(request)) && view.answerId === this.answerId) {
-      const stored = [...view.messages.filter(({ id }) => id !== live?.id), ...(live ? [live] : [])]
-      const hasOlderPages = !!this.#position && !!view.before
-      this.#position = view.position
-      this.seen = stored.slice(-2).map(({ id }) => id)
-      this.#addDetails(view)
-      for (const { id } of [...stored, ...(view.waiting ?? [])]) this.unsentIds.delete(id)
-      this.#options.setMessages((shown) => {
-        const older = hasOlderPages
-          ? Math.max(
-              0,
-              shown.findIndex(({ id }) => id === stored[0]?.id),
-            )
-          : 0
-        if (!older) this.#before = view.before
-        const unsent = shown.filter(({ id }) => this.unsentIds.has(id))
-        const newer = [...withUnsentResults(stored, shown), ...unsent, ...own.map(({ message }) => message!)]
-        return [...shown.slice(0, older), ...(newer as M[])]
-      })
-    }
-    this.notify()
-  }
-
-  #addDetails({ messages, outcomes = {}, times }: HistoryPage): void {
-    this.#times = { ...this.#times, ...times }
-    for (const { id } of messages) this.#outcomes.delete(id)
-    for (const [id, outcome] of Object.entries(outcomes)) this.#outcomes.set(id, outcome)
-  }
-}
-
-function withUnsentResults(stored: UIMessage[], shown: UIMessage[]): UIMessage[] {
-  const last = stored.at(-1)
-  const ofPage = shown.find(({ id }) => id === last?.id)
-  const results = last && ofPage ? resultsOf(last, ofPage) : []
-  return results.length ? [...stored.slice(0, -1), withResults(last!, results)] : stored
 }

@@ -2,10 +2,12 @@
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { valuesOf } from "../../streams.ts"
 import { chunksOfEvents, formats } from "./formats.ts"
-import type { Step, ToolResult } from "./log.ts"
+import type { Step } from "./log.ts"
+import { isOpen, type ToolPart, withResults } from "./results.ts"
+
+export { resultsOf, type ToolPart, toolsOf, withResults } from "./results.ts"
 
 type Part = UIMessage["parts"][number]
-export type ToolPart = Extract<Part, { toolCallId: string }>
 
 /** Returns the message of some entries, unless no page has shown one. `onError` gets events that are invalid. */
 export async function build(id: string, steps: Step[], onError: (error: unknown) => void) {
@@ -43,47 +45,6 @@ export async function replay(
   let result = earlier
   for await (result of valuesOf(readUIMessageStream({ message, stream, onError })));
   return result
-}
-
-export function toolsOf(message: UIMessage | undefined): ToolPart[] {
-  return message?.parts.filter((part) => "toolCallId" in part) ?? []
-}
-
-/** Returns the results and approvals that the page has for the open tool calls of the stored message. */
-export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
-  const calls = new Map(toolsOf(ofPage).map((call) => [call.toolCallId, call]))
-  return toolsOf(stored).flatMap((before): ToolResult[] => {
-    const { toolCallId } = before
-    const call = calls.get(toolCallId)
-    if (!call || !isOpen(before.state)) return []
-    const { state } = call
-    const approval = decisionOf(before, call)
-    if (state === "output-available") return [{ toolCallId, state, output: call.output, approval }]
-    if (state === "output-error") return [{ toolCallId, state, errorText: textOrNone(call.errorText) ?? "", approval }]
-    const isDecision = state === "approval-responded" && before.state === "approval-requested"
-    return isDecision && approval ? [{ toolCallId, state, approval }] : []
-  })
-}
-
-// A page can only respond to the approval that the server has requested, and only once.
-function decisionOf(stored: ToolPart, ofPage: ToolPart): ToolResult["approval"] {
-  if (!stored.approval || stored.approval.id !== ofPage.approval?.id) return undefined
-  const { approved, reason } = (stored.approval.approved === undefined ? ofPage : stored).approval ?? {}
-  return typeof approved === "boolean" ? { approved, reason: textOrNone(reason) } : undefined
-}
-
-function textOrNone(value: unknown): string | undefined {
-  return typeof value === "string" ? value : undefined
-}
-
-export function withResults<M extends UIMessage>(message: M, results: ToolResult[]): M {
-  const parts = message.parts.map((part) => {
-    const result = "toolCallId" in part && isOpen(part.state) && results.find((r) => r.toolCallId === part.toolCallId)
-    if (!result) return part
-    const approval = result.approval && { ...part.approval, ...result.approval }
-    return { ...part, ...result, approval } as Part
-  })
-  return { ...message, parts }
 }
 
 /** Ends the tool calls without a result in all messages but the last, which the page can still complete. */
@@ -144,8 +105,4 @@ export function omitEmptySteps<M extends UIMessage>(messages: M[]): M[] {
     if (parts.length === message.parts.length) return [message]
     return parts.some(({ type }) => type !== "step-start") ? [{ ...message, parts }] : []
   })
-}
-
-function isOpen(state: string): boolean {
-  return state === "input-available" || state === "approval-requested" || state === "approval-responded"
 }

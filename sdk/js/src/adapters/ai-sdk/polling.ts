@@ -1,47 +1,143 @@
-// What the requests of a page for a chat and for the list have in common.
+// The requests with which a page follows a chat or the list. Each gets what has changed since the last response.
 import { childOf, sleep } from "../../streams.ts"
-import { backoffMs, beatMs } from "../../times.ts"
+import { beatMs } from "../../times.ts"
+import { pause } from "./backend.ts"
 
-/**
- * Calls `poll` again after each abort of its round, until `signal` is aborted. A browser has few connections to a host,
- * so a hidden tab uses none.
- */
-export async function whileVisible(signal: AbortSignal, poll: (round: AbortController) => unknown): Promise<void> {
-  const page = (globalThis as { document?: Partial<EventTarget> & { hidden?: boolean } }).document
-  while (!signal.aborted) {
-    const round = childOf(signal)
-    const ended = new Promise((resolve) => round.signal.addEventListener("abort", resolve))
-    page?.addEventListener?.("visibilitychange", () => round.abort(), { signal: round.signal })
-    if (!page?.hidden) await poll(round)
-    await ended
+/** A browser has few connections to a host, so a hidden tab uses none unless it has work to finish. */
+export type Need = "never" | "visible" | "always"
+
+interface Positioned {
+  position: string
+  /** The backend knows the parameters `changes` and `wait`. That of version 0.2.0 ignores them. */
+  changes?: boolean
+}
+
+interface Subject<V> {
+  request: (query: Record<string, string>, signal: AbortSignal) => Promise<Response>
+  /** Gets each response, which is `undefined` if nothing has changed. It returns `false` to request the whole. */
+  onResponse: (view: V | undefined) => boolean
+  /** Gets each error after which the requests go on. */
+  onError: (error: Error) => void
+  /** The text of the error for a response that has no position. */
+  mistake: string
+}
+
+export class Poller<V extends Positioned> {
+  readonly #subject: Subject<V>
+  #need: Need = "never"
+  #round = AbortSignal.abort()
+  #endRound: AbortController | undefined
+  // Ends a request that waits for a change.
+  #wait: AbortController | undefined
+  #last: Positioned = { position: "" }
+  // The callers of `refresh`.
+  readonly #callers: (() => void)[] = []
+
+  constructor(subject: Subject<V>) {
+    this.#subject = subject
+  }
+
+  /** It is aborted as soon as the requests pause. */
+  get signal(): AbortSignal {
+    return this.#round
+  }
+
+  /** Begins or ends the requests. */
+  setNeed(need: Need): void {
+    if (need === this.#need) return
+    this.#need = need
+    pageOf()?.[need === "never" ? "removeEventListener" : "addEventListener"]?.("visibilitychange", this.#update)
+    this.#update()
+  }
+
+  /** Waits for the response to a request that begins after this call, and does not wait for a change. */
+  refresh(): Promise<void> {
+    this.#wait?.abort()
+    return new Promise((resolve) => this.#callers.push(resolve))
+  }
+
+  /** Forgets the position, so that the next response is whole. */
+  reset(): void {
+    this.#last = { position: "" }
+    this.#endRound?.abort()
+    this.#update()
+  }
+
+  readonly #update = (): void => {
+    if (this.#need === "never" || (this.#need === "visible" && isHidden())) return this.#endRound?.abort()
+    if (!this.#round.aborted) return
+    this.#endRound = new AbortController()
+    this.#round = this.#endRound.signal
+    void this.#poll(this.#round)
+  }
+
+  async #poll(signal: AbortSignal): Promise<void> {
+    // After a pause or a failure, a request that waits would not show that the page is up to date.
+    for (let isBehind = true, failures = 0; !signal.aborted;) {
+      const callers = this.#callers.length
+      const isUrgent = isBehind || callers > 0
+      try {
+        const response = isUrgent ? await this.#request(signal, false) : await this.#waitForChange(signal)
+        if (!response) continue
+        const view = await this.#viewOf(response)
+        if (signal.aborted) return
+        // The end of an answer whose writer has died can leave the position as it is.
+        const isNews = view && (view.changes || isUrgent || view.position !== this.#last.position)
+        if (view) this.#last = { position: view.position, changes: !!view.changes }
+        ;[isBehind, failures] = [false, 0]
+        if (!this.#subject.onResponse(isNews ? view : undefined)) return this.reset()
+        for (const resolve of this.#callers.splice(0, callers)) resolve()
+      } catch (error) {
+        if (signal.aborted) return
+        isBehind = true
+        this.#subject.onError(error as Error)
+        await pause(failures++, signal)
+      }
+    }
+  }
+
+  // Over HTTP/1.1, all windows share six connections, so only the one with the focus lets its request wait.
+  async #waitForChange(signal: AbortSignal): Promise<Response | undefined> {
+    const wait = (this.#wait = childOf(signal))
+    const interrupt = () => wait.abort()
+    const isShared = usesHttp1()
+    try {
+      if (isShared && !document.hasFocus()) {
+        await sleep(beatMs, wait.signal)
+        return wait.signal.aborted ? undefined : await this.#request(signal, false)
+      }
+      if (isShared) addEventListener("blur", interrupt)
+      const response = await this.#request(wait.signal, true)
+      return response.status === 204 ? response : new Response(await response.text())
+    } catch (error) {
+      if (!wait.signal.aborted) throw error
+    } finally {
+      if (isShared) removeEventListener("blur", interrupt)
+      wait.abort()
+    }
+  }
+
+  #request(signal: AbortSignal, waits: boolean): Promise<Response> {
+    const { position, changes } = this.#last
+    const query = waits ? { after: position } : changes ? { after: position, wait: "0" } : { after: "" }
+    return this.#subject.request({ ...(query as Record<string, string>), changes: "1" }, signal)
+  }
+
+  async #viewOf(response: Response): Promise<V | undefined> {
+    if (response.status === 204 && this.#last.position) return undefined
+    const text = await response.text()
+    const view = /^\s*\{/.test(text) ? (JSON.parse(text) as V) : undefined
+    if (typeof view?.position !== "string") throw new Error(this.#subject.mistake)
+    return view
   }
 }
 
-/**
- * Requests the view that follows the position `after`. The result is `undefined` if the caller should just ask again.
- * Over HTTP/1.1, all windows share six connections, so only the one with the focus lets its request wait.
- */
-export async function nextView<T>(
-  after: string,
-  signal: AbortSignal,
-  request: (after: string, signal: AbortSignal) => Promise<T>,
-): Promise<T | undefined> {
-  if (!after || !usesHttp1()) return request(after, signal)
-  if (!document.hasFocus()) return sleep(beatMs, signal).then(() => request("", signal))
-  const end = childOf(signal)
-  addEventListener("blur", () => end.abort(), { signal: end.signal })
-  try {
-    return await request(after, end.signal)
-  } catch (error) {
-    if (!end.signal.aborted) throw error
-  } finally {
-    end.abort()
-  }
+export function isHidden(): boolean {
+  return !!pageOf()?.hidden
 }
 
-/** Waits before the next attempt. */
-export function pause(failures: number, signal: AbortSignal): Promise<void> {
-  return sleep(backoffMs(failures + 1) * (1 + Math.random()), signal)
+function pageOf() {
+  return (globalThis as { document?: Partial<EventTarget> & { hidden?: boolean } }).document
 }
 
 function usesHttp1(): boolean {

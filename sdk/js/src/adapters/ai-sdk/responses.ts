@@ -4,12 +4,10 @@ import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { silenceMs } from "../../times.ts"
 import { readForUser } from "../shared.ts"
+import { answerHeader } from "./backend.ts"
 import type { ChatsOptions } from "./chat.ts"
 import { joinRun, withOutcome } from "./replay.ts"
 import type { Refusal } from "./turn.ts"
-
-/** The response to a question has the ID of its answer in this header. */
-export const answerHeader = "Mainstem-Answer"
 
 const directType = "application/vnd.mainstem.answer+json"
 

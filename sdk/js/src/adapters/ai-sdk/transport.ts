@@ -1,64 +1,73 @@
-import type { ChatTransport, HttpChatTransportInitOptions, UIMessage, UIMessageChunk } from "ai"
+// Shows a follower in a page with `useChat`. There, `useChat` owns the messages, builds its own answers and runs the
+// tools. The follower writes the messages only while no request of the page is changing them.
+import {
+  type ChatTransport,
+  DefaultChatTransport,
+  type HttpChatTransportInitOptions,
+  readUIMessageStream,
+  type UIMessage,
+  type UIMessageChunk,
+} from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import { noop, readableOf } from "../../streams.ts"
-import { Backend, type Question } from "./backend.ts"
+import { readableOf, valuesOf } from "../../streams.ts"
+import { outageMs } from "../../times.ts"
+import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "./backend.ts"
 import { controlOf } from "./events.ts"
-import { Follower, type FollowOptions, type OwnRequest } from "./follower.ts"
+import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
 
-interface Asking extends OwnRequest {
-  answerId: Promise<string | undefined>
-}
+export type { FollowOptions, SharedState }
+
+type Question<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]>[0]
 
 /** A transport for `useChat` that continues a broken response, and with `follow` shows what other devices do. */
 export class SharedChatTransport<M extends UIMessage = UIMessage> implements ChatTransport<M> {
-  readonly #backend: Backend<M>
-  readonly #own = new Set<Asking>()
-  #follower: Follower<M> | undefined
+  readonly #options: HttpChatTransportInitOptions<M>
+  readonly #own = new Set<OwnRequest>()
+  #mirror: Mirror<M> | undefined
 
   /** The options are those of `DefaultChatTransport`. */
   constructor(options: HttpChatTransportInitOptions<M> = {}) {
-    this.#backend = new Backend(options, (error) => this.#follower?.setError(error))
+    this.#options = options
   }
 
   /** Keeps the messages of the page equal to the chat, until the returned function is called. */
   follow(options: FollowOptions<M>): () => void {
-    const end = new AbortController()
-    this.#follower = new Follower(options, this.#backend, this.#own)
-    void this.#follower.run(end.signal)
-    return () => end.abort()
+    const earlier = this.#mirror
+    const mirror = new Mirror(options, this.#routeOf(options.id), this.#own, () => Promise.resolve(readUIMessageStream))
+    this.#mirror = mirror
+    // The application still shows the state of the other chat.
+    if (earlier && earlier.id !== options.id) mirror.notify()
+    return () => mirror.close()
   }
 
   /** Stops the answer that the page shows, on whichever server it runs. It cannot hit a later one. */
   async stop(): Promise<void> {
-    const follower = this.#follower
-    if (!follower) throw new InvalidRequestError("The transport has no chat. Call follow first.")
-    const own = [...this.#own].filter((own) => own.isStreaming || !follower.isWaiting(own))
-    const ids = new Set([follower.answerId, ...(await Promise.all(own.map(({ answerId }) => answerId)))])
-    for (const answer of ids) if (answer) await this.#backend.request(follower.id, { answer }, { method: "DELETE" })
+    if (!this.#mirror) throw new InvalidRequestError("The transport has no chat. Call follow first.")
+    await this.#mirror.stop()
   }
 
   /** Adds the page of messages before the first one. */
   async loadOlder(): Promise<void> {
-    await this.#follower?.loadOlder()
+    await this.#mirror?.loadOlder()
   }
 
   async sendMessages(question: Question<M>): Promise<ReadableStream<UIMessageChunk>> {
-    const asked = this.#backend.ask(question, this.#follower?.seen)
-    const own = { message: question.messages.at(-1), answerId: asked.then(({ id }) => id, noop), isStreaming: false }
+    const { chatId, abortSignal: signal, trigger, messageId } = question
+    const message = question.messages.at(-1)
+    const isNew = trigger === "submit-message" && !messageId && message?.role === "user"
+    const own: OwnRequest = { chatId, message, isNew, state: "asking" }
+    const { seen } = this.#mirrorOf(own) ?? {}
     this.#own.add(own)
-    this.#follower?.notify()
-    question.abortSignal?.addEventListener("abort", () => this.#end(own))
+    this.#mirrorOf(own)?.onRequest(own)
+    signal?.addEventListener("abort", () => own.state !== "asking" && this.#moveTo(own, "left"))
     try {
-      const { id, chunks } = await asked
-      this.#follower?.unsentIds.clear()
-      this.#see(own.message?.id)
-      return readableOf((signal) =>
-        this.#receive(own, this.#backend.records(question.chatId, id, signal, chunks), signal),
-      )
+      // The log takes an approval only once. A repeated question could get a second answer, so the user decides on it.
+      const end = message?.role === "assistant" && this.#mirrorOf(own) ? Date.now() + outageMs : 0
+      const chunks = await repeat(() => this.#ask(question, own, seen), { end, signal, onError: this.#reporterOf(own) })
+      this.#moveTo(own, signal?.aborted ? "left" : "accepted")
+      return readableOf((signal) => this.#receive(own, chunks, signal))
     } catch (error) {
-      const isNew = question.trigger === "submit-message" && !question.messageId && own.message?.role === "user"
-      if (isNew) this.#follower?.unsentIds.add(own.message!.id)
-      this.#end(own)
+      this.#moveTo(own, "failed")
       throw error
     }
   }
@@ -68,29 +77,63 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     return Promise.resolve(null)
   }
 
-  async *#receive(own: Asking, records: AsyncIterable<UIMessageChunk>, signal: AbortSignal) {
-    signal.addEventListener("abort", () => this.#end(own))
+  #ask(question: Question<M>, own: OwnRequest, seen: string[] | undefined): Promise<ReadableStream<UIMessageChunk>> {
+    const send: typeof fetch = async (url, init) => {
+      // The application can build the body itself, so the field is added last.
+      const text = init!.body as string
+      const body = seen && text.startsWith("{") ? JSON.stringify({ seen, ...(JSON.parse(text) as object) }) : text
+      const response = await (this.#options.fetch ?? fetch)(url, { ...init, body })
+      own.answerId = response.headers.get(answerHeader) ?? undefined
+      return withSilenceLimit(response)
+    }
+    return new DefaultChatTransport({ ...this.#options, fetch: send }).sendMessages(question)
+  }
+
+  async *#receive(own: OwnRequest, chunks: ReadableStream<UIMessageChunk>, signal: AbortSignal) {
+    signal.addEventListener("abort", () => this.#moveTo(own, "left"))
+    const options = { signal, onError: this.#reporterOf(own) }
     try {
-      for await (const record of records) {
+      for await (const record of recordsOfRun(this.#routeOf(own.chatId).send, own.answerId, options, valuesOf(chunks, signal))) {
         if (controlOf(record) !== undefined) continue
-        if (!own.isStreaming) {
-          own.isStreaming = true
-          this.#follower?.restart()
-        }
-        if (record.type === "start") this.#see(record.messageId)
+        if (record.type === "start") own.answerMessageId = record.messageId
+        if (own.state === "accepted" || record.type === "start") this.#moveTo(own, "streaming")
         yield record
       }
-      if (this.#follower && this.#own.has(own)) this.#follower.receivedId = await own.answerId
+      this.#moveTo(own, "received")
     } finally {
-      this.#end(own)
+      this.#moveTo(own, "left")
     }
   }
 
-  #see(id: string | undefined): void {
-    if (id && this.#follower?.seen) this.#follower.seen = [...this.#follower.seen.slice(-2), id]
+  #moveTo(own: OwnRequest, state: OwnRequest["state"]): void {
+    if (!this.#own.has(own)) return
+    own.state = state
+    if (state === "received" || state === "left" || state === "failed") this.#own.delete(own)
+    this.#mirrorOf(own)?.onRequest(own)
   }
 
-  #end(own: Asking): void {
-    if (this.#own.delete(own)) this.#follower?.restart()
+  // A request can outlast the time in which the page shows its chat.
+  #mirrorOf({ chatId }: OwnRequest): Mirror<M> | undefined {
+    return this.#mirror?.id === chatId ? this.#mirror : undefined
+  }
+
+  #reporterOf(own: OwnRequest): (error: Error | undefined) => void {
+    return (error) => this.#mirrorOf(own)?.setError(error)
+  }
+
+  // `DefaultChatTransport` finds the URL, the headers and the credentials of each request in the options.
+  #routeOf(chatId: string): { send: Send; url: string } {
+    const send: Send = async (query, init) => {
+      let response!: Response
+      const capture: typeof fetch = async (url, defaults) => {
+        route.url = url as string
+        response = await (this.#options.fetch ?? fetch)(withQuery(route.url, query), { ...defaults, ...init })
+        return new Response(null, { status: 204 })
+      }
+      await new DefaultChatTransport({ ...this.#options, fetch: capture }).reconnectToStream({ chatId })
+      return response
+    }
+    const route = { send: checked(send), url: "" }
+    return route
   }
 }

@@ -1,0 +1,321 @@
+// The object that owns the state of one chat in a page. It has three parts:
+//
+//   follower.ts      the stored messages and the running answer
+//   outbox.ts        what the user has done and the server has not confirmed
+//   page-tools.ts    the calls that this page runs
+//
+// Each part reports its changes to `#update`, and `state` is derived from all three. `SharedChat` and `useSharedChat`
+// differ only in how they load the AI SDK.
+import type { UIMessage } from "ai"
+import { InvalidRequestError } from "../../errors.ts"
+import { isAsk } from "./actions.ts"
+import { routeOf, type Send, urlOf } from "./backend.ts"
+import { referToFiles, showFiles } from "./file-parts.ts"
+import { Follower, type LoadReader } from "./follower.ts"
+import type { ToolResult } from "./log.ts"
+import { type Action, newId, Outbox } from "./outbox.ts"
+import { asJson, PageTools } from "./page-tools.ts"
+import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./page-types.ts"
+import { isHidden, type Need } from "./polling.ts"
+import { isOpen, type ToolPart, toolsOf } from "./results.ts"
+import { isEqual, merged, nothingStored, type Stored } from "./stored.ts"
+import { downloadFile } from "./uploads.ts"
+
+type Actions<M extends UIMessage> = SharedChatActions<M>
+
+export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActions<M> {
+  readonly #options: SharedChatOptions<M>
+  readonly #send: Send
+  readonly #follower: Follower
+  readonly #outbox: Outbox
+  readonly #tools: PageTools
+  readonly #listeners = new Set<() => void>()
+  readonly #withUrls = new WeakMap<UIMessage, M>()
+  #state: SharedChatState<M> | undefined
+  #isRestored = false
+  // This page has asked for the last answer, so it has the precedence for its calls.
+  #hasAsked = false
+  // The error of a call that has changed nothing, until the next call.
+  #mistake: Error | undefined
+  #throttle: { timer: ReturnType<typeof setTimeout>; isDue: boolean } | undefined
+
+  /** It sends no request before the first subscription or action. */
+  constructor(options: SharedChatOptions<M>, loadReader: LoadReader) {
+    if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
+      throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
+    }
+    this.#options = options
+    this.#send = routeOf(urlOf(options, options.id), options)
+    this.#follower = new Follower(this.#send, {
+      loadReader,
+      onChange: (isToken) => (isToken ? this.#updateToken() : this.#update()),
+      onOwnEvent: (event) => {
+        if ("data" in event && event.type.startsWith("data-")) queueMicrotask(() => options.onData?.(event))
+      },
+    })
+    this.#outbox = new Outbox(options, this.#send, this.#follower, this.#update)
+    this.#tools = new PageTools(this.#send, newId(), {
+      tools: () => options.tools,
+      onResult: (messageId, result) => void this.#outbox.addResult(messageId, result),
+      onChange: this.#update,
+    })
+  }
+
+  /** It is the same object until the next change. */
+  get state(): SharedChatState<M> {
+    return (this.#state ??= this.#derive())
+  }
+
+  /** Follows the chat, and calls `onChange` at once and after each change, until the returned function is called. */
+  readonly subscribe = (onChange: (state: SharedChatState<M>) => void): (() => void) => {
+    const listener = () => onChange(this.state)
+    this.#listeners.add(listener)
+    this.#restore()
+    this.#update()
+    return () => {
+      this.#listeners.delete(listener)
+      this.#update()
+    }
+  }
+
+  readonly send: Actions<M>["send"] = (question, { body } = {}) =>
+    this.#act(() => {
+      const message = this.#messageOf(newId(), question, undefined)
+      return message.parts.length > 0 && this.#outbox.add({ type: "send", messageId: message.id, message }, body)
+    })
+
+  readonly stop: Actions<M>["stop"] = () =>
+    this.#act(() => {
+      this.#tools.stop(this.#shown().at(-1))
+      return this.#outbox.stop()
+    })
+
+  readonly edit: Actions<M>["edit"] = (messageId, question, { body } = {}) =>
+    this.#act(() => {
+      const old = this.#shown().find(({ id, role }) => id === messageId && role === "user")
+      if (!old) throw new InvalidRequestError("The chat has no such question. Pass the ID of a message of the user.")
+      const message = this.#messageOf(messageId, question, old)
+      if (isEqual(message.parts, old.parts)) return this.regenerate(messageId, { body })
+      return message.parts.length > 0 && this.#outbox.add({ type: "edit", messageId, message }, body)
+    })
+
+  readonly regenerate: Actions<M>["regenerate"] = (messageId, { body } = {}) =>
+    this.#act(() => {
+      const shown = this.#shown()
+      // A handler of a button gets an event as its argument.
+      const index = typeof messageId === "string" ? shown.findIndex(({ id }) => id === messageId) : shown.length - 1
+      const message = shown.slice(0, index + 1).filter(({ role }) => role === "user").at(-1)
+      if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a question.")
+      return this.#outbox.add({ type: "regenerate", messageId: shown[index]!.id, message }, body)
+    })
+
+  readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
+    this.#respond(
+      (call) => call.approval?.id === approvalId && call.state === "approval-requested",
+      ({ toolCallId }) => ({ toolCallId, state: "approval-responded", approval: { approved: !!approved, reason } }),
+    )
+
+  readonly addToolOutput: Actions<M>["addToolOutput"] = (result) =>
+    this.#respond(
+      (call) => call.toolCallId === result.toolCallId && isOpen(call.state),
+      ({ toolCallId }) =>
+        result.state === "output-error"
+          ? { toolCallId, state: result.state, errorText: result.errorText }
+          : { toolCallId, state: "output-available", output: asJson(result.output) },
+    )
+
+  readonly showVersion: Actions<M>["showVersion"] = (messageId, index) =>
+    this.#act(() => {
+      const versions = this.#follower.stored?.versions[messageId]
+      const branch = versions?.branches?.[index]
+      if (branch === undefined) throw new InvalidRequestError("The message has no such version. Pass an index below its count.")
+      return this.#outbox.add({ type: "version", messageId, branch })
+    })
+
+  readonly setMetadata: Actions<M>["setMetadata"] = (values, messageId) =>
+    this.#act(() => this.#outbox.add({ type: "metadata", messageId, values: asJson(values) as typeof values }))
+
+  readonly loadOlder: Actions<M>["loadOlder"] = () =>
+    this.#act(() => this.#follower.loadOlder().then(() => true))
+
+  readonly loadFile: Actions<M>["loadFile"] = (url) => downloadFile(url, this.#send)
+
+  // The action takes effect before this function returns.
+  async #act(action: () => boolean | Promise<boolean>): Promise<boolean> {
+    this.#restore()
+    this.#mistake = undefined
+    try {
+      return await action()
+    } catch (error) {
+      this.#mistake = error as Error
+      return false
+    } finally {
+      this.#update()
+    }
+  }
+
+  #respond(isMeant: (call: ToolPart) => boolean, resultOf: (call: ToolPart) => ToolResult): Promise<boolean> {
+    return this.#act(() => {
+      for (const message of this.#shown().reverse()) {
+        const call = toolsOf(message).find(isMeant)
+        if (call) return this.#outbox.addResult(message.id, resultOf(call))
+      }
+      throw new InvalidRequestError("The chat has no such open call. It can have a response from another page.")
+    })
+  }
+
+  // Returns a question, or a new version of the question `old`.
+  #messageOf(id: string, question: NewQuestion, old: UIMessage | undefined): UIMessage {
+    if (!question || typeof question !== "object" || typeof (question.text ?? "") !== "string") {
+      throw new InvalidRequestError("The question is invalid. Pass an object with text, files or both.")
+    }
+    const { text, files, metadata = old?.metadata } = question
+    // A form without a chosen file has one without a name and without bytes.
+    const chosen = Array.from(files ?? []).filter((file) => "url" in file || file.size || (file as File).name)
+    const parts = [
+      ...chosen.map((file) => ("url" in file ? file : this.#outbox.attach(file))),
+      ...(old?.parts.filter(({ type }) => (type === "file" ? !files : type !== "text" || text === undefined)) ?? []),
+      ...(text?.trim() ? [{ type: "text" as const, text }] : []),
+    ]
+    return referToFiles({ id, role: "user", parts, ...(metadata !== undefined && { metadata: asJson(metadata) }) })
+  }
+
+  #restore(): void {
+    if (this.#isRestored) return
+    this.#isRestored = true
+    this.#outbox.restore()
+  }
+
+  #shown(): UIMessage[] {
+    const { stored, messages } = this.#follower
+    return [...this.#outbox.show(stored ? messages : (this.#options.messages ?? []).map(referToFiles))]
+  }
+
+  readonly #update = (): void => {
+    this.#review()
+    this.#state = undefined
+    this.#notify()
+  }
+
+  #updateToken(): void {
+    this.#state = undefined
+    if (this.#throttle) return void (this.#throttle.isDue = true)
+    const { throttle = 0 } = this.#options
+    const end = () => {
+      const isDue = this.#throttle?.isDue
+      this.#throttle = undefined
+      if (isDue) this.#updateToken()
+    }
+    if (throttle > 0) this.#throttle = { timer: setTimeout(end, throttle), isDue: false }
+    this.#notify()
+  }
+
+  // The error of a listener belongs to the application, and must not end a request of the chat.
+  #notify(): void {
+    if (this.#throttle) this.#throttle.isDue = false
+    for (const listener of [...this.#listeners]) {
+      try {
+        if (this.#listeners.has(listener)) listener()
+      } catch (error) {
+        console.error(error)
+      }
+    }
+  }
+
+  #review(): void {
+    const [outbox, stored] = [this.#outbox, this.#follower.stored]
+    if (stored?.answerId) this.#hasAsked = outbox.answerIds.has(stored.answerId)
+    else if (outbox.pending.some(({ saved }) => outbox.answerIds.has(saved.answerId))) this.#hasAsked = true
+    outbox.review()
+    const last = stored?.answerId ? undefined : stored?.messages.at(-1)
+    const blocks = ({ state, saved: { change } }: Action) =>
+      state === "failed" ? change.type === "results" && change.messageId === last?.id : state !== "held" && isAsk(change)
+    const mayRun = this.#listeners.size > 0 && (this.#hasAsked || !isHidden()) && !outbox.actions.some(blocks)
+    this.#tools.review(last, mayRun && last ? outbox.show([last])[0] : undefined, this.#hasAsked)
+    const need = this.#need()
+    if (need === "never") this.#tools.rest()
+    this.#follower.setNeed(need)
+  }
+
+  // An action goes on after its user has left the chat. An own answer goes on in a hidden tab, because it can call a tool.
+  #need(): Need {
+    const { stored, error } = this.#follower
+    const isWatched = this.#listeners.size > 0
+    const isUnderWay = ({ state }: Action) => state !== "held" || !stored || !!stored.answerId
+    if (this.#tools.state === "running" || (this.#outbox.pending.some(isUnderWay) && (isWatched || !error))) return "always"
+    if (!isWatched) return "never"
+    return this.#hasAsked && (stored?.answerId || this.#tools.state === "claiming") ? "always" : "visible"
+  }
+
+  #derive(): SharedChatState<M> {
+    const [follower, outbox] = [this.#follower, this.#outbox]
+    const stored = outbox.pending.reduce(withMetadata, follower.stored ?? nothingStored)
+    const messages = this.#shown()
+    const interruption = outbox.pending.find(({ error }) => error)?.error ?? follower.error ?? this.#tools.error
+    const activity = this.#activity()
+    const failure = this.#mistake ?? outbox.failure?.error ?? (activity ? undefined : this.#answerError(stored, messages))
+    return {
+      messages: messages.map(this.#show),
+      status: activity ?? (failure ? "error" : follower.stored ? "ready" : "loading"),
+      error: failure ?? interruption,
+      isReconnecting: !!interruption,
+      pending: outbox.pending.map(this.#describe),
+      failed: outbox.actions.filter(({ state }) => state === "failed").map((action) => ({
+        ...this.#describe(action),
+        error: action.error!,
+        retry: () => this.#act(() => outbox.retry(action)),
+        discard: () => outbox.discard(action),
+      })),
+      waiting: stored.waiting.filter(({ id }) => !isSteering(follower.runningMessage, id)).map(this.#show),
+      hasOlder: !!stored.before,
+      versions: Object.fromEntries(
+        Object.entries(stored.versions).map(([id, { index, branches }]) => [id, { index, count: branches.length }]),
+      ),
+      outcomes: stored.outcomes,
+      times: stored.times,
+      metadata: stored.metadata,
+      messageMetadata: stored.messageMetadata,
+    }
+  }
+
+  #activity(): "submitted" | "streaming" | undefined {
+    const { stored, runningMessage } = this.#follower
+    const ask = this.#outbox.pending.filter(({ state, saved }) => state !== "held" && isAsk(saved.change)).at(-1)
+    if (ask || stored?.answerId) return (ask ? ask.answer?.message : runningMessage)?.parts.length ? "streaming" : "submitted"
+    return this.#tools.state === "done" ? undefined : "streaming"
+  }
+
+  #answerError({ outcomes }: Stored, messages: UIMessage[]): Error | undefined {
+    const outcome = outcomes[messages.at(-1)?.id ?? ""]
+    if (outcome !== "failed" && outcome !== "lost") return undefined
+    return this.#follower.answerError ?? failedAnswer
+  }
+
+  readonly #describe = ({ saved: { id, change } }: Action): PendingAction<M> => ({
+    id,
+    type: change.type,
+    messageId: change.messageId,
+    message: change.type === "send" || change.type === "edit" ? this.#show(change.message) : undefined,
+  })
+
+  readonly #show = (message: UIMessage): M => {
+    const shown = this.#withUrls.get(message) ?? (showFiles(message, urlOf(this.#options, this.#options.id)) as M)
+    this.#withUrls.set(message, shown)
+    return shown
+  }
+}
+
+const failedAnswer = /* @__PURE__ */ new Error("The answer has failed. Ask again.")
+
+function withMetadata(stored: Stored, { saved: { change } }: Action): Stored {
+  if (change.type !== "metadata") return stored
+  const { messageId, values } = change
+  if (messageId === undefined) return { ...stored, metadata: merged(stored.metadata, values) }
+  const ofMessage = merged(stored.messageMetadata[messageId] ?? {}, values)
+  return { ...stored, messageMetadata: { ...stored.messageMetadata, [messageId]: ofMessage } }
+}
+
+// The log has a question as waiting until the end of the answer that has taken it.
+function isSteering(answer: UIMessage | undefined, id: string): boolean {
+  return !!answer?.parts.some((part) => part.type === "steering-message" && part.id === id)
+}

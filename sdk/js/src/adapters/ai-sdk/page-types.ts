@@ -1,0 +1,138 @@
+// The options, the state and the actions of `SharedChat` and `useSharedChat`.
+
+// eslint-disable-next-line @typescript-eslint/ban-ts-comment
+/** @ts-ignore A program that uses only `useChatList` need not have the package. */
+import type { FileUIPart, UIMessage } from "ai"
+
+/** A `UIMessage` of the AI SDK. */
+export type ChatMessage = UIMessage
+
+/** Runs a tool in the page. Its result, or the message of its error, goes to the model. */
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- The schema of the input is on the server.
+export type PageTool = (input: any, call: { toolCallId: string; abortSignal: AbortSignal }) => unknown
+
+export interface SharedChatOptions<M extends UIMessage = UIMessage> {
+  /** The ID of the chat. */
+  id: string
+  /** The route that calls `handle`. Default: `/api/chat`. */
+  api?: string | undefined
+  /** A function is called for each request. */
+  headers?: HeadersInit | (() => HeadersInit | Promise<HeadersInit>) | undefined
+  credentials?: RequestCredentials | undefined
+  fetch?: typeof fetch | undefined
+  /** Further fields for each request that starts an answer. A function is called for each request. */
+  body?: object | (() => object | Promise<object>) | undefined
+  /** The messages to show until the chat has loaded, for example those of `history` in a page from the server. */
+  messages?: M[] | undefined
+  /** Reports the tokens of an answer at most once in this number of milliseconds. Default: each token at once. */
+  throttle?: number | undefined
+  /** The tools that run in the page, by name. One of the open pages runs each call. */
+  tools?: Record<string, PageTool> | undefined
+  /** Gets each data part of an answer that this page has asked for, also a transient one. */
+  onData?: ((part: { type: `data-${string}`; id?: string; data: unknown }) => void) | undefined
+  /** How long an action is repeated while the server is unreachable. It then fails. Default: 60. */
+  retrySeconds?: number | undefined
+  /** Keeps the unconfirmed actions across a reload. Default: `sessionStorage`; `false`: nothing. */
+  storage?: Pick<Storage, "getItem" | "setItem" | "removeItem"> | false | undefined
+}
+
+export type SharedChatStatus =
+  /** The messages have not yet arrived. */
+  | "loading"
+  /** An answer has been requested, by any page, and has not begun. */
+  | "submitted"
+  /** An answer is arriving, or waits for one of `tools`. */
+  | "streaming"
+  /** The last action or the last answer has failed. All actions are possible. */
+  | "error"
+  | "ready"
+
+/** Something that the user has done, and that the server has not confirmed. */
+export interface PendingAction<M extends UIMessage = UIMessage> {
+  id: string
+  /** `"results"` has the approvals and the results of tools for one answer. */
+  type: "send" | "edit" | "regenerate" | "results" | "stop" | "version" | "metadata"
+  /** The message that the action adds or concerns, if any. */
+  messageId: string | undefined
+  /** The question of `send` or `edit`. */
+  message: M | undefined
+}
+
+/** An action that has been undone. */
+export interface FailedAction<M extends UIMessage = UIMessage> extends PendingAction<M> {
+  error: Error
+  retry: () => Promise<boolean>
+  discard: () => void
+}
+
+export interface SharedChatState<M extends UIMessage = UIMessage> {
+  /** The stored messages with the running answer and the effects of `pending`. An unchanged one keeps its object. */
+  messages: M[]
+  status: SharedChatStatus
+  /** Why the last action or the last answer has failed, or else why the page is reconnecting. */
+  error: Error | undefined
+  /** A request has failed, and the page is repeating it. */
+  isReconnecting: boolean
+  pending: PendingAction<M>[]
+  /** An action stays here until it is repeated or discarded, or until the chat shows that it has arrived after all. */
+  failed: FailedAction<M>[]
+  /** The questions of all pages that follow when the running answer has ended. */
+  waiting: M[]
+  /** `loadOlder` has more messages. */
+  hasOlder: boolean
+  /** The messages that have several versions, by their ID. `index` counts from 0, and the oldest comes first. */
+  versions: Record<string, { index: number; count: number }>
+  /** The answers that have not finished, by the ID of their message, or of their question if they have none. */
+  outcomes: Record<string, "stopped" | "failed" | "lost">
+  /** The time of each stored message by its ID, as in RFC 3339. */
+  times: Record<string, string>
+  /** The metadata of the chat. */
+  metadata: Record<string, unknown>
+  /** The metadata that `setMetadata` has given to messages, by their ID. */
+  messageMetadata: Record<string, Record<string, unknown>>
+}
+
+export interface NewQuestion<M extends UIMessage = UIMessage> {
+  text?: string | undefined
+  /** They are stored once, outside the message. */
+  files?: Iterable<Blob | FileUIPart> | ArrayLike<Blob | FileUIPart> | null | undefined
+  /** The field `metadata` of the message. */
+  metadata?: M["metadata"]
+}
+
+export interface AskOptions {
+  /** Further fields for this request. */
+  body?: object | undefined
+}
+
+export type ToolOutput = { toolCallId: string; tool?: string } & (
+  | { state?: "output-available"; output: unknown }
+  | { state: "output-error"; errorText: string }
+)
+
+/**
+ * An action returns `true` when it is stored, and `false` when it has failed. It does not wait for the answer. It never
+ * rejects, because the state has its error.
+ */
+export interface SharedChatActions<M extends UIMessage = UIMessage> {
+  /** Asks a question. Without text and files, it does nothing. */
+  send: (question: NewQuestion<M>, options?: AskOptions) => Promise<boolean>
+  /** Stops the answer that the page shows or has requested, on whichever server it runs. It cannot hit a later one. */
+  stop: () => Promise<boolean>
+  /** Asks a new version of a question. What `question` omits stays as it is. */
+  edit: (messageId: string, question: NewQuestion<M>, options?: AskOptions) => Promise<boolean>
+  /** Requests a new version of an answer, or of the answer to a question. Default: the last one. */
+  regenerate: (messageId?: string, options?: AskOptions) => Promise<boolean>
+  /** Responds to a request for approval. The answer continues when all of its calls have a response. */
+  approve: (approvalId: string, approved: boolean, reason?: string) => Promise<boolean>
+  /** Supplies the result of a tool that `tools` lacks, such as a question to the user. */
+  addToolOutput: (result: ToolOutput) => Promise<boolean>
+  /** Continues the chat with another version of a message, on all pages. */
+  showVersion: (messageId: string, index: number) => Promise<boolean>
+  /** Merges values into the metadata of the chat or of a message. `null` removes a key. */
+  setMetadata: (values: Record<string, unknown>, messageId?: string) => Promise<boolean>
+  /** Adds the messages before the first one. */
+  loadOlder: () => Promise<boolean>
+  /** Loads a file of a message with the option `headers`, which an element such as `img` cannot send. It can reject. */
+  loadFile: (url: string) => Promise<Blob>
+}
