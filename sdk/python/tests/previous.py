@@ -24,7 +24,7 @@ CONSTANT = re.compile(r"[\w.]+\.[A-Z_]+")
 # The constants of the release that have another place today.
 MOVED = {
     "asgi._replay.KNOWN_RUN_SECONDS": ["_chats.replay.KNOWN_RUN_SECONDS"],
-    "asgi._body.END_SECONDS": ["asgi._body.END_SECONDS", "_chats.serving.LOCAL_RUN_SECONDS"],
+    "asgi._body.END_SECONDS": ["_chats.delivery.END_SECONDS", "_chats.serving.LOCAL_RUN_SECONDS"],
 }
 EXCLUDED = Path("excluded.json")
 

@@ -176,7 +176,7 @@ async def test_a_cut_answer_does_not_look_complete(chats: Chats, client: Mainste
 
 
 async def test_the_response_is_an_asgi_application(chats: Chats, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._jobs.KEEP_ALIVE_SECONDS", 0.01)
+    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.01)
     id = await chats.reserve(name, "q")
     sent: list[Any] = []
 

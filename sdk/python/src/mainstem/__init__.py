@@ -3,10 +3,11 @@
 from ._chat_client import Chats
 from ._chats.history import Branch, History
 from ._chats.listing import ChatEntry, ChatList
+from ._chats.model import ModelRun
 from ._client import Deletion, Mainstem
-from ._jobs import AnswerResponse
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
+from ._responses import AnswerResponse
 from ._tokens import Scope, create_token
 from ._webhooks import Wake, WakeStream
 from ._writer import Writer
@@ -49,6 +50,7 @@ __all__ = [
     "Mainstem",
     "MainstemError",
     "Message",
+    "ModelRun",
     "NotFoundError",
     "Page",
     "Position",

@@ -1,31 +1,53 @@
 """The chats for the code of an application."""
 
-from collections.abc import AsyncGenerator, AsyncIterable, Iterable
+import asyncio
+import inspect
+import weakref
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Sequence
 from contextlib import aclosing
 from dataclasses import replace
+from typing import Any, Literal, overload
 
-from . import _jobs
-from ._chats import history, summary
-from ._chats.chat import Chat, Options
+from . import _frameworks, _jobs
+from ._chats import history, serving, summary
+from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body
+from ._chats.chat import Chat, Options, Overlap, logger
+from ._chats.declared import DeclaredFormat, check_format
 from ._chats.history import Branch, History
 from ._chats.listing import ChatList, Lister
+from ._chats.model import Model, check_model
 from ._chats.placement import ChatRequest, message_of
+from ._chats.run import LocalRuns
+from ._chats.wire import Reply, Request, header, text_reply
 from ._client import Mainstem
 from ._connection import impatiently
-from ._jobs import AnswerResponse, JobOutcome
+from ._jobs import AttemptOutcome, JobOutcome, Reservation
 from ._messages import listed
-from .errors import InvalidRequestError, MainstemError
+from ._responses import AnswerResponse
+from ._tasks import keep
+from .errors import ConflictError, InvalidRequestError
+
+# It gets the name of the chat and the ID of the answer, and sends them to a task that calls `write`.
+SendJob = Callable[[str, str], object]
 
 
 class Chats:
-    """Reads and changes the chats of the middleware and of the JavaScript package, and lets jobs write answers.
+    """Answers questions in routes and jobs, serves the pages of chats, and reads and changes their histories.
 
-    `chat` is always the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`.
+    `chat` is always the whole name of a chat, such as `path("users/{}/chats/{}", user, id)`. The name decides who can
+    read and stop an answer, so build it from the user of the request.
 
     Args:
-        deadline_seconds: The answer of a job ends as incomplete when no attempt has been alive for this time. It must
-            cover the wait in the queue and the pause before a retry.
-        ttl_seconds: For how long the stream of such an answer remains after its last read or write.
+        context: With "page", a model gets the messages of the request, if the page sends them all. A page can then
+            invent a history. Default: they come from the store.
+        context_turns: The largest number of questions, each with its answer, that a model gets from the store.
+        page_tools: The names of all tools that run on the page. A page can supply only their results. Default: the
+            tools that a finished answer could have run, and has left without a result.
+        silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
+        lease_seconds: After this time, the readers of an answer whose server has died get its end.
+        deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
+            wait in the queue and the pause before a retry.
+        ttl_seconds: For how long the stream of an answer remains after its last read or write.
         history_ttl_seconds: The same for a history that this object creates. Default: no limit.
     """
 
@@ -33,6 +55,11 @@ class Chats:
         self,
         mainstem: Mainstem,
         *,
+        context: Literal["page", "store"] = "store",
+        context_turns: int = 50,
+        page_tools: Sequence[str] | None = None,
+        silence_seconds: float = 600,
+        lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
@@ -44,7 +71,68 @@ class Chats:
         if type(ttl_seconds) is not int or ttl_seconds < deadline_seconds:
             raise InvalidRequestError(f"ttl_seconds is {ttl_seconds!r}. Pass an int of at least deadline_seconds.")
         self._mainstem = mainstem
-        self._options = Options(ttl_seconds, deadline_seconds, True, history_ttl_seconds)
+        self._deadline_seconds = deadline_seconds
+        self._options = Options(
+            ttl_seconds,
+            lease_seconds,
+            history=True,
+            history_ttl_seconds=history_ttl_seconds,
+            context=context,
+            context_turns=context_turns,
+            page_tools=page_tools,
+            silence_seconds=silence_seconds,
+        )
+        self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
+        self._runs_of_loops = weakref.WeakKeyDictionary()
+
+    async def answer(
+        self,
+        chat: str,
+        question: object,
+        model: Model | None = None,
+        *,
+        job: SendJob | None = None,
+        format: DeclaredFormat = "text",
+        overlap: Overlap = "replace",
+    ) -> Any:
+        """Stores a question and answers it. Call it after the checks of a route, and return its result.
+
+        The result is a response of FastAPI, Starlette or Django, or else an ASGI application. A bad question, a refusal
+        and a failure of the store become its status. The answer goes on if the page leaves.
+
+        Args:
+            question: The body that a page has posted, as a dict, a pydantic model or bytes. Or a text, or a message.
+            model: A generator function, async or not, that gets a `ModelRun`. It is called only if the question needs
+                an answer of its own.
+            job: In place of `model`: a function such as `task.delay`, which gets `chat` and the ID of the answer. Its
+                task passes them to `write`.
+            format: What the model yields.
+            overlap: The question stops the running answer of the chat, waits for its end, or enters it.
+        """
+        framework = _frameworks.calling_framework()
+        await _frameworks.prepare(framework)
+        call = await self._ask(chat, question, model, job, format, overlap)
+        if isinstance(call, Answering):
+            assert model
+            work = keep(_frameworks.start_model(framework, _with_report(call, call.drive(model))))
+            return _frameworks.response_for(framework, AnswerResponse(await call.reply(), [work, call.run.task]))
+        if isinstance(call, Reservation):
+            assert job
+            # A server can cancel a route whose client has left. The answer must still get its job.
+            await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, chat))))
+            call = await impatiently(call.reply())
+        return _frameworks.response_for(framework, AnswerResponse(call))
+
+    async def serve(self, chat: str, request: object) -> Any:
+        """Responds to each method at `API/ID/stream`: the history, the running answer, the stop and the files.
+
+        `request` is that of FastAPI, Starlette or Django, and the result is their response.
+        """
+        return await self._respond(request, lambda plain: self._serve(chat, plain))
+
+    async def serve_list(self, prefix: str, request: object) -> Any:
+        """Responds to GET, PATCH and DELETE at `API`: the list of the chats in a folder, a rename and a deletion."""
+        return await self._respond(request, lambda plain: self._serve_list(prefix, plain))
 
     async def history(
         self, chat: str, *, before: str | None = None, limit: int = 25, branch: str | None = None
@@ -82,7 +170,7 @@ class Chats:
     async def stop(self, chat: str, answer_id: str | None = None) -> bool:
         """Stops the current answer or the one with this ID, wherever it runs or waits. Returns whether it was open."""
         one = self._chat(chat)
-        was_open = await impatiently(one.stop(answer_id))
+        was_open = await impatiently(self._runs.stop(one, answer_id, serving.LOCAL_RUN_SECONDS))
         if was_open:
             # The stream of the answer expires, and its end must not depend on a reader.
             await impatiently(one.save_end())
@@ -93,7 +181,7 @@ class Chats:
 
         `block_seconds` refuses questions for this chat for a time, so that none that is on its way brings it back.
         """
-        await impatiently(self._chat(chat).delete(erase=erase, block_seconds=block_seconds))
+        await impatiently(self._runs.delete(self._chat(chat), erase=erase, block_seconds=block_seconds))
 
     async def list(self, prefix: str, *, before: str | None = None, limit: int = 50) -> ChatList:
         """Returns a page of the chats in a folder."""
@@ -107,41 +195,136 @@ class Chats:
             async for page in pages:
                 yield page
 
-    async def reserve(self, chat: str, question: object = None) -> str:
+    async def reserve(
+        self,
+        chat: str,
+        question: object = None,
+        *,
+        format: DeclaredFormat | None = None,
+        overlap: Overlap = "replace",
+    ) -> str:
         """Begins an answer for a job, and returns its ID. Clients can read and stop it at once.
 
-        It stops the earlier answer of the chat. With a question, which is a text or a message, the history gets both.
+        The arguments are those of `answer`. Without a question, the history gets nothing. Without `format`, the model
+        of a text or a message can yield any JSON values, and that of a body yields text.
         """
-        request = ChatRequest([] if question is None else [message_of(question)])
-        return await impatiently(_jobs.reserve(self._chat(chat, has_history=question is not None), request))
+        format = format or ("text" if is_body(question) else None)
+        if format:
+            check_format(format)
+        one = self._chat(chat, lease_seconds=self._deadline_seconds, overlap=overlap)
+        asked = Asked(ChatRequest(), {}) if question is None else asked_of(question, format, one)
+        if not asked.body:
+            one.options = replace(one.options, history=question is not None, context="page")
+        reservation = await impatiently(_jobs.reserve(one, asked, format))
+        if reservation.refusal in ("blocked", "unavailable"):
+            raise reservation.error
+        if asked.body and (failure := failure_of_refusal(reservation)):
+            raise ConflictError(failure[1])
+        return reservation.turn.id
 
+    @overload
+    async def write(self, chat: str, answer_id: str, source: Model, *, is_last: bool = False) -> AttemptOutcome: ...
+
+    @overload
     async def write(
         self, chat: str, answer_id: str, source: AsyncIterable[object], *, is_last: bool = False
-    ) -> JobOutcome:
-        """Replaces all earlier attempts with the values of a source. The source does not begin if the answer has ended.
+    ) -> JobOutcome: ...
 
-        The result is "replaced" if another attempt has taken over or has completed the answer, and "expired" after the
-        deadline or a failed last attempt. An exception of the source is raised again. The answer then waits for the
-        next attempt, unless `is_last` is true.
+    async def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False) -> str:
+        """Replaces all earlier attempts of a job with the values of a model, unless the answer has ended.
+
+        `source` is the `model` of `answer`. The result is the outcome of the answer, or "replaced" if another attempt
+        has taken over or has finished it. An exception of the model is raised again. The answer then waits for the next
+        attempt, unless `is_last` is true.
+
+        `source` can also be the values themselves. The result then has the words of version 0.2.0.
         """
-        job = _jobs.Job(self._chat(chat), answer_id, is_last)
-        attempt = await job.begin()
+        job = _jobs.Job(self._chat(chat), answer_id, source, is_last=is_last)
         try:
-            if attempt:
-                async with attempt:
-                    await attempt.flush()
-                    if await attempt.pipe(source) == "complete":
-                        return "complete"
-        except MainstemError as error:
-            if not job.is_over(error):
-                raise
+            if attempt := await job.begin():
+                await attempt.drive(job.model)
         finally:
-            await impatiently(job.record_end())
-        return await job.outcome()
+            await job.end()
+        return await job.result()
 
-    async def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> AnswerResponse:
-        """Returns an answer as server-sent events, after the event in the header `Last-Event-ID`."""
-        return await impatiently(_jobs.response(self._chat(chat), answer_id, last_event_id))
+    @overload
+    async def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> AnswerResponse: ...
 
-    def _chat(self, name: str, *, has_history: bool = True) -> Chat:
-        return Chat(self._mainstem, name, self._options if has_history else replace(self._options, history=False))
+    @overload
+    async def response(self, chat: str, answer_id: str, *, request: object) -> Any: ...
+
+    async def response(
+        self, chat: str, answer_id: str, last_event_id: str | None = None, *, request: object = None
+    ) -> Any:
+        """Returns the answer of a job for `EventSource`, after the event in the header `Last-Event-ID`.
+
+        With `request`, it reads this header itself, and the result is the response of the framework.
+        """
+        if request is not None:
+            return await self._respond(request, lambda plain: self._events(chat, answer_id, plain))
+        return AnswerResponse(await impatiently(_jobs.response(self._chat(chat), answer_id, last_event_id)))
+
+    @property
+    def _runs(self) -> LocalRuns:
+        return self._runs_of_loops.setdefault(asyncio.get_running_loop(), LocalRuns())
+
+    def _chat(self, name: str, **options: Any) -> Chat:
+        return Chat(self._mainstem, name, replace(self._options, **options) if options else self._options)
+
+    # Returns the run of a question, or the response to a bad one.
+    async def _ask(
+        self, name: str, question: object, model: object, job: object, format: DeclaredFormat, overlap: Overlap
+    ) -> Answering | Reservation | Reply:
+        if (model is None) == (job is None):
+            raise InvalidRequestError("answer needs either model or job. Pass one of them.")
+        check_model(model if job is None else job)
+        check_format(format)
+        chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
+        try:
+            asked = asked_of(question, format, chat)
+        except InvalidRequestError as error:
+            return text_reply(400, str(error))
+        if job:
+            return await impatiently(_jobs.reserve(asked.chat_for(chat), asked, format))
+        return Answering(chat, asked, format, self._runs)
+
+    async def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
+        framework = _frameworks.framework_of(request)
+        await _frameworks.prepare(framework)
+        return _frameworks.response_for(framework, AnswerResponse(await route(_frameworks.request_of(request))))
+
+    async def _serve(self, chat: str, request: Request) -> Reply:
+        return await impatiently(serving.serve(self._chat(chat), request, self._runs))
+
+    async def _serve_list(self, prefix: str, request: Request) -> Reply:
+        # Without the slash, a DELETE would reach the folder of another user.
+        if not (isinstance(prefix, str) and prefix.endswith("/")):
+            raise InvalidRequestError('prefix is no folder. End it with a slash, as in "chats/".')
+        return await impatiently(serving.serve_list(self._mainstem, self._options, prefix, request, self._runs))
+
+    async def _events(self, chat: str, answer_id: str, request: Request) -> Reply:
+        return await impatiently(_jobs.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id")))
+
+
+def report_failure(call: Answering) -> None:
+    """Logs the current exception of a model, which no caller can get."""
+    logger.exception("The model of %s has failed.", call.run.turn.chat.name)
+
+
+async def _with_report(call: Answering, work: Coroutine[Any, Any, None]) -> None:
+    try:
+        await work
+    except Exception:
+        report_failure(call)
+
+
+async def _send_job(reservation: Reservation, job: SendJob, chat: str) -> None:
+    if not reservation.needs_job:
+        return
+    try:
+        # The clients of most queues block.
+        if inspect.isawaitable(sending := await asyncio.to_thread(job, chat, reservation.turn.id)):
+            await sending
+    except Exception:
+        await impatiently(reservation.give_up())
+        raise

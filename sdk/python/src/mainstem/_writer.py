@@ -1,7 +1,6 @@
 """The writer of one answer, with its lease."""
 
 import asyncio
-import inspect
 import json
 import math
 import re
@@ -17,6 +16,7 @@ from ._labels import Labels, label_headers
 from ._messages import array_of, checkpoint_headers, encode
 from ._producer import Producer, Stored, rejected
 from ._sharing import Lane, Sharing
+from ._sources import pull
 from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
 from .errors import PermissionError as DeniedError
 
@@ -32,8 +32,6 @@ MESSAGE_BYTES = 256
 _EXPLAIN_SECONDS = 3.0
 # An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
 _WILL_SECONDS = 5.0
-# After an abort, a source that is already being closed has this time until it is cancelled.
-_CLEANUP_SECONDS = 5.0
 
 _CLOSED = {"Stream-Closed": "true"}
 # This close tells a failure from a stop. Older nodes ignore the reason.
@@ -164,7 +162,7 @@ class Writer:
                 raise InvalidRequestError(
                     "The source is no async iterable. Await a coroutine first, or use mainstem.blocking."
                 )
-            await self._copy_until_aborted(source)
+            await self._copy(source)
             await self.close()
         except BaseException as error:
             if self._is_stop(error):
@@ -206,53 +204,23 @@ class Writer:
         if not self._closing:
             await self._beat(has_lease=True)
 
-    async def _copy(self, source: AsyncIterable[object], is_ending: asyncio.Event) -> None:
-        values = aiter(source)
+    async def _copy(self, source: AsyncIterable[object]) -> None:
         size = 0
-        try:
-            self._check_loop()
-            while not self.error:
-                try:
-                    value = await anext(values)
-                except StopAsyncIteration:
-                    return
-                text = self._encode(value)
-                size += len(text) + MESSAGE_BYTES
-                if size > BACKLOG_BYTES_MAX or self._closing:
-                    await self._add([text], {})
-                    size = 0
-                else:
-                    self._producer.put(text)
-        finally:
-            is_ending.set()
-            # The streams of the OpenAI and Anthropic packages end their request only in `close`.
-            for part in (values,) if values is source else (values, source):
-                close = getattr(part, "aclose", None) or getattr(part, "close", None)
-                if close and inspect.isawaitable(closing := close()):
-                    await closing
 
-    # The source runs in one task from its first value to its cleanup, as the cancel scopes of anyio require.
-    async def _copy_until_aborted(self, source: AsyncIterable[object]) -> None:
-        is_ending = asyncio.Event()
-        copying = asyncio.create_task(self._copy(source, is_ending))
-        aborted = asyncio.create_task(self.aborted.wait())
-        copying.add_done_callback(lambda task: task.cancelled() or task.exception())
-        try:
-            await asyncio.wait([copying, aborted], return_when=asyncio.FIRST_COMPLETED)
-            # If the copy has noticed the abort itself, a cancellation would interrupt the cleanup of the source.
-            if is_ending.is_set():
-                await asyncio.wait([copying], timeout=_CLEANUP_SECONDS)
-        finally:
-            copying.cancel()
-            aborted.cancel()
-            await asyncio.wait([copying, aborted])
+        def take(value: object) -> Stored | None:
+            nonlocal size
+            text = encode(value)
+            size += len(text) + MESSAGE_BYTES
+            if size <= BACKLOG_BYTES_MAX and not self._closing:
+                self._producer.put(text)
+                return None
+            size = 0
+            return self._add([text], {})
+
+        self._check_loop()
+        await pull(source, take, self.aborted)
         if self.error:
             raise self.error
-        copying.result()
-
-    def _encode(self, value: object) -> bytes:
-        """Returns the message for a value of a source."""
-        return encode(value)
 
     def _is_stop(self, error: BaseException) -> bool:
         return error is self.error and isinstance(error, ClosedError) and not isinstance(error, LeaseExpiredError)

@@ -11,24 +11,32 @@ import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import closing, suppress
-from http import HTTPStatus
 from ssl import SSLContext
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
-from . import _chat_client, _client, _jobs, _writer
+from . import _chat_client, _client, _frameworks, _jobs, _responses, _writer
+from ._chats import shutdown
+from ._chats.answering import Answering
+from ._chats.chat import Overlap
+from ._chats.declared import DeclaredFormat
 from ._chats.listing import ChatList
+from ._chats.model import Model
+from ._chats.wire import Reply, Request
 from ._connection import impatiently
 from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
 from ._reader import Position
+from ._responses import BlockingResponse as AnswerResponse
+from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
+from .parts import Message
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["AnswerResponse", "Chats", "Mainstem", "Writer"]
+__all__ = ["AnswerResponse", "Chats", "Mainstem", "ModelRun", "Writer"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -253,22 +261,16 @@ class Writer:
             self.close()
 
     def _copy(self, source: Iterable[object]) -> None:
-        values = iter(source)
         size = 0
-        try:
+        with values_of(source) as values:
             for value in () if self.error else values:
-                text = self._writer._encode(value)
+                text = encode(value)
                 size += len(text) + _writer.MESSAGE_BYTES
                 if size > _writer.BACKLOG_BYTES_MAX or self.error or self._writer._closing:
                     result_of(self.write(text))
                     size = 0
                 else:
                     self._thread.defer(functools.partial(self._writer._producer.put, text))
-        finally:
-            # The streams of the OpenAI and Anthropic packages end their request only in `close`.
-            for part in (values,) if values is source else (values, source):
-                if close := getattr(part, "close", None):
-                    close()
 
     def _give_up(self) -> None:
         # No error may replace that of the application.
@@ -299,13 +301,38 @@ def _call_chats(
     return call
 
 
+class ModelRun(Protocol):
+    """The type of `mainstem.ModelRun` for a model that is not async."""
+
+    name: str
+    answer_id: str
+    message_id: str
+    body: dict[str, Any]
+    messages: list[Message]
+    has_older: bool
+
+    @property
+    def is_stopped(self) -> bool: ...
+
+    def wait_for_stop(self, seconds: float | None = None) -> bool: ...
+
+    def load_older(self, limit: int = 50) -> list[Message]: ...
+
+    def steering(self) -> list[Message]: ...
+
+
 class Chats:
-    """Has the arguments and methods of `mainstem.Chats`."""
+    """Has the arguments and methods of `mainstem.Chats`, for the views of Django and Flask and for tasks."""
 
     def __init__(
         self,
         mainstem: Mainstem,
         *,
+        context: Literal["page", "store"] = "store",
+        context_turns: int = 50,
+        page_tools: Sequence[str] | None = None,
+        silence_seconds: float = 600,
+        lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
         history_ttl_seconds: int | None = None,
@@ -315,10 +342,55 @@ class Chats:
         self._mainstem = mainstem
         self._chats = _chat_client.Chats(
             mainstem._client,
+            context=context,
+            context_turns=context_turns,
+            page_tools=page_tools,
+            silence_seconds=silence_seconds,
+            lease_seconds=lease_seconds,
             deadline_seconds=deadline_seconds,
             ttl_seconds=ttl_seconds,
             history_ttl_seconds=history_ttl_seconds,
         )
+        # A server with threads calls no view in its main thread.
+        shutdown.watch()
+
+    def answer(
+        self,
+        chat: str,
+        question: object,
+        model: Model | None = None,
+        *,
+        job: _chat_client.SendJob | None = None,
+        format: DeclaredFormat = "text",
+        overlap: Overlap = "replace",
+    ) -> Any:
+        """Like `mainstem.Chats.answer`. The model gets a thread, and an async one runs in that of the client.
+
+        The result is a response of Django, Flask or Starlette, or else a WSGI application.
+        """
+        framework, thread = _frameworks.calling_framework(), self._mainstem._thread
+        call = thread.run(self._chats._ask(chat, question, model, job, format, overlap))
+        if isinstance(call, Answering):
+            # The thread is no daemon, so a worker that ends normally finishes its answers.
+            drive = functools.partial(self._drive, call, model, thread, framework)
+            threading.Thread(target=drive, name="mainstem-model", daemon=False).start()
+        elif isinstance(call, _jobs.Reservation) and call.needs_job:
+            assert job
+            try:
+                job(chat, call.turn.id)
+            except Exception:
+                thread.run(impatiently(call.give_up()))
+                raise
+        reply = call if isinstance(call, Reply) else thread.run(impatiently(call.reply()))
+        return _frameworks.response_for(framework, self._response_of(reply))
+
+    def serve(self, chat: str, request: object) -> Any:
+        """Responds to each method at `API/ID/stream`. `request` is that of Django, Flask or Starlette."""
+        return self._respond(request, lambda plain: self._chats._serve(chat, plain))
+
+    def serve_list(self, prefix: str, request: object) -> Any:
+        """Responds to GET, PATCH and DELETE at `API`: the list of the chats in a folder, a rename and a deletion."""
+        return self._respond(request, lambda plain: self._chats._serve_list(prefix, plain))
 
     def add_messages(self, chat: str, messages: Iterable[object]) -> None:
         """Adds messages to the end of a chat, or imports a chat. It starts no model, and skips known IDs."""
@@ -333,39 +405,37 @@ class Chats:
         """Returns the result of `list` at first and after each change, without an end."""
         yield from self._mainstem._thread.iterate(self._chats.follow(prefix, before=before, limit=limit))
 
-    def write(self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False) -> _jobs.JobOutcome:
-        """Replaces all earlier attempts with the values of a source, which runs in the calling thread.
+    @overload
+    def write(self, chat: str, answer_id: str, source: Model, *, is_last: bool = False) -> _jobs.AttemptOutcome: ...
 
-        The results are those of `mainstem.Chats.write`. A stop closes the source after its next value.
-        """
-        thread, job = self._mainstem._thread, _jobs.Job(self._chats._chat(chat), answer_id, is_last)
+    @overload
+    def write(
+        self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False
+    ) -> _jobs.JobOutcome: ...
 
-        async def begin() -> Writer | None:
-            attempt = await job.begin()
-            return Writer(self._mainstem, thread, attempt) if attempt else None
-
-        async def record_end() -> None:
-            await impatiently(job.record_end())
-
-        writer = thread.run(begin())
+    def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False) -> str:
+        """Like `mainstem.Chats.write`. The model runs in the calling thread, and an async one in that of the client."""
+        thread, job = self._mainstem._thread, _jobs.Job(self._chats._chat(chat), answer_id, source, is_last=is_last)
         try:
-            if writer:
-                with writer:
-                    writer.flush()
-                    if writer.pipe(source) == "complete":
-                        return "complete"
-        except MainstemError as error:
-            if not job.is_over(error):
-                raise
+            if attempt := thread.run(job.begin()):
+                attempt.drive_blocking(job.model, thread)
         finally:
             with suppress(MainstemError):
-                thread.run(record_end())
-        return thread.run(job.outcome())
+                thread.run(job.end())
+        return thread.run(job.result())
 
-    def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> "AnswerResponse":
-        """Returns an answer as server-sent events, after the event in the header `Last-Event-ID`."""
-        response = self._mainstem._thread.run(self._chats.response(chat, answer_id, last_event_id))
-        return AnswerResponse(self._mainstem, response)
+    @overload
+    def response(self, chat: str, answer_id: str, last_event_id: str | None = None) -> AnswerResponse: ...
+
+    @overload
+    def response(self, chat: str, answer_id: str, *, request: object) -> Any: ...
+
+    def response(self, chat: str, answer_id: str, last_event_id: str | None = None, *, request: object = None) -> Any:
+        """Returns the answer of a job for `EventSource`, like `mainstem.Chats.response`."""
+        if request is not None:
+            return self._respond(request, lambda plain: self._chats._events(chat, answer_id, plain))
+        work = _jobs.response(self._chats._chat(chat), answer_id, last_event_id)
+        return self._response_of(self._mainstem._thread.run(impatiently(work)))
 
     history = _call_chats(_chat_client.Chats.history)
     branches = _call_chats(_chat_client.Chats.branches)
@@ -376,26 +446,24 @@ class Chats:
     list = _call_chats(_chat_client.Chats.list)
     reserve = _call_chats(_chat_client.Chats.reserve)
 
+    def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
+        framework = _frameworks.framework_of(request)
+        _frameworks.release_databases(framework)
+        shutdown.watch()
+        reply = self._mainstem._thread.run(route(_frameworks.request_of(request)))
+        return _frameworks.response_for(framework, self._response_of(reply))
 
-class AnswerResponse:
-    """A WSGI application. For a framework, pass it as the body, with `status` and `headers`."""
+    def _response_of(self, reply: Reply) -> AnswerResponse:
+        return AnswerResponse(self._mainstem, self._mainstem._thread, _responses.AnswerResponse(reply))
 
-    def __init__(self, client: Mainstem, response: _jobs.AnswerResponse) -> None:
-        self.status = response.status
-        self.headers = response.headers
-        self._client = client  # The thread ends with the last reference to the client.
-        self._chunks = client._thread.iterate(response._chunks)
-
-    def __iter__(self) -> Generator[bytes, None, None]:
-        return self._chunks
-
-    def __call__(self, environ: object, start_response: Callable[..., object]) -> "AnswerResponse":
-        start_response(f"{self.status} {HTTPStatus(self.status).phrase}", list(self.headers.items()))
-        return self
-
-    def close(self) -> None:
-        """Ends the read. The server or framework calls it."""
-        self._chunks.close()
+    def _drive(self, call: Answering, model: Any, thread: LoopThread, framework: _frameworks.Framework) -> None:
+        try:
+            call.drive_blocking(model, thread)
+        except Exception:
+            _chat_client.report_failure(call)
+        _frameworks.release_databases(framework)
+        with suppress(MainstemError):
+            thread.run(asyncio.wait([call.run.task]))
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.

@@ -25,7 +25,7 @@ def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
     monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
     # A request whose route has failed then also lasts until the store has its end.
-    monkeypatch.setattr("mainstem.asgi._body.END_SECONDS", 90)
+    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 90)
     monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
 
 

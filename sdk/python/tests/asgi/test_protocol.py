@@ -25,7 +25,7 @@ from mainstem import InvalidRequestError, Mainstem
 from mainstem._chats import recording, replay
 from mainstem._chats.events import EventSplitter
 from mainstem._chats.turn import Turn
-from mainstem.asgi import Resumable, _answer, _body, stoppable
+from mainstem.asgi import Resumable, _answer, stoppable
 
 from cluster import Cluster
 
@@ -316,7 +316,7 @@ async def test_stopped_request_lasts_until_its_work_is_done(
     cluster: Cluster, client: Mainstem, monkeypatch: pytest.MonkeyPatch, last: str
 ) -> None:
     """A server waits only for its requests at a shutdown, and a serverless host freezes the process after them."""
-    monkeypatch.setattr(_body, "END_SECONDS", 0)
+    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 0)
     gates = {"background task": asyncio.Event(), "store": asyncio.Event()}
     events = (f"data: {token}\n\n" async for token in Model(allowed=1).tokens())
     response = StreamingResponse(events, media_type=SSE, background=BackgroundTask(gates["background task"].wait))

@@ -3,6 +3,9 @@
 log, tree, runs            the format: entries, branches, and the streams of runs
 chat                       the streams of one chat, the atomic change of its log, and the stop
 run, recording             the states of a run from its request to its end, and its events
+answering, model           `Chats.answer`, and the call of a model in a route or a job
+delivery, outbox           the events on their way to the client that has asked
+shutdown                   ends the waiting requests when their server shuts down
 question, ag_ui            what the body of a request asks
 interrupts                 the responses to the interrupts of AG-UI
 prompts                    the messages for a model
@@ -23,5 +26,5 @@ Three files show how a stop reaches a run:
 
 chat.py          `Chat.stop` closes the stream of the run
 ../_writer.py    the next append, heartbeat or live read notices this, and `_abort` calls `_on_abort`
-run.py           `Run._on_abort` stops the run, and calls `on_stop`, with which the middleware disconnects the route
+run.py           `Run._on_abort` stops the run, and calls `on_stop`, with which its caller ends the model
 """

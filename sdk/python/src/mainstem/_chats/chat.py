@@ -2,6 +2,7 @@
 
 import asyncio
 import logging
+import math
 import random
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing, suppress
@@ -44,6 +45,9 @@ class Options:
     context_turns: int = 50
     overlap: Overlap = "replace"
     page_tools: Collection[str] | None = None
+    silence_seconds: float = 0
+    # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
+    has_released_answers: bool = False
 
     def __post_init__(self) -> None:
         tools = () if self.page_tools is None else self.page_tools
@@ -53,6 +57,8 @@ class Options:
             value = getattr(self, option)
             if (type(value) is not int or value < 1) and (option, value) != ("history_ttl_seconds", None):
                 raise InvalidRequestError(f"{option} is {value!r}. Pass an int that is at least 1.")
+        if type(self.silence_seconds) not in (int, float) or not 0 <= self.silence_seconds < math.inf:
+            raise InvalidRequestError(f"silence_seconds is {self.silence_seconds!r}. Pass a number, or 0 for no limit.")
         for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
             value = getattr(self, option)
             if value not in values:

@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 
 from .chat import Chat
-from .events import EventId
+from .events import ANSWER_ID, EventId
 
 _WITH_RUN = re.compile(r"(.+)-run-([0-9a-f]{16})")
 
@@ -22,6 +22,12 @@ class Place:
     def run(self) -> str:
         """The run that the ID names. Without one, the ID means the last answer of the chat."""
         return split_id(self.answer_id)[1]
+
+
+def id_in_events(chat: Chat) -> str:
+    """Returns the ID of a chat for the IDs of its events. That is the last segment of its name, if it can be."""
+    segment = chat.name.rpartition("/")[2]
+    return segment if re.fullmatch(ANSWER_ID, segment) else "chat"
 
 
 def split_id(answer_id: str) -> tuple[str, str]:

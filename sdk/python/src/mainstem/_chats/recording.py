@@ -18,12 +18,14 @@ MESSAGE_OVERHEAD = 128
 class Recording:
     """Unlike a `Writer`, it takes messages before its stream exists, and raises no error."""
 
-    def __init__(self, has_history: bool) -> None:
+    def __init__(self, has_history: bool, *, collects: bool = True) -> None:
+        """With `collects`, the messages wait for further ones, because the user gets them in another way."""
         self.writer: Writer | None = None
         self.events = Events() if has_history else None
         """The events for the log. They are whole, also if the stream is not."""
         self.is_given_up = False
         """The stream gets no further events."""
+        self._collects = collects
         self._queue: list[bytes] = []
         self._queue_has_effect = False
         # The memory of the messages since the stream last had all.
@@ -36,7 +38,8 @@ class Recording:
 
     def attach(self, writer: Writer) -> None:
         self.writer = writer
-        writer._collect()
+        if self._collects:
+            writer._collect()
         writer._watch()
         for message in self._queue:
             writer._producer.put(message)
@@ -64,7 +67,7 @@ class Recording:
         else:
             self._queue_has_effect = True
 
-    async def drain(self, seconds: float) -> bool:
+    async def drain(self, seconds: float | None) -> bool:
         """Waits at most this time until the stream has all messages. Returns False if it has taken none."""
         assert self.writer
         backlog = self.writer.backlog
@@ -79,10 +82,10 @@ class Recording:
         if self.writer and not self.writer.error:
             self.writer._close([encode(WILL)], outcome_label("failed"), failed=True)
 
-    def end(self, outcome: Outcome) -> Outcome:
+    def end(self, outcome: Outcome, failure: object = WILL) -> Outcome:
         """Adds the event for an interruption, and returns the outcome. A page ignores what follows an error."""
         if outcome != "finished":
-            self.add(WILL if outcome == "failed" else ABORT)
+            self.add(failure if outcome == "failed" else ABORT)
         return self._stated or outcome
 
     async def close(self, outcome: Outcome | None) -> None:

@@ -58,6 +58,6 @@ async def open_answer(chat: Chat, after: EventId, seconds: float = 0) -> Replay 
 
 
 async def stop_answer(chat: Chat) -> bool:
-    is_stored = await chat.mainstem.info(chat.name)
+    is_stored = chat.options.has_released_answers and await chat.mainstem.info(chat.name)
     last = {"end": "stopped", "at": time.time()}
     return bool(is_stored) and await close_stream(chat.mainstem, chat.name, last, "stopped")

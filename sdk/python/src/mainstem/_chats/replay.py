@@ -154,7 +154,8 @@ class Replay:
 
     def _take(self, record: Any) -> None:
         control = control_of(record)
-        if record in (ABORT, WILL, FAILURE):
+        # Only the package writes the chunk `error` into a run of another format.
+        if record in (ABORT, WILL, FAILURE) or (self.format != "ai-sdk" and type_of(record) == "error"):
             self.end = "stopped" if record == ABORT else "incomplete"
         elif control == "response":
             self._begin(record["format"], record["headers"])

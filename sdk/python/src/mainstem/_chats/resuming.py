@@ -3,8 +3,9 @@
 import asyncio
 import itertools
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
+from typing import Any
 
 from ..errors import MainstemError
 from . import events, released
@@ -74,7 +75,7 @@ async def reconnect(place: Place, request: Json) -> Reply:
     return _reply_with(replay.headers, chunks(), replay)
 
 
-async def records(place: Place, run: str, first: int) -> Reply:
+async def records(place: Place, run: str, first: int, view: Callable[[Any], Any] = lambda record: record) -> Reply:
     """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
     deadline = time.monotonic() + replays.KNOWN_RUN_SECONDS
@@ -93,7 +94,7 @@ async def records(place: Place, run: str, first: int) -> Reply:
                     number += len(batch.messages)
                     if batch.messages:
                         last, is_sent = batch.messages[-1], bool(unseen)
-                    yield b"".join(events.text_of("ai-sdk", record) + b"\n\n" for record in unseen)
+                    yield b"".join(events.text_of("ai-sdk", view(record)) + b"\n\n" for record in unseen)
             # A full store has no room for the last message.
             if type_of(last) not in ("finish", "abort", "error"):
                 outcome = stated_outcome(await mainstem.info(name))

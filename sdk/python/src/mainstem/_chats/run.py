@@ -1,5 +1,6 @@
 """One call of a model, from its request to its end in the log.
 
+    await run.preview()     only for a caller whose checks are still to come: reads the messages, and changes nothing
     await run.enter()       creates the stream of the run while it reads the log, and then appends to the log
     if run.is_active:       the caller sends the headers with the ID, and starts the model
         run.add(event)      for each event
@@ -7,6 +8,8 @@
 
 A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
 with which the caller ends its model.
+
+`Chats.answer` (answering.py), the jobs (../_jobs.py) and `Resumable` (../asgi/_answer.py) are the callers.
 """
 
 import asyncio
@@ -37,12 +40,14 @@ STALL_SECONDS = 3.0
 # A run leaves this time to a stopped one of its process, whose end can have more events than its stream.
 _SETTLE_SECONDS = 1.0
 
+_NO_RESPONSE = "The store does not respond."
+
 
 class State(enum.Enum):
     ENTERING = "entering"
     """The request is on its way into the log. No model runs."""
     WAITING = "waiting"
-    """Another run goes first. The log has the question, if it is checked. An approval waits without an entry."""
+    """Another run goes first. The log has the question, except after `preview`. An approval waits without an entry."""
     RUNNING = "running"
     """The log has the run, and the model runs."""
     UNLOGGED = "unlogged"
@@ -86,11 +91,17 @@ class Run:
         """The first failure of the store."""
         self.has_lost_client = False
         """The client that has asked has left, so no page has more of the answer than its stream."""
+        self.is_accepted = False
+        """The checks of the caller have passed."""
+        self.failure = WILL
+        """The last event of a run that fails."""
+        self.is_silent = False
+        """The run has failed, because its model has sent nothing for `silence_seconds`."""
+        self._heard_at = 0.0
         self._local = local
         self._on_stop = on_stop
         self._recording = Recording(turn.chat.options.history)
         self._steered: set[str] = set()
-        self._is_accepted = False
         self._changed = asyncio.Event()
         self._entering: asyncio.Task[None] | None = None
         self.task = keep(asyncio.create_task(self._live()))
@@ -107,33 +118,55 @@ class Run:
         """The stream gets all events, so a client can continue from there."""
         return self.is_active and not self._recording.is_given_up and bool(self._recording.writer or not self.cause)
 
+    @property
+    def is_full(self) -> bool:
+        """The model has to wait for `room`."""
+        return self._recording.is_full
+
+    async def preview(self) -> None:
+        """Gives the turn the messages that it would get now. It refuses a request that the log would not take."""
+        try:
+            entrance = await asyncio.wait_for(self.turn.preview(), self._patience())
+        except Exception as error:  # The token function of the application can raise anything.
+            self._fail(_NO_RESPONSE if isinstance(error, asyncio.TimeoutError) else error)
+            return self.refuse("unavailable")
+        if entrance == "waiting":
+            self._move(State.WAITING)
+        elif entrance == "repeated":
+            await self.enter()
+        elif entrance != "running":
+            self.refuse(entrance)
+        return None
+
     def announce(self) -> None:
         """Lets reloads and stops find a request that its caller can still withdraw. It changes no message."""
         self._entering = self._entering or keep(asyncio.create_task(self._enter()))
 
-    async def enter(self, *, is_checked: bool = True) -> None:
-        """Returns when the model may start, or when the run is no longer active.
-
-        With `is_checked=False`, a question that would steer stays out of the log. The state is then WAITING, and the
-        caller calls this method again after its checks.
-        """
-        turn = self.turn
-        turn.is_checked |= is_checked
-        if self.is_active and not self._is_accepted:
+    def accept(self) -> None:
+        """States that the checks have passed, and begins to enter the log."""
+        if self.is_active and not self.is_accepted:
             self._accept()
-        self._notify()
-        if not turn.needs_log:
+            self._notify()
+
+    async def placed(self) -> None:
+        """Returns when the model may start, the request waits for another run, or the run is no longer active."""
+        if not self.turn.needs_log:
             await self._until(lambda: self.state is not State.ENTERING or self.cause, UNLOGGED_SECONDS)
             self._move(State.UNLOGGED)
-        elif not await self._until(lambda: self.state is not State.ENTERING, patience_of(turn.chat)):
-            self._fail("The store does not respond.")
+        elif not await self._until(lambda: self.state is not State.ENTERING, self._patience()):
+            self._fail(_NO_RESPONSE)
             self.refuse("unavailable")
             self._cancel_entering()
-        elif turn.is_checked:
-            await self._until(lambda: self.state is not State.WAITING)
+
+    async def enter(self) -> None:
+        """Returns when the model may start, or when the run is no longer active."""
+        self.accept()
+        await self.placed()
+        await self._until(lambda: self.state is not State.WAITING)
 
     def add(self, record: object) -> None:
         if self.is_active:
+            self._heard_at = time.monotonic()
             self._recording.add(record)
 
     async def room(self) -> None:
@@ -151,7 +184,7 @@ class Run:
     def end(self, outcome: Outcome) -> None:
         """Ends the run. An `error` or `abort` among the events of a finished one takes the place of this outcome."""
         if self._move(State.ENDING):
-            self.outcome = self._recording.end(outcome)
+            self.outcome = self._recording.end(outcome, self.failure)
 
     def stop(self) -> bool:
         """Ends the run and its model, and reports whether it was active."""
@@ -183,7 +216,7 @@ class Run:
                 await _connection.impatiently(self.turn.take_back())
             except MainstemError as error:
                 logger.error("The history of %s keeps a refused question. %s", self.turn.chat.name, error)
-        if self._is_accepted:
+        if self.is_accepted:
             self.end("failed")
         self._move(State.ENDING)
 
@@ -209,7 +242,7 @@ class Run:
     def _accept(self) -> None:
         turn, (earlier, later) = self.turn, self._local.around(self)
         if not turn.needs_log and not turn.is_parallel:
-            if any(one._is_accepted and not (one.turn.needs_log or one.turn.is_parallel) for one in later):
+            if any(one.is_accepted and not (one.turn.needs_log or one.turn.is_parallel) for one in later):
                 self._move(State.ENDING)
                 self._on_stop()
                 return
@@ -217,13 +250,13 @@ class Run:
             if turn.request.is_question or not turn.chat.options.history:
                 for other in earlier:
                     other.stop()
-        self._is_accepted = True
+        self.is_accepted = True
         self.announce()
 
     async def _live(self) -> None:
         watching = keep(asyncio.create_task(self._watch()))
         try:
-            await self._until(lambda: not self.is_active)
+            await self._until_end()
             if self._entering:
                 await asyncio.wait([self._entering])
             watching.cancel()
@@ -234,6 +267,27 @@ class Run:
         finally:
             watching.cancel()
             self._move(State.ENDED)
+
+    # The time in which a request waits for another run is no silence of its model.
+    async def _until_end(self) -> None:
+        limit = self.turn.chat.options.silence_seconds
+        await self._until(lambda: self.state not in (State.ENTERING, State.WAITING))
+        self._heard_at = time.monotonic()
+        while self.is_active:
+            rest = self._heard_at + limit - time.monotonic() if limit else None
+            if rest is None or rest > 0:
+                await self._until(lambda: not self.is_active, rest)
+                continue
+            text = f"The model has sent nothing for {limit:g} seconds."
+            logger.error(
+                "The answer %s has failed. %s Raise silence_seconds if it needs more.", self.turn.chat.name, text
+            )
+            self.is_silent, self.failure = True, {"type": "error", "errorText": f"{text} Ask again."}
+            self.end("failed")
+            self._on_stop()
+
+    def _patience(self) -> float | None:
+        return patience_of(self.turn.chat)
 
     async def _enter(self) -> None:
         while True:
@@ -255,10 +309,10 @@ class Run:
         _, log = await both(self._create_stream(), turn.read())
         if not self._recording.writer:
             return await self._yield_to_first() if turn.preceded_by else None
-        if not self._is_accepted:
+        if not self.is_accepted:
             log = await turn.announce(log)
-            await self._until(lambda: self._is_accepted or not self.is_active)
-            if not self._is_accepted:
+            await self._until(lambda: self.is_accepted or not self.is_active)
+            if not self.is_accepted:
                 return None
         if await self._let_earlier_runs_write():
             log = None
@@ -267,12 +321,7 @@ class Run:
         entrance = await turn.enter(log)
         while entrance == "waiting":
             self._move(State.WAITING)
-            if turn.is_checked:
-                await turn.chat.wait_for_change(turn.offset, WATCH_SECONDS)
-            else:
-                await self._until(lambda: turn.is_checked or not self.is_active)
-            # A stopped question that waits in the log keeps its turn, and gets an empty answer.
-            if not self.is_active and not (turn.is_queued and self.outcome == "stopped" and not self.refusal):
+            if not await self._wait_for_turn():
                 return None
             entrance = await turn.enter()
         if entrance == "running":
@@ -283,6 +332,13 @@ class Run:
             return None
         return self.refuse(entrance)
 
+    # Reports whether the request tries the log again.
+    async def _wait_for_turn(self) -> bool:
+        turn = self.turn
+        await turn.chat.wait_for_change(turn.offset, WATCH_SECONDS)
+        # A stopped question that waits in the log keeps its turn, and gets an empty answer.
+        return self.is_active or (turn.is_queued and self.outcome == "stopped" and not self.refusal)
+
     async def _create_stream(self) -> None:
         if self._recording.writer:
             return
@@ -290,6 +346,8 @@ class Run:
             writer._on_abort = lambda: self._on_abort(writer)
             self._recording.attach(writer)
             self._notify()
+            if writer.error:
+                self._on_abort(writer)
         elif not self.turn.preceded_by:
             self.stop()
 
@@ -298,8 +356,8 @@ class Run:
         turn = self.turn
         if turn.preceded_by == "request" and self.outcome == "stopped":
             await turn.chat.stop(turn.id)
-        await self._until(lambda: self._is_accepted or not self.is_active)
-        if not self._is_accepted:
+        await self._until(lambda: self.is_accepted or not self.is_active)
+        if not self.is_accepted:
             return
         entrance = "repeated" if turn.preceded_by == "request" else await turn.enter_stopped()
         if entrance in ("running", "waiting"):
@@ -311,7 +369,7 @@ class Run:
     async def _let_earlier_runs_write(self) -> bool:
         earlier = [] if self.turn.is_parallel else self._local.around(self)[0]
         for other in earlier:
-            if other._entering and other._is_accepted and not (other.turn.needs_log or self.turn.needs_log):
+            if other._entering and other.is_accepted and not (other.turn.needs_log or self.turn.needs_log):
                 await asyncio.wait([other._entering])
             if not other.is_active:
                 await asyncio.wait([other.task], timeout=_SETTLE_SECONDS)
@@ -339,13 +397,10 @@ class Run:
             with suppress(MainstemError):
                 await _connection.impatiently(close_stream(turn.chat.mainstem, writer.name, WILL, "failed"))
         await self._recording.close(outcome)
-        has_failed_early = outcome in (None, "failed") and self.refusal in (None, "unavailable") and not turn.is_logged
-        if writer and turn.request.answer_id and has_failed_early and not turn.is_queued:
-            with suppress(MainstemError):
-                await _connection.impatiently(turn.chat.runs.release(turn.id))
+        await self._free_id()
         if self.refusal in ("deleted", "blocked"):
             await turn.undo()
-        if not (events and outcome and self._is_accepted):
+        if not (events and outcome and self.is_accepted):
             return
         if turn.is_logged and outcome == "stopped" and self.has_lost_client and not self.cause:
             await turn.chat.change(turn.chat.runs.end)
@@ -353,6 +408,14 @@ class Run:
             await turn.end(events, outcome)
         elif not turn.needs_log and self.refusal in (None, "overtaken"):
             await turn.catch_up(events, outcome)
+
+    # A page repeats a request that has failed before its model, with the same ID.
+    async def _free_id(self) -> None:
+        turn = self.turn
+        has_failed = self.outcome in (None, "failed") and self.refusal in (None, "unavailable")
+        if self._recording.writer and turn.request.answer_id and has_failed and not (turn.is_logged or turn.is_queued):
+            with suppress(MainstemError):
+                await _connection.impatiently(turn.chat.runs.release(turn.id))
 
     # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
     async def _watch(self) -> None:
@@ -426,9 +489,9 @@ class LocalRuns:
             await asyncio.wait_for(asyncio.gather(*work, return_exceptions=True), seconds)
         return True
 
-    async def delete(self, chat: Chat) -> None:
+    async def delete(self, chat: Chat, *, erase: bool = False, block_seconds: int | None = None) -> None:
         runs = self.of(chat).copy()
-        await chat.delete(erase=False)
+        await chat.delete(erase=erase, block_seconds=block_seconds)
         # The deletion has not reached a run outside of the log, which would bring the chat back.
         for run in runs:
             if not run.turn.is_logged:
@@ -437,7 +500,7 @@ class LocalRuns:
     async def settle(self, chat: Chat, seconds: float) -> None:
         """Waits at most this time until the log has the last run of this process."""
         for run in self.of(chat)[-1:]:
-            if run._entering and run._is_accepted and run.state is not State.WAITING and not run.cause:
+            if run._entering and run.is_accepted and run.state is not State.WAITING and not run.cause:
                 await asyncio.wait([run._entering], timeout=seconds)
 
     def _remove(self, run: Run) -> None:

@@ -3,20 +3,22 @@
 import asyncio
 import hashlib
 import re
+from collections.abc import Coroutine
 from contextlib import aclosing, suppress
 from dataclasses import asdict
+from typing import Any
 
 from .._client import Mainstem
 from .._messages import encode
 from .._names import path
 from ..errors import InvalidRequestError, MainstemError, NotFoundError
-from . import released, resuming, summary
+from . import released, resuming, shutdown, summary
 from .chat import Chat, Options, logger
-from .events import ANSWER_ID, EventId, is_ag_ui, is_from_sdk
+from .events import EventId, is_ag_ui, is_from_sdk
 from .history import History, read_page
 from .listing import Lister
 from .log import DamagedError, Json, present
-from .place import Place, has_event
+from .place import Place, has_event, id_in_events
 from .run import LocalRuns
 from .runs import is_blocked, lacks_room
 from .wire import Headers, Reply, Request, header, json_reply, text_reply
@@ -37,11 +39,8 @@ async def serve(
 
     `answer_id` is the ID in the path, which can name a run. Default: the last segment of the name of the chat.
     """
-    if not answer_id:
-        segment = chat.name.rpartition("/")[2]
-        answer_id = segment if re.fullmatch(ANSWER_ID, segment) else "chat"
     try:
-        return await _serve(Place(chat, answer_id), request, runs, replay_ended)
+        return await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
     except MainstemError as error:
         return reply_to_failure(error, request)
 
@@ -50,7 +49,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
     """Responds to a request at `API` that is no question. A failure of the store becomes a status."""
     try:
         if request.method == "GET":
-            return await _list(mainstem, options, folder, request)
+            return await _poll(_list(mainstem, options, folder, request), request)
         if request.method not in ("PATCH", "DELETE"):
             return _wrong_method("GET, PATCH, DELETE")
         if "id" not in request.query:
@@ -113,7 +112,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if not last:
         await runs.settle(chat, LOCAL_RUN_SECONDS)
     if asks_for_page(chat, request):
-        return await _page(chat, request)
+        return await _poll(_page(chat, request), request)
     if request.method == "POST":
         body = await request.json(_BODY_BYTES_MAX)
         if not is_ag_ui(body):
@@ -124,6 +123,11 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     return await resuming.records(place, query["answer"], int(query.get("from", "0")))
+
+
+# The page asks again, and so reaches another server.
+async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
+    return await (shutdown.until_shutdown(work) if request.query.get("after") else work) or Reply(204)
 
 
 async def _page(chat: Chat, request: Request) -> Reply:

@@ -15,7 +15,7 @@ from .chat import Chat, announced_runs
 from .context import Context, opening_of
 from .formats import chunks_of_events, type_of
 from .history import add_messages, page_of
-from .log import Json, Log, present
+from .log import Json, Log, expecting_format, present
 from .messages import settle_earlier_tools
 from .placement import RECENT_MESSAGES, ChatRequest, find_run, place
 from .prompts import prompt_of
@@ -74,8 +74,11 @@ class Turn:
         # A page of useChat that has loaded an answer from a database would show it a second time.
         self._replays = not (is_parallel and format == "ai-sdk")
         self._overlap = chat.options.overlap if request.is_question else "replace"
-        self.is_checked = self._overlap != "steer"
-        """The question may wait in the log. One that steers reaches the model from there, so its route checks first."""
+        self.follows_run = False
+        """A preview has found a run that the question has to wait for, so its page lacks the end of that answer."""
+        # The log of a preview, for the first attempt to enter it.
+        self._previewed: Log | None = None
+        self._previewed_context: list[Json] | None = None
         self._step = _Step.NOTHING
         # The log as this turn has last seen or written it.
         self._log: Log | None = None
@@ -105,6 +108,19 @@ class Turn:
         return options.history and (is_ordered or bool(self.request.answer_id))
 
     @property
+    def can_preview(self) -> bool:
+        """A route can get its messages before the log has the request.
+
+        An approval must be used up before its tool can run, and a question that waits needs the whole earlier answer.
+        """
+        return self._overlap != "wait" and not self.request.has_approval
+
+    @property
+    def message_id(self) -> str:
+        """The ID of the message that the run writes or continues, unless its model chooses one."""
+        return self.request.continues or self.id
+
+    @property
     def has_older(self) -> bool:
         """The history has messages before those of `prompt`."""
         return bool(self._window and self._window.has_older)
@@ -112,7 +128,9 @@ class Turn:
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model."""
-        return prompt_of(self.context or settle_earlier_tools(self.request.messages))
+        # A route can read them while its run enters the log.
+        context = self.context if self.is_logged else self._previewed_context or self.context
+        return prompt_of(context or settle_earlier_tools(self.request.messages))
 
     async def load_older(self, limit: int = 50) -> None:
         """Adds this number of older questions with their answers to `prompt`."""
@@ -141,9 +159,43 @@ class Turn:
 
     async def read(self) -> Log:
         """Returns the log for `announce` or `enter`, and looks for an answer of version 0.1.0 at the same time."""
+        if log := self._previewed:
+            self._previewed = None
+            return log
+        if not self.chat.options.has_released_answers:
+            return await self.chat.tail()
         log, released = await both(self.chat.tail(), self.chat.mainstem.info(self.chat.name))
         self._replaces_released = bool(released)
         return log
+
+    async def preview(self) -> Entrance:
+        """Returns what `enter` would return now, and finds the messages for the model. It changes nothing."""
+        chat, request = self.chat, self.request
+        if request.answer_id:
+            log, stream = await both(self.read(), chat.mainstem.info(chat.runs.name_of(self.id)))
+        else:
+            log, stream = await self.read(), None
+        roll_back = log.mark()
+        with expecting_format(chat.log_name):
+            if stream or (request.answer_id and await find_run(log, request, self.id) is not None):
+                return "repeated"
+            is_free = await chat.runs.end(log, assumes_stop=True) and not any("asks" in one for one in log.waiting)
+            self.follows_run = self._overlap != "replace" and not is_free
+            if request.is_question:
+                await take_waiting(log)
+            placement = await place(log, request, chat.options)
+            if placement != "placed":
+                return placement
+            await (self._relate_page(log) if chat.options.trusts_page else self._read_context(log))
+        roll_back()
+        self._previewed, self._previewed_context = log, self.context
+        return "waiting" if self.follows_run else "running"
+
+    def take_over(self, id: str) -> None:
+        """Continues the turn of another process, with which the log has the run or the waiting question."""
+        self.id = id
+        if self._overlap != "replace":
+            self._step = _Step.QUEUED
 
     async def announce(self, log: Log) -> Log | None:
         """Lets readers and stops find a run whose request can still be withdrawn. Returns the log for `enter`."""
@@ -176,10 +228,14 @@ class Turn:
             if log.run.get("id") == self.id:
                 return "running"
             self.context = self._window = None
-            if self._step is _Step.ANNOUNCED and self.id not in announced_runs(log):
+            is_announced = self.id in announced_runs(log)
+            if self._step is _Step.ANNOUNCED and self._overlap == "replace" and not is_announced:
                 return "running" if self.is_parallel else "overtaken"
             if chat.options.history:
                 entrance = await self._add_messages(log)
+                # A reload and a stop must find the running answer.
+                if entrance == "waiting" and is_announced:
+                    _set_announced(log, [id for id in announced_runs(log) if id != self.id])
                 if entrance != "running":
                     return entrance
             elif self.is_parallel:
@@ -196,7 +252,7 @@ class Turn:
         entrance = await self._change(edit, log)
         if entrance == "running":
             self._step = _Step.LOGGED
-        elif entrance == "waiting" and self.is_checked and self._overlap != "replace":
+        elif entrance == "waiting" and self._overlap != "replace":
             self._step = _Step.QUEUED
         return entrance
 
@@ -246,7 +302,10 @@ class Turn:
         await chat.mainstem.delete(chat.runs.name_of(self.id))
 
     async def take_back(self) -> None:
-        """Removes a request that the route has refused from the history, so that no later model gets it."""
+        """Removes a request that the route has refused from the history, so that no later model gets it.
+
+        An approval becomes open again.
+        """
 
         async def edit(log: Log) -> None:
             if log.run.get("id") == self.id:
@@ -254,9 +313,7 @@ class Turn:
                 title = (self._before if "message" in log.state.get("title", {}) else log.state).get("title")
                 log.state.update(self._before, title=title, run=present({**log.run, "entry": None}))
 
-        # A route can fail after it has run a tool, so an approval remains used.
-        if self._has_created_log or not self.request.has_approval:
-            await self._change(edit)
+        await self._change(edit)
         # A visitor whom the route does not know must not fill the store.
         if self._has_created_log:
             log = await self.chat.state()
@@ -340,11 +397,6 @@ class Turn:
         message = self.request.messages[-1]
         is_idle = await self.chat.runs.end(log)
         is_free = is_idle and not any("asks" in one for one in log.waiting)
-        if not is_free and not self.is_checked:
-            if self.chat.options.context == "store":
-                await self._read_context(log)
-                self.context = settle_earlier_tools([*(self.context or ()), message])
-            return "waiting"
         if all(one["id"] != message["id"] for one in log.waiting):
             # The run has taken the question as a part of its answer, or a later request has taken it along.
             if self.is_queued:
@@ -395,7 +447,7 @@ class Turn:
                 self.context = settle_earlier_tools([*self.request.messages[:-1], stored])
 
     async def _add_start(self, log: Log) -> None:
-        if self.chat.options.context == "store" and not self.context:
+        if (self.chat.options.context == "store" or self.follows_run) and not self.context:
             await self._read_context(log)
         run: Json = {"id": self.id, "replays": None if self._replays else False}
         if self.chat.options.history:

@@ -1,7 +1,7 @@
 """Requests and responses without a framework."""
 
 import json
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, MutableMapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
@@ -9,6 +9,11 @@ from typing import Any
 from .._messages import encode
 
 Headers = list[tuple[bytes, bytes]]
+# The types of ASGI.
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
 
 NO_STORE = (b"cache-control", b"no-store")
 

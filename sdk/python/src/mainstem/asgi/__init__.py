@@ -3,7 +3,8 @@
 _middleware, _owner             route the requests, and find their user and chat
 _question                       finds the chat and the messages in a body
 _answer, _handler, _request     call the application as the model of a run
-_body, _outbox                  pass the events to the client that has asked and to the run
+_body                           finds the events in its response
+_waiting                        keeps the connection of a waiting question alive
 _readers                        notices that nobody reads a run
 _http                           the messages of ASGI
 

@@ -1,8 +1,9 @@
 """Calls the application as the model of a run.
 
 The route can refuse a question, so the run enters the log when the response begins: that `send` returns once the log
-has the run and the headers have left. A slow route is announced before that. If the options need the log, the run
-enters it before the route is called. A response that is no answer passes unchanged.
+has the run and the headers have left. A slow route is announced before that. If the route needs messages from the log,
+it gets them from a preview. Only an approval and a question with `overlap="wait"` enter the log before the route is
+called, and a refusal takes them back. A response that is no answer passes unchanged.
 
 The handler gets no disconnect when the client leaves, and gets one when a client stops the answer. So the framework
 ends a stopped handler in its own way, with its cleanups and background tasks.
@@ -17,25 +18,24 @@ from contextlib import suppress
 from typing import Any, Literal
 
 from .. import _connection
-from .._chats import ag_ui, events
+from .._chats import delivery, events
+from .._chats.answering import interruption_of, reply_to_refusal
 from .._chats.events import EventId, Interruption
 from .._chats.log import Json
 from .._chats.place import Place, id_of_run
 from .._chats.question import Question
-from .._chats.resuming import records
 from .._chats.run import LocalRuns, Run, State, patience_of
-from .._chats.serving import failure_of
 from .._chats.turn import Turn
 from .._chats.wire import BrokenResponseError, Headers, KeepAlive, header
-from .._messages import encode
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
-from . import _body, _readers
+from . import _readers
 from ._body import Body
 from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import with_body
 from ._request import Request
+from ._waiting import Waiting
 
 # Most handlers begin or refuse their response within this time. They need no announcement.
 QUESTION_SECONDS = 0.05
@@ -124,6 +124,7 @@ class Answer:
         self._is_named = has_header or is_by_body
         self.run = Run(self.turn, local, self._on_stop)
         self._body: Body | None = None
+        self._timer: asyncio.TimerHandle | None = None
         self._starting: asyncio.Task[None] | None = None
         self._sending: asyncio.Task[None] | None = None
         # The task of the application that has begun the response.
@@ -160,19 +161,19 @@ class Answer:
         if not self.run.is_active:
             return []
         for message in messages:
-            body.steer(message)
+            body.add_event({"type": "steering-message", "id": message["id"], "parts": message["parts"]})
         return messages
 
     async def serve(self, app: App, receive: Receive, send: Send, handled: set["Answer"]) -> None:
         """`handled` has this answer until its handler has ended, which can be after this call."""
-        self._send_to_server = send
+        self._waiting = Waiting(self.run, send, self._headers)
+        self._send_to_server = self._waiting.send
         self._request = Request(self._scope, receive)
         route = functools.partial(self._call_after_log if self.turn.needs_log else self._call, app)
         self._handler = Handler(route, self._scope, self._receive, self._intercept, RunningAnswer(self))
         self._handler.task.add_done_callback(lambda _: self._on_handled())
         handled.add(self)
         self._handler.task.add_done_callback(lambda _: handled.discard(self))
-        self._timer = asyncio.get_running_loop().call_later(QUESTION_SECONDS, self._announce)
         self._watching = keep(asyncio.create_task(self._stop_if_unread())) if self._place.unread_seconds else None
         try:
             await asyncio.wait([self._handler.task])
@@ -188,6 +189,7 @@ class Answer:
             raise
         finally:
             self._send_to_server = None
+            self._waiting.close()
             for task in filter(None, [self._starting, self._sending]):
                 task.cancel()
             self._handler.share_context()
@@ -210,55 +212,40 @@ class Answer:
             # The handler takes the client for gone, and has not responded.
             await reply(self._send, 204, headers=self._headers)
         # A server waits only for its requests at a shutdown, and a serverless host freezes the process after them.
-        await asyncio.wait([self.run.task], timeout=_body.END_SECONDS if has_failed else patience_of(self.turn.chat))
+        await asyncio.wait([self.run.task], timeout=delivery.END_SECONDS if has_failed else patience_of(self.turn.chat))
         if has_failed:
             handling.result()
 
     async def _respond_for_route(self) -> None:
-        if self.run.refusal == "repeated":
-            return await self._respond_with_first()
-        if self.run.refusal == "stale" and self.turn.request.resume:
-            text = events.text_of("ag-ui", ag_ui.REFUSED_RESUME).decode() + "\n\n"
-            return await reply(self._send, 200, text, content_type=b"text/event-stream")
-        if self.run.refusal == "stale":
-            return await reply(self._send, 409, events.STALE_TEXT)
-        if self.run.refusal == "unpermitted":
-            return await reply(self._send, 409, events.UNPERMITTED_TEXT)
-        if self.run.refusal in ("blocked", "unavailable"):
-            return await reply(self._send, *failure_of(self.run.cause))
+        if refusal := await reply_to_refusal(self.run):
+            if self.run.refusal == "repeated":
+                refusal.headers += [one for one in self._headers if one not in refusal.headers]
+            return await send_reply(self._send, refusal)
         # The question is stopped, or another answer has taken it.
         if self.turn.format == "ai-sdk":
             content_type, *others = events.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
 
-    # The request is a repetition, so it reads the run of the first one from its beginning.
-    async def _respond_with_first(self) -> None:
-        try:
-            response = await _connection.impatiently(records(self._place, self.turn.id, 0))
-        except MainstemError as error:
-            return await reply(self._send, *failure_of(error))
-        response.headers += self._headers
-        return await send_reply(self._send, response)
-
     def _on_handled(self) -> None:
         self._end("incomplete")
-        self._timer.cancel()
+        self._cancel_timer()
         self._request.close()
         if self._watching:
             self._watching.cancel()
 
     # The log decides whether and when the route runs, and can give it the messages for its model.
     async def _call_after_log(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
-        await self.run.enter(is_checked=False)
+        await (self.run.preview() if self.turn.can_preview else self.run.enter())
         if not self.run.is_active:
             self._response = _Response.DROPPED
             return
         await self._call(app, scope, receive, send)
 
     async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
-        if fields := self._question.with_messages(self.turn):
-            receive = with_body(scope, receive, encode(fields))
+        self._timer = asyncio.get_running_loop().call_later(QUESTION_SECONDS, self._announce)
+        if self.turn.chat.options.history:
+            receive = with_body(scope, receive, lambda: self._question.with_messages(self.turn))
         await app(scope, receive, send)
 
     async def _receive(self) -> Message:
@@ -277,7 +264,7 @@ class Answer:
 
     async def _intercept(self, message: Message) -> None:
         if message["type"] == "http.response.start" and self._response is _Response.AWAITED:
-            self._timer.cancel()
+            self._cancel_timer()
             self._handler.share_scope()
             if _is_streaming(message):
                 return await self._begin(message)
@@ -290,8 +277,13 @@ class Answer:
             return await self._on_body(self._body, bytes(message.get("body", b"")), message.get("more_body", False))
         return await self._send(message)
 
+    def _cancel_timer(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+
+    # A question that waits must not hide the running answer.
     def _announce(self) -> None:
-        if self._is_named and self.run.is_active:
+        if self._is_named and self.run.state is State.ENTERING:
             self.run.announce()
 
     # The earlier answer of the chat remains until the response begins, because the handler can still refuse.
@@ -307,12 +299,11 @@ class Answer:
     async def _enter_and_respond(self, start: Message) -> None:
         headers, turn = list(start.get("headers", ())), self.turn
         async with self._sending_lock:
-            if turn.needs_log:
-                await self.pass_check()
-            else:
+            self._waiting.headers_of_route = headers
+            if not turn.is_logged:
                 format = events.format_of(headers)
                 turn.format = "ag-ui" if (format, turn.format) == ("sse", "ag-ui") else format
-                await self.run.enter()
+            await (self.pass_check() if turn.needs_log else self.run.enter())
             if self._response is _Response.AWAITED:
                 await self._stream(start, headers)
 
@@ -359,11 +350,11 @@ class Answer:
 
     # The handler gets its disconnect, and the client the event for a stop.
     def _on_stop(self) -> None:
-        self._release("stale" if self.run.refusal == "stale" else "stopped")
+        self._release(interruption_of(self.run))
         if self.run.refusal == "blocked" and self._response is _Response.AWAITED:
             self._response = _Response.DROPPED
         # A reload must not get the earlier answer of the chat.
-        if self._is_named and self.run.outcome:
+        if self._is_named and self.run.outcome and not (self.run.refusal or self.turn.follows_run):
             self.run.announce()
 
     def _end(self, interruption: Literal["incomplete"] | None) -> None:

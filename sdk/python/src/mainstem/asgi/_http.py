@@ -2,16 +2,15 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, MutableMapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from contextlib import aclosing, suppress
-from typing import Any
 
 from .._chats.wire import BrokenResponseError, KeepAlive, Reply, text_reply
+from .._chats.wire import Message as Message
+from .._chats.wire import Receive as Receive
+from .._chats.wire import Scope as Scope
+from .._chats.wire import Send as Send
 
-Scope = MutableMapping[str, Any]
-Message = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 # Proxies end a response that is silent for 30 or 60 s.
@@ -80,21 +79,3 @@ async def send_body(
         finally:
             keeping_alive.cancel()
         await send({"type": "http.response.body", "body": b"", "more_body": False})
-
-
-async def until_disconnect(work: Awaitable[None], receive: Receive) -> None:
-    """Runs `work`, and cancels it when the client leaves."""
-
-    async def listen() -> None:
-        while (await receive())["type"] != "http.disconnect":
-            pass
-
-    working, listening = tasks = asyncio.ensure_future(work), asyncio.create_task(listen())
-    try:
-        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        working.cancel()
-        listening.cancel()
-        await asyncio.wait(tasks)
-    if not working.cancelled():
-        working.result()

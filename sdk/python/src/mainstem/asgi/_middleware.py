@@ -24,10 +24,11 @@ from .._chats.wire import Reply, Request, header, text_reply
 from .._client import Mainstem
 from .._connection import impatiently
 from .._names import escape_name, path
+from .._responses import until_disconnect
 from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
-from ._http import App, Message, Receive, Scope, Send, read_bytes, reply, send_reply, until_disconnect
+from ._http import App, Message, Receive, Scope, Send, read_bytes, reply, send_reply
 from ._owner import Owner, default_owner
 from ._question import read_body
 from ._readers import show_reader
@@ -67,6 +68,7 @@ class Resumable:
         page_tools: The names of all tools that run on the page. With context="store", a page can supply only their
             results. Default: the tools that a finished answer could have run, and has left without a result.
         overlap: A question stops the running answer of its chat, waits for its end, or enters it.
+        silence_seconds: An answer fails when its route has sent no event for this time. Default: no limit.
     """
 
     def __init__(
@@ -87,6 +89,7 @@ class Resumable:
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
         overlap: Overlap = "replace",
+        silence_seconds: float = 0,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the client for asyncio. Pass mainstem.Mainstem(url).")
@@ -102,7 +105,16 @@ class Resumable:
         self._owner = owner
         self._prefix = prefix
         self._options = Options(
-            ttl_seconds, lease_seconds, history, history_ttl_seconds, context, context_turns, overlap, page_tools
+            ttl_seconds,
+            lease_seconds,
+            history,
+            history_ttl_seconds,
+            context,
+            context_turns,
+            overlap,
+            page_tools,
+            silence_seconds=silence_seconds,
+            has_released_answers=True,
         )
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended

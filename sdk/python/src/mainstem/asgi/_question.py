@@ -2,11 +2,14 @@
 
 import json
 from collections import deque
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from .._chats.log import Json
 from .._chats.question import BODY_BYTES_MAX
 from .._chats.wire import header
+from .._messages import encode
 from ._http import Message, Receive, Scope
 
 
@@ -44,15 +47,27 @@ async def read_body(scope: Scope, receive: Receive, *, is_needed: bool) -> tuple
     return None, replay
 
 
-def with_body(scope: Scope, receive: Receive, body: bytes) -> Receive:
-    """Replaces the body of a request."""
-    others = [(name, value) for name, value in scope["headers"] if name != b"content-length"]
-    scope["headers"] = [*others, (b"content-length", b"%d" % len(body))]
+def with_body(scope: Scope, receive: Receive, fields: Callable[[], Json | None]) -> Receive:
+    """Replaces the body of a request, unless `fields` returns None.
+
+    It calls `fields` again when the route reads the body, because the route can have waited in `accept` until then.
+    """
+
+    def new_body() -> bytes | None:
+        body = encode(value) if (value := fields()) else None
+        if body:
+            others = [(name, value) for name, value in scope["headers"] if name != b"content-length"]
+            scope["headers"][:] = [*others, (b"content-length", b"%d" % len(body))]
+        return body
+
+    first, is_read = new_body(), False
 
     async def replaced() -> Message:
+        nonlocal is_read
+        body, is_read = None if is_read else new_body() or first, True
         message = await receive()
-        while message.get("more_body"):
+        while body and message.get("more_body"):
             message = await receive()
-        return {"type": "http.request", "body": body} if message["type"] == "http.request" else message
+        return {"type": "http.request", "body": body} if body and message["type"] == "http.request" else message
 
     return replaced

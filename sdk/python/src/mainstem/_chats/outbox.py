@@ -3,16 +3,16 @@
 import asyncio
 from collections.abc import Callable
 
-from .._chats import recording
-from .._chats.recording import MESSAGE_OVERHEAD
 from .._tasks import is_set_within
+from . import recording
+from .recording import MESSAGE_OVERHEAD
 
-# With a full buffer, the handler waits this long for the client. The client then gets the rest from the store.
+# With a full buffer, the model waits this long for the client. The client then gets the rest from the store.
 _SLOW_CLIENT_SECONDS = 0.25
 
 
 class Outbox:
-    """A client that does not read must not block the handler, because other clients can wait for the answer."""
+    """A client that does not read must not block the model, because other clients can wait for the answer."""
 
     def __init__(self) -> None:
         # The number of the last event that was added.
@@ -24,6 +24,10 @@ class Outbox:
         self._added = asyncio.Event()
         self._taken = asyncio.Event()
 
+    @property
+    def is_full(self) -> bool:
+        return self._size > recording.BUFFER_BYTES_MAX and not self._has_ended
+
     def add(self, chunk: bytes, count: int) -> None:
         if chunk and not self._has_ended:
             self._chunks.append(chunk)
@@ -33,7 +37,7 @@ class Outbox:
 
     async def room(self, is_stored: Callable[[], bool]) -> None:
         """Waits while the buffer is full. Without the store, only the client can end the wait."""
-        while self._size > recording.BUFFER_BYTES_MAX and not self._has_ended:
+        while self.is_full:
             self._taken.clear()
             if not await is_set_within(_SLOW_CLIENT_SECONDS, self._taken) and is_stored():
                 self.has_overflowed = True

@@ -1,0 +1,253 @@
+"""Calls the model of an application for a run, in a route or in a job.
+
+An async model runs in the event loop of its run, and a stop cancels it. Another one runs in a thread. It ends at its
+next value, or earlier if it asks `ModelRun`.
+"""
+
+import asyncio
+import inspect
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from contextvars import copy_context
+from functools import partial
+from typing import Any, Protocol, TypeVar, cast
+
+from .._connection import impatiently
+from .._messages import is_one
+from .._sources import close, pull, values_of
+from .._tasks import is_set_within
+from ..errors import InvalidRequestError, MainstemError
+from ..parts import Message
+from .chat import logger
+from .declared import Encoder
+from .log import Json
+from .run import Run
+
+T = TypeVar("T")
+Source = AsyncIterable[object] | Iterable[object] | Awaitable[AsyncIterable[object]]
+# Its argument is a `ModelRun`. For a blocking model, the type is `mainstem.blocking.ModelRun`.
+Model = Callable[[Any], Source]
+
+# A blocking model waits for the event loop after this number of values, which limits the memory between them.
+_VALUES_AHEAD_MAX = 1000
+
+
+class Bridge(Protocol):
+    """The way from a thread to the event loop of a run. It keeps the order of the calls."""
+
+    def defer(self, function: Callable[[], object]) -> None: ...
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T: ...
+
+
+class ModelRun:
+    """The argument of a model. A model that is not async calls the methods without `await`."""
+
+    def __init__(self, call: "ModelCall") -> None:
+        turn = call.run.turn
+        self.name = turn.chat.name
+        """The name of the chat, for the methods of `Chats`."""
+        self.answer_id = turn.id
+        """The ID of this run, for `Chats.stop`."""
+        self.message_id = turn.message_id
+        """The ID of the message that this run writes or continues."""
+        self.body = call.body
+        """The body of the request, with the fields that the page has added. In a job, it has no messages."""
+        self.messages = cast(list[Message], turn.prompt)
+        """The messages for the model. The last one is the question, or the answer that this run continues."""
+        self.has_older = turn.has_older
+        """The history has messages before `messages`."""
+        self._call = call
+
+    @property
+    def is_stopped(self) -> bool:
+        """The answer has ended, so its further values are lost. Check it before each step that has an effect."""
+        return not self._call.run.is_active
+
+    def wait_for_stop(self, seconds: float | None = None) -> Awaitable[bool]:
+        """Waits at most this time for `is_stopped`, and returns it. A blocking model uses it in place of a sleep."""
+        return self._call.for_model(is_set_within(seconds, self._call.ended))
+
+    def load_older(self, limit: int = 50) -> Awaitable[list[Message]]:
+        """Adds this number of older questions with their answers to `messages`, and returns all messages."""
+
+        async def load() -> list[Message]:
+            turn = self._call.run.turn
+            await impatiently(turn.load_older(limit))
+            self.messages, self.has_older = cast(list[Message], turn.prompt), turn.has_older
+            return self.messages
+
+        return self._call.for_model(load())
+
+    def steering(self) -> Awaitable[list[Message]]:
+        """Returns the questions with `overlap="steer"` that have arrived since the last call.
+
+        They become parts of this answer, so pass them to the model. The others get answers of their own afterwards.
+        """
+        return self._call.for_model(self._call.take_steering())
+
+
+class ModelCall:
+    """The steps from the entry into the log to the last value. A subclass decides where the events go."""
+
+    run: Run
+
+    def __init__(self, encoder: Encoder, body: Json) -> None:
+        self.body = body
+        self.ended = asyncio.Event()
+        """Is set when the run has ended before its model."""
+        self._encoder = encoder
+        self._loop = asyncio.get_running_loop()
+        self._bridge: Bridge = _LoopBridge(self._loop)
+        # A notebook runs blocking code within an event loop.
+        self._loop_of_caller: asyncio.AbstractEventLoop | None = None
+        self._has_events = False
+
+    async def drive(self, model: Model) -> None:
+        """Calls the model if the log takes the request. It raises the exception of the model."""
+        try:
+            if argument := await self._begin():
+                source = model(argument)
+                await (self._pull(source) if _is_async(source) else _in_thread(partial(self._pull_blocking, source)))
+                self._finish()
+        finally:
+            self._leave()
+
+    def drive_blocking(self, model: Model, bridge: Bridge) -> None:
+        """Like `drive`, for another thread than that of the event loop. A blocking model runs in this thread."""
+        self._bridge, self._loop_of_caller = bridge, asyncio._get_running_loop()
+        try:
+            if argument := bridge.run(self._begin()):
+                source = model(argument)
+                bridge.run(self._pull(source)) if _is_async(source) else self._pull_blocking(source)
+                bridge.defer(self._finish)
+        finally:
+            # The client can be closed. No error may replace that of the model.
+            with suppress(MainstemError):
+                bridge.defer(self._leave)
+
+    def for_model(self, work: Coroutine[Any, Any, T]) -> Awaitable[T]:
+        """Runs work in the event loop of the run. A caller without an event loop gets the result itself."""
+        running = asyncio._get_running_loop()
+        if running is self._loop:
+            return work
+        if running in (None, self._loop_of_caller):
+            return cast(Awaitable[T], self._bridge.run(work))
+        return asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, self._loop))
+
+    async def take_steering(self) -> list[Message]:
+        # A run of AG-UI must begin with RUN_STARTED.
+        if not self.run.is_active or (self._encoder.format == "ag-ui" and not self._has_events):
+            return []
+        try:
+            messages = await impatiently(self.run.take_steering())
+        except MainstemError as error:
+            logger.error("The answer %s cannot read new questions. %s", self.run.turn.chat.name, error)
+            return []
+        for message in messages:
+            self._add_all(self._encoder.steer(message))
+        return cast(list[Message], messages) if self.run.is_active else []
+
+    @property
+    def _is_full(self) -> bool:
+        return self.run.is_full
+
+    def _add(self, record: Any) -> None:
+        self.run.add(record)
+
+    async def _room(self) -> None:
+        await self.run.room()
+
+    def _complete(self) -> None:
+        """Ends a run whose model has returned its last value."""
+        raise NotImplementedError
+
+    def _abandon(self) -> None:
+        """Ends a run whose model has raised an exception or was cancelled."""
+        raise NotImplementedError
+
+    async def _begin(self) -> ModelRun | None:
+        await self.run.enter()
+        self._add_all(self._encoder.begin())
+        return ModelRun(self) if self.run.is_active else None
+
+    def _finish(self) -> None:
+        if self.run.is_active:
+            self._add_all(self._encoder.finish())
+            self._complete()
+
+    def _leave(self) -> None:
+        if self.run.is_active:
+            self._abandon()
+        self.ended.set()
+
+    def _add_all(self, records: list[Json]) -> None:
+        for record in records if self.run.is_active else ():
+            self._has_events = True
+            self._add(record)
+
+    async def _pull(self, source: Any) -> None:
+        def take(value: object) -> Awaitable[None]:
+            self._add_all(self._encoder.encode(value))
+            return self._room()
+
+        await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
+
+    def _pull_blocking(self, source: Any) -> None:
+        if is_one(source) or not isinstance(source, Iterable):
+            raise _no_source(source)
+        with values_of(source) as values:
+            for count, value in enumerate(values if self.run.is_active else (), 1):
+                self._bridge.defer(partial(self._add_all, self._encoder.encode(value)))
+                if self._is_full or count % _VALUES_AHEAD_MAX == 0:
+                    self._bridge.run(self._room())
+                if not self.run.is_active:
+                    return
+
+
+class _LoopBridge:
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._loop = loop
+
+    def defer(self, function: Callable[[], object]) -> None:
+        self._loop.call_soon_threadsafe(function)
+
+    def run(self, work: Coroutine[Any, Any, T]) -> T:
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+
+def check_model(model: object) -> None:
+    if not callable(model):
+        raise InvalidRequestError("model is no function. Pass the function itself, which gets the run: def model(run).")
+
+
+def _is_async(source: object) -> bool:
+    return isinstance(source, AsyncIterable) or inspect.isawaitable(source)
+
+
+# Returns the values of an async function that returns a stream, as the packages of providers do.
+async def _awaited(call: Awaitable[object]) -> AsyncIterable[object]:
+    source = await call
+    if not isinstance(source, AsyncIterable):
+        raise _no_source(source)
+    try:
+        async for value in source:
+            yield value
+    finally:
+        await close(source)
+
+
+# The pool of the event loop has few threads, and long answers would take them all.
+async def _in_thread(function: Callable[[], None]) -> None:
+    executor = ThreadPoolExecutor(1, "mainstem-model")
+    try:
+        await asyncio.get_running_loop().run_in_executor(executor, copy_context().run, function)
+    finally:
+        executor.shutdown(wait=False)
+
+
+def _no_source(source: object) -> InvalidRequestError:
+    return InvalidRequestError(
+        f"The source is one message of the type {type(source).__name__}. Use yield for each value."
+    )

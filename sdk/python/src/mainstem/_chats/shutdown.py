@@ -1,0 +1,64 @@
+"""Ends the requests that only wait, when their server shuts down.
+
+A server first waits for its requests, and only then tells its application. The only earlier sign is the signal. So this
+module puts itself before the signal handler of the server. Without such a handler, it changes nothing.
+"""
+
+import asyncio
+import functools
+import math
+import signal
+import time
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from types import FrameType
+from typing import Any, TypeVar
+
+T = TypeVar("T")
+
+# A signal handler must take no lock, so a request looks for its sign at this interval. A page that asks again while
+# the server still accepts requests also waits this long.
+CHECK_SECONDS = 1.0
+# A process that is still alive after this time has ignored the signal.
+_SHUTDOWN_SECONDS = 60.0
+
+
+class _Handler:
+    called_at = -math.inf
+
+    def __init__(self, of_server: Callable[[int, FrameType | None], object]) -> None:
+        self._of_server = of_server
+
+    def __call__(self, number: int, frame: FrameType | None) -> None:
+        _Handler.called_at = time.monotonic()
+        self._of_server(number, frame)
+
+
+def watch() -> None:
+    """Has an effect only in the main thread."""
+    for number in signal.SIGTERM, signal.SIGINT:
+        handler = signal.getsignal(number)
+        # That of `asyncio.run` is a partial, and is only removed if it is unchanged.
+        is_of_python = handler is signal.default_int_handler or isinstance(handler, functools.partial)
+        if callable(handler) and not is_of_python and not isinstance(handler, _Handler):
+            with suppress(ValueError):
+                signal.signal(number, _Handler(handler))
+
+
+def has_begun() -> bool:
+    return time.monotonic() - _Handler.called_at < _SHUTDOWN_SECONDS
+
+
+async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:
+    """Returns the result of work. At a shutdown, it cancels the work and returns None."""
+    watch()
+    task = asyncio.create_task(work)
+    try:
+        while not (await asyncio.wait([task], timeout=CHECK_SECONDS))[0]:
+            if has_begun():
+                return None
+        return task.result()
+    finally:
+        if task.cancel():
+            await asyncio.wait([task])
+            task.cancelled() or task.exception()
