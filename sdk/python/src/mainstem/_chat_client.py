@@ -23,7 +23,7 @@ from ._client import Mainstem
 from ._connection import impatiently
 from ._jobs import AttemptOutcome, JobOutcome, Reservation
 from ._messages import listed
-from ._responses import AnswerResponse
+from ._responses import AnswerResponse, response_of
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
 
@@ -115,13 +115,13 @@ class Chats:
         if isinstance(call, Answering):
             assert model
             work = keep(_frameworks.start_model(framework, _with_report(call, call.drive(model))))
-            return _frameworks.response_for(framework, AnswerResponse(await call.reply(), [work, call.run.task]))
+            return _frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
             assert job
             # A server can cancel a route whose client has left. The answer must still get its job.
             await asyncio.shield(keep(asyncio.create_task(_send_job(call, job, chat))))
             call = await impatiently(call.reply())
-        return _frameworks.response_for(framework, AnswerResponse(call))
+        return _frameworks.response_for(framework, response_of(call))
 
     async def serve(self, chat: str, request: object) -> Any:
         """Responds to each method at `API/ID/stream`: the history, the running answer, the stop and the files.
@@ -262,7 +262,7 @@ class Chats:
         """
         if request is not None:
             return await self._respond(request, lambda plain: self._events(chat, answer_id, plain))
-        return AnswerResponse(await impatiently(_jobs.response(self._chat(chat), answer_id, last_event_id)))
+        return response_of(await impatiently(_jobs.response(self._chat(chat), answer_id, last_event_id)))
 
     @property
     def _runs(self) -> LocalRuns:
@@ -291,7 +291,7 @@ class Chats:
     async def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = _frameworks.framework_of(request)
         await _frameworks.prepare(framework)
-        return _frameworks.response_for(framework, AnswerResponse(await route(_frameworks.request_of(request))))
+        return _frameworks.response_for(framework, response_of(await route(_frameworks.request_of(request))))
 
     async def _serve(self, chat: str, request: Request) -> Reply:
         return await impatiently(serving.serve(self._chat(chat), request, self._runs))

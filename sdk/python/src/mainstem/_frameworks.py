@@ -11,16 +11,18 @@ import sys
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
 from contextlib import aclosing, closing
 from importlib import import_module
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import parse_qsl
 
 from ._chats.wire import Headers, Receive, Request, Scope, Send
-from ._responses import AnswerResponse, BlockingResponse
+from ._responses import AnswerResponse
 from .errors import InvalidRequestError
+
+if TYPE_CHECKING:
+    from . import blocking
 
 # Flask and the frameworks without a name here take an application of WSGI or ASGI.
 Framework = Literal["starlette", "django", "flask", "none"]
-Response = AnswerResponse | BlockingResponse
 
 
 def framework_of(request: object) -> Framework:
@@ -64,7 +66,7 @@ def request_of(request: Any) -> Request:
     return Request(request.method, path, fields, list(headers), read)
 
 
-def response_for(framework: Framework, response: Response) -> Any:
+def response_for(framework: Framework, response: "AnswerResponse | blocking.AnswerResponse") -> Any:
     whole, status, headers = response._whole, response.status, response.headers
     if framework == "starlette":
         responses = import_module("starlette.responses")
@@ -159,7 +161,7 @@ async def _read_file(read: Callable[[int], bytes], bytes_max: int) -> bytes | No
 
 
 # A middleware can use the database after the view.
-def _content(response: BlockingResponse) -> Generator[bytes, None, None]:
+def _content(response: "blocking.AnswerResponse") -> Generator[bytes, None, None]:
     with closing(response):
         release_databases("django")
         yield from response

@@ -1,13 +1,11 @@
-"""The responses of `Chats` as applications of ASGI and WSGI."""
+"""The responses of `Chats` as applications of ASGI."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Collection, Generator
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection
 from contextlib import aclosing, suppress
-from http import HTTPStatus
 
 from ._chats.wire import BrokenResponseError, Headers, Message, Receive, Reply, Scope, Send
 from ._connection import impatience
-from ._threads import LoopThread
 
 # A WSGI server notices a client that has left only when it sends something.
 KEEP_ALIVE_SECONDS = 3.0
@@ -16,14 +14,14 @@ KEEP_ALIVE_SECONDS = 3.0
 class AnswerResponse:
     """An ASGI application. For a framework, pass it as the body, with `status` and `headers`."""
 
-    def __init__(self, reply: Reply, work: Collection[asyncio.Task[None]] = ()) -> None:
-        """The application returns only after `work`, because a server waits only for its requests at a shutdown."""
-        self.status = reply.status
-        self.headers = {name.decode(): value.decode("latin-1") for name, value in reply.headers}
-        self.headers.setdefault("x-content-type-options", "nosniff")
-        self._whole = reply.body if isinstance(reply.body, bytes) else None
-        self._chunks = _chunks_of(reply)
-        self._work = work
+    def __init__(self, status: int, headers: dict[str, str], chunks: AsyncGenerator[bytes, None]) -> None:
+        self.status = status
+        self.headers = {"x-content-type-options": "nosniff", **headers}
+        self._chunks = chunks
+        # The body, unless it is a stream.
+        self._whole: bytes | None = None
+        # The application returns only after these tasks, because a server waits only for its requests at a shutdown.
+        self._work: Collection[asyncio.Task[None]] = ()
 
     def __aiter__(self) -> AsyncIterator[bytes]:
         return self._chunks
@@ -49,26 +47,11 @@ class AnswerResponse:
             await asyncio.wait(self._work)
 
 
-class BlockingResponse:
-    """A WSGI application. For a framework, pass it as the body, with `status` and `headers`."""
-
-    def __init__(self, client: object, thread: LoopThread, response: AnswerResponse) -> None:
-        self.status = response.status
-        self.headers = response.headers
-        self._whole = response._whole
-        self._client = client  # The thread ends with the last reference to the client.
-        self._chunks = thread.iterate(response._chunks)
-
-    def __iter__(self) -> Generator[bytes, None, None]:
-        return self._chunks
-
-    def __call__(self, environ: object, start_response: Callable[..., object]) -> "BlockingResponse":
-        start_response(f"{self.status} {HTTPStatus(self.status).phrase}", list(self.headers.items()))
-        return self
-
-    def close(self) -> None:
-        """Ends the read. The server or framework calls it."""
-        self._chunks.close()
+def response_of(reply: Reply, work: Collection[asyncio.Task[None]] = ()) -> AnswerResponse:
+    headers = {name.decode(): value.decode("latin-1") for name, value in reply.headers}
+    response = AnswerResponse(reply.status, headers, _chunks_of(reply))
+    response._whole, response._work = reply.body if isinstance(reply.body, bytes) else None, work
+    return response
 
 
 async def until_disconnect(work: Awaitable[None], receive: Receive) -> None:

@@ -11,6 +11,7 @@ import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
 from contextlib import closing, suppress
+from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
@@ -27,7 +28,6 @@ from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
 from ._reader import Position
-from ._responses import BlockingResponse as AnswerResponse
 from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
@@ -301,6 +301,28 @@ def _call_chats(
     return call
 
 
+class AnswerResponse:
+    """A WSGI application. For a framework, pass it as the body, with `status` and `headers`."""
+
+    def __init__(self, client: Mainstem, response: _responses.AnswerResponse) -> None:
+        self.status = response.status
+        self.headers = response.headers
+        self._whole = response._whole
+        self._client = client  # The thread ends with the last reference to the client.
+        self._chunks = client._thread.iterate(response._chunks)
+
+    def __iter__(self) -> Generator[bytes, None, None]:
+        return self._chunks
+
+    def __call__(self, environ: object, start_response: Callable[..., object]) -> "AnswerResponse":
+        start_response(f"{self.status} {HTTPStatus(self.status).phrase}", list(self.headers.items()))
+        return self
+
+    def close(self) -> None:
+        """Ends the read. The server or framework calls it."""
+        self._chunks.close()
+
+
 class ModelRun(Protocol):
     """The type of `mainstem.ModelRun` for a model that is not async."""
 
@@ -454,7 +476,7 @@ class Chats:
         return _frameworks.response_for(framework, self._response_of(reply))
 
     def _response_of(self, reply: Reply) -> AnswerResponse:
-        return AnswerResponse(self._mainstem, self._mainstem._thread, _responses.AnswerResponse(reply))
+        return AnswerResponse(self._mainstem, _responses.response_of(reply))
 
     def _drive(self, call: Answering, model: Any, thread: LoopThread, framework: _frameworks.Framework) -> None:
         try:
