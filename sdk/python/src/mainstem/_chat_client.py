@@ -3,13 +3,13 @@
 import asyncio
 import inspect
 import weakref
-from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Any, Literal, overload
 
 from . import _frameworks, _jobs
-from ._chats import history, serving, summary
+from ._chats import history, metadata, serving, summary
 from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body
 from ._chats.chat import Chat, Options, Overlap, logger
 from ._chats.declared import DeclaredFormat, check_format
@@ -44,6 +44,7 @@ class Chats:
         page_tools: The names of all tools that run on the page. A page can supply only their results. Default: the
             tools that a finished answer could have run, and has left without a result.
         silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
+        poll_seconds: For how long the request of a page waits for a change, at most 25.
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
         deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
             wait in the queue and the pause before a retry.
@@ -59,6 +60,7 @@ class Chats:
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
         silence_seconds: float = 600,
+        poll_seconds: float = 25,
         lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
@@ -81,6 +83,7 @@ class Chats:
             context_turns=context_turns,
             page_tools=page_tools,
             silence_seconds=silence_seconds,
+            poll_seconds=poll_seconds,
         )
         self._runs_of_loops: weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, LocalRuns]
         self._runs_of_loops = weakref.WeakKeyDictionary()
@@ -149,7 +152,7 @@ class Chats:
         return await impatiently(self._chat(chat).read(lambda log: history.list_branches(log, limit)))
 
     async def open_branch(self, chat: str, id: str) -> None:
-        """Makes another branch the current one."""
+        """Makes another branch the current one. It also takes an ID from `History.versions`."""
         one = self._chat(chat)
         await impatiently(one.change(lambda log: history.open_branch(one, log, id)))
 
@@ -166,6 +169,13 @@ class Chats:
     async def rename(self, chat: str, title: str) -> None:
         """Replaces the title, which is at first the beginning of the first question."""
         await impatiently(self._chat(chat).change(lambda log: summary.rename(log, title)))
+
+    async def set_metadata(self, chat: str, values: Mapping[str, object], *, message_id: str | None = None) -> None:
+        """Merges values into the metadata of a chat, or of one of its messages. None removes a key.
+
+        As JSON, a chat can have 256 bytes, and a message 1,024.
+        """
+        await impatiently(self._chat(chat).change(lambda log: metadata.set_metadata(log, values, message_id)))
 
     async def stop(self, chat: str, answer_id: str | None = None) -> bool:
         """Stops the current answer or the one with this ID, wherever it runs or waits. Returns whether it was open."""

@@ -354,6 +354,7 @@ class Chats:
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
         silence_seconds: float = 600,
+        poll_seconds: float = 25,
         lease_seconds: int = 10,
         deadline_seconds: int = 60,
         ttl_seconds: int = 86_400,
@@ -368,6 +369,7 @@ class Chats:
             context_turns=context_turns,
             page_tools=page_tools,
             silence_seconds=silence_seconds,
+            poll_seconds=poll_seconds,
             lease_seconds=lease_seconds,
             deadline_seconds=deadline_seconds,
             ttl_seconds=ttl_seconds,
@@ -463,6 +465,7 @@ class Chats:
     branches = _call_chats(_chat_client.Chats.branches)
     open_branch = _call_chats(_chat_client.Chats.open_branch)
     rename = _call_chats(_chat_client.Chats.rename)
+    set_metadata = _call_chats(_chat_client.Chats.set_metadata)
     stop = _call_chats(_chat_client.Chats.stop)
     delete = _call_chats(_chat_client.Chats.delete)
     list = _call_chats(_chat_client.Chats.list)

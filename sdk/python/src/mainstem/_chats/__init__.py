@@ -18,6 +18,8 @@ declared                   from the values of a model to the events of its run
 formats                    from the events of other formats to those of the AI SDK
 joining                    the events for a page that joins a run
 summary, listing           the title, time and state of a chat, and the list of chats
+versions, metadata, claims the versions and metadata of messages, and which page runs a tool
+changes                    what a page that follows a chat has not got yet
 serving, wire              the routes that ask no question, and their requests and responses
 place, resuming, replay    find the run that a request means, and read it
 events, released           server-sent events, and the stored answers of 0ad1fcd

@@ -22,7 +22,9 @@ T = TypeVar("T")
 Overlap = Literal["replace", "wait", "steer"]
 
 # The last turn and the state fit into this number of entries.
-_TAIL_ENTRIES = 16
+TAIL_ENTRIES = 16
+# Proxies and serverless platforms commonly end a silent request after 30 s.
+POLL_SECONDS_MAX = 25
 _ATTEMPTS_MAX = 100
 # The writer of a long change counts as dead if the log has not grown in this time.
 _PARTIAL_SECONDS = 1.0
@@ -48,11 +50,15 @@ class Options:
     silence_seconds: float = 0
     # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
     has_released_answers: bool = False
+    poll_seconds: float = POLL_SECONDS_MAX
 
     def __post_init__(self) -> None:
         tools = () if self.page_tools is None else self.page_tools
         if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
             raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
+        if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= POLL_SECONDS_MAX:
+            remedy = f"Pass a number above 0, and at most {POLL_SECONDS_MAX}."
+            raise InvalidRequestError(f"poll_seconds is {self.poll_seconds!r}. {remedy}")
         for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns":
             value = getattr(self, option)
             if (type(value) is not int or value < 1) and (option, value) != ("history_ttl_seconds", None):
@@ -89,7 +95,7 @@ class Chat:
     async def state(self) -> Log:
         return await Log.read(self.mainstem, self.log_name, 1)
 
-    async def tail(self, entries: int = _TAIL_ENTRIES) -> Log:
+    async def tail(self, entries: int = TAIL_ENTRIES) -> Log:
         return await Log.read(self.mainstem, self.log_name, entries)
 
     async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T:
@@ -115,7 +121,7 @@ class Chat:
                 attempts += 1
         raise UnavailableError(f"Other clients keep changing {self.log_name}. Try again.")
 
-    async def read(self, view: Callable[[Log], Awaitable[T]], entries: int = _TAIL_ENTRIES) -> T:
+    async def read(self, view: Callable[[Log], Awaitable[T]], entries: int = TAIL_ENTRIES) -> T:
         """Calls `view` with the latest log. An end that it adds to the log remains in memory."""
         with expecting_format(self.log_name):
             log = await self.tail(entries)

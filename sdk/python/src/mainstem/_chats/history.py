@@ -2,13 +2,16 @@
 
 import math
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from ..errors import ConflictError, GoneError, InvalidRequestError
 from .chat import Chat
 from .log import Json, Log
 from .messages import build, settle_earlier_tools, settle_tools
+from .metadata import metadata_rows
 from .tree import (
+    Node,
     add_deleted,
     add_waiting,
     deleted_ids,
@@ -18,15 +21,14 @@ from .tree import (
     nodes_from,
     other_leaves,
     waiting_entries,
-    waiting_messages,
 )
+from .versions import branch_of, versions_of
 
+PAGE_TURNS = 25
 # A turn has a question, the start and the end of a run, and two states.
 _ENTRIES_PER_TURN = 5
 # A chat without questions has pages too.
 _MESSAGES_PER_TURN_MAX = 10
-# The first read has at most the entries of a default page. More would be wasted after an edit of an early question.
-_ENTRIES_MAX = 26 * _ENTRIES_PER_TURN
 
 
 @dataclass
@@ -45,6 +47,12 @@ class History:
     """The messages that follow when the running answer has ended."""
     times: dict[str, str] = field(default_factory=dict)
     """The time of each message by its ID, as in RFC 3339. That of an answer is its start. Version 0.2.0 stored none."""
+    versions: dict[str, Json] = field(default_factory=dict)
+    """For the ID of each message with several versions: the `index` of this one, and `branches` with an ID for each."""
+    metadata: Json = field(default_factory=dict)
+    """What `set_metadata` has stored with the chat."""
+    message_metadata: dict[str, Json] = field(default_factory=dict)
+    """What `set_metadata` has stored with each message, by its ID."""
 
 
 @dataclass(frozen=True)
@@ -58,32 +66,59 @@ class Branch:
     """The first message that differs."""
 
 
-async def read_page(chat: Chat, cursor: str | None = None, limit: int = 25) -> tuple[History, str | None]:
+@dataclass(frozen=True)
+class Shown:
+    """A message that a page shows. `outcome` is that of its answer if this has no message."""
+
+    node: Node
+    message: Json
+    outcome: str | None
+
+
+@dataclass(frozen=True)
+class Turns:
+    """The last messages of a branch, newest first."""
+
+    shown: list[Shown]
+    before: int | None = None
+    kept: Shown | None = None
+    """The message before them, if the caller has it."""
+
+
+def page_entries(limit: int) -> int:
+    """Returns the number of entries that the first read for a page takes."""
+    # It has at most those of a default page. More would be wasted after an edit of an early question.
+    return (min(limit, PAGE_TURNS) + 1) * _ENTRIES_PER_TURN
+
+
+async def read_page(chat: Chat, cursor: str | None = None, limit: int = PAGE_TURNS) -> tuple[History, str | None]:
     """Returns a page and the offset of the log. The page includes the message that a running answer continues."""
     if type(limit) is not int or limit < 1:
         raise InvalidRequestError(f"limit is {limit!r}. Pass an int that is at least 1.")
 
     async def view(log: Log) -> tuple[History, str | None]:
         if cursor:
-            page = await page_of(log, await _entry_of(log, cursor), limit)
+            turns = await last_turns(log, await _entry_of(log, await branch_of(log, cursor)), limit)
+            page = await _with_details(log, turns, _page_with(turns))
             page.messages = [settle_tools(message) for message in page.messages]
             return page, None
-        is_idle = await chat.runs.end(log)
-        page, waiting = await page_of(log, log.head, limit), await waiting_messages(log)
-        page.times |= {one["message"]["id"]: one["time"] for one in await waiting_entries(log) if "time" in one}
-        if is_idle:
-            page.messages = settle_earlier_tools([*page.messages, *waiting])
-        else:
-            page.answer_id, page.waiting = log.run["id"], waiting
-        return page, log.offset
+        is_answering = not await chat.runs.end(log)
+        return await last_page(log, await last_turns(log, log.head, limit), is_answering), log.offset
 
-    return await chat.read(view, 1 if cursor else min(_ENTRIES_MAX, (limit + 1) * _ENTRIES_PER_TURN))
+    return await chat.read(view, 1 if cursor else page_entries(limit))
 
 
 async def page_of(log: Log, leaf: int | None, limit: int) -> History:
-    """Returns the last `limit` turns of the branch that ends with an entry."""
-    deleted, page = await deleted_ids(log), History([])
-    turns, outcome = 0, None
+    """Returns the last `limit` turns of the branch that ends with an entry, without versions and metadata."""
+    return _page_with(await last_turns(log, leaf, limit))
+
+
+async def last_turns(
+    log: Log, leaf: int | None, limit: int, is_kept: Callable[[Shown], Awaitable[bool]] | None = None
+) -> Turns:
+    """Builds the messages of at most `limit` turns. It ends before the first message for which `is_kept` is true."""
+    deleted, turns, outcome = await deleted_ids(log), 0, None
+    shown: list[Shown] = []
     async for node in nodes_from(log, leaf):
         if node.id in deleted:
             continue
@@ -91,17 +126,31 @@ async def page_of(log: Log, leaf: int | None, limit: int) -> History:
         outcome = (outcome or node.outcome) if is_valid else "failed"
         if not message:
             continue
-        if outcome and outcome != "finished":
-            page.outcomes[message["id"]] = outcome
-        outcome = None
-        page.messages.append(message)
-        if "time" in node.steps[0]:
-            page.times[message["id"]] = node.steps[0]["time"]
+        one, outcome = Shown(node, message, None if outcome == "finished" else outcome), None
+        if is_kept and await is_kept(one):
+            return Turns(shown, kept=one)
+        shown.append(one)
         turns += node.role == "user"
-        if turns >= limit or len(page.messages) >= limit * _MESSAGES_PER_TURN_MAX:
-            page.before = None if node.parent is None else str(node.parent)
-            break
-    page.messages = settle_earlier_tools(page.messages[::-1])
+        if turns >= limit or len(shown) >= limit * _MESSAGES_PER_TURN_MAX:
+            return Turns(shown, node.parent)
+    return Turns(shown)
+
+
+async def last_page(log: Log, turns: Turns, is_answering: bool) -> History:
+    """Returns the whole page with the last turns of the current branch."""
+    return await _with_details(log, turns, await with_end(log, turns, is_answering))
+
+
+async def with_end(log: Log, turns: Turns, is_answering: bool) -> History:
+    """Returns the last turns with the running answer, the waiting messages and the metadata of the chat."""
+    page, entries = _page_with(turns), await waiting_entries(log)
+    page.metadata = log.state.get("metadata") or {}
+    page.times |= {one["message"]["id"]: one["time"] for one in entries if "time" in one}
+    waiting = [one["message"] for one in entries]
+    if is_answering:
+        page.answer_id, page.waiting = log.run["id"], waiting
+    else:
+        page.messages = settle_earlier_tools([*page.messages, *waiting])
     return page
 
 
@@ -138,6 +187,7 @@ async def list_branches(log: Log, limit: int) -> list[Branch]:
 
 
 async def open_branch(chat: Chat, log: Log, id: str) -> None:
+    id = await branch_of(log, id)
     if id == str(log.head):
         return None
     if not await chat.runs.end(log):
@@ -170,6 +220,24 @@ async def delete_messages(log: Log, ids: list[str]) -> None:
         drop_waiting(log, ids)
         if (log.state.get("title") or {}).get("message") in ids:
             del log.state["title"]
+
+
+def _page_with(turns: Turns) -> History:
+    return History(
+        settle_earlier_tools([one.message for one in reversed(turns.shown)]),
+        None if turns.before is None else str(turns.before),
+        outcomes={one.message["id"]: one.outcome for one in turns.shown if one.outcome},
+        times={one.message["id"]: one.node.steps[0]["time"] for one in turns.shown if "time" in one.node.steps[0]},
+    )
+
+
+async def _with_details(log: Log, turns: Turns, page: History) -> History:
+    versions = await versions_of(log, [one.node for one in turns.shown])
+    page.versions = {id: one for id, one in versions.items() if len(one["branches"]) > 1}
+    page.metadata = log.state.get("metadata") or {}
+    ids, rows = {one["id"] for one in (*page.messages, *page.waiting)}, await metadata_rows(log)
+    page.message_metadata = {row["id"]: row["values"] for row in rows if row["id"] in ids and row["values"]}
+    return page
 
 
 async def _entry_of(log: Log, text: str) -> int | None:

@@ -1,9 +1,10 @@
 """The list of chats. The labels of each log have a copy of its title, time and state."""
 
 import asyncio
+import json
 from collections.abc import AsyncGenerator
-from contextlib import aclosing
-from dataclasses import dataclass
+from contextlib import aclosing, suppress
+from dataclasses import dataclass, field
 from urllib.parse import unquote
 
 from .._client import Mainstem
@@ -11,7 +12,7 @@ from .._names import escape_name, key_of
 from .._reader import StreamEntry
 from ..errors import InvalidRequestError
 from .chat import Chat, Options, logger
-from .log import DamagedError, Log
+from .log import DamagedError, Json, Log
 from .summary import summary_of, time_of, with_milliseconds
 
 
@@ -24,6 +25,10 @@ class ChatEntry:
     """The time of the last message, as in RFC 3339."""
     state: str
     """One of "running", "needs-approval", "failed" and "idle"."""
+    needs_result: bool = False
+    """The state is "needs-approval" because the answer waits for the result of a tool of the page."""
+    metadata: Json = field(default_factory=dict, hash=False)
+    """What `set_metadata` has stored with the chat."""
 
 
 @dataclass(frozen=True)
@@ -87,7 +92,7 @@ class Lister:
             for (time, id, _), summary in zip(batch, summaries, strict=True):
                 before = f"{time}~{id}"
                 if summary.get("state"):
-                    chats.append(ChatEntry(id, summary.get("title", ""), time, summary["state"]))
+                    chats.append(_entry_of(id, time, summary))
         return ChatList(chats, before if logs else None)
 
     def _follows_cursor(self, time: str, id: str) -> bool:
@@ -114,3 +119,12 @@ class Lister:
                 logger.error("%s", error)
                 self._read[key] = {**labels, "state": "failed"}
         return self._read[key]
+
+
+def _entry_of(id: str, time: str, labels: dict[str, str]) -> ChatEntry:
+    state, metadata = labels["state"], None
+    needs_result = state == "needs-approval" and labels.get("needsResult") == (labels.get("run") or "none")
+    # Another program can have written any label.
+    with suppress(ValueError, RecursionError):
+        metadata = json.loads(labels.get("metadata") or "{}")
+    return ChatEntry(id, labels.get("title", ""), time, state, needs_result, metadata if type(metadata) is dict else {})

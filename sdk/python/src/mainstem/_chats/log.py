@@ -2,7 +2,7 @@
 
 import copy
 import uuid
-from collections.abc import AsyncGenerator, Callable, Iterator
+from collections.abc import AsyncGenerator, Callable, Collection, Iterator
 from contextlib import aclosing, contextmanager, suppress
 from datetime import datetime, timezone
 from typing import Any
@@ -25,6 +25,8 @@ _ENTRY_LENGTH_MAX = 64 * 1024
 # The numbers of entries that a read takes after a jump, and if it continues the previous read.
 _JUMP_ENTRIES = _APPEND_ENTRIES_MAX + 32
 _WALK_ENTRIES = 128
+# The entries between two steps are states, metadata, and the pieces of a large step.
+_GAP_ENTRIES_MAX = 512
 _REMEDY = "Only the packages may write this stream. Delete the chat."
 
 
@@ -67,7 +69,9 @@ class Log:
 
     @property
     def is_changed(self) -> bool:
-        return present(self.state) != self._stored_state
+        # In metadata, True and 1 differ.
+        old, new = (state.get("metadata") for state in (self._stored_state, self.state))
+        return present(self.state) != self._stored_state or repr(old) != repr(new)
 
     @property
     def head(self) -> int | None:
@@ -108,6 +112,22 @@ class Log:
         with suppress(GoneError):
             return await self.expect(number, kind)
         return {}
+
+    async def state_at(self, number: int) -> Json:
+        """Returns a stored state entry. A number from a client can name anything else, and the result is then empty."""
+        with suppress(GoneError):
+            if 0 <= number < self._stored_length and (entry := await self._get(number))["type"] == "state":
+                return entry
+        return {}
+
+    async def next(self, after: int, types: Collection[str]) -> tuple[int, Json]:
+        """Returns the first entry with one of some types after an entry. It is empty if none is near."""
+        with suppress(GoneError):
+            for number in range(after + 1, min(self.length, after + _GAP_ENTRIES_MAX)):
+                is_unstored_piece = number >= self._stored_length and number not in self._entries
+                if not is_unstored_piece and (entry := await self.get(number))["type"] in types:
+                    return number, entry
+        return -1, {}
 
     def add(self, entry: Json) -> int:
         """Adds an entry without its fields that are None, and returns its number.

@@ -33,6 +33,14 @@ def permitted_results(node: Node, results: list[Json], page_tools: Collection[st
     return [one for one in results if one["state"] == "approval-responded" or one["toolCallId"] in own]
 
 
+def calls_awaiting_page(node: Node) -> dict[str, int]:
+    """Returns the open calls of an answer that only a page can complete: the position among its calls, by the ID."""
+    own = _calls_left_to_page(node) if node.role == "assistant" else ()
+    calls = enumerate(tools_of(build(node.id, node.steps)[0]) if own else ())
+    open_states = "input-available", "approval-responded"
+    return {call["toolCallId"]: i for i, call in calls if call["toolCallId"] in own and call["state"] in open_states}
+
+
 def _calls_of(node: Node, tools: Collection[str]) -> set[str]:
     return {call["toolCallId"] for call in tools_of(build(node.id, node.steps)[0]) if name_of(call) in tools}
 

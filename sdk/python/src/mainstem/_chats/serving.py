@@ -1,35 +1,41 @@
 """The routes of docs/chat-routes.md that ask no question, without a framework."""
 
 import asyncio
+import base64
 import hashlib
 import re
-from collections.abc import Coroutine
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
-from dataclasses import asdict
 from typing import Any
 
 from .._client import Mainstem
 from .._messages import encode
 from .._names import path
-from ..errors import InvalidRequestError, MainstemError, NotFoundError
+from ..errors import ConflictError, InvalidRequestError, MainstemError, NotFoundError
 from . import released, resuming, shutdown, summary
+from .changes import json_of, offset_of, read_changes
 from .chat import Chat, Options, logger
+from .claims import claim
 from .events import EventId, is_ag_ui, is_from_sdk
-from .history import History, read_page
-from .listing import Lister
-from .log import DamagedError, Json, present
+from .history import open_branch, read_page
+from .listing import ChatEntry, ChatList, Lister
+from .log import DamagedError, Json, Log, present
+from .metadata import set_metadata
 from .place import Place, has_event, id_in_events
 from .run import LocalRuns
 from .runs import is_blocked, lacks_room
 from .wire import Headers, Reply, Request, header, json_reply, text_reply
 
-# Proxies and serverless platforms commonly end a silent request after 30 s.
-POLL_SECONDS = 25.0
 # A stop and a reload wait this long for a run of their own process to reach the store.
 LOCAL_RUN_SECONDS = 1.0
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
 # The input of AG-UI has all messages of its chat.
 _BODY_BYTES_MAX = 32 * 1024 * 1024
+_PATCH_BYTES_MAX = 64 * 1024
+# The position of a list has a mark for each of the first chats. With this number, a URL stays below the 2,048
+# characters of some servers.
+_MARKED_CHATS_MAX = 300
+_MARK_LENGTH = 6
 
 
 async def serve(
@@ -56,7 +62,7 @@ async def serve_list(mainstem: Mainstem, options: Options, folder: str, request:
             raise InvalidRequestError("The request names no chat. Add the parameter id.")
         chat = Chat(mainstem, folder + path("{}", request.query["id"]), options)
         if request.method == "PATCH":
-            return await _rename(chat, request)
+            return await _patch_listed(chat, request, runs)
         await runs.delete(chat)
         return Reply(204)
     except MainstemError as error:
@@ -106,8 +112,10 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
         id = query.get("answer") or place.run or None
         has_reached = await runs.stop(chat, id, LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
         return Reply(204, stopped_header(has_reached))
+    if request.method == "PATCH" and chat.options.history:
+        return await _patch_chat(chat, request, runs)
     if request.method not in ("GET", "POST"):
-        return _wrong_method("GET, POST, DELETE")
+        return _wrong_method("GET, POST, PATCH, DELETE")
 
     if not last:
         await runs.settle(chat, LOCAL_RUN_SECONDS)
@@ -131,53 +139,116 @@ async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
 
 
 async def _page(chat: Chat, request: Request) -> Reply:
-    after = request.query.get("after")
     if "before" in request.query:
-        return json_reply(_json_of((await read_page(chat, request.query["before"]))[0]))
-    if after:
-        await chat.wait_for_change(None if after == "none" else after, POLL_SECONDS)
-    page, offset = await read_page(chat)
-    if (offset or "none") == after:
-        return Reply(204)
-    return json_reply({**_json_of(page), "position": offset or "none"})
+        return json_reply(json_of((await read_page(chat, request.query["before"]))[0]))
+    after, seconds = request.query["after"], _wait_of(request, chat.options)
+    if after and seconds:
+        await chat.wait_for_change(offset_of(after), seconds)
+    if request.query.get("changes") == "1":
+        view = await read_changes(chat, after, seconds > 0)
+    else:
+        page, offset = await read_page(chat)
+        view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
+    return json_reply(view) if view else Reply(204)
 
 
 async def _list(mainstem: Mainstem, options: Options, folder: str, request: Request) -> Reply:
-    after, before, limit = request.query.get("after"), request.query.get("before"), request.query.get("limit", "50")
+    limit, seconds = request.query.get("limit", "50"), _wait_of(request, options)
     if not (limit.isdecimal() and len(limit) < 5):
         raise InvalidRequestError("limit is invalid. Pass a number from 1 to 9999.")
+    lister = Lister(mainstem, options, folder, request.query.get("before"), int(limit))
+    after, _, marks = request.query.get("after", "").partition(".")
 
-    lister = Lister(mainstem, options, folder, before, int(limit))
-
-    def view_of(page: Json) -> Json:
-        return {**present(page), "position": hashlib.sha256(encode(page)).hexdigest()[:32]}
+    def view_of(page: ChatList) -> Json | None:
+        fields = {"chats": [*map(_json_of_entry, page.chats)], "before": page.before}
+        position = hashlib.sha256(encode(fields)).hexdigest()[:32]
+        if position == after:
+            return None
+        view = {**present(fields), "position": position}
+        return _with_indexes(view, page.chats, marks) if request.query.get("changes") == "1" else view
 
     async def next_view() -> Json | None:
         async with aclosing(lister.pages()) as pages:
             async for page in pages:
-                if view_of(asdict(page))["position"] != after:
-                    return view_of(asdict(page))
+                if view := view_of(page):
+                    return view
         return None
 
-    view = None if after else view_of(asdict(await lister.page()))
+    view = None
     with suppress(asyncio.TimeoutError):
-        view = view or await asyncio.wait_for(next_view(), POLL_SECONDS)
+        view = await asyncio.wait_for(next_view(), seconds) if after and seconds else view_of(await lister.page())
     return json_reply(view) if view else Reply(204)
 
 
-async def _rename(chat: Chat, request: Request) -> Reply:
-    body = await request.json(_BODY_BYTES_MAX)
+def _wait_of(request: Request, options: Options) -> float:
+    if "wait" not in request.query:
+        return options.poll_seconds
+    if not re.fullmatch("[0-9]{1,9}", request.query["wait"]):
+        raise InvalidRequestError("wait is invalid. Pass a whole number of seconds.")
+    return min(options.poll_seconds, int(request.query["wait"]))
+
+
+def _json_of_entry(chat: ChatEntry) -> Json:
+    details = {"needsResult": chat.needs_result or None, "metadata": chat.metadata or None}
+    return {"id": chat.id, "title": chat.title, "time": chat.time, "state": chat.state, **present(details)}
+
+
+# The position has a mark for each chat, so the server needs no memory of what a page has. A chat that the page has
+# becomes its index in the list of that page.
+def _with_indexes(view: Json, chats: list[ChatEntry], known: str) -> Json:
+    def mark_of(chat: ChatEntry) -> str:
+        text = encode([chat.id, chat.title, chat.time, chat.state, chat.needs_result, chat.metadata])
+        return base64.urlsafe_b64encode(hashlib.sha256(text).digest()).decode()[:_MARK_LENGTH]
+
+    marks = [*map(mark_of, chats)]
+    indexes = {mark: i for i, mark in enumerate(re.findall("." * _MARK_LENGTH, known))}
+    rows = [indexes.get(mark, row) for mark, row in zip(marks, view["chats"], strict=True)]
+    position = f"{view['position']}.{''.join(marks[:_MARKED_CHATS_MAX])}"
+    return {**view, "chats": rows, "position": position, "changes": True}
+
+
+async def _patch_chat(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    body = await _fields_of(request)
+    if len(body.keys() & {"branch", "metadata", "claim"}) != 1:
+        raise InvalidRequestError("The body is invalid. Send a JSON object with one of branch, metadata and claim.")
+    if "metadata" in body:
+        return await _patch(chat, runs, lambda log: set_metadata(log, body["metadata"], body.get("messageId")))
     try:
-        await chat.change(lambda log: summary.rename(log, body.get("title", "") if isinstance(body, dict) else ""))
+        if "branch" in body:
+            return await _patch(chat, runs, lambda log: open_branch(chat, log, body["branch"]))
+        await claim(chat, body["claim"], body.get("page"))
+    except ConflictError as error:
+        if error.status:
+            raise
+        return text_reply(409, str(error))
+    return Reply(204)
+
+
+async def _patch_listed(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
+    body = await _fields_of(request)
+
+    async def edit(log: Log) -> None:
+        if "title" in body or "metadata" not in body:
+            await summary.rename(log, body.get("title", ""))
+        if "metadata" in body:
+            await set_metadata(log, body["metadata"])
+
+    return await _patch(chat, runs, edit)
+
+
+async def _patch(chat: Chat, runs: LocalRuns, edit: Callable[[Log], Awaitable[None]]) -> Reply:
+    await runs.settle(chat, LOCAL_RUN_SECONDS)
+    try:
+        await chat.change(edit)
     except NotFoundError:
         return text_reply(404, "The chat does not exist.")
     return Reply(204)
 
 
-def _json_of(page: History) -> Json:
-    fields = {"before": page.before, "answerId": page.answer_id, "waiting": page.waiting, "outcomes": page.outcomes}
-    fields["times"] = page.times
-    return {"messages": page.messages, "isAnswering": bool(page.answer_id), **{k: v for k, v in fields.items() if v}}
+# A body that is too large or no JSON object has no fields.
+async def _fields_of(request: Request) -> Json:
+    body = await request.json(_PATCH_BYTES_MAX)
+    return body if isinstance(body, dict) else {}
 
 
 def _wrong_method(allowed: str) -> Reply:

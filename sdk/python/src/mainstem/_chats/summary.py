@@ -4,10 +4,12 @@ import re
 from contextlib import suppress
 
 from .._client import Mainstem
+from .._messages import encode
 from .._reader import StreamEntry
 from ..errors import InvalidRequestError, MainstemError, NotFoundError
 from .log import TITLE_BYTES_MAX, Log
 from .messages import build, tools_of
+from .page_input import calls_awaiting_page
 from .tree import deleted_ids, last_nodes
 
 
@@ -15,7 +17,11 @@ async def summary_of(log: Log) -> dict[str, str]:
     """Returns the labels of a log. An empty value removes its label."""
     title = (log.state.get("title") or {}).get("text", "")
     times = {label: log.state.get(label) or "" for label in ("time", "timeRun")}
-    return {"title": title, "run": log.run.get("id", ""), "state": await _state_of(log), **times}
+    metadata = encode(log.state["metadata"]).decode() if log.state.get("metadata") else ""
+    run, state = log.run.get("id", ""), await _state_of(log)
+    # Version 0.2.0 keeps the label needsResult, so it names the run for which it is valid.
+    state, needs_result = ("needs-approval", run or "none") if state == "needs-result" else (state, "")
+    return {"title": title, "run": run, "state": state, "needsResult": needs_result, "metadata": metadata, **times}
 
 
 async def keep_time(log: Log, mainstem: Mainstem, name: str) -> None:
@@ -60,5 +66,8 @@ async def _state_of(log: Log) -> str:
         if node.steps[-1].get("outcome") in ("failed", "lost"):
             return "failed"
         calls = tools_of(build(node.id, node.steps)[0]) if node.steps[-1].get("outcome") != "stopped" else []
-        return "needs-approval" if any(call.get("state") == "approval-requested" for call in calls) else "idle"
+        if any(call.get("state") == "approval-requested" for call in calls):
+            return "needs-approval"
+        is_open = any(call.get("state") in ("input-available", "approval-responded") for call in calls)
+        return "needs-result" if is_open and calls_awaiting_page(node) else "idle"
     return ""

@@ -94,22 +94,22 @@ def move_head(log: Log, to: int | None) -> None:
     log.state["head"] = to
 
 
-async def deleted_ids(log: Log) -> set[str]:
-    return {id for _, ids in await _deletions(log) for id in ids}
+async def deleted_ids(log: Log, state: Json | None = None) -> set[str]:
+    return {id for _, ids in await _deletions(log, log.state if state is None else state) for id in ids}
 
 
 async def add_deleted(log: Log, ids: list[str]) -> None:
     """Marks messages as deleted. The new entry takes over the small ones before it, so that a reader needs few."""
-    earlier = await _deletions(log)
+    earlier = await _deletions(log, log.state)
     while earlier and len(earlier[0][1]) <= max(_FEW_IDS, 2 * len(ids)):
         ids = earlier.pop(0)[1] + ids
     log.state["deleted"] = log.add({"type": "deleted", "ids": ids, "previous": earlier[0][0] if earlier else None})
 
 
 # Returns the numbers and the IDs of the entries with deletions, newest first.
-async def _deletions(log: Log) -> list[tuple[int, list[str]]]:
+async def _deletions(log: Log, state: Json) -> list[tuple[int, list[str]]]:
     entries = []
-    number = log.state.get("deleted")
+    number = state.get("deleted")
     # A retention removes the messages before their deletion.
     with suppress(GoneError):
         while number is not None:

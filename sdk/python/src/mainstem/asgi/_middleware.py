@@ -69,6 +69,8 @@ class Resumable:
             results. Default: the tools that a finished answer could have run, and has left without a result.
         overlap: A question stops the running answer of its chat, waits for its end, or enters it.
         silence_seconds: An answer fails when its route has sent no event for this time. Default: no limit.
+        poll_seconds: For how long the request of a page waits for a change, at most 25. Lower it if your host ends
+            requests earlier.
     """
 
     def __init__(
@@ -90,6 +92,7 @@ class Resumable:
         page_tools: Sequence[str] | None = None,
         overlap: Overlap = "replace",
         silence_seconds: float = 0,
+        poll_seconds: float = 25,
     ) -> None:
         if not isinstance(mainstem, Mainstem):
             raise InvalidRequestError("mainstem is not the client for asyncio. Pass mainstem.Mainstem(url).")
@@ -115,6 +118,7 @@ class Resumable:
             page_tools,
             silence_seconds=silence_seconds,
             has_released_answers=True,
+            poll_seconds=poll_seconds,
         )
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended
@@ -210,7 +214,7 @@ class Resumable:
         changes_chat = self._options.history and scope["method"] in ("PATCH", "DELETE") and "id" in _query_of(scope)
         if (changes_chat or scope["method"] in ("GET", "POST")) and self._routes.fullmatch(route):
             return scope["path"].rstrip("/") or "/", ""
-        has_method = scope["method"] in ("GET", "POST", "DELETE")
+        has_method = scope["method"] in ("GET", "POST", "DELETE", *["PATCH"] * self._options.history)
         match = re.fullmatch(rf"(.*)/({ANSWER_ID})/stream", route) if has_method else None
         if match and self._routes.fullmatch(match[1]):
             return scope["path"].removesuffix(f"/{match[2]}/stream").rstrip("/") or "/", match[2]

@@ -1,0 +1,46 @@
+"""Decides which page runs an open call of a page's tool.
+
+A claim is an empty stream with a TTL, so the clock of the nodes ends it, and its renewals neither grow the log nor wake
+other pages.
+"""
+
+import re
+
+from ..errors import ConflictError, InvalidRequestError
+from .chat import Chat
+from .log import Log
+from .page_input import calls_awaiting_page
+from .tree import deleted_ids, last_nodes
+
+_CLAIM_SECONDS = 15
+
+
+async def claim(chat: Chat, call_id: object, page: object) -> None:
+    """Takes or renews the claim. Raises `ConflictError` if another page has it, or if the call needs no result."""
+    if not (isinstance(call_id, str) and isinstance(page, str) and re.fullmatch("[A-Za-z0-9_-]{1,64}", page)):
+        remedy = "Pass the ID of a tool call, and as page 1 to 64 letters, digits, - or _."
+        raise InvalidRequestError(f"The claim is invalid. {remedy}")
+
+    # The ID of a call can be long, and a later answer can use it again. So the name has its place in the chat.
+    async def name_in(log: Log) -> str:
+        is_followed = await chat.runs.end(log) and log.waiting
+        for node in [] if is_followed else await last_nodes(log, 1):
+            index = calls_awaiting_page(node).get(call_id)
+            if index is not None and node.id not in await deleted_ids(log):
+                return f"{chat.name}/claims/{node.first}-{index}"
+        raise ConflictError("The chat does not wait for a result of this tool call.")
+
+    async def holder() -> str | None:
+        info = await chat.mainstem.info(name)
+        return info.labels.get("page") if info else None
+
+    name = await chat.read(name_in)
+    before = await holder()
+    if before in (None, page):
+        # This request also renews an existing stream, and leaves its labels.
+        await chat.mainstem.create(name, ttl_seconds=_CLAIM_SECONDS, labels={"page": page})
+    if before not in (None, page) or await holder() != page:
+        raise ConflictError("Another page runs this tool call.")
+    # The claim of another page can have expired after this page has stored its result.
+    if not before:
+        await chat.read(name_in)
