@@ -644,6 +644,10 @@ paths:
           description: Lists only the streams with this label, given as `KEY=VALUE` or `KEY`. Repeat it to require up to 16
             labels. Excludes `name`, `usage` and `erase_id`.
           schema: {type: array, maxItems: 16, items: {type: string}}
+        - name: without_label
+          in: query
+          description: Omits the streams that have a label with this key. Excludes `name`, `usage` and `erase_id`.
+          schema: {type: string}
         - name: actions
           in: query
           description: Adds `actions` to each stream.

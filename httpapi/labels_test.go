@@ -202,18 +202,23 @@ func TestListingsShowAndFilterLabels(t *testing.T) {
 		do(s, "PUT", base+"c", "").want(t, 201)
 		for query, want := range map[string]string{
 			"label=state": "a b", "label=state%3Drunning": "a", "label=state=run": "", "label=state&label=title": "a",
-			"label=title%3D%3Cb%3E%0A%C3%A9%3D": "a",
+			"label=title%3D%3Cb%3E%0A%C3%A9%3D": "a", "without_label=title": "b c", "label=state&without_label=title": "b",
 		} {
 			if got := strings.Join(listed(t, s, query).names(), " "); got != want {
 				t.Errorf("%s: got %q, want %q", query, got, want)
 			}
 		}
-		for _, query := range []string{"label=", "label=a=", "label=a+b", "label=a&usage=true", strings.Repeat("label=a&", 17)} {
+		for _, query := range []string{
+			"label=", "label=a=", "label=a+b", "label=a&usage=true", strings.Repeat("label=a&", 17),
+			"without_label=", "without_label=a=b", "without_label=a&without_label=b", "without_label=a&usage=true",
+		} {
 			do(s, "GET", "/v1/streams?"+query, "").wantReason(t, 400, "MALFORMED")
 		}
 		all, running := followFolder(t, s, ""), followFolder(t, s, "label=state%3Drunning")
+		stateless := followFolder(t, s, "without_label=state")
 		all.want("listing")
 		running.want("listing")
+		stateless.want("listing")
 		for name, want := range map[string]string{"a": `"labels":{"state":"running","title":"\u003cb\u003e\né="}`, "c": `"labels":{}`} {
 			if got := all.entries[name]; !strings.Contains(got, want) {
 				t.Errorf("got %s, want %s", got, want)
@@ -224,6 +229,7 @@ func TestListingsShowAndFilterLabels(t *testing.T) {
 		running.want("deleted a")
 		do(s, "PATCH", base+"c", "", labelsHeader, "state=running").want(t, 204)
 		running.want("stream c")
+		stateless.want("deleted c")
 	})
 }
 

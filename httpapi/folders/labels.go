@@ -40,7 +40,10 @@ func (o labelObject) jsonBytes() (n int) {
 }
 
 // labelFilter selects the streams that have a key. An empty value stands for each value.
-type labelFilter struct{ key, value string }
+type labelFilter struct {
+	key, value string
+	lacks      bool // selects the other streams
+}
 
 // parseLabelFilters parses the values of the parameter label.
 func parseLabelFilters(texts []string) (filters []labelFilter, err error) {
@@ -56,7 +59,7 @@ func parseLabelFilters(texts []string) (filters []labelFilter, err error) {
 		case hasValue && value == "":
 			return nil, problem.Invalid(parameter, "has an empty value, which no label has", "send KEY=VALUE, or KEY for each value")
 		}
-		filters = append(filters, labelFilter{key, value})
+		filters = append(filters, labelFilter{key: key, value: value})
 	}
 	return filters, nil
 }
@@ -64,7 +67,8 @@ func parseLabelFilters(texts []string) (filters []labelFilter, err error) {
 // matchesAll reports whether labels match each filter.
 func matchesAll(filters []labelFilter, labels stream.Labels) bool {
 	for _, f := range filters {
-		if value := labels.Get(f.key); value == "" || f.value != "" && f.value != value {
+		value := labels.Get(f.key)
+		if has := value != "" && (f.value == "" || f.value == value); has == f.lacks {
 			return false
 		}
 	}

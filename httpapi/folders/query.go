@@ -42,6 +42,7 @@ func (a *API) parseListQuery(r *http.Request) (q listQuery, err error) {
 	}
 	for _, name := range []string{
 		"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name", "live", "usage", "erase_id",
+		"without_label",
 	} {
 		if len(values[name]) > 1 {
 			return q, problem.Invalid("the parameter "+name, "is repeated", "send it once")
@@ -71,6 +72,7 @@ func (q *listQuery) parseMode(values url.Values) (err error) {
 		{"live", "usage", "erase_id", "name", "after", "forked_from"},
 		{"usage", "erase_id", "name", "delimiter", "forked_from"},
 		{"label", "usage", "erase_id", "name"},
+		{"without_label", "usage", "erase_id", "name"},
 		{"erase_id", "prefix", "name"}, // A proxy may have permitted the request because of them.
 	} {
 		if i := slices.IndexFunc(excluded[1:], values.Has); i >= 0 && values.Has(excluded[0]) {
@@ -101,6 +103,13 @@ func (q *listQuery) parseSelection(values url.Values) (err error) {
 	}
 	if q.labels, err = parseLabelFilters(values["label"]); err != nil {
 		return err
+	}
+	if values.Has("without_label") {
+		key := values.Get("without_label")
+		if !stream.IsLabelKey(key) {
+			return problem.Invalid("the parameter without_label", "is no valid key", stream.LabelKeyRule)
+		}
+		q.labels = append(q.labels, labelFilter{key: key, lacks: true})
 	}
 	isFolder := q.after != "" && q.after == q.folderOf(q.after)
 	// An encrypted position is always that of a stream; see scan.

@@ -87,6 +87,8 @@ export interface ListOptions extends Abortable {
   shallow?: boolean
   /** Selects the streams that have all these labels. `true` stands for each value. */
   labels?: Record<string, string | true>
+  /** Omits the streams that have a label with this key. */
+  withoutLabel?: string | undefined
 }
 
 interface Listing {
@@ -271,6 +273,8 @@ export class Reader {
       },
       async poll(init) {
         const isJson = ({ headers }: Response) => !!headers.get("Content-Type")?.startsWith("application/json")
+        // A shared request has no such filter, so only `selected` applies it.
+        const path = listPath(prefix, { ...options, withoutLabel: undefined })
         const response = await connection.request(`${path}&limit=1000&ticket=new`, init, isJson)
         const query = new URLSearchParams(path.split("?")[1])
         const part = {
@@ -368,16 +372,17 @@ export function infoOf({ headers }: Response): StreamInfo {
   }
 }
 
-export function listPath(prefix: string, { shallow, labels = {} }: ListOptions = {}): string {
+export function listPath(prefix: string, { shallow, labels = {}, withoutLabel }: ListOptions = {}): string {
   let path = `/v1/streams?prefix=${prefix && encodeURIComponent(escapeName(prefix))}${shallow ? "&delimiter=/" : ""}`
   for (const [key, value] of Object.entries(labels)) {
     path += `&${new URLSearchParams({ label: value === true ? key : `${key}=${value}` }).toString()}`
   }
-  return path
+  return withoutLabel ? `${path}&without_label=${encodeURIComponent(withoutLabel)}` : path
 }
 
-// An older node ignores the filter, and none of its streams has labels.
-function selected(entries: StreamEntry[], { labels = {} }: ListOptions): StreamEntry[] {
+// An older node ignores the filters. If it ignores `labels`, none of its streams has labels.
+function selected(entries: StreamEntry[], { labels = {}, withoutLabel }: ListOptions): StreamEntry[] {
+  if (withoutLabel) entries = entries.filter((entry) => !Object.keys(entry.labels ?? {}).includes(withoutLabel))
   return Object.keys(labels).length ? entries.filter((entry) => entry.labels) : entries
 }
 

@@ -290,17 +290,19 @@ class Mainstem:
             return None
 
     async def list(
-        self, prefix: str, *, shallow: bool = False, labels: LabelFilter | None = None
+        self, prefix: str, *, shallow: bool = False, labels: LabelFilter | None = None, without_label: str | None = None
     ) -> AsyncGenerator[StreamEntry, None]:
         """Returns the streams that begin with `prefix` and that the token can read, sorted by name.
 
         `shallow` omits the streams whose name has a slash after the prefix. `labels` selects the streams that have
-        all these labels, and True stands for each value.
+        all these labels, and True stands for each value. `without_label` omits the streams that have this key.
         """
-        async with aclosing(_reader.listings(self._connection, _reader.list_path(prefix, shallow, labels))) as pages:
+        path = _reader.list_path(prefix, shallow, labels, without_label)
+        async with aclosing(_reader.listings(self._connection, path)) as pages:
             async for page in pages:
                 for entry in page["streams"]:
-                    if not labels or "labels" in entry:  # An older node ignores the filter.
+                    # An older node ignores the filters.
+                    if (not labels or "labels" in entry) and without_label not in entry.get("labels", ()):
                         yield _reader.entry_of(entry)
 
     async def follow(
@@ -309,14 +311,16 @@ class Mainstem:
         *,
         shallow: bool = False,
         labels: LabelFilter | None = None,
+        without_label: str | None = None,
         timeout_seconds: float | None = None,
     ) -> AsyncGenerator[Folder, None]:
         """Returns the whole list at first and after each change, without an end. It needs one connection."""
-        source = _reader.folder_states(self._connection, _reader.list_path(prefix, shallow, labels))
+        source = _reader.folder_states(self._connection, _reader.list_path(prefix, shallow, labels, without_label))
         async with aclosing(_reader.in_time(source, timeout_seconds)) as folders:
             async for folder in folders:
-                # An older node ignores the filter.
-                yield replace(folder, streams=[entry for entry in folder.streams if entry.labels]) if labels else folder
+                # An older node ignores the filters.
+                streams = (entry for entry in folder.streams if entry.labels or not labels)
+                yield replace(folder, streams=[entry for entry in streams if without_label not in entry.labels])
 
     async def delete(self, name: str) -> None:
         """Deletes a stream. It also succeeds if the stream does not exist."""

@@ -205,8 +205,10 @@ async def folder_states(connection: Connection, path: str) -> AsyncGenerator[Fol
         await asyncio.sleep(0.5 * random.random())
 
 
-def list_path(prefix: str, shallow: bool = False, labels: LabelFilter | None = None) -> str:
+def list_path(prefix: str, shallow: bool = False, labels: LabelFilter | None = None, without: str | None = None) -> str:
     query = ("" if prefix == "" else quote(escape_name(prefix))) + filter_query(labels)
+    if without:
+        query += f"&without_label={quote(without)}"
     return f"/v1/streams?prefix={query}&delimiter=/" if shallow else f"/v1/streams?prefix={query}"
 
 
