@@ -9,6 +9,7 @@
 //   page-input.ts                            what a page may add if the store has the context
 //   log.ts, tree.ts                          the format: entries and branches
 //   events.ts, kept-events.ts                the events that the end of a run keeps
+//   files.ts, file-routes.ts, file-parts.ts  the attachments: their streams, their routes, and the references to them
 //   old-format.ts                            the chats of earlier releases
 //   history.ts, messages.ts, formats.ts      from entries to messages
 //   versions.ts, metadata.ts, claims.ts      the versions and metadata of messages, and which page runs a tool
@@ -20,6 +21,7 @@
 //   page-tools.ts, results.ts                the tools that run in a page, and their results
 //   follower.ts, stored.ts                   the stored messages and the running answer in a page
 //   transport.ts, mirror.ts                  the same for a page with useChat
+//   uploads.ts                               the requests of a page for files
 //   chat-list.ts                             the page that follows the list
 //   polling.ts, backend.ts                   the requests of all pages
 //
@@ -28,13 +30,16 @@
 //   ai-sdk/run-streams.ts   `stop` closes the stream of the run
 //   ../writer.ts            the next append, heartbeat or live read notices this, and `#abort` aborts the writer's signal
 //   recording.ts            `#interrupt` then aborts the signal of the recording, which is the `abortSignal` of the model
-import type { UIMessage, UIMessageChunk } from "ai"
+import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, NotFoundError } from "../errors.ts"
 import type { Mainstem } from "../mainstem.ts"
 import { within } from "../streams.ts"
 import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
+import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
+import { serveFile } from "./ai-sdk/file-routes.ts"
+import { checkFileOptions } from "./ai-sdk/files.ts"
 import { type ChatBody, handle, type HandleOptions } from "./ai-sdk/handler.ts"
 import {
   addMessages,
@@ -55,6 +60,7 @@ import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
 import { type Answer, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
+import { partOf } from "./ai-sdk/uploads.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
 export { Mainstem } from "../mainstem.ts"
@@ -156,6 +162,12 @@ export interface Chats {
   addMessages: (chatId: string, messages: UIMessage[]) => Promise<void>
   /** Hides messages in all branches. Their bytes stay until the chat is deleted. */
   deleteMessages: (chatId: string, messageIds: string[]) => Promise<void>
+  /** Stores a file in a chat, and returns the part for a message. Without such a message, the file expires. */
+  addFile: (chatId: string, file: Blob) => Promise<FileUIPart>
+  /** Returns the file that the `url` of a part refers to, or `undefined` if the chat lacks it. */
+  readFile: (chatId: string, url: string) => Promise<Blob | undefined>
+  /** Returns messages of the history with their files as data URLs, within the limits for a model. */
+  inlineFiles: <M extends UIMessage>(chatId: string, messages: M[]) => Promise<M[]>
   /**
    * Returns the chats below the prefix, the one with the last message first. It lists all streams of the prefix, so give
    * each user a prefix.
@@ -204,12 +216,13 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     stop: guarded(options, async (chatId, { answerId, answer } = {}) => stop(chatOf(chatId), answerId || answer || undefined)),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
+      if (query.has("file") && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
       if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
       if (request.method === "PATCH" && options.history) return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
       if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
       if (!["answer", "after", "before"].some((name) => query.has(name))) return chats.resume(chatId, { ended: true })
       needHistory(options)
-      return withHistory(follow)(chatId, query, request.signal).catch(responseOfMistake)
+      return withHistory(follow)(chatId, request).catch(responseOfMistake)
     },
     lastAnswer: guarded(options, async (chatId) => {
       const chat = chatOf(chatId)
@@ -226,12 +239,14 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       if (!areMessages(messages) || !messages.every(({ role }) => ["user", "assistant", "system"].includes(role))) {
         throw new InvalidRequestError("The messages are invalid. Pass a list of messages with id, role and parts.")
       }
-      await chat.change((log) => addMessages(chat, log, messages))
+      await chat.files.check(messages)
+      await chat.change((log) => addMessages(chat, log, messages.map(referToFiles)))
     }),
     deleteMessages: withHistory(async (chat, ids: string[]) => {
       if (!areTexts(ids)) throw new InvalidRequestError("Pass a list with the IDs of the messages.")
       await chat.change((log) => deleteMessages(log, ids))
     }),
+    ...fileMethods(chatOf, options),
     ...listMethods(mainstem, prefix, options, () => chats),
     delete: guarded(options, async (chatId, { erase, blockSeconds } = {}) => {
       const chat = chatOf(chatId)
@@ -254,7 +269,9 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
     const own = { ...optionsFor(chat, options), silenceSeconds }
     checkOptions({ ...own, overlap })
     const request = requestOf(chat, own)
-    const run = new Run(new Chat(mainstem, prefix, request.id, own), request, { overlap, storedOnly, respondsEarly })
+    const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
+    if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
+    const run = new Run(target, request, { overlap, storedOnly, respondsEarly })
     await run.start(generate as unknown as GenerateAnswer)
     return run
   }
@@ -283,6 +300,23 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
 // A page can only tighten the option context.
 function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
   return (chat as ChatRequest | null)?.context === "store" ? { ...options, context: "store" } : options
+}
+
+function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
+  const filesOfChat = (id: string) => (needHistory(options), chatOf(id).files)
+  return {
+    addFile: guarded(options, async (chatId: string, file: Blob) => {
+      if (!(file instanceof Blob)) throw new InvalidRequestError("The file is invalid. Pass a File or a Blob.")
+      const files = filesOfChat(chatId)
+      files.checkSize(file.size)
+      return { ...partOf(file), url: await files.add(new Uint8Array(await file.arrayBuffer()), file.type) }
+    }),
+    readFile: guarded(options, async (chatId: string, url: string) => filesOfChat(chatId).read(url)),
+    inlineFiles: guarded(options, async (chatId: string, messages: UIMessage[]) => {
+      if (!areMessages(messages)) throw new InvalidRequestError("The messages are invalid. Pass those of history.")
+      return filesOfChat(chatId).inline(messages)
+    }) as Chats["inlineFiles"],
+  }
 }
 
 function listMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
@@ -367,6 +401,7 @@ async function stop(chat: Chat, answer: string | undefined): Promise<Response> {
 function checkOptions(options: ChatsOptions): void {
   const { history, context = "page", overlap = "replace", contextTurns = 1, pageTools = [], silenceSeconds = 0 } = options
   if (!(silenceSeconds >= 0)) throw new InvalidRequestError("The option silenceSeconds is invalid. Pass a number, or 0 for no limit.")
+  checkFileOptions(options)
   if (!areTexts(pageTools)) throw new InvalidRequestError("The option pageTools is invalid. Pass a list with the names of tools.")
   if (!["page", "store"].includes(context) || !["replace", "wait", "steer"].includes(overlap) || !(contextTurns >= 1)) {
     throw new InvalidRequestError(
@@ -399,7 +434,7 @@ function requestOf(chat: string | ChatRequest, { history, context }: ChatsOption
     throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
   }
   if (context === "store") checkQuestion(messages.at(-1)!)
-  return { ...(chat as ChatRequest), messages: [...messages], seen: areTexts(seen) ? seen : undefined }
+  return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
 }
 
 function areMessages(messages: unknown): messages is UIMessage[] {

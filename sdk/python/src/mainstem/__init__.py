@@ -1,6 +1,7 @@
 """The client of Mainstem for asyncio. `mainstem.blocking` has the same client for code without an event loop."""
 
 from ._chat_client import Chats
+from ._chats.files import StoredFile
 from ._chats.history import Branch, History
 from ._chats.listing import ChatEntry, ChatList
 from ._chats.model import ModelRun
@@ -56,6 +57,7 @@ __all__ = [
     "Position",
     "ReadTimeoutError",
     "Scope",
+    "StoredFile",
     "StreamEntry",
     "StreamInfo",
     "TokenExpiredError",

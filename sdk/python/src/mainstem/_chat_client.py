@@ -10,9 +10,10 @@ from typing import Any, Literal, overload
 
 from . import _frameworks, _jobs
 from ._chats import history, metadata, serving, summary
-from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body
+from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body, refusal_of_files
 from ._chats.chat import Chat, Options, Overlap, logger
 from ._chats.declared import DeclaredFormat, check_format
+from ._chats.files import FILE_BYTES_MAX, StoredFile, media_type_of
 from ._chats.history import Branch, History
 from ._chats.listing import ChatList, Lister
 from ._chats.model import Model, check_model
@@ -45,6 +46,8 @@ class Chats:
             tools that a finished answer could have run, and has left without a result.
         silence_seconds: An answer fails when its model has yielded nothing for this time. 0 is no limit.
         poll_seconds: For how long the request of a page waits for a change, at most 25.
+        max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
+        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
         lease_seconds: After this time, the readers of an answer whose server has died get its end.
         deadline_seconds: The answer of a job is lost when no attempt has been alive for this time. It must cover the
             wait in the queue and the pause before a retry.
@@ -59,6 +62,8 @@ class Chats:
         context: Literal["page", "store"] = "store",
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
+        max_file_bytes: int = FILE_BYTES_MAX,
+        max_context_file_bytes: int | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         lease_seconds: int = 10,
@@ -82,6 +87,8 @@ class Chats:
             context=context,
             context_turns=context_turns,
             page_tools=page_tools,
+            max_file_bytes=max_file_bytes,
+            max_context_file_bytes=max_context_file_bytes,
             silence_seconds=silence_seconds,
             poll_seconds=poll_seconds,
         )
@@ -159,12 +166,29 @@ class Chats:
     async def add_messages(self, chat: str, messages: Iterable[object]) -> None:
         """Adds messages to the end of a chat, or imports a chat. It starts no model, and skips known IDs."""
         one, checked = self._chat(chat), [message_of(message) for message in listed(messages)]
+        await impatiently(one.files.check(checked))
         await impatiently(one.change(lambda log: history.add_messages(one, log, checked)))
 
     async def delete_messages(self, chat: str, ids: Iterable[str]) -> None:
         """Hides messages in all branches. Their bytes stay until the chat is deleted."""
         checked = [str(id) for id in listed(ids)]
         await impatiently(self._chat(chat).change(lambda log: history.delete_messages(log, checked)))
+
+    async def add_file(self, chat: str, data: bytes, media_type: str, *, filename: str | None = None) -> dict[str, Any]:
+        """Stores a file in a chat, and returns the part for a message. Without such a message, the file expires."""
+        if not (isinstance(data, bytes) and isinstance(media_type, str)):
+            raise InvalidRequestError('The file is invalid. Pass bytes, and a media type such as "image/png".')
+        url = await impatiently(self._chat(chat).files.add(data, media_type))
+        name = {"filename": filename} if filename else {}
+        return {"type": "file", "mediaType": media_type_of(media_type), **name, "url": url}
+
+    async def read_file(self, chat: str, url: str) -> StoredFile | None:
+        """Returns the file that the `url` of a part refers to, or None if the chat lacks it."""
+        return await impatiently(self._chat(chat).files.read(url))
+
+    async def inline_files(self, chat: str, messages: Sequence[object]) -> list[dict[str, Any]]:
+        """Returns messages of the history with their files as data URLs, within the limits for a model."""
+        return await impatiently(self._chat(chat).files.inline([message_of(message) for message in listed(messages)]))
 
     async def rename(self, chat: str, title: str) -> None:
         """Replaces the title, which is at first the beginning of the first question."""
@@ -225,6 +249,7 @@ class Chats:
         asked = Asked(ChatRequest(), {}) if question is None else asked_of(question, format, one)
         if not asked.body:
             one.options = replace(one.options, history=question is not None, context="page")
+        await impatiently(one.files.check(last for last in asked.request.messages[-1:] if last["role"] == "user"))
         reservation = await impatiently(_jobs.reserve(one, asked, format))
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
@@ -294,6 +319,8 @@ class Chats:
             asked = asked_of(question, format, chat)
         except InvalidRequestError as error:
             return text_reply(400, str(error))
+        if refusal := await refusal_of_files(chat, asked.request):
+            return refusal
         if job:
             return await impatiently(_jobs.reserve(asked.chat_for(chat), asked, format))
         return Answering(chat, asked, format, self._runs)

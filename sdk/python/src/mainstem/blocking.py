@@ -20,6 +20,7 @@ from ._chats import shutdown
 from ._chats.answering import Answering
 from ._chats.chat import Overlap
 from ._chats.declared import DeclaredFormat
+from ._chats.files import FILE_BYTES_MAX
 from ._chats.listing import ChatList
 from ._chats.model import Model
 from ._chats.wire import Reply, Request
@@ -353,6 +354,8 @@ class Chats:
         context: Literal["page", "store"] = "store",
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
+        max_file_bytes: int = FILE_BYTES_MAX,
+        max_context_file_bytes: int | None = None,
         silence_seconds: float = 600,
         poll_seconds: float = 25,
         lease_seconds: int = 10,
@@ -368,6 +371,8 @@ class Chats:
             context=context,
             context_turns=context_turns,
             page_tools=page_tools,
+            max_file_bytes=max_file_bytes,
+            max_context_file_bytes=max_context_file_bytes,
             silence_seconds=silence_seconds,
             poll_seconds=poll_seconds,
             lease_seconds=lease_seconds,
@@ -464,6 +469,9 @@ class Chats:
     history = _call_chats(_chat_client.Chats.history)
     branches = _call_chats(_chat_client.Chats.branches)
     open_branch = _call_chats(_chat_client.Chats.open_branch)
+    add_file = _call_chats(_chat_client.Chats.add_file)
+    read_file = _call_chats(_chat_client.Chats.read_file)
+    inline_files = _call_chats(_chat_client.Chats.inline_files)
     rename = _call_chats(_chat_client.Chats.rename)
     set_metadata = _call_chats(_chat_client.Chats.set_metadata)
     stop = _call_chats(_chat_client.Chats.stop)

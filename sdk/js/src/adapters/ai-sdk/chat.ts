@@ -12,6 +12,7 @@ import {
   ttlOf,
   unlessRefused,
 } from "../shared.ts"
+import { type FileOptions, Files } from "./files.ts"
 import { isDamage, Log } from "./log.ts"
 import { addOldFormat, type OldStream } from "./old-format.ts"
 import { RunStreams } from "./run-streams.ts"
@@ -20,7 +21,7 @@ import { addTitle, keepTime, labelsOf } from "./summary.ts"
 /** What a question does if an answer is running. */
 export type Overlap = "replace" | "wait" | "steer"
 
-export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions {
+export interface ChatsOptions extends AnswerOptions, BackgroundOptions, DeliveryOptions, FileOptions {
   /** Responds only with the name of the stream. The page reads it from the nodes, with `directFetch`. */
   direct?: boolean
   /** Stores the questions and the answers. Without its own `ttlSeconds`, the history has no TTL. */
@@ -73,6 +74,7 @@ export class Chat {
   readonly folder: string
   readonly logName: string
   readonly runs: RunStreams
+  readonly files = new Files(this)
 
   constructor(mainstem: Mainstem, prefix: string, id: string, options: ChatsOptions) {
     if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
@@ -183,6 +185,7 @@ export class Chat {
       await addOldFormat(log, this.mainstem, this.folder, this.runs)
       await addTitle(log)
     }
+    if (log.state.files && this.files.isDue) inBackground(this.files.renew(), this.options)
     return log
   }
 
@@ -202,7 +205,12 @@ export class Chat {
       log.state.temporary = undefined
     }
     if (history) await keepTime(log, this.mainstem, this.folder)
-    return log.commit(this.ttlSeconds, history ? await labelsOf(log) : undefined)
+    // The files come first, so that no crash leaves a reference to one that expires.
+    const hasFiles = await this.files.keep(log.added)
+    if (hasFiles) log.state.files = true
+    const isStored = await log.commit(this.ttlSeconds, history ? await labelsOf(log) : undefined)
+    if (isStored && hasFiles) inBackground(this.files.renew(), this.options)
+    return isStored
   }
 
   async #messageIdOf(log: Log, id: string, entry: number | undefined): Promise<string | undefined> {

@@ -7,6 +7,7 @@ import { childOf, sleep } from "../../streams.ts"
 import { report } from "../shared.ts"
 import type { ChatListPage, ListedChat } from "./chat-list.ts"
 import { Chat, type ChatsOptions } from "./chat.ts"
+import { fileLabel } from "./files.ts"
 import { isDamage } from "./log.ts"
 import { waitMsOf } from "./resume.ts"
 import { labelsOf, summaryOf, timeOf } from "./summary.ts"
@@ -58,7 +59,7 @@ export class Listing {
 
   async read(): Promise<ChatListPage> {
     const streams = []
-    for await (const entry of this.#mainstem.list(this.#prefix)) streams.push(entry)
+    for await (const entry of this.#mainstem.list(this.#prefix, { withoutLabel: fileLabel })) streams.push(entry)
     return this.#pageOf(streams)
   }
 
@@ -75,7 +76,7 @@ export class Listing {
     const end = childOf(signal)
     void sleep(waitMs, end.signal).then(() => end.abort())
     try {
-      for await (const { streams } of this.#mainstem.follow(this.#prefix, { signal: end.signal })) {
+      for await (const { streams } of this.#mainstem.follow(this.#prefix, { withoutLabel: fileLabel, signal: end.signal })) {
         const view = await viewOf(await this.#pageOf(streams))
         if (view) return view
       }

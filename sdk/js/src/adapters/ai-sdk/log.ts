@@ -74,6 +74,8 @@ export interface State {
   timeRun?: string | undefined
   /** The ID of the first question, and the entries of the system messages before it. */
   opening?: { question?: string | undefined; notes?: number[] | undefined } | undefined
+  /** An entry refers to a file, so each use of the log has to renew the files too. */
+  files?: true | undefined
   /** The log has the TTL of an answer, because a server without a history has created it. */
   temporary?: true | undefined
   imported?: { offset?: string | undefined; answer?: string | undefined }

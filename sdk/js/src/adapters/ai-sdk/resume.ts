@@ -4,6 +4,7 @@ import { InvalidRequestError } from "../../errors.ts"
 import { entriesFrom } from "../shared.ts"
 import { offsetOf, readChanges } from "./changes.ts"
 import type { Chat, ChatsOptions } from "./chat.ts"
+import { withFileUrls } from "./file-routes.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
 import { chunksOf, withOutcome } from "./replay.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -26,15 +27,16 @@ export async function resume(chat: Chat, ended: boolean): Promise<Response> {
 }
 
 /** Responds to a GET of `SharedChatTransport`. */
-export async function follow(chat: Chat, query: URLSearchParams, signal: AbortSignal): Promise<Response> {
+export async function follow(chat: Chat, request: Request): Promise<Response> {
+  const [query, { signal }] = [new URL(request.url).searchParams, request]
   const [answer, after, before] = [query.get("answer"), query.get("after"), query.get("before")]
   if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0")
-  if (before !== null) return responseOfView((await readPage(chat, { before })).page)
+  if (before !== null) return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
   const waitMs = waitMsOf(query, chat.options)
   if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, signal)
   if (query.get("changes") === "1") return responseOfView(await readChanges(chat, after ?? "", waitMs > 0))
   const { page, offset: position = "none" } = await readPage(chat, {})
-  return responseOfView(position === after ? undefined : ({ ...page, position } satisfies View))
+  return responseOfView(position === after ? undefined : ({ ...withFileUrls(page, request), position } satisfies View))
 }
 
 /** Returns for how long a request with `after` waits for a change. */

@@ -1,6 +1,13 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
 // gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
-import { convertToModelMessages, type UIMessage, type UIMessageChunk, type UserModelMessage } from "ai"
+import {
+  convertToModelMessages,
+  type FileUIPart,
+  type TextUIPart,
+  type UIMessage,
+  type UIMessageChunk,
+  type UserModelMessage,
+} from "ai"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
@@ -13,6 +20,7 @@ import { guarded, inBackground, lacksRoom, report, throwToHandler, ttlOf } from 
 import type { Chat, Overlap } from "./chat.ts"
 import { Context } from "./context.ts"
 import { abortChunk, Events, will } from "./events.ts"
+import { filesOf } from "./file-parts.ts"
 import type { Outcome } from "./log.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
@@ -120,6 +128,8 @@ export class Run {
   readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
   // Why the first attempt to enter the log has failed. It is reported at once, and only then.
   #outage: unknown
+  // The stored parts of the steering messages that have files, by their ID.
+  readonly #steeredParts = new Map<string, (TextUIPart | FileUIPart)[]>()
   // Ends the work that accompanies the model.
   readonly #modelEnd = new AbortController()
 
@@ -325,15 +335,18 @@ export class Run {
       return steering
     }
     const { request, context = new Context(this.#chat, request.messages) } = this.#turn
-    const prompt = () => omitEmptySteps(denyEarlierApprovals(context.messages))
-    const loadOlder = guarded(this.#chat.options, async ({ limit }: { limit?: number } = {}) => {
+    const [{ files, options }, { signal }] = [this.#chat, this.delivery.recording]
+    const prompt = () => files.inline(omitEmptySteps(denyEarlierApprovals(context.messages)), files.room(), signal)
+    const loadOlder = guarded(options, async ({ limit }: { limit?: number } = {}) => {
       await context.loadOlder(limit)
       running.hasOlder = context.hasOlder
       return prompt()
     })
     const running = { answerId: this.id, id: this.id, body: { ...request }, hasOlder: context.hasOlder, loadOlder, steer }
+    const messages = await prompt().catch((error: unknown) => (signal.aborted ? undefined : throwToHandler(error)))
+    if (!messages || signal.aborted) return sourceOf([])
     this.#heardAt = performance.now()
-    const answer = await generate(this.delivery.recording.signal, prompt(), running)
+    const answer = await generate(signal, messages, running)
     const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
     return this.#chat.options.history ? withStart(source) : source
   }
@@ -345,6 +358,8 @@ export class Run {
       if (this.#chat.options.history && chunk.type === "start") {
         return { ...chunk, messageId: (messageId ??= chunk.messageId ?? this.id) }
       }
+      // The chunk repeats the question as the model has got it, with the bytes of its files.
+      if (chunk.type === "steering-message") return { ...chunk, parts: this.#steeredParts.get(chunk.id) ?? chunk.parts }
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
     // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
@@ -392,13 +407,18 @@ export class Run {
   // The events of the answer show which questions it has taken. The others keep waiting, so none is lost or doubled.
   async #steer(steering: Steering): Promise<void> {
     const { signal } = this.#modelEnd
-    const passed = new Set<string>()
+    const [passed, room] = [new Set<string>(), this.#chat.files.room()]
     await this.delivery.recording.opened.catch(noop)
-    while (this.#state === "running") {
+    while (this.#state === "running" && !room.isExceeded) {
       const offset = await this.#chat.read(async (log) => {
         for (const { id, entry, asks } of log.state.run?.id === this.id ? (log.state.waiting ?? []) : []) {
           if (asks !== "steer" || passed.has(id)) continue
-          const [message] = await convertToModelMessages(await messagesOf(log, [{ entry }]))
+          const [stored] = await messagesOf(log, [{ entry }])
+          const [message] = await convertToModelMessages(await this.#chat.files.inline(stored ? [stored] : [], room))
+          if (room.isExceeded) break // With its own answer, the question gets all its files.
+          if (stored && filesOf(stored).length) {
+            this.#steeredParts.set(id, stored.parts.filter((part) => part.type === "text" || part.type === "file"))
+          }
           passed.add(id)
           if (message?.role === "user") steering.steer(message, { id })
         }

@@ -16,6 +16,8 @@ kept_events                the events that the end of a run keeps
 history, messages          from entries to messages
 declared                   from the values of a model to the events of its run
 formats                    from the events of other formats to those of the AI SDK
+files, file_routes         the streams of attachments, and their routes
+file_parts                 the references to attachments
 joining                    the events for a page that joins a run
 summary, listing           the title, time and state of a chat, and the list of chats
 versions, metadata, claims the versions and metadata of messages, and which page runs a tool

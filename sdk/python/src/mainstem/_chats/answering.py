@@ -9,10 +9,11 @@ from typing import Any
 from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
 from . import ag_ui, events, resuming
-from .chat import Chat
+from .chat import Chat, logger
 from .declared import DeclaredFormat, encoder_of
 from .delivery import Delivery, error_event
 from .events import EventId, Interruption
+from .file_parts import files_of
 from .formats import type_of
 from .log import Json
 from .model import ModelCall
@@ -56,6 +57,20 @@ def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
     if format and asked.request.messages and not (asked.body and chat.options.trusts_page):
         check_question(asked.request.messages[-1])
     return asked
+
+
+async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
+    """Returns the response to a question that refers to a missing file, or to too many."""
+    questions = [message for message in request.messages[-1:] if message["role"] == "user"]
+    try:
+        if files_of(questions):
+            await impatiently(chat.files.check(questions))
+    except MainstemError as error:
+        if isinstance(error, InvalidRequestError) and not error.status:
+            return text_reply(400, str(error))
+        logger.error("A question for %s cannot find its files. %s", chat.name, error)
+        return text_reply(*failure_of(error))
+    return None
 
 
 def is_body(question: object) -> bool:

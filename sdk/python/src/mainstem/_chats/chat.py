@@ -6,7 +6,7 @@ import math
 import random
 from collections.abc import Awaitable, Callable, Collection
 from contextlib import aclosing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal, TypeVar
 
 from .._client import Mainstem
@@ -14,6 +14,7 @@ from .._connection import Request
 from .._names import escape_name
 from ..errors import InvalidRequestError, MainstemError, NotFoundError, UnavailableError
 from ..errors import PermissionError as DeniedError
+from .files import FILE_BYTES_MAX, Files
 from .log import Json, Log, expecting_format
 from .runs import RunStreams, is_removed, is_run_id
 from .summary import keep_time, summary_of
@@ -51,6 +52,8 @@ class Options:
     # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
     has_released_answers: bool = False
     poll_seconds: float = POLL_SECONDS_MAX
+    max_file_bytes: int = field(default=FILE_BYTES_MAX, kw_only=True)
+    max_context_file_bytes: int | None = field(default=None, kw_only=True)
 
     def __post_init__(self) -> None:
         tools = () if self.page_tools is None else self.page_tools
@@ -65,6 +68,10 @@ class Options:
                 raise InvalidRequestError(f"{option} is {value!r}. Pass an int that is at least 1.")
         if type(self.silence_seconds) not in (int, float) or not 0 <= self.silence_seconds < math.inf:
             raise InvalidRequestError(f"silence_seconds is {self.silence_seconds!r}. Pass a number, or 0 for no limit.")
+        for option in "max_file_bytes", "max_context_file_bytes":
+            value = getattr(self, option)
+            if (type(value) is not int or value < 1) and (option, value) != ("max_context_file_bytes", None):
+                raise InvalidRequestError(f"{option} is {value!r}. Pass a number of bytes.")
         for option, values in ("context", ("page", "store")), ("overlap", ("replace", "wait", "steer")):
             value = getattr(self, option)
             if value not in values:
@@ -92,11 +99,18 @@ class Chat:
         self.log_name = f"{name}/log"
         self.runs = RunStreams(mainstem, f"{name}/answers/")
 
+    @property
+    def files(self) -> Files:
+        return Files(self)
+
     async def state(self) -> Log:
         return await Log.read(self.mainstem, self.log_name, 1)
 
     async def tail(self, entries: int = TAIL_ENTRIES) -> Log:
-        return await Log.read(self.mainstem, self.log_name, entries)
+        log = await Log.read(self.mainstem, self.log_name, entries)
+        if log.state.get("files") and self.files.is_due:
+            await self._renew_files()
+        return log
 
     async def change(self, edit: Callable[[Log], Awaitable[T]], log: Log | None = None) -> T:
         """Calls `edit` with the latest log, and stores its changes. If another client writes first, it starts again.
@@ -199,7 +213,21 @@ class Chat:
                 await connection.request(Request("PATCH", connection.path_of(self.log_name), headers))
         if self.options.history:
             await keep_time(log, self.mainstem, self.name)
-        return await log.commit(ttl_seconds, await summary_of(log) if self.options.history else {})
+        # The files come first, so that no crash leaves a reference to one that expires.
+        has_files = await self.files.keep(log.added)
+        if has_files:
+            log.state["files"] = True
+        is_stored = await log.commit(ttl_seconds, await summary_of(log) if self.options.history else {})
+        if is_stored and has_files:
+            await self._renew_files()
+        return is_stored
+
+    # It does not run in the background, because a script or a job can close its client at once.
+    async def _renew_files(self) -> None:
+        try:
+            await self.files.renew()
+        except MainstemError as error:
+            logger.warning("The files of %s are not renewed. %s", self.name, error)
 
 
 def announced_runs(log: Log) -> list[str]:

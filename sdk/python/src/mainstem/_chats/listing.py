@@ -12,6 +12,7 @@ from .._names import escape_name, key_of
 from .._reader import StreamEntry
 from ..errors import InvalidRequestError
 from .chat import Chat, Options, logger
+from .files import FILE_LABEL
 from .log import DamagedError, Json, Log
 from .summary import summary_of, time_of, with_milliseconds
 
@@ -60,12 +61,13 @@ class Lister:
         self._read: dict[tuple[str, str, int], dict[str, str]] = {}
 
     async def page(self) -> ChatList:
-        return await self._page_of([stream async for stream in self._mainstem.list(self._prefix)])
+        streams = self._mainstem.list(self._prefix, without_label=FILE_LABEL)
+        return await self._page_of([stream async for stream in streams])
 
     async def pages(self) -> AsyncGenerator[ChatList, None]:
         """Returns the page at first and after each change."""
         last = None
-        async with aclosing(self._mainstem.follow(self._prefix)) as folders:
+        async with aclosing(self._mainstem.follow(self._prefix, without_label=FILE_LABEL)) as folders:
             async for folder in folders:
                 page = await self._page_of(folder.streams)
                 if page != last:

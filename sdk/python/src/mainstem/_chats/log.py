@@ -74,6 +74,11 @@ class Log:
         return present(self.state) != self._stored_state or repr(old) != repr(new)
 
     @property
+    def added(self) -> list[Json]:
+        """The entries that are not yet stored."""
+        return [self._entries[number] for number in range(self._stored_length, self.length) if number in self._entries]
+
+    @property
     def head(self) -> int | None:
         head: int | None = self.state.get("head")
         return head

@@ -145,9 +145,9 @@ class ModelCall:
         except MainstemError as error:
             logger.error("The answer %s cannot read new questions. %s", self.run.turn.chat.name, error)
             return []
-        for message in messages:
+        for message, _ in messages:
             self._add_all(self._encoder.steer(message))
-        return cast(list[Message], messages) if self.run.is_active else []
+        return cast(list[Message], [whole for _, whole in messages]) if self.run.is_active else []
 
     @property
     def _is_full(self) -> bool:
@@ -170,6 +170,8 @@ class ModelCall:
     async def _begin(self) -> ModelRun | None:
         await self.run.enter()
         self._add_all(self._encoder.begin())
+        if self.run.is_active:
+            await self.run.turn.load_files()
         return ModelRun(self) if self.run.is_active else None
 
     def _finish(self) -> None:

@@ -7,6 +7,7 @@ from typing import Literal
 
 from ..errors import InvalidRequestError
 from .chat import Options
+from .file_parts import refer_to_files
 from .formats import type_of
 from .interrupts import Resume, decisions_in, is_expired, open_interrupts, responds_to
 from .log import Json, Log
@@ -104,7 +105,7 @@ def message_of(value: object) -> Json:
             if len(id) > _ID_LENGTH_MAX or _is_too_deep(message):
                 limits = f"{_ID_LENGTH_MAX} characters in its ID, and {_DEPTH_MAX} levels of JSON"
                 raise InvalidRequestError(f"A message exceeds a limit. Give it at most {limits}.")
-            return {**message, "id": id}
+            return refer_to_files({**message, "id": id})
     raise InvalidRequestError("A message is invalid. Give it the role user or assistant, and parts or content.")
 
 

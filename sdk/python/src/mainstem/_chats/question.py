@@ -9,6 +9,7 @@ from .._messages import encode
 from ..errors import InvalidRequestError
 from . import ag_ui
 from .events import ANSWER_ID, is_ag_ui
+from .file_parts import files_of
 from .log import Json
 from .page_input import check_question
 from .placement import ChatRequest, message_of
@@ -36,7 +37,8 @@ class Question:
         if not fields or not turn.chat.options.history:
             return None
         if self.format == "ai-sdk":
-            return {**fields, "messages": turn.prompt} if turn.context or has_steering(self.request.messages) else None
+            differs = turn.context or has_steering(self.request.messages) or files_of(self.request.messages)
+            return {**fields, "messages": turn.prompt} if differs else None
         changed = {**fields, "resume": resume.known} if resume and resume.entries else {**fields}
         # The prompt has a result for each call before a new question. An agent expects the calls of `resume` open.
         if turn.context and not (resume and resume.known and not resume.continues):

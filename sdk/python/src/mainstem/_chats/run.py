@@ -102,6 +102,7 @@ class Run:
         self._on_stop = on_stop
         self._recording = Recording(turn.chat.options.history)
         self._steered: set[str] = set()
+        self._steering_room = turn.chat.files.room()
         self._changed = asyncio.Event()
         self._entering: asyncio.Task[None] | None = None
         self.task = keep(asyncio.create_task(self._live()))
@@ -220,15 +221,25 @@ class Run:
             self.end("failed")
         self._move(State.ENDING)
 
-    async def take_steering(self) -> list[Json]:
-        """Returns the questions for the running answer that no earlier call has returned."""
+    async def take_steering(self) -> list[tuple[Json, Json]]:
+        """Returns the questions for the running answer that no earlier call has returned.
+
+        Each one comes as it is stored, and with its files for the model.
+        """
         log = await self.turn.chat.state()
         if log.run.get("id") != self.turn.id:
             return []
         ids = {one["id"] for one in log.waiting if one.get("asks") == "steer"} - self._steered
-        messages = [message for message in await waiting_messages(log) if message["id"] in ids]
-        self._steered.update(message["id"] for message in messages)
-        return messages
+        taken, room = [], self._steering_room
+        for message in await waiting_messages(log):
+            if message["id"] in ids and not room.is_exceeded:
+                [whole] = await self.turn.chat.files.inline([message], room)
+                # With its own answer, a question gets all its files.
+                taken += [] if room.is_exceeded else [(message, whole)]
+        # A concurrent call can have been first.
+        taken = [pair for pair in taken if pair[0]["id"] not in self._steered]
+        self._steered.update(message["id"] for message, _ in taken)
+        return taken
 
     def _move(self, state: State) -> bool:
         """Changes the state, and returns False if the run is beyond this step."""

@@ -17,6 +17,7 @@ from .changes import json_of, offset_of, read_changes
 from .chat import Chat, Options, logger
 from .claims import claim
 from .events import EventId, is_ag_ui, is_from_sdk
+from .file_routes import serve_file, with_file_urls
 from .history import open_branch, read_page
 from .listing import ChatEntry, ChatList, Lister
 from .log import DamagedError, Json, Log, present
@@ -104,6 +105,8 @@ def failure_of(cause: object) -> tuple[int, str]:
 async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: bool) -> Reply:
     chat = place.chat
     query = request.query if chat.options.history else {}
+    if "file" in query:
+        return await serve_file(chat, request)
     last_text = header(request.headers, b"last-event-id")
     last = EventId.parse(last_text)
     if last_text and not (last and has_event(place.answer_id, last)):
@@ -140,7 +143,8 @@ async def _poll(work: Coroutine[Any, Any, Reply], request: Request) -> Reply:
 
 async def _page(chat: Chat, request: Request) -> Reply:
     if "before" in request.query:
-        return json_reply(json_of((await read_page(chat, request.query["before"]))[0]))
+        page, _ = await read_page(chat, request.query["before"])
+        return json_reply(with_file_urls(json_of(page), request))
     after, seconds = request.query["after"], _wait_of(request, chat.options)
     if after and seconds:
         await chat.wait_for_change(offset_of(after), seconds)
@@ -149,7 +153,7 @@ async def _page(chat: Chat, request: Request) -> Reply:
     else:
         page, offset = await read_page(chat)
         view = None if (offset or "none") == after else {**json_of(page), "position": offset or "none"}
-    return json_reply(view) if view else Reply(204)
+    return json_reply(with_file_urls(view, request)) if view else Reply(204)
 
 
 async def _list(mainstem: Mainstem, options: Options, folder: str, request: Request) -> Reply:

@@ -8,12 +8,15 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Literal, TypeVar
 
+from .._connection import impatiently
 from .._tasks import both
 from .._writer import Writer
 from ..errors import ConflictError
 from .chat import Chat, announced_runs
 from .context import Context, opening_of
 from .formats import chunks_of_events, type_of
+from .file_parts import files_of
+from .files import Loaded, with_files
 from .history import add_messages, page_of
 from .log import Json, Log, expecting_format, present
 from .messages import settle_earlier_tools
@@ -80,6 +83,7 @@ class Turn:
         self._previewed: Log | None = None
         self._previewed_context: list[Json] | None = None
         self._step = _Step.NOTHING
+        self._files: Loaded = {}
         # The log as this turn has last seen or written it.
         self._log: Log | None = None
         self._has_created_log = False
@@ -127,16 +131,25 @@ class Turn:
 
     @property
     def prompt(self) -> list[Json]:
-        """The messages for the model."""
+        """The messages for the model. They have the files that `load_files` has read."""
+        return with_files(self._stored_prompt, self._files, self.chat.files.room())
+
+    @property
+    def _stored_prompt(self) -> list[Json]:
         # A route can read them while its run enters the log.
         context = self.context if self.is_logged else self._previewed_context or self.context
         return prompt_of(context or settle_earlier_tools(self.request.messages))
+
+    async def load_files(self) -> None:
+        if files_of(messages := self._stored_prompt):
+            self._files = await impatiently(self.chat.files.load(messages, self._files))
 
     async def load_older(self, limit: int = 50) -> None:
         """Adds this number of older questions with their answers to `prompt`."""
         if self._window:
             await self._window.load_older(self.chat, limit)
             self.context = self._window.messages
+            await self.load_files()
 
     async def create_stream(self) -> Writer | None:
         """Returns the writer of the run, or None if a stop or the same request has created its stream."""

@@ -147,6 +147,8 @@ class Answer:
             await self.run.enter()
             if not self.run.is_active and self._response is _Response.AWAITED:
                 self._response = _Response.DROPPED
+            elif self.run.is_active:
+                await self.turn.load_files()
         return self.run.is_active
 
     async def take_steering(self) -> list[Json]:
@@ -160,9 +162,9 @@ class Answer:
             return []
         if not self.run.is_active:
             return []
-        for message in messages:
+        for message, _ in messages:
             body.add_event({"type": "steering-message", "id": message["id"], "parts": message["parts"]})
-        return messages
+        return [whole for _, whole in messages]
 
     async def serve(self, app: App, receive: Receive, send: Send, handled: set["Answer"]) -> None:
         """`handled` has this answer until its handler has ended, which can be after this call."""
@@ -245,6 +247,7 @@ class Answer:
     async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
         self._timer = asyncio.get_running_loop().call_later(QUESTION_SECONDS, self._announce)
         if self.turn.chat.options.history:
+            await self.turn.load_files()
             receive = with_body(scope, receive, lambda: self._question.with_messages(self.turn))
         await app(scope, receive, send)
 

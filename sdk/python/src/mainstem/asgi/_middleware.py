@@ -13,8 +13,10 @@ from urllib.parse import parse_qsl
 from uuid import UUID
 
 from .._chats import serving
+from .._chats.answering import refusal_of_files
 from .._chats.chat import Chat, Options, Overlap
 from .._chats.events import ANSWER_ID, EventId, is_ag_ui
+from .._chats.files import FILE_BYTES_MAX
 from .._chats.log import Json
 from .._chats.page_input import check_question
 from .._chats.place import Place, has_event, split_id
@@ -67,6 +69,8 @@ class Resumable:
         context_turns: The number of questions, each with its answer, that a model gets from the history.
         page_tools: The names of all tools that run on the page. With context="store", a page can supply only their
             results. Default: the tools that a finished answer could have run, and has left without a result.
+        max_file_bytes: The size of the largest file. Above 10 MiB, the nodes need a higher `limits.max_body_bytes`.
+        max_context_file_bytes: The size of all files that one model gets. Older ones become notes. Default: 32 MiB.
         overlap: A question stops the running answer of its chat, waits for its end, or enters it.
         silence_seconds: An answer fails when its route has sent no event for this time. Default: no limit.
         poll_seconds: For how long the request of a page waits for a change, at most 25. Lower it if your host ends
@@ -90,6 +94,8 @@ class Resumable:
         context: Literal["page", "store"] = "page",
         context_turns: int = 50,
         page_tools: Sequence[str] | None = None,
+        max_file_bytes: int = FILE_BYTES_MAX,
+        max_context_file_bytes: int | None = None,
         overlap: Overlap = "replace",
         silence_seconds: float = 0,
         poll_seconds: float = 25,
@@ -118,6 +124,8 @@ class Resumable:
             page_tools,
             silence_seconds=silence_seconds,
             has_released_answers=True,
+            max_file_bytes=max_file_bytes,
+            max_context_file_bytes=max_context_file_bytes,
             poll_seconds=poll_seconds,
         )
         self._unread_seconds = unread_seconds or 0
@@ -183,6 +191,8 @@ class Resumable:
         if not re.fullmatch(ANSWER_ID, answer_id):
             return await reply(send, 400, _INVALID_ID)
         place = self._place(owner.id, route, split_id(answer_id)[0])
+        if has_history and (refusal := await refusal_of_files(place.chat, question.request)):
+            return await send_reply(send, refusal)
         answer = Answer(place, question, self._runs, owner.headers, scope)
         return await answer.serve(self.app, receive, send, self._answers)
 
@@ -215,6 +225,7 @@ class Resumable:
         if (changes_chat or scope["method"] in ("GET", "POST")) and self._routes.fullmatch(route):
             return scope["path"].rstrip("/") or "/", ""
         has_method = scope["method"] in ("GET", "POST", "DELETE", *["PATCH"] * self._options.history)
+        has_method |= self._options.history and scope["method"] == "PUT" and "file" in _query_of(scope)
         match = re.fullmatch(rf"(.*)/({ANSWER_ID})/stream", route) if has_method else None
         if match and self._routes.fullmatch(match[1]):
             return scope["path"].removesuffix(f"/{match[2]}/stream").rstrip("/") or "/", match[2]
@@ -242,7 +253,7 @@ class Resumable:
         if isinstance(place, Reply):
             return await send_reply(send, place)
         is_page = serving.asks_for_page(place.chat, request)
-        is_reader = request.method in ("GET", "POST") and not is_page
+        is_reader = request.method in ("GET", "POST") and not is_page and "file" not in request.query
         showing = asyncio.create_task(show_reader(place)) if is_reader and place.unread_seconds else None
         try:
             response = await serving.serve(

@@ -1,0 +1,93 @@
+"""The responses that store and serve the files of a chat."""
+
+import re
+from urllib.parse import quote, urlencode
+
+from ..errors import MainstemError
+from .chat import Chat, logger
+from .file_parts import show_files
+from .files import BINARY_TYPE
+from .log import Json
+from .runs import lacks_room
+from .wire import Headers, Reply, Request, header, json_reply, text_reply
+
+# A browser shows these types without running anything of their content.
+_SHOWN_TYPE = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|video)/[\w.-]+|text/plain")
+# These can have scripts, so a link downloads them. An `img` still shows an SVG, and runs none of its scripts.
+_NAMED_TYPES = ("image/svg+xml", "application/pdf")
+_MISSING = "The chat has no such file."
+
+
+async def serve_file(chat: Chat, request: Request) -> Reply:
+    """Responds to a request with the parameter `file`."""
+    if request.method == "PUT":
+        return await _upload(chat, request)
+    if request.method not in ("GET", "HEAD"):
+        return text_reply(405, "A file lacks this method. Use GET or PUT.", [(b"allow", b"GET, HEAD, PUT")])
+    hash = request.query["file"]
+    media_type = await chat.files.type_of(hash) if re.fullmatch("[0-9a-f]{64}", hash) else None
+    if not media_type:
+        return text_reply(404, _MISSING)
+    headers = _headers_of(hash, media_type)
+    if hash in header(request.headers, b"if-none-match"):
+        return Reply(304, headers)
+    if request.method == "HEAD":
+        return Reply(200, headers)
+    data = await chat.files.data_of(hash)
+    if data is None:
+        return text_reply(404, _MISSING)
+    if span := _range_of(header(request.headers, b"range"), len(data)):
+        headers.append((b"content-range", b"bytes %d-%d/%d" % (*span, len(data))))
+        data = data[span[0] : span[1] + 1]
+    return Reply(206 if span else 200, [*headers, (b"content-length", b"%d" % len(data))], data)
+
+
+def with_file_urls(page: Json, request: Request) -> Json:
+    """Gives URLs to the files in a page of the history, for a client that does not know references."""
+    if "changes" in request.query:
+        return page
+    query = urlencode({name: value for name, value in request.query.items() if name not in ("after", "before", "wait")})
+    # Behind a proxy, the host of a request can be an inner one. Only a page of another origin sends Origin, and needs it.
+    host = header(request.headers, b"host") if header(request.headers, b"origin") else ""
+    url = (host and f"//{host}") + quote(request.path) + (query and f"?{query}")
+    lists = {field: [show_files(one, url) for one in page[field]] for field in ("messages", "waiting") if field in page}
+    return {**page, **lists}
+
+
+async def _upload(chat: Chat, request: Request) -> Reply:
+    data = await request.read(chat.options.max_file_bytes)
+    if data is None:
+        return text_reply(413, chat.files.too_large)
+    try:
+        return json_reply({"url": await chat.files.add(data, header(request.headers, b"content-type"))})
+    except MainstemError as error:
+        if not lacks_room(error):
+            raise
+        logger.error("A client cannot store a file at %s. %s", request.path, error)
+        remedy = "Delete a chat, or choose" if error.reason == "QUOTA_EXCEEDED" else "Choose"
+        return text_reply(413, f"The store has no room for the file. {remedy} a smaller one.")
+
+
+def _headers_of(hash: str, media_type: str) -> Headers:
+    is_shown = _SHOWN_TYPE.fullmatch(media_type)
+    kind = media_type if is_shown or media_type in _NAMED_TYPES else BINARY_TYPE
+    headers = {
+        "content-type": "text/plain; charset=utf-8" if kind == "text/plain" else kind,
+        "content-disposition": "inline" if is_shown else "attachment",
+        "content-security-policy": "sandbox; default-src 'none'; media-src 'self'; style-src 'unsafe-inline'",
+        "x-content-type-options": "nosniff",
+        "cache-control": "private, max-age=31536000, immutable",
+        # After another login in the same browser, the application checks the rights again.
+        "vary": "Authorization, Cookie",
+        "etag": f'"{hash}"',
+        "accept-ranges": "bytes",
+    }
+    return [(name.encode(), value.encode()) for name, value in headers.items()]
+
+
+# Safari plays audio and video only with ranges. A server may respond to each other form with the whole file.
+def _range_of(text: str, length: int) -> tuple[int, int] | None:
+    if not (match := re.fullmatch("bytes=([0-9]{1,15})-([0-9]{0,15})", text)):
+        return None
+    first, last = int(match[1]), min(length - 1, int(match[2] or length))
+    return (first, last) if first <= last else None
