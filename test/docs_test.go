@@ -31,7 +31,9 @@ var optionalPrograms = []string{"go", "node", "openssl", "ruby"}
 
 // guidesThatCannotRun need more than a shell. Other tests cover their topics.
 var guidesThatCannotRun = []string{
+	"attachments.md",      // needs both packages; see their tests
 	"chats.md",            // needs the AI SDK; see sdk/js/test and test/apps
+	"database.md",         // needs both packages; see their tests
 	"fastapi.md",          // needs the Python package; see test/apps
 	"jobs.md",             // needs the Python package; see sdk/python/tests
 	"kubernetes.md",       // needs a cluster; see test/deploy

@@ -16,6 +16,7 @@ import { AuthenticationError, createToken, Mainstem, path, PermissionError } fro
 import { type Reader, UnavailableError } from "../src/browser.ts"
 import { valuesOf } from "../src/streams.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
+import { testReceiver } from "./database-recipe.ts"
 import { examples, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
@@ -70,6 +71,14 @@ describe("the examples of the manual", () => {
   it("each has a test, or is listed as a component", () => {
     assert.deepEqual([...examples.keys()].sort(), [...tested, ...components].sort())
   })
+
+  example("guides/attachments.md: Use files on the server", async (run) => {
+    const { file, whole } = await run<{ file: Blob; whole: UIMessage[] }>({ chats: openServer().chats, id: unique(), messageId: "m" })
+    assert.deepEqual([file.type, await file.text()], ["text/csv", "a,b"])
+    assert.deepEqual(whole[0]!.parts, [{ type: "file", mediaType: "text/csv", filename: "report.csv", url: "data:text/csv;base64,YSxi" }])
+  })
+
+  example("guides/database.md: 2. Receive the wakes", testReceiver)
 
   example("javascript.md: Connect", async (run) => {
     const id = unique()

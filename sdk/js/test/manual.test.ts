@@ -30,6 +30,8 @@ it("the examples of the manual have no type errors", () => {
   for (const { file, code } of examples.values()) files.set(join(root, "test", file), `${code}export {}`)
   assert.ok(files.size > 10, `${files.size} examples`)
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
+  const queries = "hasAny(chat: string, ids: string[]): Promise<boolean>; insertUnlessPresent(...row: string[]): Promise<void>"
+  files.set(join(root, "test/db.ts"), `export declare const db: { ${queries} }`)
   files.set(join(root, "test/model.ts"), 'export declare const model: import("ai").LanguageModel')
 
   const options: ts.CompilerOptions = {

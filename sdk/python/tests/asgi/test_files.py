@@ -1,0 +1,298 @@
+"""The files of chats, and the recipe for a database. sdk/js/test/chat-files.test.ts has the same cases."""
+
+import ast
+import asyncio
+import base64
+import json
+import re
+import sqlite3
+import uuid
+from collections.abc import AsyncIterator
+from contextlib import closing
+from typing import Any
+
+import pytest
+from aiohttp import web
+from chats import Application, message, say, summary
+from fastapi import FastAPI, Request
+from test_guides import blocks_of
+from test_protocol import Call
+from workers import eventually
+
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, path
+
+from cluster import PROGRAM, ROOT, Cluster, free_address
+from support import Connect
+
+FOREVER = 100 * 365 * 86_400
+
+
+def data_url(data: bytes, media_type: str = "text/plain") -> str:
+    return f"data:{media_type};base64,{base64.b64encode(data).decode()}"
+
+
+def with_files(id: str, *files: Any) -> dict[str, Any]:
+    return {**message(id), "parts": [*message(id)["parts"], *files]}
+
+
+def content_of(messages: Any) -> list[str]:
+    return [" ".join(filter(None, (part.get("url") or part.get("text") for part in one["parts"]))) for one in messages]
+
+
+def send(app: Any, line: str, data: bytes, headers: dict[str, str]) -> Call:
+    call = Call(app, line, headers)
+    call._request[0]["body"] = data
+    return call
+
+
+class Server:
+    def __init__(self, client: Mainstem, folder: str = "tests", **options: Any) -> None:
+        self.client, self.chats = client, Chats(client, lease_seconds=3600, **options)
+        self.folder = path("{}/{}/{}/", folder, uuid.uuid4().hex, "ä@example.com")
+        self.name, self.app = f"{self.folder}c", FastAPI()
+        self.prompts: list[list[str]] = []
+
+        @self.app.post("/chat")
+        async def ask(body: dict[str, Any]) -> Any:
+            return await self.chats.answer(self.name, body, self.model, overlap=body.get("overlap", "replace"))
+
+        @self.app.api_route("/chat/{id}/stream", methods=["GET", "PUT"])
+        async def serve(id: str, request: Request) -> Any:
+            return await self.chats.serve(self.folder + id, request)
+
+    async def model(self, run: ModelRun) -> AsyncIterator[str]:
+        self.prompts.append(content_of(run.messages))
+        yield "fine"
+        while run.body.get("waits") and not run.is_stopped:
+            if steering := await run.steering():
+                self.prompts.append(content_of(steering))
+                break
+            await asyncio.sleep(0.02)
+
+    def put(self, data: bytes, media_type: str = "text/plain", id: str = "c") -> Call:
+        return send(self.app, f"PUT /chat/{id}/stream?file", data, {"content-type": media_type})
+
+    async def upload(self, data: bytes, media_type: str = "text/plain", id: str = "c") -> dict[str, Any]:
+        url = json.loads((await self.put(data, media_type, id)).body)["url"]
+        return {"type": "file", "mediaType": media_type, "filename": "f", "url": url}
+
+    def get(self, file: Any, headers: dict[str, str] | None = None, id: str = "c") -> Call:
+        return Call(self.app, f"GET /chat/{id}/stream?file={file['url'].partition(':')[2]}", headers)
+
+    def ask(self, *messages: Any, **fields: Any) -> Call:
+        return Call(self.app, "POST /chat", body={"id": "c", "messages": messages, **fields})
+
+    async def lifetimes(self) -> list[int | None]:
+        files = [file async for file in self.client.list(f"{self.name}/files/")]
+        return [file.ttl_seconds for file in sorted(files, key=lambda file: file.size_bytes)]
+
+
+async def test_file_is_stored_once_and_reaches_models_and_pages(client: Mainstem) -> None:
+    server, data = Server(client), bytes(range(256)) * 12_000
+    photo, again = await asyncio.gather(server.upload(data, "image/jpeg"), server.upload(data, "image/jpeg"))
+    await server.ask(with_files("q1", photo))
+    await server.ask(message("q2"))
+    id = await server.chats.reserve(server.name, "q3", format="text")
+    assert await server.chats.write(server.name, id, server.model) == "finished"
+    assert [prompt[0] == f"q1 {data_url(data, 'image/jpeg')}" for prompt in server.prompts] == [True] * 3
+    assert (again, await server.lifetimes(), (await server.get(photo)).body == data) == (photo, [FOREVER], True)
+    assert content_of((await server.chats.history(server.name)).messages)[0] == f"q1 {photo['url']}"
+    assert [chat.id for chat in (await server.chats.list(server.folder)).chats] == ["c"]
+    assert [one async for one in client.list(f"{server.name}/files/", without_label="file")] == []
+    await server.chats.delete(server.name, erase=True)
+    assert (await server.lifetimes(), (await server.get(photo)).status) == ([], 404)
+    # JavaScript computes the same reference.
+    url = (await server.upload(b"a,b", "Text/CSV; charset=utf-8"))["url"]
+    assert url == "mainstem-file:f3201217b77508203e572a31c7c4e5e665b09c2e686204176ffe90c34402f8f0"
+
+
+async def test_file_is_private_cacheable_and_never_a_page(client: Mainstem) -> None:
+    server, download = Server(client), "application/octet-stream attachment"
+    served = {"image/png": "image/png inline", "image/svg+xml": "image/svg+xml attachment"}
+    served |= dict.fromkeys(["text/html", "text/javascript", "video/x+xml", "image/png, text/html"], download)
+    for media_type, want in served.items():
+        headers = (await server.get(await server.upload(b"<script>", media_type))).headers
+        assert f"{headers['content-type']} {headers['content-disposition']}" == want
+        assert headers["content-security-policy"].startswith("sandbox; default-src 'none'")
+        assert (headers["x-content-type-options"], headers["cache-control"][:16]) == ("nosniff", "private, max-age")
+    song = await server.upload(b"0123456789", "audio/mpeg")
+    cached = {"if-none-match": (await server.get(song)).headers["etag"]}
+    assert [(await server.get(song, cached, id)).status for id in ("c", "other")] == [304, 404]
+    part = await server.get(song, {"range": "bytes=8-20"})
+    assert (part.status, part.headers["content-range"], part.body) == (206, "bytes 8-9/10", b"89")
+    assert (await server.get({"url": ":..%2Flog"})).status == 404
+
+
+async def test_missing_and_large_files_are_refused_and_old_ones_become_notes(client: Mainstem) -> None:
+    server = Server(client, max_file_bytes=4, max_context_file_bytes=8)
+    large = await server.put(b"12345")
+    assert (large.status, large.body) == (413, b"The file is larger than 4 bytes. Choose a smaller one.")
+    foreign = with_files("q0", await server.upload(b"1", id="other"))
+    a, b, c = [await server.upload(letter * 4) for letter in (b"a", b"b", b"c")]
+    for question, text in (foreign, "not stored in this chat"), (with_files("q0", a, a, a), "100 files with 8 bytes"):
+        refused = await server.ask(question)
+        assert (refused.status, text in refused.body.decode()) == (400, True)
+        for call in server.chats.add_messages(server.name, [question]), server.chats.reserve(server.name, question):
+            with pytest.raises(InvalidRequestError, match=text):
+                await call
+    assert server.prompts == []
+    await server.ask(with_files("q1", a, b))
+    await server.ask(with_files("q2", c))
+    omitted = "[The file f is omitted, because the chat has too many files.]"
+    assert server.prompts[-1] == [f"q1 {omitted} {data_url(b'bbbb')}", "fine", f"q2 {data_url(b'cccc')}"]
+    await client.delete(f"{server.name}/files/{b['url'].partition(':')[2]}")
+    await server.ask(message("q3"))
+    assert server.prompts[-1][0] == f"q1 {data_url(b'aaaa')} [The file f is no longer stored.]"
+    await server.chats.delete(server.name, block_seconds=3600)
+    assert (await server.put(b"1")).status == 409
+
+
+@pytest.mark.parametrize(
+    ("folder", "options", "lifetimes"),
+    [
+        ("tests", {}, [FOREVER, 86_400]),
+        ("tests", {"history_ttl_seconds": 8000}, [10_000, 10_000]),
+        ("ruled", {}, [4500, 86_400]),
+    ],
+)
+async def test_only_a_file_with_a_message_lives_like_the_history(
+    connect: Connect, cluster: Cluster, folder: str, options: Any, lifetimes: list[int]
+) -> None:
+    # Only the TTL of a rule needs the scope delete.
+    scopes: Any = ["read", "append", "create", *["delete"] * (folder == "ruled")]
+    token = create_token(private_key=cluster.private_key, streams=f"{folder}/**", scopes=scopes)
+    server = Server(connect(token=token), folder, **options)
+    asked, _ = await server.upload(b"1"), await server.upload(b"22")
+    await server.ask(with_files("q1", asked))
+    assert await server.lifetimes() == lifetimes
+
+
+async def test_use_of_the_history_renews_its_files_once(
+    client: Mainstem, connect: Connect, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server, reader, names = Server(client, history_ttl_seconds=8000), connect(), []
+    await server.ask(with_files("q1", await server.upload(b"1")))
+    info = Mainstem.info
+    monkeypatch.setattr(Mainstem, "info", lambda self, name: (names.append(name), info(self, name))[1])
+    for _ in range(3):
+        await Chats(reader).history(server.name)
+    assert sum("/files/" in name for name in names) == 1
+
+
+async def test_steering_has_its_file_and_the_answer_only_the_reference(client: Mainstem) -> None:
+    server = Server(client)
+    file, first = await server.upload(b"steering"), server.ask(message("q1"), waits=True)
+    await eventually(lambda: server.prompts)
+    await server.ask(with_files("q2", file), overlap="steer")
+    await first
+    await server.ask(message("q3"))
+    whole = f"q2 {data_url(b'steering')}"
+    assert server.prompts[1:] == [[whole], ["q1", "fine", whole, "q3"]]
+    stored = first.body.decode() + str((await client.page(f"{server.name}/log")).messages)
+    assert ("base64" in stored, file["url"].encode() in first.body) == (False, True)
+
+
+async def test_route_behind_resumable_gets_the_files_of_a_page_of_0_2_0(client: Mainstem) -> None:
+    app = Application(client)
+    uploaded = await send(app.worker(), "PUT /chat/c/stream?file", b"1", {"content-type": "text/plain"})
+    file = {"type": "file", "mediaType": "text/plain", **json.loads(uploaded.body)}
+    await app.ask([with_files("q1", file)], say("a"))
+    messages = json.loads((await Call(app.worker(), "GET /chat/c/stream?after=")).body)["messages"]
+    url = messages[0]["parts"][1]["url"]
+    assert (await Call(app.worker(), f"GET {url.partition('#')[0]}")).body == b"1"
+    await app.ask([*messages, "q2"], say("b"))
+    for prompt in app.bodies[0]["messages"], app.bodies[1]["messages"], app.answers[1].messages:
+        assert content_of(prompt)[0] == f"q1 {data_url(b'1')}"
+    assert content_of((await app.chats.history(app.name)).messages) == [f"q1 {file['url']}", "a", "q2", "b"]
+    assert (await app.ask([with_files("q1", file)], id="other")).status == 400
+
+
+async def test_guide_for_attachments(client: Mainstem, name: str) -> None:
+    [code], names = blocks_of("attachments.md"), {"chats": Chats(client), "name": name, "message_id": "m"}
+    await eval(compile(code, "attachments.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
+    assert (names["file"].data, names["file"].media_type) == (b"a,b", "text/csv")
+    assert content_of(names["whole"]) == [data_url(b"a,b", "text/csv")]
+
+
+class Database(sqlite3.Connection):
+    """With `crashes`, the receiver ends after its next new row."""
+
+    crashes, count = False, 0
+
+    def commit(self) -> None:
+        super().commit()
+        is_new, self.count = self.total_changes > self.count, self.total_changes
+        if is_new and self.crashes:
+            self.crashes = False
+            raise RuntimeError("crash")
+
+
+async def test_each_finished_turn_reaches_the_database_once(
+    client: Mainstem, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
+    db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
+    db.execute(re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)[0])
+    exec(blocks_of("database.md")[0], {"app": app, "mainstem": client, "chats": chats, "db": db})
+    assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
+    is_up, address = asyncio.Event(), free_address()
+
+    async def receive(request: web.BaseRequest) -> web.Response:
+        await is_up.wait()
+        headers = {"webhook-signature": request.headers["Webhook-Signature"]}
+        call = await send(app, f"POST {request.path}", await request.read(), headers)
+        return web.Response(status=call.status, body=call.body)
+
+    async def run(*args: str) -> None:
+        options = "--url", cluster.urls[0], "--token", cluster.api_key
+        assert await (await asyncio.create_subprocess_exec(PROGRAM, *args, *options)).wait() == 0
+
+    async def ask(chat: str, question: Any, text: str, gate: asyncio.Event | None = None) -> None:
+        async def model(_: ModelRun) -> AsyncIterator[str]:
+            await (gate.wait() if gate else asyncio.sleep(0))
+            yield text
+            assert text != "fails"
+
+        await Call(await chats.answer(chat, question, model), "POST /chat")
+
+    async def copied(count: int) -> None:
+        await eventually(lambda: db.total_changes >= count)
+
+    runner = web.ServerRunner(web.Server(receive))
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", int(address.partition(":")[2])).start()
+    try:
+        for line in re.findall(r"^\$ mainstem (.*)", guide, re.M):
+            own = line.replace("https://app.example.com", f"http://{address}").replace("'users", users)
+            await run(*own.replace("'", "").split())
+        name = path("{}/{}/chats/{}", users, "a/ä", "b/ü")
+        await ask(name, "zero", "fails")
+        await chats.add_messages(name, [message(f"{kind}{i}") for i in range(30) for kind in "qa"])
+        await ask(name, message("q=one"), "first")
+        await ask(name, {"id": "c", "messages": [message("q=edit")], "messageId": "q"}, "second")
+        db.crashes = True
+        is_up.set()
+        await copied(32)
+
+        # This server dies after the last token: the log never gets the end.
+        last_token = asyncio.Event()
+        monkeypatch.setattr("mainstem._chats.turn._end", lambda *_: asyncio.sleep(0))
+        dying = asyncio.create_task(ask(name, "last", "word", last_token))
+        await eventually(lambda: _is_answering(chats, name))
+        await chats.add_messages(f"{name}2", [message("q"), message("a")])
+        await copied(33)
+        last_token.set()
+        await dying
+        await copied(34)
+    finally:
+        for id in "turns", "answers":
+            await run("subscription", "delete", id, "--yes")
+        await runner.cleanup()
+    with closing(db):
+        rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT question, answer FROM turns")]
+    turns = [["one", "first"], ["edit", "second"], ["q", "a"], ["last", "word"]]
+    assert sorted(rows) == sorted(turns + [[f"q{i}", f"a{i}"] for i in range(30)])
+
+
+async def _is_answering(chats: Chats, name: str) -> bool:
+    return bool((await chats.history(name)).answer_id)
