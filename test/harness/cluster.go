@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
@@ -161,16 +162,19 @@ func (c *Cluster) WaitEqual() Sum {
 // sums returns the checksums of all nodes. It returns an error if the nodes have applied different
 // log indexes.
 func (c *Cluster) sums() ([]Sum, error) {
-	var sums []Sum
+	sums, errs := make([]Sum, len(c.Nodes)), make([]error, len(c.Nodes))
+	var requests sync.WaitGroup
+	for i, n := range c.Nodes { // All at once: a large database takes seconds, in which an idle cluster commits entries too.
+		requests.Go(func() { sums[i], errs[i] = n.Checksum() })
+	}
+	requests.Wait()
+	if err := errors.Join(errs...); err != nil {
+		return nil, err
+	}
 	var applied []string
 	same := true
-	for _, n := range c.Nodes {
-		s, err := n.Checksum()
-		if err != nil {
-			return nil, err
-		}
-		sums = append(sums, s)
-		applied = append(applied, fmt.Sprintf("%s %d", n.ID, s.Applied))
+	for i, s := range sums {
+		applied = append(applied, fmt.Sprintf("%s %d", c.Nodes[i].ID, s.Applied))
 		same = same && s.Applied == sums[0].Applied
 	}
 	if !same {
