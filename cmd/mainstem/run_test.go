@@ -38,6 +38,9 @@ type buffer struct {
 }
 
 func (b *buffer) Write(p []byte) (int, error) {
+	if bytes.Contains(p, []byte("the process ends")) { // The node takes all tests with it, and nobody reads the buffer.
+		_, _ = os.Stderr.Write(p)
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.b.Write(p)
