@@ -18,7 +18,7 @@ interface Step {
   refused?: true | "unpermitted"
   model?: string[]
   calls?: [string, unknown][]
-  add?: string[]
+  add?: (string | UIMessage)[]
   delete?: string[]
   openBranch?: number
   rename?: string

@@ -59,7 +59,7 @@ import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.
 import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
-import { type Answer, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
+import { type Answer, type ModelRun, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
 import { partOf } from "./ai-sdk/uploads.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
@@ -70,7 +70,7 @@ export type { ListChatsOptions } from "./ai-sdk/list.ts"
 export type { Metadata } from "./ai-sdk/metadata.ts"
 export type { Versions } from "./ai-sdk/versions.ts"
 export { directFetch } from "./ai-sdk/responses.ts"
-export type { ChatBody, HandleOptions, Outcome }
+export type { ChatBody, HandleOptions, ModelRun, Outcome }
 export type {
   AskOptions,
   FailedAction,
@@ -103,7 +103,14 @@ export type GenerateFrom<M extends UIMessage = UIMessage> = (
 export type GenerateAnswer<M extends UIMessage = UIMessage> = (
   abortSignal: AbortSignal,
   messages: M[],
-  answer: RunningAnswer<M>,
+  answer: RunningAnswer,
+) => Answer | Promise<Answer>
+
+/** A `GenerateAnswer` that also uses the body of the request, or the older messages. */
+export type GenerateRun<M extends UIMessage = UIMessage> = (
+  abortSignal: AbortSignal,
+  messages: M[],
+  run: ModelRun<M>,
 ) => Answer | Promise<Answer>
 
 export interface RequestOptions {
@@ -126,7 +133,7 @@ export interface Chats {
    */
   handle: <M extends UIMessage = UIMessage>(
     request: Request,
-    generate: GenerateAnswer<M>,
+    generate: GenerateRun<M>,
     options?: HandleOptions<M>,
   ) => Promise<Response>
   /**
@@ -135,13 +142,13 @@ export interface Chats {
    */
   answer: <M extends UIMessage = UIMessage>(
     chat: string | ChatRequest<M>,
-    generate: GenerateAnswer<M>,
+    generate: GenerateRun<M>,
     options?: RequestOptions,
   ) => Promise<Response>
   /** Like `answer`, but returns the name of the stream of the answer, when this stream exists. */
   start: <M extends UIMessage = UIMessage>(
     chat: string | ChatRequest<M>,
-    generate: GenerateAnswer<M>,
+    generate: GenerateRun<M>,
     options?: RequestOptions,
   ) => Promise<string>
   /** Returns the current answer from its start, or status 204. With `ended`, also one that has ended. */
@@ -261,7 +268,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
 function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
   async function run<M extends UIMessage>(
     chat: string | ChatRequest<M>,
-    generate: GenerateAnswer<M>,
+    generate: GenerateRun<M>,
     { overlap = options.overlap ?? "replace" }: RequestOptions = {},
     { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false }: Partial<RunOptions> = {},
   ) {
@@ -272,7 +279,7 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
     const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
     if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
     const run = new Run(target, request, { overlap, storedOnly, respondsEarly })
-    await run.start(generate as unknown as GenerateAnswer)
+    await run.start(generate as unknown as GenerateRun)
     return run
   }
 
@@ -282,7 +289,7 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
       const { serve, serveList } = chats()
       const validate = (body: ChatRequest) => void requestOf(body, optionsFor(body, options))
       const answer = async (body: Parameters<typeof run>[0], overlap: Overlap | undefined) => {
-        const started = await run(body, generate as unknown as GenerateAnswer, { overlap }, { respondsEarly: true })
+        const started = await run(body, generate as unknown as GenerateRun, { overlap }, { respondsEarly: true })
         return responseToQuestion(mainstem, started, options)
       }
       return handle(request, { validate, answer, serve, serveList }, more)

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 import uuid
 from collections.abc import AsyncIterator
 from datetime import datetime, timezone
@@ -67,7 +68,7 @@ class Application:
         self.headers = AI_SDK
         self.options = {"paths": ["/chat"], "owner": lambda _: self.owner, "prefix": "users/{owner}/chats/"}
         # The scenarios have the names of JavaScript.
-        options = {name.replace("pageTools", "page_tools"): value for name, value in options.items()}
+        options = {re.sub("[A-Z]", r"_\g<0>", name).lower(): value for name, value in options.items()}
         self.options |= {"lease_seconds": 3600, "history": True, **options}
 
     def worker(self, **options: Any) -> Resumable:

@@ -3,7 +3,7 @@ import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { valuesOf } from "../../streams.ts"
 import { chunksOfEvents, formats } from "./formats.ts"
 import type { Step } from "./log.ts"
-import { isOpen, type ToolPart, withResults } from "./results.ts"
+import { isOpen, type ToolPart, toolsOf, withResults } from "./results.ts"
 
 export { resultsOf, type ToolPart, toolsOf, withResults } from "./results.ts"
 

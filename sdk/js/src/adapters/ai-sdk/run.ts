@@ -38,22 +38,26 @@ export interface Steering {
 }
 
 /** The answer for which `generate` is called. */
-export interface RunningAnswer<M extends UIMessage = UIMessage> {
-  /** Its ID, for `stop`. */
-  answerId: string
+export interface RunningAnswer {
   /** The earlier name of `answerId`. */
   id: string
+  /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
+  steer: <S extends Steering>(steering: S) => S
+}
+
+/** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
+export interface ModelRun<M extends UIMessage = UIMessage> extends RunningAnswer {
+  /** Its ID, for `stop`. */
+  answerId: string
   /** The body of its request, with the fields that the application has added on the page. */
   body: Record<string, unknown>
   /** The history has messages before those that the model gets. */
   hasOlder: boolean
   /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
   loadOlder: (options?: { limit?: number }) => Promise<M[]>
-  /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
-  steer: <S extends Steering>(steering: S) => S
 }
 
-type Generate = (signal: AbortSignal, messages: UIMessage[], answer: RunningAnswer) => Answer | Promise<Answer>
+type Generate = (signal: AbortSignal, messages: UIMessage[], run: ModelRun) => Answer | Promise<Answer>
 
 export interface RunOptions {
   overlap: Overlap
