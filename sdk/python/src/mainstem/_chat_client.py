@@ -250,7 +250,7 @@ class Chats:
         if not asked.body:
             one.options = replace(one.options, history=question is not None, context="page")
         await impatiently(one.files.check(last for last in asked.request.messages[-1:] if last["role"] == "user"))
-        reservation = await impatiently(_jobs.reserve(one, asked, format))
+        reservation = await impatiently(_jobs.reserve(asked.chat_for(one) if asked.body else one, asked, format))
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
         if asked.body and (failure := failure_of_refusal(reservation)):

@@ -154,6 +154,8 @@ class Reservation(_JobRun):
     async def reply(self) -> Reply:
         """Returns the response to the question."""
         turn = self.turn
+        if self.refusal == "unavailable":
+            logger.error("The question for %s is not stored. %s", turn.chat.name, self.cause)
         if refusal := await answering.reply_to_refusal(self):
             return refusal
         if self.refusal == "deleted":

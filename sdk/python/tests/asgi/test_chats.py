@@ -101,12 +101,60 @@ async def test_history_has_what_pages_have_shown_of_a_stopped_answer(
     assert await app.texts() == ["q", text]
 
 
-async def test_question_that_the_route_refuses_changes_nothing(app: Application) -> None:
+@pytest.mark.parametrize("status", [429, 503])
+@pytest.mark.parametrize("options", [{}, {"context": "store"}, {"overlap": "steer"}])
+async def test_question_that_the_route_refuses_changes_nothing(
+    connect: Connect, options: dict[str, str], status: int
+) -> None:
+    app = Application(connect(), **options)
     asked = app.ask(["q1"], [*unfinished("a", gate := asyncio.Event())])
     await app.until_stored("'a'")
-    assert (await app.ask(["q2"], JSONResponse("Wait.", 429))).status == 429
+    assert (await app.ask(["q2"], JSONResponse("Wait.", status))).status == status
     gate.set()
-    assert b"abort" not in (await asked).body and await app.texts() == ["q1", "a"]
+    assert b"abort" not in (await asked).body
+    assert (await app.ask(["q3"], JSONResponse("Wait.", status))).status == status
+    assert await app.texts() == ["q1", "a"] and b'"a"' in (await Call(app.worker(), "GET /chat/c/stream")).body
+
+
+@pytest.mark.parametrize("context", ["page", "store"])
+async def test_approval_that_the_route_refuses_remains_open(connect: Connect, context: str) -> None:
+    app = Application(connect(), context=context)
+    call = {"type": "tool-input-available", "toolCallId": "pay", "toolName": "pay", "input": {}}
+    asks = {"type": "tool-approval-request", "toolCallId": "pay", "approvalId": "p"}
+    await app.ask(["q"], [{"type": "start", "messageId": "a"}, call, asks])
+    pay = {"type": "tool-pay", "toolCallId": "pay", "state": "approval-responded"}
+    body = ["q", {"id": "a", "role": "assistant", "parts": [{**pay, "approval": {"id": "p", "approved": True}}]}]
+    assert (await app.ask(body, JSONResponse("Wait.", 429))).status == 429
+    assert await app.texts() == ["q", "approval-requested"]
+    await app.ask(body, [{"type": "tool-output-available", "toolCallId": "pay", "output": 1}])
+    assert await app.texts() == ["q", "output-available"]
+
+
+@pytest.mark.parametrize(("overlap", "is_refused"), [("wait", False), ("wait", True), ("steer", False)])
+async def test_waiting_question_gets_keep_alives(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, overlap: str, is_refused: bool
+) -> None:
+    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.01)
+    app = Application(connect(), overlap=overlap)
+    first = app.ask(["q1"], unfinished("a1", gate := asyncio.Event()))
+    await app.until_stored("a1")
+    second = app.ask(["q2"], JSONResponse("Wait.", 429) if is_refused else say("a2"))
+    await eventually(lambda: second.body.count(b": keep-alive") > 1)
+    assert (second.status, second.headers["x-vercel-ai-ui-message-stream"]) == (200, "v1")
+    gate.set()
+    await asyncio.gather(first, second)
+    refusal = {"type": "error", "errorText": 'The server has responded with 429. "Wait."'}
+    assert chunks_in(second.body)[-1] == (refusal if is_refused else say("a2")[-1]) and second.is_complete
+    assert await app.texts() == ["q1", "a1", *["q2", "a2"] * (not is_refused)]
+
+
+async def test_silent_route_fails(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    app = Application(connect(), silence_seconds=0.05)
+    asked = await app.ask(["q"], [asyncio.Event()])
+    assert (
+        "has sent nothing" in errors.pop().getMessage() and "has sent nothing" in chunks_in(asked.body)[-1]["errorText"]
+    )
+    assert list((await app.chats.history(app.name)).outcomes.values()) == ["failed"]
 
 
 async def test_question_waits_for_the_running_answer(client: Mainstem) -> None:
@@ -189,7 +237,7 @@ async def test_question_steers_only_after_the_checks_of_its_route(client: Mainst
         assert (await second).status == (429 if end == "is refused" else 200)
 
     if end in ("waits", "follows"):
-        assert prompts == [["q2"] if (end, context) == ("follows", "page") else ["q1", "a1", "q2"]]
+        assert prompts == [["q1", "a1", "q2"]]
         assert chunks_in(second.body)[1:] == say("a2") and await app.texts() == ["q1", "a1", "q2", "a2"]
     else:
         assert (prompts, chunks_in(second.body)) == ([[]] * (end in ("steers", "is stopped")), [])

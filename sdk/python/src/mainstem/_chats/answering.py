@@ -1,5 +1,6 @@
 """`Chats.answer`: the run of a question whose route has made its checks, and the response with its events."""
 
+import asyncio
 import json
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -9,6 +10,7 @@ from typing import Any
 from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
 from . import ag_ui, events, resuming
+from . import delivery as deliveries
 from .chat import Chat, logger
 from .declared import DeclaredFormat, encoder_of
 from .delivery import Delivery, error_event
@@ -38,10 +40,12 @@ class Asked:
     request: ChatRequest
     # The body of a page, or nothing for a text or a message.
     body: Json
+    # The request has the earlier messages too.
+    has_context: bool = False
 
     def chat_for(self, chat: Chat) -> Chat:
-        """Only the store has the messages before a text or a single message."""
-        return chat if self.body else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
+        """Without `has_context`, the model gets its messages from the store, whatever the option is."""
+        return chat if self.has_context else Chat(chat.mainstem, chat.name, replace(chat.options, context="store"))
 
 
 def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
@@ -53,8 +57,8 @@ def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
         parsed = question_of(value, has_history=True)
         if parsed.format != "sse" and (parsed.format == "ag-ui") != (format == "ag-ui"):
             raise InvalidRequestError(f'The page expects the events of {parsed.format}, but format is "{format}".')
-        asked = Asked(parsed.request, value)
-    if format and asked.request.messages and not (asked.body and chat.options.trusts_page):
+        asked = Asked(parsed.request, value, parsed.format == "ai-sdk" and bool(parsed.fields))
+    if format and asked.request.messages and not (asked.has_context and chat.options.trusts_page):
         check_question(asked.request.messages[-1])
     return asked
 
@@ -93,6 +97,8 @@ class Answering(ModelCall):
         """Returns when the log has the question, even if it waits there, or has refused it."""
         await self.run.placed()
         if self.run.state is State.REFUSED and (refusal := await reply_to_refusal(self.run)):
+            # A repetition of the request must find its stream ended.
+            await asyncio.wait([self.run.task], timeout=deliveries.END_SECONDS)
             return refusal
         return Reply(200, headers_of(self.run.turn), self._chunks(), KeepAlive(None))
 

@@ -74,7 +74,7 @@ class Delivery:
                     yield chunk
         else:
             # Until the first byte of a body, a server or a middleware can still respond with status 500.
-            if self._interruption == "incomplete" and not self._has_begun:
+            if self._interruption == "incomplete" and not (self._has_begun or self._run.is_silent):
                 raise BrokenResponseError
             # A short unlogged answer can end before the log has refused its request.
             turn = self._turn

@@ -177,8 +177,8 @@ class Replay:
     def _take_text(self, text: bytes) -> None:
         if self.format == "raw":
             return self._add(text)
-        *events, self._part = (self._part + text).split(b"\n\n")
-        for event in events:
+        *texts, self._part = (self._part + text).split(b"\n\n")
+        for event in texts:
             self._add(events.with_id(event, self.after.at(self._count + 1)))
         return None
 

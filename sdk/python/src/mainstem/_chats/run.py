@@ -444,7 +444,9 @@ class Run:
 
     def _fail(self, cause: object) -> None:
         if not self.cause:
-            logger.error("The answer %s continues, but cannot be resumed. %s", self.turn.chat.name, cause)
+            is_refused = self.turn.needs_log and self.state in (State.ENTERING, State.WAITING)
+            effect = "cannot begin" if is_refused else "continues, but cannot be resumed"
+            logger.error("The answer %s %s. %s", self.turn.chat.name, effect, cause)
             self.cause = cause
             self._notify()
 

@@ -4,7 +4,7 @@ import asyncio
 import base64
 import hashlib
 import re
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
 from typing import Any
 
@@ -25,7 +25,7 @@ from .metadata import set_metadata
 from .place import Place, has_event, id_in_events
 from .run import LocalRuns
 from .runs import is_blocked, lacks_room
-from .wire import Headers, Reply, Request, header, json_reply, text_reply
+from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 
 # A stop and a reload wait this long for a run of their own process to reach the store.
 LOCAL_RUN_SECONDS = 1.0
@@ -47,9 +47,11 @@ async def serve(
     `answer_id` is the ID in the path, which can name a run. Default: the last segment of the name of the chat.
     """
     try:
-        return await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
+        reply = await _serve(Place(chat, answer_id or id_in_events(chat)), request, runs, replay_ended)
     except MainstemError as error:
-        return reply_to_failure(error, request)
+        reply = reply_to_failure(error, request)
+    is_event_source = request.method == "GET" and header(request.headers, b"accept") == "text/event-stream"
+    return _broken_events() if reply.status == 503 and is_event_source else reply
 
 
 async def serve_list(mainstem: Mainstem, options: Options, folder: str, request: Request, runs: LocalRuns) -> Reply:
@@ -134,6 +136,15 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     return await resuming.records(place, query["answer"], int(query.get("from", "0")))
+
+
+# EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.
+def _broken_events() -> Reply:
+    async def chunks() -> AsyncGenerator[bytes, None]:
+        yield b": The answer is not available at the moment.\n"
+        raise BrokenResponseError
+
+    return Reply(200, [(b"content-type", b"text/event-stream")], chunks())
 
 
 # The page asks again, and so reaches another server.

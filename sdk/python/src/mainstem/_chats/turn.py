@@ -14,9 +14,9 @@ from .._writer import Writer
 from ..errors import ConflictError
 from .chat import Chat, announced_runs
 from .context import Context, opening_of
-from .formats import chunks_of_events, type_of
 from .file_parts import files_of
 from .files import Loaded, with_files
+from .formats import chunks_of_events, type_of
 from .history import add_messages, page_of
 from .log import Json, Log, expecting_format, present
 from .messages import settle_earlier_tools

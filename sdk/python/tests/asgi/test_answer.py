@@ -1,0 +1,428 @@
+"""`Chats.answer` with a model in the route and in a job. test_answer_frameworks.py has the other frameworks."""
+
+import asyncio
+import json
+import logging
+import signal
+import threading
+import uuid
+from collections.abc import AsyncIterator, Iterator
+from typing import Any
+
+import pytest
+from chats import chunks_in, message, summary
+from pydantic import BaseModel
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.routing import Route
+from test_protocol import Call
+from workers import eventually
+
+from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, blocking, parts
+from mainstem._chats import recording, shutdown
+
+from cluster import Cluster
+from support import Connect, Proxy
+
+
+class Site:
+    """The routes of one user's chats. With jobs, a task of the test takes the place of the worker."""
+
+    def __init__(self, client: Mainstem, has_jobs: bool = False, **options: Any) -> None:
+        self.chats = Chats(client, **{"lease_seconds": 3600, "deadline_seconds": 3600, **options})
+        self.folder = f"users/{uuid.uuid4().hex}/chats/"
+        self.name = f"{self.folder}c"
+        self.has_jobs = has_jobs
+        self.jobs: list[asyncio.Task[str]] = []
+        self.prompts: list[list[str]] = []
+
+    def ask(self, question: Any, model: Any, fields: dict[str, Any] | None = None, **options: Any) -> Call:
+        def noting(run: ModelRun) -> Any:
+            self.prompts.append(summary(run.messages))
+            return model(run)
+
+        async def send(name: str, id: str) -> None:
+            self.jobs.append(asyncio.create_task(self.chats.write(name, id, noting, is_last=True)))
+
+        async def route(request: Request) -> Any:
+            way = {"job": send} if self.has_jobs else {"model": noting}
+            return await self.chats.answer(self.name, await request.json(), **way | options)
+
+        body = {"id": "c", "messages": [message(question)], **(fields or {})}
+        return Call(Starlette(routes=[Route("/", route, methods=["POST"])]), "POST /", body=body)
+
+    def serve(self, line: str, headers: dict[str, str] | None = None) -> Call:
+        async def route(request: Request) -> Any:
+            if request.url.path == "/":
+                return await self.chats.serve_list(self.folder, request)
+            return await self.chats.serve(self.name, request)
+
+        return Call(Starlette(routes=[Route("/{rest:path}", route, methods=["GET", "DELETE"])]), line, headers)
+
+    async def history(self) -> tuple[list[str], list[str]]:
+        await asyncio.gather(*self.jobs, return_exceptions=True)
+        history = await self.chats.history(self.name)
+        return summary(history.messages), list(history.outcomes.values())
+
+    async def has_waiting(self) -> bool:
+        return bool((await self.chats.history(self.name)).waiting)
+
+
+def saying(*steps: Any) -> Any:
+    """Returns a model that yields values, waits for events, and raises exceptions."""
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        for step in steps:
+            if isinstance(step, asyncio.Event):
+                await step.wait()
+            elif isinstance(step, Exception):
+                raise step
+            else:
+                yield step
+
+    return model
+
+
+def text_in(body: bytes) -> str:
+    return "".join(chunk.get("delta", "") for chunk in chunks_in(body))
+
+
+@pytest.fixture(autouse=True)
+def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
+    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
+    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 90)
+    monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
+
+
+@pytest.fixture(params=["route", "job"])
+def site(connect: Connect, request: pytest.FixtureRequest) -> Site:
+    return Site(connect(), request.param == "job")
+
+
+async def test_model_gets_the_history_and_the_fields_of_the_page(site: Site) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        assert (run.name, run.message_id, run.has_older) == (site.name, run.answer_id, False)
+        yield run.body["tone"]
+
+    first = await site.ask("q1", saying("a", "1"))
+    types = [chunk["type"] for chunk in chunks_in(first.body) if not chunk.get("transient")]
+    assert types == ["start", "text-start", "text-delta", "text-delta", "text-end", "finish"]
+    assert first.body.count(b"data: [DONE]") == 1 and first.headers["x-vercel-ai-ui-message-stream"] == "v1"
+    # A page continues a broken response with the number of the chunks that it has got.
+    rest = await site.serve(
+        f"GET /c/stream?answer={first.headers['mainstem-answer']}&from={len(chunks_in(first.body)) - 3}"
+    )
+    assert chunks_in(rest.body) == chunks_in(first.body)[-3:]
+
+    invented = [message("a0=invented"), message("q2")]
+    await site.ask("q2", model, {"tone": "a2", "messages": invented})
+    assert site.prompts == [["q1"], ["q1", "a1", "q2"]]
+    assert await site.history() == (["q1", "a1", "q2", "a2"], [])
+    assert [job.result() for job in site.jobs] == ["finished"] * 2 * site.has_jobs
+
+
+async def test_stop_cancels_the_model_once(site: Site) -> None:
+    steps = []
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        try:
+            yield "a"
+            await asyncio.Event().wait()
+        finally:
+            await asyncio.sleep(0.01)
+            steps.append(run.is_stopped)
+
+    asked = site.ask("q", model)
+    await eventually(lambda: text_in(asked.body))
+    assert (await site.serve("DELETE /c/stream")).headers["answer-stopped"] == "true"
+    assert chunks_in((await asked).body)[-1] == {"type": "abort"}
+    assert (await site.history(), steps) == ((["q", "a"], ["stopped"]), [True])
+
+
+async def test_blocking_model_sees_a_stop_between_two_values(site: Site) -> None:
+    tools, threads = [], []
+
+    def model(run: blocking.ModelRun) -> Iterator[str]:
+        threads.append(threading.current_thread())
+        yield "a"
+        for tool in range(8):
+            if run.is_stopped:
+                return
+            tools.append(tool)
+            assert run.steering() == [] and run.wait_for_stop()
+
+    asked = site.ask("q", model)
+    await eventually(lambda: tools and text_in(asked.body))
+    await site.chats.stop(site.name)
+    await asked
+    assert (await site.history(), tools) == ((["q", "a"], ["stopped"]), [0])
+    assert threads != [threading.current_thread()]
+
+
+async def test_answer_outlives_its_page(site: Site) -> None:
+    asked = site.ask("q", saying("a", gate := asyncio.Event(), "b"))
+    await eventually(lambda: text_in(asked.body))
+    asked.left.set()
+    reloaded = site.serve("GET /c/stream")
+    await eventually(lambda: text_in(reloaded.body))
+    gate.set()
+    await asked
+    assert (text_in((await reloaded).body), await site.history()) == ("ab", (["q", "ab"], []))
+
+
+async def test_approval_runs_its_tool_once(site: Site) -> None:
+    paid = []
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        for decision in parts.decisions_of(run.messages):
+            paid.append(decision.call.input)
+            yield parts.ToolResult(decision.call.id, "receipt")
+        if not paid:
+            yield parts.ToolCall("call", "pay", 5)
+            yield parts.ApprovalRequest("call")
+
+    await site.ask("q", model, format="parts")
+    await site.history()
+    answer = (await site.chats.history(site.name)).messages[-1]
+    call = answer["parts"][-1]
+    call |= {"state": "approval-responded", "input": 5000, "approval": {**call["approval"], "approved": True}}
+    await asyncio.gather(*(site.ask(answer, model, format="parts") for _ in "ab"))
+    assert (await site.ask(answer, model, format="parts")).status == 409
+    assert (await site.history(), paid) == ((["q", "output-available"], []), [5])
+
+
+async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.01)
+    first = site.ask("q1", saying("a", gate := asyncio.Event(), "1"))
+    await eventually(lambda: text_in(first.body))
+    second = site.ask("q2", saying("a2"), overlap="wait")
+    await eventually(lambda: second.body.count(b": keep-alive") > 2)
+    assert (second.status, await site.has_waiting(), len(site.prompts)) == (200, True, 1)
+    gate.set()
+    assert [text_in((await call).body) for call in (first, second)] == ["a1", "a2"]
+    assert (site.prompts[1], await site.history()) == (["q1", "a1", "q2"], (["q1", "a1", "q2", "a2"], []))
+
+
+async def test_question_steers_the_running_answer(site: Site) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        yield "a"
+        await eventually(site.has_waiting)
+        yield "".join(map(parts.text_of, await run.steering())).upper()
+
+    first = site.ask("q1", model)
+    await eventually(lambda: text_in(first.body))
+    second = await site.ask("q2", saying("unused"), overlap="steer")
+    assert (text_in((await first).body), text_in(second.body)) == ("aQ2", "")
+    await site.ask("q3", saying("a3"))
+    assert site.prompts == [["q1"], ["q1", "a", "q2", "Q2", "q3"]]
+    assert await site.history() == (["q1", "a (q2) Q2", "q3", "a3"], [])
+
+
+async def test_repeated_request_starts_no_second_model(site: Site) -> None:
+    fields, model = {"answerId": uuid.uuid4().hex}, saying("a", gate := asyncio.Event(), "b")
+    first = site.ask("q", model, fields)
+    await eventually(lambda: text_in(first.body))
+    second = site.ask("q", model, fields)
+    await eventually(lambda: text_in(second.body))
+    gate.set()
+    assert chunks_in((await first).body) == chunks_in((await second).body)
+    assert (second.headers["mainstem-answer"], len(site.prompts)) == (fields["answerId"], 1)
+    assert await site.history() == (["q", "ab"], [])
+
+
+@pytest.mark.parametrize(("last", "cause"), [(RuntimeError("secret"), "secret"), ({"a": 1}, 'format="text" takes')])
+async def test_failure_of_the_model_reaches_the_page_without_its_text(
+    site: Site, errors: list[logging.LogRecord], last: Any, cause: str
+) -> None:
+    asked = await site.ask("q", saying("a", last))
+    assert "is incomplete" in chunks_in(asked.body)[-1]["errorText"] and cause.encode() not in asked.body
+    assert await site.history() == (["q", "a"], ["failed"])
+    assert cause in str(site.jobs[0].exception() if site.has_jobs else errors.pop().exc_info[1])
+
+
+@pytest.mark.parametrize("has_jobs", [False, True])
+async def test_silent_model_fails(connect: Connect, errors: list[logging.LogRecord], has_jobs: bool) -> None:
+    site = Site(connect(), has_jobs, silence_seconds=0.05)
+    asked = await site.ask("q", saying(asyncio.Event()))
+    assert chunks_in(asked.body)[-1]["errorText"] == "The model has sent nothing for 0.05 seconds. Ask again."
+    assert (await site.history())[1] == ["failed"] and "Raise silence_seconds" in errors.pop().getMessage()
+    assert [job.result() for job in site.jobs] == ["failed"] * has_jobs
+
+
+async def test_events_of_ag_ui_pass_unchanged(site: Site) -> None:
+    ids = {"threadId": "c", "runId": "r"}
+    text = [{"type": f"TEXT_MESSAGE_{step}", "messageId": "m"} for step in ("START", "CONTENT", "END")]
+    text[1]["delta"] = "a"
+    events = [{"type": "RUN_STARTED", **ids}, *text, {"type": "RUN_FINISHED", **ids}]
+    question = {"id": "q", "role": "user", "content": "q"}
+    assert (await site.ask(question, saying("a"), ids)).status == 400
+    assert chunks_in((await site.ask(question, saying(*events), ids, format="ag-ui")).body) == events
+    assert await site.history() == (["q", "a"], [])
+
+
+async def test_blocked_chat_starts_no_model(site: Site) -> None:
+    await site.chats.delete(site.name, block_seconds=600)
+    assert ((await site.ask("q", saying("a"))).status, site.prompts, site.jobs) == (409, [], [])
+
+
+async def test_failed_attempt_breaks_the_response_and_the_page_resumes(connect: Connect) -> None:
+    site, sent = Site(connect(), has_jobs=True), []
+    asked = site.ask("q", None, job=lambda *job: sent.append(job))
+    await eventually(lambda: sent)
+    with pytest.raises(RuntimeError):
+        await site.chats.write(*sent[0], saying("old", RuntimeError()))
+    await eventually(lambda: text_in(asked.body))
+    assert await site.chats.write(*sent[0], saying("new")) == "finished"
+    assert (text_in((await asked).body), asked.is_complete) == ("old", False)
+    rest = await site.serve(f"GET /c/stream?answer={sent[0][1]}&from={len(chunks_in(asked.body))}")
+    assert (chunks_in(rest.body)[0], text_in(rest.body)) == ({"mainstem": "attempt"}, "new")
+    assert await site.history() == (["q", "new"], [])
+    assert await site.chats.write(*sent[0], saying(AssertionError())) == "replaced"
+
+
+async def test_job_that_cannot_be_sent_fails_its_answer(connect: Connect) -> None:
+    site = Site(connect())
+    with pytest.raises(ZeroDivisionError):
+        await site.chats.answer(site.name, "q", job=lambda *_: 1 / 0)
+    assert await site.history() == (["q"], ["failed"])
+
+
+async def test_reserve_takes_the_body_of_a_page(connect: Connect) -> None:
+    site = Site(connect())
+    id = await site.chats.reserve(site.name, {"messages": [message("q")]})
+    assert await site.chats.write(site.name, id, saying("a")) == "finished"
+    with pytest.raises(ConflictError, match="has changed on another page"):
+        await site.chats.reserve(site.name, {"messages": [message("q"), message("a9")]})
+    assert await site.history() == (["q", "a"], [])
+
+
+async def test_kinds_of_questions_and_of_models(connect: Connect) -> None:
+    class Body(BaseModel):
+        id: str
+        messages: list[dict[str, Any]]
+
+    async def stream(run: ModelRun) -> AsyncIterator[str]:
+        return saying(str(len(run.messages)))(run)
+
+    site, body = Site(connect(), context="page"), {"id": "c", "messages": [message("q3")]}
+    # The name of the chat can also be that of a stream of the application.
+    await site.chats._mainstem.append(site.name, "own", create=True)
+    for question, model in ("q1", stream), (message("q2"), stream), (Body(**body), lambda _: ["x", "y"]):
+        await Call(await site.chats.answer(site.name, question, model), "POST /")
+    await site.serve("DELETE /c/stream")
+    assert await site.history() == (["q1", "1", "q2", "3", "q3", "xy"], [])
+    assert not (await site.chats._mainstem.info(site.name)).closed
+
+
+async def test_model_can_load_older_messages(connect: Connect) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        assert run.has_older and len(run.messages) < 7
+        yield f"{len(await run.load_older())} {run.has_older}"
+
+    site = Site(connect(), context_turns=2)
+    await site.chats.add_messages(site.name, [message(f"{kind}{i}") for i in range(3) for kind in "qa"])
+    assert text_in((await site.ask("q", model)).body) == "7 False"
+
+
+@pytest.mark.parametrize("is_async", [True, False])
+async def test_slow_page_gets_the_rest_from_the_store(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, is_async: bool
+) -> None:
+    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
+    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 90)
+    site, words = Site(connect()), [f"{i} " for i in range(100)]
+    asked = site.ask("q", saying(*words) if is_async else lambda _: words)
+    asked.reads.clear()
+
+    async def has_ended() -> bool:
+        return len((await site.history())[0]) == 2
+
+    await eventually(has_ended)
+    asked.reads.set()
+    assert text_in((await asked).body) == "".join(words) and asked.body.count(b"[DONE]") == 1
+
+
+async def test_question_gets_a_status_without_the_store(
+    connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
+) -> None:
+    proxy.respond(503)
+    for has_jobs in False, True:
+        site = Site(connect(proxy.url, retry_seconds=0), has_jobs)
+        assert ((await site.ask("q", saying("a"))).status, site.prompts, site.jobs) == (503, [], [])
+    assert len(errors) == 2
+    # EventSource reconnects only after a break.
+    resumed = [await site.serve("GET /c/stream", headers) for headers in ({}, {"accept": "text/event-stream"})]
+    assert [(call.status, call.is_complete) for call in resumed] == [(503, True), (200, False)]
+    errors.clear()
+
+
+async def test_page_of_a_job_waits_for_the_store(
+    connect: Connect, proxy: Proxy, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("mainstem._jobs._RETRY_SECONDS", 0.01)
+    site, away = Site(connect()), Chats(connect(proxy.url, retry_seconds=0))
+    id = await site.chats.reserve(site.name, "q")
+    await site.chats.write(site.name, id, saying("a"))
+    proxy.respond(503)
+    pages = [Call(await away.response(site.name, one), "GET /") for one in (id, "missing")]
+    await eventually(lambda: len(proxy.requests) > 4)
+    proxy.handle = proxy.forward
+    assert [(await page).status for page in pages] == [200, 200] and len(errors) == 2
+    assert b'data: "a"' in pages[0].body and b"event: complete" in pages[0].body
+    assert b"event: incomplete" in pages[1].body
+    errors.clear()
+
+
+@pytest.mark.parametrize("path", ["/c/stream", "/"])
+async def test_shutdown_ends_a_poll(connect: Connect, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
+    monkeypatch.setattr(shutdown, "CHECK_SECONDS", 0.01)
+    monkeypatch.setattr(shutdown._Handler, "called_at", shutdown._Handler.called_at)
+    site, signals = Site(connect()), []
+    # Only the shutdown can end this wait.
+    monkeypatch.setattr("mainstem._chats.serving._page", lambda *_: asyncio.Event().wait())
+    monkeypatch.setattr("mainstem._chats.serving._list", lambda *_: asyncio.Event().wait())
+    previous = signal.signal(signal.SIGTERM, of_server := lambda number, _: signals.append(number))
+    try:
+        poll = site.serve(f"GET {path}?after=1")
+        await eventually(lambda: signal.getsignal(signal.SIGTERM) is not of_server)
+        signal.raise_signal(signal.SIGTERM)
+        assert ((await poll).status, signals) == (204, [signal.SIGTERM])
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+
+
+async def test_blocking_job_runs_an_async_model(cluster: Cluster, name: str) -> None:
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        yield json.dumps([summary(run.messages), await run.steering()])
+
+    def work() -> tuple[str, list[str]]:
+        with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
+            chats = blocking.Chats(client, deadline_seconds=3600)
+            outcome = chats.write(name, chats.reserve(name, "q", format="text"), model)
+            return outcome, summary(chats.history(name).messages)
+
+    assert await asyncio.to_thread(work) == ("finished", ["q", '[["q"], []]'])
+
+
+async def test_mistakes_name_the_remedy(connect: Connect) -> None:
+    site, model = Site(connect()), saying("a")
+    calls = {
+        "either model or job": lambda: site.chats.answer(site.name, "q"),
+        "Pass the function itself": lambda: site.chats.answer(site.name, "q", ["a"]),
+        "^format is": lambda: site.chats.answer(site.name, "q", model, format="html"),
+        "^overlap is": lambda: site.chats.answer(site.name, "q", model, overlap="queue"),
+        "Pass the request of": lambda: site.chats.serve(site.name, {}),
+    }
+    for remedy, call in calls.items():
+        with pytest.raises(InvalidRequestError, match=remedy):
+            await call()
+    with pytest.raises(InvalidRequestError, match=r"^silence_seconds is"):
+        Site(connect(), silence_seconds=-1)
+    tool = {"role": "user", "parts": [{"type": "tool-pay", "toolCallId": "c"}]}
+    for question, remedy in (b"{", b"Post JSON"), ({}, b"JSON with messages"), (7, b"Give it"), (tool, b"Send text"):
+        response = await site.chats.answer(site.name, question, model)
+        assert response.status_code == 400 and remedy in response.body
+    assert await site.history() == ([], [])

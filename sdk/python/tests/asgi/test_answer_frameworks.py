@@ -1,0 +1,191 @@
+"""The same chat in each framework, with real connections."""
+
+import asyncio
+import threading
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack
+from types import SimpleNamespace
+from typing import Annotated, Any
+
+import aiohttp
+import django
+import flask
+import pytest
+from asgiref.sync import sync_to_async
+from chats import message, summary
+from django import db, urls
+from django.conf import settings
+from django.core.handlers.asgi import ASGIHandler
+from django.core.handlers.wsgi import WSGIHandler
+from django.test import Client, override_settings
+from fastapi import Body, FastAPI, Request
+from werkzeug.serving import make_server
+from workers import Reading, Worker, eventually
+
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, blocking
+
+from cluster import Cluster
+
+METHODS = ["GET", "PATCH", "DELETE"]
+urlpatterns: list[Any] = []
+
+
+class Views:
+    """The views return the result of the client, which is a coroutine or a response."""
+
+    def __init__(self, chats: Any, folder: str) -> None:
+        self.chats, self.folder, self.name = chats, folder, f"{folder}c"
+        self.is_async = isinstance(chats, Chats)
+        self.ends: list[bool] = []
+
+    def ask(self, body: Any) -> Any:
+        return self.chats.answer(self.name, body, self.async_model if self.is_async else self.model)
+
+    def serve(self, request: Any, rest: str) -> Any:
+        if rest == "list":
+            return self.chats.serve_list(self.folder, request)
+        if rest == "stream":
+            return self.chats.serve(self.name, request)
+        return self.chats.response(self.name, rest, request=request)
+
+    def model(self, run: blocking.ModelRun) -> Iterator[str]:
+        yield "<0>"
+        self.ends.append(run.wait_for_stop())
+
+    async def async_model(self, run: ModelRun) -> AsyncIterator[str]:
+        try:
+            yield "<0>"
+            await asyncio.Event().wait()
+        finally:
+            # The ORM of Django uses this function, and the request has ended.
+            self.ends.append(await sync_to_async(lambda: run.is_stopped)())
+
+
+def fastapi_app(views: Views) -> FastAPI:
+    app = FastAPI()
+
+    def ask(body: Annotated[dict[str, Any], Body()]) -> Any:
+        return views.ask(body)
+
+    def serve(request: Request, rest: str) -> Any:
+        return views.serve(request, rest)
+
+    async def async_ask(body: Annotated[dict[str, Any], Body()]) -> Any:
+        return await views.ask(body)
+
+    async def async_serve(request: Request, rest: str) -> Any:
+        return await views.serve(request, rest)
+
+    app.post("/")(async_ask if views.is_async else ask)
+    app.api_route("/{rest}", methods=METHODS)(async_serve if views.is_async else serve)
+    return app
+
+
+def flask_app(views: Views) -> flask.Flask:
+    app = flask.Flask(__name__)
+    app.add_url_rule("/", "ask", lambda: views.ask(flask.request.json), methods=["POST"])
+    app.add_url_rule("/<rest>", "serve", lambda rest: views.serve(flask.request, rest), methods=METHODS)
+    return app
+
+
+def route_django(views: Views) -> None:
+    def view(request: Any, rest: str = "") -> Any:
+        return views.serve(request, rest) if rest else views.ask(request.body)
+
+    async def async_view(request: Any, rest: str = "") -> Any:
+        return await view(request, rest)
+
+    urlpatterns[:] = [urls.path(route, async_view if views.is_async else view) for route in ("", "<rest>")]
+    urls.clear_url_caches()
+
+
+@pytest.fixture
+def django_settings() -> Iterator[None]:
+    if not settings.configured:
+        settings.configure(LOGGING_CONFIG=None)
+        django.setup()
+    with override_settings(
+        ROOT_URLCONF=__name__, MIDDLEWARE=["django.middleware.gzip.GZipMiddleware"], ALLOWED_HOSTS=["127.0.0.1"]
+    ):
+        yield
+
+
+async def start(stack: AsyncExitStack, framework: str, views: Views) -> str:
+    route_django(views)
+    if framework in ("fastapi", "django-asgi"):
+        worker = Worker(fastapi_app(views) if framework == "fastapi" else ASGIHandler())
+        stack.push_async_callback(lambda: worker.task)
+        stack.callback(setattr, worker, "should_exit", True)
+        return worker.url
+    server = make_server("127.0.0.1", 0, flask_app(views) if framework == "flask" else WSGIHandler(), threaded=True)
+    server.daemon_threads = False
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+    thread.start()
+    for end in thread.join, server.shutdown:
+        stack.push_async_callback(asyncio.to_thread, end)
+    return f"http://127.0.0.1:{server.port}"
+
+
+@pytest.mark.usefixtures("errors", "django_settings")
+@pytest.mark.parametrize(
+    ("framework", "is_async"),
+    [
+        ("fastapi", True),
+        ("fastapi", False),
+        ("django-asgi", True),
+        ("django-asgi", False),
+        ("django-wsgi", False),
+        ("flask", False),
+    ],
+)
+async def test_chat(
+    cluster: Cluster, client: Mainstem, name: str, monkeypatch: pytest.MonkeyPatch, framework: str, is_async: bool
+) -> None:
+    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.05)
+    monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
+    closes = []
+    connection = SimpleNamespace(
+        in_atomic_block=False,
+        close=lambda: closes.append(1),
+        close_if_unusable_or_obsolete=lambda: None,
+        queries_log=[],
+    )
+    monkeypatch.setattr(db.connections, "all", lambda **_: [connection])
+    options = {"lease_seconds": 3600, "deadline_seconds": 3600}
+    async with AsyncExitStack() as stack:
+        other = blocking.Mainstem(cluster.urls, token=cluster.api_key)
+        stack.push_async_callback(asyncio.to_thread, other.close)
+        views = Views(Chats(client, **options) if is_async else blocking.Chats(other, **options), f"{name}/")
+        url = await start(stack, framework, views)
+        session = await stack.enter_async_context(aiohttp.ClientSession(url, timeout=aiohttp.ClientTimeout()))
+
+        assert (await session.post("/", json={})).status == 400
+        asked = await Reading(await session.post("/", json={"messages": [message("q")]})).until(0)
+        assert bool(closes) == framework.startswith("django")
+        asked.leave()
+        page = await (await session.get("/stream?after=")).json()
+        assert (summary(page["messages"]), page["answerId"]) == (["q"], asked.response.headers["Mainstem-Answer"])
+        reloaded = await Reading(await session.get("/stream")).until(0)
+        assert (await session.delete("/stream")).status == 204
+        await reloaded.until_text("abort")
+        await eventually(lambda: views.ends == [True])
+
+        assert (await session.patch("/list?id=c", json={"title": "Trip"})).status == 204
+        assert [chat["title"] for chat in (await (await session.get("/list")).json())["chats"]] == ["Trip"]
+
+        jobs = Chats(client, **options)
+        id = await jobs.reserve(views.name, "q2")
+        writing = asyncio.create_task(jobs.write(views.name, id, views.async_model))
+        events = await Reading(await session.get(f"/{id}")).until(0)
+        await jobs.stop(views.name)
+        await events.until_text("event: stopped")
+        assert await writing == "stopped"
+        assert (await session.get(f"/{id}", headers={"Last-Event-ID": events.leave()})).status == 204
+        reloaded.leave()
+
+
+@pytest.mark.usefixtures("django_settings")
+async def test_async_client_under_wsgi_names_the_remedy(client: Mainstem, name: str) -> None:
+    route_django(Views(Chats(client), f"{name}/"))
+    with pytest.raises(InvalidRequestError, match=r"Use mainstem\.blocking\.Chats"):
+        await asyncio.to_thread(Client(headers={"host": "127.0.0.1"}).get, "/stream")
