@@ -7,10 +7,11 @@ import type { ChatRequest, ChatsOptions, GenerateAnswer, Overlap } from "../src/
 import { toolsOf } from "../src/adapters/ai-sdk/messages.ts"
 import { AuthenticationError, Mainstem } from "../src/index.ts"
 import { connect } from "./cluster.ts"
+import { Followers, type RouteStep } from "./followers.ts"
 import { messageOf, openServer, say, summary } from "./pages.ts"
 import { aborted, deferred, timeout, unique, until } from "./support.ts"
 
-interface Step {
+interface Step extends RouteStep {
   request?: Omit<ChatRequest, "id" | "messages"> & { messages: (string | UIMessage)[] }
   answer?: string | (UIMessageChunk | "pause" | "steer")[]
   overlap?: Overlap
@@ -100,6 +101,7 @@ class Stage {
   readonly id = unique()
   readonly folder = `${this.id}/${this.id}/`
   readonly #asked = new Map<string, Asked>()
+  readonly #followers = new Followers(this.id)
   readonly #errors: unknown[] = []
   readonly #options: ChatsOptions | undefined
 
@@ -123,6 +125,7 @@ class Stage {
     if (step.delete) await chats.deleteMessages(id, step.delete)
     if (step.openBranch !== undefined) await chats.openBranch(id, (await chats.branches(id))[step.openBranch]!.id)
     if (step.rename) await chats.rename(id, step.rename)
+    await this.#followers.act(chats, step)
     if (step.stop) await chats.stop(id, { answer: step.stop === true ? undefined : this.#asked.get(step.stop)!.id })
     if (step.continue) this.#asked.get(step.continue)!.gate.resolve()
   }
@@ -139,7 +142,7 @@ class Stage {
       assert.deepEqual([...this.#asked].flatMap(([name, { isAborted }]) => (isAborted ? [name] : [])), step.aborted)
     }
     if (step.listed) {
-      assert.deepEqual((await chats.list()).chats.map(({ title, state }) => ({ title, state })), [step.listed])
+      assert.deepEqual((await chats.list()).chats.map((chat) => ({ ...chat, time: "" })), [{ id, time: "", ...step.listed }])
     }
     const { messages, outcomes = {}, waiting = [], answerId, times = {} } = await chats.history(id)
     assert.deepEqual(summary(messages), step.history)
@@ -153,6 +156,7 @@ class Stage {
       const pages = await Promise.all((await chats.branches(id)).map((branch) => chats.history(id, { branch: branch.id })))
       assert.deepEqual(pages.map((page) => summary(page.messages)), step.branches)
     }
+    await this.#followers.check(chats, step)
     await idle()
     assert.deepEqual(this.#errors, [])
   }

@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from datetime import datetime, timezone
 from typing import Any
 
+from followers import Followers, poll
 from starlette.requests import Request
 from starlette.responses import StreamingResponse
 from test_protocol import Call
@@ -65,6 +66,7 @@ class Application:
         self.answers: list[RunningAnswer] = []
         self.bodies: list[Any] = []
         self.named: dict[str, Asked] = {}
+        self.followers = Followers(summary)
         self.headers = AI_SDK
         self.options = {"paths": ["/chat"], "owner": lambda _: self.owner, "prefix": "users/{owner}/chats/"}
         # The scenarios have the names of JavaScript.
@@ -139,6 +141,7 @@ class Application:
             await self.chats.open_branch(self.name, (await self.chats.branches(self.name))[step["openBranch"]].id)
         if "rename" in step:
             await self.chats.rename(self.name, step["rename"])
+        await self.followers.act(self.worker(), step)
         if "stop" in step:
             query = "" if step["stop"] is True else f"?answer={self.named[step['stop']].id}"
             assert (await Call(self.worker(), f"DELETE /chat/c/stream{query}")).status == 204
@@ -152,8 +155,8 @@ class Application:
         if "aborted" in step:
             assert [name for name, one in self.named.items() if one.is_aborted] == step["aborted"]
         if "listed" in step:
-            rows = [{"title": one.title, "state": one.state} for one in (await self.chats.list(self.folder)).chats]
-            assert rows == [step["listed"]]
+            (row,) = (await poll(self.worker(), path="/chat"))["chats"]
+            assert row == {"id": "c", "time": row["time"], **step["listed"]}
         history = await self.chats.history(self.name)
         assert (summary(history.messages), history.outcomes) == (
             step["history"],
@@ -167,6 +170,7 @@ class Application:
             assert ("now" if is_recent(history.times.get(id)) else history.times.get(id)) == want
         if "branches" in step:
             assert [await self.texts(branch=one.id) for one in await self.chats.branches(self.name)] == step["branches"]
+        await self.followers.check(self.worker(), step)
 
 
 class Asked:

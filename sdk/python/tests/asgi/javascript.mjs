@@ -42,6 +42,13 @@ const functions = {
     return result instanceof Response ? result.text() : result
   },
   list: (prefix) => chatsIn(prefix).list(),
+  /** Returns the JSON of a response to a GET or, with a body, to a PATCH. Without JSON, it returns the status. */
+  async route(prefix, method, query, body) {
+    const init = body === undefined ? {} : { method: "PATCH", body: JSON.stringify(body) }
+    const request = new Request(`http://localhost/?${new URLSearchParams(query)}`, init)
+    const response = await (method === "serve" ? chatsIn(prefix).serve("c", request) : chatsIn(prefix).serveList(request))
+    return response.status === 200 ? response.json() : response.status
+  },
   erase: (folder) => mainstem.deletePrefix(folder, { erase: true, blockSeconds: 600 }),
   /** Starts an answer whose requests wait until the next call of release. */
   async answerLate(prefix, request, events) {

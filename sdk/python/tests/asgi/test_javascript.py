@@ -6,12 +6,12 @@ import os
 import subprocess
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import nullcontext
-from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
 import pytest
 from chats import SCENARIOS, Application, chunks_in, events_of, message, say, summary
+from followers import poll
 from test_chats import unfinished
 from test_protocol import Call
 from workers import eventually
@@ -61,7 +61,6 @@ def client(connect: Connect) -> Mainstem:
 @pytest.fixture
 def js(node: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch) -> JavaScript:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem._chats.serving.POLL_SECONDS", 0.5)
 
     async def call(*arguments: object) -> Any:
         node.stdin.write(json.dumps(arguments).encode() + b"\n")
@@ -97,6 +96,8 @@ async def step_in_javascript(js: JavaScript, app: Application, step: dict[str, A
         )
     if "rename" in step:
         await js("chats", app.folder, "rename", step["rename"])
+    for method, body in ("serve", app.followers.patch_of(step)), ("serveList", step.get("patchListed")):
+        assert body is None or await js("route", app.folder, method, {"id": "c"}, body) == step.get("status", 204)
 
 
 def is_sequential(scenario: dict[str, Any]) -> bool:
@@ -113,8 +114,12 @@ async def test_packages_take_turns_in_a_scenario(js: JavaScript, client: Mainste
     for i, step in enumerate(scenario["steps"], first):
         await (step_in_javascript(js, app, step, scenario.get("options")) if i % 2 else app.run_step(step))
         await app.check_step(step)
-        assert (await js("list", app.folder))["chats"] == [*map(asdict, (await app.chats.list(app.folder)).chats)]
-        assert (await js("chats", app.folder, "history"))["messages"] == (await app.chats.history(app.name)).messages
+        assert (await js("list", app.folder))["chats"] == (await poll(app.worker(), path="/chat"))["chats"]
+        for after in "", *(page["position"] for page in app.followers.pages[-2:-1]):
+            # A reader can store the end of a dead writer between the requests.
+            earlier = await poll(app.worker(), after)
+            view = await js("route", app.folder, "serve", {"after": after, "changes": 1, "wait": 0})
+            assert view == (earlier or 204) or earlier != await poll(app.worker(), after)
 
 
 async def test_packages_resume_stop_and_replace_the_answers_of_each_other(js: JavaScript, client: Mainstem) -> None:
@@ -188,7 +193,7 @@ ALL_KINDS = [
 
 async def test_history_and_reload_equal_the_page_that_has_asked(js: JavaScript, client: Mainstem, start: Start) -> None:
     app = Application(client)
-    api = start(app.worker(), is_wrapped=False) + "/chat"
+    api = start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat"
     app.scripts = [ALL_KINDS, unfinished("more", gate := asyncio.Event(), say("")[2])]
     await js("open", "asking", api, [])
     await js("call", "asking", "sendMessage", {"text": "q"})
@@ -219,7 +224,7 @@ async def test_plain_page_resumes_without_doubled_text(
     js: JavaScript, client: Mainstem, start: Start, history: bool
 ) -> None:
     app = Application(client, history=history)
-    first, second = (start(app.worker(), is_wrapped=False) + "/chat" for _ in "ab")
+    first, second = (start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat" for _ in "ab")
     app.scripts = [[{"type": "start"}, *unfinished("a", gate := asyncio.Event(), {**say("b")[1]})]]
     await js("open", "page", first, [])
     await js("begin", "page", "sendMessage", {"text": "q"})
@@ -251,7 +256,7 @@ async def test_devices_share_a_chat(js: JavaScript, client: Mainstem, start: Sta
     app = Application(client, overlap="wait")
     app.scripts = [unfinished("a1"), say("a2")]
     for device in "laptop", "phone":
-        await js("follow", device, start(app.worker(), is_wrapped=False) + "/chat")
+        await js("follow", device, start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat")
     try:
         await js("begin", "laptop", "sendMessage", {"text": "q1"})
         await until_shown(js, "phone", ["q1", "a1"])
@@ -274,7 +279,7 @@ async def test_sidebar_follows_renames_and_deletes(js: JavaScript, client: Mains
         return await js("showList") == list(rows)
 
     app = Application(client)
-    await js("followList", start(app.worker(), is_wrapped=False) + "/chat")
+    await js("followList", start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat")
     try:
         await eventually(shows)
         asked = app.ask(["q"], unfinished("a"))
@@ -310,7 +315,7 @@ async def test_client_of_ag_ui_reconnects(js: JavaScript, client: Mainstem, star
         text("END"),
     ]
     app.headers, app.scripts = {}, [[{"type": "RUN_STARTED", **ids}, *events, {"type": "RUN_FINISHED", **ids}]]
-    first, second = (start(app.worker(), is_wrapped=False) + "/chat" for _ in "ab")
+    first, second = (start(app.worker(poll_seconds=0.5), is_wrapped=False) + "/chat" for _ in "ab")
     question = {"id": "q", "role": "user", "content": "q"}
     await js("runAgent", "early", f"{second}/c/stream", [question])
     assert await contents("early", True) == ["q"]

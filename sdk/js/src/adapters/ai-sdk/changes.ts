@@ -93,7 +93,7 @@ async function changesOf(chat: Chat, log: Log, { state }: Seen, fresh: Shown[], 
   const [hasBranched, hasDeleted] = [state.branches !== log.state.branches, state.deleted !== log.state.deleted]
 
   const known = hasDeleted ? await deletedIds(log, state) : undefined
-  const deleted = known ? [...(await deletedIds(log))].filter((id) => !known.has(id)) : []
+  const deleted = known ? [...(await deletedIds(log))].filter((id) => !known.has(id)).sort() : []
 
   // Both changes can give a kept message other versions.
   const shown = hasBranched || hasDeleted ? (await lastTurns(chat, log, log.state.head, pageTurns)).shown : fresh

@@ -107,11 +107,6 @@ export async function readPage(chat: Chat, options: PageOptions): Promise<{ page
   }, { entries })
 }
 
-/** Returns the last `limit` turns of the branch that ends with an entry, without versions and metadata. */
-export async function pageOf(chat: Chat, log: Log, leaf: number | undefined, limit: number): Promise<HistoryPage> {
-  return pageWith(await lastTurns(chat, log, leaf, limit))
-}
-
 /** Builds the messages of at most `limit` turns. It ends before the first message for which `isKept` is true. */
 export async function lastTurns(
   chat: Chat,
