@@ -1,0 +1,215 @@
+"""Runs an agent of the OpenAI Agents SDK.
+
+The SDK resumes an approval from a `RunState`, which has the application's context and so must not reach a page. This
+module builds that state from the chat instead: a model that repeats the stored calls runs for one turn.
+"""
+
+import inspect
+import json
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import replace
+from typing import Any
+
+from agents import Agent, Model, RunConfig, Runner, RunResultStreaming, StreamEvent, TResponseInputItem
+from agents.run_config import CallModelData, ModelInputData
+from openai.types.responses import Response, ResponseCompletedEvent, ResponseFunctionToolCall
+
+from .. import Message, ModelRun, parts
+from .._chats.formats import json_or_text
+from .._chats.log import Json
+from .._chats.messages import OPEN_STATES
+from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
+from ..errors import InvalidRequestError
+
+__all__ = ["messages_of", "stream"]
+
+_TEXT_EVENTS = ("response.output_text.delta", "response.refusal.delta")
+_REASONING_EVENTS = ("response.reasoning_summary_text.delta", "response.reasoning_text.delta")
+
+
+def messages_of(messages: Sequence[Message]) -> list[TResponseInputItem]:
+    """Returns messages of a chat as the input of a run. It omits the calls without a result."""
+    items: list[Any] = []
+    for message in prompt_of([dict(one) for one in messages]):
+        if message["role"] == "assistant":
+            items += [item for step in steps_of(message) for item in _of_step(step)]
+        else:
+            items.append({"role": message["role"], "content": _content_of(message["parts"])})
+    return items
+
+
+async def stream(
+    agent: Agent[Any], run: ModelRun, *, run_config: RunConfig | None = None, **options: Any
+) -> AsyncGenerator[parts.AnswerPart, None]:
+    """Runs an agent for `format="parts"`. The options, such as `context`, go to `Runner.run_streamed`."""
+    config, decisions = run_config or RunConfig(), parts.decisions_of(run.messages)
+    input: Any = messages_of(run.messages)
+    answer = _Answer([part for part in run.messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES])
+    for decision in decisions:
+        agent = _agent_of(agent, decision)
+        if not decision.is_approved:
+            call = answer.open.pop(decision.call.id)
+            input += [call, _output_of(decision.call.id, denial_of(decision.reason))]
+            yield parts.ToolDenied(decision.call.id)
+
+    if answer.open:
+        repetition = _Repetition([*answer.open.values()])
+        own = replace(config, model=repetition, call_model_input_filter=None)
+        result = repetition.result = Runner.run_streamed(agent, input, run_config=own, **options)
+        async with aclosing(answer.parts_of(result)) as values:
+            async for value in values:
+                yield value
+        agent, input = result.last_agent, _resumed(result, decisions)
+        # The state has the context, together with the approvals.
+        options = {key: value for key, value in options.items() if key != "context" or isinstance(input, list)}
+
+    config = replace(config, call_model_input_filter=_Steering(run, config.call_model_input_filter).filter)
+    result = Runner.run_streamed(agent, input, run_config=config, **options)
+    async with aclosing(answer.parts_of(result)) as values:
+        async for value in values:
+            yield value
+    for item in result.interruptions:
+        if item.call_id not in answer.open:
+            cause = "An approval is neither for a function tool of the agent nor for one of an agent that it hands off to."
+            raise InvalidRequestError(f"{cause} Let the outer tool ask for it.")
+        yield parts.ApprovalRequest(item.call_id, {"agent": item.agent.name})
+
+
+class _Answer:
+    """Turns the events of the SDK into parts."""
+
+    def __init__(self, open_calls: list[Any]) -> None:
+        self.open = {call["toolCallId"]: _call_of(call) for call in open_calls}
+        """The calls without a result, as items."""
+        self._has_text = False
+
+    async def parts_of(self, result: RunResultStreaming) -> AsyncGenerator[parts.AnswerPart, None]:
+        async with aclosing(result.stream_events()) as events:
+            try:
+                async for event in events:
+                    for part in self._of_event(event):
+                        yield part
+            except BaseException:
+                # The agent runs in a task of its own, and closing its events would wait for its end.
+                result.cancel()
+                raise
+
+    def _of_event(self, event: StreamEvent) -> Iterator[parts.AnswerPart]:
+        if event.type == "raw_response_event":
+            yield from self._of_model(event.data)
+        elif event.type == "run_item_stream_event":
+            raw = event.item.raw_item
+            item = raw if isinstance(raw, dict) else raw.model_dump()
+            id = item.get("call_id")
+            if item.get("type") == "function_call" and id not in self.open:
+                self.open[id] = item
+                yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"))
+            elif item.get("type") == "function_call_output" and self.open.pop(id, None):
+                yield parts.ToolResult(id, item["output"])
+
+    def _of_model(self, event: Any) -> Iterator[parts.AnswerPart]:
+        if event.type in _TEXT_EVENTS:
+            self._has_text = True
+            yield event.delta
+        elif event.type in _REASONING_EVENTS:
+            yield parts.Reasoning(event.delta)
+        elif event.type == "response.completed":
+            had_text, self._has_text = self._has_text, False
+            # Some models send only their whole response.
+            for item in () if had_text else event.response.output:
+                yield from (one.text for one in item.content if one.type == "output_text") if item.type == "message" else ()
+
+
+class _Repetition(Model):
+    """Responds with stored calls, and ends its run after this turn."""
+
+    def __init__(self, calls: list[Json]) -> None:
+        self.result: RunResultStreaming | None = None
+        self._calls = [ResponseFunctionToolCall(**call) for call in calls]
+
+    async def get_response(self, *_: Any, **__: Any) -> Any:
+        raise InvalidRequestError("An approved tool runs an agent without a model. Give this agent a run_config.")
+
+    async def stream_response(self, *_: Any, **__: Any) -> AsyncIterator[Any]:
+        assert self.result
+        self.result.cancel("after_turn")
+        response = Response.model_construct(id=None, output=self._calls, usage=None)
+        yield ResponseCompletedEvent.model_construct(type="response.completed", response=response)
+
+
+class _Steering:
+    """Adds the questions of a run to the input of its model. The SDK does not keep what a filter has added."""
+
+    def __init__(self, run: ModelRun, next_filter: Any) -> None:
+        self._run = run
+        self._next_filter = next_filter
+        # Each with the number of the items before it, the last one first.
+        self._taken: list[tuple[int, list[TResponseInputItem]]] = []
+
+    async def filter(self, data: CallModelData[Any]) -> ModelInputData:
+        items = list(data.model_data.input)
+        if questions := messages_of(await self._run.steering()):
+            self._taken.insert(0, (len(items), questions))
+        for index, questions in self._taken:
+            items[index:index] = questions
+        steered = replace(data.model_data, input=items)
+        result = self._next_filter(replace(data, model_data=steered)) if self._next_filter else steered
+        return await result if inspect.isawaitable(result) else result
+
+
+# Returns the input that continues a repetition. A tool that no longer asks for an approval has run within it.
+def _resumed(result: RunResultStreaming, decisions: list[parts.Decision]) -> Any:
+    if not result.interruptions:
+        return result.to_input_list()
+    state, approved = result.to_state(), [decision.call.id for decision in decisions if decision.is_approved]
+    for item in state.get_interruptions():
+        if item.call_id in approved:
+            state.approve(item)
+    return state
+
+
+# Returns the agent that has asked for an approval. The first one can have handed the chat off.
+def _agent_of(first: Agent[Any], decision: parts.Decision) -> Agent[Any]:
+    name = decision.details.get("agent") if isinstance(decision.details, dict) else first.name
+    agents = [first]
+    for agent in agents:
+        if agent.name == name:
+            return agent
+        for handoff in agent.handoffs:
+            reference = getattr(handoff, "_agent_ref", None)
+            target = reference() if reference else handoff
+            agents += [target] if isinstance(target, Agent) and all(target is not one for one in agents) else []
+    raise InvalidRequestError(f"The agent {name!r} has asked for the approval. Add it to the handoffs.")
+
+
+def _of_step(step: list[Json]) -> Iterator[Json]:
+    if text := "".join(part.get("text", "") for part in step if part["type"] == "text"):
+        yield {"role": "assistant", "content": text}
+    results = [(part, result) for part in step if is_call(part) and (result := result_of(part)) is not None]
+    yield from (_call_of(call) for call, _ in results)
+    yield from (_output_of(call["toolCallId"], result) for call, result in results)
+
+
+def _call_of(call: Json) -> Json:
+    arguments = json.dumps(arguments_of(call), ensure_ascii=False)
+    return {"type": "function_call", "call_id": call["toolCallId"], "name": name_of(call), "arguments": arguments}
+
+
+def _output_of(id: str, output: str) -> Json:
+    return {"type": "function_call_output", "call_id": id, "output": output}
+
+
+def _content_of(all_parts: list[Json]) -> str | list[Json]:
+    content = []
+    for part in all_parts:
+        url = str(part.get("url"))
+        if part["type"] == "text":
+            content.append({"type": "input_text", "text": part.get("text", "")})
+        elif part["type"] == "file" and str(part.get("mediaType")).startswith("image/"):
+            content.append({"type": "input_image", "image_url": url, "detail": "auto"})
+        elif part["type"] == "file" and url.startswith("data:"):
+            content.append({"type": "input_file", "file_data": url, "filename": part.get("filename") or "file"})
+        elif part["type"] == "file":
+            content.append({"type": "input_file", "file_url": url})
+    return content[0]["text"] if [part["type"] for part in content] == ["input_text"] else content

@@ -1,0 +1,96 @@
+"""Runs an agent of Pydantic AI through the framework's own adapters."""
+
+import logging
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from contextlib import aclosing, suppress
+from typing import Any
+
+from pydantic import TypeAdapter, ValidationError
+from pydantic_ai import ModelMessage, RunContext
+from pydantic_ai.agent import AbstractAgent
+from pydantic_ai.capabilities import Hooks
+from pydantic_ai.ui import UIAdapter
+from pydantic_ai.ui.vercel_ai import VercelAIAdapter
+from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIMessagePart
+
+from .. import Message, ModelRun
+from .._chats import ag_ui
+from .._chats.events import is_ag_ui
+from .._chats.prompts import prompt_of
+from ..errors import InvalidRequestError
+
+__all__ = ["messages_of", "stream", "stream_ag_ui"]
+
+_PART: TypeAdapter[UIMessagePart] = TypeAdapter(UIMessagePart)
+# The adapter sends approvals from this version of the AI SDK on.
+_SDK_VERSION = 6
+_logger = logging.getLogger("mainstem.asgi")
+
+
+def messages_of(messages: Sequence[Message]) -> list[ModelMessage]:
+    """Returns messages of a chat as the argument `message_history`."""
+    converted: list[ModelMessage] = VercelAIAdapter.load_messages(_ui_messages(messages))
+    return converted
+
+
+def stream(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
+    """Runs an agent for `format="ai-sdk"`. The options, such as `deps`, go to `run_stream_native` of its adapter."""
+    input = SubmitMessage(id=run.name, messages=_ui_messages(run.messages))
+    return _events_of(VercelAIAdapter(agent, input, sdk_version=_SDK_VERSION), run, options)
+
+
+def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
+    """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the page."""
+    from ag_ui.core import RunAgentInput
+    from pydantic_ai.ui.ag_ui import AGUIAdapter
+
+    if not is_ag_ui(run.body):
+        raise InvalidRequestError("The question is no input of AG-UI. Pass the body of the request, or use stream.")
+    # Only a call that the log has with a decision may run.
+    decided = [part["approval"].get("id") for part in run.messages[-1]["parts"] if _is_decided(part)]
+    resume = [entry for entry in run.body.get("resume") or () if entry["interruptId"] in decided]
+    messages = ag_ui.messages_of(run.messages)
+    input = RunAgentInput.model_validate({**run.body, "messages": messages, "resume": resume or None})
+    return _events_of(AGUIAdapter(agent, input), run, options)
+
+
+async def _events_of(adapter: UIAdapter, run: ModelRun, options: dict[str, Any]) -> AsyncGenerator[Any, None]:
+    hooks = Hooks()
+
+    async def steer(context: RunContext[Any], request: Any) -> Any:
+        for message in adapter.sanitize_messages(messages_of(await run.steering())):
+            context.enqueue(*message.parts)
+        return request
+
+    hooks.on.before_model_request(steer)
+    native = adapter.run_stream_native(**{**options, "capabilities": [*(options.get("capabilities") or ()), hooks]})
+    async with aclosing(adapter.transform_stream(_with_logged_error(native, run))) as events:
+        async for event in events:
+            yield event
+
+
+# The adapter turns an exception into an event for the page, and nobody else would learn of it.
+async def _with_logged_error(events: AsyncIterator[Any], run: ModelRun) -> AsyncGenerator[Any, None]:
+    try:
+        async with aclosing(events):  # type: ignore[type-var]
+            async for event in events:
+                yield event
+    except Exception:
+        _logger.exception("The agent of %s has failed.", run.name)
+        raise
+
+
+# Pydantic AI rejects the fields and parts that it does not know, such as those of a later version of the AI SDK.
+def _ui_messages(messages: Sequence[Message]) -> list[UIMessage]:
+    converted = []
+    for message in prompt_of([dict(one) for one in messages]):
+        parts = []
+        for part in message["parts"]:
+            with suppress(ValidationError):
+                parts.append(_PART.validate_python(part, extra="ignore"))
+        converted.append(UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts))
+    return converted
+
+
+def _is_decided(part: Mapping[str, Any]) -> bool:
+    return part.get("state") == "approval-responded" and "approval" in part

@@ -1,0 +1,419 @@
+"""Runs the code of docs/guides/frameworks.md with the real frameworks, and checks what their models get."""
+
+import asyncio
+import json
+import re
+import uuid
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any
+
+import pytest
+from chats import chunks_in, summary
+from fastapi import FastAPI, Request
+from scripted import Script, langchain_model, openai_model, pydantic_ai_model
+from test_protocol import Call
+from workers import eventually
+
+from mainstem import Chats, Mainstem
+from mainstem.asgi import Resumable, answer_of
+
+from cluster import ROOT
+
+GUIDE = (ROOT / "docs" / "guides" / "frameworks.md").read_text()
+COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS = re.findall(r"^```python\n(.*?)^```", GUIDE, re.M | re.S)
+SETUPS = {
+    "pydantic-ai": (PYDANTIC_AI, pydantic_ai_model),
+    "ag-ui": (PYDANTIC_AI + AG_UI, pydantic_ai_model),
+    "langgraph": (LANGGRAPH, langchain_model),
+    "openai-agents": (OPENAI_AGENTS, openai_model),
+    "parts": (PARTS, lambda _: None),
+}
+FRAMEWORKS = [name for name in SETUPS if name != "parts"]
+SEARCH = ["user: use search", "assistant: Wait.", "call: search Oslo"]
+PAY = ["user: use pay", "assistant: Wait.", "call: pay 90"]
+RAINS = "assistant: It rains."
+
+
+class Page:
+    """Asks as the hook or as a client of AG-UI does."""
+
+    def __init__(self, client: Mainstem, setup: str, change: Callable[[str], str]) -> None:
+        (code, llm), user = SETUPS[setup], uuid.uuid4().hex
+        self.script, self.is_ag_ui, self.name = Script(), setup == "ag-ui", f"users/{user}/chats/c"
+        # A long lease survives a stall of the machine.
+        self.chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.names = {"given": self.chats, "airline": self.script, "llm": llm(self.script), "current_user": lambda: user}
+        exec(re.sub("chats = Chats.*", "chats = given", COMMON) + change(code), self.names)
+        self.app = self.names["app"]
+        self.shown: list[Any] = []
+        """The messages before the next one."""
+
+    def post(self, *messages: Any, **fields: Any) -> Call:
+        body = {"messages": [*self.shown, *messages], **fields}
+        if self.is_ag_ui:
+            fixed = {"threadId": "c", "runId": uuid.uuid4().hex, "state": {}, "tools": [], "context": []}
+            return Call(self.app, "POST /api/agent", body={**fixed, "forwardedProps": {}, **body})
+        return Call(self.app, "POST /api/chat", body={"id": "c", "trigger": "submit-message", **body})
+
+    def ask(self, text: str, **fields: Any) -> Call:
+        content = {"content": text} if self.is_ag_ui else {"parts": [{"type": "text", "text": text}]}
+        return self.post({"id": text, "role": "user", **content}, **fields)
+
+    async def decision(self, *approved: bool) -> Callable[[], Call]:
+        """Returns a function that sends the decisions on the open approvals."""
+        answer = (await self.chats.history(self.name)).messages[-1]
+        calls = [part for part in answer["parts"] if part.get("state") == "approval-requested"]
+        resume = []
+        for call, is_approved in zip(calls, approved, strict=True):
+            call.update(state="approval-responded", approval={**call["approval"], "approved": is_approved})
+            payload = {"approved": is_approved}
+            resume.append({"interruptId": call["approval"]["id"], "status": "resolved", "payload": payload})
+        return (lambda: self.post(resume=resume)) if self.is_ag_ui else lambda: self.post(answer)
+
+    async def next_prompt(self) -> list[str]:
+        """Returns what the model gets before a further question."""
+        assert (await self.ask("next")).status == 200
+        assert self.script.prompts[-1][-1] == "user: next"
+        return self.script.prompts[-1][:-1]
+
+    async def texts(self) -> list[str]:
+        await eventually(self._is_idle)
+        return summary((await self.chats.history(self.name)).messages)
+
+    async def state(self) -> str:
+        return (await self.chats.list(self.name.removesuffix("c"))).chats[0].state
+
+    async def has_waiting(self) -> bool:
+        return bool((await self.chats.history(self.name)).waiting)
+
+    async def stop_after(self, text: str) -> None:
+        async def is_stored() -> bool:
+            id = (await self.chats.history(self.name)).answer_id
+            return bool(id) and text in str((await self.chats._mainstem.page(f"{self.name}/answers/{id}")).messages)
+
+        await eventually(is_stored)
+        assert (await Call(self.app, "DELETE /api/chat/c/stream")).status == 204
+
+    async def _is_idle(self) -> bool:
+        return not (await self.chats.history(self.name)).answer_id
+
+
+Open = Callable[..., Page]
+
+
+@pytest.fixture
+async def open_page(client: Mainstem, monkeypatch: pytest.MonkeyPatch, errors: object) -> AsyncIterator[Open]:
+    for variable in "LANGSMITH_TRACING", "LANGCHAIN_TRACING_V2":
+        monkeypatch.setenv(variable, "false")
+    monkeypatch.setenv("OPENAI_AGENTS_DISABLE_TRACING", "1")
+    monkeypatch.setenv("OTEL_SDK_DISABLED", "true")
+    before = asyncio.all_tasks()
+    yield lambda setup, change=str: Page(client, setup, change)
+    await eventually(lambda: asyncio.all_tasks() <= before | {asyncio.current_task()})
+
+
+def with_denials(prompt: list[str]) -> list[str]:
+    """The frameworks have their own words for a denial."""
+    return ["result: denied" if re.match("result: .*denied", line) else line for line in prompt]
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_tool(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    await page.ask("use search")
+    assert await page.texts() == ["use search", "Wait. output-available It rains."]
+    assert await page.next_prompt() == [*SEARCH, "result: found", RAINS]
+    assert page.script.effects == ["search Oslo"]
+
+
+@pytest.mark.parametrize("approved", [True, False])
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_approval(open_page: Open, framework: str, approved: bool) -> None:
+    page, result = open_page(framework), "result: receipt" if approved else "result: denied"
+    await page.ask("use pay")
+    assert (await page.texts(), await page.state()) == (["use pay", "Wait. approval-requested"], "needs-approval")
+    assert page.script.effects == []
+
+    send = await page.decision(approved)
+    await send()
+    assert with_denials(page.script.prompts[-1]) == [*PAY, result]
+    assert await page.texts() == ["use pay", f"Wait. output-{'available' if approved else 'denied'} It rains."]
+
+    again = await send()
+    assert [event["code"] for event in chunks_in(again.body)] == ["interrupts"] if page.is_ag_ui else again.status == 409
+    assert with_denials(await page.next_prompt()) == [*PAY, result, RAINS]
+    assert (page.script.effects, len(page.script.prompts)) == (["pay 90"] * approved, 3)
+
+
+@pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui", "openai-agents"])
+async def test_approvals_beside_a_finished_call(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    await page.ask("use search pay pay")
+    await page.texts()
+    await (await page.decision(False, True))()
+    assert (await page.texts())[1] == "Wait. output-available output-denied output-available It rains."
+    results = [line for line in with_denials(await page.next_prompt()) if line.startswith("result")]
+    assert (results, page.script.effects) == (
+        ["result: found", "result: denied", "result: receipt"],
+        ["search Oslo", "pay 90"],
+    )
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_question_in_place_of_an_approval(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    asked = await page.ask("use pay")
+    await page.texts()
+    fields = {}
+    if page.is_ag_ui:
+        assert chunks_in((await page.ask("other")).body)[0]["code"] == "interrupts"
+        (interrupt,) = chunks_in(asked.body)[-1]["outcome"]["interrupts"]
+        fields["resume"] = [{"interruptId": interrupt["id"], "status": "cancelled"}]
+    await page.ask("other", **fields)
+    *before, result, question = page.script.prompts[-1]
+    assert (before, question, page.script.effects) == (PAY, "user: other", [])
+    assert re.match("result: .*(denied|not responded)", result)
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_stop(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    asked = page.ask("hang")
+    await page.stop_after("Half")
+    await asked
+    await eventually(lambda: page.script.effects == ["model cancelled"])
+
+    page.script.gate.clear()
+    asked = page.ask("use search")
+    await eventually(lambda: "search Oslo" in page.script.effects)
+    await page.stop_after("TOOL_CALL_END" if page.is_ag_ui else "tool-input-available")
+    await asked
+    await eventually(lambda: "search cancelled" in page.script.effects)
+    assert [*(await page.chats.history(page.name)).outcomes.values()] == ["stopped"] * 2
+    interrupted = "result: The tool call was interrupted."
+    assert await page.next_prompt() == ["user: hang", "assistant: Half", *SEARCH, interrupted]
+    assert len(page.script.prompts) == 3
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_steering(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    page.script.gate.clear()
+    asked = page.ask("use search")
+    await eventually(lambda: page.script.effects)
+    # This question makes the model search again, so it must also be in the request after that.
+    steering = page.ask("use  search")
+    await eventually(page.has_waiting)
+    page.script.gate.set()
+    await asked, await steering
+    steered = [*SEARCH, "result: found", "user: use  search", *SEARCH[1:], "result: found"]
+    assert page.script.prompts[1:] == [steered[:5], steered]
+    assert (await page.texts())[1:] == ["Wait. output-available (use  search) Wait. output-available It rains."]
+    assert await page.next_prompt() == [*steered, RAINS]
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
+    jobs: list[tuple[str, str]] = []
+    page = open_page(framework, lambda code: re.sub(r"body, (model|lambda.*\)), format", "body, job=send, format", code))
+    page.names["send"] = lambda *job: jobs.append(job)
+    stream_ag_ui = getattr(page.names.get("pydantic_ai"), "stream_ag_ui", None)
+    model = (lambda run: stream_ag_ui(page.names["agent"], run)) if page.is_ag_ui else page.names["model"]
+
+    async def work(request: Call) -> None:
+        await eventually(lambda: jobs)
+        assert await page.chats.write(*jobs.pop(), model) == "finished"
+        await request
+
+    await work(page.ask("use pay"))
+    await page.texts()
+    await work((await page.decision(True))())
+    await work(page.ask("next"))
+    assert (page.script.prompts[-1], page.script.effects) == ([*PAY, "result: receipt", RAINS, "user: next"], ["pay 90"])
+
+
+@pytest.mark.parametrize(("approved", "text"), [(True, "output-available Your flight is booked."), (False, "output-denied")])
+async def test_model_without_a_framework(open_page: Open, approved: bool, text: str) -> None:
+    page = open_page("parts")
+    await page.ask("book")
+    await page.texts()
+    await (await page.decision(approved))()
+    assert (await page.texts(), page.script.effects) == (["book", text], ["pay 90"] * approved)
+
+
+async def test_openai_agents_continues_an_approval_after_a_handoff(open_page: Open) -> None:
+    class Forwarding(Script):
+        def respond(self, prompt: list[str]) -> Any:
+            is_new = len(prompt) == 1
+            return super().respond(["user: use transfer_to_travel"] if is_new else ["user: use pay"])
+
+    front = "\nagent = Agent(name='front', model=first, handoffs=[handoff(agent)])\ntravel.model = first\n"
+    page = open_page("openai-agents")
+    page.names["first"] = openai_model(Forwarding())
+    exec(f"from agents import handoff\ntravel = agent{front}", page.names)
+    await page.ask("book")
+    assert (await page.texts())[1] == "Wait. output-available Wait. approval-requested"
+    page.names["travel"].model = page.names["llm"]
+    await (await page.decision(True))()
+    assert (page.script.effects, page.script.prompts[-1][-1]) == (["pay 90"], "result: receipt")
+
+
+async def test_openai_agents_runs_an_approved_call_once_whose_tool_no_longer_asks(open_page: Open) -> None:
+    page = open_page("openai-agents")
+    await page.ask("use pay pay")
+    await page.texts()
+    page.names["agent"].tools[1].needs_approval = False
+    await (await page.decision(True, False))()
+    assert (await page.texts())[1] == "Wait. output-available output-denied It rains."
+    assert (page.script.effects, len(page.script.prompts)) == (["pay 90"], 2)
+
+
+HUMAN_IN_THE_LOOP = """
+def review(state):
+    calls = state["messages"][-1].tool_calls
+    responses.append(interrupt({"action_requests": [{"name": call["name"], "args": call["args"]} for call in calls]}))
+    return {"messages": [state["messages"][-1]]}
+"""
+
+
+@pytest.mark.parametrize(
+    ("review", "question", "decisions", "response"),
+    [
+        (HUMAN_IN_THE_LOOP, "use search pay", [False, True], ["reject", "approve"]),
+        ("def review(state): responses.append(interrupt('Go on?'))", "use search pay", [False, True], False),
+        ("def review(state): responses.append(interrupt('Go on?'))", "hello", [True], True),
+        (
+            "def review(state): responses.append(interrupt({'tool_call_id': state['messages'][-1].tool_calls[1]['id']}))",
+            "use search pay",
+            [True],
+            True,
+        ),
+    ],
+    ids=["middleware", "all calls", "no call", "one call"],
+)
+async def test_langgraph_resumes_each_form_of_interrupt(
+    open_page: Open, review: str, question: str, decisions: list[bool], response: object
+) -> None:
+    graph = "StateGraph(MessagesState).add_sequence([agent, review]).add_edge(START, 'agent').compile(InMemorySaver())"
+    page = open_page("langgraph", lambda code: f"{code}\nresponses = []\n{review}\ngraph = {graph}")
+    await page.ask(question)
+    await page.texts()
+    assert await page.state() == "needs-approval"
+    await (await page.decision(*decisions))()
+    (got,) = page.names["responses"]
+    assert ([one["type"] for one in got["decisions"]] if isinstance(got, dict) else got) == response
+    assert (await page.texts())[1].count("Wait." if question != "hello" else "It rains.") == 1
+    assert not page.names["graph"].checkpointer.storage
+    page.names["graph"] = page.names["builder"].compile()
+    assert not [line for line in await page.next_prompt() if line.startswith("call: interrupt")]
+
+
+async def test_langgraph_omits_the_text_of_a_model_within_a_tool(open_page: Open) -> None:
+    page = open_page("langgraph")
+
+    async def search(_: str) -> str:
+        return (await page.names["llm"].ainvoke("inner")).text.upper()
+
+    page.script.search = search
+    await page.ask("use search")
+    assert await page.next_prompt() == [*SEARCH, "result: IT RAINS.", RAINS]
+
+
+def test_each_framework_gets_the_files_of_a_question_and_no_unknown_part() -> None:
+    from mainstem.frameworks import langgraph, openai_agents, pydantic_ai
+
+    image = {"type": "file", "mediaType": "image/png", "url": "data:image/png;base64,QQ==", "later": 1}
+    unknown = [{"type": "future", "text": "no"}, {"type": "data-note", "data": "no"}]
+    messages = [
+        {"id": "q", "role": "user", "parts": [{"type": "text", "text": "See"}, image, *unknown]},
+        {"id": "a", "role": "assistant", "parts": [*unknown, {"type": "text", "text": "Nice", "citations": []}]},
+    ]
+    request, response = pydantic_ai.messages_of(messages)
+    text, file = request.parts[0].content
+    assert (text, file.data, [part.content for part in response.parts]) == ("See", b"A", ["Nice"])
+    human, ai = langgraph.messages_of(messages)
+    assert ([block.get("text") or block["base64"] for block in human.content], ai.content) == (["See", "QQ=="], "Nice")
+    user, assistant = openai_agents.messages_of(messages)
+    assert [one.get("text") or one["image_url"] for one in user["content"]] == ["See", image["url"]]
+    assert assistant == {"role": "assistant", "content": "Nice"}
+
+
+def wrap_adapter(page: Page, check: Callable[[Request], Awaitable[object]] | None = None, **options: Any) -> None:
+    """Replaces the application with an unchanged route of Pydantic AI behind the middleware."""
+    from pydantic_ai.ui.ag_ui import AGUIAdapter
+    from pydantic_ai.ui.vercel_ai import VercelAIAdapter
+
+    app, agent, path = FastAPI(), page.names["agent"], "/api/agent" if page.is_ag_ui else "/api/chat"
+
+    @app.post(path)
+    async def chat(request: Request) -> Any:
+        page.names["answer"] = answer_of(request)
+        if check:
+            await check(request)
+        if page.is_ag_ui:
+            return await AGUIAdapter.dispatch_request(request, agent=agent)
+        return await VercelAIAdapter.dispatch_request(request, agent=agent, sdk_version=6)
+
+    owner, client = page.name.split("/")[1], page.chats._mainstem
+    place = {"paths": [path], "owner": lambda _: owner, "prefix": "users/{owner}/chats/"}
+    page.app = Resumable(app, mainstem=client, **place, history=True, lease_seconds=3600, **options)
+
+
+@pytest.mark.parametrize("context", ["page", "store"])
+async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: Open, context: str) -> None:
+    page = open_page("ag-ui")
+    wrap_adapter(page, context=context)
+    events = chunks_in((await page.ask("use pay")).body)
+    id = next(event["toolCallId"] for event in events if event["type"] == "TOOL_CALL_START")
+    # The page shows another amount than the model has asked for.
+    call = {"id": id, "type": "function", "function": {"name": "pay", "arguments": json.dumps({"euros": 1})}}
+    page.shown = [{"id": "use pay", "role": "user", "content": "use pay"}]
+    page.shown.append({"id": "a", "role": "assistant", "content": "Wait.", "toolCalls": [call]})
+    await page.texts()
+    send = await page.decision(True)
+    ends = [chunks_in(one.body)[-1]["type"] for one in await asyncio.gather(send(), send())]
+    assert (sorted(ends), page.script.effects) == (["RUN_ERROR", "RUN_FINISHED"], ["pay 90"])
+    assert await page.texts() == ["use pay", "Wait. output-available It rains."]
+
+
+@pytest.mark.parametrize(("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")])
+async def test_middleware_gives_a_steered_question_to_the_next_model(open_page: Open, framework: str, context: str) -> None:
+    page = open_page(framework)
+    wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
+
+    @page.names["agent"].tool
+    async def listen(run: Any) -> str:
+        answer, taken = page.names["answer"], []
+
+        async def has_taken() -> bool:
+            taken.extend(await answer.steering())
+            return bool(taken)
+
+        page.script.effects.append("listen")
+        await eventually(has_taken)
+        run.enqueue(taken[0]["parts"][0]["text"])
+        return "heard"
+
+    asked = page.ask("use listen")
+    await eventually(lambda: page.script.effects)
+    await page.ask("cheaper"), await asked
+    await page.texts()
+    if context == "page":
+        page.shown = (await page.chats.history(page.name)).messages
+    steered = ["user: use listen", "assistant: Wait.", "call: listen", "result: heard", "user: cheaper", RAINS]
+    assert await page.next_prompt() == steered
+
+
+@pytest.mark.parametrize("context", ["page", "store"])
+@pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui"])
+async def test_middleware_gives_a_late_question_the_previous_answer(open_page: Open, framework: str, context: str) -> None:
+    page = open_page(framework)
+    wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
+    page.script.gate.clear()
+    asked = page.ask("use search")
+    await eventually(lambda: page.script.effects)
+    late = page.ask("why")
+    await eventually(page.has_waiting)
+    page.script.gate.set()
+    await asked, await late
+    assert page.script.prompts[-1] == [*SEARCH, "result: found", RAINS, "user: why"]
