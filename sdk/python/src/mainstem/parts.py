@@ -1,6 +1,6 @@
 """The types of stored messages, and the values that a model yields with `format="parts"`."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, TypedDict
 
@@ -167,12 +167,12 @@ class Decision:
     details: Any = None
 
 
-def text_of(message: Message) -> str:
+def text_of(message: Mapping[str, Any]) -> str:
     """Returns the text of a message, without its reasoning and its tool calls."""
     return "".join(part.get("text", "") for part in message["parts"] if part["type"] == "text")
 
 
-def decisions_of(messages: Sequence[Message]) -> list[Decision]:
+def decisions_of(messages: Sequence[Mapping[str, Any]]) -> list[Decision]:
     """Returns the decisions that a run has to carry out. Each needs a `ToolResult`, a `ToolError` or a `ToolDenied`."""
     decisions = []
     for part in messages[-1]["parts"] if messages else ():

@@ -16,7 +16,7 @@ from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
 from langgraph.types import Command, Interrupt
 
-from .. import Message, ModelRun, parts
+from .. import ModelRun, parts
 from .._chats.log import Json, present
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from .._messages import encode
@@ -30,7 +30,7 @@ _INTERRUPT_TOOL = "interrupt"
 _POSTPONED_TEXT = "The call waits for the approval of another one."
 
 
-def messages_of(messages: Sequence[Message]) -> list[BaseMessage]:
+def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
     """Returns messages of a chat as those of LangChain."""
     converted: list[BaseMessage] = []
     for message in prompt_of([dict(one) for one in messages]):
@@ -93,7 +93,7 @@ async def stream(
 class _Answer:
     """Turns the events of one run into parts. A node can return a message again, and each counts only once."""
 
-    def __init__(self, messages: Sequence[Message], history: list[BaseMessage], nodes: Collection[str] | None) -> None:
+    def __init__(self, messages: Sequence[Mapping[str, Any]], history: list[BaseMessage], nodes: Collection[str] | None) -> None:
         self.interrupts: dict[str, Interrupt] = {}
         self._nodes = nodes
         self._earlier = {message.id for message in history}

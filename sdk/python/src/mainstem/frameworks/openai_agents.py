@@ -6,7 +6,7 @@ module builds that state from the chat instead: a model that repeats the stored 
 
 import inspect
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Any
@@ -15,7 +15,7 @@ from agents import Agent, Model, RunConfig, Runner, RunResultStreaming, StreamEv
 from agents.run_config import CallModelData, ModelInputData
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseFunctionToolCall
 
-from .. import Message, ModelRun, parts
+from .. import ModelRun, parts
 from .._chats.formats import json_or_text
 from .._chats.log import Json
 from .._chats.messages import OPEN_STATES
@@ -28,7 +28,7 @@ _TEXT_EVENTS = ("response.output_text.delta", "response.refusal.delta")
 _REASONING_EVENTS = ("response.reasoning_summary_text.delta", "response.reasoning_text.delta")
 
 
-def messages_of(messages: Sequence[Message]) -> list[TResponseInputItem]:
+def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[TResponseInputItem]:
     """Returns messages of a chat as the input of a run. It omits the calls without a result."""
     items: list[Any] = []
     for message in prompt_of([dict(one) for one in messages]):

@@ -13,7 +13,7 @@ from pydantic_ai.ui import UIAdapter
 from pydantic_ai.ui.vercel_ai import VercelAIAdapter
 from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIMessagePart
 
-from .. import Message, ModelRun
+from .. import ModelRun
 from .._chats import ag_ui
 from .._chats.events import is_ag_ui
 from .._chats.prompts import prompt_of
@@ -27,7 +27,7 @@ _SDK_VERSION = 6
 _logger = logging.getLogger("mainstem.asgi")
 
 
-def messages_of(messages: Sequence[Message]) -> list[ModelMessage]:
+def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[ModelMessage]:
     """Returns messages of a chat as the argument `message_history`."""
     converted: list[ModelMessage] = VercelAIAdapter.load_messages(_ui_messages(messages))
     return converted
@@ -48,7 +48,8 @@ def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) 
         raise InvalidRequestError("The question is no input of AG-UI. Pass the body of the request, or use stream.")
     # Only a call that the log has with a decision may run.
     decided = [part["approval"].get("id") for part in run.messages[-1]["parts"] if _is_decided(part)]
-    resume = [entry for entry in run.body.get("resume") or () if entry["interruptId"] in decided]
+    entries = run.body["resume"] if isinstance(run.body.get("resume"), list) else []
+    resume = [entry for entry in entries if entry["interruptId"] in decided]
     messages = ag_ui.messages_of(run.messages)
     input = RunAgentInput.model_validate({**run.body, "messages": messages, "resume": resume or None})
     return _events_of(AGUIAdapter(agent, input), run, options)
@@ -81,7 +82,7 @@ async def _with_logged_error(events: AsyncIterator[Any], run: ModelRun) -> Async
 
 
 # Pydantic AI rejects the fields and parts that it does not know, such as those of a later version of the AI SDK.
-def _ui_messages(messages: Sequence[Message]) -> list[UIMessage]:
+def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
     for message in prompt_of([dict(one) for one in messages]):
         parts = []
