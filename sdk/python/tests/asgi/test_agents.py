@@ -378,11 +378,13 @@ async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: O
 
 @pytest.mark.parametrize(("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")])
 async def test_middleware_gives_a_steered_question_to_the_next_model(open_page: Open, framework: str, context: str) -> None:
+    from pydantic_ai import RunContext
+
     page = open_page(framework)
     wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
 
     @page.names["agent"].tool
-    async def listen(run: Any) -> str:
+    async def listen(run: RunContext[None]) -> str:
         answer, taken = page.names["answer"], []
 
         async def has_taken() -> bool:

@@ -308,6 +308,13 @@ async def test_history_of_other_formats(app: Application, script: list[Any], tex
     assert (await Call(app.worker(), f"GET /chat/{asked.headers['answer-id']}/stream")).body == asked.body
 
 
+async def test_unknown_events_give_a_warning_and_no_text(app: Application, caplog: pytest.LogCaptureFixture) -> None:
+    app.headers = {}
+    await app.ask([{"role": "user", "content": "q"}], [{"type": "status", "text": "Searching"}])
+    await eventually(lambda: "the format of its events is unknown" in caplog.text)
+    assert await app.texts() == ["q"]
+
+
 async def test_history_of_ag_ui_has_the_results_of_the_page(app: Application) -> None:
     app.headers, ids = {}, {"threadId": "c", "runId": "r"}
     call = [
