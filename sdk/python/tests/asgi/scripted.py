@@ -127,7 +127,9 @@ def openai_model(script: Script) -> object:
             else:
                 calls.append(function_call(value.name, value.arguments, call_id=value.id))
                 kind = "response.function_call_arguments.delta"
-                yield responses.ResponseFunctionCallArgumentsDeltaEvent.model_construct(type=kind, delta=value.arguments)
+                yield responses.ResponseFunctionCallArgumentsDeltaEvent.model_construct(
+                    type=kind, delta=value.arguments
+                )
         output = [assistant_message(text, item_id=uuid.uuid4().hex), *calls]
         response = responses.Response.model_construct(id="r", output=output, usage=None)
         yield responses.ResponseCompletedEvent.model_construct(type="response.completed", response=response)

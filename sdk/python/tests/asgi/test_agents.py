@@ -42,7 +42,12 @@ class Page:
         self.script, self.is_ag_ui, self.name = Script(), setup == "ag-ui", f"users/{user}/chats/c"
         # A long lease survives a stall of the machine.
         self.chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
-        self.names = {"given": self.chats, "airline": self.script, "llm": llm(self.script), "current_user": lambda: user}
+        self.names = {
+            "given": self.chats,
+            "airline": self.script,
+            "llm": llm(self.script),
+            "current_user": lambda: user,
+        }
         exec(re.sub("chats = Chats.*", "chats = given", COMMON) + change(code), self.names)
         self.app = self.names["app"]
         self.shown: list[Any] = []
@@ -140,7 +145,9 @@ async def test_approval(open_page: Open, framework: str, approved: bool) -> None
     assert await page.texts() == ["use pay", f"Wait. output-{'available' if approved else 'denied'} It rains."]
 
     again = await send()
-    assert [event["code"] for event in chunks_in(again.body)] == ["interrupts"] if page.is_ag_ui else again.status == 409
+    assert (
+        [event["code"] for event in chunks_in(again.body)] == ["interrupts"] if page.is_ag_ui else again.status == 409
+    )
     assert with_denials(await page.next_prompt()) == [*PAY, result, RAINS]
     assert (page.script.effects, len(page.script.prompts)) == (["pay 90"] * approved, 3)
 
@@ -215,7 +222,9 @@ async def test_steering(open_page: Open, framework: str) -> None:
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
     jobs: list[tuple[str, str]] = []
-    page = open_page(framework, lambda code: re.sub(r"body, (model|lambda.*\)), format", "body, job=send, format", code))
+    page = open_page(
+        framework, lambda code: re.sub(r"body, (model|lambda.*\)), format", "body, job=send, format", code)
+    )
     page.names["send"] = lambda *job: jobs.append(job)
     stream_ag_ui = getattr(page.names.get("pydantic_ai"), "stream_ag_ui", None)
     model = (lambda run: stream_ag_ui(page.names["agent"], run)) if page.is_ag_ui else page.names["model"]
@@ -229,10 +238,15 @@ async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
     await page.texts()
     await work((await page.decision(True))())
     await work(page.ask("next"))
-    assert (page.script.prompts[-1], page.script.effects) == ([*PAY, "result: receipt", RAINS, "user: next"], ["pay 90"])
+    assert (page.script.prompts[-1], page.script.effects) == (
+        [*PAY, "result: receipt", RAINS, "user: next"],
+        ["pay 90"],
+    )
 
 
-@pytest.mark.parametrize(("approved", "text"), [(True, "output-available Your flight is booked."), (False, "output-denied")])
+@pytest.mark.parametrize(
+    ("approved", "text"), [(True, "output-available Your flight is booked."), (False, "output-denied")]
+)
 async def test_model_without_a_framework(open_page: Open, approved: bool, text: str) -> None:
     page = open_page("parts")
     await page.ask("book")
@@ -283,7 +297,7 @@ def review(state):
         ("def review(state): responses.append(interrupt('Go on?'))", "use search pay", [False, True], False),
         ("def review(state): responses.append(interrupt('Go on?'))", "hello", [True], True),
         (
-            "def review(state): responses.append(interrupt({'tool_call_id': state['messages'][-1].tool_calls[1]['id']}))",
+            "def review(s): responses.append(interrupt({'tool_call_id': s['messages'][-1].tool_calls[1]['id']}))",
             "use search pay",
             [True],
             True,
@@ -376,8 +390,12 @@ async def test_middleware_runs_the_stored_call_of_an_interrupt_once(open_page: O
     assert await page.texts() == ["use pay", "Wait. output-available It rains."]
 
 
-@pytest.mark.parametrize(("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")])
-async def test_middleware_gives_a_steered_question_to_the_next_model(open_page: Open, framework: str, context: str) -> None:
+@pytest.mark.parametrize(
+    ("framework", "context"), [("pydantic-ai", "page"), ("pydantic-ai", "store"), ("ag-ui", "store")]
+)
+async def test_middleware_gives_a_steered_question_to_the_next_model(
+    open_page: Open, framework: str, context: str
+) -> None:
     from pydantic_ai import RunContext
 
     page = open_page(framework)
@@ -408,7 +426,9 @@ async def test_middleware_gives_a_steered_question_to_the_next_model(open_page: 
 
 @pytest.mark.parametrize("context", ["page", "store"])
 @pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui"])
-async def test_middleware_gives_a_late_question_the_previous_answer(open_page: Open, framework: str, context: str) -> None:
+async def test_middleware_gives_a_late_question_the_previous_answer(
+    open_page: Open, framework: str, context: str
+) -> None:
     page = open_page(framework)
     wrap_adapter(page, lambda request: answer_of(request).accept(), context=context, overlap="steer")
     page.script.gate.clear()

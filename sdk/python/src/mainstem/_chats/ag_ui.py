@@ -39,7 +39,7 @@ def request_of(messages: list[Any], resume: object) -> ChatRequest:
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Json]:
     """Returns the messages of a prompt as those of AG-UI."""
-    converted = []
+    converted: list[Json] = []
     for message in messages:
         if message["role"] == "assistant":
             for i, step in enumerate(steps_of(message)):
@@ -50,7 +50,7 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[Json]:
 
 
 def with_history(of_page: list[Any], prompt: list[Json], *, trusts_page: bool) -> list[Any]:
-    """Returns the messages for an agent. Those of a page stay if they agree with the log, because it lacks their IDs."""
+    """Returns the messages for an agent. Those of a page stay if they agree with the log, which lacks their IDs."""
     stored, own = messages_of(prompt), [message for message in of_page if isinstance(message, dict)]
     ids = [message.get("id") for message in own]
     first = next((i for i, message in enumerate(stored) if message["role"] == "user"), None)

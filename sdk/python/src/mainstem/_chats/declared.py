@@ -110,7 +110,7 @@ class _Text(Encoder):
 
 
 class _Parts(_Text):
-    """What follows the result of a tool is a new step, so a later model gets the call, its result, and then the rest."""
+    """A result ends its step, so a later model gets the call, its result, and then the rest."""
 
     def __init__(self, message_id: str) -> None:
         super().__init__(message_id)
@@ -229,4 +229,6 @@ def _wrong_value(value: object, format: str) -> InvalidRequestError:
     fitting = "ai-sdk" if kind in _CHUNKS or kind.startswith("data-") else fitting
     found = f"a {type(value).__name__}" + (f" of the type {kind!r}" if kind else "")
     remedy = f'Pass format="{fitting}".' if fitting else "Convert it, for example with mainstem.frameworks."
-    return InvalidRequestError(f'The model has yielded {found}, but format="{format}" takes {_VALUES[format]}. {remedy}')
+    return InvalidRequestError(
+        f'The model has yielded {found}, but format="{format}" takes {_VALUES[format]}. {remedy}'
+    )

@@ -18,7 +18,19 @@ _TEXT_PATHS: list[tuple[str | int, ...]] = [
 # A name or type of an event announces text if it has only these words, and one of the first kind. So "token" and
 # "response.output_text.delta" do, and "status", "reasoning-delta" and "response.output_text.done" do not.
 _PIECE_WORDS = {"text", "token", "delta", "chunk", "content", "stream"}
-_OTHER_WORDS = {"ai", "answer", "assistant", "block", "chat", "completion", "llm", "message", "model", "output", "response"}
+_OTHER_WORDS = {
+    "ai",
+    "answer",
+    "assistant",
+    "block",
+    "chat",
+    "completion",
+    "llm",
+    "message",
+    "model",
+    "output",
+    "response",
+}
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _EFFECTS = (
     "tool-input-(available|error)|tool-output-(available|error|denied)|tool-approval-(request|response)"
@@ -44,7 +56,7 @@ def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Jso
                 yield from translator.ag_ui(value)
             elif isinstance(value, str):
                 yield from translator.delta("text", "body", value)
-            elif value is event:
+            elif value is event and isinstance(event, dict):
                 yield from translator.end() if type_of(event) == "steering-message" else ()
                 yield event
     # An interrupted text remains open, as in the format ai-sdk.

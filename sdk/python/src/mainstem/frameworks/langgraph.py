@@ -80,7 +80,9 @@ async def stream(
     events = graph.astream(input, config, stream_mode=["messages", "updates"], subgraphs=True, version="v1", **options)
     async with aclosing(events):
         async for namespace, mode, data in events:
-            for part in answer.of_message(namespace, *data) if mode == "messages" else answer.of_update(namespace, data):
+            for part in (
+                answer.of_message(namespace, *data) if mode == "messages" else answer.of_update(namespace, data)
+            ):
                 yield part
     if answer.interrupts and not has_saver:
         raise InvalidRequestError("The graph has an interrupt. Compile it with a checkpointer.")
@@ -93,7 +95,9 @@ async def stream(
 class _Answer:
     """Turns the events of one run into parts. A node can return a message again, and each counts only once."""
 
-    def __init__(self, messages: Sequence[Mapping[str, Any]], history: list[BaseMessage], nodes: Collection[str] | None) -> None:
+    def __init__(
+        self, messages: Sequence[Mapping[str, Any]], history: list[BaseMessage], nodes: Collection[str] | None
+    ) -> None:
         self.interrupts: dict[str, Interrupt] = {}
         self._nodes = nodes
         self._earlier = {message.id for message in history}
@@ -144,10 +148,15 @@ class _Answer:
                 yield from (call, parts.ApprovalRequest(call.id, _details(thread, [interrupt])))
         # Without a result or a request, a call would be left to the page.
         for id in self._open if self.interrupts else ():
-            yield parts.ApprovalRequest(id, _details(thread, unnamed)) if unnamed else parts.ToolError(id, _POSTPONED_TEXT)
+            yield (
+                parts.ApprovalRequest(id, _details(thread, unnamed))
+                if unnamed
+                else parts.ToolError(id, _POSTPONED_TEXT)
+            )
 
     def _of_state(self, message: BaseMessage, is_shown: bool) -> Iterator[parts.AnswerPart]:
-        if isinstance(message, ToolMessage) and self._open.pop(id := message.tool_call_id, None):
+        if isinstance(message, ToolMessage) and (id := message.tool_call_id) in self._open:
+            del self._open[id]
             is_error = message.status == "error"
             yield parts.ToolError(id, str(message.text)) if is_error else parts.ToolResult(id, message.content)
         for call in message.tool_calls if isinstance(message, AIMessage) and is_shown else ():
@@ -178,7 +187,9 @@ class _Answer:
 
 def _details(thread: str, interrupts: list[Interrupt], position: list[int] | None = None) -> Json:
     value = _json_of(interrupts[0].value) if len(interrupts) == 1 and not position else None
-    return present({"thread": thread, "interrupts": [one.id for one in interrupts], "position": position, "value": value})
+    return present(
+        {"thread": thread, "interrupts": [one.id for one in interrupts], "position": position, "value": value}
+    )
 
 
 def _details_of(decision: parts.Decision) -> Json:

@@ -71,7 +71,9 @@ async def stream(
             yield value
     for item in result.interruptions:
         if item.call_id not in answer.open:
-            cause = "An approval is neither for a function tool of the agent nor for one of an agent that it hands off to."
+            cause = (
+                "An approval is neither for a function tool of the agent nor for one of an agent that it hands off to."
+            )
             raise InvalidRequestError(f"{cause} Let the outer tool ask for it.")
         yield parts.ApprovalRequest(item.call_id, {"agent": item.agent.name})
 
@@ -101,7 +103,7 @@ class _Answer:
         elif event.type == "run_item_stream_event":
             raw = event.item.raw_item
             item = raw if isinstance(raw, dict) else raw.model_dump()
-            id = item.get("call_id")
+            id = item.get("call_id", "")
             if item.get("type") == "function_call" and id not in self.open:
                 self.open[id] = item
                 yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"))
@@ -118,7 +120,9 @@ class _Answer:
             had_text, self._has_text = self._has_text, False
             # Some models send only their whole response.
             for item in () if had_text else event.response.output:
-                yield from (one.text for one in item.content if one.type == "output_text") if item.type == "message" else ()
+                yield from (
+                    (one.text for one in item.content if one.type == "output_text") if item.type == "message" else ()
+                )
 
 
 class _Repetition(Model):

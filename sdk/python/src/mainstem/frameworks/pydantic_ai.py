@@ -89,7 +89,9 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
         for part in message["parts"]:
             with suppress(ValidationError):
                 parts.append(_PART.validate_python(part, extra="ignore"))
-        converted.append(UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts))
+        converted.append(
+            UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts)
+        )
     return converted
 
 
