@@ -3,7 +3,7 @@
 import asyncio
 import tempfile
 import uuid
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -39,13 +39,32 @@ def fragile_cluster(cluster: Cluster) -> Iterator[Cluster]:
     cluster.start()
 
 
+def _files_of_tasks() -> list[Path]:
+    coroutines = [task.get_coro() for task in asyncio.all_tasks()]
+    return [Path(one.cr_code.co_filename) for one in coroutines if hasattr(one, "cr_code")]
+
+
 @pytest.fixture
-async def client(cluster: Cluster) -> AsyncIterator[Mainstem]:
+def end_of_runs(request: pytest.FixtureRequest) -> Callable[[], Awaitable[None]]:
+    """Waits for the runs of a test that has passed, before their client is closed.
+
+    A run outlives its request. A reader can see its end before the run has the response to its last write.
+    """
+    failures = request.session.testsfailed
+
+    def has_runs() -> bool:
+        return any(file.match("mainstem/_chats/run.py") for file in _files_of_tasks())
+
+    return lambda: until(lambda: request.session.testsfailed > failures or not has_runs())
+
+
+@pytest.fixture
+async def client(cluster: Cluster, end_of_runs: Callable[[], Awaitable[None]]) -> AsyncIterator[Mainstem]:
     """A new client with all rights. The test fails if a task of the package outlives the client."""
     async with Mainstem(cluster.urls, token=cluster.api_key) as client:
         yield client
-    files = [task.get_coro().cr_code.co_filename for task in asyncio.all_tasks() if hasattr(task.get_coro(), "cr_code")]
-    assert not [file for file in files if Path(file).parent.name == "mainstem"]
+        await end_of_runs()
+    assert not [file for file in _files_of_tasks() if file.parent.name == "mainstem"]
 
 
 @pytest.fixture
@@ -60,7 +79,9 @@ async def no_leaks(cluster: Cluster) -> AsyncIterator[None]:
 
 
 @pytest.fixture
-async def connect(cluster: Cluster, no_leaks: None) -> AsyncIterator[Connect]:
+async def connect(
+    cluster: Cluster, no_leaks: None, end_of_runs: Callable[[], Awaitable[None]]
+) -> AsyncIterator[Connect]:
     """Creates clients, by default for all nodes and with all rights. They are closed after the test."""
     clients: list[Mainstem] = []
 
@@ -69,8 +90,11 @@ async def connect(cluster: Cluster, no_leaks: None) -> AsyncIterator[Connect]:
         return clients[-1]
 
     yield connect
-    for client in clients:
-        await client.aclose()
+    try:
+        await end_of_runs()
+    finally:
+        for client in clients:
+            await client.aclose()
 
 
 @pytest.fixture

@@ -25,6 +25,7 @@ from mainstem import InvalidRequestError, Mainstem
 from mainstem._chats import recording, replay
 from mainstem._chats.events import EventSplitter
 from mainstem._chats.turn import Turn
+from mainstem._connection import Connection, Request
 from mainstem.asgi import Resumable, _answer, stoppable
 
 from cluster import Cluster
@@ -208,7 +209,16 @@ async def test_failed_body_without_events_does_not_end_normally(client: Mainstem
 
 
 @pytest.mark.parametrize("how", ["2.3", "2.4", "cancel"])
-async def test_handler_outlives_its_client(client: Mainstem, how: str) -> None:
+async def test_handler_outlives_its_client(client: Mainstem, monkeypatch: pytest.MonkeyPatch, how: str) -> None:
+    send = Connection.send
+
+    # The reader sees the end first, as on a busy machine.
+    async def confirm_the_end_late(connection: Connection, request: Request) -> Any:
+        response = await send(connection, request)
+        await asyncio.sleep(0.2 if "Stream-Closed" in request.headers else 0)
+        return response
+
+    monkeypatch.setattr(Connection, "send", confirm_the_end_late)
     app = wrap(chat_app(model := Model(allowed=2)), client)
     asked = ask(app, spec="2.3" if how == "2.3" else "2.4")
     await eventually(lambda: numbers(asked.body) == [0, 1])
