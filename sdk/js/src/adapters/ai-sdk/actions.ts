@@ -6,7 +6,7 @@ import { hasQuestion, isEqual, type Stored } from "./stored.ts"
 
 /** An action as JSON. A file of its message has the URL of a blob until its upload. */
 export type Change =
-  /** `message` is the question. The `messageId` of a regeneration can be that of the answer that it replaces. */
+  /** `message` is the question. The `messageId` of a regeneration is that of the answer that it replaces, if any. */
   | { type: "send" | "edit" | "regenerate"; messageId: string; message: UIMessage }
   | { type: "results"; messageId: string; results: ToolResult[] }
   | { type: "stop"; messageId?: undefined; answerIds: string[] }
@@ -41,6 +41,14 @@ export function isStored(change: Ask, answerId: string, stored: Stored): boolean
   if (change.type === "edit") return isEqual(stored.messages[index]!.parts, change.message.parts)
   const answer = stored.messages[index + 1]
   return answer?.role === "assistant" && answer.id === answerId
+}
+
+/** Reports whether a regeneration has taken place, after its response has ended. A model can choose the ID of its message. */
+export function hasRegenerated(change: Change, answer: { message?: UIMessage; error?: Error }, stored: Stored): boolean {
+  if (change.type !== "regenerate") return false
+  if (answer.message) return true
+  const replacesAnswer = change.messageId !== change.message.id
+  return replacesAnswer ? !stored.messages.some(({ id }) => id === change.messageId) : !answer.error
 }
 
 /**

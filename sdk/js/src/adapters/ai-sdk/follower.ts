@@ -179,7 +179,9 @@ export class Follower {
     let [hasRestarted, failure] = [true, undefined as Error | undefined]
     // Returns the next event. The AI SDK would swallow an error of the request.
     async function next(): Promise<UIMessageChunk | undefined> {
-      for (let record; (record = await records.next().catch((error: Error) => void (failure = error)))?.done === false;) {
+      for (;;) {
+        const record = await records.next().catch((error: Error) => void (failure = error))
+        if (!record || record.done) return
         const event = record.value as (UIMessageChunk & { mainstem?: string }) | null
         hasRestarted ||= event?.mainstem === "attempt"
         if (hasRestarted) return

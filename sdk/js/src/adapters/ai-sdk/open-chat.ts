@@ -12,7 +12,6 @@ import { isAsk } from "./actions.ts"
 import { routeOf, type Send, urlOf } from "./backend.ts"
 import { referToFiles, showFiles } from "./file-parts.ts"
 import { Follower, type LoadReader } from "./follower.ts"
-import type { ToolResult } from "./log.ts"
 import { type Action, newId, Outbox } from "./outbox.ts"
 import { asJson, PageTools } from "./page-tools.ts"
 import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./page-types.ts"
@@ -106,23 +105,28 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const index = typeof messageId === "string" ? shown.findIndex(({ id }) => id === messageId) : shown.length - 1
       const message = shown.slice(0, index + 1).filter(({ role }) => role === "user").at(-1)
       if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a question.")
-      return this.#outbox.add({ type: "regenerate", messageId: shown[index]!.id, message }, body)
+      const next = shown[shown.indexOf(message) + 1]
+      return this.#outbox.add({ type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message }, body)
     })
 
   readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
-    this.#respond(
-      (call) => call.approval?.id === approvalId && call.state === "approval-requested",
-      ({ toolCallId }) => ({ toolCallId, state: "approval-responded", approval: { approved: !!approved, reason } }),
-    )
+    this.#act(() => {
+      const { messageId, call } = this.#find(({ approval }) => approval?.id === approvalId)
+      const [{ toolCallId }, approval] = [call, { approved: !!approved, reason }]
+      // A second click changes nothing.
+      if (call.approval?.approved === approval.approved) return true
+      if (call.state !== "approval-requested") throw new InvalidRequestError("The call already has another response.")
+      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval })
+    })
 
   readonly addToolOutput: Actions<M>["addToolOutput"] = (result) =>
-    this.#respond(
-      (call) => call.toolCallId === result.toolCallId && isOpen(call.state),
-      ({ toolCallId }) =>
-        result.state === "output-error"
-          ? { toolCallId, state: result.state, errorText: result.errorText }
-          : { toolCallId, state: "output-available", output: asJson(result.output) },
-    )
+    this.#act(() => {
+      const { toolCallId } = result
+      const { messageId, call } = this.#find((call) => call.toolCallId === toolCallId)
+      if (!isOpen(call.state)) throw new InvalidRequestError("The call already has a result.")
+      const values = result.state === "output-error" ? { errorText: result.errorText } : { output: asJson(result.output) }
+      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values })
+    })
 
   readonly showVersion: Actions<M>["showVersion"] = (messageId, index) =>
     this.#act(() => {
@@ -154,14 +158,12 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     }
   }
 
-  #respond(isMeant: (call: ToolPart) => boolean, resultOf: (call: ToolPart) => ToolResult): Promise<boolean> {
-    return this.#act(() => {
-      for (const message of this.#shown().reverse()) {
-        const call = toolsOf(message).find(isMeant)
-        if (call) return this.#outbox.addResult(message.id, resultOf(call))
-      }
-      throw new InvalidRequestError("The chat has no such open call. It can have a response from another page.")
-    })
+  #find(isMeant: (call: ToolPart) => boolean): { messageId: string; call: ToolPart } {
+    for (const message of this.#shown().reverse()) {
+      const call = toolsOf(message).find(isMeant)
+      if (call) return { messageId: message.id, call }
+    }
+    throw new InvalidRequestError("The chat has no such call. Pass an ID from a part of the last answer.")
   }
 
   // Returns a question, or a new version of the question `old`.

@@ -2,9 +2,9 @@
 // the user discards it after a failure.
 import type { FileUIPart, UIMessage } from "ai"
 import { toBase64Url } from "../../base64.ts"
-import { noop } from "../../streams.ts"
+import { noop, unlessAborted } from "../../streams.ts"
 import { outageMs } from "../../times.ts"
-import { type Ask, type Change, fateOf, isAsk, isStored, withChange } from "./actions.ts"
+import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, withChange } from "./actions.ts"
 import { answerHeader, change as sendChange, repeat, routeOf, type Send, type StatusError, urlOf } from "./backend.ts"
 import type { Follower, LiveAnswer } from "./follower.ts"
 import type { ToolResult } from "./log.ts"
@@ -29,6 +29,7 @@ export interface Action {
   state: ActionState
   /** Why it has failed, or why its request is being repeated. */
   error?: Error | undefined
+  wasRepeated?: boolean
   answer?: LiveAnswer | undefined
   /** Ends the repetitions. */
   end: AbortController
@@ -76,7 +77,7 @@ export class Outbox {
   /** Takes over what the page has left at its last reload. */
   restore(): void {
     for (const saved of this.#saved.read()) {
-      const action = this.#push(saved)
+      const action = Object.assign(this.#push(saved), { wasRepeated: true })
       if (dropFiles(saved.change)) this.#fail(action, new Error(lostFilesText))
       else if (saved.errorText) this.#fail(action, new Error(saved.errorText))
       else if (saved.change.type === "results") action.state = "held"
@@ -182,7 +183,7 @@ export class Outbox {
     this.#saved.write(saved.id, saved)
     const { signal } = action.end
     const onError = (error: Error | undefined) => {
-      action.error = error
+      Object.assign(action, { error, wasRepeated: true })
       this.#onChange()
     }
     const request = async () => {
@@ -190,7 +191,8 @@ export class Outbox {
       await repeat(() => this.#request(action), { end: saved.end, signal, onError })
     }
     const accepted = (saved.change.type === "stop" ? Promise.resolve() : this.#queue).then(request)
-    this.#queue = Promise.all([this.#queue, accepted.catch(noop)]).then(noop)
+    // The chat can show an action long before its response arrives.
+    this.#queue = Promise.all([this.#queue, unlessAborted(accepted, signal).catch(noop)]).then(noop)
     accepted
       .then(() => (signal.aborted ? undefined : this.#confirm(action, signal)))
       .catch((error: unknown) => (signal.aborted ? undefined : this.#fail(action, errorForUser(error))))
@@ -270,11 +272,12 @@ export class Outbox {
     await answer?.ended
     if (!signal.aborted) await this.#follower.refresh()
     if (signal.aborted) return
-    // The chat shows no trace of a regeneration by which the page could tell it from that of another page.
-    if (answer && (saved.change.type !== "regenerate" || (answer.error && !answer.message))) {
-      throw answer.error ?? new Error(notStoredText)
-    }
-    this.#remove(action, true)
+    if (!answer || hasRegenerated(saved.change, answer, this.#follower.stored!)) return this.#remove(action, true)
+    if (!action.wasRepeated || answer.message || Date.now() >= saved.end) throw answer.error ?? new Error(notStoredText)
+    // An earlier attempt has taken the ID of the run, and has then failed.
+    Object.assign(action, { wasRepeated: false, answer: undefined })
+    saved.answerId = newId()
+    this.#enqueue(action)
   }
 
   #fail(action: Action, error: Error): void {
