@@ -8,7 +8,7 @@ import type { ChatRequest, ChatsOptions, GenerateAnswer } from "../src/adapters/
 import { downloadFile, uploadFile } from "../src/adapters/ai-sdk/uploads.ts"
 import { type ConnectionOptions, createToken, InvalidRequestError, path } from "../src/index.ts"
 import { readableOf } from "../src/streams.ts"
-import { connect, privateKey, startNode } from "./cluster.ts"
+import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, message, openServer, summary } from "./pages.ts"
 import { all, deferred, range, timeout, unique, until } from "./support.ts"
 
@@ -201,6 +201,19 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     await ask(messages.slice(0, 1), { trigger: "regenerate-message", messageId: messages[1]!.id })
     assert.deepEqual(contentOf((await chats.history("c")).messages), [`q1 ${file.url} ${others}`, "fine"])
     assert.equal((await chats.branches("c"))[0]!.after, "q1")
+  })
+
+  it("outlast a server of 0.2.0, which stores their references", async () => {
+    const { upload, ask, lifetimes, prefix } = open()
+    const released = await importRelease("76d0d314")
+    const old = released.createChats(new released.Mainstem({ url: urls, token: apiKey }), { prefix, history: true })
+    const [first, second] = [await upload("1"), await upload("22")]
+    await ask([withFiles("q1", first)])
+    await old.addMessages("c", [withFiles("q2", second)])
+    assert.deepEqual((await old.list()).chats.map(({ id }) => id), ["c"])
+    assert.equal((await old.serve("c", new Request("http://inner/?file", { method: "PUT", body: "1" }))).status, 405)
+    assert.deepEqual(await ask([message("q3")]), [`q1 ${dataUrl("1")}`, "fine", `q2 ${dataUrl("22")}`, "q3"])
+    assert.deepEqual(await lifetimes(), [forever, forever])
   })
 
   it("reach a model in a steering message, whose answer keeps the reference", async () => {

@@ -167,10 +167,8 @@ async def test_only_a_file_with_a_message_lives_like_the_history(
     assert await server.lifetimes() == lifetimes
 
 
-async def test_use_of_the_history_renews_its_files_once(
-    client: Mainstem, connect: Connect, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    server, reader, names = Server(client, history_ttl_seconds=8000), connect(), []
+async def test_use_of_the_history_renews_its_files_once(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
+    server, reader, names = Server(connect(), history_ttl_seconds=8000), connect(), []
     await server.ask(with_files("q1", await server.upload(b"1")))
     info = Mainstem.info
     monkeypatch.setattr(Mainstem, "info", lambda self, name: (names.append(name), info(self, name))[1])
@@ -286,7 +284,7 @@ async def test_each_finished_turn_reaches_the_database_once(
         await copied(34)
     finally:
         for id in "turns", "answers":
-            await run("subscription", "delete", id, "--yes")
+            await run("subscription", "delete", id)
         await runner.cleanup()
     with closing(db):
         rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT question, answer FROM turns")]

@@ -37,7 +37,7 @@ export function withFileUrls<P extends { messages: UIMessage[]; waiting?: UIMess
   const url = new URL(request.url)
   if (url.searchParams.has("changes")) return page
   for (const name of ["after", "before", "wait"]) url.searchParams.delete(name)
-  // Behind a proxy, the host of a request can be an inner one. Only a page of another origin sends Origin, and needs it.
+  // Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
   const streamUrl = (request.headers.has("Origin") ? url.origin : "") + url.pathname + url.search
   const show = (messages: UIMessage[]) => messages.map((message) => showFiles(message, streamUrl))
   return { ...page, messages: show(page.messages), ...(page.waiting && { waiting: show(page.waiting) }) }

@@ -9,7 +9,7 @@ import { errorOf, ignore, ignoreExisting, InvalidRequestError, NotFoundError, Pe
 import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { noRules, type StreamEntry } from "../../reader.ts"
-import { ttlOf } from "../shared.ts"
+import { ttlOf, unlessRefused } from "../shared.ts"
 import type { Chat } from "./chat.ts"
 import { filesOf, hashOf, referenceOf, replaceFiles } from "./file-parts.ts"
 import type { Entry } from "./log.ts"
@@ -151,6 +151,8 @@ export class Files {
         continue
       }
       if (file && !urls.has(hash)) {
+        // A server of 0.2.0 stores a reference, and does not keep its file.
+        if (!file.closed) await this.#close(hash).catch(unlessRefused)
         const bytes = await this.bytesOf(hash, signal)
         urls.set(hash, bytes && `data:${mediaTypeOf(file.labels?.[fileLabel])};base64,${toBase64(bytes)}`)
       }
@@ -166,7 +168,7 @@ export class Files {
     const hashes = new Set(owners.flatMap(filesOf).map(({ hash }) => hash))
     if (!hashes.size) return false
     for (const [hash, { closed }] of (await this.#list()).files) {
-      if (!closed && hashes.has(hash)) await this.#chat.mainstem.stop(this.#nameOf(hash)).catch(ignore(NotFoundError))
+      if (!closed && hashes.has(hash)) await this.#close(hash)
     }
     return true
   }
@@ -194,6 +196,10 @@ export class Files {
       if (ttl_seconds !== lifetime && mayChange) mayChange = await this.#setLifetime(hash, lifetime)
       if (isDue && ttl_seconds !== foreverSeconds) await mainstem.info(this.#nameOf(hash))
     }
+  }
+
+  async #close(hash: string): Promise<void> {
+    await this.#send(this.#nameOf(hash), { method: "POST", headers: { "Stream-Closed": "true" } }).catch(ignore(NotFoundError))
   }
 
   // Returns `false` if the token lacks the scopes for this.

@@ -47,11 +47,13 @@ def with_file_urls(page: Json, request: Request) -> Json:
     if "changes" in request.query:
         return page
     query = urlencode({name: value for name, value in request.query.items() if name not in ("after", "before", "wait")})
-    # Behind a proxy, the host of a request can be an inner one. Only a page of another origin sends Origin, and needs it.
+    # Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
     host = header(request.headers, b"host") if header(request.headers, b"origin") else ""
     url = (host and f"//{host}") + quote(request.path) + (query and f"?{query}")
-    lists = {field: [show_files(one, url) for one in page[field]] for field in ("messages", "waiting") if field in page}
-    return {**page, **lists}
+    return {
+        field: [show_files(message, url) for message in value] if field in ("messages", "waiting") else value
+        for field, value in page.items()
+    }
 
 
 async def _upload(chat: Chat, request: Request) -> Reply:

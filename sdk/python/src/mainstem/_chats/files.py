@@ -152,7 +152,7 @@ class Files:
                 if not room.take(stored[hash].size_bytes):
                     raise InvalidRequestError(f"{limit} Attach fewer.")
 
-    async def load(self, messages: list[Json], known: Loaded) -> Loaded:
+    async def load(self, messages: list[Json], known: Loaded, *, are_logged: bool = False) -> Loaded:
         """Reads the files that a model gets with these messages, except for those that are known."""
         wanted, room = files_of(messages), self.room()
         stored = (await self._list())[1] if wanted else {}
@@ -165,6 +165,9 @@ class Files:
                 url = (loaded.get(hash) or known.get(hash) or (0, None))[1] or await self._data_url(hash, file)
                 if not url:
                     continue
+                # A server of version 0.2.0 stores a reference, and does not keep its file.
+                if are_logged and not file.closed:
+                    await self._close(hash)
             loaded.setdefault(hash, (file.size_bytes, url))
         return loaded
 
@@ -179,8 +182,7 @@ class Files:
             return False
         for hash, file in (await self._list())[1].items():
             if not file.closed and hash in hashes:
-                with suppress(NotFoundError):
-                    await self._send("POST", hash, {"Stream-Closed": "true"})
+                await self._close(hash)
         return True
 
     @property
@@ -210,6 +212,10 @@ class Files:
     async def _data_url(self, hash: str, file: StreamEntry) -> str | None:
         data, media_type = await self.data_of(hash), media_type_of(file.labels.get(FILE_LABEL, ""))
         return None if data is None else f"data:{media_type};base64,{base64.b64encode(data).decode()}"
+
+    async def _close(self, hash: str) -> None:
+        with suppress(NotFoundError):
+            await self._send("POST", hash, {"Stream-Closed": "true"})
 
     # Returns False if the token lacks the scopes for this.
     async def _set_lifetime(self, hash: str, seconds: int) -> bool:

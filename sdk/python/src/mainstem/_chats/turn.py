@@ -142,7 +142,7 @@ class Turn:
 
     async def load_files(self) -> None:
         if files_of(messages := self._stored_prompt):
-            self._files = await impatiently(self.chat.files.load(messages, self._files))
+            self._files = await impatiently(self.chat.files.load(messages, self._files, are_logged=self.is_logged))
 
     async def load_older(self, limit: int = 50) -> None:
         """Adds this number of older questions with their answers to `prompt`."""
