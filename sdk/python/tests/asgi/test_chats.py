@@ -4,18 +4,21 @@ import asyncio
 import json
 import logging
 import uuid
+from collections.abc import AsyncIterator
 from contextlib import aclosing, nullcontext
 from typing import Any
 
 import pytest
 from chats import SCENARIOS, Application, chunks_in, message, say, summary
+from fastapi import FastAPI, HTTPException, Request
+from fastapi.sse import EventSourceResponse
 from starlette.responses import JSONResponse
 from test_protocol import Call
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem._chats.log import Log
-from mainstem.asgi import answer_of
+from mainstem.asgi import Resumable, answer_of
 
 from support import Connect, Proxy
 
@@ -242,6 +245,37 @@ async def test_question_steers_only_after_the_checks_of_its_route(client: Mainst
     else:
         assert (prompts, chunks_in(second.body)) == ([[]] * (end in ("steers", "is stopped")), [])
         assert await app.texts() == ["q1", "a1 (q2)" if end == "steers" else "a1"]
+
+
+@pytest.mark.parametrize("end", ["raises", "returns", "accepts", "yields"])
+async def test_generator_of_fastapi_steers_only_after_its_checks(connect: Connect, end: str) -> None:
+    app, api = Application(connect(), overlap="steer"), FastAPI()
+    checks, checked = asyncio.Event(), asyncio.Event()
+
+    @api.post("/chat", response_class=EventSourceResponse)
+    async def chat(request: Request) -> AsyncIterator[str]:
+        checks.set()
+        await checked.wait()
+        if end == "raises":
+            raise HTTPException(429)
+        if end == "yields" or (end == "accepts" and await answer_of(request).accept()):
+            yield "a2"
+
+    async def waits() -> bool:
+        return bool((await app.chats.history(app.name)).waiting)
+
+    first = app.ask(["q1"], [*say("a1"), gate := asyncio.Event()])
+    await app.until_stored("a1")
+    second = app.ask(["q2"], worker=Resumable(api, mainstem=app.client, **app.options))
+    await checks.wait()
+    assert not await waits()
+    checked.set()
+    is_accepted = end in ("accepts", "yields")
+    await (eventually(waits) if is_accepted else asyncio.gather(second.task, return_exceptions=True))
+    assert await waits() == is_accepted
+    gate.set()
+    await asyncio.gather(first.task, second.task, return_exceptions=True)
+    assert (b"a2" in second.body, await app.texts()) == (is_accepted, ["q1", "a1", *["q2", "a2"] * is_accepted])
 
 
 @pytest.mark.parametrize("gains_part", [False, True])

@@ -179,7 +179,8 @@ class Log:
 
         After a success, the object can take the next change.
         """
-        self._appends[-1].append(encode({"type": "state", "write": self._write, "state": present(self.state)}))
+        last = {"type": "state", "write": self._write, "state": present(self.state)}
+        self._appends[-1].append(encode(last))
         offset, first = self.offset, self._stored_length
         for texts in self._appends:
             body = array_of(texts)
@@ -191,6 +192,7 @@ class Log:
             if not offset:
                 return False
         self.offset, self.length, self._stored_length = offset, first, first
+        self._entries[first - 1] = last
         self.is_partial, self._stored_state = False, present(self.state)
         self.state = copy.deepcopy(self._stored_state)
         self._write, self._appends = str(uuid.uuid4()), [[]]

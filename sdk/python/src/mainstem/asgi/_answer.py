@@ -12,6 +12,7 @@ ends a stopped handler in its own way, with its cleanups and background tasks.
 import asyncio
 import enum
 import functools
+import inspect
 import time
 from collections.abc import Mapping
 from contextlib import suppress
@@ -125,6 +126,8 @@ class Answer:
         self.run = Run(self.turn, local, self._on_stop)
         self._body: Body | None = None
         self._timer: asyncio.TimerHandle | None = None
+        # The beginning of a response whose route can still refuse the question.
+        self._held: Message | None = None
         self._starting: asyncio.Task[None] | None = None
         self._sending: asyncio.Task[None] | None = None
         # The task of the application that has begun the response.
@@ -143,6 +146,7 @@ class Answer:
 
     async def pass_check(self) -> bool:
         """Waits for the turn of the question, and reports whether the route has to answer it."""
+        self._release_start()
         if self.turn.needs_log and not self.turn.is_logged:
             await self.run.enter()
             if not self.run.is_active and self._response is _Response.AWAITED:
@@ -266,17 +270,22 @@ class Answer:
             await self._send_to_server(message)
 
     async def _intercept(self, message: Message) -> None:
+        if self._held and message["type"] == "http.response.body":
+            part = message.get("body", b"")
+            if message.get("more_body") and part[:1] in (b"", b":"):
+                return None
+            await (self._begin() if part else self._pass(self._held))
+        elif self._starting and not self._starting.done():
+            await asyncio.shield(self._starting)
         if message["type"] == "http.response.start" and self._response is _Response.AWAITED:
-            self._cancel_timer()
             self._handler.share_scope()
-            if _is_streaming(message):
-                return await self._begin(message)
-            self._response = _Response.PASSED
-            self._released.set()
-            await self.run.withdraw(takes_back=400 <= message["status"] < 500)
-        elif self._response is _Response.DROPPED:
+            if not _is_streaming(message):
+                return await self._pass(message)
+            self._held, self._starter = message, asyncio.current_task()
+            return None if self._checks_in_generator() else await self._begin()
+        if self._response is _Response.DROPPED:
             return await self._drop(message.get("more_body", False))
-        elif self._body and message["type"] == "http.response.body":
+        if self._body and message["type"] == "http.response.body":
             return await self._on_body(self._body, bytes(message.get("body", b"")), message.get("more_body", False))
         return await self._send(message)
 
@@ -289,11 +298,31 @@ class Answer:
         if self._is_named and self.run.state is State.ENTERING:
             self.run.announce()
 
+    async def _pass(self, start: Message) -> None:
+        self._cancel_timer()
+        self._held, self._response = None, _Response.PASSED
+        self._released.set()
+        await self.run.withdraw(takes_back=400 <= start["status"] < 500)
+        await self._send(start)
+
+    # FastAPI begins the response of a generator before its first line. A question that steers would reach the running
+    # model at once, so it waits for `accept` or for the first event.
+    def _checks_in_generator(self) -> bool:
+        steers = self.turn.chat.options.overlap == "steer" and self.turn.request.is_question
+        route = self._scope.get("endpoint")
+        return steers and not self.run.is_accepted and bool(route and inspect.isasyncgenfunction(inspect.unwrap(route)))
+
+    def _release_start(self) -> None:
+        if start := self._held:
+            self._held = None
+            self._cancel_timer()
+            self._starting = asyncio.create_task(self._enter_and_respond(start))
+
     # The earlier answer of the chat remains until the response begins, because the handler can still refuse.
-    async def _begin(self, start: Message) -> None:
-        self._starter = asyncio.current_task()
+    async def _begin(self) -> None:
+        self._release_start()
+        assert self._starting
         # A framework cancels this call if its generator fails meanwhile. The client still gets the headers.
-        self._starting = asyncio.create_task(self._enter_and_respond(start))
         await asyncio.shield(self._starting)
         # The framework needs a moment for the disconnect, which keeps it from starting the model.
         if not self.run.is_active:
