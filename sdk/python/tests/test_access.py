@@ -9,6 +9,7 @@ import traceback
 import uuid
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
+from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -56,11 +57,6 @@ def script(*results: object) -> Callable[[], Any]:
     return function
 
 
-def keep_tokens(monkeypatch: pytest.MonkeyPatch, seconds: float) -> None:
-    monkeypatch.setattr(_credentials, "_AGE_SECONDS_MAX", seconds)
-    monkeypatch.setattr(_credentials, "_SLOW_AGE_SECONDS_MAX", seconds)
-
-
 async def test_signs_with_each_kind_of_key(connect: Connect, cluster: Cluster, name: str) -> None:
     for key in cluster.private_keys.values():
         token = create_token(private_key=key.replace("\n", "\\n"), streams=name, scopes=["create"], subject="u")
@@ -102,19 +98,17 @@ async def test_repeats_a_failing_token_function(connect: Connect, sign: Sign, na
 
 @pytest.mark.parametrize("failure", [ConnectionError(), "Bad Gateway", "Error", None])
 async def test_keeps_a_valid_token_while_the_function_fails(
-    connect: Connect, sign: Sign, name: str, failure: object, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, sign: Sign, name: str, failure: object
 ) -> None:
-    keep_tokens(monkeypatch, 0)
     token = script(sign(), failure)
-    client = connect(token=token)
+    client = connect(token_seconds=0, token=token)
     assert [await client.info(name) for _ in range(3)] == [None] * 3
     assert token.calls == 3
 
 
-async def test_concurrent_requests_share_a_call(connect: Connect, sign: Sign, monkeypatch: pytest.MonkeyPatch) -> None:
-    keep_tokens(monkeypatch, 1000)
+async def test_concurrent_requests_share_a_call(connect: Connect, sign: Sign) -> None:
     calls = []
-    client = connect(token=lambda: calls.append(1) or sign())
+    client = connect(token_seconds=1000, token=lambda: calls.append(1) or sign())
     await asyncio.gather(*(client.info(f"missing/{i}") for i in range(10)))
     assert len(calls) == 1
 
@@ -141,30 +135,44 @@ async def test_the_cancellation_of_the_request_that_calls_the_function_spares_th
     assert await collect(client.messages(name, live=False)) == list(range(24))
 
 
-async def test_a_writer_keeps_its_token(
-    connect: Connect, cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    keep_tokens(monkeypatch, 0)
+async def test_a_writer_keeps_its_token(connect: Connect, cluster: Cluster, name: str) -> None:
     token = script(cluster.api_key)
-    async with connect(token=token).writer(name, **LEASE) as writer:
+    async with connect(token_seconds=0, token=token).writer(name, **LEASE) as writer:
         await writer.write(1)
     assert token.calls == 1
 
 
-async def test_uses_the_token_of_a_new_user_and_ends_with_the_session(
-    connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    keep_tokens(monkeypatch, 0)
+async def test_uses_the_token_of_a_new_user_and_ends_with_the_session(connect: Connect, sign: Sign, name: str) -> None:
     for user in "ab":
         await connect().create(f"{name}/{user}")
     ended = AuthenticationError("Sign in again.")
-    client = connect(token=script(sign(f"{name}/a"), sign(f"{name}/b"), ended, ConnectionError()), retry_seconds=0)
+    client = connect(
+        token_seconds=0, token=script(sign(f"{name}/a"), sign(f"{name}/b"), ended, ConnectionError()), retry_seconds=0
+    )
     for user in "ab":
         assert [entry.name async for entry in client.list(name)] == [f"{name}/{user}"]
     with pytest.raises(AuthenticationError, match="Sign in"):
         await client.info(f"{name}/b")
     with pytest.raises(UnavailableError, match="token function has failed with ConnectionError"):
         await client.info(f"{name}/b")
+
+
+async def test_a_slow_function_gets_no_longer_time(
+    connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    now, tokens = 1000.0, [sign(name), sign("other")]
+    monkeypatch.setattr(_credentials, "time", SimpleNamespace(monotonic=lambda: now))
+
+    async def token() -> str:
+        nonlocal now
+        now += 3
+        return tokens.pop(0) if len(tokens) > 1 else tokens[0]
+
+    client = connect(token=token)
+    assert [await client.info(name), await client.info(name)] == [None, None]
+    now += 1.1
+    with pytest.raises(mainstem.PermissionError):
+        await client.info(name)
 
 
 async def test_a_cancellation_that_arrives_with_the_token_is_not_lost(connect: Connect, cluster: Cluster) -> None:
@@ -280,6 +288,7 @@ async def test_a_response_of_another_server_is_no_success(connect: Connect, prox
         (lambda c: anext(c.messages("a", time=datetime(2030, 1, 1))), "no zone"),
         (lambda c: c.verify_webhook(body={}, signature=""), "before parsing"),
         (lambda _: Mainstem("http://127.0.0.1", retry_seconds=math.nan), "Pass 0 or more"),
+        (lambda _: Mainstem("http://127.0.0.1", token_seconds=-1), "Pass 0 or more"),
         (lambda _: path("users/{}", None), "Pass a str"),
         (lambda _: path("users/{}", ".."), "Use another"),
         (lambda _: path("users/{}/{}", "a"), "one ID for each"),
@@ -328,10 +337,9 @@ async def test_accepts_a_wake_of_the_cluster_and_no_other(connect: Connect, clus
 async def test_asks_for_few_tokens_while_they_stay_forbidden(
     connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    keep_tokens(monkeypatch, 600)
     monkeypatch.setattr(_credentials, "_FORBIDDEN_PAUSE_SECONDS", 600)
     token = script(sign("other"))
-    client = connect(token=token)
+    client = connect(token_seconds=600, token=token)
     for _ in range(20):
         with pytest.raises(mainstem.PermissionError):
             await client.info(name)

@@ -75,9 +75,10 @@ class Mainstem:
 
     Args:
         url: The address of a node or load balancer, or a list with those of several nodes.
-        token: An API key or token, or a function that returns one. A result is used for a second, or for a minute
-            after a slow call. The function is also called after status 401 and 403. An `AuthenticationError` of it
-            ends the operation.
+        token: An API key or token, or a function that returns one. The function is also called after status 401 and
+            403. An `AuthenticationError` of it ends the operation.
+        token_seconds: For how long a result of the token function is used. A new user takes effect after this time.
+            Raise it if the function is slow or costs money, and its user never changes.
         headers: Further headers of all requests, for example for an authorisation service.
         base_path: The setting `http.stream_base_path` of the nodes.
         retry_seconds: For how long a failed request is repeated. Default: 60, and 2 until a node has responded.
@@ -89,12 +90,13 @@ class Mainstem:
         url: str | Sequence[str],
         *,
         token: Token | None = None,
+        token_seconds: float = 1,
         headers: Mapping[str, str] | None = None,
         base_path: str = "/v1/stream",
         retry_seconds: float | None = None,
         ssl: SSLContext | None = None,
     ) -> None:
-        self._cluster = Cluster(url, token, headers, base_path, retry_seconds, ssl)
+        self._cluster = Cluster(url, token, headers, base_path, retry_seconds, ssl, token_seconds)
         self._locals: dict[asyncio.AbstractEventLoop, _Local] = {}
 
     async def __aenter__(self) -> "Mainstem":

@@ -139,6 +139,7 @@ class Cluster:
         base_path: str,
         retry_seconds: float | None,
         ssl: SSLContext | None,
+        token_seconds: float,
     ) -> None:
         self.base_path = re.sub("/+", "/", f"/{base_path}/")
         # An empty list gets the error of a missing URL.
@@ -148,6 +149,9 @@ class Cluster:
         self.token_function = token if callable(token) else None
         if token and not callable(token):
             self.headers["Authorization"] = f"Bearer {checked(token)}"
+        if not (isinstance(token_seconds, int | float) and token_seconds >= 0):
+            raise InvalidRequestError("token_seconds is negative or no number. Pass 0 or more.")
+        self.token_seconds = token_seconds
         if retry_seconds is not None and not (isinstance(retry_seconds, int | float) and retry_seconds >= 0):
             raise InvalidRequestError("retry_seconds is negative or no number. Pass 0 or more, or math.inf.")
         self.retry_seconds = retry_seconds
@@ -179,7 +183,7 @@ class Connection:
         self.cluster = cluster
         self.loop = asyncio.get_running_loop()
         self.is_closed = False
-        self._credentials = cluster.token_function and Credentials(cluster.token_function)
+        self._credentials = cluster.token_function and Credentials(cluster.token_function, cluster.token_seconds)
         self._session: aiohttp.ClientSession | None = None
         self._lifetime = self._live()
         self._tasks: set[asyncio.Task[Any]] = set()
@@ -243,9 +247,8 @@ class Connection:
             outcome: Response | MainstemError
             try:
                 if self._credentials:
-                    is_listing = not request.path.startswith(cluster.base_path)
                     keeps = request.keeps_token or token is not None
-                    token = await self._credentials.get(keeps=keeps, is_listing=is_listing, rejected=rejected)
+                    token = await self._credentials.get(keeps=keeps, rejected=rejected)
                     headers["Authorization"] = f"Bearer {token}"
                 outcome = await self._attempt(node, request, headers, progress, is_repeated=failures > 0)
             except (UnavailableError, WrongUrlError) as error:

@@ -10,10 +10,6 @@ from .errors import AuthenticationError, UnavailableError
 
 Token = str | Callable[[], str | Awaitable[str]]
 
-# A new user must take effect soon, but a slow function must not delay each operation or flood its server.
-_AGE_SECONDS_MAX = 1.0
-_SLOW_AGE_SECONDS_MAX = 60.0
-_SLOW_SECONDS = 0.05
 _CALL_SECONDS_MAX = 15.0
 # After two new tokens that were also forbidden, status 403 causes a call at most at this interval.
 _FORBIDDEN_PAUSE_SECONDS = 5.0
@@ -28,24 +24,22 @@ def checked(token: object) -> str:
 
 
 class Credentials:
-    """Calls a token function, one call at a time, and keeps its last result."""
+    """Calls a token function, one call at a time, and keeps its last result for `seconds`."""
 
-    def __init__(self, function: Callable[[], str | Awaitable[str]]) -> None:
+    def __init__(self, function: Callable[[], str | Awaitable[str]], seconds: float) -> None:
         self._function = function
+        self._seconds = seconds
         self._lock = asyncio.Lock()
         self._last: str | None = None
         self._failure: UnavailableError | None = None
         self._returned_at = 0.0
-        self._is_slow = False
         # Advances with each new token that has not helped a forbidden request.
         self._owed_until = 0.0
 
-    async def get(self, *, keeps: bool, is_listing: bool, rejected: str | None) -> str:
+    async def get(self, *, keeps: bool, rejected: str | None) -> str:
         """Returns a token. With `keeps`, the request continues an operation, so the last token is sufficient."""
         asked_at = time.monotonic()
-        # With the token of another user, a listing gets no 403, but omits streams.
-        age_max = _SLOW_AGE_SECONDS_MAX if self._is_slow and not is_listing else _AGE_SECONDS_MAX
-        if self._last and self._last != rejected and (keeps or asked_at - self._returned_at < age_max):
+        if self._last and self._last != rejected and (keeps or asked_at - self._returned_at < self._seconds):
             return self._last
         async with self._lock:
             if self._returned_at <= asked_at or not (self._last or self._failure):
@@ -63,7 +57,6 @@ class Credentials:
         return not is_new and (token != self._last or owed <= _FORBIDDEN_PAUSE_SECONDS)
 
     async def _refresh(self) -> None:
-        start = time.monotonic()
         self._failure = None
         try:
             result = await self._call_in_time()
@@ -77,7 +70,6 @@ class Credentials:
         else:
             self._accept(result)
         self._returned_at = time.monotonic()
-        self._is_slow = self._returned_at - start > _SLOW_SECONDS
 
     def _accept(self, result: object) -> None:
         # A function can return the text of an error response, which must not replace a token.

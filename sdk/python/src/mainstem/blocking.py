@@ -71,13 +71,20 @@ class Mainstem:
         url: str | Sequence[str],
         *,
         token: Token | None = None,
+        token_seconds: float = 1,
         headers: Mapping[str, str] | None = None,
         base_path: str = "/v1/stream",
         retry_seconds: float | None = None,
         ssl: SSLContext | None = None,
     ) -> None:
         self._client = _client.Mainstem(
-            url, token=token, headers=headers, base_path=base_path, retry_seconds=retry_seconds, ssl=ssl
+            url,
+            token=token,
+            token_seconds=token_seconds,
+            headers=headers,
+            base_path=base_path,
+            retry_seconds=retry_seconds,
+            ssl=ssl,
         )
         # A forked process must neither use nor finalize the event loop of its parent.
         self._threads: dict[tuple[int, int], LoopThread] = {}
