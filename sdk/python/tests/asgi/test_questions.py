@@ -1,6 +1,8 @@
 """The time before a response begins, the default owner, and the limits for unread answers and for an outage."""
 
 import asyncio
+import base64
+import json
 import logging
 import re
 import uuid
@@ -167,8 +169,13 @@ class Visitor:
         return call
 
 
-def with_default_owner(client: Mainstem) -> Resumable:
-    return wrap(streaming([b"data: <1>\n\n"]), client, owner=None, prefix=f"{uuid.uuid4().hex}/")
+def with_default_owner(client: Mainstem, **options: Any) -> Resumable:
+    return wrap(streaming([b"data: <1>\n\n"]), client, owner=None, prefix=f"{uuid.uuid4().hex}/", **options)
+
+
+def jwt(**claims: object) -> dict[str, str]:
+    payload = base64.urlsafe_b64encode(json.dumps(claims).encode()).decode().rstrip("=")
+    return {"authorization": f"Bearer eyJhbGciOiJIUzI1NiJ9.{payload}.c2lnbmF0dXJl"}
 
 
 @pytest.mark.parametrize(
@@ -202,6 +209,47 @@ async def test_default_owner_tells_users_apart(
     for _ in "before", "after its first response":
         assert (await second.send(RESUME)).status == 204
     assert numbers((await first.send(RESUME)).body) == [1]
+
+
+@pytest.mark.parametrize(
+    ("headers", "is_shared"),
+    [
+        (jwt(sub="ada", azp="shop"), True),
+        (jwt(sub=7) | {"cookie": f"mainstem-owner={'0' * 32}"}, True),
+        (jwt(sub="ada") | {"sec-fetch-site": "cross-site"}, True),
+        (jwt(sub="ada") | BACKEND, False),
+        (KEY, False),
+        (jwt(role="anon"), False),
+        (jwt(sub="shop", client_id="shop"), False),
+        (jwt(sub="shop@clients", azp="shop"), False),
+        (jwt(sub="1", preferred_username="service-account-shop"), False),
+        ({"authorization": "Bearer eyJ.a.b"}, False),
+    ],
+)
+async def test_browser_shares_its_answer_with_an_app_if_the_token_names_a_user(
+    client: Mainstem, headers: dict[str, str], is_shared: bool
+) -> None:
+    app = with_default_owner(client)
+    browser = Visitor(app, BROWSER | {"cookie": "statistics=1"} | headers, [])
+    phone = Visitor(app, {"user-agent": "okhttp", "authorization": headers["authorization"]}, None)
+    await browser.send("POST /chat")
+    assert [numbers((await one.send(RESUME)).body) for one in (browser, phone)] == [[1], [1] * is_shared]
+
+
+@pytest.mark.parametrize("history", [False, True])
+async def test_browser_with_a_token_keeps_what_its_cookie_owns(
+    client: Mainstem, monkeypatch: pytest.MonkeyPatch, history: bool
+) -> None:
+    app = with_default_owner(client, history=history)
+    headers = BROWSER | jwt(sub="ada") | {"cookie": f"mainstem-owner={'0' * 32}"}
+    with monkeypatch.context() as release:
+        release.setattr("mainstem.asgi._owner._names_user", lambda _: False)
+        await Call(
+            app, "POST /chat", headers | {"answer-id": "a"}, body={"messages": [{"role": "user", "content": "Hi"}]}
+        )
+    assert numbers((await Call(app, RESUME, headers)).body) == [1]
+    if history:
+        assert [chat["id"] for chat in json.loads((await Call(app, "GET /chat", headers)).body)["chats"]] == ["a"]
 
 
 async def test_backend_without_users_gets_no_cookie_and_cannot_use_one(client: Mainstem) -> None:

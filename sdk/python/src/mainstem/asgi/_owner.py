@@ -1,10 +1,12 @@
 """The default owner of an answer: the header `Authorization` together with the cookie jar of the client.
 
 Neither is sufficient alone. All users behind a site password send the same header, and all users of a backend share
-its cookie jar.
+its cookie jar. The exception is a browser whose token names its user.
 """
 
+import base64
 import hashlib
+import json
 import re
 import secrets
 from dataclasses import dataclass, field
@@ -16,12 +18,15 @@ from ._http import Scope
 _COOKIE = "mainstem-owner"
 # These HTTP clients of backends keep cookies without being asked to. That of .NET sends no User-Agent.
 _SHARED_JAR = re.compile(r"^$|httpx|requests|aiohttp|apache-httpclient|resty|restsharp", re.IGNORECASE)
+# In the token of a program, the subject repeats one of these claims, or a claim names a service account.
+_PROGRAM_CLAIMS = ("client_id", "azp", "cid", "appid", "oid", "iss")
+_SERVICE_ACCOUNT = re.compile(rb"service.?account|client.credentials", re.IGNORECASE)
 
 
 @dataclass
 class Owner:
     id: str | int | UUID
-    # The owner of the answers that the client has asked for before it had any cookie.
+    # The other owner of this client's answers, for example of those from before it had any cookie.
     earlier_id: str | None = None
     # The request has no credentials, so it has no answers either.
     is_new: bool = False
@@ -29,8 +34,17 @@ class Owner:
     headers: Headers = field(default_factory=list)
 
 
-def default_owner(scope: Scope) -> Owner:
+def default_owner(scope: Scope, *, has_history: bool) -> Owner:
     """The ID is a hash, because it becomes part of the names of streams."""
+    owner, authorization = _owner_with_cookies(scope), header(scope["headers"], b"authorization")
+    # A backend can send its own token with the cookies of each user. The stored chats of a cookie keep their folder.
+    is_browser = header(scope["headers"], b"user-agent").startswith("Mozilla/")
+    if is_browser and owner.earlier_id and (owner.is_new or not has_history) and _names_user(authorization):
+        return Owner(owner.earlier_id, None if owner.is_new else str(owner.id))
+    return owner
+
+
+def _owner_with_cookies(scope: Scope) -> Owner:
     authorization, agent = header(scope["headers"], b"authorization"), header(scope["headers"], b"user-agent")
     cookies = sorted(one.strip() for one in header(scope["headers"], b"cookie", b";").split(";") if one.strip())
     others = "; ".join(one for one in cookies if not one.startswith(f"{_COOKIE}="))
@@ -51,6 +65,21 @@ def default_owner(scope: Scope) -> Owner:
     is_derived = bool(others) and not is_browser
     secret = _hash(f"cookies {others}") if is_derived else secrets.token_hex(16)
     return Owner(with_secret(secret), plain_id, not is_derived, [] if is_shared else [_set_cookie(scope, secret)])
+
+
+# Any other token can be a key that all users share. The signature needs no check, because the owner is the whole token.
+def _names_user(authorization: str) -> bool:
+    """Reports whether the header has a JWT whose subject is no program."""
+    match = re.fullmatch(r"(?i:bearer) +eyJ[\w-]*\.([\w-]+)\.[\w-]*", authorization, re.ASCII)
+    try:
+        text = base64.urlsafe_b64decode(match[1] + "==") if match else b""
+        claims = json.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    subject = claims.get("sub") if isinstance(claims, dict) else None
+    if subject in (None, "") or _SERVICE_ACCOUNT.search(text):
+        return False
+    return str(subject).removesuffix("@clients") not in map(claims.get, _PROGRAM_CLAIMS)
 
 
 def _set_cookie(scope: Scope, secret: str) -> tuple[bytes, bytes]:
