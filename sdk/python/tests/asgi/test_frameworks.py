@@ -3,7 +3,7 @@
 import asyncio
 import itertools
 import logging
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from dataclasses import dataclass
@@ -13,8 +13,14 @@ from typing import Any
 import aiohttp
 import pytest
 from environments import Environment
-from frameworks import FRAMEWORKS, Route, stable
+from frameworks import FRAMEWORKS, Route, save, stable
+from sse_starlette import EventSourceResponse
+from starlette.background import BackgroundTask
+from starlette.responses import StreamingResponse
+from test_protocol import SSE, Call, ask, wrap
 from workers import Model, Reading, User, eventually
+
+from mainstem import Mainstem
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -45,6 +51,32 @@ async def test_framework(
     assert (await asked.to_end()).events == (await tab.to_end()).events
     assert tuple(event.text for event in tab.events[-len(route.stopped) :]) == route.stopped
     await eventually(lambda: model.runs == ["complete", "complete", "interrupted"])
+
+
+@pytest.mark.parametrize("method", ["astream", "astream_events"])
+@pytest.mark.parametrize("response", [StreamingResponse, EventSourceResponse])
+async def test_stop_ends_the_graph_of_an_unchanged_route(
+    client: Mainstem, errors: object, monkeypatch: pytest.MonkeyPatch, method: str, response: Any
+) -> None:
+    from langgraph.graph import START, MessagesState, StateGraph
+
+    monkeypatch.setattr("mainstem.asgi._answer.STOP_SECONDS", 900)
+    model = Model()
+
+    async def think(_: MessagesState) -> None:
+        await model.tool()
+
+    async def events() -> AsyncIterator[str]:
+        graph = StateGraph(MessagesState).add_node(think).add_edge(START, "think").compile()
+        async for _ in getattr(graph, method)({"messages": []}, stream_mode="messages"):
+            yield "data: step\n\n"
+
+    asked = ask(app := wrap(response(events(), media_type=SSE, background=BackgroundTask(save, model)), client))
+    await eventually(lambda: model.runs)
+    await Call(app, "DELETE /chat/a/stream")
+    assert b"event: stopped" in (await asked).body
+    assert model.notes["background task"] == ["complete"]
+    await eventually(lambda: model.runs == ["interrupted"])
 
 
 INCOMPLETE = 'event: incomplete\ndata: {"error":"The answer is incomplete."}'

@@ -192,6 +192,50 @@ async def test_other_bodies_pass_unchanged(client: Mainstem, media_type: str, ch
         assert (call.body, call.is_complete) == (b"".join(chunks), True)
 
 
+@pytest.mark.parametrize("part", [b"It is\nid: ", b"data: a\n\n"])
+async def test_keep_alives_wait_for_the_first_event(
+    client: Mainstem, monkeypatch: pytest.MonkeyPatch, part: bytes
+) -> None:
+    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+    steps = asyncio.Semaphore(0)
+
+    async def body() -> AsyncIterator[bytes]:
+        for _ in range(2):
+            await steps.acquire()
+            yield part
+
+    calls = [ask(app := wrap(StreamingResponse(body(), media_type=SSE), client))]
+    await eventually(lambda: calls[0].status)
+    calls.append(Call(app, "GET /chat/a/stream"))
+    await eventually(lambda: calls[1].status)
+    await asyncio.sleep(0.02)
+    assert [call.body for call in calls] == [b"", b""]
+    steps.release()
+    has_events = part.startswith(b"data:")
+    await eventually(lambda: all((b": keep-alive" if has_events else part) in call.body for call in calls))
+    await asyncio.sleep(0.02)
+    steps.release()
+    for call in calls:
+        await call
+        assert has_events or call.body == part * 2
+
+
+@pytest.mark.parametrize("line", ["GET /chat/a/stream", "GET /chat/a/stream?after=", "GET /chat"])
+async def test_page_that_leaves_before_its_response_raises_nothing(cluster: Cluster, line: str) -> None:
+    is_asked = asyncio.Event()
+
+    async def token() -> None:
+        is_asked.set()
+        await asyncio.Future()
+
+    async with Mainstem(cluster.urls, token=token) as stalled:
+        app = BaseHTTPMiddleware(wrap(None, stalled, history=True), lambda request, call_next: call_next(request))
+        call = Call(app, line)
+        await is_asked.wait()
+        call.left.set()
+        assert (await call).status == 499
+
+
 async def test_compressed_events_pass_unchanged(client: Mainstem) -> None:
     response = streaming([body := gzip.compress(b"data: a\n\n")])
     response.headers["Content-Encoding"] = "gzip"

@@ -131,6 +131,12 @@ def is_from_sdk(headers: Headers) -> bool:
     return bool(re.match(r"(Async)?(Azure)?(OpenAI|Anthropic)", header(headers, b"user-agent")))
 
 
+def expects_events(headers: Headers) -> bool:
+    """Reports whether a request shows that its client parses server-sent events."""
+    accepts = "text/event-stream" in header(headers, b"accept").lower()
+    return accepts or bool(header(headers, b"last-event-id")) or is_from_sdk(headers)
+
+
 def closing_event(format: Format, interruption: Interruption, last: bytes, end: EventId, is_for_sdk: bool) -> bytes:
     """Returns the end of an interrupted answer. A raw body has no place for it, so its response breaks on a failure."""
     id_line = end.line()

@@ -5,6 +5,7 @@ import itertools
 import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
+from functools import partial
 from typing import Any
 
 from ..errors import MainstemError
@@ -30,7 +31,7 @@ _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 _RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
 
 
-async def resume(place: Place, last: EventId | None, *, replay_ended: bool, is_for_sdk: bool) -> Reply:
+async def resume(place: Place, last: EventId | None, request_headers: Headers, *, replay_ended: bool) -> Reply:
     """Status 204 tells EventSource and the AI SDK that there is nothing to resume."""
     if last and last.number is None:
         return text_reply(204)
@@ -45,7 +46,8 @@ async def resume(place: Place, last: EventId | None, *, replay_ended: bool, is_f
     if not replay or replay.is_empty or not replay.has_begun:
         return text_reply(204)
     headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
-    return _reply_with(headers, replay.chunks(is_for_sdk), replay)
+    keep_alive = KeepAlive(replay.after.line(), partial(replay.has_events, events.expects_events(request_headers)))
+    return _reply_with(headers, replay.chunks(events.is_from_sdk(request_headers)), keep_alive)
 
 
 async def reconnect(place: Place, request: Json) -> Reply:
@@ -72,7 +74,7 @@ async def reconnect(place: Place, request: Json) -> Reply:
             async for chunk in rest:
                 yield chunk
 
-    return _reply_with(replay.headers, chunks(), replay)
+    return _reply_with(replay.headers, chunks(), KeepAlive(replay.after.line()))
 
 
 async def records(place: Place, run: str, first: int, view: Callable[[Any], Any] = lambda record: record) -> Reply:
@@ -107,13 +109,10 @@ async def records(place: Place, run: str, first: int, view: Callable[[Any], Any]
             yield events.text_of("ai-sdk", last) + b"\n\n"
         yield events.DONE + b"\n\n"
 
-    return _reply_with(events.AI_SDK_HEADERS, chunks(), None)
+    return _reply_with(events.AI_SDK_HEADERS, chunks(), KeepAlive(None))
 
 
-def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], replay: Replay | None) -> Reply:
-    """Without `replay`, the chunks are events without IDs."""
-    has_events = not replay or replay.format != "raw"
-    keep_alive = KeepAlive(replay.after.line() if replay else None) if has_events else None
+def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_alive: KeepAlive) -> Reply:
     return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive)
 
 

@@ -16,7 +16,7 @@ from . import released, resuming, shutdown, summary
 from .changes import json_of, offset_of, read_changes
 from .chat import Chat, Options, logger
 from .claims import claim
-from .events import EventId, is_ag_ui, is_from_sdk
+from .events import EventId, is_ag_ui
 from .file_routes import serve_file, with_file_urls
 from .history import open_branch, read_page
 from .listing import ChatEntry, ChatList, Lister
@@ -132,7 +132,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
             raise InvalidRequestError("The body is not the input of AG-UI. Use GET to resume an answer.")
         return await resuming.reconnect(place, body)
     if "answer" not in query:
-        return await resuming.resume(place, last, replay_ended=replay_ended, is_for_sdk=is_from_sdk(request.headers))
+        return await resuming.resume(place, last, request.headers, replay_ended=replay_ended)
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     return await resuming.records(place, query["answer"], int(query.get("from", "0")))

@@ -29,15 +29,21 @@ class KeepAlive:
     into an event without data, for example httpx-sse and the client of OpenAI.
     """
 
-    def __init__(self, id_line: bytes | None) -> None:
-        """`id_line` is the position of the client, or None for a response without IDs."""
+    def __init__(self, id_line: bytes | None, has_events: Callable[[], bool] = lambda: True) -> None:
+        """`id_line` is the position of the client, or None for a response without IDs.
+
+        The text is empty until `has_events` returns True, because many routes label plain text as an event stream.
+        """
         self._id_line = id_line
+        self._has_events = has_events
 
     def notice(self, events: bytes) -> None:
         if (start := events.rfind(b"\nid: ")) >= 0:
             self._id_line = events[start + 1 :].partition(b"\n")[0]
 
     def text(self) -> bytes:
+        if not self._has_events():
+            return b""
         return b"%b\n: keep-alive\n" % self._id_line if self._id_line else b": keep-alive\n\n"
 
 

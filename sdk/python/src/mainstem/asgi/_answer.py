@@ -36,6 +36,7 @@ from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import with_body
 from ._request import Request
+from ._stoppable import end_graph
 from ._waiting import Waiting
 
 # Most handlers begin or refuse their response within this time. They need no announcement.
@@ -263,6 +264,10 @@ class Answer:
         if self._response is _Response.PASSED and self._ended_at is None:
             await self._request.left.wait()
         async with self._sending_lock:
+            starter = self._starter
+            if self._interruption and starter and starter not in (self._handler.task, asyncio.current_task()):
+                self._starter = None
+                await end_graph(starter, STOP_SECONDS)
             return {"type": "http.disconnect"}
 
     async def _send(self, message: Message) -> None:
@@ -354,7 +359,7 @@ class Answer:
 
     async def _send_body(self, body: Body) -> None:
         with suppress(BrokenResponseError):
-            await send_body(self._send, body.chunks(), lambda: body.format != "raw", KeepAlive(body.start.line()))
+            await send_body(self._send, body.chunks(), body.has_events, KeepAlive(body.start.line()))
 
     async def _on_body(self, body: Body, part: bytes, has_more: bool) -> None:
         if self._ended_at is not None:

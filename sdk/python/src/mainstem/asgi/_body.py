@@ -25,6 +25,7 @@ class Body(Delivery):
         stored = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
         super().__init__(run, start, events.format_of(headers), stored, is_for_sdk=events.is_from_sdk(scope["headers"]))
         self._message_id = run.turn.request.continues
+        self._is_expected = events.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
         self._splitter = EventSplitter()
         # The first bytes of the body, until they show whether it has events.
         self._beginning: bytes | None = b""
@@ -33,6 +34,10 @@ class Body(Delivery):
         is_event_source = scope["method"] == "GET" and header(scope["headers"], b"accept") == "text/event-stream"
         if is_event_source and self.format != "raw":
             self.outbox.add(start.line() + b"\n\n", 0)
+
+    def has_events(self) -> bool:
+        """Before its first bytes, only the client's expectation tells an event stream from text with this label."""
+        return self.format != "raw" and (self.format != "sse" or self._is_expected or self._beginning is None)
 
     def add(self, part: bytes) -> None:
         self._has_begun = True

@@ -2,8 +2,8 @@
 
 import asyncio
 import logging
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
-from contextlib import aclosing, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import aclosing, asynccontextmanager, suppress
 
 from .._chats.wire import BrokenResponseError, KeepAlive, Reply, text_reply
 from .._chats.wire import Message as Message
@@ -39,6 +39,24 @@ async def send_reply(send: Send, response: Reply) -> None:
             await send_body(send, response.body, lambda: bool(response.keep_alive), response.keep_alive)
 
 
+@asynccontextmanager
+async def always_responding(send: Send) -> AsyncIterator[Send]:
+    """Sends status 499 if the block ends without a response, because its client has left.
+
+    An outer `@app.middleware("http")` of Starlette raises an error for a request without any response.
+    """
+    has_begun = False
+
+    async def watched(message: Message) -> None:
+        nonlocal has_begun
+        has_begun = True
+        await send(message)
+
+    yield watched
+    if not has_begun:
+        await reply(send, 499)
+
+
 async def read_bytes(receive: Receive, bytes_max: int) -> bytes | None:
     """Returns the body of a request, or None if it is larger or its client has left."""
     body = bytearray()
@@ -64,8 +82,8 @@ async def send_body(
         with suppress(OSError):
             while True:
                 await asyncio.sleep(KEEP_ALIVE_SECONDS)
-                if is_sse() and not is_sending:
-                    await write(keep_alive.text())
+                if is_sse() and not is_sending and (text := keep_alive.text()):
+                    await write(text)
 
     with suppress(OSError):
         keeping_alive = asyncio.create_task(send_keep_alives())

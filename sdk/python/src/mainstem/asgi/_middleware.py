@@ -30,7 +30,7 @@ from .._responses import until_disconnect
 from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
-from ._http import App, Message, Receive, Scope, Send, read_bytes, reply, send_reply
+from ._http import App, Message, Receive, Scope, Send, always_responding, read_bytes, reply, send_reply
 from ._owner import Owner, default_owner
 from ._question import read_body
 from ._readers import show_reader
@@ -168,12 +168,13 @@ class Resumable:
         if is_question:
             return await self._ask(owner, route, answer_id, scope, receive, send)
         request = _request_of(method, scope, receive, reconnection)
-        if is_list:
-            work = self._serve_list(self._folder(owner.id, route), owner, request, send)
-        else:
-            work = self._serve_chat(owner, route, answer_id, request, send)
-        guarded = impatiently(work)
-        return await (until_disconnect(guarded, receive) if scope["method"] in ("GET", "POST") else guarded)
+        async with always_responding(send) as send:
+            if is_list:
+                work = self._serve_list(self._folder(owner.id, route), owner, request, send)
+            else:
+                work = self._serve_chat(owner, route, answer_id, request, send)
+            guarded = impatiently(work)
+            return await (until_disconnect(guarded, receive) if scope["method"] in ("GET", "POST") else guarded)
 
     async def _ask(self, owner: Owner, route: str, answer_id: str, scope: Scope, receive: Receive, send: Send) -> None:
         question, has_history = Question(), self._options.history
@@ -233,7 +234,7 @@ class Resumable:
 
     async def _owner_of(self, scope: Scope) -> Owner | None:
         if not self._owner:
-            return default_owner(scope)
+            return default_owner(scope, has_history=self._options.history)
         owner = self._owner(scope)
         owner = await owner if inspect.isawaitable(owner) else owner
         # `is_signed_in and user.id` returns False, which must not become one owner for all visitors.

@@ -1,8 +1,10 @@
-"""A source that can await its cleanup after a stop."""
+"""Lets the source of an answer await its cleanup after a stop."""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterable
-from typing import TypeVar
+import gc
+import inspect
+from collections.abc import AsyncGenerator, AsyncIterable, Iterator
+from typing import Any, TypeVar
 
 from .._tasks import keep
 
@@ -35,3 +37,35 @@ async def stoppable(source: AsyncIterable[T]) -> AsyncGenerator[T, None]:
         copying.result()
     finally:
         copying.cancel()
+
+
+async def end_graph(sender: asyncio.Task[Any], seconds: float) -> None:
+    """Cancels the task of a response once if it waits for LangGraph, and waits at most this time for its end.
+
+    This serves the routes of libraries, in which nobody can add `stoppable`. Other tasks get only the disconnect,
+    because this cancellation ignores the shields of anyio.
+    """
+    packages = set(_awaiting_packages(sender))
+    if packages & {"starlette", "sse_starlette"} and packages & {"langgraph", "langchain_core"}:
+        sender.cancel()
+        try:
+            await asyncio.wait([sender], timeout=seconds)
+        except asyncio.CancelledError:
+            # The end of the sender cancels its task group. The application must still get the disconnect.
+            if not sender.done():
+                raise
+
+
+def _awaiting_packages(task: asyncio.Task[Any]) -> Iterator[str]:
+    """Returns the package of each function in which a task waits."""
+    awaited: Any = task.get_coro()
+    while awaited is not None:
+        if inspect.iscoroutine(awaited):
+            frame, awaited = awaited.cr_frame, awaited.cr_await
+        elif inspect.isasyncgen(awaited):
+            frame, awaited = awaited.ag_frame, awaited.ag_await
+        else:
+            # The awaitable for the next value of a generator has no attribute for this generator.
+            frame, awaited = None, next(filter(inspect.isasyncgen, gc.get_referents(awaited)), None)
+        if frame:
+            yield frame.f_globals.get("__name__", "").partition(".")[0]
