@@ -1,6 +1,7 @@
 """Requests with `answerId`, and the messages before those of a model."""
 
 import asyncio
+import json
 import uuid
 from collections.abc import AsyncIterator
 from typing import Any
@@ -8,11 +9,14 @@ from typing import Any
 import pytest
 from aiohttp import web
 from chats import AI_SDK, Application, chunks_in, message, say, summary
-from starlette.responses import StreamingResponse
+from starlette.applications import Starlette
+from starlette.requests import Request
+from starlette.responses import Response, StreamingResponse
+from starlette.routing import Route
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Mainstem
+from mainstem import Chats, Mainstem
 from mainstem._chats.chat import Chat, Options
 from mainstem._chats.placement import ChatRequest
 from mainstem._chats.turn import Turn
@@ -26,25 +30,49 @@ NOTE = {**message("note"), "role": "system"}
 class Model:
     """Notes each answer that has started. One that pauses ends when the test sets `gate`."""
 
-    def __init__(self, app: Application) -> None:
-        self.app, self.gate = app, asyncio.Event()
+    def __init__(self, way: str, client: Mainstem, overlap: Any = "replace") -> None:
+        self.app, self.gate = Application(client, overlap=overlap), asyncio.Event()
         self.started: list[str] = []
         self.ids: dict[str, str] = {}
+        self.jobs: list[asyncio.Task[Any]] = []
+        self._way, self._overlap = way, overlap
 
     def ask(self, question: str, answer: str, *, pauses: bool = False, **fields: Any) -> Call:
         """Sends the request to a worker of its own. The same `answer` gives the same `answerId`."""
+        app, chats = self.app, Chats(self.app.client, lease_seconds=3600)
 
-        async def events() -> AsyncIterator[str]:
+        async def model(_: object) -> AsyncIterator[Any]:
             self.started.append(answer)
-            async for event in self.app.response([*say(answer), *[self.gate] * pauses], None).body_iterator:
-                yield event
+            for chunk in say(answer):
+                yield chunk
+            if pauses:
+                await self.gate.wait()
 
-        route = StreamingResponse(events(), headers=AI_SDK, media_type="text/event-stream")
-        worker = Resumable(route, **{"mainstem": self.app.client, **self.app.options})
-        return self.app.ask([question], worker=worker, answerId=self.id_of(answer), context="store", **fields)
+        async def job(name: str, answer_id: str) -> None:
+            self.jobs.append(asyncio.create_task(chats.write(name, answer_id, model)))
+
+        async def route(request: Request) -> Any:
+            if self._way == "middleware":
+                events = (f"data: {json.dumps(chunk)}\n\n" async for chunk in model(None))
+                return StreamingResponse(events, headers=AI_SDK, media_type="text/event-stream")
+            source = {"job": job} if self._way == "job" else {"model": model}
+            return await chats.answer(app.name, await request.json(), **source, format="ai-sdk", overlap=self._overlap)
+
+        worker: Any = Starlette(routes=[Route("/chat", route, methods=["POST"])])
+        if self._way == "middleware":
+            worker = Resumable(worker, mainstem=app.client, **app.options)
+        return app.ask([question], worker=worker, answerId=self.id_of(answer), context="store", **fields)
+
+    async def idle(self) -> None:
+        await asyncio.gather(*self.jobs)
 
     def id_of(self, answer: str) -> str:
         return self.ids.setdefault(answer, uuid.uuid4().hex)
+
+
+@pytest.fixture(params=["middleware", "model", "job"])
+def way(request: pytest.FixtureRequest, errors: object) -> Any:
+    return request.param
 
 
 def heard(call: Call) -> list[str]:
@@ -53,21 +81,23 @@ def heard(call: Call) -> list[str]:
 
 
 @pytest.mark.parametrize("overlap", ["replace", "wait", "steer"])
-async def test_one_model_answers_concurrent_repetitions(client: Mainstem, errors: object, overlap: str) -> None:
-    model = Model(app := Application(client, overlap=overlap))
+async def test_one_model_answers_concurrent_repetitions(client: Mainstem, way: str, overlap: str) -> None:
+    app = (model := Model(way, client, overlap)).app
     calls = [model.ask("q", "a", pauses=True) for _ in range(4)]
     await eventually(lambda: all(call.status for call in calls))
     model.gate.set()
     assert [heard(await call) for call in calls] == [["a"]] * 4
+    await model.idle()
     assert {call.headers["mainstem-answer"] for call in calls} == {model.id_of("a")}
     assert (model.started, await app.texts(), await app.chats.branches(app.name)) == (["a"], ["q", "a"], [])
 
 
 @pytest.mark.parametrize("has_expired", [False, True])
-async def test_repetition_after_the_end_replaces_nothing(client: Mainstem, errors: object, has_expired: bool) -> None:
-    model = Model(app := Application(client))
+async def test_repetition_after_the_end_replaces_nothing(client: Mainstem, way: str, has_expired: bool) -> None:
+    app = (model := Model(way, client)).app
     await model.ask("q1", "a1")
     await model.ask("q1", "a2", trigger="regenerate-message")
+    await model.idle()
     for answer in ("a1", "a2") if has_expired else ():
         await client.delete(f"{app.name}/answers/{model.id_of(answer)}")
     running = model.ask("q2", "a3", pauses=True)
@@ -76,11 +106,12 @@ async def test_repetition_after_the_end_replaces_nothing(client: Mainstem, error
     assert heard(await model.ask("q1", "a2", trigger="regenerate-message")) == ["a2"]
     model.gate.set()
     assert heard(await running) == ["a3"]
+    await model.idle()
     assert (model.started, await app.texts()) == (["a1", "a2", "a3"], ["q1", "a2", "q2", "a3"])
 
 
-async def test_stop_before_the_request_keeps_the_question(client: Mainstem, errors: object) -> None:
-    model = Model(app := Application(client))
+async def test_stop_before_the_request_keeps_the_question(client: Mainstem, way: str) -> None:
+    app = (model := Model(way, client)).app
     await Call(app.worker(), f"DELETE /chat/c/stream?answer={model.id_of('a')}")
     for _ in range(2):
         assert heard(await model.ask("q", "a")) == ["abort"]
@@ -88,36 +119,55 @@ async def test_stop_before_the_request_keeps_the_question(client: Mainstem, erro
     assert (model.started, summary(history.messages), history.outcomes) == ([], ["q"], {"q": "stopped"})
 
 
-async def test_stop_before_the_request_spares_another_answer(client: Mainstem, errors: object) -> None:
-    model = Model(app := Application(client))
+async def test_stop_before_the_request_spares_another_answer(client: Mainstem, way: str) -> None:
+    app = (model := Model(way, client)).app
     running = model.ask("q1", "a1", pauses=True)
     await app.until_stored("a1")
     await Call(app.worker(), f"DELETE /chat/c/stream?answer={model.id_of('a2')}")
     await model.ask("q2", "a2")
     model.gate.set()
     assert (heard(await running), model.started, await app.texts()) == (["a1"], ["a1"], ["q1", "a1", "q2"])
+    await model.idle()
 
 
-async def test_refusal_is_repeated(client: Mainstem, errors: object) -> None:
-    model = Model(Application(client))
+async def test_early_stop_does_not_bypass_the_checks_of_a_route(client: Mainstem, errors: object) -> None:
+    app, id = Application(client), uuid.uuid4().hex
+    await Call(app.worker(), f"DELETE /chat/c/stream?answer={id}")
+    refused = await app.ask(["q"], Response(status_code=402), answerId=id, context="store")
+    assert (refused.status, await app.texts()) == (402, [])
+
+
+async def test_refusal_is_repeated(client: Mainstem, way: str) -> None:
+    model = Model(way, client)
     await model.ask("q1", "a1")
     await model.ask("q2", "a2")
     first, second = [await model.ask("q1", "a3", trigger="regenerate-message", seen=["q1"]) for _ in range(2)]
-    assert (first.status, heard(second), model.started) == (409, [first.body.decode()], ["a1", "a2"])
+    # A preview of the middleware creates no stream, so its refusal is a status again.
+    texts = [second.body.decode()] if way == "middleware" else heard(second)
+    assert (first.status, texts, model.started) == (409, [first.body.decode()], ["a1", "a2"])
+    await model.idle()
 
 
-async def test_repetition_follows_a_failure_of_the_log(proxy: Proxy, connect: Connect, errors: list[object]) -> None:
+async def test_repetition_follows_a_failure_of_the_log(
+    proxy: Proxy, connect: Connect, way: str, errors: list[object]
+) -> None:
     async def refuse_log(request: web.BaseRequest) -> web.StreamResponse:
         if request.method == "PUT" and request.path.endswith("/log"):
             return web.json_response({"reason": "QUOTA_EXCEEDED"}, status=413)
         return await proxy.forward(request)
 
-    model = Model(app := Application(connect(proxy.url)))
+    app = (model := Model(way, connect(proxy.url))).app
     proxy.handle = refuse_log
     assert (await model.ask("q", "a")).status >= 400
+
+    async def is_released() -> bool:
+        return not await app.client.info(f"{app.name}/answers/{model.id_of('a')}")
+
+    await eventually(is_released)
     errors.clear()
     proxy.handle = proxy.forward
     assert (heard(await model.ask("q", "a")), await app.texts()) == (["a"], ["q", "a"])
+    await model.idle()
 
 
 def turns(start: int, end: int) -> list[str]:

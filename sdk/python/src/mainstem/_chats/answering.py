@@ -31,6 +31,7 @@ from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
 _REFUSED_RESUME = events.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
+_RELEASE_SECONDS = 1.0
 
 
 @dataclass(frozen=True)
@@ -168,10 +169,13 @@ def failure_of_refusal(run: Run) -> tuple[int, str] | None:
 
 async def reply_to_refusal(run: Run) -> Reply | None:
     """Returns None unless the log has refused the request, and for a question that only needs no answer of its own."""
-    if run.refusal == "repeated":
+    if run.refusal == "repeated" or (run.turn.preceded_by and not run.refusal):
         return await reply_from_stream(run.turn)
     if _misses_interrupts(run):
         return text_reply(200, _REFUSED_RESUME.decode(), content_type=b"text/event-stream")
+    if run.refusal == "unavailable" and run.turn.request.answer_id:
+        # The page repeats the request, which must find its ID free.
+        await asyncio.wait([run.task], timeout=_RELEASE_SECONDS)
     failure = failure_of_refusal(run)
     return text_reply(*failure) if failure else None
 

@@ -190,7 +190,9 @@ class Turn:
             log, stream = await self.read(), None
         roll_back = log.mark()
         with expecting_format(chat.log_name):
-            if stream or (request.answer_id and await find_run(log, request, self.id) is not None):
+            # After an early stop, the log still takes the question, so the route has to check it.
+            is_taken = stream and ("request" in stream.labels or not stream.closed)
+            if is_taken or (request.answer_id and await find_run(log, request, self.id) is not None):
                 return "repeated"
             is_free = await chat.runs.end(log, assumes_stop=True) and not any("asks" in one for one in log.waiting)
             self.follows_run = self._overlap != "replace" and not is_free

@@ -225,7 +225,7 @@ class Answer:
 
     async def _respond_for_route(self) -> None:
         if refusal := await reply_to_refusal(self.run):
-            if self.run.refusal == "repeated":
+            if refusal.status == 200 and self.turn.request.answer_id:
                 refusal.headers += [one for one in self._headers if one not in refusal.headers]
             return await send_reply(self._send, refusal)
         # The question is stopped, or another answer has taken it.
