@@ -227,6 +227,7 @@ func TestListingsShowAndFilterLabels(t *testing.T) {
 		do(s, "PATCH", base+"a", "", labelsHeader, "state=done").want(t, 204)
 		all.want("stream a")
 		running.want("deleted a")
+		stateless.want("deleted a")
 		do(s, "PATCH", base+"c", "", labelsHeader, "state=running").want(t, 204)
 		running.want("stream c")
 		stateless.want("deleted c")

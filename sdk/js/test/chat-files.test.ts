@@ -10,7 +10,7 @@ import { type ConnectionOptions, createToken, InvalidRequestError, path } from "
 import { readableOf } from "../src/streams.ts"
 import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, message, openServer, summary } from "./pages.ts"
-import { all, deferred, range, timeout, unique, until } from "./support.ts"
+import { all, deferred, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const forever = 100 * 365 * 86_400
@@ -164,7 +164,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
 
       const reads: string[] = []
       const reader = open({ ...options, prefix }, { fetch: (url, init) => (reads.push(url as string), fetch(url, init)) })
-      for (const _ of range(0, 3)) await reader.chats.history("c").then(reader.idle)
+      for (let i = 0; i < 3; i++) await reader.chats.history("c").then(reader.idle)
       assert.equal(reads.filter((url) => url.includes(file.url.split(":")[1]!)).length, 1)
     }
   })

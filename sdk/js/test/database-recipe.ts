@@ -41,7 +41,7 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   const { POST } = await run<Receiver>({ db, mainstem })
   assert.equal((await POST(new Request("http://localhost", { method: "POST", body: "{}" }))).status, 401)
 
-  let outage: Promise<void> | undefined
+  let outage = Promise.resolve()
   const server = createServer((request, response) => {
     const receive = async () => {
       const [body, headers] = [await buffer(request), request.headers as Record<string, string>]
