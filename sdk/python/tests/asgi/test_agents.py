@@ -152,7 +152,7 @@ async def test_approval(open_page: Open, framework: str, approved: bool) -> None
     assert (page.script.effects, len(page.script.prompts)) == (["pay 90"] * approved, 3)
 
 
-@pytest.mark.parametrize("framework", ["pydantic-ai", "ag-ui", "openai-agents"])
+@pytest.mark.parametrize("framework", FRAMEWORKS)
 async def test_approvals_beside_a_finished_call(open_page: Open, framework: str) -> None:
     page = open_page(framework)
     await page.ask("use search pay pay")
