@@ -17,6 +17,7 @@ import { type Reader, UnavailableError } from "../src/browser.ts"
 import { valuesOf } from "../src/streams.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
+import { handlerOf } from "./devices.ts"
 import { examples, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
@@ -79,6 +80,15 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/database.md: 2. Receive the wakes", testReceiver)
+
+  example("javascript.md: useSharedChat", async (run, t) => {
+    const { chats, idle } = openServer()
+    const [toNodes, routes] = [fetch, handlerOf(chats, new Agent().generate)]
+    t.mock.method(globalThis, "fetch", ((url, init) => ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
+    let shown: UIMessage[] = []
+    t.after((await run<{ unsubscribe: () => void }>({ id: unique(), show: (messages: UIMessage[]) => (shown = messages) })).unsubscribe)
+    await until("the answer", () => summary(shown).join() === "Hi,re Hi").then(idle)
+  })
 
   example("javascript.md: Connect", async (run) => {
     const id = unique()
