@@ -32,6 +32,8 @@ export interface FollowOptions<M extends UIMessage = UIMessage> {
 
 /** A request of `useChat`. */
 export interface OwnRequest {
+  /** A later request has a higher one. */
+  readonly number: number
   readonly chatId: string
   readonly message: UIMessage | undefined
   /** It adds a question, and replaces nothing. */
@@ -191,7 +193,8 @@ export class Mirror<M extends UIMessage> {
       if (request.isStored || !isStored(request, stored)) continue
       request.isStored = true
       // A later request has brought the missing messages with it, or has left them behind.
-      if (!this.#missing.delete(request)) this.#missing.clear()
+      const isLate = this.#missing.delete(request)
+      for (const other of this.#missing) if (!isLate && other.number < request.number) this.#missing.delete(other)
     }
   }
 

@@ -23,6 +23,7 @@ type Question<M extends UIMessage> = Parameters<ChatTransport<M>["sendMessages"]
 export class SharedChatTransport<M extends UIMessage = UIMessage> implements ChatTransport<M> {
   readonly #options: HttpChatTransportInitOptions<M>
   readonly #own = new Set<OwnRequest>()
+  #count = 0
   #mirror: Mirror<M> | undefined
 
   /** The options are those of `DefaultChatTransport`. */
@@ -55,7 +56,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     const { chatId, abortSignal: signal, trigger, messageId } = question
     const message = question.messages.at(-1)
     const isNew = trigger === "submit-message" && !messageId && message?.role === "user"
-    const own: OwnRequest = { chatId, message, isNew, state: "asking" }
+    const own: OwnRequest = { number: this.#count++, chatId, message, isNew, state: "asking" }
     const { seen } = this.#mirrorOf(own) ?? {}
     this.#own.add(own)
     this.#mirrorOf(own)?.onRequest(own)
