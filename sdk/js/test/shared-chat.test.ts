@@ -402,6 +402,16 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.deepEqual([reports[1]!.size, data], [51, [1]])
   })
 
+  it("takes status 204 with the body that Chromium gives it", async (t) => {
+    const page = setUp(t).open()
+    await page.chat.send({ text: "one" })
+    once(page, async (send, { signal }) => {
+      const body = new ReadableStream({ start: (queue) => signal!.addEventListener("abort", () => queue.error(signal!.reason)) })
+      return Object.defineProperty(new Response(body), "status", { value: (await send()).status })
+    })
+    assert.equal(await page.chat.setMetadata({ pin: true }), true)
+  })
+
   it("finishes an action without a subscriber, and shows wrong calls as errors", async (t) => {
     const { id, routes, stored, idle } = setUp(t)
     const chat = new SharedChat({ id, fetch: routes })

@@ -143,8 +143,8 @@ export async function* recordsOf(response: Response, signal: AbortSignal): Async
 /** A network can lose a connection without an error. `onEnd` is called when the body needs its request no longer. */
 export function withSilenceLimit(response: Response, onEnd: () => void = noop): Response {
   const { body } = response
-  // In Chromium, status 204 has a body too, with which no response can be built.
-  if (!body || response.status === 204) return (onEnd(), response)
+  // In Chromium, status 204 has a body too. No response can be built with it, and it fails after the end of its request.
+  if (!body || response.status === 204) return (onEnd(), body ? new Response(null, response) : response)
   async function* chunks(cancelled: AbortSignal) {
     const end = childOf(cancelled)
     const watch = () => setTimeout(() => end.abort(new TypeError("The network is silent.")), liveSilenceMs)
