@@ -7,7 +7,7 @@ import { InvalidRequestError, NotFoundError } from "../src/index.ts"
 import { connect } from "./cluster.ts"
 import { applied, patch, poll, requestOf } from "./followers.ts"
 import { answer, expire, message, messageOf, openServer, say, summary } from "./pages.ts"
-import { all, range, streamOf, timeout, unique } from "./support.ts"
+import { range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const sizeOf = (value: unknown) => JSON.stringify(value).length
@@ -179,24 +179,30 @@ describe("metadata", { concurrency: true, timeout }, () => {
   })
 })
 
-describe("the claim of a tool call", { timeout }, () => {
-  it("goes to one of many pages, and to another one when it has expired", async () => {
+describe("the claim of a tool call", { concurrency: true, timeout }, () => {
+  /** Returns a function that claims an open call, for this time in place of 15 seconds. */
+  async function claimFor(seconds: number) {
     const { prefix, ask } = open()
-    // On a busy machine, the claim could expire during the test.
-    const lasting: typeof fetch = (url, init) => {
+    const send: typeof fetch = (url, init) => {
       const headers = new Headers(init?.headers)
-      if (headers.get("Stream-TTL") === "15") headers.set("Stream-TTL", "3600")
+      if (headers.get("Stream-TTL") === "15") headers.set("Stream-TTL", `${seconds}`)
       return fetch(url, { ...init, headers })
     }
-    const { chats } = openServer({ prefix }, { fetch: lasting })
+    const { chats } = openServer({ prefix }, { fetch: send })
     const toolCallId = "t/".repeat(2000)
     await ask([message("q")], { type: "tool-input-available", toolCallId, toolName: "look", input: {} })
-    const claim = (page: number) => patch(chats, "c", { claim: toolCallId, page: `p${page}` })
-    const statuses = await Promise.all(range(0, 5).map(claim))
-    assert.deepEqual(statuses.toSorted(), [204, 409, 409, 409, 409])
-    const streams = await all(mainstem.list(`${prefix}c/claims/`))
-    assert.deepEqual(streams.map(({ ttl_seconds }) => ttl_seconds), [3600])
-    await mainstem.delete(streams[0]!.name)
-    assert.deepEqual([await claim(9), await claim(statuses.indexOf(204))], [204, 409])
+    return (page: string) => patch(chats, "c", { claim: toolCallId, page })
+  }
+
+  it("goes to one of many pages, which can renew it", async () => {
+    const [claim, pages] = [await claimFor(3600), ["a", "A", "b", "B", "c".repeat(64)]]
+    const statuses = await Promise.all(pages.map(claim))
+    assert.deepEqual([statuses.toSorted(), await Promise.all(pages.map(claim))], [[204, 409, 409, 409, 409], statuses])
+  })
+
+  it("expires although another page keeps asking for it", async () => {
+    const claim = await claimFor(1)
+    assert.equal(await claim("gone"), 204)
+    await until("the end of the claim", async () => (await claim("other")) === 204)
   })
 })

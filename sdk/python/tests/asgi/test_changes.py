@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
@@ -12,8 +13,6 @@ from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem._chats.runs import WILL
-
-from support import collect
 
 pytestmark = pytest.mark.usefixtures("errors")
 
@@ -147,18 +146,26 @@ async def test_metadata_has_a_limit_for_the_whole_chat(client: Mainstem) -> None
     await app.chats.set_metadata(app.name, {"a": None}, message_id="m0")
 
 
-async def test_claim_goes_to_one_page_and_to_another_when_it_has_expired(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("mainstem._chats.claims._CLAIM_SECONDS", 3600)
+async def open_call(client: Mainstem) -> Callable[[str], Awaitable[int]]:
+    """Returns a function that claims an open call for a page."""
     app, call = Application(client), {"type": "tool-look", "toolCallId": "t", "state": "input-available", "input": {}}
     await app.chats.add_messages(app.name, [message("q"), {**message("a"), "parts": [call]}])
+    return lambda page: patch(app.worker(), {"claim": "t", "page": page})
 
-    async def claim(page: int) -> int:
-        return await patch(app.worker(), {"claim": "t", "page": f"p{page}"})
 
-    statuses = await asyncio.gather(*map(claim, range(5)))
-    (stream,) = await collect(client.list(f"{app.name}/claims/"))
-    assert (sorted(statuses), stream.ttl_seconds) == ([204, 409, 409, 409, 409], 3600)
-    await client.delete(stream.name)
-    assert (await claim(9), await claim(statuses.index(204))) == (204, 409)
+async def test_claim_goes_to_one_page_which_can_renew_it(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("mainstem._chats.claims._CLAIM_SECONDS", 3600)
+    claim, pages = await open_call(client), ["a", "A", "b", "B", "c" * 64]
+    statuses = await asyncio.gather(*map(claim, pages))
+    assert (sorted(statuses), await asyncio.gather(*map(claim, pages))) == ([204, 409, 409, 409, 409], statuses)
+
+
+async def test_claim_expires_while_another_page_asks(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("mainstem._chats.claims._CLAIM_SECONDS", 1)
+    claim = await open_call(client)
+    assert await claim("gone") == 204
+
+    async def has_taken_over() -> bool:
+        return await claim("other") == 204
+
+    await eventually(has_taken_over)

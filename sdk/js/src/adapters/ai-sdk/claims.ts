@@ -1,5 +1,6 @@
 // Decides which page runs an open call of a page's tool. A claim is an empty stream with a TTL, so the clock of the nodes
-// ends it, and its renewals neither grow the log nor wake other pages.
+// ends it, and its renewals neither grow the log nor wake other pages. Its content type names the page, so one PUT
+// creates it, renews it or is refused. To read the holder from the stream would renew the claim of a page that is gone.
 import { ConflictError, InvalidRequestError } from "../../errors.ts"
 import type { Chat } from "./chat.ts"
 import type { Log } from "./log.ts"
@@ -13,16 +14,15 @@ export async function claim(chat: Chat, toolCallId: unknown, page: unknown): Pro
   if (typeof toolCallId !== "string" || typeof page !== "string" || !/^[\w-]{1,64}$/.test(page)) {
     throw new InvalidRequestError("The claim is invalid. Pass the ID of a tool call, and as page 1 to 64 letters, digits, - or _.")
   }
-  const { mainstem } = chat
   const findName = () => chat.read((log) => nameOf(chat, log, toolCallId))
-  const name = await findName()
-  const holder = async () => (await mainstem.info(name))?.labels.page
-  const before = await holder()
-  // This request also renews an existing stream, and leaves its labels.
-  if ((before ?? page) === page) await mainstem.create(name, { ttlSeconds: claimSeconds, labels: { page } })
-  if ((before ?? page) !== page || (await holder()) !== page) throw new ConflictError("Another page runs this tool call.")
-  // The claim of another page can have expired after this page has stored its result.
-  if (!before) await findName()
+  const hex = [...page].map((character) => character.charCodeAt(0).toString(16)).join("") // A content type has no case.
+  const headers = { "Content-Type": `application/vnd.mainstem.claim.${hex}` }
+  await chat.mainstem.create(await findName(), { ttlSeconds: claimSeconds, headers }).catch((error: unknown) => {
+    const isTaken = error instanceof ConflictError && error.reason === "CONFIG_MISMATCH"
+    throw isTaken ? new ConflictError("Another page runs this tool call.") : error
+  })
+  // The claim of another page can have expired after that page has stored its result.
+  await findName()
 }
 
 // The ID of a call can be long, and a later answer can use it again. So the name has its place in the chat.

@@ -1,7 +1,8 @@
 """Decides which page runs an open call of a page's tool.
 
 A claim is an empty stream with a TTL, so the clock of the nodes ends it, and its renewals neither grow the log nor wake
-other pages.
+other pages. Its content type names the page, so one PUT creates it, renews it or is refused. To read the holder from
+the stream would renew the claim of a page that is gone.
 """
 
 import re
@@ -30,17 +31,14 @@ async def claim(chat: Chat, call_id: object, page: object) -> None:
                 return f"{chat.name}/claims/{node.first}-{index}"
         raise ConflictError("The chat does not wait for a result of this tool call.")
 
-    async def holder() -> str | None:
-        info = await chat.mainstem.info(name)
-        return info.labels.get("page") if info else None
-
     name = await chat.read(name_in)
-    before = await holder()
-    if before in (None, page):
-        # This request also renews an existing stream, and leaves its labels.
-        await chat.mainstem.create(name, ttl_seconds=_CLAIM_SECONDS, labels={"page": page})
-    if before not in (None, page) or await holder() != page:
-        raise ConflictError("Another page runs this tool call.")
-    # The claim of another page can have expired after this page has stored its result.
-    if not before:
-        await chat.read(name_in)
+    # A content type has no case.
+    headers = {"Content-Type": f"application/vnd.mainstem.claim.{page.encode().hex()}"}
+    try:
+        await chat.mainstem.create(name, ttl_seconds=_CLAIM_SECONDS, headers=headers)
+    except ConflictError as error:
+        if error.reason != "CONFIG_MISMATCH":
+            raise
+        raise ConflictError("Another page runs this tool call.") from None
+    # The claim of another page can have expired after that page has stored its result.
+    await chat.read(name_in)

@@ -173,7 +173,7 @@ class Resumable:
                 work = self._serve_list(self._folder(owner.id, route), owner, request, send)
             else:
                 work = self._serve_chat(owner, route, answer_id, request, send)
-            guarded = impatiently(work)
+            guarded = impatiently(_with_errors(work, request, send))
             return await (until_disconnect(guarded, receive) if scope["method"] in ("GET", "POST") else guarded)
 
     async def _ask(self, owner: Owner, route: str, answer_id: str, scope: Scope, receive: Receive, send: Send) -> None:
@@ -247,10 +247,7 @@ class Resumable:
         await send_reply(send, response)
 
     async def _serve_chat(self, owner: Owner, route: str, answer_id: str, request: Request, send: Send) -> None:
-        try:
-            place = await self._place_for(owner, route, answer_id, request)
-        except MainstemError as error:
-            place = serving.reply_to_failure(error, request)
+        place = await self._place_for(owner, route, answer_id, request)
         if isinstance(place, Reply):
             return await send_reply(send, place)
         is_page = serving.asks_for_page(place.chat, request)
@@ -287,6 +284,13 @@ class Resumable:
     async def _exists(self, chat: Chat) -> bool:
         info = self._mainstem.info
         return bool(self._runs.of(chat) or await info(chat.log_name) or await info(chat.name))
+
+
+async def _with_errors(work: Awaitable[None], request: Request, send: Send) -> None:
+    try:
+        await work
+    except MainstemError as error:
+        await send_reply(send, serving.reply_to_failure(error, request))
 
 
 # The body of a reconnection has been read before.
