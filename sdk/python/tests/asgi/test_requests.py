@@ -175,9 +175,12 @@ def turns(start: int, end: int) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("stored", "sent", "starts"), [(60, None, [27, 25, 0]), (30, 5, [5, 3, 0]), (25, 0, [0, 0, 0]), (2, None, [0, 0, 0])]
+    ("stored", "sent", "starts"),
+    [(60, None, [27, 25, 0]), (30, 5, [5, 3, 0]), (25, 0, [0, 0, 0]), (2, None, [0, 0, 0])],
 )
-async def test_model_can_load_older_messages(client: Mainstem, stored: int, sent: int | None, starts: list[int]) -> None:
+async def test_model_can_load_older_messages(
+    client: Mainstem, stored: int, sent: int | None, starts: list[int]
+) -> None:
     app = Application(client)
     await app.chats.add_messages(app.name, [NOTE, *map(message, turns(0, stored))])
     messages = [*map(message, turns(stored if sent is None else sent, stored)), message("q")]

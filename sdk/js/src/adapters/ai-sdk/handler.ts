@@ -73,9 +73,10 @@ async function ask<M extends UIMessage>(text: string, routes: Routes<M>, { check
   return (await check?.(body)) ?? routes.answer(body, typeof overlap === "function" ? overlap(body) : overlap)
 }
 
-async function readBody({ headers, body }: Request, bytesMax: number): Promise<string | Response> {
-  // A page of another site can send a form or a text with the cookies of the user, but no JSON.
-  if (headers.has("Origin") && !/^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")) {
+async function readBody({ method, headers, body }: Request, bytesMax: number): Promise<string | Response> {
+  // A page of another site can post a form or a text with the cookies of the user, but no JSON.
+  const isJson = /^application\/([\w.-]+\+)?json\b/i.test(headers.get("Content-Type") ?? "")
+  if (method === "POST" && headers.has("Origin") && !isJson) {
     return refusal(415, "The body is no JSON. Send it with the Content-Type application/json.")
   }
   const tooLarge = () => refusal(413, `The request has more than ${bytesMax} bytes. Send less text or smaller files.`)
