@@ -25,9 +25,10 @@ const mock = createServer(async (incoming, response) => {
   const call = { request: incoming, response, body: await json(incoming), closed: false }
   const send = (choice) => response.write(`data: ${JSON.stringify({ choices: [choice] })}\n\n`)
   call.say = (content) => send({ delta: { content } })
+  call.think = (reasoning_content) => send({ delta: { reasoning_content } })
   call.finish = (finish_reason = "stop") => (send({ delta: {}, finish_reason }), response.end("data: [DONE]\n\n"))
   call.useTool = () => {
-    send({ delta: { tool_calls: [{ index: 0, id: "c1", function: { name: "sendEmail", arguments: '{"text":"Hi"}' } }] } })
+    send({ delta: { tool_calls: [{ index: 0, id: "c1", function: { name: "sendEmail", arguments: '{"subject":"Rent","text":"Hi"}' } }] } })
     call.finish("tool_calls")
   }
   response.on("close", () => (call.closed = true))
@@ -70,7 +71,6 @@ const click = (page, name) => page.getByRole("button", { name, exact: true }).la
 const titles = (page) => page.locator("nav a span").allTextContents()
 const lists = (page, hasText) => page.locator("nav a").filter({ hasText }).waitFor()
 const api = (page, route) => page.evaluate(async (route) => (await fetch(`/api/${route}`)).json(), route)
-const lastAnswer = (page) => page.locator(".answer").last().textContent()
 
 async function names(client, prefix) {
   const all = []
@@ -93,6 +93,11 @@ async function ask(page, text, overlap) {
   await click(page, "Send")
 }
 
+async function attach(page, files) {
+  const [chooser] = await Promise.all([page.waitForEvent("filechooser"), click(page, "Attach files")])
+  await chooser.setFiles(files)
+}
+
 async function nextCall() {
   await until("the call of the model", () => calls.length)
   return calls.shift()
@@ -106,10 +111,13 @@ async function expectChat(pages, texts) {
 }
 
 async function expectAnswer(pages, text) {
-  for (const page of pages) {
-    await page.locator(".answer").last().filter({ hasText: text }).waitFor()
-    assert.equal(await lastAnswer(page), text)
-  }
+  const last = async (page) => (await page.locator(".answer").allTextContents()).at(-1)?.trim()
+  for (const page of pages) await until(`the answer ${text}`, async () => (await last(page)) === text)
+}
+
+async function expectVersions(pages, texts) {
+  const shown = (page) => page.locator(".versions").allTextContents()
+  for (const page of pages) await until(`the versions ${texts}`, async () => (await shown(page)).join() === texts.join())
 }
 
 async function screenshot(page, name) {
@@ -134,12 +142,18 @@ await see(ada, "Scripted model, no AI")
 await see(ada, "No chats yet")
 const { user } = await api(ada, "session")
 const question = "What happens if I reload during an answer?"
+await attach(ada, { name: "plan.pdf", mimeType: "application/pdf", buffer: Buffer.from("%PDF") })
 await ask(ada, question)
 await ada.waitForURL(/#./)
 await see(ada, env.SCREENSHOTS === "true" ? "the end of the script" : "not a language model")
 if (env.SCREENSHOTS !== "true") await ada.evaluate(() => document.querySelector("[aria-label=Stop]")?.click())
 await ada.getByRole("button", { name: "Send" }).waitFor()
 const scripted = ada.url()
+if (env.SCREENSHOTS === "true") { // The pictures also show versions.
+  await click(ada, "Regenerate")
+  await see(ada, "2 of 2")
+  await ada.getByRole("button", { name: "Regenerate" }).waitFor()
+}
 await ada.locator("nav .idle").waitFor()
 
 // A chat appears in the list without a reload, and its history loads page by page.
@@ -181,12 +195,12 @@ let call = await askMock(ada, "<b>Secret</b> of Ada")
 assert.deepEqual([call.request.url, call.request.headers.authorization], ["/v1/chat/completions", "Bearer dummy"])
 assert.deepEqual([call.body.model, contextOf(call)], ["mock-1", ["<b>Secret</b> of Ada"]])
 call.say("one ")
-await expectAnswer([ada], "one ")
+await expectAnswer([ada], "one")
 await ada.waitForURL(/#./)
 await ada.reload()
 call.say("twö ")
 const tab = await openTab(adas, ada.url().replace(second, first))
-await expectAnswer([ada, tab], "one twö ")
+await expectAnswer([ada, tab], "one twö")
 await lists(tab, "<b>Secret</b> of AdaRunning")
 call.say("<i>three</i>")
 call.finish()
@@ -245,6 +259,8 @@ assert.deepEqual(contextOf(call).slice(-2), ["a3", "q4"])
 // One device approves the tool, and the other one edits a question and returns to the first version.
 call.useTool()
 await lists(ada, "q1Needs approval")
+await ada.getByRole("button", { name: "Approve" }).waitFor()
+assert.deepEqual(await ada.locator(".tool :is(strong, dd)").allTextContents(), ["Send an email", "Rent", "Hi"])
 await checkAccessibility(ada)
 await click(ada, "Approve")
 call = await nextCall()
@@ -261,24 +277,69 @@ call = await nextCall()
 call.say("b2")
 call.finish()
 await expectChat([ada, tab], ["edited", "b2"])
+await expectVersions([ada, tab], ["2 of 2", "2 of 2"])
+await click(tab, "Previous version")
+await expectChat([ada, tab], ["edited", "b1"])
+await expectVersions([ada, tab], ["2 of 2", "1 of 2"])
 await click(ada, "Remove")
 await expectChat([ada, tab], ["edited"])
-await click(ada, "Other version: q1")
+await click(ada, "Previous version")
 for (const page of [ada, tab]) await see(page, "Sent")
+await expectVersions([ada, tab], ["1 of 2"])
+
+// The model and the other tab get the files. The answer has reasoning and Markdown.
+const picture = await ada.screenshot({ clip: { x: 0, y: 0, width: 272, height: 112 } })
+const fileOf = (name, mimeType, content) => ({ name, mimeType, buffer: Buffer.from(content) })
+await attach(ada, [fileOf("menu.png", "image/png", picture), fileOf("wrong.txt", "text/plain", "x"), fileOf("to do.txt", "text/plain", "milk")])
+await click(ada, "Remove wrong.txt")
+call = await askMock(ada, "Look")
+const sent = call.body.messages.at(-1).content.map((part) => part.image_url?.url ?? part.text)
+assert.deepEqual(sent, [`data:image/png;base64,${picture.toString("base64")}`, "milk", "Look"])
+call.think("It is a **menu**.")
+await tab.locator(".reasoning[open] strong").waitFor()
+call.say("## Plan\n\n- *one*\n- [two](/two) ![three](/three.png)\n\n| a | b |\n|---|---|\n| 1 | `2` |\n\n```js\nlet x\n```")
+call.finish()
+for (const page of [ada, tab]) {
+  await page.locator(".answer[aria-busy=false] pre").waitFor()
+  const texts = await page.locator(".answer > .markdown :is(h2, em, a, td, pre)").allTextContents()
+  assert.deepEqual(texts.map((text) => text.trim()), ["Plan", "one", "two", "three", "1", "2", "let x"])
+  assert.doesNotMatch(await page.locator(".messages").textContent(), /[#*|`{[]/)
+  await page.getByAltText("menu.png").scrollIntoViewIfNeeded()
+  await until("the picture", () => page.getByAltText("menu.png").evaluate((image) => image.naturalWidth === 272))
+}
+const fileUrl = await tab.getByRole("link", { name: "to do.txt" }).evaluate((link) => link.href)
+const file = await adas.request.get(fileUrl)
+assert.equal(await file.text(), "milk")
+assert.match(file.headers()["content-security-policy"], /sandbox/)
+await checkAccessibility(ada)
 await click(ada, "Rename this chat")
 await ada.getByLabel("Title").fill("Renamed")
 await click(ada, "Rename")
 await lists(tab, "Renamed")
 assert.equal(emails, 1)
+for (const page of [ada, tab]) assert.deepEqual(await page.locator(".failure").allTextContents(), [])
 await ada.goto(failed)
 await expectAnswer([ada], "five")
 console.log("branches, approvals and overlaps work")
 
-// Without a node, an open page and a reloaded one say so, and continue when it is back.
+// A refused message stays in view, also after a reload. Its next request is lost, and the page repeats it.
+await ada.route("**/api/chat", (route) => route.fulfill({ status: 429, body: "No credit." }), { times: 1 })
+await ask(ada, "Refused")
+await see(ada, "No credit.")
+await ada.reload()
+await expectChat([ada], ["<b>Secret</b> of Ada", "one twö <i>three</i>", "Go on", "four", "Fail", "five", "Refused"])
+await checkAccessibility(ada)
 await ada.route("**/api/chat", (route) => route.abort(), { times: 1 })
-await ask(ada, "Offline")
-await see(ada, "The server is not available. Try again.")
-await until("the unsent text", async () => (await ada.getByLabel("Question").inputValue()) === "Offline")
+await click(ada, "Try again")
+call = await nextCall()
+assert.deepEqual(contextOf(call).filter((text) => text === "Refused"), ["Refused"])
+call.say("six")
+call.finish()
+await ada.getByRole("button", { name: "Send" }).waitFor()
+await expectAnswer([ada], "six")
+assert.equal(await ada.locator(".failure").count(), 0)
+
+// Without a node, an open page and a reloaded one say so, and continue when it is back.
 isDown = true
 for (const socket of sockets) socket.destroy()
 await see(ada, "Reconnecting")
@@ -289,7 +350,7 @@ await see(ada, "Reconnecting")
 await checkAccessibility(ada)
 assert.equal(await ada.getByLabel("Password").count(), 0)
 isDown = false
-await expectAnswer([ada], "five")
+await expectAnswer([ada], "six")
 await ada.getByText("Reconnecting").waitFor({ state: "detached" })
 
 // The deletion of a chat ends its answer, and leaves the other chats.
@@ -304,7 +365,7 @@ await see(ada, "What would you like to know?")
 await ada.getByRole("link", { name: "A mistake" }).waitFor({ state: "detached" })
 assert.deepEqual(await names(admin, `users/${user}/`), kept.streams)
 await ada.goto(kept.url)
-await expectAnswer([ada], "five")
+await expectAnswer([ada], "six")
 console.log("outages and deletions work")
 
 // Bob sees nothing of Ada, also not at the address of her chat.
@@ -314,12 +375,13 @@ await see(bob, "This name has another password.")
 await signIn(bob, "../*", "password of Bob")
 await see(bob, "What would you like to know?")
 assert.deepEqual(await titles(bob), [])
+assert.equal((await bobs.request.get(fileUrl)).status(), 404)
 const bobsCall = await askMock(bob, "Secret of Bob")
 assert.equal(bobsCall.body.messages.length, 1)
 bobsCall.say("for Bob")
 await expectAnswer([bob], "for Bob")
 await bob.getByRole("link", { name: "Secret of Bob" }).waitFor()
-assert.deepEqual([await titles(bob), await titles(ada)], [["Secret of Bob"], ["Renamed", "<b>Secret</b> of Ada", turns[0], question]])
+assert.deepEqual([await titles(bob), await titles(ada)], [["Secret of Bob"], ["<b>Secret</b> of Ada", "Renamed", turns[0], question]])
 const bobsStreams = await names(admin, `users/${(await api(bob, "session")).user}/`)
 
 // Ada deletes her account during an answer. Only the login, the session and the streams of Bob remain.

@@ -1,9 +1,6 @@
-import { useChat } from "@ai-sdk/react"
-import { type Branch, SharedChatTransport, type SharedState } from "@mainstem/sdk/ai-sdk"
-import { lastAssistantMessageIsCompleteWithApprovalResponses } from "ai"
 import { useEffect, useState } from "react"
 import type { Session } from "../session.ts"
-import { api, send } from "./api.ts"
+import { api } from "./api.ts"
 
 const retryMs = 2000
 
@@ -20,36 +17,6 @@ export function useSession() {
     return () => clearTimeout(timer)
   }, [session])
   return { session, load }
-}
-
-/** Returns `useChat` for a chat that follows all devices. `shared` is `undefined` until the chat has loaded. */
-export function useSharedChat(id: string) {
-  const [transport] = useState(
-    () =>
-      new SharedChatTransport({
-        fetch: send,
-        // The server has the earlier messages.
-        prepareSendMessagesRequest: ({ id, messages, trigger, messageId, body }) => ({
-          body: { id, messages: messages.slice(-1), trigger, messageId, ...body },
-        }),
-      }),
-  )
-  const [shared, setShared] = useState<SharedState>()
-  const chat = useChat({ id, transport, sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses })
-  const { setMessages } = chat
-  useEffect(() => transport.follow({ id, setMessages, onChange: setShared }), [id, transport, setMessages])
-  return { ...chat, shared, transport }
-}
-
-/** Returns the other branches of a chat, and reads them again when its last message has changed. */
-export function useBranches(id: string, lastId: string | undefined): Branch[] {
-  const [branches, setBranches] = useState<{ lastId: string; list: Branch[] }>()
-  useEffect(() => {
-    let isCurrent = true
-    if (lastId) api<Branch[]>("GET", `chat/${id}/branches`).then((list) => isCurrent && setBranches({ lastId, list }), console.warn)
-    return () => void (isCurrent = false)
-  }, [id, lastId])
-  return branches && branches.lastId === lastId ? branches.list : []
 }
 
 /** Returns the ID in the address. */

@@ -37,7 +37,7 @@ function Home({ session }: { session: Session }) {
           {chat && <RenameChat chat={chat} rename={list.rename} />}
           {chat && <DeleteChat id={id} remove={list.remove} />}
         </header>
-        <Chat id={id} isNew={!chat && (!selected || !!list.chats)} />
+        <Chat id={id} />
       </main>
     </div>
   )

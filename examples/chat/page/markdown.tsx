@@ -1,11 +1,15 @@
-/** Shows blocks of code, inline code and bold text. All other text stays as it is, and none becomes HTML. */
-export function Markdown({ text }: { text: string }) {
-  // With one group in a pattern, each second part of the result is a match.
-  const blocks = text.split(/\n*^```.*\n?([^]*?)(?:\n```\n*|$(?![^]))/m)
-  return <>{blocks.map((block, i) => (i % 2 ? <pre key={i}>{block}</pre> : block.split(/(\*\*.+?\*\*|`.+?`)/).map(inline)))}</>
+import Compiled from "markdown-to-jsx/react"
+import type { ComponentProps } from "react"
+
+function Link({ href, children }: ComponentProps<"a">) {
+  return <a href={href} target="_blank" rel="noreferrer">{children}</a>
 }
 
-function inline(part: string, i: number) {
-  if (i % 2 === 0) return part
-  return part.startsWith("`") ? <code key={i}>{part.slice(1, -1)}</code> : <strong key={i}>{part.slice(2, -2)}</strong>
+// The address of a picture can carry the text of the chat to another site, so the page does not load it.
+const overrides = { a: Link, img: ({ src, alt }: ComponentProps<"img">) => <Link href={src}>{alt || "Picture"}</Link> }
+
+/** Shows the text of a model. HTML in it stays text. While the text grows, unfinished marks such as ** are hidden. */
+export function Markdown({ text, isGrowing }: { text: string; isGrowing: boolean }) {
+  const options = { overrides, disableParsingRawHTML: true, forceBlock: true, optimizeForStreaming: isGrowing }
+  return <div className="markdown"><Compiled options={{ ...options, wrapper: null }}>{text}</Compiled></div>
 }

@@ -1,14 +1,14 @@
-import { type ChatAddToolApproveResponseFunction, getToolName, isToolUIPart, type UIMessage } from "ai"
-import type { ReactNode } from "react"
-import { Markdown } from "./markdown.tsx"
+import type { SharedChatState } from "@mainstem/sdk/react"
+import type { UIMessage } from "ai"
+import type { ComponentProps, ReactNode } from "react"
+import { Icon } from "./icon.tsx"
+import { Answer, Question } from "./parts.tsx"
 
-interface Props {
+interface Props extends Omit<ComponentProps<typeof Answer>, "parts"> {
   message: UIMessage
   outcome?: keyof typeof endings
-  isRunning?: boolean
-  /** Only the last message can get an approval. */
-  onApproval?: ChatAddToolApproveResponseFunction
-  actions: ReactNode
+  /** The line below the message. */
+  children: ReactNode
 }
 
 const endings = {
@@ -17,44 +17,27 @@ const endings = {
   lost: "The answer is incomplete, because its server has failed. Ask again.",
 }
 
-const toolStates: Record<string, string> = {
-  "approval-requested": "needs approval",
-  "output-available": "done",
-  "output-denied": "denied",
-  "output-error": "failed",
-}
-
-export function textOf({ parts }: Pick<UIMessage, "parts">): string {
-  return parts.map((part) => (part.type === "text" ? part.text : "")).join("")
-}
-
-export function Message({ message, outcome, isRunning, onApproval, actions }: Props) {
-  function show(part: UIMessage["parts"][number], key: number) {
-    if (part.type === "text") return <Markdown key={key} text={part.text} />
-    if (part.type === "steering-message") return <p key={key} className="question">{textOf(part)}</p>
-    if (!isToolUIPart(part)) return null
-    const approval = part.state === "approval-requested" && part.approval
-    return (
-      <div key={key} className="tool">
-        <code>{getToolName(part)} {JSON.stringify(part.input)}</code> {toolStates[part.state] ?? "running"}
-        {approval && onApproval && (
-          <div>
-            <button className="primary" onClick={() => void onApproval({ id: approval.id, approved: true })}>Approve</button>
-            <button onClick={() => void onApproval({ id: approval.id, approved: false })}>Deny</button>
-          </div>
-        )}
-      </div>
-    )
-  }
+export function Message({ message: { role, parts }, outcome, children, ...answer }: Props) {
   return (
-    <article className={message.role}>
-      {message.role === "user" ? (
-        <p className="question">{textOf(message)}</p>
-      ) : (
-        <div className="answer" aria-busy={isRunning}>{message.parts.map(show)}</div>
-      )}
+    <article className={role}>
+      {role === "user" ? <Question parts={parts} /> : <Answer parts={parts} {...answer} />}
       {outcome && <p className={`ending ${outcome}`}>{endings[outcome]}</p>}
-      <div className="actions">{actions}</div>
+      <div className="actions">{children}</div>
     </article>
+  )
+}
+
+/** Shows "2 of 3". Without `show`, the arrows are disabled. */
+export function Versions({ index, count, show }: SharedChatState["versions"][string] & { show?: (index: number) => void }) {
+  return (
+    <span className="versions">
+      <button aria-label="Previous version" disabled={!show || index === 0} onClick={() => show?.(index - 1)}>
+        <Icon name="previous" />
+      </button>
+      {index + 1} of {count}
+      <button aria-label="Next version" disabled={!show || index === count - 1} onClick={() => show?.(index + 1)}>
+        <Icon name="next" />
+      </button>
+    </span>
   )
 }

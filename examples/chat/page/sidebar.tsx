@@ -1,4 +1,4 @@
-import type { useChatList } from "@mainstem/sdk/react"
+import type { ChatState, useChatList } from "@mainstem/sdk/react"
 import { useRef } from "react"
 import type { Session } from "../session.ts"
 import { api } from "./api.ts"
@@ -12,7 +12,7 @@ interface Props {
   onClose: () => void
 }
 
-const states = { idle: "", running: "Running", "needs-approval": "Needs approval", failed: "Failed" }
+const states: Partial<Record<ChatState, string>> = { running: "Running", "needs-approval": "Needs approval", failed: "Failed" }
 const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "short" })
 
 export function Sidebar({ session, list: { chats, hasMore, loadMore }, selected, onClose }: Props) {
@@ -25,7 +25,7 @@ export function Sidebar({ session, list: { chats, hasMore, loadMore }, selected,
           {chats?.map(({ id, title, time, state }) => (
             <a key={id} href={`#${id}`} aria-current={id === selected && "page"} onClick={onClose}>
               <span>{title || "Untitled"}</span>
-              <small className={state}>{states[state] || <time dateTime={time}>{times.format(new Date(time))}</time>}</small>
+              <small className={state}>{states[state] ?? <time dateTime={time}>{times.format(new Date(time))}</time>}</small>
             </a>
           ))}
           {hasMore && <button className="muted" onClick={loadMore}>More chats</button>}
@@ -41,7 +41,12 @@ export function Sidebar({ session, list: { chats, hasMore, loadMore }, selected,
 function Account({ name }: { name: string }) {
   const dialog = useRef<HTMLDialogElement>(null)
   const { run, pending, error } = useAction()
-  const leave = (route: string) => run(() => api("DELETE", route).then(() => location.replace("/")))
+  const leave = (route: string) =>
+    run(async () => {
+      await api("DELETE", route)
+      sessionStorage.clear() // It has the messages that are not yet stored.
+      location.replace("/")
+    })
   return (
     <footer>
       <strong>{name}</strong>

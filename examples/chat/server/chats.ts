@@ -12,7 +12,11 @@ export function chatsOf(mainstem: Mainstem, user: string) {
 
 const sendEmail = {
   description: "Sends an email to the user.",
-  inputSchema: jsonSchema<{ text: string }>({ type: "object", properties: { text: { type: "string" } }, required: ["text"] }),
+  inputSchema: jsonSchema<{ subject: string; text: string }>({
+    type: "object",
+    properties: { subject: { type: "string" }, text: { type: "string" } },
+    required: ["subject", "text"],
+  }),
   execute() {
     console.log("An email was sent.") // This happens once, however many pages approve it.
     return "sent"

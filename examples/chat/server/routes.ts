@@ -1,6 +1,6 @@
 import { serveStatic } from "@hono/node-server/serve-static"
 import { ConflictError, InvalidRequestError, type Mainstem, UnavailableError } from "@mainstem/sdk"
-import type { ChatRequest, Overlap } from "@mainstem/sdk/ai-sdk"
+import type { Overlap } from "@mainstem/sdk/ai-sdk"
 import type { LanguageModel } from "ai"
 import { type Context, Hono } from "hono"
 import { bodyLimit } from "hono/body-limit"
@@ -28,10 +28,10 @@ const cookieName = "chat_session"
 
 export function createApp({ mainstem, impatient, model, modelName }: Options) {
   const app = new Hono<Env>()
-  app.use(secureHeaders({ contentSecurityPolicy: { defaultSrc: ["'self'"] } }), csrf(), bodyLimit({ maxSize: 1024 * 1024 }))
+  app.use(csrf())
   const chats = (c: Context<Env>) => chatsOf(c.req.method === "GET" ? impatient : mainstem, c.var.account.user)
 
-  app.post("/api/session", async (c) => {
+  app.post("/api/session", bodyLimit({ maxSize: 4096 }), async (c) => {
     const cookie = await signIn(impatient, (await field(c, "name", 1, 60)).trim(), await field(c, "password", 8, 200))
     if (!cookie) return c.text("This name has another password.", 403)
     const secure = !!c.req.header("Origin")?.startsWith("https:")
@@ -41,33 +41,25 @@ export function createApp({ mainstem, impatient, model, modelName }: Options) {
 
   // All further routes take the user from the session, and never from the request.
   app.use("/api/*", async (c: Context<Env>, next) => {
-    c.header("Cache-Control", "no-store")
     const account = await findAccount(impatient, getCookie(c, cookieName) ?? "")
     if (!account) return c.text("Sign in first.", 401)
     c.set("account", account)
     await next()
   })
 
-  app.get("/api/session", (c) => c.json({ ...c.var.account, model: modelName } satisfies Session))
-
-  app.post("/api/chat", async (c) => {
-    // `answer` checks the body.
-    const body = await c.req.json<(ChatRequest & { overlap?: Overlap }) | null>().catch(() => null)
-    return chats(c).answer(body!, generateWith(model), { overlap: body?.overlap })
-  })
-  app.on(["GET", "PATCH", "DELETE"], "/api/chat", (c) => chats(c).serveList(c.req.raw))
-  app.on(["GET", "DELETE"], "/api/chat/:id/stream", (c) => chats(c).serve(c.req.param("id"), c.req.raw))
-  app.get("/api/chat/:id/branches", async (c) => Response.json(await chats(c).branches(c.req.param("id"))))
-
-  app.put("/api/chat/:id/branches/:branch", async (c) => {
-    await chats(c).openBranch(c.req.param("id"), c.req.param("branch"))
-    return c.body(null, 204)
+  app.get("/api/session", (c) => {
+    c.header("Cache-Control", "no-store")
+    return c.json({ ...c.var.account, model: modelName } satisfies Session)
   })
 
   app.delete("/api/chat/:id/messages/:message", async (c) => {
     await chats(c).deleteMessages(c.req.param("id"), [c.req.param("message")])
     return c.body(null, 204)
   })
+
+  // The page chooses what its message does during an answer, and `handle` checks the value.
+  const overlap = (body: object) => (body as { overlap?: Overlap }).overlap ?? "wait"
+  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, generateWith(model), { overlap }))
 
   app.delete("/api/session", async (c) => {
     await signOut(mainstem, deleteCookie(c, cookieName) ?? "")
@@ -80,7 +72,9 @@ export function createApp({ mainstem, impatient, model, modelName }: Options) {
     return c.body(null, 204)
   })
 
-  app.get("*", serveStatic({ root: "dist/page" }))
+  // This policy is only for the page. On all routes, it would replace the stricter one of an attachment.
+  const contentSecurityPolicy = { defaultSrc: ["'self'"], imgSrc: ["'self'", "blob:", "data:"] }
+  app.get("*", secureHeaders({ contentSecurityPolicy }), serveStatic({ root: "dist/page" }))
 
   app.onError((error, c) => {
     if (error instanceof HTTPException) return error.getResponse()

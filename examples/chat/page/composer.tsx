@@ -1,0 +1,85 @@
+import type { Overlap } from "@mainstem/sdk/ai-sdk"
+import { type SyntheticEvent, useRef, useState } from "react"
+import { Icon } from "./icon.tsx"
+
+export interface Draft {
+  text: string
+  files: File[]
+  /** What the message does if an answer is running. */
+  overlap: Overlap
+}
+
+interface Props {
+  /** The text of the message that the draft replaces. An edit keeps the files of this message. */
+  editing: string | undefined
+  onAsk: (draft: Draft) => void
+  onCancel: () => void
+  onStop: (() => void) | undefined
+}
+
+export function Composer({ editing, onAsk, onCancel, onStop }: Props) {
+  const [text, setText] = useState(editing ?? "")
+  const [files, setFiles] = useState<File[]>([])
+  const [overlap, setOverlap] = useState<Overlap>("wait")
+  const picker = useRef<HTMLInputElement>(null)
+  const isEmpty = !text.trim() && !files.length
+
+  function attach(more: FileList | null) {
+    if (editing === undefined) setFiles([...files, ...Array.from(more ?? [])])
+    picker.current!.value = "" // The user can choose the same file again.
+  }
+
+  function submit(event: SyntheticEvent) {
+    event.preventDefault()
+    if (isEmpty) return
+    onAsk({ text, files, overlap })
+    setText("")
+    setFiles([])
+  }
+
+  return (
+    <form className="composer" onSubmit={submit}>
+      {files.length > 0 && (
+        <div className="files">
+          {files.map((file, i) => (
+            <span key={i} className="file">
+              <Icon name="file" /> <span>{file.name}</span>
+              <button type="button" aria-label={`Remove ${file.name}`} onClick={() => setFiles(files.toSpliced(i, 1))}>
+                <Icon name="close" />
+              </button>
+            </span>
+          ))}
+        </div>
+      )}
+      <input ref={picker} type="file" multiple hidden onChange={(event) => attach(event.currentTarget.files)} />
+      {editing === undefined && (
+        <button type="button" className="attach" aria-label="Attach files" onClick={() => picker.current?.click()}>
+          <Icon name="attach" />
+        </button>
+      )}
+      <textarea
+        aria-label="Question"
+        placeholder="Ask anything"
+        rows={1}
+        autoFocus
+        value={text}
+        onChange={(event) => setText(event.currentTarget.value)}
+        onPaste={(event) => attach(event.clipboardData.files)}
+        onKeyDown={(event) => event.key === "Enter" && !event.shiftKey && !event.nativeEvent.isComposing && submit(event)}
+      />
+      {editing !== undefined && <button type="button" onClick={onCancel}>Cancel</button>}
+      {onStop && !isEmpty && (
+        <select aria-label="During an answer" value={overlap} onChange={(event) => setOverlap(event.target.value as Overlap)}>
+          <option value="wait">Queue</option>
+          <option value="steer">Steer</option>
+          <option value="replace">Interrupt</option>
+        </select>
+      )}
+      {onStop && isEmpty ? (
+        <button key="stop" type="button" className="primary" aria-label="Stop" onClick={onStop}><Icon name="stop" /></button>
+      ) : (
+        <button key="send" className="primary" aria-label="Send" disabled={isEmpty}><Icon name="send" /></button>
+      )}
+    </form>
+  )
+}
