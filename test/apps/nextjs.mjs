@@ -30,7 +30,7 @@ await until("the servers", () => servers.every(({ isReady }) => isReady))
 let turn = 0, answering
 const balancer = createServer((incoming, response) => {
   const living = servers.filter(({ child }) => !child.killed), server = living[turn++ % living.length]
-  if (incoming.url === "/api/chat") answering = server
+  if (incoming.method === "POST" && incoming.url === "/api/chat") answering = server
   const { method, url: path, headers } = incoming
   const outgoing = request({ host: "127.0.0.1", port: server.port, method, path, headers, agent: false }, (upstream) => {
     upstream.on("error", () => response.destroy()).pipe(response.writeHead(upstream.statusCode, upstream.headers))
@@ -46,7 +46,7 @@ const lines = (page) => page.locator("main > p")
 const has = (page, index, hasText) => lines(page).nth(index).filter({ hasText }).waitFor()
 const reach = (page, index, number) => has(page, index, new RegExp(` ${number}\\b`))
 const lists = (page, hasText) => page.locator("nav p").filter({ hasText }).waitFor()
-const idle = (page) => button(page, "Send").and(page.locator(":enabled")).waitFor()
+const idle = (page) => page.locator('main[aria-busy="false"]').waitFor()
 
 async function open(name, url) {
   const page = await browser.newPage()
@@ -99,7 +99,7 @@ await lists(laptop, "<b>Rent</b> needs-approval")
 let hasSeen = false
 await old.route("**/stream?*", (route) => (hasSeen ? route.abort() : route.continue().then(() => (hasSeen = true))))
 await old.reload()
-await old.getByRole("status").waitFor()
+await old.getByRole("alert").filter({ hasText: /./ }).waitFor() // Next.js has an empty one.
 await button(laptop, "Approve").click()
 for (const page of [laptop, phone]) await has(page, 3, "[output-available] 1 2 3")
 
@@ -128,7 +128,21 @@ assert.deepEqual(shown.filter((_, i) => i % 2 === 0).map((text) => text.trim()),
 assert.ok((await count(laptop, 1)) > 0 && (await count(laptop, 5)) >= ahead + 5)
 assert.equal(payments, 1)
 
+// One device attaches a file and regenerates the answer, and the other one returns to the first version.
+await laptop.getByLabel("Files").setInputFiles({ name: "bill.txt", mimeType: "text/plain", buffer: Buffer.from("42 €") })
+await ask(laptop, "Count to 2")
+await reach(phone, 9, 2).then(() => idle(phone))
+const file = await phone.getByRole("link", { name: "bill.txt" }).evaluate((link) => link.href)
+assert.equal(await (await phone.request.get(file)).text(), "42 €")
+await idle(laptop)
+await button(laptop, "Regenerate").last().click()
+await button(phone, "2 of 2").waitFor().then(() => idle(phone))
+await button(phone, "2 of 2").click()
+await button(laptop, "1 of 2").waitFor()
+
 const other = await open("bob", laptop.url())
 await idle(other)
 assert.equal(await other.locator("p").count(), 0)
+assert.equal((await other.request.get(file)).status(), 404)
+assert.equal((await fetch(file)).status, 401)
 console.log("all checks passed")

@@ -1,5 +1,3 @@
-import type { ReactNode } from "react"
-
-export default function Layout({ children }: { children: ReactNode }) {
-  return <html lang="en"><body>{children}</body></html>
+export default function Layout({ children }: React.PropsWithChildren) {
+  return <html lang="en"><body style={{ display: "flex" }}>{children}</body></html>
 }

@@ -1,22 +1,42 @@
-import { simulateReadableStream } from "ai"
+import { jsonSchema, simulateReadableStream } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 
-const usage = {
-  inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
-  outputTokens: { total: 0, text: 0, reasoning: 0 },
+export const tools = {
+  pay: {
+    inputSchema: jsonSchema({ type: "object" }),
+    execute() {
+      console.log("A payment was made.")
+      return "paid"
+    },
+  },
 }
 
-// This model calls its tool for "pay", and otherwise counts to the number in the question, or to 300.
-// Replace it with that of your provider.
+const finish = {
+  type: "finish",
+  finishReason: { unified: "stop", raw: "stop" },
+  usage: {
+    inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
+    outputTokens: { total: 0, text: 0, reasoning: 0 },
+  },
+} as const
+
+// This model calls its tool for "pay". Otherwise it counts to the number in the
+// message, or to 300. Replace it with that of your provider.
 export const model = new MockLanguageModelV3({
   doStream: ({ prompt }) => {
-    const question = prompt.at(-1)?.role === "user" ? JSON.stringify(prompt.at(-1)) : "3"
-    const length = Number(/\d{1,4}/.exec(question)?.[0] ?? 300)
-    const deltas = Array.from({ length }, (_, i) => ({ type: "text-delta" as const, id: "1", delta: `${i + 1} ` }))
-    const text = [{ type: "text-start" as const, id: "1" }, ...deltas, { type: "text-end" as const, id: "1" }]
-    const call = { type: "tool-call" as const, toolCallId: crypto.randomUUID(), toolName: "pay", input: "{}" }
-    const finish = { type: "finish" as const, finishReason: { unified: "stop" as const, raw: "stop" }, usage }
-    const chunks = [...(/pay/i.test(question) ? [call] : text), finish]
-    return Promise.resolve({ stream: simulateReadableStream({ chunks, chunkDelayInMs: 100 }) })
+    const [last, id] = [prompt.at(-1)!, crypto.randomUUID()]
+    const parts = last.role === "user" ? last.content : [{ text: "3" }]
+    const text = parts.map((part) => ("text" in part ? part.text : "")).join("")
+    const length = Number(/\d{1,4}/.exec(text)?.[0] ?? 300)
+    const deltas = Array.from({ length }, (_, i) => `${i + 1} `)
+    const count = [
+      { type: "text-start", id } as const,
+      ...deltas.map((delta) => ({ type: "text-delta", id, delta }) as const),
+      { type: "text-end", id } as const,
+    ]
+    const pay = { type: "tool-call" as const, toolCallId: id, toolName: "pay", input: "" }
+    const chunks = [...(/pay/i.test(text) ? [pay] : count), finish]
+    const stream = simulateReadableStream({ chunks, chunkDelayInMs: 100 })
+    return Promise.resolve({ stream })
   },
 })

@@ -1,0 +1,24 @@
+import { path } from "@mainstem/sdk"
+import { createChats, Mainstem } from "@mainstem/sdk/ai-sdk"
+import { convertToModelMessages, stepCountIs, streamText } from "ai"
+import { after, type NextRequest } from "next/server"
+import { model, tools } from "../../../model"
+
+const { STREAMS_URL = "http://127.0.0.1:4437", STREAMS_KEY } = process.env
+const mainstem = new Mainstem({ url: STREAMS_URL.split(","), token: STREAMS_KEY })
+
+async function handle(request: NextRequest) {
+  const user = request.cookies.get("user")?.value // Take it from your login provider.
+  if (!user) return new Response("Sign in first.", { status: 401 })
+  const prefix = path`users/${user}/chats/`
+  const chats = createChats(mainstem, {
+    prefix, history: true, context: "store", waitUntil: after,
+  })
+  return chats.handle(request, async (abortSignal, messages) => streamText({
+    model, tools, abortSignal,
+    messages: await convertToModelMessages(messages),
+    toolApproval: { pay: "user-approval" },
+    stopWhen: stepCountIs(3),
+  }))
+}
+export { handle as GET, handle as POST, handle as PUT, handle as PATCH, handle as DELETE }
