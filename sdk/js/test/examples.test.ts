@@ -8,7 +8,7 @@ import { fetchServerSentEvents } from "@tanstack/ai-client"
 import type { World } from "@workflow/world"
 import type { UIMessage } from "ai"
 import type { ResumableStreamContext } from "assistant-stream/resumable"
-import { ChatList, type Chats, type SharedChatTransport, type Steering } from "../src/adapters/ai-sdk.ts"
+import { type Chats, SharedChat, type SharedChatTransport, type Steering } from "../src/adapters/ai-sdk.ts"
 import { MainstemPubSub } from "../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
 import { createStreams } from "../src/adapters/workflow.ts"
@@ -25,13 +25,18 @@ import { aborted, all, collect, deferred, range, streamOf, timeout, unique, unti
 
 // React components need a browser, so only their types are checked.
 const components = [
+  "javascript.md: With useChat",
   "guides/chats.md: Follow the chat on each page",
-  "guides/chats.md: List and rename chats (2)",
+  "guides/chats.md: List and rename chats",
+  "guides/chats.md: Edit a message, and switch between versions",
+  "guides/chats.md: Ask before a tool runs",
+  "guides/chats.md: Run a tool in the browser",
+  "guides/chats.md: What happens after a failure",
   "guides/ai.md: Show a stream in a page",
 ]
 
 type Run = <T>(given: Record<string, unknown>) => Promise<T>
-type Handlers = Record<string, (request: Request, route?: unknown) => Promise<Response>>
+type Handlers = Record<string, (request: Request) => Promise<Response>>
 
 const tested: string[] = []
 function example(name: string, test: (run: Run, t: TestContext) => Promise<void>) {
@@ -47,12 +52,14 @@ function example(name: string, test: (run: Run, t: TestContext) => Promise<void>
 }
 
 /** Returns a `fetch` that calls the handler of each method. */
-function fetchOf(handlers: Handlers, route?: unknown): typeof fetch {
+function fetchOf(handlers: Handlers): typeof fetch {
   return (url, init) => {
     const request = new Request(new URL(url as string, "http://localhost"), init)
-    return handlers[request.method]!(request, route)
+    return handlers[request.method]!(request)
   }
 }
+
+const requestOf = (body: object) => new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
 
 /** Returns a model that waits between its two tokens, until the gate opens or its signal is aborted. */
 function pausing(gate = new Promise<void>(() => {})) {
@@ -202,20 +209,31 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/chats.md: Store a chat", async (run, t) => {
-    const [id, model] = [unique(), languageModel(pausing())]
-    const open = async () => fetchOf(await run({ model }), { params: Promise.resolve({ id }) })
-    const [laptop, phone] = [new Agent().open(id, await open()), new Agent().follow(id, await open())]
-    t.after(phone.close)
-    const sent = laptop.sendMessage({ text: "Hi" })
-    await until("the token", () => [laptop, phone.page].every((page) => summary(page.messages).join() === "Hi,Hello"))
-    await Promise.all([phone.transport.stop(), sent])
-    await until("the end on the phone", () => phone.state?.outcomes[laptop.lastMessage!.id] === "stopped")
-    assert.equal(model.doStreamCalls[0]!.abortSignal!.aborted, true)
-    assert.deepEqual([summary(laptop.messages), laptop.error], [["Hi", "Hello"], undefined])
-    assert.deepEqual(await historyOf(openServer().chats, id), ["Hi", "Hello"])
+    const [id, user, model] = [unique(), unique(), languageModel(pausing())]
+    const routesFor = async (user?: string) => fetchOf(await run({ model, userOf: () => user }))
+    const laptop = new SharedChat({ id, fetch: await routesFor(user) })
+    const phone = new SharedChat({ id, fetch: await routesFor(user) })
+    const other = new SharedChat({ id, fetch: await routesFor(unique()) })
+    for (const chat of [laptop, phone, other]) t.after(chat.subscribe(() => {}))
+    assert.equal(await laptop.send({ text: "Hi" }), true)
+    await until("the token", () => [laptop, phone].every(({ state }) => summary(state.messages).join() === "Hi,Hello"))
+    assert.equal(await phone.stop(), true)
+    await until("the end", () => [laptop, phone].every(({ state }) => Object.values(state.outcomes).join() === "stopped"))
+    await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
+    await until("the chat of the other user", () => other.state.status === "ready")
+    assert.deepEqual([summary(laptop.state.messages), other.state.messages], [["Hi", "Hello"], []])
+    assert.equal((await (await routesFor())("/api/chat", { method: "GET" })).status, 401)
   })
 
-  example("guides/chats.md: Store a chat (2)", async (run) => {
+  example("javascript.md: One handler", async (run) => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const handlers = await run<Handlers>({ chats, model: languageModel(greeting) })
+    assert.equal((await handlers.POST!(requestOf({ ...question(id, "Free"), plan: "free" }))).status, 402)
+    await (await handlers.POST!(requestOf(question(id, "Hi")))).text().then(idle)
+    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
+  })
+
+  example("javascript.md: Metadata of an answer", async (run) => {
     const [id, logged, { chats, idle }] = [unique(), [] as string[], openServer()]
     const console = { log: logged.push.bind(logged) }
     const given = { chats, body: question(id, "Hi"), model: languageModel(greeting), console }
@@ -225,20 +243,40 @@ describe("the examples of the manual", () => {
     assert.deepEqual([messages[1]!.metadata?.totalTokens, logged], [2, [messages[1]!.id]])
   })
 
-  example("guides/chats.md: List and rename chats", async (run, t) => {
-    const { chats } = openServer({ prefix: `${unique()}/` })
-    await chats.addMessages("trip", [message("Hi")])
-    const list = new ChatList({ fetch: fetchOf(await run({ chats })) })
-    let titles: string | undefined
-    t.after(list.follow((state) => (titles = state.chats?.map(({ title }) => title).join())))
-    await until("the chat", () => titles === "Hi")
-    await list.rename("trip", "Rome")
-    await until("the new title", () => titles === "Rome")
-    await list.remove("trip")
-    await until("the empty list", () => titles === "")
+  example("guides/chats.md: Store a pin or a vote", async (run) => {
+    const [id, { chats }] = [unique(), openServer()]
+    await chats.addMessages(id, [message("a")])
+    const chat = new SharedChat({ id, fetch: routesOf(chats, () => assert.fail()) })
+    const stored: unknown[] = []
+    const setMetadata: typeof chat.setMetadata = async (...args) => {
+      const isStored = await chat.setMetadata(...args)
+      stored.push((await chats.history(id)).metadata?.pinned)
+      return isStored
+    }
+    await run({ chat: { setMetadata }, messageId: "a" })
+    assert.deepEqual([stored, (await chats.history(id)).messageMetadata], [[true, true, undefined], { a: { vote: "up" } }])
   })
 
-  example("guides/chats.md: Let the server own the history", async (run, t) => {
+  example("guides/chats.md: Refuse a message", async (run) => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const ask = async (text: string, credit: boolean) => {
+      const given = { chats, request: requestOf(question(id, text)), generate: new Agent().generate, user: "ada" }
+      const { response } = await run<{ response: Response }>({ ...given, hasCredit: () => credit })
+      await response.text().then(idle)
+      return response.status
+    }
+    assert.deepEqual([await ask("one", true), await ask("two", false)], [200, 429])
+    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
+  })
+
+  example("guides/chats.md: Let the server own the history", async (run) => {
+    const [id, model, { chats, idle }] = [unique(), languageModel(greeting), openServer({ context: "store", contextTurns: 1 })]
+    await chats.addMessages(id, [message("q1"), message("a1", "assistant")])
+    await (await run<{ response: Response }>({ chats, request: requestOf(question(id, "q2")), model })).response.text().then(idle)
+    assert.deepEqual(model.doStreamCalls[0]!.prompt.map(({ role }) => role), ["user", "assistant", "user"])
+  })
+
+  example("javascript.md: With useChat (2)", async (run, t) => {
     const [id, agent, sent, { chats, idle }] = [unique(), new Agent(), [] as string[][], openServer({ context: "store" })]
     const [routes, toNodes] = [routesOf(chats, agent.generate), fetch]
     t.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
@@ -261,7 +299,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["a", "c"])
   })
 
-  example("guides/chats.md: Show edits and regenerations", async (run) => {
+  example("javascript.md: With useChat (3)", async (run) => {
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const page = agent.open(id, routesOf(chats, agent.generate))
     await page.sendMessage({ text: "one" }).then(idle)
@@ -278,16 +316,16 @@ describe("the examples of the manual", () => {
     const observe = (steering: Steering): Steering => ({
       steer: (...args) => (steering.steer(...args), steered.resolve()),
     })
-    const answer: Chats["answer"] = (body, generate, options) =>
-      chats.answer(
-        body,
-        (signal, messages, { id, steer }) =>
-          generate(signal, messages, { id, steer: (steering) => (steer(observe(steering)), steering) }),
+    const handle: Chats["handle"] = (request, generate, options) =>
+      chats.handle(
+        request,
+        (signal, messages, answer) =>
+          generate(signal, messages, { ...answer, steer: (steering) => (answer.steer(observe(steering)), steering) }),
         options,
       )
     const model = languageModel(pausing(steered.promise))
     const ask = async (text: string) =>
-      (await run<{ response: Response }>({ chats: { answer }, body: question(id, text), model })).response.text()
+      (await run<{ response: Response }>({ chats: { handle }, request: requestOf(question(id, text)), model })).response.text()
     const first = ask("Hi")
     await until("the answer", async () => (await chats.history(id)).isAnswering)
     await Promise.all([first, ask("left")]).then(idle)

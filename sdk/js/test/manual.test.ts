@@ -12,6 +12,8 @@ import type * as aiSdk from "@mainstem/sdk/ai-sdk"
 import type * as ai from "ai"
 declare global {
   const mainstem: sdk.Mainstem, reader: sdk.Reader, chats: aiSdk.Chats, body: aiSdk.ChatRequest
+  const request: Request, generate: aiSdk.GenerateAnswer, hasCredit: (user: string) => Promise<boolean>
+  const chat: ReturnType<typeof import("@mainstem/sdk/react").useSharedChat<ai.UIMessage>>
   const createChats: typeof aiSdk.createChats, path: typeof sdk.path
   const model: ai.LanguageModel, messages: ai.UIMessage[], signal: AbortSignal
   const id: string, messageId: string, streamName: string, url: string, user: string, privateKey: string
@@ -20,6 +22,10 @@ declare global {
   const adapter: Parameters<typeof import("@tanstack/ai").chat>[0]["adapter"]
   const researcher: import("@mastra/core/agent").Agent, world: import("@workflow/world").World
 }`
+
+const application = `
+export declare const model: import("ai").LanguageModel
+export declare function userOf(request: Request): Promise<string | undefined>`
 
 it("the examples of the manual have no type errors", () => {
   const files = new Map([[join(root, "test/context.ts"), context]])
@@ -32,7 +38,14 @@ it("the examples of the manual have no type errors", () => {
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
   const queries = "hasAny(chat: string, ids: string[]): Promise<boolean>; insertUnlessPresent(...row: string[]): Promise<void>"
   files.set(join(root, "test/db.ts"), `export declare const db: { ${queries} }`)
-  files.set(join(root, "test/model.ts"), 'export declare const model: import("ai").LanguageModel')
+  files.set(join(root, "test/app.ts"), application)
+  // package.test.ts runs the other samples of these two pages.
+  for (const [i, page] of ["../README.md", "../sdk/js/README.md"].entries()) {
+    const blocks = [...read(page).matchAll(/^```tsx?\n(.*?)^```/gms)].map((match) => match[1]!)
+    const ofChats = blocks.filter((code) => /createChats|useSharedChat/.test(code))
+    assert.equal(ofChats.length, 2, page)
+    files.set(join(root, `test/readme-${i}.tsx`), ofChats.join(""))
+  }
 
   const options: ts.CompilerOptions = {
     strict: true,

@@ -32,27 +32,28 @@ function compile(file: string): Promise<string> {
   return run(join(root, "node_modules/.bin/tsc"), [...options, file])
 }
 
-const model = `
+const application = `
 import { MockLanguageModelV3 } from "ai/test"
 const chunks = [{ type: "text-start", id: "t" }, { type: "text-delta", id: "t", delta: "Hello" }] as const
 const endless = () => new ReadableStream({ start: (queue) => chunks.forEach((chunk) => queue.enqueue(chunk)) })
 export const model = new MockLanguageModelV3({ doStream: async () => ({ stream: endless() }) })
+export const userOf = async (_request: Request) => "packed"
 `
 const main = `
-import { chats, DELETE, GET, POST } from "./route.js"
-const route = { params: Promise.resolve({ id: "packed" }) }
+import { DELETE, GET, POST } from "./route.js"
+const url = "http://localhost/api/chat/packed/stream"
 const messages = [{ id: "1", role: "user", parts: [{ type: "text", text: "Hi" }] }]
 const body = JSON.stringify({ id: "packed", messages })
 const request = new Request("http://localhost/api/chat", { method: "POST", body })
 const first = (await POST(request)).body!.pipeThrough(new TextDecoderStream()).getReader()
 while (!(await first.read()).value!.includes("Hello"));
 await first.cancel()
-const resumed = (await GET(new Request(request.url), route)).body!.pipeThrough(new TextDecoderStream()).getReader()
+const resumed = (await GET(new Request(url))).body!.pipeThrough(new TextDecoderStream()).getReader()
 let text = ""
 while (!text.includes("Hello")) text += (await resumed.read()).value
-await DELETE(new Request(request.url, { method: "DELETE" }), route)
+await DELETE(new Request(url, { method: "DELETE" }))
 for (let next; !(next = await resumed.read()).done;) text += next.value
-console.log(text, JSON.stringify(await chats.history("packed")))
+console.log(text, await (await GET(new Request(url + "?after="))).text())
 `
 
 describe("the packed file", { timeout: 600_000 }, () => {
@@ -115,7 +116,7 @@ describe("the packed file", { timeout: 600_000 }, () => {
   it("compiles and runs the chat of the manual", async () => {
     await install(`ai@${manifest.devDependencies.ai}`)
     write("route.ts", firstBlock("../../docs/guides/chats.md", "ts"))
-    write("model.ts", model)
+    write("app.ts", application)
     write("main.ts", main)
     await compile("main.ts")
     assert.match(await run(process.execPath, ["main.js"]), /"delta":"Hello".*"type":"abort".*\[DONE\].*"Hi".*"Hello"/s)
