@@ -94,6 +94,7 @@ async def test_history_has_what_pages_have_shown_of_a_stopped_answer(
 ) -> None:
     # The worker learns of the stop only from the refusal of its next event.
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
+    monkeypatch.setattr("mainstem._writer._PAUSE_SECONDS", 900)
     asked = app.ask(["q"], unfinished("a", gate := asyncio.Event(), say("b")[1], asyncio.Event()))
     await app.until_stored("'a'")
     if has_left:
