@@ -1,21 +1,20 @@
+import json
 import os
 import re
-import time
 import uuid
 from collections.abc import Iterator
-from dataclasses import asdict
 from pathlib import Path
 
 from celery import Celery, Task
 from django import urls
 from django.conf import settings
+from django.core.exceptions import BadRequest
 from django.core.wsgi import get_wsgi_application
-from django.http import HttpRequest, HttpResponse, HttpResponseBase, JsonResponse, StreamingHttpResponse
+from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.views.decorators.csrf import ensure_csrf_cookie
-from django.views.decorators.http import require_http_methods
 
-from mainstem import path
-from mainstem.blocking import Chats, Mainstem
+from mainstem import parts, path
+from mainstem.blocking import Chats, Mainstem, ModelRun
 
 mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ.get("STREAMS_KEY"))
 chats = Chats(mainstem, deadline_seconds=120)
@@ -25,52 +24,60 @@ folders = dict.fromkeys(["data_folder_in", "data_folder_out", "control_folder"],
 celery = Celery(broker_transport="broker:Transport", broker_transport_options={**folders, "polling_interval": 0.1})
 
 
-def model(question: str) -> Iterator[str]:
-    # Call your model here. This one counts to the number in the question, or to 50.
-    number = re.search(r"\d{1,4}", question)
+def model(run: ModelRun) -> Iterator[str]:
+    # Call your model with run.messages. This one counts to the number that it gets.
+    number = re.search(r"\d{1,4}", parts.text_of(run.messages[-1]))
     for i in range(int(number[0]) if number else 50):
-        time.sleep(0.1)
+        if run.wait_for_stop(0.1):
+            return
         yield f"{i + 1} "
 
 
-@celery.task(bind=True, acks_late=True, reject_on_worker_lost=True, autoretry_for=[Exception], retry_backoff=True)
-def write_answer(task: Task, chat: str, id: str, question: str) -> str:
-    return chats.write(chat, id, model(question), is_last=task.request.retries == task.max_retries)
+RETRIES = {"autoretry_for": [Exception], "retry_backoff": True}
 
 
-def chat_of(request: HttpRequest, chat: str) -> str:
-    # With a login, use request.user.id. The name decides who can read and stop an answer.
-    return path("users/{}/chats/{}", request.session.setdefault("user", uuid.uuid4().hex), chat)
+@celery.task(bind=True, acks_late=True, reject_on_worker_lost=True, **RETRIES)
+def write_answer(task: Task, name: str, answer_id: str) -> str:
+    is_last = task.request.retries == task.max_retries
+    return chats.write(name, answer_id, model, is_last=is_last)
+
+
+def folder_of(request: HttpRequest) -> str:
+    # Check your login here, and use request.user.id. This example makes up an ID.
+    user = request.session.setdefault("user", uuid.uuid4().hex)
+    return path("users/{}/chats/", user)
+
+
+def ask_or_list(request: HttpRequest) -> HttpResponseBase:
+    folder = folder_of(request)
+    if request.method != "POST":
+        return chats.serve_list(folder, request)
+    try:
+        body = json.loads(request.body)
+        name = folder + path("{}", body["id"])
+    except (ValueError, LookupError, TypeError) as error:
+        raise BadRequest("Post JSON with the id of a chat.") from error
+    return chats.answer(name, body, job=write_answer.delay)
+
+
+def chat(request: HttpRequest, id: str) -> HttpResponseBase:
+    return chats.serve(folder_of(request) + path("{}", id), request)
+
+
+urlpatterns = [
+    urls.path("api/chat", ask_or_list),
+    urls.path("api/chat/<id>/stream", chat),
+]
 
 
 @ensure_csrf_cookie
 def page(request: HttpRequest) -> HttpResponse:
-    return HttpResponse(Path(__file__).with_name("index.html").read_bytes())
+    folder_of(request)  # The page sends several requests at once, and all need the same user.
+    # The routes are those of the example with FastAPI, so the page is the same too.
+    return HttpResponse((Path(__file__).parents[1] / "fastapi" / "index.html").read_bytes())
 
 
-@require_http_methods(["GET", "POST"])
-def messages(request: HttpRequest, chat: str) -> HttpResponse:
-    name, question = chat_of(request, chat), request.POST.get("question", "")
-    if request.method == "GET":
-        return JsonResponse(asdict(chats.history(name)))
-    id = chats.reserve(name, question)
-    write_answer.delay(name, id, question)
-    return JsonResponse({"id": id})
-
-
-@require_http_methods(["GET", "DELETE"])
-def answer(request: HttpRequest, chat: str, id: str) -> HttpResponseBase:
-    if request.method == "DELETE":
-        return JsonResponse({"stopped": chats.stop(chat_of(request, chat), id)})
-    events = chats.response(chat_of(request, chat), id, request.headers.get("Last-Event-ID"))
-    return StreamingHttpResponse(events, status=events.status, headers=events.headers)
-
-
-urlpatterns = [
-    urls.path("", page),
-    urls.path("chats/<slug:chat>", messages),
-    urls.path("chats/<slug:chat>/<slug:id>", answer),
-]
+urlpatterns.append(urls.path("", page))
 settings.configure(
     ROOT_URLCONF=__name__,
     SECRET_KEY=os.environ["SECRET_KEY"],

@@ -1,31 +1,67 @@
 import asyncio
 import os
 import re
+import secrets
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import Annotated
 
-from fastapi import FastAPI, Request
+from fastapi import Depends, FastAPI, HTTPException, Request, Response
 from fastapi.responses import FileResponse
-from fastapi.sse import EventSourceResponse
+from pydantic import BaseModel
 
-from mainstem import Mainstem
-from mainstem.asgi import Resumable, answer_of
+from mainstem import Chats, Mainstem, ModelRun, parts, path
 
 mainstem = Mainstem(os.environ["STREAMS_URL"], token=os.environ.get("STREAMS_KEY"))
+chats = Chats(mainstem)
 app = FastAPI()
-app.add_middleware(Resumable, mainstem=mainstem, paths=["/chat"], history=True)
 
 
-@app.get("/")
-async def page() -> FileResponse:
-    return FileResponse(Path(__file__).with_name("index.html"))
+def current_user(request: Request) -> str:
+    # Check your login here. This example gives each browser a random ID.
+    if not request.cookies.get("user"):
+        raise HTTPException(401, "Reload the page to sign in.")
+    return request.cookies["user"]
 
 
-@app.post("/chat", response_class=EventSourceResponse)
-async def chat(request: Request) -> AsyncIterator[str]:
-    # Call your model here. This one counts to the number in the question, or to 50.
-    question = "".join(part.get("text", "") for part in answer_of(request).messages[-1]["parts"])
-    number = re.search(r"\d{1,4}", question)
+User = Annotated[str, Depends(current_user)]
+
+
+class Question(BaseModel, extra="allow"):
+    id: str  # The ID of the chat. Mainstem checks the other fields.
+
+
+async def model(run: ModelRun) -> AsyncIterator[str]:
+    # Call your model with run.messages. This one counts to the number that it gets.
+    number = re.search(r"\d{1,4}", parts.text_of(run.messages[-1]))
     for i in range(int(number[0]) if number else 50):
         await asyncio.sleep(0.1)
         yield f"{i + 1} "
+
+
+@app.post("/api/chat")
+async def ask(body: Question, user: User) -> Response:
+    return await chats.answer(path("users/{}/chats/{}", user, body.id), body, model)
+
+
+@app.get("/api/chat/{id}/stream")
+@app.put("/api/chat/{id}/stream")
+@app.patch("/api/chat/{id}/stream")
+@app.delete("/api/chat/{id}/stream")
+async def chat(id: str, request: Request, user: User) -> Response:
+    return await chats.serve(path("users/{}/chats/{}", user, id), request)
+
+
+@app.get("/api/chat")
+@app.patch("/api/chat")
+@app.delete("/api/chat")
+async def chat_list(request: Request, user: User) -> Response:
+    return await chats.serve_list(path("users/{}/chats/", user), request)
+
+
+@app.get("/")
+async def page(request: Request) -> Response:
+    response = FileResponse(Path(__file__).with_name("index.html"))
+    user = request.cookies.get("user") or secrets.token_hex(16)
+    response.set_cookie("user", user, httponly=True)
+    return response
