@@ -26,17 +26,6 @@ async function count(page, index) {
   return numbers.length
 }
 
-// The user who asks can be ahead of the store by any time on a slow machine.
-function stored(pattern) {
-  return page.evaluate(async (pattern) => {
-    for (;;) {
-      const response = await fetch(`/chat/${new URLSearchParams(location.search).get("chat")}/stream`)
-      if (response.status !== 200) continue
-      return pattern ? new RegExp(pattern).test(await response.text()) : response.body.cancel()
-    }
-  }, pattern)
-}
-
 const context = await browser.newContext()
 context.setDefaultTimeout(0)
 const page = await open(context)
@@ -45,7 +34,6 @@ const page = await open(context)
 await ask("Count to 9999")
 await reach(page, 0, 3)
 const before = await count(page, 0)
-await stored()
 await page.reload()
 await reach(page, 0, before + 3)
 await count(page, 0)
@@ -53,7 +41,7 @@ console.log("a reload keeps the answer")
 
 const stranger = await openPage(origin)
 await idle(stranger)
-const url = `/chat/${new URL(page.url()).searchParams.get("chat")}/stream`
+const url = `/api/chat/${new URL(page.url()).searchParams.get("chat")}/stream`
 for (const method of ["GET", "DELETE"]) {
   assert.equal(await stranger.evaluate(async ([url, method]) => (await fetch(url, { method })).status, [url, method]), 204)
 }
@@ -74,10 +62,11 @@ await page.evaluate(() => {
   const original = fetch
   globalThis.fetch = async (...request) => {
     globalThis.fetch = original
-    const reader = (await original(...request)).body.getReader()
+    const { body, headers } = await original(...request)
+    const reader = body.getReader()
     const { value } = await reader.read()
     await reader.cancel()
-    return new Response(new ReadableStream({ start: (body) => body.enqueue(value), pull: (body) => body.error() }))
+    return new Response(new ReadableStream({ start: (body) => body.enqueue(value), pull: (body) => body.error() }), { headers })
   }
 })
 await page.setViewportSize({ width: 360, height: 240 })
@@ -87,7 +76,6 @@ assert.equal(await count(page, 1), 5)
 const [line, form] = [await answer(page, 1).boundingBox(), await page.locator("form").boundingBox()]
 assert.ok(line.y >= 0 && line.y + line.height <= form.y, "the end of the answer is visible")
 console.log("a broken response continues")
-assert.ok(await stored('"5 "'))
 await page.reload()
 await reach(page, 1, 5)
 await idle(page)
@@ -98,10 +86,8 @@ await page.getByRole("link", { name: "Count to 9999" }).waitFor()
 console.log("the test can kill the node")
 
 // Until the node is dead, the page gets its history.
-do await page.reload().then(() => idle(page))
-while (await page.locator("p.user").count())
-await Promise.all([page.waitForEvent("load"), button(page, "New chat").click()])
-await idle(page)
+while (await page.evaluate(async (url) => (await fetch(`${url}?after=`)).ok, url));
 await ask("Count to 4")
-await reach(page, 0, 4)
+await page.getByRole("status").filter({ hasText: "The message was not sent." }).waitFor()
+assert.equal(await page.getByLabel("Question").inputValue(), "Count to 4")
 console.log("all checks passed")

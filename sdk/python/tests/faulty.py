@@ -5,17 +5,22 @@ import signal
 import time
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import app
 from django import urls
-from django.http import HttpRequest, HttpResponse
+from django.conf import settings
+from django.core.asgi import get_asgi_application
+from django.db import connections
+from django.http import HttpRequest, HttpResponse, JsonResponse
 
-from mainstem.blocking import Chats, Mainstem
+from mainstem import parts, path
+from mainstem.blocking import Chats, Mainstem, ModelRun
 
 
-def model(question: str) -> Iterator[str]:
+def model(run: ModelRun) -> Iterator[str]:
     """Returns three tokens, and obeys the file with the number of its attempt."""
-    folder = Path(question)
+    folder = Path(parts.text_of(run.messages[-1]))
     attempt = len(list(folder.glob("*.began")))
     (folder / f"{attempt}.began").touch()
     order = folder / str(attempt)
@@ -35,13 +40,26 @@ def model(question: str) -> Iterator[str]:
 
 
 def deliver_again(request: HttpRequest, chat: str, id: str) -> HttpResponse:
-    app.write_answer.delay(app.chat_of(request, chat), id, request.GET["question"])
+    app.write_answer.delay(app.folder_of(request) + path("{}", chat), id)
     return HttpResponse()
 
 
-app.model = model
+def folder_from_database(request: HttpRequest, folder_of: Any = app.folder_of) -> str:
+    """Opens a connection, as a real login does."""
+    connections["default"].ensure_connection()
+    databases.append(connections["default"])
+    return folder_of(request)
+
+
+def count_connections(_: HttpRequest) -> HttpResponse:
+    return JsonResponse({"used": len(databases), "open": sum(bool(one.connection) for one in databases)})
+
+
+databases: list[Any] = []
+settings.DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": Path.home() / "database"}}
+app.model, app.folder_of = model, folder_from_database
 # These limits outlast each stall of a busy machine.
 app.mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=120)
 app.chats = Chats(app.mainstem, deadline_seconds=3600)
-app.urlpatterns.append(urls.path("again/chats/<chat>/<id>", deliver_again))
-application, celery = app.application, app.celery
+app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]
+application, asgi, celery = app.application, get_asgi_application(), app.celery

@@ -1,6 +1,7 @@
-"""Runs examples/django with gunicorn and Celery."""
+"""Runs examples/django with gunicorn, uvicorn and Celery."""
 
 import asyncio
+import json
 import os
 import signal
 import subprocess
@@ -8,13 +9,14 @@ import sys
 import time
 import uuid
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import asynccontextmanager, suppress
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 import aiohttp
 import pytest
 from kombu import Connection
-from test_jobs import Page
 
 from cluster import ROOT, Cluster, free_address
 from support import until
@@ -43,30 +45,77 @@ def start(cluster: Cluster, tmp_path: Path) -> Iterator[Start]:
         process.wait()
 
 
+@dataclass
+class Page:
+    """Shows the answer of a job, and notes its attempts and its end."""
+
+    chat: str
+    answer_id: str
+    count: int = 0
+    values: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+    @property
+    def url(self) -> str:
+        return f"/api/chat/{self.chat}/stream?answer={self.answer_id}&from={self.count}"
+
+    def take(self, record: Any) -> None:
+        self.count += 1
+        if record.get("mainstem") == "attempt" and self.values:
+            self.values.clear()
+            self.notes.append("reset")
+        elif record.get("type") == "text-delta":
+            self.values.append(record["delta"])
+        elif record.get("type") in ("finish", "abort", "error"):
+            self.notes.append(record["type"])
+
+
 class Browser:
     def __init__(self, session: aiohttp.ClientSession) -> None:
         self.session = session
 
-    async def send(self, method: str, path: str, **options: object) -> dict[str, object]:
-        async with self.session.request(method, path, raise_for_status=True, **options) as response:
+    async def get(self, path: str) -> Any:
+        async with self.session.get(path, raise_for_status=True) as response:
             return await response.json(content_type=None)
 
-    async def ask(self, question: object) -> str:
-        """Returns the path of the answer, in a new chat."""
-        chat = f"/chats/{uuid.uuid4().hex}"
-        return f"{chat}/{(await self.send('POST', chat, data={'question': str(question)}))['id']}"
+    def post(self, chat: str, question: object) -> Any:
+        body = {"id": chat, "messages": [{"role": "user", "content": str(question)}]}
+        return self.session.post("/api/chat", json=body, raise_for_status=True)
 
-    async def history(self, id: str) -> list[str]:
-        messages = (await self.send("GET", id.rpartition("/")[0]))["messages"]
+    async def ask(self, question: object) -> Page:
+        """Asks in a new chat, and leaves the response."""
+        async with self.post(chat := uuid.uuid4().hex, question) as response:
+            return Page(chat, response.headers["Mainstem-Answer"])
+
+    async def stop(self, page: Page) -> bool:
+        async with self.session.delete(page.url, raise_for_status=True) as response:
+            return response.headers["Answer-Stopped"] == "true"
+
+    async def history(self, page: Page) -> list[str]:
+        messages = (await self.get(f"/api/chat/{page.chat}/stream?after="))["messages"]
         return [part["text"] for message in messages for part in message["parts"]]
 
-    async def read(self, id: str, page: Page, until: str | None = None) -> Page:
+    async def read(self, page: Page, until: str | None = None) -> Page:
         """Continues a page with a new connection."""
-        headers = {"Last-Event-ID": page.last_id} if page.last_id else {}
-        async with self.session.get(id, headers=headers, raise_for_status=True) as response:
-            while f'"{until}"' not in page.values and (event := await response.content.readuntil(b"\n\n")):
-                page.take(event)
+        async with self.session.get(page.url, raise_for_status=True) as response:
+            while until not in page.values and (line := await response.content.readline()):
+                if line.startswith(b"data: {"):
+                    page.take(json.loads(line[6:]))
         return page
+
+    async def check_connections(self, folder: Path) -> None:
+        """A question, a reader and a poll wait for a job. Their headers arrive, and they keep no connection."""
+        async with self.post(chat := uuid.uuid4().hex, folder) as asked:
+            page = Page(chat, asked.headers["Mainstem-Answer"])
+            position = (await self.get(f"/api/chat/{chat}/stream?after="))["position"]
+            async with self.session.get(page.url, raise_for_status=True):
+                used = (await self.get("/connections"))["used"]
+                polling = asyncio.create_task(self.get(f"/api/chat/{chat}/stream?after={position}"))
+                while await self.get("/connections") != {"used": used + 1, "open": 0}:  # noqa: ASYNC110
+                    await asyncio.sleep(0.02)
+                assert await self.stop(page)
+                await polling
+            assert b'"abort"' in await asked.read()
 
 
 @asynccontextmanager
@@ -80,7 +129,6 @@ async def browser_for(address: str) -> AsyncIterator[Browser]:
             with suppress(aiohttp.ClientError):
                 async with session.get("/") as response:
                     session.headers["X-CSRFToken"] = response.cookies["csrftoken"].value
-        assert await Browser(session).history("/chats/none/") == []
         yield Browser(session)
 
 
@@ -90,45 +138,47 @@ def order(folder: Path, attempt: int, text: str) -> None:
 
 
 async def test_the_page_ends_with_the_last_attempt(start: Start, fragile_cluster: Cluster, tmp_path: Path) -> None:
-    addresses = {kind: free_address() for kind in ("gthread", "gevent")}
-    for kind, address in addresses.items():
-        start("-m", "gunicorn", "faulty:application", "-b", address, "-k", kind, "--threads=16", "--timeout=0")
+    addresses = {kind: free_address() for kind in ("gthread", "gevent", "asgi")}
+    for kind in "gthread", "gevent":
+        start("-m", "gunicorn", "faulty:application", "-b", addresses[kind], "-k", kind, "--threads=32", "--timeout=0")
+    start("-m", "uvicorn", "faulty:asgi", "--port", addresses["asgi"].split(":")[1], "--log-level=warning")
     leader = await asyncio.to_thread(fragile_cluster.leader)
 
     async def run(browser: Browser, fault: str, folder: Path) -> None:
         folder.mkdir()  # noqa: ASYNC240
-        id = await browser.ask(folder)
         # One page stays connected, and the other one reconnects after the fault.
-        live = Page()
-        reading = asyncio.create_task(browser.read(id, live))
-        offline = await browser.read(id, Page(), until="0.2")
+        live = await browser.ask(folder)
+        reading = asyncio.create_task(browser.read(live))
+        offline = await browser.read(Page(live.chat, live.answer_id), until="0.2")
         await until(lambda: len(live.values) == 3)
         order(folder, 1, "end")
         order(folder, 0, {"killed child": "die", "retry": "fail", "killed leader": "end"}.get(fault, "run on"))
         if fault == "redelivery":
-            await browser.send("GET", f"/again{id}", params={"question": str(folder)})
+            await browser.get(f"/again/{live.chat}/{live.answer_id}")
         elif fault == "stop":
-            assert await browser.send("DELETE", id) == {"stopped": True}
+            assert await browser.stop(live)
         elif fault == "killed leader":
             leader.kill()
         await reading
         last = 0 if fault in ("stop", "killed leader") else 1
-        for page in live, await browser.read(id, offline):
-            assert page.values == [f'"{last}.{i}"' for i in range(len(live.values) if fault == "stop" else 30)], fault
-            assert page.names == ["reset"] * last + ["stopped" if fault == "stop" else "complete"], fault
-        assert await browser.history(id) == [str(folder), "".join(live.values).replace('"', "")], fault
+        for page in live, await browser.read(offline):
+            assert page.values == [f"{last}.{i}" for i in range(len(live.values) if fault == "stop" else 30)], fault
+            assert page.notes == ["reset"] * last + ["abort" if fault == "stop" else "finish"], fault
+        assert await browser.history(live) == [str(folder), "".join(live.values)], fault
         await until(lambda: fault == "killed child" or (folder / "0.ended").exists())
 
-    async with browser_for(addresses["gthread"]) as first, browser_for(addresses["gevent"]) as second:
+    async with AsyncExitStack() as stack:
+        browsers = [await stack.enter_async_context(browser_for(address)) for address in addresses.values()]
         # No worker runs yet.
-        queued = await first.ask(tmp_path)
-        assert await second.send("DELETE", queued) == {"stopped": False}
-        assert await first.send("DELETE", queued) == {"stopped": True}
-        assert (await first.read(queued, Page())).names == ["stopped"]
+        for browser in browsers:
+            await browser.check_connections(tmp_path)
+        queued = await browsers[0].ask(tmp_path)
+        assert [await browser.stop(queued) for browser in reversed(browsers)] == [False, False, True]
+        assert (await browsers[0].read(queued)).notes == ["abort"]
 
         start("-m", "celery", "-A", "faulty.celery", "worker", "-c", 4, "--without-mingle", "--without-gossip")
         for faults in ["killed child", "retry", "redelivery", "stop"], ["killed leader"]:
-            cases = [(browser, fault) for fault in faults for browser in (first, second)]
+            cases = [(browser, fault) for fault in faults for browser in browsers]
             await asyncio.gather(*(run(*case, tmp_path / f"{case[1]} {i}") for i, case in enumerate(cases)))
     assert not (tmp_path / "0.began").exists()
 
@@ -155,10 +205,12 @@ async def test_the_example_starts_and_ends_with_one_command(start: Start, capfd:
     address = free_address()
     process = start(EXAMPLE / "run.py", PORT=address.split(":")[1])
     async with browser_for(address) as browser:
-        id = await browser.ask("Count to 3")
-        assert (await browser.read(id, Page())).values == ['"1 "', '"2 "', '"3 "']
-        assert await browser.history(id) == ["Count to 3", "1 2 3 "]
-        async with browser.session.get(await browser.ask("Count to 9999")) as response:
+        page = await browser.read(await browser.ask("Count to 3"))
+        assert (page.values, await browser.history(page)) == (["1 ", "2 ", "3 "], ["Count to 3", "1 2 3 "])
+        for body in b"", b"[]", b"{}", b'{"id": null}', b'{"id": "c"}':
+            async with browser.session.post("/api/chat", data=body) as response:
+                assert response.status == 400, body
+        async with browser.post("long", "Count to 9999") as response:
             await response.content.readuntil(b"\n\n")
             process.terminate()
             await until(lambda: process.poll() is not None)

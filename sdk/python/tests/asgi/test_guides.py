@@ -1,32 +1,178 @@
-"""Runs the code of the guides for FastAPI and for jobs. test/apps runs the example in the first one."""
+"""Runs the code of the guides for FastAPI and for jobs. test/apps and test_celery.py run their examples."""
 
 import asyncio
 import json
 import re
 import uuid
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from types import SimpleNamespace
 from typing import Any
 
+import pytest
 from celery import Celery
 from chats import summary
-from fastapi import Depends, FastAPI, Request
-from fastapi.responses import StreamingResponse
+from fastapi import FastAPI, Request
+from fastapi.responses import PlainTextResponse, StreamingResponse
 from fastapi.sse import EventSourceResponse
-from test_protocol import Call
+from openai import AsyncOpenAI
+from test_protocol import SSE, Call, streaming
 from workers import eventually
 
-from mainstem import Chats, Mainstem, path
+from mainstem import Chats, Mainstem, blocking, parts
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT, Cluster
 
-
-def blocks_of(guide: str) -> list[str]:
-    return re.findall(r"^```python\n(.*?)^```", (ROOT / "docs" / "guides" / guide).read_text(), re.M | re.DOTALL)
+GUIDE, JOBS = "docs/guides/fastapi.md", "docs/guides/jobs.md"
 
 
-async def test_route_of_the_guide_takes_a_question_during_its_answer(client: Mainstem) -> None:
+def blocks_of(page: str) -> list[str]:
+    return re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.M | re.DOTALL)
+
+
+def block_with(text: str, page: str = GUIDE) -> str:
+    (block,) = (block for block in blocks_of(page) if text in block)
+    return block
+
+
+class Server:
+    """The server of the guide for FastAPI, and one of its users."""
+
+    def __init__(self, client: Mainstem, variant: str = "", **names: Any) -> None:
+        """`variant` replaces the model or the route for a new message."""
+        self.names: dict[str, Any] = {"__file__": str(ROOT / "examples" / "fastapi" / "app.py"), **names}
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("STREAMS_URL", "http://127.0.0.1:1")
+            exec(block_with("def current_user"), self.names)
+        # These limits outlast each stall of a busy machine.
+        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.app, self.user = self.names["app"], uuid.uuid4().hex
+        if "@app.post" in variant:
+            self.app.router.routes[:] = [one for one in self.app.routes if one.name != "ask"]
+        exec(variant, self.names)
+
+    def call(self, line: str, body: object = None) -> Call:
+        return Call(self.app, line, {"cookie": f"user={self.user}"}, body=body)
+
+    def ask(self, text: str) -> Call:
+        return self.call("POST /api/chat", {"id": "c", "messages": [{"role": "user", "content": text}]})
+
+    async def page(self) -> Any:
+        return json.loads((await self.call("GET /api/chat/c/stream?after=")).body)
+
+    async def until_stored(self, texts: list[str]) -> None:
+        async def is_stored() -> bool:
+            return summary((await self.page())["messages"]) == texts
+
+        await eventually(is_stored)
+
+
+def text_of(call: Call) -> str:
+    return "".join(json.loads(data).get("delta", "") for data in re.findall(rb"^data: (\{.*)", call.body, re.M))
+
+
+@pytest.mark.filterwarnings("error")
+async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -> None:
+    server = Server(client)
+    paths = server.app.openapi()["paths"]
+    routes = [f"{method.upper()} {path.format(id='c')}" for path in paths if path != "/" for method in paths[path]]
+    assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 8
+    assert [(await server.call("POST /api/chat", body)).status for body in ({}, {"id": "c"})] == [422, 400]
+
+
+async def test_model_of_openai_gets_the_stored_chat(client: Mainstem, start: Callable[..., str]) -> None:
+    provider, prompts = FastAPI(), []
+
+    @provider.post("/chat/completions")
+    async def complete(body: dict[str, Any]) -> StreamingResponse:
+        prompts.append([(message["role"], message["content"]) for message in body["messages"]])
+        choices = [], *([{"delta": delta}] for delta in ({"content": "It "}, {"content": "rains."}, {}))
+        return streaming(b"data: %b\n\n" % json.dumps({"choices": one}).encode() for one in choices)
+
+    async with AsyncOpenAI(base_url=start(provider, is_wrapped=False), api_key="a", timeout=None) as openai:
+        server = Server(client, block_with("openai"), openai=openai)
+        assert text_of(await server.ask("Oslo?")) == "It rains."
+        await server.until_stored(["Oslo?", "It rains."])
+        await server.ask("Rome?")
+    assert prompts[1] == [("user", "Oslo?"), ("assistant", "It rains."), ("user", "Rome?")]
+
+
+async def test_refused_message_changes_nothing(client: Mainstem) -> None:
+    credit = [True]
+
+    async def has_credit(_: str) -> bool:
+        return bool(credit and credit.pop())
+
+    server = Server(client, block_with("has_credit"), has_credit=has_credit, PlainTextResponse=PlainTextResponse)
+    asked = server.ask("Count to 9999")
+    await eventually(lambda: text_of(asked))
+    assert (await server.ask("More")).status == 402
+    page = await server.page()
+    assert (summary(page["messages"]), page["answerId"]) == (["Count to 9999"], asked.headers["mainstem-answer"])
+    await server.call("DELETE /api/chat/c/stream")
+    assert b'"abort"' in (await asked).body
+
+
+async def test_model_takes_a_message_during_its_answer(client: Mainstem) -> None:
+    gate, prompts = asyncio.Event(), []
+
+    async def step(messages: list[Any]) -> AsyncIterator[str]:
+        prompts.append(summary(messages))
+        yield f"about {summary(messages)[-1]}"
+        await gate.wait()
+
+    async def waits() -> bool:
+        return "waiting" in await server.page()
+
+    server = Server(client, block_with("run.steering"), agent=SimpleNamespace(step=step))
+    asked = server.ask("one")
+    await eventually(lambda: text_of(asked))
+    steered = server.ask("two")
+    await eventually(waits)
+    gate.set()
+    assert (text_of(await asked), text_of(await steered)) == ("about oneabout two", "")
+    await server.until_stored(["one", "about one (two) about two"])
+    assert prompts == [["one"], ["two"]]
+
+
+async def test_one_line_resumes_an_unchanged_route(client: Mainstem) -> None:
+    app = FastAPI()
+    app.post("/chat")(lambda: StreamingResponse(iter(["data: Hi\n\n"]), media_type=SSE))
+    exec(block_with("Resumable").replace('Mainstem("http://127.0.0.1:4437")', "client"), {"app": app, "client": client})
+    user = {"authorization": uuid.uuid4().hex}
+    asked = await Call(app, "POST /chat", user)
+    assert b"data: Hi" in (await Call(app, f"GET /chat/{asked.headers['answer-id']}/stream", user)).body
+
+
+async def test_route_of_the_readme(client: Mainstem) -> None:
+    names: dict[str, Any] = {"client": client, "current_user": lambda: uuid.uuid4().hex}
+    code = block_with("chats.answer", "sdk/python/README.md")
+    exec(code.replace('Mainstem("http://127.0.0.1:4437")', "client, lease_seconds=3600"), names)
+    body = {"id": "c", "messages": [{"role": "user", "content": "Hi"}]}
+    assert text_of(await Call(names["app"], "POST /api/chat", body=body)) == "You wrote: Hi"
+
+
+def test_guide_for_jobs_shows_the_example() -> None:
+    example = (ROOT / "examples" / "django" / "app.py").read_text()
+    assert [block for block in blocks_of(JOBS) if block not in example] == [block_with("@app.post", JOBS)]
+
+
+async def test_fastapi_sends_the_task_of_the_guide(client: Mainstem, cluster: Cluster) -> None:
+    with blocking.Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=120) as store:
+        names = {"celery": Celery(set_as_current=False), "chats": blocking.Chats(store), "re": re, "parts": parts}
+        names["__name__"] = "guide"
+        exec(f"from __future__ import annotations\n{block_with('celery.task', JOBS)}", names)
+        queue: list[tuple[str, str]] = []
+        task = SimpleNamespace(delay=lambda *arguments: queue.append(arguments))
+        server = Server(client, block_with("@app.post", JOBS), write_answer=task)
+        asked = server.ask("Count to 2")
+        await eventually(lambda: queue)
+        assert (await asyncio.to_thread(names["write_answer"].apply, queue[0])).result == "finished"
+    assert text_of(await asked) == "1 2 "
+    await server.until_stored(["Count to 2", "1 2 "])
+
+
+async def test_route_of_the_reference_takes_a_question_during_its_answer(client: Mainstem) -> None:
     user, gate, app = SimpleNamespace(id=uuid.uuid4().hex), asyncio.Event(), FastAPI()
     prompts = []
 
@@ -38,7 +184,7 @@ async def test_route_of_the_guide_takes_a_question_during_its_answer(client: Mai
         yield f"about {summary(messages)[-1]}"
         await gate.wait()
 
-    first, _, owner, route = blocks_of("fastapi.md")
+    first, owner, route = blocks_of("docs/resumable.md")
     exec(first, {"app": FastAPI()})
     given = [current_user, model, Request, Resumable, EventSourceResponse, answer_of]
     names = {"app": app, "mainstem": client, **{one.__name__: one for one in given}}
@@ -60,27 +206,3 @@ async def test_route_of_the_guide_takes_a_question_during_its_answer(client: Mai
     history = json.loads((await Call(app, "GET /chat/c/stream?after=")).body)
     assert summary(history["messages"]) == ["one", "about one (two) about two"]
     assert prompts == [["one"], ["two"]]
-
-
-def test_views_and_task_of_the_guide(cluster: Cluster) -> None:
-    celery = Celery(set_as_current=False)
-    celery.conf.task_always_eager = True
-    names: dict[str, Any] = {"celery": celery, "model": summary, "JsonResponse": dict, "__name__": "guide"}
-    names["StreamingHttpResponse"] = lambda body, **_: b"".join(body)
-    code, _ = blocks_of("jobs.md")
-    exec(code.replace('"http://127.0.0.1:4437"', f'{cluster.urls}, token="{cluster.api_key}"'), names)
-    request = SimpleNamespace(user=SimpleNamespace(id=uuid.uuid4()), POST={"question": "Hi"}, headers={})
-    with names["chats"]._mainstem:
-        body = names["answer"](request, "c", names["ask"](request, "c")["id"])
-    assert re.findall(rb"^(?:data|event): (.*)", body, re.M) == [b'"Hi"', b"complete", b"{}"]
-
-
-async def test_fastapi_serves_the_answer_of_a_job(client: Mainstem) -> None:
-    user, app, chats = SimpleNamespace(id=uuid.uuid4().hex), FastAPI(), Chats(client, deadline_seconds=3600)
-    names = {one.__name__: one for one in [Depends, Request, StreamingResponse, path]}
-    exec(blocks_of("jobs.md")[1], {**names, "app": app, "async_chats": chats, "current_user": lambda: user})
-    name = path("users/{}/chats/c", user.id)
-    id = await chats.reserve(name, "Hi")
-    await chats.stop(name, id)
-    call = await Call(app, f"GET /jobs/c/{id}")
-    assert call.status == 200 and b"event: stopped" in call.body
