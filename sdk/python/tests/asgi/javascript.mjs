@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
 import { AbstractChat, DefaultChatTransport } from "ai"
-import { ChatList, createChats, Mainstem, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
+import { ChatList, createChats, Mainstem, SharedChat, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
 
 const connection = { url: process.env.STREAMS_URL.split(" "), token: process.env.STREAMS_KEY }
 const mainstem = new Mainstem(connection)
@@ -36,6 +36,7 @@ function openPage(name, messages, transport) {
 
 const agents = new Map()
 const sidebar = {}
+const tabs = new Map()
 const functions = {
   chats: async (prefix, method, ...args) => {
     const result = await chatsIn(prefix)[method]("c", ...args)
@@ -79,6 +80,21 @@ const functions = {
     const { messages, status, error, calls } = pages.get(name)
     return { messages, status, error: error?.message, calls: calls.length }
   },
+
+  openTab(name, api, headers) {
+    const calls = []
+    const tools = { locate: (input) => (calls.push(input), "Oslo") }
+    const chat = new SharedChat({ id: "c", api, headers, tools, body: { tone: "dry" }, retrySeconds: 600 })
+    tabs.set(name, { chat, calls, close: chat.subscribe(() => {}) })
+  },
+  act: (name, action, ...args) => tabs.get(name).chat[action](...args),
+  sendFile: (name, text, content) => tabs.get(name).chat.send({ text, files: [new File([content], "a.txt", { type: "text/plain" })] }),
+  readFile: async (name, url) => (await tabs.get(name).chat.loadFile(url)).text(),
+  showTab(name) {
+    const { chat, calls } = tabs.get(name)
+    return { ...chat.state, error: chat.state.error?.message, calls }
+  },
+  closeTabs: () => (tabs.forEach(({ close }) => close()), tabs.clear()),
 
   followList(api) {
     sidebar.list = new ChatList({ api })

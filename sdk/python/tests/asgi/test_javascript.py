@@ -4,8 +4,9 @@ import asyncio
 import json
 import os
 import subprocess
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import nullcontext
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import Any
 
@@ -13,10 +14,11 @@ import pytest
 from chats import SCENARIOS, Application, chunks_in, events_of, message, say, summary
 from followers import poll
 from test_chats import unfinished
+from test_guides import Server
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import ConflictError, Mainstem, path
+from mainstem import Chats, ConflictError, Mainstem, ModelRun, parts, path
 
 from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect, until
@@ -368,3 +370,135 @@ async def test_erase_of_javascript_reaches_a_late_run(
     app.scripts = []
     await app.ask(["q"], say("a"))
     assert summary((await app.chats.history(f"{user}chats/c")).messages) == ["q", "a"]
+
+
+class Tabs:
+    """Two SharedChat objects, each with its own worker of the guide's server. Jobs can write the answers."""
+
+    def __init__(self, js: JavaScript, client: Mainstem, has_jobs: bool) -> None:
+        self.js, self.gate = js, asyncio.Event()
+        self.runs: list[ModelRun] = []
+        self.jobs: list[asyncio.Task[None]] = []
+        self._worker = Chats(client)
+        route = """
+@app.post("/api/chat")
+async def ask(body: Question, user: User):
+    name, overlap = path("users/{}/chats/{}", user, body.id), getattr(body, "overlap", "replace")
+    return await chats.answer(name, body, format="parts", overlap=overlap, **source)
+"""
+        source = {"job": self._send_job} if has_jobs else {"model": self._model}
+        self.servers = {tab: Server(client, route, source=source) for tab in "ab"}
+
+    async def until(self, texts: list[str], status: str = "ready", **fields: object) -> dict[str, Any]:
+        """Waits until both tabs show the same chat, and returns the state of the first."""
+        want = {"messages": texts, "status": status, "failed": [], "pending": [], **fields}
+        for tab in "ba":
+            deadline = time.monotonic() + 90
+            while True:
+                state = await self.js("showTab", tab)
+                lists = {key: summary(state[key]) for key in ("messages", "waiting")}
+                got = {key: lists.get(key, state[key]) for key in want}
+                if got == want:
+                    break
+                assert time.monotonic() < deadline, (tab, got, state.get("error"))
+                await asyncio.sleep(0.02)
+        return state
+
+    async def _send_job(self, name: str, answer_id: str) -> None:
+        async def attempts() -> None:
+            for is_last in False, True:
+                with suppress(RuntimeError):
+                    await self._worker.write(name, answer_id, self._model, is_last=is_last)
+
+        self.jobs.append(asyncio.create_task(attempts()))
+
+    async def _model(self, run: ModelRun) -> AsyncIterator[object]:
+        self.runs.append(run)
+        last, text = run.messages[-1], parts.text_of(run.messages[-1])
+        if last["role"] == "assistant":
+            for decision in parts.decisions_of(run.messages):
+                yield parts.ToolResult(decision.call.id, decision.is_approved)
+            yield f"after {[part['output'] for part in last['parts'] if 'output' in part]}"
+        elif text in ("pay", "locate"):
+            yield parts.ToolCall(text, text, {"n": 1})
+            if text == "pay":
+                yield parts.ApprovalRequest(text)
+        else:
+            yield f"{len(self.runs)}"
+            if text in ("slow", "fail") and len(self.runs) == 1:
+                await self.gate.wait()
+                if text == "fail":
+                    raise RuntimeError("overloaded")
+                yield "".join(summary(await run.steering()))
+
+
+@pytest.fixture(params=["route", "job"])
+async def tabs(js: JavaScript, client: Mainstem, start: Start, request: pytest.FixtureRequest) -> AsyncIterator[Tabs]:
+    tabs = Tabs(js, client, request.param == "job")
+    for tab, server in tabs.servers.items():
+        cookie = {"cookie": f"user={tabs.servers['a'].user}"}
+        await js("openTab", tab, f"{start(server.app, is_wrapped=False)}/api/chat", cookie)
+    await tabs.until([])
+    yield tabs
+    await js("closeTabs")
+    tabs.gate.set()
+    await asyncio.gather(*tabs.jobs)
+
+
+async def test_shared_chat_stops_edits_and_shows_versions(js: JavaScript, tabs: Tabs) -> None:
+    assert await js("act", "a", "send", {"text": "slow"})
+    await tabs.until(["slow", "1"], "streaming")
+    assert await js("act", "b", "stop")
+    state = await tabs.until(["slow", "1"])
+    question, answer = (one["id"] for one in state["messages"])
+    await tabs.until(["slow", "1"], outcomes={answer: "stopped"})
+    assert await js("act", "b", "regenerate")
+    second = (await tabs.until(["slow", "2"]))["messages"][1]["id"]
+    await tabs.until(["slow", "2"], versions={second: {"index": 1, "count": 2}})
+    assert await js("act", "a", "showVersion", second, 0)
+    await tabs.until(["slow", "1"], versions={answer: {"index": 0, "count": 2}})
+    assert await js("act", "a", "setMetadata", {"vote": 1}, answer) and await js("act", "b", "setMetadata", {"pin": 1})
+    await tabs.until(["slow", "1"], metadata={"pin": 1}, messageMetadata={answer: {"vote": 1}})
+    assert await js("act", "a", "edit", question, {"text": "quick"})
+    await tabs.until(["quick", "3"])
+    assert [summary(run.messages) for run in tabs.runs] == [["slow"], ["slow"], ["quick"]]
+    assert [run.body["tone"] for run in tabs.runs] == ["dry"] * 3
+
+
+async def test_shared_chat_approves_runs_tools_and_sends_files(js: JavaScript, tabs: Tabs) -> None:
+    assert await js("act", "a", "send", {"text": "pay"})
+    state = await tabs.until(["pay", "approval-requested"])
+    assert await js("act", "b", "approve", state["messages"][1]["parts"][-1]["approval"]["id"], True)
+    await tabs.until(texts := ["pay", "output-available after []"])
+    assert await js("act", "b", "send", {"text": "locate"})
+    await tabs.until(texts := [*texts, "locate", "output-available after ['Oslo']"])
+    assert [call for tab in "ab" for call in (await js("showTab", tab))["calls"]] == [{"n": 1}]
+    assert await js("sendFile", "b", "read", "Hi")
+    state = await tabs.until([*texts, "read", "5"])
+    shown, given = (
+        next(part["url"] for part in message["parts"] if part["type"] == "file")
+        for message in (state["messages"][-2], tabs.runs[-1].messages[-1])
+    )
+    assert (await js("readFile", "a", shown), given) == ("Hi", "data:text/plain;base64,SGk=")
+
+
+@pytest.mark.parametrize(("overlap", "texts"), [("wait", ["1", "next", "2"]), ("steer", ["1 (next) next"])])
+async def test_shared_chat_sends_during_an_answer(js: JavaScript, tabs: Tabs, overlap: str, texts: list[str]) -> None:
+    assert await js("act", "a", "send", {"text": "slow"})
+    await tabs.until(["slow", "1"], "streaming")
+    assert await js("act", "b", "send", {"text": "next"}, {"body": {"overlap": overlap}})
+    await tabs.until(["slow", "1"], "streaming", waiting=["next"])
+    tabs.gate.set()
+    await tabs.until(["slow", *texts], waiting=[])
+
+
+async def test_shared_chat_shows_a_failure_or_the_next_attempt(js: JavaScript, tabs: Tabs, errors: list[Any]) -> None:
+    assert await js("act", "a", "send", {"text": "fail"})
+    answer = (await tabs.until(["fail", "1"], "streaming"))["messages"][1]["id"]
+    tabs.gate.set()
+    if tabs.jobs:
+        await tabs.until(["fail", "2"], outcomes={})
+    else:
+        await tabs.until(["fail", "1"], "error", outcomes={answer: "failed"})
+        await eventually(lambda: errors)
+        assert "overloaded" in repr(errors.pop().exc_info)
