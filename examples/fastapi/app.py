@@ -45,6 +45,7 @@ async def ask(body: Question, user: User) -> Response:
 
 
 @app.get("/api/chat/{id}/stream")
+@app.post("/api/chat/{id}/stream")
 @app.put("/api/chat/{id}/stream")
 @app.patch("/api/chat/{id}/stream")
 @app.delete("/api/chat/{id}/stream")

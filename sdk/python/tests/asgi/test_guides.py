@@ -76,7 +76,7 @@ async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -
     server = Server(client)
     paths = server.app.openapi()["paths"]
     routes = [f"{method.upper()} {path.format(id='c')}" for path in paths if path != "/" for method in paths[path]]
-    assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 8
+    assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 9
     assert [(await server.call("POST /api/chat", body)).status for body in ({}, {"id": "c"})] == [422, 400]
 
 
