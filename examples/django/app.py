@@ -13,7 +13,7 @@ from django.core.wsgi import get_wsgi_application
 from django.http import HttpRequest, HttpResponse, HttpResponseBase
 from django.views.decorators.csrf import ensure_csrf_cookie
 
-from mainstem import parts, path
+from mainstem import InvalidRequestError, parts, path
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
 mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ.get("STREAMS_KEY"))
@@ -55,7 +55,7 @@ def ask_or_list(request: HttpRequest) -> HttpResponseBase:
     try:
         body = json.loads(request.body)
         name = folder + path("{}", body["id"])
-    except (ValueError, LookupError, TypeError) as error:
+    except (ValueError, LookupError, TypeError, InvalidRequestError) as error:
         raise BadRequest("Post JSON with the id of a chat.") from error
     return chats.answer(name, body, job=write_answer.delay)
 

@@ -8,7 +8,7 @@ from typing import Annotated
 
 from fastapi import Depends, FastAPI, HTTPException, Request, Response
 from fastapi.responses import FileResponse
-from pydantic import BaseModel
+from pydantic import BaseModel, Field
 
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
@@ -28,7 +28,8 @@ User = Annotated[str, Depends(current_user)]
 
 
 class Question(BaseModel, extra="allow"):
-    id: str  # The ID of the chat. Mainstem checks the other fields.
+    # The ID of the chat. Mainstem checks the other fields.
+    id: str = Field(min_length=1)
 
 
 async def model(run: ModelRun) -> AsyncIterator[str]:

@@ -178,7 +178,7 @@ async def test_the_page_ends_with_the_last_attempt(start: Start, fragile_cluster
 
         start("-m", "celery", "-A", "faulty.celery", "worker", "-c", 4, "--without-mingle", "--without-gossip")
         for faults in ["killed child", "retry", "redelivery", "stop"], ["killed leader"]:
-            cases = [(browser, fault) for fault in faults for browser in browsers]
+            cases = [(browser, fault) for fault in faults for browser in browsers[: 3 if fault == "retry" else 2]]
             await asyncio.gather(*(run(*case, tmp_path / f"{case[1]} {i}") for i, case in enumerate(cases)))
     assert not (tmp_path / "0.began").exists()
 

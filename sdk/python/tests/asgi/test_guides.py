@@ -77,7 +77,8 @@ async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -
     paths = server.app.openapi()["paths"]
     routes = [f"{method.upper()} {path.format(id='c')}" for path in paths if path != "/" for method in paths[path]]
     assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 9
-    assert [(await server.call("POST /api/chat", body)).status for body in ({}, {"id": "c"})] == [422, 400]
+    bodies = {}, {"id": ""}, {"id": "c"}
+    assert [(await server.call("POST /api/chat", body)).status for body in bodies] == [422, 422, 400]
 
 
 async def test_model_of_openai_gets_the_stored_chat(client: Mainstem, start: Callable[..., str]) -> None:
