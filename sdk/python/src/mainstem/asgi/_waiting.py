@@ -86,6 +86,6 @@ class Waiting:
             replay = (
                 id and await Replay(turn.chat.mainstem, turn.chat.runs.name_of(id), events.EventId("", id, 0)).open()
             )
-            if replay and replay.has_begun and replay.format != "raw" and replay._count:
+            if replay and replay.has_begun and replay.has_events(turn.format == "ag-ui"):
                 return own or [*replay.headers, NO_STORE, (b"x-accel-buffering", b"no")]
         return None
