@@ -45,7 +45,7 @@ class Server:
             patch.setenv("STREAMS_URL", "http://127.0.0.1:1")
             exec(block_with("def current_user"), self.names)
         # These limits outlast each stall of a busy machine.
-        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600, poll_seconds=0.5)
         self.app, self.user = self.names["app"], uuid.uuid4().hex
         if "@app.post" in variant:
             self.app.router.routes[:] = [one for one in self.app.routes if one.name != "ask"]

@@ -498,6 +498,8 @@ async def test_shared_chat_shows_a_failure_or_the_next_attempt(js: JavaScript, t
     tabs.gate.set()
     if tabs.jobs:
         await tabs.until(["fail", "2"], outcomes={})
+        # The response to the question breaks at the new attempt, and uvicorn reports this.
+        errors[:] = [one for one in errors if "without completing response" not in one.getMessage()]
     else:
         await tabs.until(["fail", "1"], "error", outcomes={answer: "failed"})
         await eventually(lambda: errors)
