@@ -41,6 +41,9 @@ func TestIdleLiveReaderNeedsLittleMemory(t *testing.T) {
 	}
 	put(t, base+"/idle", "[1]")
 	for _, c := range conns { // the connections still work
+		if err := c.SetDeadline(time.Now().Add(readyWithin)); err != nil {
+			t.Fatal(err)
+		}
 		in := bufio.NewReader(c)
 		for line := ""; line != "data:[1]\n"; {
 			var err error
