@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { randomBytes } from "node:crypto"
 import { describe, it, type TestContext } from "node:test"
-import type { FileUIPart, UIMessageChunk } from "ai"
+import { type FileUIPart, UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import {
   type ChatsOptions,
   type GenerateRun,
@@ -164,7 +164,7 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.match(`${page.state.error}`, /no room/)
     isFull = false
     const events = [{ type: "start" }, ...say("perfect"), { type: "finish" }].map((event) => `data: ${JSON.stringify(event)}\n\n`)
-    once(page, () => Promise.resolve(new Response(`${events.join("")}data: [DONE]\n\n`)))
+    once(page, () => Promise.resolve(new Response(`${events.join("")}data: [DONE]\n\n`, { headers: UI_MESSAGE_STREAM_HEADERS })))
     assert.equal(await page.state.failed[0]!.retry(), false)
     assert.deepEqual([page.texts, runs, page.state.error?.message], [[], [], "The server has not stored the message. Send it again."])
     assert.equal(await page.state.failed[0]!.retry(), true)
@@ -400,6 +400,15 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     await slow.rests("q", "x".repeat(50))
     assert.ok(reports[0]!.size < 20, `${reports[0]!.size} reports`)
     assert.deepEqual([reports[1]!.size, data], [51, [1]])
+  })
+
+  it("reads its answer from the application if the response only names the stream", async (t) => {
+    const page = setUp(t, { chats: { direct: true } }).open()
+    const errors = new Set<unknown>()
+    t.after(page.chat.subscribe(({ error }) => errors.add(error)))
+    await page.chat.send({ text: "slow" })
+    await page.shows("slow", "re ")
+    assert.deepEqual([...errors], [undefined])
   })
 
   it("takes status 204 with the body that Chromium gives it", async (t) => {

@@ -40,7 +40,7 @@ function modelOf(version: number, gate: () => Promise<void>) {
 }
 
 async function setUp(version: number, context?: "page" | "store") {
-  const { ai, createChats, Mainstem, SharedChatTransport } = await load(version)
+  const { ai, createChats, Mainstem, SharedChat, SharedChatTransport } = await load(version)
   const [id, calls, work] = [unique(), [] as string[], [] as Promise<unknown>[]]
   const options = { prefix: `${id}/`, leaseSeconds: 60, onError: assert.ifError, waitUntil: work.push.bind(work) }
   const chats = createChats(new Mainstem({ url: urls, token: apiKey }), { history: true, context, ...options })
@@ -63,7 +63,8 @@ async function setUp(version: number, context?: "page" | "store") {
     openPage({ id, messages, transport: new ai.DefaultChatTransport({ fetch: routes }) }, ai.AbstractChat)
   const history = async () => plain((await chats.history(id)).messages)
   const transport = new SharedChatTransport({ fetch: routes })
-  return { id, chats, calls, model, open, history, transport, idle: () => Promise.all(work) }
+  const chat = new SharedChat({ id, fetch: routes })
+  return { id, chats, calls, model, open, history, transport, chat, idle: () => Promise.all(work) }
 }
 
 describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () => {
@@ -79,6 +80,16 @@ describe("earlier versions of the AI SDK", { concurrency: true, timeout }, () =>
   }
 
   for (const version of [5, 6]) {
+    it(`version ${version} builds the answers of SharedChat`, async (t) => {
+      const { model, history, chat, idle } = await setUp(version)
+      t.after(chat.subscribe(() => {}))
+      await chat.send({ text: "look" })
+      await until("the first token", () => summary(chat.state.messages).join() === "look,output-available a")
+      model.gate.resolve()
+      await until("the end", () => chat.state.status === "ready").then(idle)
+      assert.deepEqual([plain(chat.state.messages), summary(chat.state.messages)], [await history(), ["look", "output-available ab"]])
+    })
+
     it(`version ${version} asks, resumes, follows, approves and regenerates`, async (t) => {
       const { id, chats, calls, model, open, history, transport, idle } = await setUp(version)
       let followed: framework.UIMessage[] = []

@@ -163,7 +163,10 @@ export class Follower {
     const answer: LiveAnswer = { id, end: childOf(this.#poller.signal), ended: Promise.resolve() }
     const { signal } = answer.end
     const release = () => void response?.body?.cancel().catch(noop)
-    const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, response && recordsOf(response, signal))
+    // With the option `direct`, the response only names the stream of the answer.
+    const hasEvents = response?.headers.get("Content-Type")?.startsWith("text/event-stream")
+    const first = hasEvents ? recordsOf(response!, signal) : undefined
+    const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, first)
     answer.ended = this.#build(answer, records, continued, !!response)
       .catch((error: unknown) => {
         answer.end.abort() // The next response begins it again.
