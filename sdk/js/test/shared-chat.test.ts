@@ -66,6 +66,7 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.equal(await laptop.chat.regenerate(), true)
     const versions = ({ state }: Device) => state.messages.map(({ id }) => Object.values(state.versions[id] ?? {}).join("/")).join()
     for (const device of [laptop, phone]) await until("the versions", () => versions(device) === ",,1/2,1/2")
+    await laptop.rests("one", "re one", "three", "re three")
     assert.equal(await laptop.chat.showVersion(question, 0), true)
     for (const device of [laptop, phone]) await device.rests("one", "re one", "two", "re two")
     assert.deepEqual([versions(phone), phone.state.error, laptop.hasSavedActions], [",,0/2,", undefined, false])
@@ -345,7 +346,7 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.ok(photo.equals(Buffer.from(await (await phone.chat.loadFile(fileOf(phone).url)).arrayBuffer())))
   })
 
-  it("says so if a reload has lost the files of a question", async (t) => {
+  it("says so if a reload has lost the files of a question", (t) => {
     const { open, reload } = setUp(t)
     let page = open()
     page.network.fail()

@@ -15,6 +15,7 @@ export interface LiveAnswer {
   readonly end: AbortController
   /** It resolves after the last event. */
   ended: Promise<void>
+  hasEvents?: boolean
   message?: UIMessage
   /** The first error among its events. */
   error?: Error
@@ -24,8 +25,7 @@ interface Owner {
   loadReader: LoadReader
   /** Is called after each change. `isToken`: only the message of a running answer has changed. */
   onChange: (isToken: boolean) => void
-  /** Gets each event of an answer that the page has asked for. */
-  onOwnEvent?: (event: UIMessageChunk) => void
+  onEvent?: (answerId: string, event: UIMessageChunk) => void
 }
 
 export class Follower {
@@ -96,7 +96,7 @@ export class Follower {
   /** Reads an answer from the response to its question, which has each token before the store does. */
   receive(id: string, response: Response, continued: UIMessage | undefined): LiveAnswer {
     const known = this.#running?.id === id ? this.#running : this.#requested.get(id)
-    if (known?.message && !known.end.signal.aborted) {
+    if (known?.hasEvents && !known.end.signal.aborted) {
       response.body?.cancel().catch(noop)
       return known
     }
@@ -167,7 +167,7 @@ export class Follower {
     const hasEvents = response?.headers.get("Content-Type")?.startsWith("text/event-stream")
     const first = hasEvents ? recordsOf(response!, signal) : undefined
     const records = recordsOfRun(this.#send, id, { signal, onError: this.setError }, first)
-    answer.ended = this.#build(answer, records, continued, !!response)
+    answer.ended = this.#build(answer, records, continued)
       .catch((error: unknown) => {
         answer.end.abort() // The next response begins it again.
         this.setError(error as Error)
@@ -176,7 +176,7 @@ export class Follower {
     return answer
   }
 
-  async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined, isOwn: boolean) {
+  async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined) {
     const owner = this.#owner
     const readMessages = await owner.loadReader()
     let [hasRestarted, failure] = [true, undefined as Error | undefined]
@@ -190,7 +190,8 @@ export class Follower {
         if (hasRestarted) return
         if (typeof event?.type !== "string" || event.mainstem !== undefined) continue
         if (event.type === "error") answer.error ??= new Error(event.errorText)
-        if (isOwn) owner.onOwnEvent?.(event)
+        answer.hasEvents = true
+        owner.onEvent?.(answer.id, event)
         return event
       }
     }

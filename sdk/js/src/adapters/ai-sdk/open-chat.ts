@@ -48,8 +48,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     this.#follower = new Follower(this.#send, {
       loadReader,
       onChange: (isToken) => (isToken ? this.#updateToken() : this.#update()),
-      onOwnEvent: (event) => {
-        if ("data" in event && event.type.startsWith("data-")) queueMicrotask(() => options.onData?.(event))
+      onEvent: (answerId, event) => {
+        const isOwn = this.#outbox.answerIds.has(answerId)
+        // An error of the application must not end the answer.
+        if (isOwn && "data" in event && event.type.startsWith("data-")) queueMicrotask(() => options.onData?.(event))
       },
     })
     this.#outbox = new Outbox(options, this.#send, this.#follower, this.#update)
