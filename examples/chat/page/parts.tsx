@@ -79,7 +79,7 @@ function Fields({ value }: { value: unknown }) {
   if (typeof value !== "object" || !value) return (value as string | number | boolean | null | undefined)?.toString()
   return (
     <dl>
-      {Object.entries(value).map(([key, field]) => (
+      {Object.entries(value as Record<string, unknown>).map(([key, field]) => (
         <Fragment key={key}><dt>{key}</dt><dd><Fields value={field} /></dd></Fragment>
       ))}
     </dl>
