@@ -24,7 +24,7 @@ from ._client import Mainstem
 from ._connection import impatiently
 from ._jobs import AttemptOutcome, JobOutcome, Reservation
 from ._messages import listed
-from ._responses import AnswerResponse, response_of
+from ._responses import AnswerResponse, response_of, until_disconnect
 from ._tasks import keep
 from .errors import ConflictError, InvalidRequestError
 
@@ -325,10 +325,19 @@ class Chats:
             return await impatiently(_jobs.reserve(asked.chat_for(chat), asked, format))
         return Answering(chat, asked, format, self._runs)
 
-    async def _respond(self, request: object, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
+    async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = _frameworks.framework_of(request)
         await _frameworks.prepare(framework)
-        return _frameworks.response_for(framework, response_of(await route(_frameworks.request_of(request))))
+        plain, reply = _frameworks.request_of(request), Reply(499)
+
+        async def work() -> None:
+            nonlocal reply
+            reply = await route(plain)
+
+        # Unlike Django, Starlette lets a route go on after its page has left, so a poll would keep its read.
+        is_watched = framework == "starlette" and plain.method == "GET"
+        await (until_disconnect(work(), request.receive) if is_watched else work())
+        return _frameworks.response_for(framework, response_of(reply))
 
     async def _serve(self, chat: str, request: Request) -> Reply:
         return await impatiently(serving.serve(self._chat(chat), request, self._runs))

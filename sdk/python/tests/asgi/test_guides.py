@@ -45,7 +45,7 @@ class Server:
             patch.setenv("STREAMS_URL", "http://127.0.0.1:1")
             exec(block_with("def current_user"), self.names)
         # These limits outlast each stall of a busy machine.
-        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600, poll_seconds=0.5)
+        self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600)
         self.app, self.user = self.names["app"], uuid.uuid4().hex
         if "@app.post" in variant:
             self.app.router.routes[:] = [one for one in self.app.routes if one.name != "ask"]
@@ -79,6 +79,15 @@ async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -
     assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 9
     bodies = {}, {"id": ""}, {"id": "c"}
     assert [(await server.call("POST /api/chat", body)).status for body in bodies] == [422, 422, 400]
+
+
+@pytest.mark.parametrize("target", ["/api/chat/c/stream", "/api/chat"])
+async def test_poll_ends_when_its_page_leaves(client: Mainstem, target: str) -> None:
+    server = Server(client)
+    position = json.loads((await server.call(f"GET {target}?after=")).body)["position"]
+    poll = server.call(f"GET {target}?after={position}")
+    poll.left.set()
+    assert (await poll).status == 499
 
 
 async def test_model_of_openai_gets_the_stored_chat(client: Mainstem, start: Callable[..., str]) -> None:
