@@ -10,7 +10,7 @@ import { aborted, deferred, losingFetch, range, streamOf, timeout, unique, until
 const mainstem = connect()
 const noModel = () => assert.fail("a model has started")
 const texts = async (chats: Chats, id: string) => summary((await chats.history(id)).messages)
-const named = (id: string, text: string) => ({ ...question(id, text), answerId: unique(), context: "store" })
+const named = (id: string, text: string) => ({ ...question(id, text), mainstem: { answerId: unique() } })
 
 /** Returns the texts and the interruptions of a response. */
 async function heard(response: Response | Promise<Response>): Promise<string[]> {
@@ -41,7 +41,7 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
       assert.deepEqual(await Promise.all(responses.map(heard)), range(0, 6).map(() => ["a"]))
       await Promise.all(servers.map(({ idle }) => idle()))
       const { chats } = servers[0]!
-      assert.deepEqual(new Set(responses.map(({ headers }) => headers.get("Mainstem-Answer"))), new Set([body.answerId]))
+      assert.deepEqual(new Set(responses.map(({ headers }) => headers.get("Mainstem-Answer"))), new Set([body.mainstem.answerId]))
       assert.deepEqual([model.signals.length, await texts(chats, body.id), await chats.branches(body.id)], [1, ["q", "a"], []])
       assert.deepEqual(servers.flatMap(({ errors }) => errors), [])
     })
@@ -53,7 +53,7 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
       const [first, again] = [named(id, "q1"), { ...named(id, "q1"), trigger: "regenerate-message" }]
       await chats.start(first, answer("a1")).then(idle)
       await chats.start(again, answer("a2")).then(idle)
-      for (const { answerId } of hasExpired ? [first, again] : []) await mainstem.delete(`chats/${id}/answers/${answerId}`)
+      for (const { answerId } of hasExpired ? [first.mainstem, again.mainstem] : []) await mainstem.delete(`chats/${id}/answers/${answerId}`)
       await chats.start(named(id, "q2"), model.generate)
       assert.deepEqual([await heard(chats.answer(first, noModel)), await heard(chats.answer(again, noModel))], [["a1"], ["a2"]])
       model.end()
@@ -78,7 +78,7 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
 
   it("keeps its question and starts no model if its stop was first", async () => {
     const [body, { chats, errors, idle }] = [named(unique(), "q"), openServer()]
-    await openServer().chats.stop(body.id, { answerId: body.answerId })
+    await openServer().chats.stop(body.id, body.mainstem)
     for (const attempt of ["first", "repeated"]) assert.deepEqual(await heard(chats.answer(body, noModel)), ["abort"], attempt)
     await idle()
     const { messages, outcomes } = await chats.history(body.id)
@@ -89,7 +89,7 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
     const [id, model, { chats, idle }] = [unique(), paused("a1"), openServer()]
     const body = named(id, "q2")
     await chats.start(named(id, "q1"), model.generate)
-    await chats.stop(id, { answerId: body.answerId })
+    await chats.stop(id, body.mainstem)
     assert.deepEqual(await heard(chats.answer(body, noModel)), ["abort"])
     model.end()
     await idle()
@@ -105,13 +105,16 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
     await idle()
   })
 
-  it("is the application's own field if it has another form", async () => {
-    const [id, { chats, idle }] = [unique(), openServer()]
-    for (const text of ["q1", "q2"]) {
-      await chats.start({ ...question(id, text), answerId: "42", context: { page: 1 } }, answer("a")).then(idle)
-    }
-    assert.deepEqual(await texts(chats, id), ["q1", "a", "q2", "a"])
-  })
+  for (const history of [true, false]) {
+    it(`leaves the fields answerId and context to an application ${history ? "with" : "without"} a history`, async () => {
+      const [id, own, { chats, idle }] = [unique(), { answerId: unique(), context: "store" }, openServer({ history })]
+      for (const text of ["q1", "q2"]) {
+        const generate: GenerateRun = (_, messages, { body }) => answer(`${summary(messages).join()} ${body.context as string}`)()
+        assert.deepEqual(await heard(chats.answer({ ...question(id, text), ...own }, generate)), [`${text} store`])
+        await idle()
+      }
+    })
+  }
 })
 
 describe("a model that has not started to answer", { concurrency: true, timeout }, () => {
@@ -124,7 +127,7 @@ describe("a model that has not started to answer", { concurrency: true, timeout 
       const [body, started, { chats, errors, idle }] = [named(unique(), "q"), deferred(), openServer()]
       const response = chats.answer(body, (signal) => (started.resolve(), react(signal)))
       await started.promise
-      await createChats(mainstem).stop(body.id, { answerId: body.answerId })
+      await createChats(mainstem).stop(body.id, body.mainstem)
       assert.deepEqual(await heard(response), ["abort"])
       await idle()
       assert.deepEqual([(await chats.history(body.id)).outcomes, errors], [{ q: "stopped" }, []])
@@ -182,7 +185,7 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
       [400, /Send a JSON object/, "POST ", "null"],
       [400, /Send a JSON object/, "POST ", { ...body, id: 1 }],
       [400, /Pass the body/, "POST ", { ...body, messages: [null] }],
-      [400, /16 to 64/, "POST ", { ...body, answerId: "../log" }],
+      [400, /16 to 64/, "POST ", { ...body, mainstem: { answerId: "../log" } }],
       [400, /part of an answer/, "POST ", { ...body, messages: [call] }],
       [400, /encodeURIComponent/, "GET /%E0/stream"],
       [400, /empty/, "DELETE "],
@@ -234,7 +237,7 @@ describe("the handler of all routes", { concurrency: true, timeout }, () => {
           : fetch(url, init)
       const [body, app] = [named(unique(), "q"), application(answer("a"), {}, openServer({}, { fetch: send, retrySeconds: 0 }))]
       assert.equal(await app.status("POST ", body), status)
-      await until("the release", async () => !(await mainstem.info(`chats/${body.id}/answers/${body.answerId}`)))
+      await until("the release", async () => !(await mainstem.info(`chats/${body.id}/answers/${body.mainstem.answerId}`)))
       isRefused = false
       assert.deepEqual(await heard(app.send("POST ", body)), ["a"])
       await app.idle()
@@ -263,7 +266,7 @@ describe("the messages before those of a model", { concurrency: true, timeout },
   const prompt = (from: number, to: number) => ["note", ...summary(turns(from, to)), "q"]
 
   it("can be loaded if the store has the context", async () => {
-    const seen = await load([note, ...turns(0, 60)], { messages: [message("q")], context: "store" })
+    const seen = await load([note, ...turns(0, 60)], { messages: [message("q")], mainstem: {} })
     assert.deepEqual(seen, [[prompt(27, 60), true], [prompt(25, 60), true], [prompt(0, 60), false]])
   })
 

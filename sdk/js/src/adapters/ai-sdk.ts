@@ -40,6 +40,7 @@ import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
 import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
 import { serveFile } from "./ai-sdk/file-routes.ts"
 import { checkFileOptions } from "./ai-sdk/files.ts"
+import { isFields } from "./ai-sdk/formats.ts"
 import { type ChatBody, handle, type HandleOptions } from "./ai-sdk/handler.ts"
 import {
   addMessages,
@@ -306,7 +307,7 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
 
 // A page can only tighten the option context.
 function optionsFor(chat: string | ChatRequest, options: ChatsOptions): ChatsOptions {
-  return (chat as ChatRequest | null)?.context === "store" ? { ...options, context: "store" } : options
+  return isFields((chat as ChatRequest | null)?.mainstem) ? { ...options, context: "store" } : options
 }
 
 function fileMethods(chatOf: (id: string) => Chat, options: ChatsOptions) {
@@ -427,7 +428,7 @@ function checkPollSeconds({ pollSeconds = pollSecondsMax }: ChatsOptions): void 
 
 function requestOf(chat: string | ChatRequest, { history, context }: ChatsOptions): ChatRequest {
   if (typeof chat !== "object" && !history) return { id: chat, messages: [] }
-  const { messages, seen } = (chat ?? {}) as Partial<ChatRequest>
+  const { messages, seen, mainstem } = (chat ?? {}) as Partial<ChatRequest>
   if (!areMessages(messages) || !messages.length) {
     throw new InvalidRequestError(
       "The chat has no valid messages. Pass the body that useChat sends, with id and messages.",
@@ -440,6 +441,9 @@ function requestOf(chat: string | ChatRequest, { history, context }: ChatsOption
   if (history && id.length > idLengthMax) {
     throw new InvalidRequestError(`The ID of the last message is too long. Give it at most ${idLengthMax} characters.`)
   }
+  if ((mainstem?.answerId ?? undefined) !== undefined && !isAnswerId(mainstem?.answerId)) {
+    throw new InvalidRequestError("mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.")
+  }
   if (context === "store") checkQuestion(messages.at(-1)!)
   return { ...(chat as ChatRequest), messages: messages.map(referToFiles), seen: areTexts(seen) ? seen : undefined }
 }
@@ -450,6 +454,10 @@ function areMessages(messages: unknown): messages is UIMessage[] {
     Array.isArray(message.parts) &&
     message.parts.every((part) => typeof part?.type === "string")
   return Array.isArray(messages) && messages.every(isMessage)
+}
+
+function isAnswerId(value: unknown): boolean {
+  return typeof value === "string" && /^[\w-]{16,64}$/.test(value)
 }
 
 function areTexts(values: unknown): values is string[] {

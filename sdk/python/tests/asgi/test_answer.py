@@ -222,14 +222,14 @@ async def test_question_steers_the_running_answer(site: Site) -> None:
 
 
 async def test_repeated_request_starts_no_second_model(site: Site) -> None:
-    fields, model = {"answerId": uuid.uuid4().hex}, saying("a", gate := asyncio.Event(), "b")
+    fields, model = {"mainstem": {"answerId": (id := uuid.uuid4().hex)}}, saying("a", gate := asyncio.Event(), "b")
     first = site.ask("q", model, fields)
     await eventually(lambda: text_in(first.body))
     second = site.ask("q", model, fields)
     await eventually(lambda: text_in(second.body))
     gate.set()
     assert chunks_in((await first).body) == chunks_in((await second).body)
-    assert (second.headers["mainstem-answer"], len(site.prompts)) == (fields["answerId"], 1)
+    assert (second.headers["mainstem-answer"], len(site.prompts)) == (id, 1)
     assert await site.history() == (["q", "ab"], [])
 
 

@@ -61,7 +61,7 @@ class Model:
         worker: Any = Starlette(routes=[Route("/chat", route, methods=["POST"])])
         if self._way == "middleware":
             worker = Resumable(worker, mainstem=app.client, **app.options)
-        return app.ask([question], worker=worker, answerId=self.id_of(answer), context="store", **fields)
+        return app.ask([question], worker=worker, mainstem={"answerId": self.id_of(answer)}, **fields)
 
     async def idle(self) -> None:
         await asyncio.gather(*self.jobs)
@@ -133,8 +133,16 @@ async def test_stop_before_the_request_spares_another_answer(client: Mainstem, w
 async def test_early_stop_does_not_bypass_the_checks_of_a_route(client: Mainstem, errors: object) -> None:
     app, id = Application(client), uuid.uuid4().hex
     await Call(app.worker(), f"DELETE /chat/c/stream?answer={id}")
-    refused = await app.ask(["q"], Response(status_code=402), answerId=id, context="store")
+    refused = await app.ask(["q"], Response(status_code=402), mainstem={"answerId": id})
     assert (refused.status, await app.texts()) == (402, [])
+
+
+async def test_application_keeps_its_fields(client: Mainstem, errors: object) -> None:
+    app, own = Application(client), {"answerId": uuid.uuid4().hex, "context": "store"}
+    for question, answer in ("q1", "a1"), ("q2", "a2"):
+        assert heard(await app.ask([question], say(answer), **own)) == [answer]
+    assert (await app.ask(["q3"], say("a3"), mainstem={"answerId": "../log"})).status == 400
+    assert await app.texts() == ["q1", "a1", "q2", "a2"]
 
 
 async def test_refusal_is_repeated(client: Mainstem, way: str) -> None:

@@ -5,7 +5,7 @@ import { valuesOf } from "../../streams.ts"
 import { forUser, lacksRoom } from "../shared.ts"
 import type { Overlap } from "./chat.ts"
 import { isFields } from "./formats.ts"
-import { type ChatRequest, isAnswerId } from "./placement.ts"
+import type { ChatRequest } from "./placement.ts"
 
 /** The body of a question, with the fields that the application has added on the page. */
 export type ChatBody<M extends UIMessage = UIMessage> = ChatRequest<M> & Record<string, unknown>
@@ -65,9 +65,6 @@ async function ask<M extends UIMessage>(text: string, routes: Routes<M>, { check
   const body = parse(text) as ChatBody<M>
   if (!isFields(body) || typeof body.id !== "string" || !body.id) {
     return refusal(400, "The body is invalid. Send a JSON object with the id of the chat and its messages.")
-  }
-  if ((body.answerId ?? undefined) !== undefined && !isAnswerId(body.answerId)) {
-    return refusal(400, "answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores.")
   }
   routes.validate(body)
   return (await check?.(body)) ?? routes.answer(body, typeof overlap === "function" ? overlap(body) : overlap)

@@ -219,8 +219,7 @@ export class Outbox {
       trigger: change.type === "regenerate" ? "regenerate-message" : "submit-message",
       messageId: change.type === "send" ? undefined : change.messageId,
       seen: saved.seen,
-      answerId: saved.answerId,
-      context: "store",
+      mainstem: { answerId: saved.answerId },
     }
     this.answerIds.add(saved.answerId)
     if (saved.isStopped) await this.#stop(saved.answerId)

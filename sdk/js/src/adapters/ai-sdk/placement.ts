@@ -17,12 +17,11 @@ export interface ChatRequest<M extends UIMessage = UIMessage> {
   /** The IDs of the last messages that the page has shown. `SharedChatTransport` adds them. */
   seen?: string[] | undefined
   /**
-   * The ID of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and
-   * a stop can name the run before the response. Another value is the application's own field.
+   * With this object, the model gets its messages from the store, whatever the option `context` is. `answerId` is the ID
+   * of the run, with 16 to 64 random letters, digits, - or _. A repeated request then starts no second model, and a stop
+   * can name the run before the response.
    */
-  answerId?: unknown
-  /** With `"store"`, the model gets its messages from the store, whatever the option `context` is. */
-  context?: unknown
+  mainstem?: { answerId?: string | undefined } | undefined
 }
 
 /**
@@ -72,10 +71,6 @@ export async function place(log: Log, request: ChatRequest, options: ChatsOption
   if (hasSeenAll) await goBack(log, match, messages, options)
   addMissing(log, match, request, trustsPage, !!hasSeenAll)
   return "placed"
-}
-
-export function isAnswerId(value: unknown): value is string {
-  return typeof value === "string" && /^[\w-]{16,64}$/.test(value)
 }
 
 /** Returns the start and the end of a run that has answered the last message of a request, in any branch. */

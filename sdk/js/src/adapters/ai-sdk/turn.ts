@@ -10,7 +10,7 @@ import { chunksOfEvents } from "./formats.ts"
 import { addMessages } from "./history.ts"
 import type { Log, Outcome, Step } from "./log.ts"
 import { build } from "./messages.ts"
-import { type ChatRequest, findRun, hasApproval, isAnswerId, isQuestion, place } from "./placement.ts"
+import { type ChatRequest, findRun, hasApproval, isQuestion, place } from "./placement.ts"
 import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, type Node, nodesFrom, takeWaiting, waitingEntries } from "./tree.ts"
 
 /**
@@ -47,7 +47,7 @@ export class Turn {
 
   /** `stop` ends the run that this one replaces. */
   constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>) {
-    this.id = isAnswerId(request.answerId) ? request.answerId : crypto.randomUUID()
+    this.id = request.mainstem?.answerId ?? crypto.randomUUID()
     this.#stop = stop
     this.#chat = chat
     this.request = request
@@ -56,7 +56,7 @@ export class Turn {
 
   /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
   get isNamed(): boolean {
-    return this.id === this.request.answerId
+    return this.id === this.request.mainstem?.answerId
   }
 
   /** The ID of the message that the run continues. */

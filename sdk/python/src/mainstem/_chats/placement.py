@@ -48,13 +48,16 @@ class ChatRequest:
     heeds_interrupts: bool = False
 
     def with_fields(self, body: Json) -> "ChatRequest":
-        """Takes `answerId` and `context` from a body. With other values, these are fields of the application."""
-        answer_id = body.get("answerId")
-        if isinstance(answer_id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", answer_id):
-            self.answer_id = answer_id
-        if body.get("context") == "store":
-            self.context = "store"
-            check_question(self.messages[-1])
+        """Takes the object `mainstem` from a body. Its presence selects the context of the store."""
+        if not isinstance(fields := body.get("mainstem"), dict):
+            return self
+        id = fields.get("answerId")
+        if id is not None and not (isinstance(id, str) and re.fullmatch(r"[A-Za-z0-9_-]{16,64}", id)):
+            raise InvalidRequestError(
+                "mainstem.answerId is invalid. Send 16 to 64 random letters, digits, hyphens or underscores."
+            )
+        check_question(self.messages[-1])
+        self.answer_id, self.context = id, "store"
         return self
 
     @property
