@@ -14,13 +14,15 @@ interface Case {
   earlier?: UIMessage["parts"]
   events: unknown[]
   text?: string
+  /** The text if version 0.2.0 has stored the events, where it differs. */
+  stored?: string
   parts?: unknown[]
 }
 
 const cases = JSON.parse(readFileSync(new URL("../../format-cases.json", import.meta.url), "utf8")) as Record<string, Case>
 
 describe("the history has the content of", () => {
-  for (const [title, { format, contentType, earlier, events, text, parts }] of Object.entries(cases)) {
+  for (const [title, { format, contentType, earlier, events, text, stored, parts }] of Object.entries(cases)) {
     it(title, async () => {
       const kept = new KeptEvents()
       const response = { mainstem: "response", format, headers: { "content-type": contentType } }
@@ -30,6 +32,13 @@ describe("the history has the content of", () => {
       const got = (await build("a", steps as Step[], assert.ifError))?.parts ?? []
       if (parts) assert.deepEqual(JSON.parse(JSON.stringify(got)), parts)
       else assert.equal(got.map((part) => (part.type === "text" ? part.text : part.type)).join(""), text)
+    })
+
+    if (format !== "sse") continue
+    it(`${title}, as version 0.2.0 has stored them`, async () => {
+      const end = { type: "end", outcome: "finished", events: [events.join("")] }
+      const got = (await build("a", [{ type: "run", format }, end] as Step[], assert.ifError))?.parts ?? []
+      assert.equal(got.map((part) => (part.type === "text" ? part.text : part.type)).join(""), stored ?? text)
     })
   }
 })

@@ -9,7 +9,7 @@ from mainstem import InvalidRequestError, parts
 from mainstem._chats.declared import encoder_of
 from mainstem._chats.messages import build
 from mainstem._chats.prompts import prompt_of
-from mainstem._chats.runs import COMPLETE, Events, response_record
+from mainstem._chats.runs import ATTEMPT, COMPLETE, Events, response_record
 
 from cluster import ROOT
 
@@ -48,6 +48,19 @@ def test_shared_case(title: str) -> None:
         assert "".join(part["text"] for part in got) == case["text"]
     else:
         assert got == case["parts"]
+
+
+@pytest.mark.parametrize("title", [title for title, case in CASES.items() if case["format"] == "sse"])
+def test_shared_case_as_the_release_has_stored_it(title: str) -> None:
+    case = CASES[title]
+    end = {"type": "end", "outcome": "finished", "events": ["".join(case["events"])]}
+    message, _ = build("a", [{"type": "run", "format": "sse"}, end])
+    assert (parts.text_of(message) if message else "") == case.get("stored", case["text"])
+
+
+def test_next_attempt_forgets_the_kinds_of_events() -> None:
+    first, second = 'data: "a"\n\n', 'event: update\ndata: "b"\n\n'
+    assert outline(parts_of([response_record("sse", {}), first, ATTEMPT, second, COMPLETE], "sse")) == ["b"]
 
 
 def test_text_that_looks_like_an_event_remains_text() -> None:

@@ -1,6 +1,9 @@
 // Turns the events of each format into chunks of the AI SDK. The Python package does the same, so that a model gets the
 // same history from both.
 import type { UIMessageChunk } from "ai"
+import { GuessedText, isFields, Piece, pieceOf } from "./guessed-text.ts"
+
+export { isFields }
 
 type Fields = Record<string, unknown>
 type TextKind = "text" | "reasoning"
@@ -8,12 +11,6 @@ type EarlierCall = { toolCallId: string; approval?: { approved?: boolean } }
 
 export const formats = ["ai-sdk", "ag-ui", "sse", "raw"]
 
-// The fields in which the events of common models have their text.
-const textPaths = [["text"], ["delta"], ["delta", "text"], ["choices", "0", "delta", "content"]]
-// A name or type of an event announces text if it has only these words, and one of the first kind. So "token" and
-// "response.output_text.delta" do, and "status", "reasoning-delta" and "response.output_text.done" do not.
-const pieceWords = ["text", "token", "delta", "chunk", "content", "stream"]
-const otherWords = ["ai", "answer", "assistant", "block", "chat", "completion", "llm", "message", "model", "output", "response"]
 const agUiTexts: Record<string, TextKind | undefined> = {
   TEXT_MESSAGE: "text",
   REASONING_MESSAGE: "reasoning",
@@ -28,10 +25,14 @@ export function chunksOfEvents(events: unknown[], format: string, earlierCalls: 
   // A run enters the log before its body shows that it is plain text with the content type of events.
   const isSse = format !== "raw" && beginsEvent(events.find((event) => typeof event === "string") ?? "")
   const translator = new Translator(earlierCalls)
+  // Only version 0.2.0 has stored whole events, and it has shown the text of unknown ones.
+  const guessed = new GuessedText({ keepsUnknown: true })
   for (const event of events) {
     for (const value of typeof event === "string" && isSse ? valuesOfBody(event) : [event]) {
       const type = typeOf(value)
-      if (isAgUi(value)) translator.addAgUi(type, value as Fields)
+      if (value instanceof Piece) {
+        if (guessed.add(value)) translator.addText("text", "body", value.text)
+      } else if (isAgUi(value)) translator.addAgUi(type, value as Fields)
       else if (typeof value === "string") translator.addText("text", "body", value)
       else if (type) translator.addChunk(value as UIMessageChunk)
     }
@@ -44,10 +45,6 @@ export function chunksOfEvents(events: unknown[], format: string, earlierCalls: 
 /** Returns the type of an event. That of a string is empty. */
 export function typeOf(event: unknown): string {
   return isFields(event) && typeof event.type === "string" ? event.type : ""
-}
-
-export function isFields(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null && !Array.isArray(value)
 }
 
 export function isAgUi(event: unknown): boolean {
@@ -163,9 +160,9 @@ class Translator {
   }
 }
 
-/** Returns the object of AG-UI or the text of each server-sent event. It omits the events without known text. */
-export function valuesOfBody(body: string): (string | Fields)[] {
-  return body.split("\n\n").flatMap((event): (string | Fields)[] => {
+/** Returns the object of AG-UI or the text of each server-sent event. It omits the events without text of an answer. */
+export function valuesOfBody(body: string): (Piece | Fields)[] {
+  return body.split("\n\n").flatMap((event): (Piece | Fields)[] => {
     const fields = (name: string) => event.split("\n").filter((line) => line.startsWith(`${name}:`))
     const lines = fields("data").map((line) => line.replace(/^data: ?/, ""))
     const data = lines.join("\n")
@@ -173,40 +170,15 @@ export function valuesOfBody(body: string): (string | Fields)[] {
     const value = jsonOrText(data)
     if (isAgUi(value)) return [value as Fields]
     const name = fields("event").at(-1)?.slice("event:".length).trim() ?? ""
-    const isText = name === "" || name === "message" || announcesText(name)
-    // A token can look like JSON, as 42 and [1] do.
-    const isToken = typeof value !== "string" && ![value].flat().some(isFields)
-    const text = textOfLangChain(value) ?? (isText ? (isToken ? data : textOf(value)) : undefined)
-    return text === undefined ? [] : [text]
+    const piece = pieceOf(value, data, name)
+    return piece ? [piece] : []
   })
 }
 
 /** Returns the text of an event that is a line of JSON. */
-export function textOfLine(line: string): string {
+export function pieceOfLine(line: string): Piece | undefined {
   const value = jsonOrText(line)
-  return value === line ? "" : (textOfLangChain(value) ?? textOf(value) ?? "")
-}
-
-function textOf(value: unknown): string | undefined {
-  if (!isFields(value)) return typeof value === "string" ? value : undefined
-  const names = [stringOf(value, "type"), stringOf(value, "event")].filter(Boolean)
-  if (!names.every(announcesText) || (value.role ?? "assistant") !== "assistant") return undefined
-  const at = (keys: string[]) => keys.reduce<unknown>((inner, key) => (inner as Fields | null | undefined)?.[key], value)
-  return textPaths.map(at).find((text) => typeof text === "string")
-}
-
-// LangGraph sends a chunk together with its metadata.
-function textOfLangChain(value: unknown): string | undefined {
-  const chunk: unknown = Array.isArray(value) ? value[0] : value
-  if (!isFields(chunk) || chunk.type !== "AIMessageChunk") return undefined
-  if (!Array.isArray(chunk.content)) return stringOf(chunk, "content")
-  return chunk.content.map((block) => (typeOf(block) === "text" ? stringOf(block as Fields, "text") : "")).join("")
-}
-
-function announcesText(name: string): boolean {
-  const words = (name.match(/[A-Z]?[a-z]+|[A-Z]+(?![a-z])/g) ?? []).map((word) => word.toLowerCase())
-  const isPiece = (word: string) => pieceWords.includes(word)
-  return words.some(isPiece) && words.every((word) => isPiece(word) || otherWords.includes(word))
+  return value === line ? undefined : pieceOf(value, line)
 }
 
 function stringOf(fields: Fields, key: string): string {

@@ -1,6 +1,7 @@
 // Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need about
 // as much room as the message. _chats/kept_events.py keeps the same events.
-import { beginsEvent, hasJsonLines, isAgUi, isFields, textOfLine, typeOf, valuesOfBody } from "./formats.ts"
+import { beginsEvent, hasJsonLines, isAgUi, isFields, pieceOfLine, typeOf, valuesOfBody } from "./formats.ts"
+import { GuessedText, Piece } from "./guessed-text.ts"
 
 type Fields = Record<string, unknown>
 export type RunEvent = string | Fields
@@ -49,7 +50,7 @@ export class KeptEvents {
     } else if (mainstem === "attempt") {
       this.#events = []
       this.#latest.clear()
-      this.#body.take()
+      this.#body.reset()
       this.#hasError = false
     }
   }
@@ -99,12 +100,13 @@ export class KeptEvents {
 class Body {
   // It is undefined until the first event is complete.
   #isSse: boolean | undefined
-  #text: string | undefined
+  #text = new GuessedText()
   // What has not been parsed.
   #rest = ""
   #endsLine = false
   // The incomplete last line, if each line of the body is an event in JSON.
   #line: string | undefined
+  #hasBegun = false
 
   constructor(canBeSse: boolean, hasLines = false) {
     this.#line = hasLines ? "" : undefined
@@ -112,19 +114,23 @@ class Body {
   }
 
   get hasText(): boolean {
-    return this.#text !== undefined || (!this.#isSse && !!this.#rest)
+    return this.#text.isPending || (!this.#isSse && !!this.#rest)
   }
 
   get pending(): string[] {
-    const text = this.#text === undefined ? "" : `data: ${JSON.stringify(this.#text)}\n\n`
+    const { pending } = this.#text
+    const text = pending && this.#isSse ? `data: ${JSON.stringify(pending)}\n\n` : pending
     // Alone, the beginning of a line would count as plain text.
     const whole = text + (this.#isSse && !beginsEvent(this.#rest) ? "" : this.#rest)
     return whole ? [whole] : []
   }
 
   /** Returns the events of AG-UI that the text completes. */
-  *add(part: string): Generator<unknown, void> {
-    const text = this.#line === undefined ? part : this.#textOfLines(this.#line, part)
+  *add(text: string): Generator<unknown, void> {
+    // A route can label plain text as lines of JSON.
+    if (!this.#hasBegun && /^\s*[^\s{["]/.test(text)) this.#line = undefined
+    this.#hasBegun = true
+    if (this.#line !== undefined) return this.#addLines(this.#line, text)
     const endsEvent = text.includes("\n\n") || (this.#endsLine && text.startsWith("\n"))
     this.#rest += text
     this.#endsLine = text.endsWith("\n")
@@ -133,7 +139,7 @@ class Body {
     const [events, rest] = [this.#rest.slice(0, end), this.#rest.slice(end)]
     this.#rest = ""
     for (const value of valuesOfBody(events)) {
-      if (typeof value === "string") this.#text = (this.#text ?? "") + value
+      if (value instanceof Piece) this.#text.add(value)
       else yield value
     }
     this.#rest = rest
@@ -141,20 +147,25 @@ class Body {
 
   /** Takes over a last line without a line break. */
   end(): void {
-    if (this.#line) this.#rest += this.#textOfLines(this.#line, "\n")
+    if (this.#line) this.#addLines(this.#line, "\n")
   }
 
   take(): string[] {
     const { pending } = this
-    this.#text = undefined
+    this.#text.markTaken()
     this.#rest = ""
     return pending
   }
 
-  #textOfLines(line: string, part: string): string {
+  reset(): void {
+    this.#text = new GuessedText()
+    this.#rest = ""
+  }
+
+  #addLines(line: string, part: string): void {
     const lines = part.includes("\n") ? (line + part).split("\n") : [line + part]
     this.#line = lines.pop()
-    return lines.map(textOfLine).join("")
+    for (const piece of lines.map(pieceOfLine)) if (piece) this.#text.add(piece)
   }
 }
 

@@ -6,31 +6,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
+from .guessed_text import GuessedText, Piece, piece_of
 from .log import Json
 
-# The fields in which the events of common models have their text.
-_TEXT_PATHS: list[tuple[str | int, ...]] = [
-    ("text",),
-    ("delta",),
-    ("delta", "text"),
-    ("choices", 0, "delta", "content"),
-]
-# A name or type of an event announces text if it has only these words, and one of the first kind. So "token" and
-# "response.output_text.delta" do, and "status", "reasoning-delta" and "response.output_text.done" do not.
-_PIECE_WORDS = {"text", "token", "delta", "chunk", "content", "stream"}
-_OTHER_WORDS = {
-    "ai",
-    "answer",
-    "assistant",
-    "block",
-    "chat",
-    "completion",
-    "llm",
-    "message",
-    "model",
-    "output",
-    "response",
-}
 _EVENT = re.compile(r"\ufeff?\s*(data|event|id|retry|):")
 _EFFECTS = (
     "tool-input-(available|error)|tool-output-(available|error|denied)|tool-approval-(request|response)"
@@ -49,11 +27,15 @@ def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Jso
     # A run enters the log before its body shows that it is plain text with the content type of events.
     has_events = format != "raw" and begins_event(next((one for one in events if isinstance(one, str)), ""))
     translator = _Translator(earlier_calls)
+    # Only version 0.2.0 has stored whole events, and it has shown the text of unknown ones.
+    guessed = GuessedText(keeps_unknown=True)
     for event in events:
         values = values_of(event) if isinstance(event, str) and has_events else [event]
         for value in values:
             if isinstance(value, dict) and type_of(value).isupper():
                 yield from translator.ag_ui(value)
+            elif isinstance(value, Piece):
+                yield from translator.delta("text", "body", value.text) if guessed.add(value) else ()
             elif isinstance(value, str):
                 yield from translator.delta("text", "body", value)
             elif value is event and isinstance(event, dict):
@@ -190,8 +172,8 @@ class _Translator:
         yield {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
 
 
-def values_of(body: str) -> Iterator[str | Json | None]:
-    """Returns for each server-sent event its object of AG-UI, its text, or None if it has no known text."""
+def values_of(body: str) -> Iterator[Piece | Json | None]:
+    """Returns for each server-sent event its object of AG-UI, its text, or None if it has no text of an answer."""
     for event in body.split("\n\n"):
         lines = event.split("\n")
         data = data_of(lines)
@@ -199,54 +181,13 @@ def values_of(body: str) -> Iterator[str | Json | None]:
             continue
         value = json_or_text(data)
         name = next((line[6:].strip() for line in reversed(lines) if line.startswith("event:")), "")
-        if type_of(value).isupper():
-            yield value
-        elif (text := _text_of_langchain(value)) is not None:
-            yield text
-        elif name not in ("", "message") and not _announces_text(name):
-            yield None
-        else:
-            # A token can look like JSON, as 42 and [1] do.
-            has_fields = any(isinstance(one, dict) for one in (value if isinstance(value, list) else [value]))
-            yield _text_of(value) if has_fields or isinstance(value, str) else data
+        yield value if type_of(value).isupper() else piece_of(value, data, name)
 
 
-def text_of_line(line: str) -> str | None:
+def piece_of_line(line: str) -> Piece | None:
     """Returns the text of an event that is a line of JSON."""
     value = json_or_text(line)
-    text = _text_of_langchain(value)
-    return None if value is line else _text_of(value) if text is None else text
-
-
-def _text_of(value: Any) -> str | None:
-    if not isinstance(value, dict):
-        return value if isinstance(value, str) else None
-    names = filter(None, (_string_of(value, "type"), _string_of(value, "event")))
-    if not all(map(_announces_text, names)) or value.get("role") not in (None, "assistant"):
-        return None
-    for keys in _TEXT_PATHS:
-        with suppress(LookupError, TypeError):
-            inner: Any = value
-            for key in keys:
-                inner = inner[key]
-            if isinstance(inner, str):
-                return inner
-    return None
-
-
-# LangGraph sends a chunk together with its metadata.
-def _text_of_langchain(value: Any) -> str | None:
-    chunk = value[0] if isinstance(value, list) and value else value
-    if type_of(chunk) != "AIMessageChunk":
-        return None
-    if not isinstance(chunk.get("content"), list):
-        return _string_of(chunk, "content")
-    return "".join(_string_of(block, "text") for block in chunk["content"] if type_of(block) == "text")
-
-
-def _announces_text(name: str) -> bool:
-    words = {word.lower() for word in re.findall("[A-Z]?[a-z]+|[A-Z]+(?![a-z])", name)}
-    return bool(words & _PIECE_WORDS) and words <= _PIECE_WORDS | _OTHER_WORDS
+    return None if value is line else piece_of(value, line)
 
 
 def _is_denied(call: Json) -> bool:

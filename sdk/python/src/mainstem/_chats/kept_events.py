@@ -8,7 +8,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from .formats import begins_event, has_json_lines, text_of_line, type_of, values_of
+from .formats import begins_event, has_json_lines, piece_of_line, type_of, values_of
+from .guessed_text import GuessedText, Piece
 from .log import Json
 
 # The field with the text of each type of delta.
@@ -65,7 +66,7 @@ class KeptEvents:
             self._body.end()
         elif record["mainstem"] == "attempt":
             self._events, self._latest, self._has_error = [], {}, False
-            self._body.take()
+            self._body.reset()
 
     def _add_event(self, event: Json) -> None:
         kind, part = event["type"], _part_of(event)
@@ -118,16 +119,18 @@ class _Body:
         # It is None until the first event is complete.
         self._is_sse: bool | None = None if can_be_sse else False
         self.has_skipped = False
-        self._texts: list[str] = []
+        self._text = GuessedText()
         # What has not been parsed.
         self._rest: list[str] = []
 
     @property
     def has_text(self) -> bool:
-        return bool(self._texts or (not self._is_sse and self._rest))
+        return bool(self._text.is_pending or (not self._is_sse and self._rest))
 
     def pending(self) -> list[str]:
-        text = f"data: {json.dumps(''.join(self._texts), ensure_ascii=False)}\n\n" if self._texts else ""
+        text = self._text.pending()
+        if text and self._is_sse:
+            text = f"data: {json.dumps(text, ensure_ascii=False)}\n\n"
         rest = "".join(self._rest)
         # Alone, the beginning of a line would count as plain text.
         whole = text + ("" if self._is_sse and not begins_event(rest) else rest)
@@ -135,8 +138,12 @@ class _Body:
 
     def add(self, text: str) -> Iterator[Json]:
         """Returns the events of AG-UI that the text completes."""
+        # A route can label plain text as lines of JSON.
+        if self._line == [] and text.lstrip()[:1] not in ("", "{", "[", '"'):
+            self._line = None
         if self._line is not None:
-            text = self._text_of_lines(self._line, text)
+            self._add_lines(self._line, text)
+            return
         ends_event = "\n\n" in "".join(self._rest[-1:])[-1:] + text
         self._rest += [text] if text else []
         if ends_event and self._is_sse is None:
@@ -148,31 +155,37 @@ class _Body:
         for value in values_of(events):
             if isinstance(value, dict):
                 yield value
-            elif value is None:
-                self.has_skipped = True
             else:
-                self._texts.append(value)
+                self._add_piece(value)
         self._rest = [rest] if rest else []
 
     def end(self) -> None:
         """Takes over a last line without a line break."""
-        if self._line and (text := self._text_of_lines(self._line, "\n")):
-            self._rest.append(text)
+        if self._line:
+            self._add_lines(self._line, "\n")
 
     def take(self) -> list[str]:
         pending = self.pending()
-        self._texts, self._rest = [], []
+        self._text.mark_taken()
+        self._rest = []
         return pending
 
-    def _text_of_lines(self, line: list[str], text: str) -> str:
+    def reset(self) -> None:
+        self._text, self._rest = GuessedText(), []
+
+    def _add_piece(self, piece: Piece | None) -> None:
+        if piece:
+            self._text.add(piece)
+        else:
+            self.has_skipped = True
+
+    def _add_lines(self, line: list[str], text: str) -> None:
         line.append(text)
-        if "\n" not in text:
-            return ""
-        *lines, rest = "".join(line).split("\n")
-        line[:] = [rest]
-        texts = [text_of_line(one) for one in lines if one.strip()]
-        self.has_skipped |= None in texts
-        return "".join(filter(None, texts))
+        if "\n" in text:
+            *lines, rest = "".join(line).split("\n")
+            line[:] = [rest]
+            for one in filter(str.strip, lines):
+                self._add_piece(piece_of_line(one))
 
 
 # Returns a copy of an event with the fields that can affect its message, unless it has none.
