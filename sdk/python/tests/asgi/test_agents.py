@@ -244,6 +244,46 @@ async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
     )
 
 
+def fail_once(script: Script, last_line: str) -> None:
+    respond = script.respond
+
+    def failing(prompt: list[str]) -> Any:
+        if prompt[-1] != last_line:
+            return respond(prompt)
+        script.respond = respond
+        raise ConnectionError("overloaded")
+
+    script.respond = failing
+
+
+@pytest.mark.parametrize("framework", ["pydantic-ai", "langgraph", "openai-agents"])
+async def test_job_retries_after_an_error_of_the_model(open_page: Open, framework: str) -> None:
+    page = open_page(framework)
+    fail_once(page.script, "user: hello")
+    id = await page.chats.reserve(page.name, "hello", format="ai-sdk" if framework == "pydantic-ai" else "parts")
+    with pytest.raises(ConnectionError, match="overloaded"):
+        await page.chats.write(page.name, id, page.names["model"])
+    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+    assert await page.texts() == ["hello", "It rains."]
+
+
+@pytest.mark.parametrize("last_line", ["result: receipt", "result: found"])
+async def test_langgraph_continues_an_approval_in_the_retry_of_a_job(open_page: Open, last_line: str) -> None:
+    page = open_page("langgraph")
+    await page.ask("use pay")
+    await page.texts()
+    answer, respond = (await page.chats.history(page.name)).messages[-1], page.script.respond
+    answer["parts"][-1]["state"], answer["parts"][-1]["approval"]["approved"] = "approval-responded", True
+    page.script.respond = lambda prompt: respond(["user: use search"] if prompt[-1] == "result: receipt" else prompt)
+    fail_once(page.script, last_line)
+    id = await page.chats.reserve(page.name, {"messages": [answer]}, format="parts")
+    with pytest.raises(ConnectionError, match="overloaded"):
+        await page.chats.write(page.name, id, page.names["model"])
+    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+    assert page.script.effects == ["pay 90", "search Oslo"]
+    assert await page.next_prompt() == [*PAY, "result: receipt", *SEARCH[1:], "result: found", RAINS]
+
+
 @pytest.mark.parametrize(
     ("approved", "text"), [(True, "output-available Your flight is booked."), (False, "output-denied")]
 )

@@ -14,7 +14,7 @@ from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, System
 from langchain_core.runnables import RunnableConfig
 from langgraph.checkpoint.base import BaseCheckpointSaver
 from langgraph.pregel import Pregel
-from langgraph.types import Command, Interrupt
+from langgraph.types import Command, Interrupt, StateSnapshot
 
 from .. import ModelRun, parts
 from .._chats.log import Json, present
@@ -70,11 +70,12 @@ async def stream(
     own = {"thread_id": f"{run.name}/{thread}", _RUN_KEY: run}
     config = {**(config or {}), "configurable": {**(config or {}).get("configurable", {}), **own}}
     has_saver = isinstance(graph.checkpointer, BaseCheckpointSaver)
-    if decisions and not (has_saver and (await graph.aget_state(config)).interrupts):
+    steps = await _steps_since_interrupt(graph, config, decisions) if decisions and has_saver else []
+    if decisions and not steps:
         raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
 
     answer = _Answer(run.messages, history, nodes)
-    for part in answer.begin(decisions):
+    for part in (*answer.begin(decisions), *answer.repeat(steps)):
         yield part
     input = Command(resume=_responses_of(decisions)) if decisions else {**(state or {}), "messages": history}
     events = graph.astream(input, config, stream_mode=["messages", "updates"], subgraphs=True, version="v1", **options)
@@ -90,6 +91,19 @@ async def stream(
         yield part
     if has_saver and not answer.interrupts:
         await graph.checkpointer.adelete_thread(own["thread_id"])
+
+
+# Returns the checkpoint with the interrupt, and those that an earlier attempt of a job has added, the oldest first.
+async def _steps_since_interrupt(
+    graph: Pregel, config: RunnableConfig, decisions: list[parts.Decision]
+) -> list[StateSnapshot]:
+    ids, steps = _responses_of(decisions).keys(), []
+    async with aclosing(graph.aget_state_history(config)) as history:
+        async for step in history:
+            steps.append(step)
+            if any(interrupt.id in ids for interrupt in step.interrupts):
+                return steps[::-1]
+    return []
 
 
 class _Answer:
@@ -115,6 +129,15 @@ class _Answer:
             if not decision.is_approved or decision.call.name == _INTERRUPT_TOOL:
                 self._open.pop(id, None)
                 yield parts.ToolResult(id, True) if decision.is_approved else parts.ToolDenied(id)
+
+    def repeat(self, steps: list[StateSnapshot]) -> Iterator[parts.AnswerPart]:
+        """Returns what an earlier attempt has added to the answer. The graph continues after these tasks."""
+        self._earlier |= {message.id for step in steps[:1] for message in _messages_in(step.values)}
+        self._earlier.discard(None)
+        for task in (task for step in steps for task in step.tasks):
+            for message in _messages_in(task.result):
+                yield from self.of_message((), message, {"langgraph_node": task.name})
+            yield from self.of_update((), {task.name: task.result})
 
     def of_message(self, namespace: tuple[str, ...], message: object, metadata: Json) -> Iterator[parts.AnswerPart]:
         if isinstance(message, AIMessage) and message.id not in self._earlier:

@@ -1,6 +1,5 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
-import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Any
@@ -24,7 +23,6 @@ __all__ = ["messages_of", "stream", "stream_ag_ui"]
 _PART: TypeAdapter[UIMessagePart] = TypeAdapter(UIMessagePart)
 # The adapter sends approvals from this version of the AI SDK on.
 _SDK_VERSION = 6
-_logger = logging.getLogger("mainstem.asgi")
 
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[ModelMessage]:
@@ -65,19 +63,23 @@ async def _events_of(adapter: UIAdapter, run: ModelRun, options: dict[str, Any])
 
     hooks.on.before_model_request(steer)
     native = adapter.run_stream_native(**{**options, "capabilities": [*(options.get("capabilities") or ()), hooks]})
-    async with aclosing(adapter.transform_stream(_with_logged_error(native, run))) as events:
+    errors: list[Exception] = []
+    async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
         async for event in events:
-            yield event
+            # The adapter turns an exception into events for the page. A job needs it for its retry.
+            if not errors:
+                yield event
+    if errors:
+        raise errors[0]
 
 
-# The adapter turns an exception into an event for the page, and nobody else would learn of it.
-async def _with_logged_error(events: AsyncIterator[Any], run: ModelRun) -> AsyncGenerator[Any, None]:
+async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) -> AsyncGenerator[Any, None]:
     try:
         async with aclosing(events):  # type: ignore[type-var]
             async for event in events:
                 yield event
-    except Exception:
-        _logger.exception("The agent of %s has failed.", run.name)
+    except Exception as error:
+        errors.append(error)
         raise
 
 
