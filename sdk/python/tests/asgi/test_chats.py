@@ -120,15 +120,28 @@ async def test_question_that_the_route_refuses_changes_nothing(
     assert await app.texts() == ["q1", "a"] and b'"a"' in (await Call(app.worker(), "GET /chat/c/stream")).body
 
 
-@pytest.mark.parametrize("context", ["page", "store"])
-async def test_approval_that_the_route_refuses_remains_open(connect: Connect, context: str) -> None:
+@pytest.mark.parametrize("status", [200, 303, 429, 503])
+async def test_waiting_question_that_the_route_refuses_leaves_the_history(client: Mainstem, status: int) -> None:
+    app = Application(client, overlap="wait", context="store")
+    await app.ask(["q1"], say("a1"))
+    assert (await app.ask(["q2"], JSONResponse("No.", status))).status == status
+    await app.ask(["q3"], say("a3"))
+    assert summary(app.answers[-1].messages) == ["q1", "a1", "q3"]
+
+
+@pytest.mark.parametrize(("context", "status"), [("page", 429), ("store", 429), ("page", 303), ("page", 503)])
+async def test_approval_that_the_route_refuses_remains_open(connect: Connect, context: str, status: int) -> None:
     app = Application(connect(), context=context)
     call = {"type": "tool-input-available", "toolCallId": "pay", "toolName": "pay", "input": {}}
     asks = {"type": "tool-approval-request", "toolCallId": "pay", "approvalId": "p"}
     await app.ask(["q"], [{"type": "start", "messageId": "a"}, call, asks])
     pay = {"type": "tool-pay", "toolCallId": "pay", "state": "approval-responded"}
     body = ["q", {"id": "a", "role": "assistant", "parts": [{**pay, "approval": {"id": "p", "approved": True}}]}]
-    assert (await app.ask(body, JSONResponse("Wait.", 429))).status == 429
+    assert (await app.ask(body, JSONResponse("Wait.", status))).status == status
+    # The route can have failed after the tool.
+    if status == 503:
+        assert (await app.ask(body)).status == 409
+        return
     assert await app.texts() == ["q", "approval-requested"]
     await app.ask(body, [{"type": "tool-output-available", "toolCallId": "pay", "output": 1}])
     assert await app.texts() == ["q", "output-available"]
@@ -150,6 +163,22 @@ async def test_waiting_question_gets_keep_alives(
     refusal = {"type": "error", "errorText": 'The server has responded with 429. "Wait."'}
     assert chunks_in(second.body)[-1] == (refusal if is_refused else say("a2")[-1]) and second.is_complete
     assert await app.texts() == ["q1", "a1", *["q2", "a2"] * (not is_refused)]
+
+
+@pytest.mark.parametrize("is_ai_sdk", [False, True])
+async def test_waiting_question_gets_keep_alives_while_the_model_thinks(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, is_ai_sdk: bool
+) -> None:
+    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.01)
+    app = Application(connect(), overlap="wait")
+    app.headers, worker = app.headers if is_ai_sdk else {}, app.worker()
+    first = app.ask(["q1"], [gate := asyncio.Event(), *say("a1")], worker)
+    await eventually(lambda: first.status)
+    second = app.ask(["q2"], say("a2"), worker)
+    await eventually(lambda: second.body.count(b": keep-alive") > 1)
+    gate.set()
+    await asyncio.gather(first, second)
+    assert await app.texts() == ["q1", "a1", "q2", "a2"]
 
 
 async def test_silent_route_fails(connect: Connect, errors: list[logging.LogRecord]) -> None:

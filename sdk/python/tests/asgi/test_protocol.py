@@ -193,7 +193,7 @@ async def test_other_bodies_pass_unchanged(client: Mainstem, media_type: str, ch
 
 
 @pytest.mark.parametrize("part", [b"It is\nid: ", b"data: a\n\n"])
-async def test_keep_alives_wait_for_the_first_event(
+async def test_keep_alives_wait_for_an_event_after_plain_text(
     client: Mainstem, monkeypatch: pytest.MonkeyPatch, part: bytes
 ) -> None:
     monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
@@ -204,7 +204,9 @@ async def test_keep_alives_wait_for_the_first_event(
             await steps.acquire()
             yield part
 
-    calls = [ask(app := wrap(StreamingResponse(body(), media_type=SSE), client))]
+    responses = [streaming([b"It is."]), StreamingResponse(body(), media_type=SSE)]
+    await ask(app := wrap(lambda *request: responses.pop(0)(*request), client))
+    calls = [ask(app)]
     await eventually(lambda: calls[0].status)
     calls.append(Call(app, "GET /chat/a/stream"))
     await eventually(lambda: calls[1].status)
@@ -217,7 +219,36 @@ async def test_keep_alives_wait_for_the_first_event(
     steps.release()
     for call in calls:
         await call
-        assert has_events or call.body == part * 2
+        assert call.body.count(b"data: a\nid: ") == 2 if has_events else call.body == part * 2
+
+
+@pytest.mark.parametrize(
+    ("earlier", "headers"),
+    [
+        ([], {}),
+        ([("/other", b"text")], {}),
+        ([("/chat", b"data: a\n\n"), ("/chat", b"text")], {}),
+        ([("/chat", b"text")], {"accept": SSE}),
+    ],
+)
+async def test_keep_alives_precede_the_first_event(
+    client: Mainstem, monkeypatch: pytest.MonkeyPatch, earlier: list[tuple[str, bytes]], headers: dict[str, str]
+) -> None:
+    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+    gate = asyncio.Event()
+
+    async def body() -> AsyncIterator[bytes]:
+        await gate.wait()
+        yield b"data: a\n\n"
+
+    responses = [*(streaming([part]) for _, part in earlier), StreamingResponse(body(), media_type=SSE)]
+    app = wrap(lambda *request: responses.pop(0)(*request), client, paths=["/{name}"])
+    for path, _ in earlier:
+        await Call(app, f"POST {path}")
+    call = Call(app, "POST /chat", headers)
+    await eventually(lambda: b": keep-alive" in call.body)
+    gate.set()
+    await call
 
 
 @pytest.mark.parametrize("line", ["GET /chat/a/stream", "GET /chat/a/stream?after=", "GET /chat"])

@@ -581,7 +581,6 @@ async def test_silent_answer_has_keep_alives(
     two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_http, "KEEP_ALIVE_SECONDS", 0.05)
-    user.headers["Accept"] = "application/json, text/event-stream"
     asked = await user.ask(two[0])
     tab = await user.follow(two[1], asked.answer)
     for reading in asked, tab:

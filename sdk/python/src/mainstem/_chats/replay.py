@@ -49,7 +49,6 @@ class Replay:
         self._has_shown = bool(after.number)
         self._has_ended = False
         self._is_current = False
-        self._is_job = False
         self._last_type = ""
         self._part = b""
         self._last = b""
@@ -82,9 +81,9 @@ class Replay:
         """The answer is complete, and the client has all of it."""
         return self._has_ended and not self._texts and self.end == "complete"
 
-    def has_events(self, is_expected: bool) -> bool:
-        """Before its first bytes, only the client's expectation tells an event stream from text with this label."""
-        return self.format != "raw" and (self.format != "sse" or is_expected or self._is_job or self._count > 0)
+    def has_events(self) -> bool:
+        """The first bytes of a body can change this."""
+        return self.format != "raw"
 
     @property
     def end_id(self) -> EventId:
@@ -164,7 +163,6 @@ class Replay:
             self.end = "stopped" if record == ABORT else "incomplete"
         elif control == "response":
             self._begin(record["format"], record["headers"])
-            self._is_job = "job" in record
         elif control == "attempt":
             self._begin_attempt()
         elif control == "complete":

@@ -5,7 +5,6 @@ import itertools
 import time
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
-from functools import partial
 from typing import Any
 
 from ..errors import MainstemError
@@ -46,7 +45,7 @@ async def resume(place: Place, last: EventId | None, request_headers: Headers, *
     if not replay or replay.is_empty or not replay.has_begun:
         return text_reply(204)
     headers = [*replay.headers, (b"answer-id", place.answer_id.encode())]
-    keep_alive = KeepAlive(replay.after.line(), partial(replay.has_events, events.expects_events(request_headers)))
+    keep_alive = KeepAlive(replay.after.line(), replay.has_events)
     return _reply_with(headers, replay.chunks(events.is_from_sdk(request_headers)), keep_alive)
 
 

@@ -32,7 +32,7 @@ class KeepAlive:
     def __init__(self, id_line: bytes | None, has_events: Callable[[], bool] = lambda: True) -> None:
         """`id_line` is the position of the client, or None for a response without IDs.
 
-        The text is empty until `has_events` returns True, because many routes label plain text as an event stream.
+        The text is empty while `has_events` returns False, because many routes label plain text as an event stream.
         """
         self._id_line = id_line
         self._has_events = has_events

@@ -31,7 +31,7 @@ from .._chats.wire import BrokenResponseError, Headers, KeepAlive, header
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError
 from . import _readers
-from ._body import Body
+from ._body import Body, EarlierBodies
 from ._handler import ANSWER_KEY, Handler
 from ._http import App, Message, Receive, Scope, Send, log, reply, send_body, send_reply
 from ._question import with_body
@@ -108,7 +108,9 @@ def answer_of(scope: Mapping[str, Any]) -> RunningAnswer:
 
 
 class Answer:
-    def __init__(self, place: Place, question: Question, local: LocalRuns, headers: Headers, scope: Scope) -> None:
+    def __init__(
+        self, place: Place, question: Question, local: LocalRuns, headers: Headers, scope: Scope, earlier: EarlierBodies
+    ) -> None:
         """`headers` are added to a streaming response."""
         chat, has_header = place.chat, bool(header(scope["headers"], b"answer-id"))
         is_by_body = bool(question.chat_id) and not has_header
@@ -121,6 +123,7 @@ class Answer:
         if chat.options.history:
             self._headers.append((b"mainstem-answer", self.turn.id.encode()))
         self._scope = scope
+        self._earlier = earlier
         self._send_to_server: Send | None = None
         # Without an ID of the client, nobody can ask for the answer before its response.
         self._is_named = has_header or is_by_body
@@ -173,7 +176,7 @@ class Answer:
 
     async def serve(self, app: App, receive: Receive, send: Send, handled: set["Answer"]) -> None:
         """`handled` has this answer until its handler has ended, which can be after this call."""
-        self._waiting = Waiting(self.run, send, self._headers)
+        self._waiting = Waiting(self.run, send, self._headers, self._earlier)
         self._send_to_server = self._waiting.send
         self._request = Request(self._scope, receive)
         route = functools.partial(self._call_after_log if self.turn.needs_log else self._call, app)
@@ -307,8 +310,13 @@ class Answer:
         self._cancel_timer()
         self._held, self._response = None, _Response.PASSED
         self._released.set()
-        await self.run.withdraw(takes_back=400 <= start["status"] < 500)
+        await self.run.withdraw(takes_back=self._is_refusal(start["status"]))
         await self._send(start)
+
+    # A route can run an approved tool, and then succeed without a stream or fail. A second approval would run it again.
+    # Status 500 stands for an exception, which fails the answer.
+    def _is_refusal(self, status: int) -> bool:
+        return 300 <= status < 500 if self.turn.request.has_approval else status != 500
 
     # FastAPI begins the response of a generator before its first line. A question that steers would reach the running
     # model at once, so it waits for `accept` or for the first event.
@@ -346,7 +354,9 @@ class Answer:
 
     async def _stream(self, start: Message, headers: Headers) -> None:
         self._response = _Response.STREAMED
-        body = self._body = Body(self.run, EventId(self.answer_id, self.turn.id, 0), self._scope, headers)
+        body = self._body = Body(
+            self.run, EventId(self.answer_id, self.turn.id, 0), self._scope, headers, self._earlier
+        )
         if self._interruption:
             body.end(self._interruption)
         try:

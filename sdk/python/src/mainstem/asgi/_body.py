@@ -1,6 +1,7 @@
 """Finds the events in the body with which a route answers."""
 
 import uuid
+from dataclasses import dataclass
 
 from .._chats import events
 from .._chats.delivery import Delivery
@@ -20,15 +21,32 @@ _PART_LENGTH = 32 * 1024
 _STORED_HEADERS = (b"content-type", b"content-encoding")
 
 
+@dataclass
+class EarlierBodies:
+    """What the answers of one path have been in this process. Many routes label plain text as an event stream."""
+
+    had_plain_text: bool = False
+    headers_of_events: Headers | None = None
+    """The headers of the last answer that had events."""
+
+
 class Body(Delivery):
-    def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers) -> None:
+    def __init__(self, run: Run, start: EventId, scope: Scope, headers: Headers, earlier: EarlierBodies) -> None:
         stored = {name.decode(): value for name in _STORED_HEADERS if (value := header(headers, name))}
-        super().__init__(run, start, events.format_of(headers), stored, is_for_sdk=events.is_from_sdk(scope["headers"]))
+        label = events.format_of(headers)
+        # A keep-alive before the first bytes would become a part of plain text.
+        is_expected = events.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
+        is_plain = label == "sse" and earlier.had_plain_text and not (earlier.headers_of_events or is_expected)
+        super().__init__(
+            run, start, "raw" if is_plain else label, stored, is_for_sdk=events.is_from_sdk(scope["headers"])
+        )
+        self._earlier = earlier
+        if label == "ai-sdk":
+            earlier.headers_of_events = events.AI_SDK_HEADERS
         self._message_id = run.turn.request.continues
-        self._is_expected = events.expects_events(scope["headers"]) or run.turn.format == "ag-ui"
         self._splitter = EventSplitter()
         # The first bytes of the body, until they show whether it has events.
-        self._beginning: bytes | None = b""
+        self._beginning: bytes | None = b"" if label == "sse" else None
         self._has_begun = False
         # EventSource would repeat the question if its connection broke before the first ID.
         is_event_source = scope["method"] == "GET" and header(scope["headers"], b"accept") == "text/event-stream"
@@ -36,19 +54,17 @@ class Body(Delivery):
             self.outbox.add(start.line() + b"\n\n", 0)
 
     def has_events(self) -> bool:
-        """Before its first bytes, only the client's expectation tells an event stream from text with this label."""
-        return self.format != "raw" and (self.format != "sse" or self._is_expected or self._beginning is None)
+        return self.format != "raw"
 
     def add(self, part: bytes) -> None:
         self._has_begun = True
-        if self.format == "sse" and self._beginning is not None:
+        if self._beginning is not None:
             part = self._beginning + part
             has_events = events.begins_event(part)
             self._beginning = part if has_events is None else None
             if has_events is None:
                 return
-            if not has_events:
-                self._set_format("raw")
+            self._correct_format(has_events)
         if self.format == "raw":
             self._add_text(part)
             return
@@ -68,6 +84,14 @@ class Body(Delivery):
         else:
             self._add_text(rest)
         super().end(interruption)
+
+    def _correct_format(self, has_events: bool) -> None:
+        if has_events:
+            self._earlier.headers_of_events = [(b"content-type", self._headers["content-type"].encode("latin-1"))]
+        else:
+            self._earlier.had_plain_text = True
+        if has_events != self.has_events():
+            self._set_format("sse" if has_events else "raw")
 
     # The stream of this format has only chunks, as that of the JavaScript package.
     def _add_chunk(self, event: bytes) -> None:

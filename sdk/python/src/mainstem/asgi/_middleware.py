@@ -1,6 +1,7 @@
 """Routes the requests that ask for, resume and stop an answer."""
 
 import asyncio
+import functools
 import inspect
 import json
 import math
@@ -30,6 +31,7 @@ from .._responses import until_disconnect
 from .._tasks import kept_tasks
 from ..errors import InvalidRequestError, MainstemError
 from ._answer import Answer
+from ._body import EarlierBodies
 from ._http import App, Message, Receive, Scope, Send, always_responding, read_bytes, reply, send_reply
 from ._owner import Owner, default_owner
 from ._question import read_body
@@ -40,6 +42,8 @@ OwnerId = str | int | UUID | None
 # At a shutdown, the cancelled handlers have this time for their cleanup, and their answers for the store.
 SHUTDOWN_SECONDS = 3.0
 _NO_USER = "The request has no user. Send the Authorization and the cookies of the question. A backend must send one."
+# A path with parameters stands for any number of paths.
+_KNOWN_PATHS_MAX = 1000
 _INVALID_ID = "Answer-Id or the ID of the chat is invalid. Use 1 to 128 letters, digits, hyphens or underscores."
 
 
@@ -131,6 +135,7 @@ class Resumable:
         self._unread_seconds = unread_seconds or 0
         self._replay_ended = replay_ended
         self._runs = LocalRuns()
+        self._earlier_bodies = functools.lru_cache(_KNOWN_PATHS_MAX)(lambda _path: EarlierBodies())
         # The answers whose handlers have not ended.
         self._answers: set[Answer] = set()
 
@@ -194,7 +199,7 @@ class Resumable:
         place = self._place(owner.id, route, split_id(answer_id)[0])
         if has_history and (refusal := await refusal_of_files(place.chat, question.request)):
             return await send_reply(send, refusal)
-        answer = Answer(place, question, self._runs, owner.headers, scope)
+        answer = Answer(place, question, self._runs, owner.headers, scope, self._earlier_bodies(route))
         return await answer.serve(self.app, receive, send, self._answers)
 
     def _folder(self, owner: str | int | UUID, route: str) -> str:

@@ -11,6 +11,7 @@ from .._chats.wire import NO_STORE, Headers, KeepAlive
 from .._connection import impatience
 from ..errors import MainstemError
 from . import _http
+from ._body import EarlierBodies
 from ._http import Message, Send
 
 # The event for a late refusal has this much of its body.
@@ -20,15 +21,16 @@ _REFUSAL_BYTES_MAX = 1024
 class Waiting:
     """A proxy ends a request that gets no byte. So after a long wait, the response begins before the route's own.
 
-    It has the headers of the route, or if these are still unknown, those of the running answer. Only events can have
-    keep-alives. If the route then sends something else, the client gets this as an error event.
+    It has the headers of the route, or if these are still unknown, those of the running answer or an earlier one. Only
+    events can have keep-alives. If the route then sends something else, the client gets this as an error event.
     """
 
-    def __init__(self, run: Run, send: Send, own_headers: Headers) -> None:
+    def __init__(self, run: Run, send: Send, own_headers: Headers, earlier: EarlierBodies) -> None:
         self.headers_of_route: Headers | None = None
         self._run = run
         self._send = send
         self._own_headers = own_headers
+        self._earlier = earlier
         # The headers that have left early.
         self._sent: Headers | None = None
         # The status and the body of a response that cannot follow them.
@@ -80,12 +82,13 @@ class Waiting:
             return None
         if own is not None and events.format_of(own) != "sse":
             return own if events.format_of(own) == "ai-sdk" else None
-        # Many routes label plain text as an event stream, so the running answer has to show events.
+        headers = self._earlier.headers_of_events
+        # The running answer shows whether its route labels plain text as an event stream.
         with suppress(MainstemError):
             id = (await turn.chat.state()).run.get("id")
             replay = (
                 id and await Replay(turn.chat.mainstem, turn.chat.runs.name_of(id), events.EventId("", id, 0)).open()
             )
-            if replay and replay.has_begun and replay.has_events(turn.format == "ag-ui"):
-                return own or [*replay.headers, NO_STORE, (b"x-accel-buffering", b"no")]
-        return None
+            if replay and replay.has_begun:
+                headers = replay.headers if replay.has_events() else None
+        return headers and (own or [*headers, NO_STORE, (b"x-accel-buffering", b"no")])
