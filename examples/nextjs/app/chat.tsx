@@ -5,7 +5,7 @@ import { isToolUIPart, type UIMessage } from "ai"
 export function Chat({ id }: { id: string }) {
   const chat = useSharedChat({ id })
   function show(part: UIMessage["parts"][number], key: number) {
-    if (part.type === "file") return <a key={key} href={part.url}>{part.filename} </a>
+    if (part.type === "file") return <a key={key} href={part.url} download={part.filename}>{part.filename} </a>
     if (!isToolUIPart(part)) return part.type === "text" && part.text
     if (part.state !== "approval-requested") return `[${part.state}] `
     return <span key={key}>

@@ -50,6 +50,8 @@ export interface ConnectionOptions {
 }
 
 export interface RequestOptions extends RequestInit {
+  /** The caller needs only these bytes of a response with status 200, so no later ones are received. */
+  part?: Part | undefined
   /** How long one attempt can receive nothing. */
   silenceMs?: number
   /** The request continues an operation, so the last result of the token function is sufficient. */
@@ -57,6 +59,12 @@ export interface RequestOptions extends RequestInit {
 }
 
 // Without a reason, the abort at the end of each request would create an error with a stack trace.
+/** The bytes from `start` to before `end`. */
+export interface Part {
+  start: number
+  end: number
+}
+
 const finished = new Error("The request has ended.")
 
 /**
@@ -220,7 +228,8 @@ export class Connection {
           return wholeEvents(chunks(stream), init.signal)
         })
       } else {
-        body = await join(stream ? chunks(stream) : [new Uint8Array(await response.arrayBuffer())])
+        const whole = stream ? chunks(stream) : [new Uint8Array(await response.arrayBuffer())]
+        body = await join(init.part && response.status === 200 ? cut(whole, init.part) : whole)
         attempt.abort(finished)
       }
       return Object.defineProperty(new Response(body, response), "url", { value: response.url || url })
@@ -256,6 +265,15 @@ function foreign(response: Response): Error {
 
 function urlOf({ url }: Response): string {
   return url.split("?")[0]!
+}
+
+async function* cut(chunks: AsyncIterable<Uint8Array> | Uint8Array[], { start, end }: Part) {
+  let position = 0
+  for await (const chunk of chunks) {
+    if (position + chunk.length > start) yield chunk.subarray(Math.max(0, start - position), end - position)
+    position += chunk.length
+    if (position >= end) return
+  }
 }
 
 // Returns the bytes of a body, or null if it is empty. A Blob would copy them twice.

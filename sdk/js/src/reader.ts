@@ -1,4 +1,4 @@
-import { Connection, type ConnectionOptions, isEventStream } from "./connection.ts"
+import { Connection, type ConnectionOptions, isEventStream, type RequestOptions } from "./connection.ts"
 import { ClosedError, ignore, InvalidRequestError, NotFoundError, WrongUrlError } from "./errors.ts"
 import type { Labels } from "./labels.ts"
 import { type LiveRead, LiveReads, whenCreated, whileHidden } from "./live-reads.ts"
@@ -249,7 +249,8 @@ export class Reader {
     const bytes = await request.arrayBuffer()
     const body = bytes.byteLength ? bytes : null
     const signal = init?.signal ?? (input as Request).signal
-    return this.connection.send(request.url.slice(node.length), { method, headers, signal, body })
+    const { part }: RequestOptions = init ?? {} // Only this package passes it.
+    return this.connection.send(request.url.slice(node.length), { method, headers, signal, body, part })
   }
 
   async *#listings(path: string, after: string | undefined, signal?: AbortSignal): AsyncGenerator<Listing> {

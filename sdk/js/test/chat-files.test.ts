@@ -10,7 +10,7 @@ import { type ConnectionOptions, createToken, InvalidRequestError, path } from "
 import { readableOf } from "../src/streams.ts"
 import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, message, openServer, summary } from "./pages.ts"
-import { all, deferred, timeout, unique, until } from "./support.ts"
+import { all, deferred, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()
 const forever = 100 * 365 * 86_400
@@ -26,7 +26,7 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
   const request = (query: string, init?: RequestInit, id = "c") =>
     server.chats.serve(id, new Request(`http://inner/api/chat/${id}/stream?${query}`, init))
   const put = (body: BodyInit, type = "text/plain", id = "c") =>
-    request("file", { method: "PUT", body, headers: { "Content-Type": type }, duplex: "half" } as RequestInit, id)
+    request("mainstem-file", { method: "PUT", body, headers: { "Content-Type": type }, duplex: "half" } as RequestInit, id)
   async function upload(body: BodyInit, mediaType = "text/plain", id = "c"): Promise<FileUIPart> {
     const { url } = (await (await put(body, mediaType, id)).json()) as { url: string }
     return { type: "file", mediaType, filename: "f", url }
@@ -41,7 +41,7 @@ function open(options: ChatsOptions = {}, connection: Partial<ConnectionOptions>
   async function idle() {
     for (let count = -1; count < (count = (await server.idle()).length););
   }
-  const get = ({ url }: FileUIPart, init?: RequestInit, id?: string) => request(`file=${url.split(":")[1]}`, init, id)
+  const get = ({ url }: FileUIPart, init?: RequestInit, id?: string) => request(`mainstem-file=${url.split(":")[1]}`, init, id)
   const files = () => all(connect(connection).list(`${prefix}c/files/`))
   const lifetimes = async () => (await files()).sort((a, b) => a.size_bytes - b.size_bytes).map((file) => file.ttl_seconds)
   return { ...server, idle, prefix, prompts, request, put, upload, ask, get, files, lifetimes }
@@ -64,6 +64,12 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.ok(bytes.equals(Buffer.from(await (await get(photo)).arrayBuffer())))
     await chats.delete("c", { erase: true })
     assert.deepEqual([await files(), (await get(photo)).status, errors], [[], 404, []])
+  })
+
+  it("give their names as the title of a question without text", async () => {
+    const { chats, upload, ask } = open()
+    await ask([{ ...message("q"), parts: [{ ...(await upload("1")), filename: "plan.txt" }] }])
+    assert.equal((await chats.list()).chats[0]!.title, "plan.txt")
   })
 
   it("have the same references in both packages", async () => {
@@ -100,8 +106,78 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const part = await get(song, { headers: { Range: "bytes=8-20" } })
     assert.deepEqual([part.status, part.headers.get("Content-Range"), await part.text()], [206, "bytes 8-9/10", "89"])
     assert.equal(await (await get(await upload(""))).text(), "")
-    for (const query of ["file", "file=..%2Flog"]) assert.equal((await request(query)).status, 404)
+    for (const query of ["mainstem-file", "mainstem-file=..%2Flog"]) assert.equal((await request(query)).status, 404)
     assert.equal((await get(song, { method: "DELETE" })).status, 405)
+  })
+
+  it("cost an upload no listing of the others, and a range no bytes after its end", async () => {
+    let received = 0
+    const counting: typeof fetch = async (url, init) => {
+      const response = await fetch(url, init)
+      if (response.status !== 200) return response
+      // The chunks of the network can have any size.
+      const whole = new Uint8Array(await response.arrayBuffer())
+      async function* chunks() {
+        for (let i = 0; i < whole.length; i += 50_000) {
+          const chunk = whole.subarray(i, i + 50_000)
+          received += chunk.length
+          yield await Promise.resolve(chunk)
+        }
+      }
+      return new Response(readableOf(chunks), response)
+    }
+    const { upload, get } = open({}, { fetch: counting })
+    const bytes = randomBytes(3e6)
+    const video = await upload(bytes, "video/mp4")
+    for (const text of "abc") await upload(text)
+    assert.ok(received < 200, `${received} bytes`)
+    for (const [first, last] of [[0, 1], [70_000, 1e6], [2e6, 3e6 - 1]] as const) {
+      received = 0
+      const part = await get(video, { headers: { Range: `bytes=${first}-${last}` } })
+      assert.ok(bytes.subarray(first, last + 1).equals(Buffer.from(await part.arrayBuffer())))
+      assert.ok(received < last + 200_000, `${received} bytes`)
+    }
+  })
+
+  it("are not stored if the application refuses them, or their connection ends", async () => {
+    const { chats, files } = open()
+    const checkFile = async (file: Blob, id: string) =>
+      file.type === "image/png" ? undefined : new Response(`${id} ${file.type} ${await file.text()}`, { status: 415 })
+    async function put(body: BodyInit, headers: HeadersInit) {
+      const init = { method: "PUT", body, headers, duplex: "half" }
+      const response = await chats.handle(new Request("http://inner/api/c/stream?mainstem-file", init), answer(""), { checkFile })
+      return `${response.status} ${await response.text()}`
+    }
+    const png = { "Content-Type": "image/png" }
+    assert.equal(await put("a,b", { "Content-Type": "Text/CSV; charset=utf-8" }), "415 c text/csv a,b")
+    assert.match(await put("1234", { ...png, "Content-Length": "1000" }), /^408 /)
+    assert.match(await put(new ReadableStream({ pull: (body) => body.error(new Error("aborted")) }), png), /^408 /)
+    assert.deepEqual(await files(), [])
+    assert.match(await put("1", png), /^200 /)
+  })
+
+  it("of a model become references if the request names its run", async () => {
+    let isFull = false
+    const refusing: typeof fetch = (url, init) =>
+      isFull && init?.method === "PUT" && (url as string).includes("/files/") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+    const { chats, idle, ask, request, lifetimes, errors } = open({ maxFileBytes: 4 }, { fetch: refusing })
+    async function draw(id: string, urls: string[], more: Partial<ChatRequest> = { mainstem: { answerId: id.repeat(16) } }) {
+      const chunks = urls.map((url, i) => ({ type: i === 1 ? "reasoning-file" : "file", mediaType: "text/plain", url }) as const)
+      await (await chats.answer({ id: "c", messages: [message(id)], ...more }, () => streamOf(...chunks))).text()
+      await idle()
+      return contentOf((await chats.history("c")).messages).at(-1)!.split(" ")
+    }
+    const urls = [dataUrl("1"), dataUrl("22"), dataUrl("large"), "https://example.com/a"]
+    assert.deepEqual([await draw("a", urls, {}), await lifetimes()], [urls, []])
+    const stored = await draw("b", urls)
+    assert.deepEqual(stored.map((url) => url.replace(/:\w{64}$/, "")), ["mainstem-file", "mainstem-file", ...urls.slice(2)])
+    assert.deepEqual([await lifetimes(), errors], [[forever, forever], []])
+    assert.equal((await ask([message("c")]))[3], urls.join(" "))
+    // A page of 0.2.0 follows the answer.
+    const records = await (await request(`answer=${"b".repeat(16)}&from=0`)).text()
+    assert.ok(records.includes(`"/api/chat/c/stream?${stored[0]!.replace(":", "=")}"`))
+    isFull = true
+    assert.deepEqual([await draw("d", [dataUrl("333")]), errors.length], [[dataUrl("333")], 1])
   })
 
   it("refuse a reference to a missing file or another chat", async () => {
@@ -131,9 +207,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
   it("accept the default limit, and report a full quota and a blocked folder", async () => {
     const url = await startNode({ DS_STREAMS__QUOTAS: '[{folders = "*/", max_bytes = "11MiB"}]' })
     const { chats, put, errors } = open({}, { url, token: undefined })
+    const remedy = "Delete a chat, or choose a smaller one. Files of unsent messages count for 15 minutes."
     const statusOf = async (size: number) => (await put(new Uint8Array(size))).status
     assert.deepEqual([await statusOf(10 * 2 ** 20), await statusOf(10 * 2 ** 20 + 1), errors.length], [200, 413, 0])
-    assert.equal(await (await put(new Uint8Array(2 ** 21))).text(), "The store has no room for the file. Delete a chat, or choose a smaller one.")
+    assert.equal(await (await put(new Uint8Array(2 ** 21))).text(), `The store has no room for the file. ${remedy}`)
     assert.deepEqual([await statusOf(10 * 2 ** 20), errors.length], [200, 1])
     await chats.delete("c", { blockSeconds: 3600 })
     assert.equal(await statusOf(1), 409)
@@ -150,7 +227,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     // The log refuses the edit of a page that has not seen the second question.
     await ask([withFiles("q1", unused)], { messageId: "q1", seen: ["q1"] })
     assert.deepEqual(await ask([withFiles("q1", edited)], { messageId: "q1" }), [`q1 ${dataUrl("333")}`])
-    assert.deepEqual([await lifetimes(), errors], [[forever, 86_400, forever], []])
+    assert.deepEqual([await lifetimes(), errors], [[forever, 900, forever], []])
     await chats.openBranch("c", (await chats.branches("c"))[0]!.id)
     assert.equal((await ask([message("q3")]))[0], `q1 ${dataUrl("1")}`)
   })
@@ -190,10 +267,10 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     const foreign = { ...file, url: `https://example.com/stream?file=${file.url.split(":")[1]}` }
     const others = `${foreign.url} ${dataUrl("2")}`
     await ask([withFiles("q1", file, foreign, { ...file, url: dataUrl("2") })])
-    const load = async (init?: RequestInit) => ((await (await request("team=1&after=", init)).json()) as ChatRequest).messages
+    const load = async (init?: RequestInit) => ((await (await request("file=a.pdf&after=", init)).json()) as ChatRequest).messages
     const messages = await load()
     const { url } = messages[0]!.parts[1] as FileUIPart
-    assert.match(url, /^\/api\/chat\/c\/stream\?team=1&file=/)
+    assert.match(url, /^\/api\/chat\/c\/stream\?file=a.pdf&mainstem-file=/)
     assert.equal(await (await chats.serve("c", new Request(`http://localhost${url}`))).text(), "1")
     assert.equal(((await load({ headers: { Origin: "http://page" } }))[0]!.parts[1] as FileUIPart).url, `http://inner${url}`)
 
@@ -211,7 +288,7 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     await ask([withFiles("q1", first)])
     await old.addMessages("c", [withFiles("q2", second)])
     assert.deepEqual((await old.list()).chats.map(({ id }) => id), ["c"])
-    assert.equal((await old.serve("c", new Request("http://inner/?file", { method: "PUT", body: "1" }))).status, 405)
+    assert.equal((await old.serve("c", new Request("http://inner/?mainstem-file", { method: "PUT", body: "1" }))).status, 405)
     assert.deepEqual(await ask([message("q3")]), [`q1 ${dataUrl("1")}`, "fine", `q2 ${dataUrl("22")}`, "q3"])
     assert.deepEqual(await lifetimes(), [forever, forever])
   })

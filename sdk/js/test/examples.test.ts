@@ -86,6 +86,14 @@ describe("the examples of the manual", () => {
     assert.deepEqual(whole[0]!.parts, [{ type: "file", mediaType: "text/csv", filename: "report.csv", url: "data:text/csv;base64,YSxi" }])
   })
 
+  example("guides/attachments.md: Refuse a file", async (run) => {
+    const upload = async (type: string) => {
+      const request = new Request(`http://localhost/api/chat/${unique()}/stream?mainstem-file`, { method: "PUT", body: new Blob(["1"], { type }) })
+      return (await run<{ response: Response }>({ chats: openServer().chats, request, generate: new Agent().generate })).response.status
+    }
+    assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
+  })
+
   example("guides/database.md: 2. Receive the wakes", testReceiver)
 
   example("javascript.md: useSharedChat", async (run, t) => {

@@ -342,8 +342,23 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     await phone.chat.edit(phone.state.messages[0]!.id, { text: "again" })
     await laptop.rests("again", "nice")
     assert.ok(prompt.includes(photo.toString("base64")))
-    assert.deepEqual([fileOf(laptop).url.split("=")[0], fileOf(laptop).filename], [`/api/chat/${id}/stream?file`, "a.jpg"])
+    assert.deepEqual([fileOf(laptop).url.split("=")[0], fileOf(laptop).filename], [`/api/chat/${id}/stream?mainstem-file`, "a.jpg"])
     assert.ok(photo.equals(Buffer.from(await (await phone.chat.loadFile(fileOf(phone).url)).arrayBuffer())))
+  })
+
+  it("receives only the reference of a file that the model generates", async (t) => {
+    const image = randomBytes(1_000_000)
+    const chunk = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${image.toString("base64")}` } as const
+    const { open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
+    const records = [recording(routes), recording(routes)]
+    const devices = records.map((record) => open({}, record.fetch))
+    await devices[0]!.chat.send({ text: "draw" })
+    for (const device of devices) {
+      await device.rests("draw", "here")
+      const { url } = device.state.messages[1]!.parts[0] as FileUIPart
+      assert.ok(image.equals(Buffer.from(await (await device.chat.loadFile(url)).arrayBuffer())))
+    }
+    for (const { received } of records) assert.ok(!received.includes(chunk.url.slice(0, 100)))
   })
 
   it("says so if a reload has lost the files of a question", (t) => {

@@ -38,7 +38,7 @@ import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
 import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
 import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
-import { serveFile } from "./ai-sdk/file-routes.ts"
+import { asksForFile, type CheckFile, serveFile } from "./ai-sdk/file-routes.ts"
 import { checkFileOptions } from "./ai-sdk/files.ts"
 import { isFields } from "./ai-sdk/formats.ts"
 import { type ChatBody, handle, type HandleOptions } from "./ai-sdk/handler.ts"
@@ -224,7 +224,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
     stop: guarded(options, async (chatId, { answerId, answer } = {}) => stop(chatOf(chatId), answerId || answer || undefined)),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
-      if (query.has("file") && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
+      if (asksForFile(request) && options.history) return guarded(options, serveFile)(chatOf(chatId), request)
       if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
       if (request.method === "PATCH" && options.history) return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
       if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
@@ -293,7 +293,9 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
         const started = await run(body, generate as unknown as GenerateRun, { overlap }, { respondsEarly: true })
         return responseToQuestion(mainstem, started, options)
       }
-      return handle(request, { validate, answer, serve, serveList }, more)
+      const serveFileOf = (id: string, request: Request, check: CheckFile) =>
+        guarded(options, serveFile)(new Chat(mainstem, prefix, id, options), request, check)
+      return handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
     },
     answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
     async start(chat, generate, more) {

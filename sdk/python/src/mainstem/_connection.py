@@ -74,6 +74,8 @@ class Request:
     silence_seconds: float = math.inf
     # The caller has another way after a failure, so the request is not repeated.
     is_once: bool = False
+    # The caller needs only these bytes of a response with status 200, so the others are not received.
+    part: range | None = None
 
 
 @dataclass
@@ -370,6 +372,8 @@ class Connection:
         response = Response(url.partition("?")[0], raw.status, raw.headers, node=node)
         if request.is_live and raw.status == 200 and raw.content_type == "text/event-stream":
             response.events = raw
+        elif request.part and raw.status == 200:
+            response.body = await _read_part(raw, request.part)
         else:
             response.body = await raw.read()
         return response
@@ -455,6 +459,17 @@ def _pause(outcome: Response | MainstemError, failures: int) -> float:
     retry_after = outcome.headers.get("Retry-After", "") if isinstance(outcome, Response) else ""
     backoff = min(0.025 * (1 << min(failures, 6)), 1.0) * random.random()
     return backoff + (min(int(retry_after), 10) if retry_after.isdecimal() else 0)
+
+
+async def _read_part(response: aiohttp.ClientResponse, part: range) -> bytes:
+    body, position = bytearray(), 0
+    try:
+        while position < part.stop and (chunk := await response.content.readany()):
+            body += chunk[max(0, part.start - position) : part.stop - position]
+            position += len(chunk)
+    finally:
+        response.close()
+    return bytes(body)
 
 
 def _discard(attempt: asyncio.Task[Response]) -> None:

@@ -177,6 +177,8 @@ class _ReservingTurn(Turn):
         self._job: Json = {"deadline": options.lease_seconds, "history": options.history}
         body = {field: value for field, value in asked.body.items() if field not in ("messages", "message")}
         self._job |= present({"format": format, "body": body or None, "continues": request.continues})
+        if format and request.answer_id:
+            self._job["files"] = True
         if self._overlap != "replace" or request.has_approval:
             settings = {"overlap": self._overlap, "context": options.context}
             self._job["waits"] = {
@@ -303,7 +305,7 @@ class Attempt(ModelCall):
 
     def __init__(self, turn: Turn, job: Json, *, is_last: bool) -> None:
         encoder = encoder_of(job["format"], turn.message_id) if "format" in job else _Values(turn.message_id)
-        super().__init__(encoder, job.get("body", {}))
+        super().__init__(encoder, job.get("body", {}), extracts_files=bool(job.get("files")))
         self.run = _AttemptRun(turn, self.ended.set)
         self._is_last = is_last
 

@@ -7,10 +7,11 @@ import json
 import re
 import sqlite3
 import uuid
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
 from typing import Any
 
+import aiohttp
 import pytest
 from aiohttp import web
 from chats import Application, message, say, summary
@@ -19,7 +20,7 @@ from test_guides import blocks_of
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, path
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, parts, path
 
 from cluster import PROGRAM, ROOT, Cluster, free_address
 from support import Connect
@@ -70,14 +71,14 @@ class Server:
             await asyncio.sleep(0.02)
 
     def put(self, data: bytes, media_type: str = "text/plain", id: str = "c") -> Call:
-        return send(self.app, f"PUT /chat/{id}/stream?file", data, {"content-type": media_type})
+        return send(self.app, f"PUT /chat/{id}/stream?mainstem-file", data, {"content-type": media_type})
 
     async def upload(self, data: bytes, media_type: str = "text/plain", id: str = "c") -> dict[str, Any]:
         url = json.loads((await self.put(data, media_type, id)).body)["url"]
         return {"type": "file", "mediaType": media_type, "filename": "f", "url": url}
 
     def get(self, file: Any, headers: dict[str, str] | None = None, id: str = "c") -> Call:
-        return Call(self.app, f"GET /chat/{id}/stream?file={file['url'].partition(':')[2]}", headers)
+        return Call(self.app, f"GET /chat/{id}/stream?mainstem-file={file['url'].partition(':')[2]}", headers)
 
     def ask(self, *messages: Any, **fields: Any) -> Call:
         return Call(self.app, "POST /chat", body={"id": "c", "messages": messages, **fields})
@@ -123,6 +124,76 @@ async def test_file_is_private_cacheable_and_never_a_page(client: Mainstem) -> N
     assert (await server.get({"url": ":..%2Flog"})).status == 404
 
 
+async def test_upload_lists_no_other_file_and_a_range_reads_to_its_end(
+    client: Mainstem, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server, data, sizes = Server(client), bytes(range(251)) * 12_000, []
+    video = await server.upload(data, "video/mp4")
+
+    # The chunks of the network can have any size.
+    async def counting(reader: aiohttp.StreamReader) -> bytes:
+        sizes.append(len(chunk := await reader.read(50_000)))
+        return chunk
+
+    monkeypatch.setattr(aiohttp.StreamReader, "readany", counting)
+    costs = []
+    for letter in b"a", b"b":
+        sizes.clear()
+        await server.upload(letter)
+        costs.append(sum(sizes))
+    assert costs[0] == costs[1] > 0
+    for first, last in (0, 1), (70_000, 10**6), (2 * 10**6, len(data) - 1):
+        sizes.clear()
+        part = await server.get(video, {"range": f"bytes={first}-{last}"})
+        assert (part.body == data[first : last + 1], last < sum(sizes) < last + 100_000) == (True, True)
+
+
+async def test_name_of_a_file_is_the_title_of_a_question_without_text(client: Mainstem) -> None:
+    server = Server(client)
+    await server.ask({**message("q"), "parts": [{**await server.upload(b"1"), "filename": "plan.txt"}]})
+    assert (await server.chats.list(server.folder)).chats[0].title == "plan.txt"
+
+
+async def test_incomplete_upload_is_not_stored(client: Mainstem) -> None:
+    server = Server(client)
+    cut = await send(server.app, "PUT /chat/c/stream?mainstem-file", b"1234", {"content-length": "1000"})
+    assert (cut.status, await server.lifetimes()) == (408, [])
+
+
+@pytest.mark.parametrize("way", ["async", "blocking", "job"])
+async def test_files_of_a_model_become_references_if_the_request_names_its_run(client: Mainstem, way: str) -> None:
+    server = Server(client, max_file_bytes=4)
+    chats, name = server.chats, server.name
+    urls = [data_url(b"1"), data_url(b"large"), "https://example.com/a", "data:text/plain;base64,?"]
+
+    def blocking_model(_: object) -> Iterator[parts.File]:
+        yield from (parts.File(url, "text/plain") for url in urls)
+
+    async def model(run: ModelRun) -> AsyncIterator[parts.File]:
+        for file in blocking_model(run):
+            yield file
+
+    async def draw(id: str, **fields: Any) -> list[str]:
+        body = {"id": "c", "messages": [message(id)], "trigger": "submit-message", **fields}
+        if way == "job":
+            await chats.write(name, await chats.reserve(name, body, format="parts"), model)
+        else:
+            await Call(
+                await chats.answer(name, body, model if way == "async" else blocking_model, format="parts"), "POST /"
+            )
+        await eventually(lambda: not chats._runs.of(chats._chat(name)))
+        return content_of((await chats.history(name)).messages)[-1].split()
+
+    assert (await draw("q1"), await server.lifetimes()) == (urls, [])
+    reference, *others = await draw("q2", mainstem={"answerId": "a" * 16})
+    assert (reference[:14], others, await server.lifetimes()) == ("mainstem-file:", urls[1:], [FOREVER])
+    await server.ask(message("q3"))
+    assert server.prompts[0][3].split() == urls
+    # A page of version 0.2.0 follows the answer.
+    records = await Call(server.app, f"GET /chat/c/stream?answer={'a' * 16}&from=0")
+    assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in records.body.decode()
+
+
 async def test_missing_and_large_files_are_refused_and_old_ones_become_notes(client: Mainstem) -> None:
     server = Server(client, max_file_bytes=4, max_context_file_bytes=8)
     large = await server.put(b"12345")
@@ -150,9 +221,9 @@ async def test_missing_and_large_files_are_refused_and_old_ones_become_notes(cli
 @pytest.mark.parametrize(
     ("folder", "options", "lifetimes"),
     [
-        ("tests", {}, [FOREVER, 86_400]),
-        ("tests", {"history_ttl_seconds": 8000}, [10_000, 10_000]),
-        ("ruled", {}, [4500, 86_400]),
+        ("tests", {}, [FOREVER, 900]),
+        ("tests", {"history_ttl_seconds": 8000}, [10_000, 900]),
+        ("ruled", {}, [4500, 900]),
     ],
 )
 async def test_only_a_file_with_a_message_lives_like_the_history(
@@ -192,12 +263,12 @@ async def test_steering_has_its_file_and_the_answer_only_the_reference(client: M
 
 async def test_route_behind_resumable_gets_the_files_of_a_page_of_0_2_0(client: Mainstem) -> None:
     app = Application(client)
-    uploaded = await send(app.worker(), "PUT /chat/c/stream?file", b"1", {"content-type": "text/plain"})
+    uploaded = await send(app.worker(), "PUT /chat/c/stream?mainstem-file", b"1", {"content-type": "text/plain"})
     file = {"type": "file", "mediaType": "text/plain", **json.loads(uploaded.body)}
     await app.ask([with_files("q1", file)], say("a"))
-    messages = json.loads((await Call(app.worker(), "GET /chat/c/stream?after=")).body)["messages"]
+    messages = json.loads((await Call(app.worker(), "GET /chat/c/stream?file=a.pdf&after=")).body)["messages"]
     url = messages[0]["parts"][1]["url"]
-    assert (await Call(app.worker(), f"GET {url.partition('#')[0]}")).body == b"1"
+    assert (await Call(app.worker(), f"GET {url}")).body == b"1"
     await app.ask([*messages, "q2"], say("b"))
     for prompt in app.bodies[0]["messages"], app.bodies[1]["messages"], app.answers[1].messages:
         assert content_of(prompt)[0] == f"q1 {data_url(b'1')}"
@@ -206,7 +277,7 @@ async def test_route_behind_resumable_gets_the_files_of_a_page_of_0_2_0(client: 
 
 
 async def test_guide_for_attachments(client: Mainstem, name: str) -> None:
-    [code], names = blocks_of("attachments.md"), {"chats": Chats(client), "name": name, "message_id": "m"}
+    [code], names = blocks_of("docs/guides/attachments.md"), {"chats": Chats(client), "name": name, "message_id": "m"}
     await eval(compile(code, "attachments.md", "exec", ast.PyCF_ALLOW_TOP_LEVEL_AWAIT), names)
     assert (names["file"].data, names["file"].media_type) == (b"a,b", "text/csv")
     assert content_of(names["whole"]) == [data_url(b"a,b", "text/csv")]
@@ -231,7 +302,7 @@ async def test_each_finished_turn_reaches_the_database_once(
     guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
     db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
     db.execute(re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)[0])
-    exec(blocks_of("database.md")[0], {"app": app, "mainstem": client, "chats": chats, "db": db})
+    exec(blocks_of("docs/guides/database.md")[0], {"app": app, "mainstem": client, "chats": chats, "db": db})
     assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
     is_up, address = asyncio.Event(), free_address()
 

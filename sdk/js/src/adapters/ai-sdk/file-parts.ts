@@ -1,15 +1,17 @@
 // The file parts that refer to a file of their chat. The log has a reference, and a page a URL of its application.
 // Pages and servers use these functions; files.ts stores the bytes.
 import type { FileUIPart } from "ai"
+import { fromBase64 } from "../../base64.ts"
 
 /** A message, or a part or chunk with the type `steering-message`. */
 interface WithParts {
   parts: readonly unknown[]
 }
 
+/** The parameter of the routes for files. An application can have one of its own with the name `file`. */
+export const fileParameter = "mainstem-file"
 const scheme = "mainstem-file:"
-// The fragment tells this URL from those of the application, and no browser sends it.
-const fileUrl = /^mainstem-file:([\da-f]{64})$|^(?!data:)[^#]*[?&]file=([\da-f]{64})#mainstem-file$/
+const fileUrl = /^mainstem-file:([\da-f]{64})$|^(?!data:)[^#]*[?&]mainstem-file=([\da-f]{64})$/
 
 export function referenceOf(hash: string): string {
   return scheme + hash
@@ -23,8 +25,8 @@ export function hashOf(url: unknown): string | undefined {
 
 /** Returns the message with URLs that a page can load. `streamUrl` is `API/ID/stream`, and can have a query. */
 export function showFiles<M extends WithParts>(message: M, streamUrl: string): M {
-  const start = `${streamUrl}${streamUrl.includes("?") ? "&" : "?"}file=`
-  return replaceFiles(message, (part, hash) => withUrl(part, `${start}${hash}#mainstem-file`))
+  const start = `${streamUrl}${streamUrl.includes("?") ? "&" : "?"}${fileParameter}=`
+  return replaceFiles(message, (part, hash) => withUrl(part, start + hash))
 }
 
 /** Returns the message with the references that the log has. */
@@ -45,12 +47,23 @@ export function replaceFiles<M extends WithParts>(message: M, replace: (part: Fi
     const parts = owner.parts.map((part) => {
       const { type, url, parts } = (part ?? {}) as { type?: unknown; url?: unknown; parts?: unknown }
       if (type === "steering-message" && !isNested && Array.isArray(parts)) return replaceIn(part as WithParts, true)
-      const hash = type === "file" && hashOf(url)
+      const hash = isFile(type) && hashOf(url)
       return hash ? replace(part as FileUIPart, hash) : part
     })
     return parts.every((part, i) => part === owner.parts[i]) ? owner : { ...owner, parts }
   }
   return replaceIn(message, false)
+}
+
+/** Reports whether the parts or chunks of this type have the URL of a file. */
+export function isFile(type: unknown): boolean {
+  return type === "file" || type === "reasoning-file"
+}
+
+/** Returns the content of a data URL with Base64, and `undefined` for all other URLs. */
+export function bytesOf(url: string): Uint8Array<ArrayBuffer> | undefined {
+  const start = /^data:[^,]*;base64,/.exec(url)?.[0]
+  return start ? fromBase64(url.slice(start.length)) : undefined
 }
 
 function withUrl(part: FileUIPart, url: string): FileUIPart {

@@ -4,49 +4,70 @@ import { isBlocked, MainstemError } from "../../errors.ts"
 import { valuesOf } from "../../streams.ts"
 import { blockedText, lacksRoom, report } from "../shared.ts"
 import type { Chat } from "./chat.ts"
-import { showFiles } from "./file-parts.ts"
-import { binaryType, type Files } from "./files.ts"
+import { fileParameter, filesOf, showFiles } from "./file-parts.ts"
+import { binaryType, type Files, mediaTypeOf, uploadSeconds } from "./files.ts"
+
+/** Gets an upload before it is stored, and can return the response that refuses it. */
+export type CheckFile = (file: Blob) => Response | undefined | void | Promise<Response | undefined | void>
 
 const noStore = { "Cache-Control": "no-store" }
+const quotaRemedy = `Delete a chat, or choose a smaller one. Files of unsent messages count for ${uploadSeconds / 60} minutes.`
 // A browser shows these types without running anything of their content.
 const shownType = /^(image\/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|video)\/[\w.-]+|text\/plain)$/
 // These can have scripts, so a link downloads them. An `img` still shows an SVG, and runs none of its scripts.
 const namedTypes = ["image/svg+xml", "application/pdf"]
 
-/** Responds to a request with the parameter `file`. */
-export async function serveFile(chat: Chat, request: Request): Promise<Response> {
-  if (request.method === "PUT") return upload(chat, request)
+export function asksForFile({ url }: Request): boolean {
+  return new URL(url).searchParams.has(fileParameter)
+}
+
+export async function serveFile(chat: Chat, request: Request, check?: CheckFile): Promise<Response> {
+  if (request.method === "PUT") return upload(chat, request, check)
   if (request.method !== "GET" && request.method !== "HEAD") {
     return new Response(null, { status: 405, headers: { Allow: "GET, HEAD, PUT" } })
   }
-  const hash = new URL(request.url).searchParams.get("file")!
+  const { url, signal } = request
+  const hash = new URL(url).searchParams.get(fileParameter)!
   const mediaType = /^[\da-f]{64}$/.test(hash) ? await chat.files.typeOf(hash) : undefined
   const headers = mediaType && headersOf(hash, mediaType)
   if (headers && request.headers.get("If-None-Match")?.includes(hash)) return new Response(null, { status: 304, headers })
   if (headers && request.method === "HEAD") return new Response(null, { headers })
-  const bytes = headers && (await chat.files.bytesOf(hash, request.signal))
+  const range = headers ? await rangeOf(request.headers.get("Range"), chat.files, hash) : undefined
+  const bytes = headers && (await chat.files.bytesOf(hash, signal, range))
   if (!headers || !bytes) return new Response("The chat has no such file.", { status: 404, headers: noStore })
-  const range = rangeOf(request.headers.get("Range"), bytes.length)
   if (!range) return new Response(bytes, { headers })
-  const contentRange = `bytes ${range.first}-${range.last}/${bytes.length}`
-  return new Response(bytes.subarray(range.first, range.last + 1), { status: 206, headers: { ...headers, "Content-Range": contentRange } })
+  const contentRange = `bytes ${range.start}-${range.end - 1}/${range.size}`
+  return new Response(bytes, { status: 206, headers: { ...headers, "Content-Range": contentRange } })
 }
 
 /** Gives URLs to the files in a page of the history, for a client that does not know references. */
 export function withFileUrls<P extends { messages: UIMessage[]; waiting?: UIMessage[] }>(page: P, request: Request): P {
-  const url = new URL(request.url)
-  if (url.searchParams.has("changes")) return page
-  for (const name of ["after", "before", "wait"]) url.searchParams.delete(name)
-  // Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
-  const streamUrl = (request.headers.has("Origin") ? url.origin : "") + url.pathname + url.search
+  if (new URL(request.url).searchParams.has("changes")) return page
+  const streamUrl = streamUrlOf(request)
   const show = (messages: UIMessage[]) => messages.map((message) => showFiles(message, streamUrl))
   return { ...page, messages: show(page.messages), ...(page.waiting && { waiting: show(page.waiting) }) }
 }
 
-async function upload({ files, options }: Chat, request: Request): Promise<Response> {
+/** The same for a record of a run. */
+export function withFileUrl<R>(record: R, request: Request): R {
+  return filesOf({ parts: [record] }).length ? showFiles({ parts: [record] }, streamUrlOf(request)).parts[0]! : record
+}
+
+function streamUrlOf(request: Request): string {
+  const url = new URL(request.url)
+  for (const name of ["after", "before", "wait", "answer", "from"]) url.searchParams.delete(name)
+  // Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.
+  return (request.headers.has("Origin") ? url.origin : "") + url.pathname + url.search
+}
+
+async function upload({ files, options }: Chat, request: Request, check?: CheckFile): Promise<Response> {
   const refuse = (status: number, text: string) => new Response(text, { status, headers: noStore })
   try {
-    const url = await files.add(await bodyOf(request, files), request.headers.get("Content-Type"))
+    const file = await bodyOf(request, files)
+    if (!file) return refuse(408, "The file is incomplete. Send it again.")
+    const refusal = await check?.(file)
+    if (refusal) return refusal
+    const url = await files.add(new Uint8Array(await file.arrayBuffer()), file.type, uploadSeconds)
     return Response.json({ url }, { headers: noStore })
   } catch (error) {
     if (isBlocked(error)) return refuse(409, blockedText)
@@ -54,21 +75,27 @@ async function upload({ files, options }: Chat, request: Request): Promise<Respo
     if (error.reason === "FILE_TOO_LARGE") return refuse(413, error.message)
     if (!lacksRoom(error)) throw error
     report(error, options)
-    const isFull = error.reason === "QUOTA_EXCEEDED"
-    return refuse(413, `The store has no room for the file. ${isFull ? "Delete a chat, or choose" : "Choose"} a smaller one.`)
+    return refuse(413, `The store has no room for the file. ${error.reason === "QUOTA_EXCEEDED" ? quotaRemedy : "Choose a smaller one."}`)
   }
 }
 
-async function bodyOf({ headers, body }: Request, files: Files): Promise<Uint8Array> {
-  files.checkSize(Number(headers.get("Content-Length")) || 0)
+// Returns `undefined` if the connection has ended early.
+async function bodyOf({ headers, body }: Request, files: Files): Promise<Blob | undefined> {
+  const declared = Number(headers.get("Content-Length")) || 0
+  files.checkSize(declared)
   const chunks = []
   let size = 0
-  for await (const chunk of body ? valuesOf(body) : []) {
-    size += chunk.length
-    files.checkSize(size)
-    chunks.push(chunk)
+  try {
+    for await (const chunk of body ? valuesOf(body) : []) {
+      size += chunk.length
+      if (size > files.bytesMax) break
+      chunks.push(chunk)
+    }
+  } catch {
+    return undefined
   }
-  return new Uint8Array(await new Blob(chunks).arrayBuffer())
+  files.checkSize(size)
+  return size < declared ? undefined : new Blob(chunks, { type: mediaTypeOf(headers.get("Content-Type")) })
 }
 
 function headersOf(hash: string, mediaType: string): Record<string, string> {
@@ -88,8 +115,9 @@ function headersOf(hash: string, mediaType: string): Record<string, string> {
 }
 
 // Safari plays audio and video only with ranges. A server may respond to each other form with the whole file.
-function rangeOf(header: string | null, length: number): { first: number; last: number } | undefined {
+async function rangeOf(header: string | null, files: Files, hash: string) {
   const [, from, to] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(header ?? "") ?? []
-  const [first, last] = [Number(from), Math.min(length - 1, to ? +to : Infinity)]
-  return first <= last ? { first, last } : undefined
+  const size = (from && (await files.sizeOf(hash))) || 0
+  const [start, end] = [Number(from), Math.min(size, to ? +to + 1 : Infinity)]
+  return start < end ? { start, end, size } : undefined
 }

@@ -3,15 +3,18 @@
 // An upload is an open stream with a short TTL. The change of the log that first refers to it closes the stream, and the
 // nodes then replace its TTL with a long one. So an upload without a question expires, and no key needs the scope
 // `delete` for this.
-import type { FileUIPart, UIMessage } from "ai"
+import type { FileUIPart, UIMessage, UIMessageChunk } from "ai"
 import { toBase64 } from "../../base64.ts"
+import type { Part, RequestOptions } from "../../connection.ts"
 import { errorOf, ignore, ignoreExisting, InvalidRequestError, NotFoundError, PermissionError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { noRules, type StreamEntry } from "../../reader.ts"
-import { ttlOf, unlessRefused } from "../shared.ts"
+import { within } from "../../streams.ts"
+import { silenceMs } from "../../times.ts"
+import { report, ttlOf, unlessRefused } from "../shared.ts"
 import type { Chat } from "./chat.ts"
-import { filesOf, hashOf, referenceOf, replaceFiles } from "./file-parts.ts"
+import { bytesOf, filesOf, hashOf, isFile, referenceOf, replaceFiles } from "./file-parts.ts"
 import type { Entry } from "./log.ts"
 
 export interface FileOptions {
@@ -45,9 +48,11 @@ export class Room {
 /** The label with the media type. The list of chats omits the streams that have it. */
 export const fileLabel = "file"
 export const binaryType = "application/octet-stream"
+/** The time in which a page must send the question for an upload. Until then, no user can free its part of a quota. */
+export const uploadSeconds = 900
 
 const filesMax = 100
-const uploadSeconds = 86_400
+const daySeconds = 86_400
 // A close can replace a TTL, but cannot remove it.
 const foreverSeconds = 100 * 365 * 86_400
 // Each use of the log renews only the log. Its files live a quarter longer, and are renewed after an eighth of its TTL.
@@ -81,24 +86,41 @@ export class Files {
     throw new InvalidRequestError(text, { reason: "FILE_TOO_LARGE" })
   }
 
-  /** Stores a file unless the chat has it, and returns its reference. */
-  async add(bytes: Uint8Array, contentType: string | null): Promise<string> {
+  /**
+   * Stores a file unless the chat has it, and returns its reference. Without a message, it expires after `seconds`. The
+   * default outlasts the stream of a run, whose end can enter the log that late.
+   */
+  async add(bytes: Uint8Array, contentType: string | null, seconds?: number): Promise<string> {
     this.checkSize(bytes.length)
-    const { mainstem, options, ttlSeconds } = this.#chat
+    const { mainstem, options, logName, ttlSeconds } = this.#chat
     const mediaType = mediaTypeOf(contentType)
     const hash = await hashOfFile(mediaType, bytes)
     const name = this.#nameOf(hash)
     if (await mainstem.info(name)) return referenceOf(hash)
-    const { log } = await this.#list()
+    const log = await this.#entryOf(logName)
     const lifetime = lifetimeOf(log ? log.ttl_seconds : ttlSeconds)
     const headers = {
       "Content-Type": binaryType,
-      "Stream-TTL": `${Math.min(ttlOf(options).ttlSeconds ?? uploadSeconds, lifetime)}`,
+      "Stream-TTL": `${Math.min(seconds ?? daySeconds + (ttlOf(options).ttlSeconds ?? 0), lifetime)}`,
       "Stream-TTL-After-Close": `${lifetime}`,
       ...labelHeaders({ [fileLabel]: mediaType }),
     }
     await this.#send(name, { method: "PUT", headers, body: bytes as Uint8Array<ArrayBuffer> }).catch(ignoreExisting)
     return referenceOf(hash)
+  }
+
+  /** Stores the file in a chunk of a model, and returns the chunk with its reference. After a failure, it keeps its data URL. */
+  async extract(chunk: UIMessageChunk): Promise<UIMessageChunk> {
+    if (!isFile(chunk.type)) return chunk
+    const { url, mediaType } = chunk as FileUIPart
+    let extracted = chunk
+    const store = async () => {
+      const bytes = bytesOf(url)
+      if (!bytes || bytes.length > this.bytesMax) return
+      extracted = { ...chunk, url: await this.add(bytes, mediaType) } as UIMessageChunk
+    }
+    await within(silenceMs, store().catch((error: unknown) => report(error, this.#chat.options)))
+    return extracted
   }
 
   /** Returns the media type of a file, or `undefined` if the chat lacks the file. */
@@ -107,11 +129,19 @@ export class Files {
     return info && mediaTypeOf(info.labels[fileLabel])
   }
 
-  /** Returns the bytes of a file, which are one append, or `undefined` if the chat lacks the file. */
-  async bytesOf(hash: string, signal?: AbortSignal): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  /**
+   * Returns the bytes of a file, or `undefined` if the chat lacks the file. They are one append. A read cannot begin
+   * within it, but it can end with `part`.
+   */
+  async bytesOf(hash: string, signal?: AbortSignal, part?: Part): Promise<Uint8Array<ArrayBuffer> | undefined> {
     // With the cursor, no shared cache responds after an erase.
-    const response = await this.#send(this.#nameOf(hash), { signal }, `?offset=-1&cursor=${Math.random()}`).catch(ignore(NotFoundError))
+    const query = `?offset=-1&cursor=${Math.random()}`
+    const response = await this.#send(this.#nameOf(hash), { signal, part }, query).catch(ignore(NotFoundError))
     return response && new Uint8Array(await response.arrayBuffer())
+  }
+
+  async sizeOf(hash: string): Promise<number | undefined> {
+    return (await this.#entryOf(this.#nameOf(hash)))?.size_bytes
   }
 
   async read(url: string): Promise<Blob | undefined> {
@@ -212,6 +242,12 @@ export class Files {
     return `${this.#chat.folder}files/${hash}`
   }
 
+  // Unlike `info`, it has the size and the TTL.
+  async #entryOf(name: string): Promise<StreamEntry | undefined> {
+    for await (const entry of this.#chat.mainstem.list(name, { shallow: true })) return entry
+    return undefined
+  }
+
   // One request has the sizes and lifetimes of all files, so a message with many false references costs no more.
   async #list(signal?: AbortSignal): Promise<{ log: StreamEntry | undefined; files: Map<string, StreamEntry> }> {
     const { mainstem, folder } = this.#chat
@@ -227,7 +263,7 @@ export class Files {
   }
 
   // Without rules, no retention removes the bytes of a file, and no read waits for a missing one.
-  async #send(name: string, init: RequestInit & { headers?: Record<string, string> }, query = ""): Promise<Response> {
+  async #send(name: string, init: RequestOptions & { headers?: Record<string, string> }, query = ""): Promise<Response> {
     const { mainstem } = this.#chat
     const response = await mainstem.fetch(mainstem.url(name) + query, { ...init, headers: { ...init.headers, ...noRules } })
     if (!response.ok) throw await errorOf(response, `${init.method ?? "GET"} ${name}`)

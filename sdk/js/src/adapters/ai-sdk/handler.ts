@@ -4,6 +4,7 @@ import { ConflictError, InvalidRequestError, MainstemError } from "../../errors.
 import { valuesOf } from "../../streams.ts"
 import { forUser, lacksRoom } from "../shared.ts"
 import type { Overlap } from "./chat.ts"
+import { asksForFile, type CheckFile } from "./file-routes.ts"
 import { isFields } from "./formats.ts"
 import type { ChatRequest } from "./placement.ts"
 
@@ -16,6 +17,8 @@ export interface HandleOptions<M extends UIMessage = UIMessage> {
    * page shows the text of this response.
    */
   check?: (body: ChatBody<M>) => Response | undefined | void | Promise<Response | undefined | void>
+  /** The same for each upload, with the ID of its chat. It precedes the question, and thus `check`. */
+  checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>
   /** Replaces the option `overlap` of the chats. */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
   /** The path of the routes, such as "/api/chat". It is needed only if it ends with "/stream". */
@@ -30,6 +33,7 @@ export interface Routes<M extends UIMessage> {
   validate: (body: ChatBody<M>) => void
   answer: (body: ChatBody<M>, overlap: Overlap | undefined) => Promise<Response>
   serve: (chatId: string, request: Request) => Promise<Response>
+  serveFile: (chatId: string, request: Request, check: CheckFile) => Promise<Response>
   serveList: (request: Request) => Promise<Response>
 }
 
@@ -49,6 +53,10 @@ export async function handle<M extends UIMessage>(request: Request, routes: Rout
     return new Response(null, { status: 405, headers: { Allow: "GET, POST, PATCH, DELETE" } })
   }
   try {
+    if (segment && asksForFile(request)) {
+      const id = idOf(segment)
+      return await routes.serveFile(id, request, (file) => options.checkFile?.(file, id))
+    }
     if (method === "POST" || method === "PATCH") {
       const body = await readBody(request, maxBodyBytes)
       if (body instanceof Response) return body

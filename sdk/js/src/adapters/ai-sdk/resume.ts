@@ -4,7 +4,7 @@ import { InvalidRequestError } from "../../errors.ts"
 import { entriesFrom } from "../shared.ts"
 import { offsetOf, readChanges } from "./changes.ts"
 import type { Chat, ChatsOptions } from "./chat.ts"
-import { withFileUrls } from "./file-routes.ts"
+import { withFileUrl, withFileUrls } from "./file-routes.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
 import { chunksOf, withOutcome } from "./replay.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -30,7 +30,7 @@ export async function resume(chat: Chat, ended: boolean): Promise<Response> {
 export async function follow(chat: Chat, request: Request): Promise<Response> {
   const [query, { signal }] = [new URL(request.url).searchParams, request]
   const [answer, after, before] = [query.get("answer"), query.get("after"), query.get("before")]
-  if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0")
+  if (answer !== null) return eventsOf(chat, answer, query.get("from") ?? "0", request)
   if (before !== null) return responseOfView(withFileUrls((await readPage(chat, { before })).page, request))
   const waitMs = waitMsOf(query, chat.options)
   if (after && waitMs) await chat.waitForChange(offsetOf(after), waitMs, signal)
@@ -52,13 +52,15 @@ async function replay(chat: Chat, id: string): Promise<Response> {
   return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options)
 }
 
-function eventsOf({ mainstem, runs, options }: Chat, id: string, from: string): Response {
+function eventsOf({ mainstem, runs, options }: Chat, id: string, from: string, request: Request): Response {
   if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
   const name = runs.nameOf(id)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The page counts the records, so it gets those that are no events too.
   async function* records(signal: AbortSignal) {
-    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption })) yield record
+    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption })) {
+      yield withFileUrl(record, request)
+    }
   }
   return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)
 }

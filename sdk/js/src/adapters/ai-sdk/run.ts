@@ -352,7 +352,17 @@ export class Run {
     this.#heardAt = performance.now()
     const answer = await generate(signal, messages, running)
     const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
-    return this.#chat.options.history ? withStart(source) : source
+    if (!options.history) return source
+    return withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
+  }
+
+  // Only a page that names its run knows references. Other programs expect the data URLs of their model.
+  #withoutFiles({ next, cancel }: Puller<UIMessageChunk>): Puller<UIMessageChunk> {
+    const pull = async (): ReturnType<typeof next> => {
+      const result = await next()
+      return result.done || !this.isCurrent ? result : { value: await this.#chat.files.extract(result.value) }
+    }
+    return { next: pull, cancel }
   }
 
   async #pipe(source: Puller<UIMessageChunk>): Promise<void> {

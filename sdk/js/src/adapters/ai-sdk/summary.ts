@@ -6,6 +6,7 @@ import type { StreamEntry } from "../../reader.ts"
 import { noop } from "../../streams.ts"
 import { patienceMs } from "../../times.ts"
 import type { ChatState, ListedChat } from "./chat-list.ts"
+import { filesOf } from "./file-parts.ts"
 import { chunksOfEvents, typeOf } from "./formats.ts"
 import type { Log } from "./log.ts"
 import { toolsOf } from "./messages.ts"
@@ -123,8 +124,9 @@ function hasOpenApproval(events: unknown[]): boolean {
 }
 
 function titleOf({ parts }: UIMessage): string {
-  const texts = parts.flatMap((part) => (part.type === "text" && typeof part.text === "string" ? [part.text] : []))
-  return fitted(texts.join(" ").replace(/\s+/g, " ").trim()).trim()
+  const join = (values: unknown[]) => values.filter((value) => typeof value === "string").join(" ").replace(/\s+/g, " ").trim()
+  const text = join(parts.map((part) => part.type === "text" && part.text))
+  return fitted(text || join(filesOf({ parts }).map(({ part }) => part.filename))).trim()
 }
 
 // Cuts a text between two characters, and replaces half a surrogate pair.

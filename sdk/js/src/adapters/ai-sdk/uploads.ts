@@ -1,8 +1,8 @@
 // The requests of a page for the files of its chat.
 import type { FileUIPart } from "ai"
-import { fromBase64, toBase64 } from "../../base64.ts"
+import { toBase64 } from "../../base64.ts"
 import { InvalidRequestError } from "../../errors.ts"
-import { hashOf } from "./file-parts.ts"
+import { bytesOf, fileParameter, hashOf } from "./file-parts.ts"
 
 /** Sends a request to `API/ID/stream`. Unless it succeeds, it throws an error that has the `status`, if there is one. */
 type Send = (query: Record<string, string>, init: RequestInit) => Promise<Response>
@@ -16,7 +16,7 @@ export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: A
   const body = "url" in file ? bytesOf(file.url) : file
   if (!body) return part
   try {
-    const response = await send({ file: "" }, { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal })
+    const response = await send({ [fileParameter]: "" }, { method: "PUT", headers: { "Content-Type": part.mediaType }, body, signal })
     return { ...part, url: ((await response.json()) as { url: string }).url }
   } catch (error) {
     if (![404, 405, 501].includes((error as { status?: number }).status ?? 0)) throw error
@@ -29,7 +29,7 @@ export async function uploadFile(file: Blob | FileUIPart, send: Send, signal?: A
 export async function downloadFile(url: string, send: Send, signal?: AbortSignal): Promise<Blob> {
   const hash = hashOf(url)
   if (!hash) throw new InvalidRequestError("The URL is not that of a file of the chat. Use it as it is.")
-  const blob = await (await send({ file: hash }, { signal })).blob()
+  const blob = await (await send({ [fileParameter]: hash }, { signal })).blob()
   // The URL of a blob has the origin of the page, and none of the headers that keep the scripts of an SVG from running.
   return blob.type.includes("svg") ? blob.slice(0, blob.size, "application/octet-stream") : blob
 }
@@ -38,9 +38,4 @@ export async function downloadFile(url: string, send: Send, signal?: AbortSignal
 export function partOf(file: Blob): FileUIPart {
   const filename = (file as Partial<File>).name
   return { type: "file", mediaType: file.type || "application/octet-stream", ...(filename && { filename }), url: "" }
-}
-
-function bytesOf(url: string): Uint8Array<ArrayBuffer> | undefined {
-  const start = /^data:[^,]*;base64,/.exec(url)?.[0]
-  return start ? fromBase64(url.slice(start.length)) : undefined
 }

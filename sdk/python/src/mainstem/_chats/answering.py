@@ -89,7 +89,7 @@ class Answering(ModelCall):
 
     def __init__(self, chat: Chat, asked: Asked, format: DeclaredFormat, local: LocalRuns) -> None:
         turn = Turn(asked.chat_for(chat), asked.request, stored_format(format))
-        super().__init__(encoder_of(format, turn.message_id), asked.body)
+        super().__init__(encoder_of(format, turn.message_id), asked.body, extracts_files=bool(asked.request.answer_id))
         self.run = Run(turn, local, self._on_stop)
         self._delivery = Delivery(self.run, EventId(id_in_events(chat), turn.id, 0), turn.format, EVENT_HEADERS)
         self.run.accept()

@@ -5,8 +5,11 @@ from collections.abc import Callable, Iterable
 
 from .log import Json
 
-# The fragment tells this URL from those of the application, and no browser sends it.
-_FILE_URL = re.compile(r"mainstem-file:([0-9a-f]{64})|(?!data:)[^#]*[?&]file=([0-9a-f]{64})#mainstem-file")
+# The parameter of the routes for files. An application can have one of its own with the name `file`.
+FILE_PARAMETER = "mainstem-file"
+# The types of the parts and chunks that have the URL of a file.
+FILE_TYPES = ("file", "reasoning-file")
+_FILE_URL = re.compile(r"mainstem-file:([0-9a-f]{64})|(?!data:)[^#]*[?&]mainstem-file=([0-9a-f]{64})")
 
 
 def reference_of(hash: str) -> str:
@@ -21,8 +24,8 @@ def hash_of(url: object) -> str | None:
 
 def show_files(message: Json, stream_url: str) -> Json:
     """Returns the message with URLs that a page can load. `stream_url` is `API/ID/stream`, and can have a query."""
-    start = f"{stream_url}{'&' if '?' in stream_url else '?'}file="
-    return replace_files(message, lambda part, hash: {**part, "url": f"{start}{hash}#mainstem-file"})
+    start = f"{stream_url}{'&' if '?' in stream_url else '?'}{FILE_PARAMETER}="
+    return replace_files(message, lambda part, hash: {**part, "url": start + hash})
 
 
 def refer_to_files(message: Json) -> Json:
@@ -50,7 +53,7 @@ def replace_files(message: Json, replace: Callable[[Json, str], Json], *, is_nes
         kind = part.get("type") if isinstance(part, dict) else None
         if kind == "steering-message" and not is_nested and isinstance(part.get("parts"), list):
             parts.append(replace_files(part, replace, is_nested=True))
-        elif kind == "file" and (hash := hash_of(part.get("url"))):
+        elif kind in FILE_TYPES and (hash := hash_of(part.get("url"))):
             parts.append(replace(part, hash))
         else:
             parts.append(part)

@@ -13,7 +13,7 @@ import re
 import time
 import weakref
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -36,9 +36,12 @@ if TYPE_CHECKING:
 FILE_LABEL = "file"
 BINARY_TYPE = "application/octet-stream"
 FILE_BYTES_MAX = 10 * 2**20
+# The time in which a page must send the question for an upload. Until then, no user can free its part of a quota.
+UPLOAD_SECONDS = 900
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
+_DAY_SECONDS = 86_400
 # A close can replace a TTL, but cannot remove it.
 _FOREVER_SECONDS = 100 * 365 * 86_400
 # Each use of the log renews only the log. Its files live a quarter longer, and are renewed after an eighth of its TTL.
@@ -94,8 +97,12 @@ class Files:
     def too_large(self) -> str:
         return f"The file is larger than {_size_text(self._chat.options.max_file_bytes)}. Choose a smaller one."
 
-    async def add(self, data: bytes, content_type: str) -> str:
-        """Stores a file unless the chat has it, and returns its reference."""
+    async def add(self, data: bytes, content_type: str, seconds: int | None = None) -> str:
+        """Stores a file unless the chat has it, and returns its reference.
+
+        Without a message, it expires after `seconds`. The default outlasts the stream of a run, whose end can enter the
+        log that late.
+        """
         options, media_type = self._chat.options, media_type_of(content_type)
         if len(data) > options.max_file_bytes:
             raise InvalidRequestError(self.too_large)
@@ -105,11 +112,11 @@ class Files:
         hash = digest.hexdigest()
         if await self.type_of(hash):
             return reference_of(hash)
-        log, _ = await self._list()
+        log = await self._entry_of(self._chat.log_name)
         lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
         headers = {
             "Content-Type": BINARY_TYPE,
-            "Stream-TTL": str(min(options.ttl_seconds, lifetime)),
+            "Stream-TTL": str(min(seconds or _DAY_SECONDS + options.ttl_seconds, lifetime)),
             "Stream-TTL-After-Close": str(lifetime),
             **label_headers({FILE_LABEL: media_type}),
         }
@@ -120,15 +127,31 @@ class Files:
                 raise
         return reference_of(hash)
 
+    async def extract(self, chunk: Json) -> Json:
+        """Stores the file in a chunk of a model, and returns the chunk with its reference."""
+        start = re.match("data:[^,]*;base64,", chunk["url"])
+        with suppress(ValueError):
+            data = start and base64.b64decode(chunk["url"][start.end() :], b"-_", validate=True)
+            if data and len(data) <= self._chat.options.max_file_bytes:
+                return {**chunk, "url": await self.add(data, chunk["mediaType"])}
+        return chunk
+
+    async def size_of(self, hash: str) -> int | None:
+        entry = await self._entry_of(self._name_of(hash))
+        return entry.size_bytes if entry else None
+
     async def type_of(self, hash: str) -> str | None:
         """Returns the media type of a file, or None if the chat lacks the file."""
         info = await self._mainstem.info(self._name_of(hash))
         return media_type_of(info.labels.get(FILE_LABEL, "")) if info else None
 
-    async def data_of(self, hash: str) -> bytes | None:
-        """Returns the bytes of a file, which are one append, or None if the chat lacks the file."""
+    async def data_of(self, hash: str, part: range | None = None) -> bytes | None:
+        """Returns the bytes of a file, or None if the chat lacks the file.
+
+        They are one append. A read cannot begin within it, but it can end with `part`.
+        """
         with suppress(NotFoundError):
-            return (await self._send("GET", hash, {})).body
+            return (await self._send("GET", hash, {}, part=part)).body
         return None
 
     async def read(self, url: str) -> StoredFile | None:
@@ -230,6 +253,11 @@ class Files:
     def _name_of(self, hash: str) -> str:
         return f"{self._chat.name}/files/{hash}"
 
+    # Unlike `info`, it has the size and the TTL.
+    async def _entry_of(self, name: str) -> StreamEntry | None:
+        async with aclosing(self._mainstem.list(name, shallow=True)) as entries:
+            return await anext(entries, None)
+
     # One request has the sizes and lifetimes of all files, so a message with many false references costs no more.
     async def _list(self) -> tuple[StreamEntry | None, dict[str, StreamEntry]]:
         log, files, depth = None, {}, len(key_of(self._chat.name))
@@ -242,10 +270,12 @@ class Files:
         return log, files
 
     # Without rules, no retention removes the bytes of a file, and no read waits for a missing one.
-    async def _send(self, method: str, hash: str, headers: dict[str, str], body: bytes = b"") -> Response:
+    async def _send(
+        self, method: str, hash: str, headers: dict[str, str], body: bytes = b"", *, part: range | None = None
+    ) -> Response:
         connection = self._mainstem._connection
         path = connection.path_of(self._name_of(hash)) + ("?offset=-1" if method == "GET" else "")
-        return await connection.stream(Request(method, path, {**headers, **NO_RULES}, body))
+        return await connection.stream(Request(method, path, {**headers, **NO_RULES}, body, part=part))
 
 
 def with_files(messages: list[Json], loaded: Loaded, room: Room) -> list[Json]:

@@ -157,9 +157,7 @@ class Log:
         """Adds an entry to the current branch. A question gives its title to a chat that has none."""
         message = step.get("message")
         if message and message["role"] == "user" and not self.state.get("title"):
-            texts = (part.get("text") for part in message["parts"] if part["type"] == "text")
-            words = " ".join(text for text in texts if isinstance(text, str)).split()
-            title = " ".join(words).encode(errors="replace")[:TITLE_BYTES_MAX].decode(errors="ignore")
+            title = _title_of(message)
             self.state["title"] = {"text": title, "message": message["id"]} if title else None
         number = self.state["head"] = self.add({**step, "parent": self.head})
         return number
@@ -314,3 +312,14 @@ async def last_page(mainstem: Mainstem, name: str, limit: int) -> Page | None:
     with suppress(NotFoundError):
         return await mainstem.page(name, limit=limit)
     return None
+
+
+def _title_of(question: Json) -> str:
+    texts = [part.get("text") for part in question["parts"] if part["type"] == "text"]
+    names = [part.get("filename") for part in question["parts"] if str(part.get("url")).startswith("mainstem-file:")]
+    words = _words_of(texts) or _words_of(names)
+    return " ".join(words).encode(errors="replace")[:TITLE_BYTES_MAX].decode(errors="ignore")
+
+
+def _words_of(values: list[object]) -> list[str]:
+    return " ".join(value for value in values if isinstance(value, str)).split()

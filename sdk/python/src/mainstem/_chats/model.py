@@ -21,6 +21,7 @@ from ..errors import InvalidRequestError, MainstemError
 from ..parts import Message
 from .chat import logger
 from .declared import Encoder
+from .file_parts import FILE_TYPES
 from .log import Json
 from .run import Run
 
@@ -93,8 +94,10 @@ class ModelCall:
 
     run: Run
 
-    def __init__(self, encoder: Encoder, body: Json) -> None:
+    def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
+        """Only a page that names its run knows references. Other programs expect the data URLs of their model."""
         self.body = body
+        self._extracts_files = extracts_files
         self.ended = asyncio.Event()
         """Is set when the run has ended before its model."""
         self._encoder = encoder
@@ -189,10 +192,24 @@ class ModelCall:
             self._has_events = True
             self._add(record)
 
+    def _has_file(self, records: list[Json]) -> bool:
+        return self._extracts_files and any(record["type"] in FILE_TYPES for record in records)
+
+    # After a failure of the store, a file keeps its data URL.
+    async def _add_with_files(self, records: list[Json]) -> None:
+        chat = self.run.turn.chat
+        for record in records:
+            if self.run.is_active and self._has_file([record]):
+                try:
+                    record = await impatiently(chat.files.extract(record))
+                except MainstemError as error:
+                    logger.error("The answer %s keeps a file in its message. %s", chat.name, error)
+            self._add_all([record])
+
     async def _pull(self, source: Any) -> None:
-        def take(value: object) -> Awaitable[None]:
-            self._add_all(self._encoder.encode(value))
-            return self._room()
+        async def take(value: object) -> None:
+            await self._add_with_files(self._encoder.encode(value))
+            await self._room()
 
         await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
 
@@ -201,7 +218,11 @@ class ModelCall:
             raise _no_source(source)
         with values_of(source) as values:
             for count, value in enumerate(values if self.run.is_active else (), 1):
-                self._bridge.defer(partial(self._add_all, self._encoder.encode(value)))
+                records = self._encoder.encode(value)
+                if self._has_file(records):
+                    self._bridge.run(self._add_with_files(records))
+                else:
+                    self._bridge.defer(partial(self._add_all, records))
                 if self._is_full or count % _VALUES_AHEAD_MAX == 0:
                     self._bridge.run(self._room())
                 if not self.run.is_active:

@@ -17,7 +17,8 @@ from .changes import json_of, offset_of, read_changes
 from .chat import Chat, Options, logger
 from .claims import claim
 from .events import EventId, is_ag_ui
-from .file_routes import serve_file, with_file_urls
+from .file_parts import FILE_PARAMETER
+from .file_routes import serve_file, with_file_url, with_file_urls
 from .history import open_branch, read_page
 from .listing import ChatEntry, ChatList, Lister
 from .log import DamagedError, Json, Log, present
@@ -107,7 +108,7 @@ def failure_of(cause: object) -> tuple[int, str]:
 async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: bool) -> Reply:
     chat = place.chat
     query = request.query if chat.options.history else {}
-    if "file" in query:
+    if FILE_PARAMETER in query:
         return await serve_file(chat, request)
     last_text = header(request.headers, b"last-event-id")
     last = EventId.parse(last_text)
@@ -135,7 +136,8 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
         return await resuming.resume(place, last, request.headers, replay_ended=replay_ended)
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
-    return await resuming.records(place, query["answer"], int(query.get("from", "0")))
+    first = int(query.get("from", "0"))
+    return await resuming.records(place, query["answer"], first, lambda record: with_file_url(record, request))
 
 
 # EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.

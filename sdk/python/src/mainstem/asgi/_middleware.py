@@ -17,6 +17,7 @@ from .._chats import serving
 from .._chats.answering import refusal_of_files
 from .._chats.chat import Chat, Options, Overlap
 from .._chats.events import ANSWER_ID, EventId, is_ag_ui
+from .._chats.file_parts import FILE_PARAMETER
 from .._chats.files import FILE_BYTES_MAX
 from .._chats.log import Json
 from .._chats.page_input import check_question
@@ -231,7 +232,7 @@ class Resumable:
         if (changes_chat or scope["method"] in ("GET", "POST")) and self._routes.fullmatch(route):
             return scope["path"].rstrip("/") or "/", ""
         has_method = scope["method"] in ("GET", "POST", "DELETE", *["PATCH"] * self._options.history)
-        has_method |= self._options.history and scope["method"] == "PUT" and "file" in _query_of(scope)
+        has_method |= self._options.history and scope["method"] == "PUT" and FILE_PARAMETER in _query_of(scope)
         match = re.fullmatch(rf"(.*)/({ANSWER_ID})/stream", route) if has_method else None
         if match and self._routes.fullmatch(match[1]):
             return scope["path"].removesuffix(f"/{match[2]}/stream").rstrip("/") or "/", match[2]
@@ -256,7 +257,7 @@ class Resumable:
         if isinstance(place, Reply):
             return await send_reply(send, place)
         is_page = serving.asks_for_page(place.chat, request)
-        is_reader = request.method in ("GET", "POST") and not is_page and "file" not in request.query
+        is_reader = request.method in ("GET", "POST") and not is_page and FILE_PARAMETER not in request.query
         showing = asyncio.create_task(show_reader(place)) if is_reader and place.unread_seconds else None
         try:
             response = await serving.serve(
