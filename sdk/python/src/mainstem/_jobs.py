@@ -302,6 +302,7 @@ class Attempt(ModelCall):
     """The part of a worker. After an exception of the model, the stream remains open, unless no attempt follows."""
 
     run: _JobRun
+    has_attempts = True
 
     def __init__(self, turn: Turn, job: Json, *, is_last: bool) -> None:
         encoder = encoder_of(job["format"], turn.message_id) if "format" in job else _Values(turn.message_id)

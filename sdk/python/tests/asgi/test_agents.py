@@ -5,6 +5,8 @@ import json
 import re
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import nullcontext, suppress
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -15,6 +17,7 @@ from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem
+from mainstem._chats.wire import BrokenResponseError
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT
@@ -64,14 +67,14 @@ class Page:
         content = {"content": text} if self.is_ag_ui else {"parts": [{"type": "text", "text": text}]}
         return self.post({"id": text, "role": "user", **content}, **fields)
 
-    async def decision(self, *approved: bool) -> Callable[[], Call]:
+    async def decision(self, *approved: bool, **fields: str) -> Callable[[], Call]:
         """Returns a function that sends the decisions on the open approvals."""
         answer = (await self.chats.history(self.name)).messages[-1]
         calls = [part for part in answer["parts"] if part.get("state") == "approval-requested"]
         resume = []
         for call, is_approved in zip(calls, approved, strict=True):
-            call.update(state="approval-responded", approval={**call["approval"], "approved": is_approved})
-            payload = {"approved": is_approved}
+            call.update(state="approval-responded", approval={**call["approval"], "approved": is_approved, **fields})
+            payload = {"approved": is_approved, **fields}
             resume.append({"interruptId": call["approval"]["id"], "status": "resolved", "payload": payload})
         return (lambda: self.post(resume=resume)) if self.is_ag_ui else lambda: self.post(answer)
 
@@ -220,7 +223,8 @@ async def test_steering(open_page: Open, framework: str) -> None:
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
-async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
+@pytest.mark.parametrize("failures", [0, 2])
+async def test_job_runs_the_same_model(open_page: Open, framework: str, failures: int) -> None:
     jobs: list[tuple[str, str]] = []
     page = open_page(
         framework, lambda code: re.sub(r"body, (model|lambda.*\)), format", "body, job=send, format", code)
@@ -229,14 +233,20 @@ async def test_job_runs_the_same_model(open_page: Open, framework: str) -> None:
     stream_ag_ui = getattr(page.names.get("pydantic_ai"), "stream_ag_ui", None)
     model = (lambda run: stream_ag_ui(page.names["agent"], run)) if page.is_ag_ui else page.names["model"]
 
-    async def work(request: Call) -> None:
+    async def work(request: Call, failures: int = 0) -> None:
         await eventually(lambda: jobs)
+        for _ in range(failures):
+            fail_once(page.script, "result: receipt")
+            with pytest.raises(ConnectionError, match="overloaded"):
+                await page.chats.write(*jobs[0], model)
         assert await page.chats.write(*jobs.pop(), model) == "finished"
-        await request
+        # A new attempt breaks the response on purpose.
+        with suppress(BrokenResponseError) if failures else nullcontext():
+            await request
 
     await work(page.ask("use pay"))
     await page.texts()
-    await work((await page.decision(True))())
+    await work((await page.decision(True))(), failures)
     await work(page.ask("next"))
     assert (page.script.prompts[-1], page.script.effects) == (
         [*PAY, "result: receipt", RAINS, "user: next"],
@@ -293,6 +303,53 @@ async def test_model_without_a_framework(open_page: Open, approved: bool, text: 
     await page.texts()
     await (await page.decision(approved))()
     assert (await page.texts(), page.script.effects) == (["book", text], ["pay 90"] * approved)
+
+
+@pytest.mark.parametrize("framework", FRAMEWORKS)
+async def test_denial_with_a_reason_reads_as_a_denial(open_page: Open, framework: str) -> None:
+    page, denial = open_page(framework), "result: The user has denied this call."
+    await page.ask("use pay")
+    await page.texts()
+    await (await page.decision(False, reason="Too dear."))()
+    assert page.script.prompts[-1][-1].startswith(denial)
+    assert await page.next_prompt() == [*PAY, f"{denial} Too dear.", RAINS]
+
+
+async def test_openai_agents_keeps_calls_with_the_same_id(open_page: Open, monkeypatch: pytest.MonkeyPatch) -> None:
+    from mainstem.frameworks import openai_agents
+
+    monkeypatch.setattr("scripted.uuid", SimpleNamespace(uuid4=lambda: SimpleNamespace(hex="call_0")))
+    page = open_page("openai-agents")
+    await page.ask("use search")
+    await page.ask("use pay")
+    await page.texts()
+    await (await page.decision(True))()
+    both = [*SEARCH, "result: found", RAINS, *PAY, "result: receipt"]
+    assert page.script.prompts[-1] == both
+    await page.ask("use  search")
+    assert page.script.prompts[-1] == [*both, RAINS, "user: use  search", *SEARCH[1:], "result: found"]
+    items = openai_agents.messages_of((await page.chats.history(page.name)).messages)
+    assert [item["call_id"] for item in items if "output" in item] == ["call_0_h0", "call_0_h1", "call_0"]
+
+
+async def test_openai_agents_keeps_a_finished_parallel_tool_at_a_stop(open_page: Open) -> None:
+    from agents import RunHooks
+
+    class Hooks(RunHooks):
+        async def on_tool_start(self, *_: object) -> None:
+            seen.append("start")
+
+        async def on_tool_end(self, *_: object) -> None:
+            seen.append("end")
+
+    page, seen = open_page("openai-agents", lambda code: code.replace("agent, run", "agent, run, hooks=hooks")), []
+    page.names["hooks"], page.names["agent"].tools[1].needs_approval = Hooks(), False
+    page.script.gate.clear()
+    asked = page.ask("use search pay")
+    await page.stop_after("receipt")
+    await asked
+    assert (await page.next_prompt())[-2:] == ["result: The tool call was interrupted.", "result: receipt"]
+    assert sorted(seen) == ["end", "start", "start"]
 
 
 async def test_openai_agents_continues_an_approval_after_a_handoff(open_page: Open) -> None:

@@ -93,6 +93,8 @@ class ModelCall:
     """The steps from the entry into the log to the last value. A subclass decides where the events go."""
 
     run: Run
+    has_attempts = False
+    """The stream of the run can have the events of an earlier call."""
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a page that names its run knows references. Other programs expect the data URLs of their model."""

@@ -11,7 +11,19 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import Any
 
-from agents import Agent, Model, RunConfig, Runner, RunResultStreaming, StreamEvent, TResponseInputItem
+from agents import (
+    Agent,
+    ItemHelpers,
+    Model,
+    RunConfig,
+    RunHooks,
+    RunItemStreamEvent,
+    Runner,
+    RunResultStreaming,
+    StreamEvent,
+    ToolCallOutputItem,
+    TResponseInputItem,
+)
 from agents.run_config import CallModelData, ModelInputData
 from openai.types.responses import Response, ResponseCompletedEvent, ResponseFunctionToolCall
 
@@ -21,6 +33,7 @@ from .._chats.log import Json
 from .._chats.messages import OPEN_STATES
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from ..errors import InvalidRequestError
+from ._retries import earlier_results, output_of
 
 __all__ = ["messages_of", "stream"]
 
@@ -30,13 +43,8 @@ _REASONING_EVENTS = ("response.reasoning_summary_text.delta", "response.reasonin
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[TResponseInputItem]:
     """Returns messages of a chat as the input of a run. It omits the calls without a result."""
-    items: list[Any] = []
-    for message in prompt_of([dict(one) for one in messages]):
-        if message["role"] == "assistant":
-            items += [item for step in steps_of(message) for item in _of_step(step)]
-        else:
-            items.append({"role": message["role"], "content": _content_of(message["parts"])})
-    return items
+    history = _History(messages)
+    return history.for_model(history.items)
 
 
 async def stream(
@@ -44,8 +52,13 @@ async def stream(
 ) -> AsyncGenerator[parts.AnswerPart, None]:
     """Runs an agent for `format="parts"`. The options, such as `context`, go to `Runner.run_streamed`."""
     config, decisions = run_config or RunConfig(), parts.decisions_of(run.messages)
-    input: Any = messages_of(run.messages)
-    answer = _Answer([part for part in run.messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES])
+    messages, results = await earlier_results(run)
+    for event in results:
+        yield parts.ToolResult(event["toolCallId"], output_of(event))
+    history, hooks = _History(messages), _Hooks(options.get("hooks"))
+    input: Any = [*history.items]
+    options["hooks"] = hooks
+    answer = _Answer([part for part in messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES])
     for decision in decisions:
         agent = _agent_of(agent, decision)
         if not decision.is_approved:
@@ -56,7 +69,7 @@ async def stream(
     if answer.open:
         repetition = _Repetition([*answer.open.values()])
         own = replace(config, model=repetition, call_model_input_filter=None)
-        result = repetition.result = Runner.run_streamed(agent, input, run_config=own, **options)
+        result = repetition.result = hooks.result = Runner.run_streamed(agent, input, run_config=own, **options)
         async with aclosing(answer.parts_of(result)) as values:
             async for value in values:
                 yield value
@@ -64,8 +77,8 @@ async def stream(
         # The state has the context, together with the approvals.
         options = {key: value for key, value in options.items() if key != "context" or isinstance(input, list)}
 
-    config = replace(config, call_model_input_filter=_Steering(run, config.call_model_input_filter).filter)
-    result = Runner.run_streamed(agent, input, run_config=config, **options)
+    config = replace(config, call_model_input_filter=_Steering(run, history, config.call_model_input_filter).filter)
+    result = hooks.result = Runner.run_streamed(agent, input, run_config=config, **options)
     async with aclosing(answer.parts_of(result)) as values:
         async for value in values:
             yield value
@@ -78,6 +91,60 @@ async def stream(
         yield parts.ApprovalRequest(item.call_id, {"agent": item.agent.name})
 
 
+class _History:
+    """The SDK keeps only one call of each ID, and some providers use the same IDs in each turn.
+
+    So the SDK gets the earlier calls with aliases. A model gets the original IDs, as far as they are distinct.
+    """
+
+    def __init__(self, messages: Sequence[Mapping[str, Any]]) -> None:
+        self.items: list[Any] = []
+        # The original ID for each alias.
+        self._ids: dict[str, str] = {}
+        for message in prompt_of([dict(one) for one in messages]):
+            if message["role"] == "assistant":
+                self.items += [item for step in steps_of(message) for item in _of_step([*map(self._aliased, step)])]
+            else:
+                self.items.append({"role": message["role"], "content": _content_of(message["parts"])})
+
+    def for_model(self, items: list[Any]) -> list[Any]:
+        used, restored = {item.get("call_id") for item in items}, {}
+        for alias, id in reversed(self._ids.items()):
+            if id not in used:
+                used.add(id)
+                restored[alias] = id
+        return [
+            {**one, "call_id": restored[one["call_id"]]} if one.get("call_id") in restored else one for one in items
+        ]
+
+    def _aliased(self, part: Json) -> Json:
+        if not is_call(part) or result_of(part) is None:
+            return part
+        alias = f"{part['toolCallId']}_h{len(self._ids)}"
+        self._ids[alias] = part["toolCallId"]
+        return {**part, "toolCallId": alias}
+
+
+class _Hooks(RunHooks[Any]):
+    """The SDK reports the results of parallel tools after the last one, so a stop would lose the others."""
+
+    def __init__(self, own: RunHooks[Any] | None) -> None:
+        self.result: RunResultStreaming | None = None
+        self._own = own
+        for name in dir(own):
+            if name.startswith("on_") and name != "on_tool_end":
+                setattr(self, name, getattr(own, name))
+
+    async def on_tool_end(self, context: Any, agent: Any, tool: Any, result: object) -> None:
+        # Only the queue of the SDK keeps a result behind its call. Without it, the result comes with the others.
+        queue, call = getattr(self.result, "_event_queue", None), getattr(context, "tool_call", None)
+        if queue and isinstance(call, ResponseFunctionToolCall):
+            item = ToolCallOutputItem(agent, ItemHelpers.tool_call_output_item(call, result), result)
+            queue.put_nowait(RunItemStreamEvent("tool_output", item))
+        if self._own:
+            await self._own.on_tool_end(context, agent, tool, result)
+
+
 class _Answer:
     """Turns the events of the SDK into parts."""
 
@@ -85,6 +152,8 @@ class _Answer:
         self.open = {call["toolCallId"]: _call_of(call) for call in open_calls}
         """The calls without a result, as items."""
         self._has_text = False
+        # A result arrives twice, and a schema of its tool can have changed the second one.
+        self._outputs: dict[str, object] = {}
 
     async def parts_of(self, result: RunResultStreaming) -> AsyncGenerator[parts.AnswerPart, None]:
         async with aclosing(result.stream_events()) as events:
@@ -107,8 +176,11 @@ class _Answer:
             if item.get("type") == "function_call" and id not in self.open:
                 self.open[id] = item
                 yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"))
-            elif item.get("type") == "function_call_output" and self.open.pop(id, None):
-                yield parts.ToolResult(id, item["output"])
+            elif item.get("type") == "function_call_output":
+                output = item["output"]
+                if self.open.pop(id, None) or self._outputs.get(id, output) != output:
+                    self._outputs[id] = output
+                    yield parts.ToolResult(id, output)
 
     def _of_model(self, event: Any) -> Iterator[parts.AnswerPart]:
         if event.type in _TEXT_EVENTS:
@@ -145,14 +217,15 @@ class _Repetition(Model):
 class _Steering:
     """Adds the questions of a run to the input of its model. The SDK does not keep what a filter has added."""
 
-    def __init__(self, run: ModelRun, next_filter: Any) -> None:
+    def __init__(self, run: ModelRun, history: _History, next_filter: Any) -> None:
         self._run = run
+        self._history = history
         self._next_filter = next_filter
         # Each with the number of the items before it, the last one first.
         self._taken: list[tuple[int, list[TResponseInputItem]]] = []
 
     async def filter(self, data: CallModelData[Any]) -> ModelInputData:
-        items = list(data.model_data.input)
+        items = self._history.for_model(data.model_data.input)
         if questions := messages_of(await self._run.steering()):
             self._taken.insert(0, (len(items), questions))
         for index, questions in self._taken:

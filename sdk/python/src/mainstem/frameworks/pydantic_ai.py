@@ -1,6 +1,6 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Any
 
@@ -15,8 +15,10 @@ from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIM
 from .. import ModelRun
 from .._chats import ag_ui
 from .._chats.events import is_ag_ui
-from .._chats.prompts import prompt_of
+from .._chats.log import Json
+from .._chats.prompts import denial_of, prompt_of
 from ..errors import InvalidRequestError
+from ._retries import earlier_results
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
 
@@ -33,8 +35,12 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[ModelMessage]:
 
 def stream(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
     """Runs an agent for `format="ai-sdk"`. The options, such as `deps`, go to `run_stream_native` of its adapter."""
-    input = SubmitMessage(id=run.name, messages=_ui_messages(run.messages))
-    return _events_of(VercelAIAdapter(agent, input, sdk_version=_SDK_VERSION), run, options)
+
+    def adapter_of(messages: list[Any]) -> UIAdapter:
+        input = SubmitMessage(id=run.name, messages=_ui_messages(messages))
+        return VercelAIAdapter(agent, input, sdk_version=_SDK_VERSION)
+
+    return _events_of(adapter_of, run, options)
 
 
 def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
@@ -44,16 +50,23 @@ def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) 
 
     if not is_ag_ui(run.body):
         raise InvalidRequestError("The question is no input of AG-UI. Pass the body of the request, or use stream.")
-    # Only a call that the log has with a decision may run.
-    decided = [part["approval"].get("id") for part in run.messages[-1]["parts"] if _is_decided(part)]
-    entries = run.body["resume"] if isinstance(run.body.get("resume"), list) else []
-    resume = [entry for entry in entries if entry["interruptId"] in decided]
-    messages = ag_ui.messages_of(run.messages)
-    input = RunAgentInput.model_validate({**run.body, "messages": messages, "resume": resume or None})
-    return _events_of(AGUIAdapter(agent, input), run, options)
+
+    def adapter_of(messages: list[Any]) -> UIAdapter:
+        # Only a call that the log has with a decision may run.
+        decided = [part["approval"].get("id") for part in messages[-1]["parts"] if _is_decided(part)]
+        entries = run.body["resume"] if isinstance(run.body.get("resume"), list) else []
+        resume = [_with_denial(entry, "payload") for entry in entries if entry["interruptId"] in decided]
+        input = {**run.body, "messages": ag_ui.messages_of(messages), "resume": resume or None}
+        return AGUIAdapter(agent, RunAgentInput.model_validate(input))
+
+    return _events_of(adapter_of, run, options)
 
 
-async def _events_of(adapter: UIAdapter, run: ModelRun, options: dict[str, Any]) -> AsyncGenerator[Any, None]:
+async def _events_of(
+    adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, options: dict[str, Any]
+) -> AsyncGenerator[Any, None]:
+    messages, results = await earlier_results(run)
+    adapter = adapter_of(messages)
     hooks = Hooks()
 
     async def steer(context: RunContext[Any], request: Any) -> Any:
@@ -69,6 +82,9 @@ async def _events_of(adapter: UIAdapter, run: ModelRun, options: dict[str, Any])
             # The adapter turns an exception into events for the page. A job needs it for its retry.
             if not errors:
                 yield event
+            # A run of AG-UI must begin with RUN_STARTED.
+            while results:
+                yield results.pop(0)
     if errors:
         raise errors[0]
 
@@ -90,11 +106,19 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
         parts = []
         for part in message["parts"]:
             with suppress(ValidationError):
-                parts.append(_PART.validate_python(part, extra="ignore"))
+                parts.append(_PART.validate_python(_with_denial(part, "approval"), extra="ignore"))
         converted.append(
             UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts)
         )
     return converted
+
+
+# Pydantic AI gives a model only the reason, which would read like the result of the tool.
+def _with_denial(fields: Json, key: str) -> Json:
+    decision = fields.get(key)
+    if not (isinstance(decision, dict) and decision.get("approved") is False):
+        return fields
+    return {**fields, key: {**decision, "reason": denial_of(decision.get("reason"))}}
 
 
 def _is_decided(part: Mapping[str, Any]) -> bool:
