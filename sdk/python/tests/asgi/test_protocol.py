@@ -197,6 +197,7 @@ async def test_keep_alives_wait_for_an_event_after_plain_text(
     client: Mainstem, monkeypatch: pytest.MonkeyPatch, part: bytes
 ) -> None:
     monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 900)
     steps = asyncio.Semaphore(0)
 
     async def body() -> AsyncIterator[bytes]:
