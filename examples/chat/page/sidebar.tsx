@@ -22,10 +22,12 @@ export function Sidebar({ session, list: { chats, hasMore, loadMore }, selected,
         <h1><img src="/icon.svg" alt="" width="26" height="26" /> Mainstem Chat</h1>
         <a className="new" href="#" onClick={onClose}><Icon name="plus" /> New chat</a>
         <nav aria-label="Chats">
-          {chats?.map(({ id, title, time, state }) => (
+          {chats?.map(({ id, title, time, state, needsResult }) => (
             <a key={id} href={`#${id}`} aria-current={id === selected && "page"} onClick={onClose}>
               <span>{title || "Untitled"}</span>
-              <small className={state}>{states[state] ?? <time dateTime={time}>{times.format(new Date(time))}</time>}</small>
+              <small className={state}>
+                {needsResult ? "Open it to continue" : states[state] ?? <time dateTime={time}>{times.format(new Date(time))}</time>}
+              </small>
             </a>
           ))}
           {hasMore && <button className="muted" onClick={loadMore}>More chats</button>}

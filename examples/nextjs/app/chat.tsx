@@ -7,7 +7,8 @@ export function Chat({ id }: { id: string }) {
   function show(part: UIMessage["parts"][number], key: number) {
     if (part.type === "file") return <a key={key} href={part.url} download={part.filename}>{part.filename} </a>
     if (!isToolUIPart(part)) return part.type === "text" && part.text
-    if (part.state !== "approval-requested") return `[${part.state}] `
+    const isLast = chat.messages.at(-1)?.parts.includes(part)
+    if (part.state !== "approval-requested" || !isLast) return `[${part.state}] `
     return <span key={key}>
       {button("Approve", () => chat.approve(part.approval.id, true))}
       {button("Deny", () => chat.approve(part.approval.id, false))}

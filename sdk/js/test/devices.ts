@@ -26,14 +26,14 @@ export function recording(send: typeof fetch) {
 }
 
 export class Device {
-  readonly chat: SharedChat
+  chat: SharedChat
   readonly options: SharedChatOptions
   readonly network: ReturnType<typeof switchable>
   /** Gets each request that is no GET, and sends it or not. */
   onWrite: ((send: () => Promise<Response>, init: RequestInit) => Promise<Response>) | undefined
   readonly #storage: Map<string, string>
   readonly #routes: typeof fetch
-  readonly #unsubscribe: () => void
+  #unsubscribe: () => void
   #isClosed = false
 
   constructor(routes: typeof fetch, options: SharedChatOptions, storage = new Map<string, string>()) {
@@ -77,6 +77,13 @@ export class Device {
   /** Waits until the page shows these messages, and nothing is going on. */
   rests(...want: string[]): Promise<unknown> {
     return this.#until(want, () => ["ready", "error"].includes(this.state.status) && !this.state.pending.length)
+  }
+
+  /** Leaves the chat and opens it again, as a component does. */
+  revisit(): void {
+    this.#unsubscribe()
+    this.chat = new SharedChat(this.options)
+    this.#unsubscribe = this.chat.subscribe(() => {})
   }
 
   /** Ends the page at once, and returns the next one in its tab. */

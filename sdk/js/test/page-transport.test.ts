@@ -4,12 +4,13 @@ import { execFileSync } from "node:child_process"
 import { cpSync, mkdirSync, symlinkSync } from "node:fs"
 import { join } from "node:path"
 import { describe, it, type TestContext } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import type { FileUIPart } from "ai"
 import { build } from "esbuild"
 import * as today from "../src/adapters/ai-sdk.ts"
 import { apiKey, directory, importRelease, urls } from "./cluster.ts"
-import { Device, handlerOf, loseRequest, recording } from "./devices.ts"
-import { Agent, approve, message, openServer, routesOf, say, summary, switchable } from "./pages.ts"
+import { Device, handlerOf, loseRequest, loseResponse, once, recording } from "./devices.ts"
+import { Agent, approve, message, openPage, openServer, routesOf, say, summary, switchable } from "./pages.ts"
 import { aborted, deferred, streamOf, timeout, unique, until } from "./support.ts"
 
 function follow(t: TestContext, agent: Agent, id: string, transport: today.SharedChatTransport) {
@@ -79,6 +80,52 @@ describe("a page with SharedChatTransport", { concurrency: true, timeout }, () =
     assert.deepEqual(summary((await chats.history(id)).messages).slice(-4), ["two", "re two", "three", "re three"])
   })
 
+  it("starts no second model for the result of a tool whose response is lost", async (t) => {
+    const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
+    const routes = routesOf(chats, agent.generate)
+    let posts = 0
+    const send: typeof fetch = (url, init) => (init?.method === "POST" && ++posts === 2 ? loseResponse(() => routes(url, init)) : routes(url, init))
+    const device = follow(t, agent, id, transportOf(send))
+    await device.page.sendMessage({ text: "look" })
+    await device.rests("look", "output-available re done").then(idle)
+    assert.equal(posts, 2)
+  })
+
+  it("reports and keeps a continuation that is not stored", async (t) => {
+    const [id, agent] = [unique(), new Agent()]
+    let [isFull, posts] = [false, 0]
+    const send: typeof fetch = (url, init) =>
+      isFull && (init?.body || init?.method === "PUT") ? Promise.resolve(new Response(null, { status: 507 })) : fetch(url, init)
+    const { chats, idle } = openServer({}, { fetch: send })
+    const routes = routesOf(chats, agent.generate)
+    const device = follow(t, agent, id, transportOf(async (url, init) => {
+      if (init?.method === "POST" && ++posts === 2) isFull = !!(await idle())
+      return routes(url, init)
+    }))
+    await device.page.sendMessage({ text: "look" })
+    await until("the error", () => /not stored/.test(`${device.state!.error}`))
+    assert.deepEqual(summary(device.page.messages), ["look", "output-available re done"])
+    await idle()
+  })
+
+  it("with onToolCall, takes over an open call, and claims its own", async (t) => {
+    const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
+    const record = recording(handlerOf(chats, agent.generate))
+    await (await chats.answer({ id, messages: [message("look")] }, agent.generate)).text()
+    const calls: string[] = []
+    const onToolCall = ({ toolCall }: { toolCall: { toolCallId: string } }) => void calls.push(toolCall.toolCallId)
+    const transport = transportOf(record.fetch)
+    const page = openPage({ id, transport, onToolCall })
+    t.after(transport.follow({ id, setMessages: (update) => (page.messages = update(page.messages)), onToolCall }))
+    await until("the open call", () => calls.length)
+    await page.addToolOutput({ tool: "look", toolCallId: calls[0]!, output: "seen" })
+    await page.sendMessage()
+    await page.sendMessage({ text: "look again" })
+    const claims = () => record.requests.filter(({ method, body }) => method === "PATCH" && (body as string).includes(calls[1]!))
+    await until("the renewed claim", () => claims().length > 1).then(idle)
+    assert.deepEqual([summary(page.messages), calls.length], [["look", "output-available re done", "look again", "input-available"], 2])
+  })
+
   it("carries nothing from one chat to the next", async (t) => {
     const [ids, agent, gate, { chats, idle }] = [[unique(), unique()] as const, new Agent(), deferred(), openServer()]
     agent.gate = gate.promise
@@ -135,12 +182,23 @@ describe("idle pages", { timeout }, () => {
       document.hidden = true
       document.dispatchEvent(new Event("visibilitychange"))
       await chats.addMessages(id, [message("later")])
+      await sleep(1500) // A page that still followed would ask within a second.
       assert.deepEqual([device.texts.length, page.page.messages.length], [3, 3])
       document.hidden = false
       document.dispatchEvent(new Event("visibilitychange"))
       await Promise.all([device, page].map((one) => one.rests("secret", "thanks", "re thanks", "later")))
     })
   }
+})
+
+it("a deletion in the list ends the repetitions of its tab", { timeout }, async (t) => {
+  Object.assign(globalThis, { document: new EventTarget() })
+  const [id, { chats }] = [unique(), openServer()]
+  const routes = handlerOf(chats, new Agent().generate)
+  const device = new Device(routes, { id })
+  t.after(() => (device.close(), Reflect.deleteProperty(globalThis, "document")))
+  once(device, async () => (await new today.ChatList({ fetch: routes }).remove(id), loseRequest()))
+  assert.deepEqual([await device.chat.send({ text: "secret" }), device.state.failed, device.hasSavedActions], [false, [], false])
 })
 
 describe("pages and servers of different releases", { concurrency: true, timeout }, async () => {
@@ -179,6 +237,21 @@ describe("pages and servers of different releases", { concurrency: true, timeout
       await Promise.all(work)
     })
   }
+
+  it("keeps SharedChat from asking a server of 0.2.0, whose model would get only the new message", async (t) => {
+    const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
+    let routes = routesOf(release.createChats(new release.Mainstem({ url: urls, token: apiKey }), { history: true }), agent.generate)
+    await chats.addMessages(id, [message("one")])
+    const device = new Device((...args) => routes(...args), { id })
+    t.after(() => device.close())
+    await device.rests("one")
+    const sent = device.chat.send({ text: "two" })
+    await until("the error", () => /too old/.test(`${device.state.error}`))
+    routes = handlerOf(chats, agent.generate)
+    assert.equal(await sent, true)
+    await device.rests("one", "two", "re two").then(idle)
+    assert.deepEqual(agent.questions, ["one", "two"])
+  })
 
   it("lets a page of 0.2.0 show and continue a chat with a stored file", async (t) => {
     const [id, { chats, idle }] = [unique(), openServer()]

@@ -1,11 +1,12 @@
-// Random actions of three pages with SharedChat, with lost requests, lost responses and reloads. After each step, the
-// action is stored or shown as failed, all pages equal the store, and no model or tool has run twice.
+// Random actions of three pages with SharedChat, with lost requests, lost responses, reloads and returns to the chat.
+// After each step, the action is stored or shown as failed, all pages equal the store, and no model or tool has run twice.
 //
 // SEED selects the first chat. With SOAK_SECONDS, the test goes on with further seeds for this time.
 import assert from "node:assert/strict"
 import { it } from "node:test"
 import { isDeepStrictEqual } from "node:util"
 import type { GenerateRun, HistoryPage, PendingAction } from "../src/adapters/ai-sdk.ts"
+import { referToFiles } from "../src/adapters/ai-sdk/file-parts.ts"
 import { Device, handlerOf, loseRequest, loseResponse, once } from "./devices.ts"
 import { Agent, openServer, plain, summary } from "./pages.ts"
 import { deferred, range, timeout, unique, until } from "./support.ts"
@@ -17,6 +18,8 @@ interface Action {
   type: PendingAction["type"]
   run: (device: Device) => Promise<boolean>
   isIn: (history: HistoryPage) => boolean
+  /** A reload would lose its file. */
+  hasFile?: boolean
 }
 
 class World {
@@ -55,7 +58,7 @@ class World {
         if (isSlow) return state.status === "streaming" && texts.slice(-2).join() === `${summary(history.messages).at(-1)},re `
         const ids = new Set(history.messages.map(({ id }) => id))
         const ofPage = (map: object) => Object.fromEntries(Object.entries(map).filter(([id]) => ids.has(id)))
-        const shown = [state.messages.slice(state.hasOlder || history.before ? -ids.size : 0), ofPage(state.outcomes), ofPage(state.versions), state.metadata]
+        const shown = [state.messages.slice(state.hasOlder || history.before ? -ids.size : 0).map(referToFiles), ofPage(state.outcomes), ofPage(state.versions), state.metadata]
         const stored: unknown[] = [history.messages, history.outcomes ?? {}, Object.fromEntries(versions), history.metadata ?? {}]
         return !history.isAnswering && ["ready", "error"].includes(state.status) && isDeepStrictEqual(plain(shown), plain(stored))
       }
@@ -69,6 +72,9 @@ function actionsOf(world: World, before: HistoryPage, n: number): Action[] {
   const send = (text: string): Action => ({ type: "send", run: ({ chat }) => chat.send({ text }), isIn: has(text) })
   if (before.isAnswering) return [{ type: "stop", run: ({ chat }) => chat.stop(), isIn: ({ isAnswering }) => !isAnswering }, send(`ask ${n}`)]
   const actions = ["ask", "pay", "pay", "look", "fail", "slow"].map((word) => send(`${word} ${n}`))
+  const hasFile = ({ messages }: HistoryPage) => messages.some(({ parts }) => parts.some((part) => part.type === "file" && part.filename === `${n}`))
+  const files = [new File([`${n}`], `${n}`, { type: "text/plain" })]
+  actions.push({ type: "send", run: ({ chat }) => chat.send({ text: `file ${n}`, files }), isIn: hasFile, hasFile: true })
   const last = before.messages.at(-1)
   if (!last) return actions
   const question = world.pick(before.messages.filter(({ role }) => role === "user").slice(-3))
@@ -96,13 +102,14 @@ async function step(world: World, before: HistoryPage, n: number, steps: string[
   const index = world.pick([0, 1, 2])
   const action = world.pick(actionsOf(world, before, n))
   const fault = world.pick([undefined, loseRequest, loseResponse])
-  const reaction = world.pick(["repeats", "repeats", "gives up", "reloads"])
+  const reaction = world.pick(["repeats", "returns", ...(action.hasFile ? [] : ["gives up", "reloads"])])
   steps.push(`page ${index}: ${action.type}, ${fault?.name ?? "no fault"}, ${reaction}`)
   const [device, sent] = [world.devices[index]!, deferred()]
   device.options.retrySeconds = reaction === "gives up" ? 0 : 600
   once(device, (send) => (fault ? fault(send) : send()).finally(sent.resolve))
   const result = action.run(device)
   await Promise.race([sent.promise, result])
+  if (reaction === "returns") device.revisit()
   if (reaction === "reloads") world.devices[index] = device.reload()
   let after = await world.settle()
 

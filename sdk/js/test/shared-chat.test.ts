@@ -371,6 +371,111 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.match(`${page.state.error}`, /Attach them again/)
   })
 
+  it("does not repeat a question whose only file a reload has lost", async (t) => {
+    const { open, reload } = setUp(t)
+    const page = open()
+    page.network.fail()
+    void page.chat.send({ files: [new Blob(["x"])] })
+    const next = reload(page)
+    assert.deepEqual([await next.state.failed[0]!.retry(), next.state.failed.length], [false, 1])
+  })
+
+  it("goes on with an upload, and keeps the order of actions, if the user leaves the chat and returns", async (t) => {
+    const { id, chats, open, runs } = setUp(t, { generate: () => streamOf(...say("nice")) })
+    const [page, held, release] = [open(), deferred(), deferred()]
+    once(page, async (send) => (held.resolve(), await release.promise, send()))
+    const sent = page.chat.send({ text: "photo", files: [new File(["x"], "a.png", { type: "image/png" })] })
+    await held.promise
+    page.revisit()
+    assert.deepEqual([page.texts, page.state.failed], [["photo"], []])
+    release.resolve()
+    await page.rests("photo", "nice")
+    assert.deepEqual([await sent, page.state.messages[0]!.parts[0]!.type, runs.length], [true, "file", 1])
+
+    once(page, loseRequest)
+    const pinned = page.chat.setMetadata({ pin: true })
+    await until("the repetition", () => page.state.isReconnecting)
+    page.revisit()
+    await Promise.all([pinned, page.chat.setMetadata({ pin: false })])
+    assert.deepEqual((await chats.history(id)).metadata, { pin: false })
+  })
+
+  it("does not bring back a deleted chat with a repetition", async (t) => {
+    const { id, chats, open, runs, stored } = setUp(t)
+    const page = open()
+    await page.chat.send({ text: "one" })
+    await page.rests("one", "re one")
+    once(page, async () => (await chats.delete(id), loseRequest()))
+    assert.equal(await page.chat.send({ text: "two" }), false)
+    assert.deepEqual([page.state.error?.message, await stored(), runs.length], ["The chat has been deleted.", [], 1])
+  })
+
+  it("confirms a repeated question that an edit of another page has moved to a branch", async (t) => {
+    const { open, runs, routes } = setUp(t)
+    const [laptop, phone] = [open(), open()]
+    await laptop.chat.send({ text: "one" })
+    for (const device of [laptop, phone]) await device.rests("one", "re one")
+    once(phone, async (_, { method, body }) => {
+      phone.network.fail()
+      await (await routes("/api/chat", { method, body })).text()
+      await laptop.rests("one", "re one", "two", "re two")
+      await laptop.chat.edit(laptop.state.messages[0]!.id, { text: "new" })
+      await laptop.rests("new", "re new")
+      phone.network.recover()
+      return loseRequest()
+    })
+    assert.deepEqual([await phone.chat.send({ text: "two" }), runs.length], [true, 3])
+  })
+
+  it("stores metadata from before the first question with it, and refuses an edit of only the metadata", async (t) => {
+    const { id, chats, open } = setUp(t)
+    const page = open()
+    assert.deepEqual([await page.chat.setMetadata({ model: "small" }), page.state.metadata], [true, { model: "small" }])
+    await page.chat.send({ text: "one", metadata: 1 })
+    await page.rests("one", "re one")
+    assert.deepEqual([(await chats.history(id)).metadata, page.state.failed], [{ model: "small" }, []])
+    assert.equal(await page.chat.edit(page.state.messages[0]!.id, { metadata: 2 }), false)
+  })
+
+  it("shows the failure of a regeneration's model as that of the answer", async (t) => {
+    const page = setUp(t, { generate: () => Promise.reject(new Error("No key.")) }).open()
+    await page.chat.send({ text: "one" })
+    await until("the failure", () => page.state.status === "error")
+    assert.deepEqual([await page.chat.regenerate(), page.state.failed], [true, []])
+  })
+
+  it("sends an approval without the rest of its answer", async (t) => {
+    let prompt = ""
+    const long = "x".repeat(50_000)
+    const generate: GenerateRun = (_, messages) =>
+      messages.length > 1
+        ? ((prompt = JSON.stringify(messages)), streamOf<UIMessageChunk>({ type: "tool-output-denied", toolCallId: "1" }))
+        : streamOf<UIMessageChunk>(...say(long), call("1", "pay"), { type: "tool-approval-request", toolCallId: "1", approvalId: "p" })
+    const { open, routes } = setUp(t, { generate })
+    const record = recording(routes)
+    const page = open({}, record.fetch)
+    await page.chat.send({ text: "q" })
+    await page.rests("q", `${long} approval-requested`)
+    await page.chat.approve("p", false)
+    await page.rests("q", `${long} output-denied`)
+    assert.ok((record.requests.findLast(({ method }) => method === "POST")!.body as string).length < 1000)
+    assert.ok(prompt.includes(long))
+  })
+
+  it("lets the user decide after maxToolRounds, and gives up its claim if the user discards the results", async (t) => {
+    const { open, runs, agent } = setUp(t, { generate: () => streamOf<UIMessageChunk>({ type: "start-step" }, call(unique(), "look")) })
+    let signal!: AbortSignal
+    const page = open({ maxToolRounds: 2, tools: { look: (_, call) => ((signal = call.abortSignal), agent.calls.push("look")) } })
+    await page.chat.send({ text: "q" })
+    for (const count of [3, 5]) {
+      await until("the limit", () => page.state.failed.length && page.state.status === "error")
+      assert.deepEqual([runs.length, agent.calls.length, signal.aborted], [count, count, false])
+      if (count === 3) await page.state.failed[0]!.retry()
+    }
+    page.state.failed[0]!.discard()
+    assert.equal(signal.aborted, true)
+  })
+
   it("keeps older messages, and follows their deletion and metadata", async (t) => {
     const { id, chats, open } = setUp(t)
     const texts = range(0, 30).map((i) => `q${i}`)

@@ -1,8 +1,8 @@
 "use client"
 // A program that uses only the list need not have the package `ai`, so no file that this one imports may import it.
 import { useEffect, useMemo, useRef, useState, useSyncExternalStore } from "react"
+import { ChatHandle } from "./ai-sdk/chat-handle.ts"
 import { ChatList, type ChatListOptions, type ChatListState } from "./ai-sdk/chat-list.ts"
-import { OpenChat } from "./ai-sdk/open-chat.ts"
 import type { ChatMessage, SharedChatActions, SharedChatOptions, SharedChatState } from "./ai-sdk/page-types.ts"
 
 export type { ChatListOptions, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
@@ -60,7 +60,7 @@ export function useChatList(
 function open<M extends ChatMessage>(initial: SharedChatOptions<M>) {
   let latest = initial
   const options = new Proxy({} as SharedChatOptions<M>, { get: (_, name) => latest[name as keyof typeof latest] })
-  const chat = new OpenChat(options, loadReader)
+  const chat = new ChatHandle(options, loadReader)
   return { chat, first: chat.state, setOptions: (next: SharedChatOptions<M>) => void (latest = next) }
 }
 

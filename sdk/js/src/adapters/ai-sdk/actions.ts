@@ -48,7 +48,8 @@ export function hasRegenerated(change: Change, answer: { message?: UIMessage; er
   if (change.type !== "regenerate") return false
   if (answer.message) return true
   const replacesAnswer = change.messageId !== change.message.id
-  return replacesAnswer ? !stored.messages.some(({ id }) => id === change.messageId) : !answer.error
+  if (replacesAnswer) return !stored.messages.some(({ id }) => id === change.messageId)
+  return !answer.error || stored.outcomes[change.messageId] === "failed"
 }
 
 /**
@@ -70,6 +71,15 @@ export function fateOf(change: Extract<Change, { type: "results" }>, stored: Sto
 /** Reports whether an answer cannot continue without a response of a page to this call. */
 export function needsResponse({ state, providerExecuted }: ToolPart): boolean {
   return state === "approval-requested" || (state === "input-available" && !providerExecuted)
+}
+
+/** Returns an answer with only the calls that have a new response. The server compares the number of its parts. */
+export function onlyResponses(answer: UIMessage, results: ToolResult[]): UIMessage {
+  const parts = answer.parts.map((part) => {
+    const isNeeded = "toolCallId" in part ? results.some(({ toolCallId }) => toolCallId === part.toolCallId) : part.type === "step-start"
+    return isNeeded ? part : { type: "text" as const, text: "" }
+  })
+  return { id: answer.id, role: answer.role, parts }
 }
 
 function missingResults({ messageId, results }: Extract<Change, { type: "results" }>, stored: Stored): ToolResult[] {

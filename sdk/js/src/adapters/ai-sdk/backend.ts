@@ -1,5 +1,6 @@
 // The requests of a page to its application. docs/chat-routes.md has the routes.
 import type { UIMessageChunk } from "ai"
+import { toBase64Url } from "../../base64.ts"
 import { liveSilenceMs, uploadMs } from "../../retries.ts"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { backoffMs } from "../../times.ts"
@@ -24,6 +25,11 @@ type Options = Pick<SharedChatOptions, "api" | "headers" | "credentials" | "fetc
 export function urlOf({ api = "/api/chat" }: Options, chatId?: string): string {
   if (chatId === undefined) return api
   return api.replace(/\/?(?=\?|$)/, () => `/${encodeURIComponent(chatId)}/stream`)
+}
+
+// `crypto.randomUUID` is missing in a page without HTTPS.
+export function newId(): string {
+  return toBase64Url(crypto.getRandomValues(new Uint8Array(16)))
 }
 
 export function withQuery(url: string, query: Record<string, string>): string {

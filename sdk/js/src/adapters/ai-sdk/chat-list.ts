@@ -1,6 +1,7 @@
 // The list of chats in a page. This file needs no framework.
 import { change, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
+import { abandon } from "./tab.ts"
 
 /** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
 export type ChatState = "idle" | "running" | "needs-approval" | "failed"
@@ -54,6 +55,7 @@ interface ListResponse {
 
 /** Follows the chats of a user with one open request. */
 export class ChatList {
+  readonly #api: string | undefined
   readonly #send: Send
   readonly #poller: Poller<ListResponse>
   readonly #listeners = new Set<(state: ChatListState) => void>()
@@ -63,6 +65,7 @@ export class ChatList {
   constructor(options: ChatListOptions = {}) {
     // The function of a released program can rely on an object of the class Headers.
     const send: typeof fetch = (url, init) => (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
+    this.#api = options.api
     this.#send = routeOf(urlOf(options), { ...options, fetch: send })
     this.#poller = new Poller({
       // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
@@ -98,7 +101,10 @@ export class ChatList {
     change(this.#send, { id }, "PATCH", { metadata })
 
   /** Stops the answer of a chat, and deletes the chat. */
-  readonly remove = (id: string): Promise<void> => change(this.#send, { id }, "DELETE")
+  readonly remove = async (id: string): Promise<void> => {
+    await change(this.#send, { id }, "DELETE")
+    abandon(urlOf({ api: this.#api }, id))
+  }
 
   #apply(response: ListResponse | undefined): boolean {
     const chats = response?.chats.map((chat) => (typeof chat === "number" ? this.#state.chats?.[chat] : chat))

@@ -67,6 +67,11 @@ export class Follower {
     return this.#last?.error
   }
 
+  /** The last response has come from a backend of version 0.2.0. */
+  get isOutdated(): boolean {
+    return this.#poller.isOutdated
+  }
+
   setNeed(need: Need): void {
     this.#poller.setNeed(need)
   }
@@ -74,6 +79,13 @@ export class Follower {
   /** Waits until `stored` is at least as new as this call. */
   refresh(): Promise<void> {
     return this.#poller.refresh()
+  }
+
+  /** Returns the chat as it is now, with a request of its own. Unlike `refresh`, it fails if the server is away. */
+  async peek(): Promise<Stored | undefined> {
+    const known = this.stored ?? nothingStored
+    const response = await this.#send({ after: known.position, wait: "0", changes: "1" })
+    return response.status === 204 ? known : withChanges(known, (await response.json()) as PageResponse)
   }
 
   readonly setError = (error: Error | undefined): void => {

@@ -1,10 +1,13 @@
 // Copies what a follower has into the messages of `useChat`, for `SharedChatTransport`.
-import type { UIMessage } from "ai"
-import { change, type Send } from "./backend.ts"
+import type { ChatOnToolCallCallback, UIMessage } from "ai"
+import { noop } from "../../streams.ts"
+import { change, newId, type Send } from "./backend.ts"
 import { showFiles } from "./file-parts.ts"
 import { Follower, type LoadReader } from "./follower.ts"
 import type { HistoryPage } from "./history.ts"
-import { resultsOf, withResults } from "./results.ts"
+import { PageTools } from "./page-tools.ts"
+import { isHidden } from "./polling.ts"
+import { nameOf, resultsOf, type ToolPart, withResults } from "./results.ts"
 import { hasQuestion, type Stored } from "./stored.ts"
 
 export interface SharedState<M extends UIMessage = UIMessage> {
@@ -28,6 +31,11 @@ export interface FollowOptions<M extends UIMessage = UIMessage> {
   /** The function of `useChat`. */
   setMessages: (update: (messages: M[]) => M[]) => void
   onChange?: ((state: SharedState<M>) => void) | undefined
+  /**
+   * The function that `useChat` has too. With it, the page takes over the calls that a closed page has left open, and
+   * keeps other pages from running its own calls.
+   */
+  onToolCall?: ChatOnToolCallCallback<M> | undefined
 }
 
 /** A request of `useChat`. */
@@ -55,6 +63,9 @@ export interface OwnRequest {
   earlierId?: string | undefined
   answerId?: string | undefined
   answerMessageId?: string | undefined
+  hasText?: boolean
+  /** The calls that `useChat` has passed to `onToolCall`. */
+  readonly toolCallIds: Set<string>
   /** The stored chat has shown it. */
   isStored?: boolean
   /** The callers of `stop` that wait for the ID of its answer. */
@@ -71,6 +82,9 @@ export class Mirror<M extends UIMessage> {
   readonly #route: { send: Send; url: string }
   readonly #requests: ReadonlySet<OwnRequest>
   readonly #follower: Follower
+  readonly #tools: PageTools
+  // The last two requests whose answers have begun. The response to a claim can arrive after the next one has begun.
+  #asked: OwnRequest[] = []
   // The requests that have ended. The next response shows whether the chat has them.
   readonly #unchecked = new Set<OwnRequest>()
   // The requests that the chat lacks. The page keeps their messages, so that the next request can bring them.
@@ -87,11 +101,17 @@ export class Mirror<M extends UIMessage> {
     this.#route = route
     this.#requests = requests
     this.#follower = new Follower(route.send, { loadReader, onChange: () => this.#update() })
+    this.#tools = new PageTools(route.send, newId(), {
+      toolOf: (call) => (call.state === "input-available" ? () => this.#call(call) : undefined),
+      onResult: noop,
+      onChange: noop,
+    })
     this.#setNeed()
   }
 
   close(): void {
     this.#isClosed = true
+    this.#tools.review(undefined, undefined, false)
     this.#setNeed()
   }
 
@@ -104,6 +124,7 @@ export class Mirror<M extends UIMessage> {
     const { state, message, answerId, answerMessageId } = request
     const added = state === "accepted" ? message?.id : state === "streaming" ? answerMessageId : undefined
     if (state === "asking") request.earlierId = this.#follower.stored?.answerId
+    if (state === "streaming" && !this.#asked.includes(request)) this.#asked = [...this.#asked.slice(-1), request]
     if (added && this.seen) this.seen = [...this.seen.slice(-2), added]
     if (state === "received" && answerId) this.#follower.skip((this.#receivedId = answerId))
     if (state === "failed" && request.isNew) this.#missing.add(request)
@@ -165,6 +186,7 @@ export class Mirror<M extends UIMessage> {
     if (this.#isClosed) return
     const { stored } = this.#follower
     if (stored) this.#review(stored)
+    if (stored && this.#options.onToolCall) this.#reviewCalls(stored)
     this.#setNeed()
     if (stored) this.#show(stored)
     this.notify()
@@ -175,7 +197,7 @@ export class Mirror<M extends UIMessage> {
     this.#unchecked.add(request)
     await this.#follower.refresh()
     this.#unchecked.delete(request)
-    const leavesTrace = request.answerId && (request.isNew || request.answerMessageId)
+    const leavesTrace = request.answerId && (request.isNew || request.answerMessageId || request.message?.role === "assistant")
     if (request.state === "received" && leavesTrace && !request.isStored) this.#missing.add(request)
     this.#shown = []
     this.#update()
@@ -198,10 +220,35 @@ export class Mirror<M extends UIMessage> {
     }
   }
 
-  // While `useChat` reads an answer, the page needs no second connection.
+  #reviewCalls({ answerId, messages }: Stored): void {
+    const last = answerId ? undefined : messages.at(-1)
+    const hasAsked = !!last && this.#requestsFor(last.id).length > 0
+    this.#tools.review(last, hasAsked || (!isHidden() && !this.#own.length) ? last : undefined, hasAsked)
+  }
+
+  #requestsFor(messageId: string): OwnRequest[] {
+    return this.#asked.filter(({ answerMessageId, answerId, message }) => [answerMessageId, answerId, message?.id].includes(messageId))
+  }
+
+  // The result goes to `useChat`. The claim lasts until the chat has it.
+  async #call(call: ToolPart): Promise<never> {
+    const { toolCallId, input } = call
+    const hasBegun = this.#requestsFor(this.#follower.stored!.messages.at(-1)!.id).some(({ toolCallIds }) => toolCallIds.has(toolCallId))
+    const toolCall = { toolCallId, toolName: nameOf(call), input, dynamic: call.type === "dynamic-tool" }
+    try {
+      if (!hasBegun) await this.#options.onToolCall!({ toolCall } as Parameters<ChatOnToolCallCallback<M>>[0])
+    } catch (error) {
+      console.error(error)
+    }
+    return new Promise(noop)
+  }
+
+  // While `useChat` reads an answer, the page needs no second connection. A hidden tab must claim its own calls.
   #setNeed(): void {
     const isReading = this.#own.some(({ state, isStored }) => state === "streaming" && isStored)
-    this.#follower.setNeed(this.#isClosed || isReading ? "never" : "visible")
+    const mayCall = this.#options.onToolCall && (this.#unchecked.size || this.#answerId) && this.#asked.at(-1)?.toolCallIds.size
+    const hasWork = mayCall || this.#tools.state === "running"
+    this.#follower.setNeed(this.#isClosed || isReading ? "never" : hasWork ? "always" : "visible")
   }
 
   #show(stored: Stored): void {
@@ -217,8 +264,11 @@ export class Mirror<M extends UIMessage> {
     const ids = new Set([...messages, ...own.map(({ message }) => message)].map((message) => message?.id))
     const missing = [...this.#missing].filter(({ message }) => !ids.has(message?.id))
     const keptIds = new Set(missing.flatMap(({ message, answerMessageId }) => [message?.id, answerMessageId]))
+    const last = messages.at(-1)
+    const lacksEnd = last?.role === "assistant" && [...this.#missing].some(({ message }) => message?.id === last.id)
+    const withOwnEnd = (ofPage: M[]) => [...messages.slice(0, -1), ofPage.find(({ id }) => id === last!.id) ?? last!]
     this.#options.setMessages((ofPage) => [
-      ...withUnsentResults(messages, ofPage),
+      ...(lacksEnd ? withOwnEnd(ofPage) : withUnsentResults(messages, ofPage)),
       ...ofPage.filter(({ id }) => keptIds.has(id)),
       ...own.map(({ message }) => message as M),
     ])
@@ -238,9 +288,15 @@ export class Mirror<M extends UIMessage> {
   readonly #withUrls = (message: UIMessage): M => showFiles(message, this.#route.url) as M
 }
 
-function isStored({ message, answerId, answerMessageId, isNew }: OwnRequest, stored: Stored): boolean {
+function isStored({ message, answerId, answerMessageId, isNew, state, hasText }: OwnRequest, stored: Stored): boolean {
   if (answerId && stored.answerId === answerId) return true
   if (isNew) return hasQuestion(stored, message!.id)
+  // The message that a request continues exists before it.
+  const continued = message?.role === "assistant" && stored.messages.find(({ id }) => id === message.id)
+  if (continued && (answerMessageId ?? continued.id) === continued.id) {
+    const addsNothing = !hasText && (state === "received" || state === "left")
+    return !resultsOf(continued, message).length && (addsNothing || continued.parts.length > message.parts.length)
+  }
   const id = answerMessageId ?? answerId
   return stored.messages.some((other) => other.id === id)
 }

@@ -5,59 +5,73 @@
 //   page-tools.ts    the calls that this page runs
 //
 // Each part reports its changes to `#update`, and `state` is derived from all three. `SharedChat` and `useSharedChat`
-// differ only in how they load the AI SDK.
+// reach it through chat-handle.ts, and differ only in how they load the AI SDK.
 import type { UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import { isAsk } from "./actions.ts"
-import { routeOf, type Send, urlOf } from "./backend.ts"
+import { newId, routeOf, type Send, urlOf } from "./backend.ts"
 import { referToFiles, showFiles } from "./file-parts.ts"
 import { Follower, type LoadReader } from "./follower.ts"
-import { type Action, newId, Outbox } from "./outbox.ts"
+import { type Action, Outbox } from "./outbox.ts"
 import { asJson, PageTools } from "./page-tools.ts"
 import type { NewQuestion, PendingAction, SharedChatActions, SharedChatOptions, SharedChatState } from "./page-types.ts"
 import { isHidden, type Need } from "./polling.ts"
-import { isOpen, type ToolPart, toolsOf } from "./results.ts"
+import { isOpen, nameOf, type ToolPart, toolsOf } from "./results.ts"
+import { storageOf } from "./saved-actions.ts"
 import { isEqual, merged, nothingStored, type Stored } from "./stored.ts"
+import { type Owner, owners } from "./tab.ts"
 import { downloadFile } from "./uploads.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
 
-export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActions<M> {
-  readonly #options: SharedChatOptions<M>
+export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActions<M>, Owner {
+  readonly url: string
+  readonly tab: object | undefined
+  // Each option comes from the handle that has been used last, or else from one with a subscription.
+  readonly #options = new Proxy({} as SharedChatOptions<M>, {
+    get: (_, name: keyof SharedChatOptions) =>
+      [this.#latest, ...this.#listeners.values()].find((options) => options[name] !== undefined)?.[name],
+  })
+  #latest: SharedChatOptions<M>
   readonly #send: Send
   readonly #follower: Follower
   readonly #outbox: Outbox
   readonly #tools: PageTools
-  readonly #listeners = new Set<() => void>()
+  readonly #listeners = new Map<() => void, SharedChatOptions<M>>()
   readonly #withUrls = new WeakMap<UIMessage, M>()
   #state: SharedChatState<M> | undefined
-  #isRestored = false
+  // Until then, another object can have owned the chat and changed its saved actions.
+  #isOwner = false
   // This page has asked for the last answer, so it has the precedence for its calls.
   #hasAsked = false
   // The error of a call that has changed nothing, until the next call.
   #mistake: Error | undefined
   #throttle: { timer: ReturnType<typeof setTimeout>; isDue: boolean } | undefined
 
-  /** It sends no request before the first subscription or action. */
   constructor(options: SharedChatOptions<M>, loadReader: LoadReader) {
     if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
       throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
     }
-    this.#options = options
-    this.#send = routeOf(urlOf(options, options.id), options)
+    this.#latest = options
+    this.url = urlOf(options, options.id)
+    this.tab = storageOf(options.storage) ?? (typeof document === "undefined" ? undefined : document)
+    this.#send = routeOf(this.url, this.#options)
     this.#follower = new Follower(this.#send, {
       loadReader,
       onChange: (isToken) => (isToken ? this.#updateToken() : this.#update()),
       onEvent: (answerId, event) => {
         const isOwn = this.#outbox.answerIds.has(answerId)
         // An error of the application must not end the answer.
-        if (isOwn && "data" in event && event.type.startsWith("data-")) queueMicrotask(() => options.onData?.(event))
+        if (isOwn && "data" in event && event.type.startsWith("data-")) queueMicrotask(() => this.#options.onData?.(event))
       },
     })
-    this.#outbox = new Outbox(options, this.#send, this.#follower, this.#update)
+    this.#outbox = new Outbox(this.#options, this.#send, this.#follower, this.#update)
     this.#tools = new PageTools(this.#send, newId(), {
-      tools: () => options.tools,
-      onResult: (messageId, result) => void this.#outbox.addResult(messageId, result),
+      toolOf: (call) => {
+        const { tools = {} } = this.#options
+        return Object.hasOwn(tools, nameOf(call)) ? tools[nameOf(call)] : undefined
+      },
+      onResult: (messageId, result) => void this.#outbox.addResult(messageId, result, "tool"),
       onChange: this.#update,
     })
   }
@@ -67,14 +81,23 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     return (this.#state ??= this.#derive())
   }
 
-  /** Follows the chat, and calls `onChange` at once and after each change, until the returned function is called. */
+  /** Takes the options of the handle that makes the next call. */
+  use(options: SharedChatOptions<M>): void {
+    this.#latest = options
+  }
+
+  abandon(): void {
+    this.#outbox.clear()
+  }
+
   readonly subscribe = (onChange: (state: SharedChatState<M>) => void): (() => void) => {
     const listener = () => onChange(this.state)
-    this.#listeners.add(listener)
+    this.#listeners.set(listener, this.#latest)
     this.#restore()
     this.#update()
     return () => {
       this.#listeners.delete(listener)
+      this.#latest = [...this.#listeners.values()].at(-1) ?? this.#latest
       this.#update()
     }
   }
@@ -96,7 +119,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const old = this.#shown().find(({ id, role }) => id === messageId && role === "user")
       if (!old) throw new InvalidRequestError("The chat has no such question. Pass the ID of a message of the user.")
       const message = this.#messageOf(messageId, question, old)
-      if (isEqual(message.parts, old.parts)) return this.regenerate(messageId, { body })
+      if (isEqual(message.parts, old.parts)) {
+        if (isEqual(message.metadata, old.metadata)) return this.regenerate(messageId, { body })
+        throw new InvalidRequestError("An edit cannot change only the metadata of a question. Use setMetadata.")
+      }
       return message.parts.length > 0 && this.#outbox.add({ type: "edit", messageId, message }, body)
     })
 
@@ -118,7 +144,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       // A second click changes nothing.
       if (call.approval?.approved === approval.approved) return true
       if (call.state !== "approval-requested") throw new InvalidRequestError("The call already has another response.")
-      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval })
+      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval }, "user")
     })
 
   readonly addToolOutput: Actions<M>["addToolOutput"] = (result) =>
@@ -127,7 +153,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const { messageId, call } = this.#find((call) => call.toolCallId === toolCallId)
       if (!isOpen(call.state)) throw new InvalidRequestError("The call already has a result.")
       const values = result.state === "output-error" ? { errorText: result.errorText } : { output: asJson(result.output) }
-      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values })
+      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values }, "user")
     })
 
   readonly showVersion: Actions<M>["showVersion"] = (messageId, index) =>
@@ -185,8 +211,8 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   }
 
   #restore(): void {
-    if (this.#isRestored) return
-    this.#isRestored = true
+    if (this.#isOwner) return
+    this.#isOwner = true
     this.#outbox.restore()
   }
 
@@ -217,7 +243,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   // The error of a listener belongs to the application, and must not end a request of the chat.
   #notify(): void {
     if (this.#throttle) this.#throttle.isDue = false
-    for (const listener of [...this.#listeners]) {
+    for (const listener of [...this.#listeners.keys()]) {
       try {
         if (this.#listeners.has(listener)) listener()
       } catch (error) {
@@ -237,8 +263,11 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     const mayRun = this.#listeners.size > 0 && (this.#hasAsked || !isHidden()) && !outbox.actions.some(blocks)
     this.#tools.review(last, mayRun && last ? outbox.show([last])[0] : undefined, this.#hasAsked)
     const need = this.#need()
-    if (need === "never") this.#tools.rest()
+    if (need === "never" || !outbox.actions.some(({ saved }) => saved.change.type === "results")) this.#tools.rest()
     this.#follower.setNeed(need)
+    this.#isOwner &&= need !== "never" || outbox.actions.length > 0
+    if (this.#isOwner && this.tab) owners.add(this)
+    else owners.delete(this)
   }
 
   // An action goes on after its user has left the chat. An own answer goes on in a hidden tab, because it can call a tool.
@@ -267,7 +296,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       failed: outbox.actions.filter(({ state }) => state === "failed").map((action) => ({
         ...this.#describe(action),
         error: action.error!,
-        retry: () => this.#act(() => outbox.retry(action)),
+        retry: async () => outbox.actions.includes(action) && this.#act(() => outbox.retry(action)),
         discard: () => outbox.discard(action),
       })),
       waiting: stored.waiting.filter(({ id }) => !isSteering(follower.runningMessage, id)).map(this.#show),
@@ -303,7 +332,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   })
 
   readonly #show = (message: UIMessage): M => {
-    const shown = this.#withUrls.get(message) ?? (showFiles(message, urlOf(this.#options, this.#options.id)) as M)
+    const shown = this.#withUrls.get(message) ?? (showFiles(message, this.url) as M)
     this.#withUrls.set(message, shown)
     return shown
   }

@@ -1,21 +1,20 @@
 // What the user has done and the server has not confirmed. An action leaves the outbox only when the chat has it, or when
 // the user discards it after a failure.
 import type { FileUIPart, UIMessage } from "ai"
-import { toBase64Url } from "../../base64.ts"
 import { noop, unlessAborted } from "../../streams.ts"
 import { outageMs } from "../../times.ts"
-import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, withChange } from "./actions.ts"
-import { answerHeader, change as sendChange, repeat, routeOf, type Send, type StatusError, urlOf } from "./backend.ts"
+import { type Ask, type Change, fateOf, hasRegenerated, isAsk, isStored, onlyResponses, withChange } from "./actions.ts"
+import { answerHeader, change as sendChange, newId, repeat, routeOf, type Send, type StatusError, urlOf } from "./backend.ts"
 import type { Follower, LiveAnswer } from "./follower.ts"
 import type { ToolResult } from "./log.ts"
 import type { SharedChatOptions } from "./page-types.ts"
 import { withResults } from "./results.ts"
 import { type SavedAction, SavedActions } from "./saved-actions.ts"
-import { withMessage } from "./stored.ts"
+import { hasQuestion, withMessage } from "./stored.ts"
 import { partOf, uploadFile } from "./uploads.ts"
 
 export type ActionState =
-  /** Results wait for the end of their answer, and for the responses to its other calls. */
+  /** Results wait for the end of their answer and the responses to its other calls, metadata for the first message. */
   | "held"
   /** The request waits for those of earlier actions, is on its way, or is being repeated. */
   | "sending"
@@ -40,6 +39,10 @@ const notStoredText = "The server has not stored the message. Send it again."
 const obsoleteText = "The chat has gone on without this response."
 const reloadText = "The page was closed before the server confirmed this action. Repeat it."
 const lostFilesText = "The page was closed before the files were stored. Attach them again."
+const deletedText = "The chat has been deleted."
+const outdatedText = "The server is too old for this page. Update its package of Mainstem."
+
+const defaultToolRounds = 20
 
 export class Outbox {
   readonly actions: Action[] = []
@@ -56,6 +59,8 @@ export class Outbox {
   readonly #files = new Map<string, Blob>()
   // The requests that are on their way. The next one waits for them, so that the chat gets the actions in their order.
   #queue: Promise<unknown> = Promise.resolve()
+  // How often an answer has continued since its user has last acted. Each round is a request, so no server counts them.
+  #rounds = { messageId: "", count: 0 }
 
   constructor(options: SharedChatOptions, send: Send, follower: Follower, onChange: () => void) {
     this.#options = options
@@ -80,14 +85,14 @@ export class Outbox {
       const action = Object.assign(this.#push(saved), { wasRepeated: true })
       if (dropFiles(saved.change)) this.#fail(action, new Error(lostFilesText))
       else if (saved.errorText) this.#fail(action, new Error(saved.errorText))
-      else if (saved.change.type === "results") action.state = "held"
+      else if (isHeld(saved.change)) action.state = "held"
       else if (Date.now() >= saved.end) this.#fail(action, new Error(reloadText))
       else this.#enqueue(action)
     }
   }
 
   add(change: Change, body?: object): Promise<boolean> {
-    return this.#begin(this.#push({ id: newId(), change, answerId: newId(), body, seen: this.#seen(), end: 0 }))
+    return this.#begin(this.#push({ id: newId(), change, body, end: 0, ...this.#newAttempt() }))
   }
 
   /** Returns the part for a file. The action that has this part stores the file before its message. */
@@ -100,7 +105,8 @@ export class Outbox {
   }
 
   /** Adds a result to the others for the same answer, and repeats those that have failed. */
-  addResult(messageId: string, result: ToolResult): Promise<boolean> {
+  addResult(messageId: string, result: ToolResult, source: "user" | "tool"): Promise<boolean> {
+    if (source === "user" || this.#rounds.messageId !== messageId) this.#rounds = { messageId, count: 0 }
     for (const action of this.actions) {
       const { change } = action.saved
       if (change.type !== "results" || change.messageId !== messageId) continue
@@ -122,7 +128,17 @@ export class Outbox {
 
   retry(action: Action): Promise<boolean> {
     if (action.state !== "failed" || !this.actions.includes(action)) return Promise.resolve(false)
+    const { change } = action.saved
+    // A reload has lost the files, which were the whole question.
+    if ("message" in change && !change.message.parts.length) return Promise.resolve(false)
+    this.#rounds.count = 0
     return this.#beginAgain(action)
+  }
+
+  /** Drops all actions, also those that are being repeated. */
+  clear(): void {
+    for (const action of [...this.actions]) this.#remove(action, false)
+    this.#onChange()
   }
 
   discard(action: Action): void {
@@ -146,11 +162,21 @@ export class Outbox {
     for (const action of this.pending) {
       const { change } = action.saved
       const isBusy = stored.answerId || this.pending.some(({ state, saved }) => state !== "held" && isAsk(saved.change))
-      if (action.state !== "held" || change.type !== "results" || isBusy) continue
+      if (action.state !== "held") continue
+      if (change.type === "metadata" && stored.messages.length) this.#enqueue(action, true)
+      // A caller that waits here would never ask the first question.
+      else if (change.type === "metadata") for (const resolve of action.callers.splice(0)) resolve(true)
+      if (change.type !== "results" || isBusy) continue
       const fate = fateOf(change, stored)
       if (fate === "obsolete") this.#fail(action, new Error(obsoleteText))
-      if (fate === "due") this.#enqueue(action, true)
+      if (fate === "due") this.#continueAnswer(action)
     }
+  }
+
+  #continueAnswer(action: Action): void {
+    const { maxToolRounds = defaultToolRounds } = this.#options
+    if (action.saved.isStopped || this.#rounds.count++ < Math.max(1, maxToolRounds)) return this.#enqueue(action, true)
+    this.#fail(action, new Error(`The answer has used the tools of this page ${maxToolRounds} times. Try again to let it go on.`))
   }
 
   #push(saved: SavedAction): Action {
@@ -161,7 +187,7 @@ export class Outbox {
 
   // After a refusal, the stream of the earlier ID exists, and a request with this ID would only read it.
   #beginAgain(action: Action): Promise<boolean> {
-    Object.assign(action.saved, { seen: this.#seen(), answerId: newId(), isStopped: false, errorText: undefined })
+    Object.assign(action.saved, this.#newAttempt(), { isStopped: false, errorText: undefined })
     this.actions.push(...this.actions.splice(this.actions.indexOf(action), 1))
     return this.#begin(action)
   }
@@ -170,7 +196,7 @@ export class Outbox {
     const isStored = new Promise<boolean>((resolve) => action.callers.push(resolve))
     Object.assign(action, { state: "held", error: undefined, end: new AbortController() })
     this.failure = undefined
-    if (action.saved.change.type === "results") this.#saved.write(action.saved.id, action.saved)
+    if (isHeld(action.saved.change)) this.#saved.write(action.saved.id, action.saved)
     else this.#enqueue(action, true)
     this.#onChange()
     return isStored
@@ -188,7 +214,7 @@ export class Outbox {
     }
     const request = async () => {
       signal.throwIfAborted()
-      await repeat(() => this.#request(action), { end: saved.end, signal, onError })
+      await repeat(() => this.#request(action, signal), { end: saved.end, signal, onError })
     }
     const accepted = (saved.change.type === "stop" ? Promise.resolve() : this.#queue).then(request)
     // The chat can show an action long before its response arrives.
@@ -199,28 +225,31 @@ export class Outbox {
       .finally(this.#onChange)
   }
 
-  async #request(action: Action): Promise<void> {
+  async #request(action: Action, signal: AbortSignal): Promise<void> {
     const { change } = action.saved
-    if (isAsk(change)) return this.#ask(action, change)
+    if (isAsk(change)) return this.#ask(action, change, signal)
     if (change.type === "stop") await Promise.all(change.answerIds.map((answer) => this.#stop(answer)))
     else if (change.type === "version") await sendChange(this.#send, {}, "PATCH", { branch: change.branch })
     else await sendChange(this.#send, {}, "PATCH", { metadata: change.values, messageId: change.messageId })
     this.#saved.write(action.saved.id)
   }
 
-  async #ask(action: Action, change: Ask): Promise<void> {
+  async #ask(action: Action, change: Ask, signal: AbortSignal): Promise<void> {
     const [{ saved }, options] = [action, this.#options]
+    if (await this.#hasArrived(action)) return void this.answerIds.add(saved.answerId)
     const message = change.type === "results" ? this.#withResults(change) : await this.#upload(change)
     const body = {
       ...(typeof options.body === "function" ? await (options.body as () => object | Promise<object>)() : options.body),
       ...saved.body,
       id: options.id,
-      messages: [message],
+      messages: [change.type === "results" ? onlyResponses(message, change.results) : message],
       trigger: change.type === "regenerate" ? "regenerate-message" : "submit-message",
       messageId: change.type === "send" ? undefined : change.messageId,
       seen: saved.seen,
       mainstem: { answerId: saved.answerId },
     }
+    // The action can have left the outbox during an upload.
+    signal.throwIfAborted()
     this.answerIds.add(saved.answerId)
     if (saved.isStopped) await this.#stop(saved.answerId)
     const response = await routeOf(urlOf(options), options)({}, { method: "POST", body: JSON.stringify(body) })
@@ -231,14 +260,27 @@ export class Outbox {
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }
 
+  // Reports whether an earlier attempt has stored a question. It throws if the request would do harm.
+  async #hasArrived({ saved, wasRepeated }: Action): Promise<boolean> {
+    // Such a backend would give the model only the new message. A deploy can end soon, so the request is repeated.
+    if (this.#follower.isOutdated) {
+      void this.#follower.refresh()
+      throw Object.assign(new Error(outdatedText), { status: 503 })
+    }
+    const stored = wasRepeated ? await this.#follower.peek() : this.#follower.stored
+    if (saved.hadMessages && stored?.messages.length === 0) throw new Error(deletedText)
+    return !!stored && saved.change.type === "send" && !saved.isStopped && hasQuestion(stored, saved.change.messageId)
+  }
+
   #stop(answer: string): Promise<void> {
     return sendChange(this.#send, { answer }, "DELETE")
   }
 
-  #withResults({ messageId, results }: Extract<Change, { type: "results" }>): UIMessage {
-    const message = this.#follower.stored?.messages.find(({ id }) => id === messageId)
-    if (!message) throw new Error(obsoleteText)
-    return withResults(message, results)
+  // If another page has responded meanwhile, the request would have no response, and would only start a model.
+  #withResults(change: Extract<Change, { type: "results" }>): UIMessage {
+    const stored = this.#follower.stored!
+    if (fateOf(change, stored) === "obsolete") throw new Error(obsoleteText)
+    return withResults(stored.messages.at(-1)!, change.results)
   }
 
   async #upload(change: Extract<Change, { message: UIMessage }>): Promise<UIMessage> {
@@ -272,7 +314,9 @@ export class Outbox {
     if (!signal.aborted) await this.#follower.refresh()
     if (signal.aborted) return
     if (!answer || hasRegenerated(saved.change, answer, this.#follower.stored!)) return this.#remove(action, true)
-    if (!action.wasRepeated || answer.message || Date.now() >= saved.end) throw answer.error ?? new Error(notStoredText)
+    // An earlier attempt has got this answer, and an edit of another page has since moved it to a branch.
+    if (action.wasRepeated && answer.message && !answer.error) return this.#remove(action, true)
+    if (!action.wasRepeated || Date.now() >= saved.end) throw answer.error ?? new Error(notStoredText)
     // An earlier attempt has taken the ID of the run, and has then failed.
     Object.assign(action, { wasRepeated: false, answer: undefined })
     saved.answerId = newId()
@@ -296,6 +340,10 @@ export class Outbox {
     for (const resolve of action.callers.splice(0)) resolve(isStored)
   }
 
+  #newAttempt(): Pick<SavedAction, "answerId" | "seen" | "hadMessages"> {
+    return { answerId: newId(), seen: this.#seen(), hadMessages: !!this.#follower.stored?.messages.length }
+  }
+
   // An answer without a message so far will have the ID of its run, unless its model chooses one.
   #seen(): string[] {
     const shown = this.show(this.#follower.messages).slice(-2)
@@ -304,9 +352,9 @@ export class Outbox {
   }
 }
 
-// `crypto.randomUUID` is missing in a page without HTTPS.
-export function newId(): string {
-  return toBase64Url(crypto.getRandomValues(new Uint8Array(16)))
+// `review` decides when such an action is sent.
+function isHeld({ type, messageId }: Change): boolean {
+  return type === "results" || (type === "metadata" && messageId === undefined)
 }
 
 function filesOf(change: Change): FileUIPart[] {

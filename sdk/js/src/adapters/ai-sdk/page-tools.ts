@@ -21,7 +21,8 @@ interface Work {
 }
 
 interface Owner {
-  tools: () => Record<string, PageTool> | undefined
+  /** Returns the function for a call, if this page has one. */
+  toolOf: (call: ToolPart) => PageTool | undefined
   onResult: (messageId: string, result: ToolResult) => void
   onChange: () => void
 }
@@ -50,7 +51,7 @@ export class PageTools {
    */
   review(last: UIMessage | undefined, shown: UIMessage | undefined, hasAsked: boolean): void {
     const open = new Set(toolsOf(last).filter(isLeftToPage).map(({ toolCallId }) => toolCallId))
-    const own = toolsOf(shown).filter((call) => isLeftToPage(call) && open.has(call.toolCallId) && this.#toolOf(call))
+    const own = toolsOf(shown).filter((call) => isLeftToPage(call) && open.has(call.toolCallId) && this.#owner.toolOf(call))
     // A result goes to the server together with the other responses. Two pages must not each hold a part of them.
     const due = toolsOf(shown).some((call) => needsResponse(call) && !own.includes(call)) ? [] : own
     const work = this.#work
@@ -73,7 +74,7 @@ export class PageTools {
     }
   }
 
-  /** Stops renewing the claims of finished calls, when the page no longer follows the chat. */
+  /** Stops renewing the claims of finished calls, when the page will not send their results. */
   rest(): void {
     if (this.#work?.state === "done") this.#work.end.abort()
   }
@@ -81,11 +82,6 @@ export class PageTools {
   #end(): void {
     this.#work?.end.abort()
     this.#work = this.error = undefined
-  }
-
-  #toolOf(call: ToolPart): PageTool | undefined {
-    const [name, tools = {}] = [call.type === "dynamic-tool" ? call.toolName : call.type.slice("tool-".length), this.#owner.tools()]
-    return Object.hasOwn(tools, name) ? tools[name] : undefined
   }
 
   async #run(work: Work, hasAsked: boolean): Promise<void> {
@@ -122,7 +118,7 @@ export class PageTools {
     const { toolCallId } = call
     let result: ToolResult
     try {
-      const output = await this.#toolOf(call)?.(call.input, { toolCallId, abortSignal: signal })
+      const output = await this.#owner.toolOf(call)?.(call.input, { toolCallId, abortSignal: signal })
       result = { toolCallId, state: "output-available", output: asJson(output) }
     } catch (error) {
       result = { toolCallId, state: "output-error", errorText: error instanceof Error ? error.message : String(error) }

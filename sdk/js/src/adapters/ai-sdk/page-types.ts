@@ -28,6 +28,8 @@ export interface SharedChatOptions<M extends UIMessage = UIMessage> {
   throttle?: number | undefined
   /** The tools that run in the page, by name. One of the open pages runs each call. */
   tools?: Record<string, PageTool> | undefined
+  /** How often one answer continues with results of `tools` before its user must repeat the action. Default: 20. */
+  maxToolRounds?: number | undefined
   /** Gets each data part of an answer that this page has asked for, also a transient one. */
   onData?: ((part: { type: `data-${string}`; id?: string; data: unknown }) => void) | undefined
   /** How long an action is repeated while the server is unreachable. It then fails. Default: 60. */

@@ -42,6 +42,11 @@ export class Poller<V extends Positioned> {
     return this.#round
   }
 
+  /** The last response has come from a backend of version 0.2.0. */
+  get isOutdated(): boolean {
+    return this.#last.changes === false
+  }
+
   /** Begins or ends the requests. */
   setNeed(need: Need): void {
     if (need === this.#need) return

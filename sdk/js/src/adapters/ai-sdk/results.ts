@@ -9,6 +9,10 @@ export function toolsOf(message: UIMessage | undefined): ToolPart[] {
   return message?.parts.filter((part) => "toolCallId" in part) ?? []
 }
 
+export function nameOf(call: ToolPart): string {
+  return call.type === "dynamic-tool" ? call.toolName : call.type.slice("tool-".length)
+}
+
 /** Returns the results and approvals that the page has for the open tool calls of the stored message. */
 export function resultsOf(stored: UIMessage, ofPage: UIMessage): ToolResult[] {
   const calls = new Map(toolsOf(ofPage).map((call) => [call.toolCallId, call]))

@@ -1,6 +1,8 @@
-// The copy of the outbox that outlasts a reload. Several objects of one tab can share it, so each changes only its own actions.
+// The copy of the outbox that outlasts a reload.
 import type { Change } from "./actions.ts"
 import type { SharedChatOptions } from "./page-types.ts"
+
+type KeyValues = Pick<Storage, "getItem" | "setItem" | "removeItem">
 
 export interface SavedAction {
   id: string
@@ -11,6 +13,8 @@ export interface SavedAction {
   body?: object | undefined
   /** The last messages that the user has seen. The server refuses an edit that would hide others. */
   seen: string[]
+  /** The stored chat had messages. If it has none now, the request would bring a deleted chat back. */
+  hadMessages?: boolean
   /** When the repetitions end, as in `Date.now`. */
   end: number
   /** The user has stopped its answer. */
@@ -20,11 +24,11 @@ export interface SavedAction {
 
 export class SavedActions {
   readonly #key: string
-  readonly #storage: SharedChatOptions["storage"]
+  readonly #storage: KeyValues | undefined
 
   constructor(url: string, storage: SharedChatOptions["storage"]) {
     this.#key = `mainstem-outbox:${url}`
-    this.#storage = storage
+    this.#storage = storageOf(storage)
   }
 
   read(): SavedAction[] {
@@ -41,15 +45,23 @@ export class SavedActions {
     )
   }
 
-  // A browser can refuse the storage, or have no room in it. The actions then last only as long as their page.
-  #use<T>(work: (storage: Pick<Storage, "getItem" | "setItem" | "removeItem">) => T): T | undefined {
+  // A browser can have no room in the storage. The actions then last only as long as their page.
+  #use<T>(work: (storage: KeyValues) => T): T | undefined {
     try {
-      // On a server, the storage would be that of all users.
-      const storage = this.#storage ?? (typeof document !== "undefined" && sessionStorage)
-      return storage ? work(storage) : undefined
+      return this.#storage && work(this.#storage)
     } catch {
       return undefined
     }
+  }
+}
+
+/** Returns the storage that the option selects, unless the browser refuses it. */
+export function storageOf(option: SharedChatOptions["storage"]): KeyValues | undefined {
+  try {
+    // On a server, the storage would be that of all users.
+    return (option ?? (typeof document !== "undefined" && sessionStorage)) || undefined
+  } catch {
+    return undefined
   }
 }
 

@@ -14,6 +14,7 @@ import { outageMs } from "../../times.ts"
 import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "./backend.ts"
 import { controlOf } from "./events.ts"
 import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
+import { toolsOf } from "./results.ts"
 
 export type { FollowOptions, SharedState }
 
@@ -56,14 +57,15 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
     const { chatId, abortSignal: signal, trigger, messageId } = question
     const message = question.messages.at(-1)
     const isNew = trigger === "submit-message" && !messageId && message?.role === "user"
-    const own: OwnRequest = { number: this.#count++, chatId, message, isNew, state: "asking" }
+    const own: OwnRequest = { number: this.#count++, chatId, message, isNew, state: "asking", toolCallIds: new Set() }
     const { seen } = this.#mirrorOf(own) ?? {}
     this.#own.add(own)
     this.#mirrorOf(own)?.onRequest(own)
     signal?.addEventListener("abort", () => own.state !== "asking" && this.#moveTo(own, "left"))
     try {
-      // The log takes an approval only once. A repeated question could get a second answer, so the user decides on it.
-      const end = message?.role === "assistant" && this.#mirrorOf(own) ? Date.now() + outageMs : 0
+      // The log takes an approval only once. Each other request could get a second answer, so the user decides on it.
+      const hasApproval = toolsOf(message).some(({ state }) => state === "approval-responded")
+      const end = hasApproval && this.#mirrorOf(own) ? Date.now() + outageMs : 0
       const chunks = await repeat(() => this.#ask(question, own, seen), { end, signal, onError: this.#reporterOf(own) })
       this.#moveTo(own, signal?.aborted ? "left" : "accepted")
       return readableOf((signal) => this.#receive(own, chunks, signal))
@@ -97,6 +99,8 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
       for await (const record of recordsOfRun(this.#routeOf(own.chatId).send, own.answerId, options, valuesOf(chunks, signal))) {
         if (controlOf(record) !== undefined) continue
         if (record.type === "start") own.answerMessageId = record.messageId
+        if (record.type === "text-start") own.hasText = true
+        if (record.type === "tool-input-available") own.toolCallIds.add(record.toolCallId)
         if (own.state === "accepted" || record.type === "start") this.#moveTo(own, "streaming")
         yield record
       }
