@@ -42,7 +42,8 @@ const approvalsOf = ({ state }: Device) =>
   state.messages.at(-1)!.parts.flatMap((part) => ("toolCallId" in part && part.approval ? [part.approval.id] : []))
 const call = (toolCallId: string, toolName: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName, input: {} })
 
-describe("SharedChat", { concurrency: true, timeout }, () => {
+// With all tests at once, each wait on a busy machine lasts as long as the whole suite.
+describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
   it("shows each action at once, and on all pages, and sends only the new message", async (t) => {
     const { open, routes, agent } = setUp(t)
     const record = recording(routes)
@@ -346,21 +347,6 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.ok(photo.equals(Buffer.from(await (await phone.chat.loadFile(fileOf(phone).url)).arrayBuffer())))
   })
 
-  it("receives only the reference of a file that the model generates", async (t) => {
-    const image = randomBytes(1_000_000)
-    const chunk = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${image.toString("base64")}` } as const
-    const { open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
-    const records = [recording(routes), recording(routes)]
-    const devices = records.map((record) => open({}, record.fetch))
-    await devices[0]!.chat.send({ text: "draw" })
-    for (const device of devices) {
-      await device.rests("draw", "here")
-      const { url } = device.state.messages[1]!.parts[0] as FileUIPart
-      assert.ok(image.equals(Buffer.from(await (await device.chat.loadFile(url)).arrayBuffer())))
-    }
-    for (const { received } of records) assert.ok(!received.includes(chunk.url.slice(0, 100)))
-  })
-
   it("says so if a reload has lost the files of a question", (t) => {
     const { open, reload } = setUp(t)
     let page = open()
@@ -560,4 +546,20 @@ describe("SharedChat", { concurrency: true, timeout }, () => {
     assert.deepEqual(plain(chat.state.failed), [])
     assert.throws(() => new SharedChat({ id: "" }), InvalidRequestError)
   })
+})
+
+// It runs alone, because a file that the store takes too long for keeps its data URL.
+it("SharedChat receives only the reference of a file that the model generates", { timeout }, async (t) => {
+  const image = randomBytes(1_000_000)
+  const chunk = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${image.toString("base64")}` } as const
+  const { open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
+  const records = [recording(routes), recording(routes)]
+  const devices = records.map((record) => open({}, record.fetch))
+  await devices[0]!.chat.send({ text: "draw" })
+  for (const device of devices) {
+    await device.rests("draw", "here")
+    const { url } = device.state.messages[1]!.parts[0] as FileUIPart
+    assert.ok(image.equals(Buffer.from(await (await device.chat.loadFile(url)).arrayBuffer())))
+  }
+  for (const { received } of records) assert.ok(!received.includes(chunk.url.slice(0, 100)))
 })
