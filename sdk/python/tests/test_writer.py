@@ -156,7 +156,7 @@ async def test_a_stop_does_not_interrupt_the_cleanup_of_a_model(
                 steps.append(step)
 
     monkeypatch.setattr(_writer, "BACKLOG_BYTES_MAX", 10)
-    monkeypatch.setattr("mainstem._sources._CLEANUP_SECONDS", 90)
+    monkeypatch.setattr("mainstem._sources.CLEANUP_SECONDS", 90)
     writer = await connect().writer(name, lease_seconds=0)
     await connect().stop(name)
     assert await writer.pipe(model()) == "stopped"

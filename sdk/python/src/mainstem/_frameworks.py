@@ -8,8 +8,8 @@ import contextvars
 import functools
 import io
 import sys
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
-from contextlib import aclosing, closing
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
+from contextlib import AbstractContextManager, aclosing, closing, contextmanager, nullcontext
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Literal
 from urllib.parse import parse_qsl
@@ -118,6 +118,19 @@ def start_model(framework: Framework, work: Coroutine[Any, Any, None]) -> asynci
                 await asgiref.sync_to_async(release_databases)(framework)
 
     return contextvars.Context().run(asyncio.create_task, detached())
+
+
+def model_context(framework: Framework) -> AbstractContextManager[None]:
+    """Call it in the thread of the route. The thread of a blocking model enters the result."""
+    application = sys.modules["flask"].current_app.app_context() if framework == "flask" else nullcontext()
+
+    @contextmanager
+    def context() -> Iterator[None]:
+        with application:
+            yield
+        release_databases(framework)
+
+    return context()
 
 
 def _is_instance(value: object, module: str, name: str) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterat
 from contextlib import contextmanager
 
 # After the end of its answer, a source that is already being closed has this time until it is cancelled.
-_CLEANUP_SECONDS = 5.0
+CLEANUP_SECONDS = 5.0
 
 
 async def pull(
@@ -41,7 +41,7 @@ async def pull(
         await asyncio.wait([copying, ending], return_when=asyncio.FIRST_COMPLETED)
         # If the copy has noticed the end itself, a cancellation would interrupt the cleanup of the source.
         if is_closing:
-            await asyncio.wait([copying], timeout=_CLEANUP_SECONDS)
+            await asyncio.wait([copying], timeout=CLEANUP_SECONDS)
     finally:
         copying.cancel()
         ending.cancel()

@@ -10,7 +10,7 @@ import threading
 import weakref
 from collections.abc import AsyncGenerator, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
 from concurrent.futures import Future
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
@@ -29,7 +29,7 @@ from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
 from ._reader import Position
-from ._sources import values_of
+from ._sources import CLEANUP_SECONDS, values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
 from .parts import Message
@@ -407,9 +407,7 @@ class Chats:
         framework, thread = _frameworks.calling_framework(), self._mainstem._thread
         call = thread.run(self._chats._ask(chat, question, model, job, format, overlap))
         if isinstance(call, Answering):
-            # The thread is no daemon, so a worker that ends normally finishes its answers.
-            drive = functools.partial(self._drive, call, model, thread, framework)
-            threading.Thread(target=drive, name="mainstem-model", daemon=False).start()
+            self._start(call, model, thread, _frameworks.model_context(framework))
         elif isinstance(call, _jobs.Reservation) and call.needs_job:
             assert job
             try:
@@ -496,14 +494,24 @@ class Chats:
     def _response_of(self, reply: Reply) -> AnswerResponse:
         return AnswerResponse(self._mainstem, _responses.response_of(reply))
 
-    def _drive(self, call: Answering, model: Any, thread: LoopThread, framework: _frameworks.Framework) -> None:
-        try:
-            call.drive_blocking(model, thread)
-        except Exception:
-            _chat_client.report_failure(call)
-        _frameworks.release_databases(framework)
-        with suppress(MainstemError):
-            thread.run(asyncio.wait([call.run.task]))
+    def _start(self, call: Answering, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
+        def drive() -> None:
+            with context:
+                try:
+                    call.drive_blocking(model, thread)
+                except Exception:
+                    _chat_client.report_failure(call)
+
+        # A worker that ends normally waits for this thread, and so for its answers, but not for a model that hangs.
+        # The argument keeps the client, whose event loop ends with its last reference.
+        def wait(_: Mainstem) -> None:
+            with suppress(MainstemError):
+                thread.run(asyncio.wait([call.run.task]))
+            driver.join(CLEANUP_SECONDS)
+
+        driver = threading.Thread(target=drive, name="mainstem-model", daemon=True)
+        driver.start()
+        threading.Thread(target=wait, args=(self._mainstem,), name="mainstem-answer", daemon=False).start()
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.

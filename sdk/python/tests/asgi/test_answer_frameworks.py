@@ -189,3 +189,11 @@ async def test_async_client_under_wsgi_names_the_remedy(client: Mainstem, name: 
     route_django(Views(Chats(client), f"{name}/"))
     with pytest.raises(InvalidRequestError, match=r"Use mainstem\.blocking\.Chats"):
         await asyncio.to_thread(Client(headers={"host": "127.0.0.1"}).get, "/stream")
+
+
+def test_model_has_the_application_of_flask(cluster: Cluster, name: str) -> None:
+    with blocking.Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=90) as client:
+        chats, app = blocking.Chats(client, lease_seconds=3600), flask.Flask("shop")
+        with app.test_request_context():
+            response = chats.answer(name, "q", lambda _: [flask.current_app.name])
+        assert b'"delta":"shop"' in response.get_data()

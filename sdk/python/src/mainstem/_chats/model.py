@@ -1,21 +1,23 @@
 """Calls the model of an application for a run, in a route or in a job.
 
 An async model runs in the event loop of its run, and a stop cancels it. Another one runs in a thread. It ends at its
-next value, or earlier if it asks `ModelRun`.
+next value, or earlier if it asks `ModelRun`. It can hang, so nothing waits long for this thread after the run.
 """
 
 import asyncio
 import inspect
+import threading
 from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import copy_context
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, TypeVar, cast
 
 from .._connection import impatiently
 from .._messages import is_one
-from .._sources import close, pull, values_of
+from .._sources import CLEANUP_SECONDS, close, pull, values_of
 from .._tasks import is_set_within
 from ..errors import InvalidRequestError, MainstemError
 from ..parts import Message
@@ -40,6 +42,16 @@ class Bridge(Protocol):
     def defer(self, function: Callable[[], object]) -> None: ...
 
     def run(self, work: Coroutine[Any, Any, T]) -> T: ...
+
+
+@dataclass(frozen=True)
+class Given:
+    """The model for values that exist already."""
+
+    source: Source
+
+    def __call__(self, _: object) -> Source:
+        return self.source
 
 
 class ModelRun:
@@ -113,8 +125,9 @@ class ModelCall:
         """Calls the model if the log takes the request. It raises the exception of the model."""
         try:
             if argument := await self._begin():
-                source = model(argument)
-                await (self._pull(source) if _is_async(source) else _in_thread(partial(self._pull_blocking, source)))
+                call = partial(self._call, model, argument)
+                if (source := call() if _is_async_model(model) else await self._in_thread(call)) is not None:
+                    await self._pull(source)
                 self._finish()
         finally:
             self._leave()
@@ -124,8 +137,8 @@ class ModelCall:
         self._bridge, self._loop_of_caller = bridge, asyncio._get_running_loop()
         try:
             if argument := bridge.run(self._begin()):
-                source = model(argument)
-                bridge.run(self._pull(source)) if _is_async(source) else self._pull_blocking(source)
+                if (source := self._call(model, argument)) is not None:
+                    bridge.run(self._pull(source))
                 bridge.defer(self._finish)
         finally:
             # The client can be closed. No error may replace that of the model.
@@ -208,12 +221,49 @@ class ModelCall:
                     logger.error("The answer %s keeps a file in its message. %s", chat.name, error)
             self._add_all([record])
 
+    # Takes the values of a blocking source in this thread. It returns an async one, which needs the event loop.
+    def _call(self, model: Model, argument: ModelRun) -> Source | None:
+        source = model(argument)
+        if _is_async(source):
+            return source
+        self._pull_blocking(source)
+        return None
+
+    # A pool has too few threads for long answers, and the exit of the process would wait for them.
+    async def _in_thread(self, function: Callable[[], T]) -> T | None:
+        result: Future[T] = Future()
+        result.set_running_or_notify_cancel()
+
+        def call() -> None:
+            try:
+                result.set_result(function())
+            except BaseException as error:
+                # A future of asyncio cannot hold StopIteration, and SystemExit would end the loop.
+                is_plain = isinstance(error, Exception) and not isinstance(error, StopIteration)
+                result.set_exception(error if is_plain else RuntimeError(repr(error)))
+
+        threading.Thread(target=copy_context().run, args=(call,), name="mainstem-model", daemon=True).start()
+        calling, ending = asyncio.wrap_future(result), asyncio.create_task(self.ended.wait())
+        both: list[asyncio.Future[Any]] = [calling, ending]
+        try:
+            await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([calling], timeout=CLEANUP_SECONDS)
+            return calling.result() if calling.done() else None
+        finally:
+            calling.cancel()
+            ending.cancel()
+
     async def _pull(self, source: Any) -> None:
         async def take(value: object) -> None:
             await self._add_with_files(self._encoder.encode(value))
             await self._room()
 
-        await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
+        try:
+            await pull(source if isinstance(source, AsyncIterable) else _awaited(source), take, self.ended)
+        finally:
+            # After an early stop, nothing has awaited it.
+            if inspect.iscoroutine(source):
+                source.close()
 
     def _pull_blocking(self, source: Any) -> None:
         if is_one(source) or not isinstance(source, Iterable):
@@ -247,6 +297,14 @@ def check_model(model: object) -> None:
         raise InvalidRequestError("model is no function. Pass the function itself, which gets the run: def model(run).")
 
 
+# Any other function can block before it returns its source, as the blocking clients of providers do.
+def _is_async_model(model: object) -> bool:
+    if isinstance(model, Given):
+        return _is_async(model.source)
+    functions = model, type(model).__call__
+    return any(inspect.isasyncgenfunction(one) or inspect.iscoroutinefunction(one) for one in functions)
+
+
 def _is_async(source: object) -> bool:
     return isinstance(source, AsyncIterable) or inspect.isawaitable(source)
 
@@ -261,15 +319,6 @@ async def _awaited(call: Awaitable[object]) -> AsyncIterable[object]:
             yield value
     finally:
         await close(source)
-
-
-# The pool of the event loop has few threads, and long answers would take them all.
-async def _in_thread(function: Callable[[], None]) -> None:
-    executor = ThreadPoolExecutor(1, "mainstem-model")
-    try:
-        await asyncio.get_running_loop().run_in_executor(executor, copy_context().run, function)
-    finally:
-        executor.shutdown(wait=False)
 
 
 def _no_source(source: object) -> InvalidRequestError:

@@ -1,7 +1,8 @@
 """Ends the requests that only wait, when their server shuts down.
 
-A server first waits for its requests, and only then tells its application. The only earlier sign is the signal. So this
-module puts itself before the signal handler of the server. Without such a handler, it changes nothing.
+A server first waits for its requests, and only then tells its application. The only earlier sign is the signal. The
+handlers of uvicorn and gunicorn lead to a flag of the server, which each thread can read. This module puts itself
+before any other handler. Without a handler, it changes nothing.
 """
 
 import asyncio
@@ -40,13 +41,14 @@ def watch() -> None:
         handler = signal.getsignal(number)
         # That of `asyncio.run` is a partial, and is only removed if it is unchanged.
         is_of_python = handler is signal.default_int_handler or isinstance(handler, functools.partial)
-        if callable(handler) and not is_of_python and not isinstance(handler, _Handler):
+        # sse-starlette also finds uvicorn through its handler, and would never end its responses behind another one.
+        if callable(handler) and not (is_of_python or isinstance(handler, _Handler)) and _is_exiting(handler) is None:
             with suppress(ValueError):
                 signal.signal(number, _Handler(handler))
 
 
 def has_begun() -> bool:
-    return time.monotonic() - _Handler.called_at < _SHUTDOWN_SECONDS
+    return _is_exiting(signal.getsignal(signal.SIGTERM)) or time.monotonic() - _Handler.called_at < _SHUTDOWN_SECONDS
 
 
 async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:
@@ -62,3 +64,10 @@ async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:
         if task.cancel():
             await asyncio.wait([task])
             task.cancelled() or task.exception()
+
+
+# Returns the flag of the server whose method is the handler, or None if there is no such flag.
+def _is_exiting(handler: object) -> bool | None:
+    server = getattr(handler, "__self__", None)
+    should_exit, alive = getattr(server, "should_exit", None), getattr(server, "alive", None)
+    return should_exit if isinstance(should_exit, bool) else not alive if isinstance(alive, bool) else None
