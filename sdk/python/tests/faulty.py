@@ -15,6 +15,7 @@ from django.db import connections
 from django.http import HttpRequest, HttpResponse, JsonResponse
 
 from mainstem import parts, path
+from mainstem._chats import serving
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
 
@@ -61,5 +62,6 @@ app.model, app.folder_of = model, folder_from_database
 # These limits outlast each stall of a busy machine.
 app.mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=120)
 app.chats = Chats(app.mainstem, deadline_seconds=3600)
+serving._wait_of = lambda *_: 3600
 app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]
 application, asgi, celery = app.application, get_asgi_application(), app.celery

@@ -114,7 +114,9 @@ class Browser:
                 while await self.get("/connections") != {"used": used + 1, "open": 0}:  # noqa: ASYNC110
                     await asyncio.sleep(0.02)
                 assert await self.stop(page)
-                await polling
+                # Without a worker, a stop changes only the stream of the answer, and so ends no poll.
+                async with self.session.patch(f"/api/chat?id={chat}", json={"title": "Trip"}, raise_for_status=True):
+                    await polling
             assert b'"abort"' in await asked.read()
 
 
@@ -137,6 +139,8 @@ def order(folder: Path, attempt: int, text: str) -> None:
     (folder / "order").rename(folder / str(attempt))
 
 
+# Four programs have to start.
+@pytest.mark.timeout(600)
 async def test_the_page_ends_with_the_last_attempt(start: Start, fragile_cluster: Cluster, tmp_path: Path) -> None:
     addresses = {kind: free_address() for kind in ("gthread", "gevent", "asgi")}
     for kind in "gthread", "gevent":
