@@ -18,7 +18,7 @@ from ._chats.declared import DeclaredFormat, Encoder, encoder_of
 from ._chats.events import EventId, closing_event, with_id
 from ._chats.interrupts import Resume
 from ._chats.log import Json, Log, last_page, present
-from ._chats.model import Model, ModelCall
+from ._chats.model import Given, Model, ModelCall
 from ._chats.placement import ChatRequest
 from ._chats.recording import Recording
 from ._chats.replay import Replay
@@ -59,6 +59,10 @@ _RANDOM_BITS = 24
 _FLUSH_SECONDS = 5.0
 # While the store is away, a response tries it again at this interval.
 _RETRY_SECONDS = 1.0
+# Without an attempt, the stream of a failed job has its reservation and its end.
+_UNSENT_MESSAGES = 2
+# The stream has this label from the failure of a model until the next attempt.
+_RETRY_LABEL = "retry"
 
 _MISSING = "The answer does not exist or has expired. Ask again."
 _HEADERS = [(b"content-type", b"text/event-stream"), (b"x-accel-buffering", b"no")]
@@ -145,10 +149,15 @@ class Reservation(_JobRun):
         await asyncio.wait([self.task])
 
     async def give_up(self) -> None:
-        """Ends an answer whose job could not be sent."""
-        chat = self.turn.chat
+        """Ends an answer whose job could not be sent. An approval that no worker has seen becomes open again."""
+        turn, chat, name = self.turn, self.turn.chat, self.turn.chat.runs.name_of(self.turn.id)
         with suppress(MainstemError):
-            await close_stream(chat.mainstem, chat.runs.name_of(self.turn.id), FAILURE, "failed")
+            await close_stream(chat.mainstem, name, FAILURE, "failed")
+            # The job can have reached a worker despite the error. Each attempt adds a message before its model runs.
+            if turn.is_logged and turn.request.has_approval:
+                info = await chat.mainstem.info(name)
+                if info and info.next_index == _UNSENT_MESSAGES:
+                    await turn.take_back()
             await chat.save_end()
 
     async def reply(self) -> Reply:
@@ -208,7 +217,7 @@ class Job:
 
     def __init__(self, chat: Chat, id: str, source: Any, *, is_last: bool) -> None:
         self._has_model = callable(source) and not isinstance(source, AsyncIterable | Iterable)
-        self.model: Model = source if self._has_model else lambda _: source
+        self.model: Model = source if self._has_model else Given(source)
         self._chat = chat
         self._id = id
         self._name = chat.runs.name_of(id)
@@ -232,7 +241,7 @@ class Job:
         writer = self._writer = Writer(self._chat.mainstem._local.sharing, self._name, lease, put, producer)
         writer._failure_labels = outcome_label("failed")
         try:
-            await writer.write(ATTEMPT)
+            await writer.write(ATTEMPT, labels={_RETRY_LABEL: ""} if _RETRY_LABEL in info.labels else None)
         except BaseException as error:
             writer._end_heartbeats()
             if _is_over(error):
@@ -249,6 +258,9 @@ class Job:
             await asyncio.wait([self._attempt.run.task])
         if self._writer:
             self._writer._end_heartbeats()
+            if self._has_model and self._attempt and self._attempt.awaits_retry and not self._writer.error:
+                with suppress(MainstemError):
+                    await impatiently(self._chat.mainstem.set_labels(self._name, {_RETRY_LABEL: "due"}))
         await impatiently(self.record_end())
 
     async def record_end(self) -> None:
@@ -307,8 +319,13 @@ class Attempt(ModelCall):
     def __init__(self, turn: Turn, job: Json, *, is_last: bool) -> None:
         encoder = encoder_of(job["format"], turn.message_id) if "format" in job else _Values(turn.message_id)
         super().__init__(encoder, job.get("body", {}), extracts_files=bool(job.get("files")))
-        self.run = _AttemptRun(turn, self.ended.set)
+        self.run = _AttemptRun(turn, self.ended.set, is_last=is_last)
         self._is_last = is_last
+
+    @property
+    def awaits_retry(self) -> bool:
+        """The attempt has ended without its answer."""
+        return not (self.run.outcome or self.run.refusal)
 
     def _complete(self) -> None:
         if self.run.turn.format != "ai-sdk":
@@ -320,6 +337,10 @@ class Attempt(ModelCall):
 
 
 class _AttemptRun(_JobRun):
+    def __init__(self, turn: Turn, on_stop: Callable[[], object], *, is_last: bool) -> None:
+        super().__init__(turn, on_stop)
+        self._is_last = is_last
+
     # Another attempt can follow a failure of the store.
     def refuse(self, refusal: Refusal) -> None:
         self.release() if refusal == "unavailable" else super().refuse(refusal)
@@ -327,9 +348,17 @@ class _AttemptRun(_JobRun):
     def _patience(self) -> float | None:
         return None
 
-    # A stopped job must not keep its worker.
+    # A stopped job must not keep its worker. Nor must one that waits for a retry, which can need this worker.
     async def _wait_for_turn(self) -> bool:
-        return await super()._wait_for_turn() and self.is_active
+        if not self._is_last and await self._waits_for_retry():
+            self._fail("The question waits for the retry of an earlier answer, which needs a worker.")
+            self.release()
+        return self.is_active and await super()._wait_for_turn() and self.is_active
+
+    async def _waits_for_retry(self) -> bool:
+        chat, id = self.turn.chat, self.turn.running_id
+        info = await chat.mainstem.info(chat.runs.name_of(id)) if id else None
+        return bool(info and not info.closed and _RETRY_LABEL in info.labels)
 
 
 class _AttemptTurn(Turn):

@@ -18,7 +18,7 @@ from starlette.routing import Route
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, blocking, parts
+from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, UnavailableError, blocking, parts
 from mainstem._chats import recording, shutdown
 
 from cluster import Cluster
@@ -91,6 +91,7 @@ def text_in(body: bytes) -> str:
 def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
     monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
     monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
+    monkeypatch.setattr("mainstem._chats.model.CLEANUP_SECONDS", 90)
     monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 90)
     monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
 
@@ -290,6 +291,61 @@ async def test_job_that_cannot_be_sent_fails_its_answer(connect: Connect) -> Non
     assert await site.history() == (["q"], ["failed"])
 
 
+@pytest.mark.parametrize("is_delivered", [False, True])
+async def test_approval_is_open_again_if_no_worker_has_seen_it(connect: Connect, is_delivered: bool) -> None:
+    site = Site(connect())
+    await site.ask("q", saying(parts.ToolCall("call", "pay", 5), parts.ApprovalRequest("call")), format="parts")
+    answer = (await site.chats.history(site.name)).messages[-1]
+    call = answer["parts"][-1]
+    call |= {"state": "approval-responded", "approval": {**call["approval"], "approved": True}}
+
+    async def send(name: str, id: str) -> None:
+        if is_delivered:
+            await site.chats.write(name, id, saying(OSError()))
+        raise OSError
+
+    with pytest.raises(OSError):
+        await site.chats.answer(site.name, {"messages": [answer]}, job=send, format="parts")
+    again = await site.ask(answer, saying(parts.ToolResult("call", "receipt")), format="parts")
+    want = (409, "output-error") if is_delivered else (200, "output-available")
+    assert (again.status, (await site.history())[0][-1]) == want
+
+
+async def test_waiting_job_leaves_its_worker_to_a_retry(connect: Connect) -> None:
+    site = Site(connect())
+    first, second = [await site.chats.reserve(site.name, q, format="text", overlap="wait") for q in ("q1", "q2")]
+    with pytest.raises(RuntimeError):
+        await site.chats.write(site.name, first, saying(RuntimeError()))
+    with pytest.raises(UnavailableError, match="waits for the retry"):
+        await site.chats.write(site.name, second, saying("early"))
+
+    async def retry(_: ModelRun) -> AsyncIterator[str]:
+        # Behind a running attempt, the job waits.
+        assert "retry" not in (await site.chats._mainstem.info(f"{site.name}/answers/{first}")).labels
+        site.jobs.append(asyncio.create_task(site.chats.write(site.name, second, saying("a2"))))
+        yield "a1"
+
+    assert await site.chats.write(site.name, first, retry) == "finished"
+    assert await site.history() == (["q1", "a1", "q2", "a2"], [])
+
+
+async def test_blocking_function_is_called_in_the_thread_of_its_values(site: Site) -> None:
+    threads = []
+
+    def values() -> Iterator[str]:
+        threads.append(threading.current_thread())
+        yield "a"
+
+    def model(run: blocking.ModelRun) -> Iterator[str]:
+        threads.append(threading.current_thread())
+        assert run.steering() == []
+        return values()
+
+    await site.ask("q", model, {"role": "teacher"})
+    assert await site.history() == (["q", "a"], [])
+    assert threads[0] is threads[1] is not threading.current_thread()
+
+
 async def test_reserve_takes_the_body_of_a_page(connect: Connect) -> None:
     site = Site(connect())
     id = await site.chats.reserve(site.name, {"messages": [message("q")]})
@@ -377,7 +433,9 @@ async def test_page_of_a_job_waits_for_the_store(
 
 
 @pytest.mark.parametrize("path", ["/c/stream", "/"])
-async def test_shutdown_ends_a_poll(connect: Connect, monkeypatch: pytest.MonkeyPatch, path: str) -> None:
+async def test_shutdown_reaches_the_handler_of_any_server(
+    connect: Connect, monkeypatch: pytest.MonkeyPatch, path: str
+) -> None:
     monkeypatch.setattr(shutdown, "CHECK_SECONDS", 0.01)
     monkeypatch.setattr(shutdown._Handler, "called_at", shutdown._Handler.called_at)
     site, signals = Site(connect()), []
@@ -422,7 +480,9 @@ async def test_mistakes_name_the_remedy(connect: Connect) -> None:
     with pytest.raises(InvalidRequestError, match=r"^silence_seconds is"):
         Site(connect(), silence_seconds=-1)
     tool = {"role": "user", "parts": [{"type": "tool-pay", "toolCallId": "c"}]}
-    for question, remedy in (b"{", b"Post JSON"), ({}, b"JSON with messages"), (7, b"Give it"), (tool, b"Send text"):
+    empty = {"role": "user", "parts": [{"type": "text", "text": None}]}
+    questions = {b"Post JSON": b"{", b"with messages": {}, b"Give it": 7, b"Send text": tool, b"a string": empty}
+    for remedy, question in questions.items():
         response = await site.chats.answer(site.name, question, model)
         assert response.status_code == 400 and remedy in response.body
     assert await site.history() == ([], [])

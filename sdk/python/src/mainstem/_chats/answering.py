@@ -81,7 +81,11 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
 def is_body(question: object) -> bool:
     """Reports whether a question is the body of a request, and not a text or a message."""
     value = _plain(question)
-    return isinstance(value, dict) and "role" not in value
+    if not isinstance(value, dict):
+        return False
+    # A page can add a field with the name `role` to its body.
+    has_messages = isinstance(value.get("messages"), list) or isinstance(value.get("message"), dict)
+    return "role" not in value or (has_messages and "parts" not in value)
 
 
 class Answering(ModelCall):

@@ -105,6 +105,11 @@ class Turn:
         return self._log.offset if self._log else None
 
     @property
+    def running_id(self) -> str | None:
+        """The last run of the log, as this turn has last seen it."""
+        return self._log.run.get("id") if self._log else None
+
+    @property
     def needs_log(self) -> bool:
         """The model may start only when the log has the request."""
         options = self.chat.options
