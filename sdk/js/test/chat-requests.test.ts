@@ -3,6 +3,7 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import { type ChatRequest, type Chats, createChats, type GenerateRun, type HandleOptions } from "../src/adapters/ai-sdk.ts"
+import { sleep } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { answer, message, openServer, question, say, summary } from "./pages.ts"
 import { aborted, deferred, losingFetch, range, streamOf, timeout, unique, until } from "./support.ts"
@@ -153,6 +154,26 @@ describe("a model that has not started to answer", { concurrency: true, timeout 
   }
 })
 
+describe("a model that sends steadily", { timeout }, () => {
+  it("outlasts its limit for silence", async () => {
+    const { chats, errors, idle } = openServer({ silenceSeconds: 1 })
+    let [longestGap, last] = [0, 0]
+    async function* chunks(): AsyncGenerator<UIMessageChunk> {
+      for (const step of range(0, 25)) {
+        await sleep(100)
+        longestGap = Math.max(longestGap, performance.now() - last)
+        last = performance.now()
+        yield { type: "data-step", data: step }
+      }
+      yield* say("a")
+    }
+    const said = await heard(chats.answer(named(unique(), "q"), () => ((last = performance.now()), chunks())))
+    await idle()
+    // A pause of the whole process is a real silence.
+    if (longestGap < 900) assert.deepEqual([said, errors], [["a"], []])
+  })
+})
+
 describe("the handler of all routes", { concurrency: true, timeout }, () => {
   function application(generate: GenerateRun, options?: HandleOptions, server = openServer({ prefix: `${unique()}/` })) {
     const send = (line: string, body?: unknown, headers?: Record<string, string>) => {
@@ -272,12 +293,12 @@ describe("the messages before those of a model", { concurrency: true, timeout },
 
   it("can be loaded if a page has reloaded", async () => {
     const seen = await load([note, ...turns(0, 30)], { messages: [...turns(5, 30), message("q")] })
-    assert.deepEqual(seen, [[prompt(5, 30), true], [prompt(3, 30), true], [prompt(0, 30), false]])
+    assert.deepEqual(seen, [[prompt(5, 30).slice(1), true], [prompt(3, 30).slice(1), true], [prompt(0, 30), false]])
   })
 
   it("are only the note if a reload has loaded all turns", async () => {
-    const [first] = await load([note, ...turns(0, 25)], { messages: [...turns(0, 25), message("q")] })
-    assert.deepEqual(first, [prompt(0, 25), false])
+    const seen = await load([note, ...turns(0, 25)], { messages: [...turns(0, 25), message("q")] })
+    assert.deepEqual(seen, [[prompt(0, 25).slice(1), true], [prompt(0, 25), false], [prompt(0, 25), false]])
   })
 
   it("do not include deleted ones", async () => {

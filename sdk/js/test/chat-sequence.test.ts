@@ -252,6 +252,25 @@ describe("chats at a node with a quota", { timeout }, () => {
     })
   }
 
+  for (const [history, refusesTtl, ttl] of [[true, false, null], [{ ttlSeconds: 500_000 }, false, "500000"], [true, true, "600"]] as const) {
+    it(`${refusesTtl ? "shows as failed" : `keeps with the TTL ${ttl}`} an answer that fits its stream, but not the log`, async () => {
+      const send: typeof fetch = (target, init) =>
+        refusesTtl && init?.method === "PATCH" && new Headers(init.headers).has("Stream-TTL")
+          ? Promise.resolve(Response.json({ reason: "TEST" }, { status: 403 }))
+          : fetch(target, init)
+      const [prefix, client, text] = [`users/${unique()}/`, connect({ url }), "a".repeat(12_000)]
+      const lengthen = (chunk: UIMessageChunk) => (chunk.type === "text-delta" ? { ...chunk, delta: text } : chunk)
+      const { chats, errors, idle } = openServer({ prefix, history, ttlSeconds: 600 }, { url, fetch: send })
+      const name = await chats.start(question("c", "q"), () => streamOf(...say("t").map(lengthen)))
+      await idle()
+      const { headers } = await client.fetch(client.url(name), { method: "HEAD" })
+      const { messages, outcomes = {} } = await chats.history("c")
+      assert.deepEqual([headers.get("Stream-TTL"), summary(messages), Object.values(outcomes)], [ttl, ["q", text], refusesTtl ? ["failed"] : []])
+      await idle()
+      assert.equal((errors[0] as MainstemError).status, 413)
+    })
+  }
+
   it("shows a stop without room as a stop, and keeps the text", async () => {
     const { server, other, response, outcomes } = await fill(false)
     const resumed = await other.chats.resume("c")

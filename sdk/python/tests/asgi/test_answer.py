@@ -1,10 +1,12 @@
 """`Chats.answer` with a model in the route and in a job. test_answer_frameworks.py has the other frameworks."""
 
 import asyncio
+import itertools
 import json
 import logging
 import signal
 import threading
+import time
 import uuid
 from collections.abc import AsyncIterator, Iterator
 from typing import Any
@@ -251,6 +253,23 @@ async def test_silent_model_fails(connect: Connect, errors: list[logging.LogReco
     assert chunks_in(asked.body)[-1]["errorText"] == "The model has sent nothing for 0.05 seconds. Ask again."
     assert (await site.history())[1] == ["failed"] and "Raise silence_seconds" in errors.pop().getMessage()
     assert [job.result() for job in site.jobs] == ["failed"] * has_jobs
+
+
+async def test_steady_model_outlasts_its_limit_for_silence(connect: Connect, errors: list[logging.LogRecord]) -> None:
+    site, times = Site(connect(), False, silence_seconds=0.5), [time.monotonic()]
+
+    async def model(run: ModelRun) -> AsyncIterator[str]:
+        for _ in range(20):
+            await asyncio.sleep(0.05)
+            times.append(time.monotonic())
+            yield "a"
+
+    asked = await site.ask("q", model)
+    times.append(time.monotonic())
+    # A pause of the whole process is a real silence.
+    if max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.4:
+        assert (text_in(asked.body), errors) == ("a" * 20, [])
+    errors.clear()
 
 
 async def test_events_of_ag_ui_pass_unchanged(site: Site) -> None:

@@ -142,7 +142,8 @@ async def test_application_keeps_its_fields(client: Mainstem, errors: object) ->
     for question, answer in ("q1", "a1"), ("q2", "a2"):
         assert heard(await app.ask([question], say(answer), **own)) == [answer]
     assert (await app.ask(["q3"], say("a3"), mainstem={"answerId": "../log"})).status == 400
-    assert await app.texts() == ["q1", "a1", "q2", "a2"]
+    page = await Call(app.worker(), "GET /chat/c/stream?file=report.pdf&after=")
+    assert summary(json.loads(page.body)["messages"]) == ["q1", "a1", "q2", "a2"]
 
 
 async def test_refusal_is_repeated(client: Mainstem, way: str) -> None:
@@ -199,4 +200,7 @@ async def test_model_can_load_older_messages(
     for limit in 2, 1000:
         await turn.load_older(limit)
         seen.append((summary(turn.prompt), turn.has_older))
-    assert seen == [(["note", *turns(start, stored), "q"], start > 0) for start in starts]
+    # The messages of a page get the note only as the oldest of all messages.
+    notes = [["note"] if sent is None or (i > 0 and start == 0) else [] for i, start in enumerate(starts)]
+    want = zip(notes, starts, strict=True)
+    assert seen == [([*note, *turns(start, stored), "q"], start > 0 or not note) for note, start in want]

@@ -320,6 +320,32 @@ async def test_full_quota_keeps_the_outcome(
     errors.clear()
 
 
+@pytest.mark.usefixtures("live")
+@pytest.mark.parametrize(
+    ("log_ttl", "refuses_ttl", "ttl"), [(None, False, None), (500_000, False, "500000"), (None, True, "600")]
+)
+async def test_answer_that_fits_only_its_stream_is_kept_or_failed(
+    proxy: Proxy, connect: Connect, errors: list[Any], log_ttl: int | None, refuses_ttl: bool, ttl: str | None
+) -> None:
+    def is_refused(request: web.BaseRequest) -> bool:
+        is_append = request.method == "POST" and request.path.endswith("/log")
+        return is_append or (refuses_ttl and request.method == "PATCH" and "Stream-TTL" in request.headers)
+
+    app = Application(connect(proxy.url), ttl_seconds=600, history_ttl_seconds=log_ttl)
+    asked = app.ask(["q"], [*say("a"), gate := asyncio.Event(), FINISH])
+    await app.until_stored("text-end")
+    refuse(proxy, 413, "QUOTA_EXCEEDED", is_refused)
+    gate.set()
+    await asked
+    await eventually(lambda: any("lacks an answer" in error.getMessage() for error in errors))
+    errors.clear()
+    proxy.handle, connection = proxy.forward, app.client._connection
+    stream = await connection.request(Request("HEAD", connection.path_of(f"{app.name}/answers/{app.answers[0].id}")))
+    history = await app.chats.history(app.name)
+    assert (stream.headers.get("Stream-TTL"), summary(history.messages)) == (ttl, ["q", "a"])
+    assert list(history.outcomes.values()) == ["failed"] * refuses_ttl
+
+
 @pytest.mark.parametrize(
     ("script", "outcome"),
     [([FINISH], "finished"), ([{"type": "error", "errorText": "No."}], "failed"), ([{"type": "abort"}], "stopped")],

@@ -1,5 +1,6 @@
-// The messages for a model: the system notes at the start of the chat, and a window of its last turns. Providers cache
-// the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third at once.
+// The messages for a model. With the context of the store, these are the system notes at the start of the chat, and a
+// window of its last turns. Providers cache the beginning of a prompt, so the window does not slide. It grows to its
+// limit, and then drops a third at once. With the context of the page, only `loadOlder` adds messages.
 import type { UIMessage } from "ai"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { report } from "../shared.ts"
@@ -9,8 +10,6 @@ import { build, settleEarlierTools } from "./messages.ts"
 import { deletedIds, type Node, nodesFrom } from "./tree.ts"
 
 const defaultTurns = 50
-// A page has this number of questions after a reload.
-const reloadedTurns = 25
 // A chat without questions has a window too.
 const messagesPerTurnMax = 10
 // The search for the first question ends after this number of entries.
@@ -33,17 +32,19 @@ export class Context {
     this.#window = messages
   }
 
-  /** Returns the last turns of the current branch. */
+  /** Returns the last turns of the current branch. With the context of the page, they are for a question that has waited. */
   static async ofStore(chat: Chat, log: Log): Promise<Context> {
     const limit = Math.ceil(chat.options.contextTurns ?? defaultTurns)
     const { nodes, isCut } = await lastTurns(shownNodes(log, log.state.head), limit)
-    const kept = isCut ? stablePart(nodes, limit) : nodes
+    const isStable = chat.options.context === "store"
+    const kept = !isStable ? upToQuestion(nodes, limit) : isCut ? stablePart(nodes, limit) : nodes
     const context = new Context(chat, await messagesOfNodes(chat, kept))
-    if (!isCut) return context
+    if (!isCut && kept.length === nodes.length) return context
     context.hasOlder = true
-    context.start = kept.at(-1)!.first
     context.#older = { leaf: kept.at(-1)!.parent }
-    await context.#addNotes(log)
+    if (!isStable) return context
+    context.start = kept.at(-1)!.first
+    context.#notes = await context.#missingNotes(log)
     return context
   }
 
@@ -59,7 +60,7 @@ export class Context {
       const isCertain = question !== undefined && !(await deletedIds(log)).has(question)
       context.hasOlder = isCertain || (await lastTurns(context.#olderNodes(log), 0)).isCut
     }
-    if (context.hasOlder || questions.length >= reloadedTurns) await context.#addNotes(log)
+    context.hasOlder ||= (await context.#missingNotes(log)).length > 0
     return context
   }
 
@@ -82,12 +83,15 @@ export class Context {
     })
   }
 
-  async #addNotes(log: Log): Promise<void> {
-    const [deleted, present] = [await deletedIds(log), this.#ids()]
-    for (const number of (await openingOf(log)).notes ?? []) {
+  async #missingNotes(log: Log): Promise<UIMessage[]> {
+    const numbers = (await openingOf(log)).notes
+    if (!numbers) return []
+    const [deleted, present, notes] = [await deletedIds(log), this.#ids(), [] as UIMessage[]]
+    for (const number of numbers) {
       const note = (await log.expect(number, "message").catch(ignore(GoneError)))?.message
-      if (note && !deleted.has(note.id) && !present.has(note.id)) this.#notes.push(note)
+      if (note && !deleted.has(note.id) && !present.has(note.id)) notes.push(note)
     }
+    return notes
   }
 
   async *#olderNodes(log: Log): AsyncGenerator<Node, void> {

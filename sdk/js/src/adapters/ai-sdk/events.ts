@@ -50,6 +50,11 @@ export function controlOf(record: unknown): string | undefined {
   return (record as { mainstem?: string } | null)?.mainstem
 }
 
+/** Reports whether a page shows a message for these events. */
+export function beginsMessage(events: unknown[]): boolean {
+  return events.length > 0 && !["abort", "error"].includes(typeOf(events[0]))
+}
+
 /** Adds the end of the run whose start is the head. */
 export async function addEnd(log: Log, events: Events, outcome: Outcome): Promise<void> {
   // If a retention has removed the start, the end only shows that no run is going on.
@@ -57,7 +62,9 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
   const start: { id: string; continues?: string | undefined } = stored ?? log.state.run!
   const steered = events.ofType("steering-message").flatMap(({ id }) => (typeof id === "string" ? [id] : []))
   const messageId = start.continues ?? events.messageId ?? start.id
-  log.extend({ type: "end", outcome, messageId, events: events.list, ...(steered.length && { steered }) })
+  // A page offers the other versions at a message. Without one, the user could not return to them.
+  const opening = stored?.isVersion && !beginsMessage(events.list) ? [{ type: "start", messageId }] : []
+  log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...(steered.length && { steered }) })
   dropWaiting(log, steered)
   if (log.state.run?.id === start.id) log.state.run.entry = undefined
 }

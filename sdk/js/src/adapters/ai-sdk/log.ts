@@ -25,6 +25,8 @@ export type Step =
       id: string
       format: string
       continues?: string | undefined
+      /** Its answer is a version of a message, also if it stays empty. */
+      isVersion?: true | undefined
       time?: string | undefined
       /** The first entry of the messages that its model has got from the store, if there are older ones. */
       window?: number | undefined

@@ -58,6 +58,17 @@ export class RunStreams {
     await (await this.#mainstem.fetch(this.#mainstem.url(this.nameOf(id)), init)).body?.cancel()
   }
 
+  /** Lets a stream last as long as the log that has no room for its end. An answer that must expire counts as failed. */
+  async keep(id: string, logName: string): Promise<void> {
+    const [mainstem, name] = [this.#mainstem, this.nameOf(id)]
+    const log = await mainstem.fetch(mainstem.url(logName), { method: "HEAD" })
+    const init = { method: "PATCH", headers: { "Stream-TTL": log.headers.get("Stream-TTL") ?? "none" } }
+    const response = log.ok ? await mainstem.fetch(mainstem.url(name), init) : log
+    await response.body?.cancel()
+    if (response.ok || (await mainstem.info(name))?.labels.outcome !== "finished") return
+    await mainstem.setLabels(name, { outcome: "failed" })
+  }
+
   /** Stops a run that the log has. */
   async stop(id: string): Promise<void> {
     if (await this.close(id, "stopped")) return

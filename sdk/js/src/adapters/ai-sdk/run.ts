@@ -396,6 +396,7 @@ export class Run {
       }
       if (options.history && !this.refusal) await this.#addEnd()
     } catch (error) {
+      if (this.#turn.isLogged && lacksRoom(error)) await runs.keep(this.id, this.#chat.logName).catch(noop)
       const isReported = lacksRoom(error) && lacksRoom(recording.failure)
       if (!isReported && !isBlocked(error)) report(error, options)
     } finally {

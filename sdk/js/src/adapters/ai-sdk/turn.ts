@@ -224,7 +224,8 @@ export class Turn {
   async #addStart(log: Log): Promise<void> {
     const { history } = this.#chat.options
     if (history) await openingOf(log)
-    const start = { type: "run", id: this.id, format, continues: this.continues, window: this.context?.start } as const
+    const isVersion = (!!this.request.mainstem && this.request.trigger === "regenerate-message") || undefined
+    const start = { type: "run", id: this.id, format, continues: this.continues, isVersion, window: this.context?.start } as const
     const entry = history ? log.extend(start) : undefined
     log.state.run = { id: this.id, ...(history ? { entry } : { unrecorded: true }) }
   }

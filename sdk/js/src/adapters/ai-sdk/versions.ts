@@ -1,7 +1,7 @@
 // The versions of a message are the messages with the same parent. The log has no list of them. But each one is the
 // step that follows this parent, or a `branch` entry that opens it.
 import { GoneError, ignore } from "../../errors.ts"
-import { typeOf } from "./formats.ts"
+import { beginsMessage } from "./events.ts"
 import type { Log } from "./log.ts"
 import { deletedIds, type Node, otherLeaves } from "./tree.ts"
 
@@ -81,6 +81,6 @@ async function messageAfter(log: Log, place: number, parent: number | undefined)
   if (entry?.type === "message" && entry.parent === parent && !entry.replaces) return { id: entry.message.id, first }
   if (entry?.type !== "run" || entry.parent !== parent || entry.continues !== undefined) return undefined
   const end = (await log.next(first, stepTypes))?.entry
-  const isShown = end?.type === "end" && end.events.length > 0 && !["abort", "error"].includes(typeOf(end.events[0]))
+  const isShown = end?.type === "end" && beginsMessage(end.events)
   return isShown && end.parent === first ? { id: end.messageId, first } : undefined
 }

@@ -1,6 +1,8 @@
-"""The messages for a model: the system notes at the start of the chat, and a window of its last turns.
+"""The messages for a model.
 
+With the context of the store, these are the system notes at the start of the chat, and a window of its last turns.
 Providers cache the beginning of a prompt, so the window does not slide. It grows to its limit, and then drops a third.
+With the context of the page, only `load_older` adds messages.
 """
 
 import math
@@ -8,13 +10,11 @@ from collections.abc import AsyncGenerator
 from contextlib import suppress
 
 from ..errors import GoneError, InvalidRequestError
-from .chat import Chat
+from .chat import Chat, Options
 from .log import Json, Log, present
 from .messages import build, settle_earlier_tools
 from .tree import Node, deleted_ids, nodes_from
 
-# A page has this number of questions after a reload.
-_RELOADED_TURNS = 25
 # A chat without questions has a window too.
 _MESSAGES_PER_TURN_MAX = 10
 # The search for the first question ends after this number of entries.
@@ -34,14 +34,16 @@ class Context:
         self._before: str | None = None
 
     @staticmethod
-    async def of_store(log: Log, limit: int) -> "Context":
-        """Returns the last turns of the current branch."""
+    async def of_store(log: Log, options: Options) -> "Context":
+        """Returns the last turns of the branch. If the page has the context, they are for a waiting question."""
+        limit, is_stable = options.context_turns, not options.trusts_page
         nodes, is_cut = await _last_turns(Context([])._nodes(log, log.head), limit)
-        kept = _stable_part(nodes, limit) if is_cut else nodes
+        kept = _up_to_question(nodes, limit) if not is_stable else _stable_part(nodes, limit) if is_cut else nodes
         context = Context(_messages_of(kept))
-        if is_cut:
-            context.has_older, context.start, context._leaf = True, kept[-1].first, kept[-1].parent
-            await context._add_notes(log)
+        if is_cut or len(kept) < len(nodes):
+            context.has_older, context._leaf = True, kept[-1].parent
+            if is_stable:
+                context.start, context._notes = kept[-1].first, await context._missing_notes(log)
         return context
 
     @staticmethod
@@ -56,8 +58,7 @@ class Context:
         if first not in questions:
             is_certain = first is not None and first not in await deleted_ids(log)
             context.has_older = is_certain or (await _last_turns(context._nodes(log, log.head), 0))[1]
-        if context.has_older or len(questions) >= _RELOADED_TURNS:
-            await context._add_notes(log)
+        context.has_older = context.has_older or bool(await context._missing_notes(log))
         return context
 
     @property
@@ -82,12 +83,11 @@ class Context:
         if self.has_older:
             await chat.read(view)
 
-    async def _add_notes(self, log: Log) -> None:
-        omitted = await self._omitted_ids(log)
-        for number in (await opening_of(log)).get("notes", ()):
-            note = (await log.find(number, "message")).get("message")
-            if note and note["id"] not in omitted:
-                self._notes.append(note)
+    async def _missing_notes(self, log: Log) -> list[Json]:
+        numbers = (await opening_of(log)).get("notes", ())
+        notes = [(await log.find(number, "message")).get("message") for number in numbers]
+        omitted = await self._omitted_ids(log) if notes else set()
+        return [note for note in notes if note and note["id"] not in omitted]
 
     # Returns the messages that this context lacks, newest first.
     async def _nodes(self, log: Log, leaf: int | None) -> AsyncGenerator[Node, None]:

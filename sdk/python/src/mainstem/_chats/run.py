@@ -27,7 +27,7 @@ from .chat import Chat, logger
 from .events import STALE_TEXT, UNPERMITTED_TEXT
 from .log import Json, Log
 from .recording import Recording
-from .runs import WILL, Outcome, close_stream, is_blocked, is_removed
+from .runs import WILL, Outcome, close_stream, is_blocked, is_removed, lacks_room
 from .tree import waiting_messages
 from .turn import Turn
 
@@ -273,6 +273,9 @@ class Run:
             watching.cancel()
             await self._finish()
         except Exception as error:
+            if self.turn.is_logged and isinstance(error, MainstemError) and lacks_room(error):
+                with suppress(MainstemError):
+                    await _connection.impatiently(self.turn.chat.runs.keep(self.turn.id, self.turn.chat.log_name))
             if not is_blocked(error):
                 logger.error("The history of %s lacks an answer. %s", self.turn.chat.name, error)
         finally:

@@ -119,6 +119,17 @@ class RunStreams:
         if info and info.labels.get("outcome") != "stopped" and "stop" not in info.labels:
             await connection.request(Request("DELETE", connection.path_of(name), {"If-Match": f'"{info.offset}"'}))
 
+    async def keep(self, id: str, log_name: str) -> None:
+        """Lets a stream last as long as the log that has no room for its end. One that must expire counts as failed."""
+        connection, name = self._mainstem._connection, self.name_of(id)
+        try:
+            log = await connection.request(Request("HEAD", connection.path_of(log_name)))
+            headers = {"Stream-TTL": log.headers.get("Stream-TTL", "none")}
+            await connection.request(Request("PATCH", connection.path_of(name), headers))
+        except MainstemError:
+            if stated_outcome(await self._mainstem.info(name)) == "finished":
+                await self._mainstem.set_labels(name, outcome_label("failed"))
+
     async def is_open(self, id: str) -> bool:
         info = await self._mainstem.info(self.name_of(id))
         return bool(info and not info.closed)
@@ -183,11 +194,20 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     message_id = start.get("continues") or events.message_id or start["id"]
     if outcome == "finished" and events.has_lost_text:
         _logger.warning(_UNKNOWN_EVENTS, start["id"])
-    end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": events.joined()}
+    kept = events.joined()
+    # A page offers the other versions at a message. Without one, the user could not return to them.
+    if start.get("isVersion") and not begins_message(kept):
+        kept = [{"type": "start", "messageId": message_id}, *kept]
+    end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept}
     log.extend({**end, "steered": steered or None})
     drop_waiting(log, steered)
     if log.run.get("id") == start["id"]:
         log.state["run"] = present({**log.run, "entry": None})
+
+
+def begins_message(events: list[Any]) -> bool:
+    """Reports whether a page shows a message for these events."""
+    return bool(events) and type_of(events[0]) not in ("abort", "error")
 
 
 async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Outcome) -> bool:

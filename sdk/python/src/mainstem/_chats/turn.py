@@ -445,15 +445,13 @@ class Turn:
         self._before = {field: log.state.get(field) for field in ("head", "branches", "title", "time", "opening")}
 
     async def _read_context(self, log: Log) -> None:
-        self._window = await Context.of_store(log, self.chat.options.context_turns)
+        self._window = await Context.of_store(log, self.chat.options)
         self.context = self._window.messages
 
-    # The messages of the page stay, and get the notes that it has not loaded.
+    # The messages of the page stay. The window only finds the older ones.
     async def _relate_page(self, log: Log) -> None:
         if messages := self.context or self.request.messages:
             self._window = await Context.of_page(log, messages)
-            if len(self._window.messages) > len(messages):
-                self.context = self._window.messages
 
     # An approved call runs with the name and input of the log, whatever the page has sent. The page also lacks what the
     # answer has gained while the approval was waiting.
@@ -474,7 +472,9 @@ class Turn:
             await opening_of(log)
             if not self._window:
                 await self._relate_page(log)
-            start = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
+            start: Json = {"type": "run", "id": self.id, "format": self.format, "continues": self.request.continues}
+            if self.request.context and self.request.trigger == "regenerate-message" and self.format == "ai-sdk":
+                start["isVersion"] = True
             run["entry"] = log.extend({**start, "window": self._window and self._window.start})
         else:
             run["unrecorded"] = True

@@ -6,8 +6,8 @@ The log has no list of them. But each one is the step that follows this parent, 
 import re
 
 from ..errors import GoneError
-from .formats import type_of
 from .log import Json, Log
+from .runs import begins_message
 from .tree import Node, deleted_ids, other_leaves
 
 # A search follows the `branch` entries through this number of sections of the log. Each can cost a read.
@@ -92,5 +92,5 @@ async def _message_after(log: Log, place: int, parent: int | None) -> tuple[str,
     if entry.get("type") != "run" or "continues" in entry:
         return None
     _, end = await log.next(first, _STEP_TYPES)
-    is_shown = end.get("type") == "end" and end["events"] and type_of(end["events"][0]) not in ("abort", "error")
+    is_shown = end.get("type") == "end" and begins_message(end["events"])
     return (end["messageId"], first) if is_shown and end.get("parent") == first else None
