@@ -181,6 +181,8 @@ func exampleTests(t *testing.T, p pair) attempt {
 		installed = append(installed, filepath.Join(projects[i], "node_modules"))
 	}
 	dir, tsc := p.stage(t, installed...), harness.Need(t, "sdk/js/node_modules/.bin/tsc")
+	// An example of the release can import a package that today's does not need, such as @ai-sdk/react.
+	mustRun(t, dir, "ln", "-s", harness.Need(t, "sdk/js/node_modules"), "node_modules")
 	var all []string
 	for _, m := range goTestForm.FindAllStringSubmatch(readFile(t, filepath.Join(dir, "test/apps/examples_test.go")), -1) {
 		all = append(all, m[1])
