@@ -8,8 +8,8 @@ import { Message, Versions } from "./message.tsx"
 import { textOf } from "./parts.tsx"
 import { Reconnecting } from "./reconnecting.tsx"
 
-export function Chat({ id }: { id: string }) {
-  const chat = useSharedChat({ id, fetch: send, throttle: 50 })
+export function Chat({ id, user }: { id: string; user: string }) {
+  const chat = useSharedChat({ id, user, fetch: send, throttle: 50 })
   const { messages, status, hasOlder, loadOlder, isReconnecting } = chat
   const isAnswering = status === "submitted" || status === "streaming"
   const [editing, setEditing] = useState<UIMessage>()

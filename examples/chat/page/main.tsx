@@ -19,7 +19,7 @@ function App() {
 }
 
 function Home({ session }: { session: Session }) {
-  const list = useChatList({ fetch: send })
+  const list = useChatList({ user: session.user, fetch: send })
   const selected = useSelectedId()
   const id = useMemo(() => selected ?? crypto.getRandomValues(new BigUint64Array(1))[0]!.toString(36), [selected])
   const chat = list.chats?.find((chat) => chat.id === id)
@@ -37,7 +37,7 @@ function Home({ session }: { session: Session }) {
           {chat && <RenameChat chat={chat} rename={list.rename} />}
           {chat && <DeleteChat id={id} remove={list.remove} />}
         </header>
-        <Chat id={id} />
+        <Chat id={id} user={session.user} />
       </main>
     </div>
   )

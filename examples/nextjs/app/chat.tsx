@@ -2,8 +2,8 @@
 import { useChatList, useSharedChat } from "@mainstem/sdk/react"
 import { isToolUIPart, type UIMessage } from "ai"
 
-export function Chat({ id }: { id: string }) {
-  const chat = useSharedChat({ id })
+export function Chat({ id, user }: { id: string; user: string }) {
+  const chat = useSharedChat({ id, user })
   function show(part: UIMessage["parts"][number], key: number) {
     if (part.type === "file") return <a key={key} href={part.url} download={part.filename}>{part.filename} </a>
     if (!isToolUIPart(part)) return part.type === "text" && part.text
@@ -38,8 +38,8 @@ export function Chat({ id }: { id: string }) {
   </main>
 }
 
-export function Sidebar() {
-  const { chats, hasMore, loadMore, rename } = useChatList()
+export function Sidebar({ user }: { user: string }) {
+  const { chats, hasMore, loadMore, rename } = useChatList({ user })
   return <nav style={{ width: "16rem" }}>
     <a href="/">New chat</a>
     {chats?.map(({ id, title, state }) => <p key={id}>

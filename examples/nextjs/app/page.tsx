@@ -11,7 +11,8 @@ async function signIn(form: FormData) {
 
 export default async function Page(props: { searchParams: Promise<{ id?: string }> }) {
   const id = (await props.searchParams).id || redirect(`/?id=${crypto.randomUUID()}`)
-  if ((await cookies()).has("user")) return <><Sidebar /><Chat id={id} /></>
+  const user = (await cookies()).get("user")?.value
+  if (user) return <><Sidebar user={user} /><Chat id={id} user={user} /></>
   return <form action={signIn}>
     <input name="name" aria-label="Name" pattern="\w{1,64}" required />
     <button>Sign in</button>

@@ -25,6 +25,15 @@ export function recording(send: typeof fetch) {
   return Object.assign(record, { fetch: recorded })
 }
 
+/** Returns the storage of a tab. */
+export function memory(values = new Map<string, string>()): Pick<Storage, "getItem" | "setItem" | "removeItem"> {
+  return {
+    getItem: (key) => values.get(key) ?? null,
+    setItem: (key, value) => void values.set(key, value),
+    removeItem: (key) => void values.delete(key),
+  }
+}
+
 export class Device {
   chat: SharedChat
   readonly options: SharedChatOptions
@@ -42,11 +51,7 @@ export class Device {
     this.network = switchable(routes)
     this.options = {
       ...options,
-      storage: {
-        getItem: (key) => storage.get(key) ?? null,
-        setItem: (key, value) => void storage.set(key, value),
-        removeItem: (key) => void storage.delete(key),
-      },
+      storage: memory(storage),
       fetch: (url, init = {}) => {
         if (this.#isClosed) throw new Error("The page is closed.")
         const send = () => this.network.fetch(url, init)

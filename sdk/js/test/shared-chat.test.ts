@@ -5,13 +5,15 @@ import { describe, it, type TestContext } from "node:test"
 import { type FileUIPart, UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import {
   type ChatsOptions,
+  directFetch,
   type GenerateRun,
   type HandleOptions,
   SharedChat,
   type SharedChatOptions,
 } from "../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, InvalidRequestError } from "../src/index.ts"
-import { Device, handlerOf, loseRequest, loseResponse, once, recording } from "./devices.ts"
+import { connect } from "./cluster.ts"
+import { Device, handlerOf, loseRequest, loseResponse, memory, once, recording } from "./devices.ts"
 import { Agent, expire, message, openServer, plain, say, summary, switchable } from "./pages.ts"
 import { aborted, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
@@ -528,6 +530,59 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     assert.equal(await page.chat.setMetadata({ pin: true }), true)
   })
 
+  it("keeps the options of an action and of its tool results when its handle has left", async (t) => {
+    const { id, routes, idle } = setUp(t)
+    const [record, upload, logins] = [recording(routes), deferred(), new Set<unknown>()]
+    const fetch: typeof routes = async (url, init) => {
+      if (init?.method === "PUT") await upload.promise
+      if (init?.method === "PUT" || init?.method === "POST") logins.add(new Headers(init.headers).get("Authorization"))
+      return record.fetch(url, init)
+    }
+    const options = { id, fetch, storage: memory() }
+    const title = new SharedChat({ ...options, headers: { Authorization: "title" }, tools: { look: () => "seen" } })
+    const panel = new SharedChat({ ...options, headers: { Authorization: "panel" }, body: { model: "private" } })
+    t.after(title.subscribe(() => {}))
+    const close = panel.subscribe(() => {})
+    const sent = panel.send({ text: "look", files: [new File(["a"], "a.png", { type: "image/png" })] })
+    close()
+    upload.resolve()
+    assert.equal(await sent, true)
+    const posts = () => record.requests.filter(({ method }) => method === "POST")
+    await until("the result", () => posts().length > 1 && title.state.status === "ready")
+    await idle()
+    const models = posts().map(({ body }) => (JSON.parse(body as string) as { model?: string }).model)
+    assert.deepEqual([models, [...logins]], [["private", "private"], ["panel"]])
+  })
+
+  it("finds a tool in any handle of the chat", async (t) => {
+    const { agent, open, idle } = setUp(t)
+    const page = open()
+    const sender = new SharedChat({ ...page.options, tools: { other: () => "" } })
+    t.after(sender.subscribe(() => {}))
+    await sender.send({ text: "look" })
+    await until("the result", () => agent.calls.length && page.state.status === "ready")
+    await idle()
+    assert.equal(agent.calls.length, 1)
+  })
+
+  it("repeats a failed action with its own body and the current login", async (t) => {
+    const { open, idle } = setUp(t)
+    const page = open({ headers: { Authorization: "fresh" } })
+    const panel = new SharedChat({ ...page.options, headers: { Authorization: "expired" }, body: { model: "private" } })
+    const requests: unknown[] = []
+    page.onWrite = async (send, { headers, body }) => {
+      const login = new Headers(headers).get("Authorization")
+      requests.push([login, (JSON.parse(body as string) as { model?: string }).model])
+      return login === "fresh" ? send() : new Response(null, { status: 401 })
+    }
+    const close = panel.subscribe(() => {})
+    assert.equal(await panel.send({ text: "one" }), false)
+    close()
+    assert.equal(await page.state.failed[0]!.retry(), true)
+    await idle()
+    assert.deepEqual(requests, [["expired", "private"], ["fresh", "private"]])
+  })
+
   it("finishes an action without a subscriber, and shows wrong calls as errors", async (t) => {
     const { id, routes, stored, idle } = setUp(t)
     const chat = new SharedChat({ id, fetch: routes })
@@ -545,6 +600,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
     for (const call of calls) assert.deepEqual([await call(), chat.state.error?.name], [false, "InvalidRequestError"])
     assert.deepEqual(plain(chat.state.failed), [])
     assert.throws(() => new SharedChat({ id: "" }), InvalidRequestError)
+    assert.throws(() => new SharedChat({ id, user: {} as never }), InvalidRequestError)
   })
 })
 
@@ -552,7 +608,7 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
 it("SharedChat receives only the reference of a file that the model generates", { timeout }, async (t) => {
   const image = randomBytes(1_000_000)
   const chunk = { type: "file", mediaType: "image/png", url: `data:image/png;base64,${image.toString("base64")}` } as const
-  const { open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
+  const { id, open, routes } = setUp(t, { generate: () => streamOf<UIMessageChunk>(chunk, ...say("here")) })
   const records = [recording(routes), recording(routes)]
   const devices = records.map((record) => open({}, record.fetch))
   await devices[0]!.chat.send({ text: "draw" })
@@ -562,4 +618,10 @@ it("SharedChat receives only the reference of a file that the model generates", 
     assert.ok(image.equals(Buffer.from(await (await device.chat.loadFile(url)).arrayBuffer())))
   }
   for (const { received } of records) assert.ok(!received.includes(chunk.url.slice(0, 100)))
+
+  const direct = handlerOf(openServer({ direct: true }).chats, () => assert.fail())
+  for (const resume of [routes, directFetch(connect(), direct)]) {
+    const events = await (await resume(`/api/chat/${id}/stream`)).text()
+    assert.match(events, new RegExp(`"url":"/api/chat/${id}/stream\\?mainstem-file=[\\da-f]{64}"`))
+  }
 })

@@ -152,8 +152,11 @@ export interface Chats {
     generate: GenerateRun<M>,
     options?: RequestOptions,
   ) => Promise<string>
-  /** Returns the current answer from its start, or status 204. With `ended`, also one that has ended. */
-  resume: (chatId: string, options?: { ended?: boolean }) => Promise<Response>
+  /**
+   * Returns the current answer from its start, or status 204. With `ended`, also one that has ended. With `request`, a
+   * stored file gets a URL at the route of this request, which `serve` must respond to.
+   */
+  resume: (chatId: string, options?: { ended?: boolean; request?: Request }) => Promise<Response>
   /** Stops the answer with an ID, or else the current one, on whichever server it runs. It returns status 204. */
   stop: (chatId: string, options?: StopOptions) => Promise<Response>
   /** Responds to the requests of a page for one chat. Without a query, GET and DELETE are `resume` and `stop`. */
@@ -220,7 +223,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
 
   const chats: Chats = {
     ...answerMethods(mainstem, prefix, options, () => chats),
-    resume: guarded(options, async (chatId, { ended } = {}) => resume(chatOf(chatId), !!ended)),
+    resume: guarded(options, async (chatId, { ended, request } = {}) => resume(chatOf(chatId), !!ended, request)),
     stop: guarded(options, async (chatId, { answerId, answer } = {}) => stop(chatOf(chatId), answerId || answer || undefined)),
     async serve(chatId, request) {
       const query = new URL(request.url).searchParams
@@ -228,7 +231,7 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       if (request.method === "DELETE") return chats.stop(chatId, { answer: query.get("answer") }).catch(responseOfMistake)
       if (request.method === "PATCH" && options.history) return withHistory(patchChat)(chatId, request).catch(responseOfMistake)
       if (request.method !== "GET") return new Response(null, { status: 405, headers: { Allow: "GET, PATCH, DELETE" } })
-      if (!["answer", "after", "before"].some((name) => query.has(name))) return chats.resume(chatId, { ended: true })
+      if (!["answer", "after", "before"].some((name) => query.has(name))) return chats.resume(chatId, { ended: true, request })
       needHistory(options)
       return withHistory(follow)(chatId, request).catch(responseOfMistake)
     },

@@ -25,8 +25,8 @@ const loading: ChatListState = { chats: undefined, hasMore: false, error: undefi
 export function useSharedChat<M extends ChatMessage = ChatMessage>(
   options: SharedChatOptions<M>,
 ): SharedChatState<M> & SharedChatActions<M> {
-  const { id, api } = options
-  const { chat, first, setOptions } = useMemo(() => open(options), [id, api])
+  const { id, user, api } = options
+  const { chat, first, setOptions } = useMemo(() => open(options), [id, user, api])
   // An action of the chat before can still be on its way, so each chat keeps its own options.
   useEffect(() => setOptions(options))
   const state = useSyncExternalStore(chat.subscribe, () => chat.state, () => first)
@@ -38,7 +38,7 @@ export function useSharedChat<M extends ChatMessage = ChatMessage>(
 export function useChatList(
   options: ChatListOptions = {},
 ): ChatListState & Pick<ChatList, "loadMore" | "rename" | "remove" | "setMetadata"> {
-  const { api, limit, credentials } = options
+  const { api, user, limit, credentials } = options
   // Each render brings new objects and functions, which must not restart the request.
   const latest = useRef(options)
   useEffect(() => void (latest.current = options))
@@ -48,8 +48,8 @@ export function useChatList(
       return typeof headers === "function" ? headers() : headers
     }
     const send: typeof fetch = (url, init) => (latest.current.fetch ?? fetch)(url, init)
-    return new ChatList({ api, limit, credentials, headers, fetch: send })
-  }, [api, limit, credentials])
+    return new ChatList({ api, user, limit, credentials, headers, fetch: send })
+  }, [api, user, limit, credentials])
   const [shown, setShown] = useState<{ list: ChatList; state: ChatListState }>()
   useEffect(() => list.follow((state) => setShown({ list, state })), [list])
   const { loadMore, rename, remove, setMetadata } = list

@@ -187,6 +187,11 @@ async def test_files_of_a_model_become_references_if_the_request_names_its_run(c
     assert (await draw("q1"), await server.lifetimes()) == (urls, [])
     reference, *others = await draw("q2", mainstem={"answerId": "a" * 16})
     assert (reference[:14], others, await server.lifetimes()) == ("mainstem-file:", urls[1:], [FOREVER])
+    resumed = (await Call(server.app, "GET /chat/c/stream")).body.decode()
+    assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in resumed
+    first = re.findall("^id: (.*)", resumed, re.MULTILINE)[0]
+    rest = await Call(server.app, "GET /chat/c/stream", headers={"last-event-id": first})
+    assert f'"/chat/c/stream?{reference.replace(":", "=")}"' in rest.body.decode()
     await server.ask(message("q3"))
     assert server.prompts[0][3].split() == urls
     # A page of version 0.2.0 follows the answer.

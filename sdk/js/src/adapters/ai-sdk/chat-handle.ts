@@ -4,13 +4,14 @@ import type { UIMessage } from "ai"
 import type { LoadReader } from "./follower.ts"
 import { OpenChat } from "./open-chat.ts"
 import type { SharedChatActions, SharedChatOptions, SharedChatState } from "./page-types.ts"
-import { owners } from "./tab.ts"
+import { owners, setUser } from "./tab.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
 
 export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatActions<M> {
   readonly #options: SharedChatOptions<M>
   #chat: OpenChat<M>
+  #isUsed = false
 
   /** It sends no request before the first subscription or action. */
   constructor(options: SharedChatOptions<M>, loadReader: LoadReader) {
@@ -24,7 +25,10 @@ export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatAc
   }
 
   /** Follows the chat, and calls `onChange` at once and after each change, until the returned function is called. */
-  readonly subscribe = (onChange: (state: SharedChatState<M>) => void): (() => void) => this.#owner().subscribe(onChange)
+  readonly subscribe = (onChange: (state: SharedChatState<M>) => void): (() => void) => {
+    setUser(this.#chat.user, this.#chat.tab)
+    return this.#owner().subscribe(onChange)
+  }
 
   readonly send: Actions<M>["send"] = (...args) => this.#owner().send(...args)
   readonly stop: Actions<M>["stop"] = () => this.#owner().stop()
@@ -39,8 +43,11 @@ export class ChatHandle<M extends UIMessage = UIMessage> implements SharedChatAc
 
   // The constructor must not search: React creates the next component before the last one has ended its subscription.
   #owner(): OpenChat<M> {
-    const { url, tab } = this.#chat
-    const owner = tab && [...owners].find((other) => other.url === url && other.tab === tab)
+    const { url, user, tab } = this.#chat
+    // A late call from the code of an earlier user does not bring this user back.
+    if (!this.#isUsed) setUser(user, tab)
+    this.#isUsed = true
+    const owner = tab && [...owners].find((other) => other.url === url && other.user === user && other.tab === tab)
     this.#chat = (owner as OpenChat<M> | undefined) ?? this.#chat
     this.#chat.use(this.#options)
     return this.#chat

@@ -1,7 +1,7 @@
 // The list of chats in a page. This file needs no framework.
 import { change, routeOf, type Send, urlOf } from "./backend.ts"
 import { Poller } from "./polling.ts"
-import { abandon } from "./tab.ts"
+import { abandon, setUser } from "./tab.ts"
 
 /** `"needs-approval"`: the answer waits for its user. `"failed"` also means that the server of the answer has died. */
 export type ChatState = "idle" | "running" | "needs-approval" | "failed"
@@ -29,6 +29,8 @@ export interface ChatListPage {
 export interface ChatListOptions {
   /** The route that calls `serveList`. Default: `/api/chat`. */
   api?: string | undefined
+  /** The ID of the signed-in user, as for `useSharedChat`. With another one, the hook starts from nothing. */
+  user?: string | undefined
   /** The number of chats at first, and that each `loadMore` adds. Default: 50. */
   limit?: number | undefined
   /** A function is called for each request. */
@@ -56,6 +58,7 @@ interface ListResponse {
 /** Follows the chats of a user with one open request. */
 export class ChatList {
   readonly #api: string | undefined
+  readonly #user: string | undefined
   readonly #send: Send
   readonly #poller: Poller<ListResponse>
   readonly #listeners = new Set<(state: ChatListState) => void>()
@@ -66,6 +69,7 @@ export class ChatList {
     // The function of a released program can rely on an object of the class Headers.
     const send: typeof fetch = (url, init) => (options.fetch ?? fetch)(url, { ...init, headers: new Headers(init?.headers) })
     this.#api = options.api
+    this.#user = options.user
     this.#send = routeOf(urlOf(options), { ...options, fetch: send })
     this.#poller = new Poller({
       // One request covers all pages that are shown, so a chat that moves is neither missing nor doubled.
@@ -79,6 +83,7 @@ export class ChatList {
   /** Calls `onChange` with the list and after each change, until the returned function is called. */
   follow(onChange: (state: ChatListState) => void): () => void {
     const listener = (state: ChatListState) => onChange(state)
+    if (this.#user !== undefined) setUser(this.#user)
     this.#listeners.add(listener)
     // A later listener needs a first call too.
     this.#poller.reset()
@@ -103,7 +108,7 @@ export class ChatList {
   /** Stops the answer of a chat, and deletes the chat. */
   readonly remove = async (id: string): Promise<void> => {
     await change(this.#send, { id }, "DELETE")
-    abandon(urlOf({ api: this.#api }, id))
+    abandon(urlOf({ api: this.#api }, id), this.#user)
   }
 
   #apply(response: ListResponse | undefined): boolean {

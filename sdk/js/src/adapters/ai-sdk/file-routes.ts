@@ -53,7 +53,8 @@ export function withFileUrl<R>(record: R, request: Request): R {
   return filesOf({ parts: [record] }).length ? showFiles({ parts: [record] }, streamUrlOf(request)).parts[0]! : record
 }
 
-function streamUrlOf(request: Request): string {
+/** Returns the URL `API/ID/stream` of a request, as its page needs it. */
+export function streamUrlOf(request: Request): string {
   const url = new URL(request.url)
   for (const name of ["after", "before", "wait", "answer", "from"]) url.searchParams.delete(name)
   // Behind a proxy, the host can be an inner one. Only a page of another origin needs it, and sends Origin.

@@ -19,18 +19,19 @@ import { isHidden, type Need } from "./polling.ts"
 import { isOpen, nameOf, type ToolPart, toolsOf } from "./results.ts"
 import { storageOf } from "./saved-actions.ts"
 import { isEqual, merged, nothingStored, type Stored } from "./stored.ts"
-import { type Owner, owners } from "./tab.ts"
+import { hasOtherUser, type Owner, owners } from "./tab.ts"
 import { downloadFile } from "./uploads.ts"
 
 type Actions<M extends UIMessage> = SharedChatActions<M>
 
 export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActions<M>, Owner {
   readonly url: string
+  readonly user: string | undefined
   readonly tab: object | undefined
-  // Each option comes from the handle that has been used last, or else from one with a subscription.
+  // Each option comes from the handle that has been used last, or else from one with a subscription. An action does not
+  // use these: it keeps the options of its own handle.
   readonly #options = new Proxy({} as SharedChatOptions<M>, {
-    get: (_, name: keyof SharedChatOptions) =>
-      [this.#latest, ...this.#listeners.values()].find((options) => options[name] !== undefined)?.[name],
+    get: (_, name: keyof SharedChatOptions) => this.#handles().find((options) => options[name] !== undefined)?.[name],
   })
   #latest: SharedChatOptions<M>
   readonly #send: Send
@@ -52,7 +53,9 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     if (typeof options?.id !== "string" || ["", ".", ".."].includes(options.id)) {
       throw new InvalidRequestError("The ID of the chat is invalid. Pass a text as id.")
     }
+    if (typeof (options.user ?? "") !== "string") throw new InvalidRequestError("user is invalid. Pass the ID of the user as a text.")
     this.#latest = options
+    this.user = options.user ?? undefined
     this.url = urlOf(options, options.id)
     this.tab = storageOf(options.storage) ?? (typeof document === "undefined" ? undefined : document)
     this.#send = routeOf(this.url, this.#options)
@@ -65,13 +68,14 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
         if (isOwn && "data" in event && event.type.startsWith("data-")) queueMicrotask(() => this.#options.onData?.(event))
       },
     })
-    this.#outbox = new Outbox(this.#options, this.#send, this.#follower, this.#update)
+    this.#outbox = new Outbox(this.#options, this.#follower, this.#update)
     this.#tools = new PageTools(this.#send, newId(), {
-      toolOf: (call) => {
-        const { tools = {} } = this.#options
-        return Object.hasOwn(tools, nameOf(call)) ? tools[nameOf(call)] : undefined
+      toolOf: (call) => this.#handles().find(({ tools = {} }) => Object.hasOwn(tools, nameOf(call)))?.tools?.[nameOf(call)],
+      onResult: (messageId, result) => {
+        // The answer continues with the options of its question.
+        const options = (this.#hasAsked && this.#outbox.askedWith) || this.#options
+        void this.#outbox.addResult(messageId, result, "tool", options)
       },
-      onResult: (messageId, result) => void this.#outbox.addResult(messageId, result, "tool"),
       onChange: this.#update,
     })
   }
@@ -90,6 +94,10 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     this.#outbox.clear()
   }
 
+  onUserChange(): void {
+    this.#update()
+  }
+
   readonly subscribe = (onChange: (state: SharedChatState<M>) => void): (() => void) => {
     const listener = () => onChange(this.state)
     this.#listeners.set(listener, this.#latest)
@@ -105,13 +113,13 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly send: Actions<M>["send"] = (question, { body } = {}) =>
     this.#act(() => {
       const message = this.#messageOf(newId(), question, undefined)
-      return message.parts.length > 0 && this.#outbox.add({ type: "send", messageId: message.id, message }, body)
+      return message.parts.length > 0 && this.#outbox.add({ type: "send", messageId: message.id, message }, this.#latest, body)
     })
 
   readonly stop: Actions<M>["stop"] = () =>
     this.#act(() => {
       this.#tools.stop(this.#shown().at(-1))
-      return this.#outbox.stop()
+      return this.#outbox.stop(this.#latest)
     })
 
   readonly edit: Actions<M>["edit"] = (messageId, question, { body } = {}) =>
@@ -123,7 +131,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
         if (isEqual(message.metadata, old.metadata)) return this.regenerate(messageId, { body })
         throw new InvalidRequestError("An edit cannot change only the metadata of a question. Use setMetadata.")
       }
-      return message.parts.length > 0 && this.#outbox.add({ type: "edit", messageId, message }, body)
+      return message.parts.length > 0 && this.#outbox.add({ type: "edit", messageId, message }, this.#latest, body)
     })
 
   readonly regenerate: Actions<M>["regenerate"] = (messageId, { body } = {}) =>
@@ -134,7 +142,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const message = shown.slice(0, index + 1).filter(({ role }) => role === "user").at(-1)
       if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a question.")
       const next = shown[shown.indexOf(message) + 1]
-      return this.#outbox.add({ type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message }, body)
+      return this.#outbox.add({ type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message }, this.#latest, body)
     })
 
   readonly approve: Actions<M>["approve"] = (approvalId, approved, reason) =>
@@ -144,7 +152,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       // A second click changes nothing.
       if (call.approval?.approved === approval.approved) return true
       if (call.state !== "approval-requested") throw new InvalidRequestError("The call already has another response.")
-      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval }, "user")
+      return this.#outbox.addResult(messageId, { toolCallId, state: "approval-responded", approval }, "user", this.#latest)
     })
 
   readonly addToolOutput: Actions<M>["addToolOutput"] = (result) =>
@@ -153,7 +161,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const { messageId, call } = this.#find((call) => call.toolCallId === toolCallId)
       if (!isOpen(call.state)) throw new InvalidRequestError("The call already has a result.")
       const values = result.state === "output-error" ? { errorText: result.errorText } : { output: asJson(result.output) }
-      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values }, "user")
+      return this.#outbox.addResult(messageId, { toolCallId, state: result.state ?? "output-available", ...values }, "user", this.#latest)
     })
 
   readonly showVersion: Actions<M>["showVersion"] = (messageId, index) =>
@@ -161,11 +169,11 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       const versions = this.#follower.stored?.versions[messageId]
       const branch = versions?.branches?.[index]
       if (branch === undefined) throw new InvalidRequestError("The message has no such version. Pass an index below its count.")
-      return this.#outbox.add({ type: "version", messageId, branch })
+      return this.#outbox.add({ type: "version", messageId, branch }, this.#latest)
     })
 
   readonly setMetadata: Actions<M>["setMetadata"] = (values, messageId) =>
-    this.#act(() => this.#outbox.add({ type: "metadata", messageId, values: asJson(values) as typeof values }))
+    this.#act(() => this.#outbox.add({ type: "metadata", messageId, values: asJson(values) as typeof values }, this.#latest))
 
   readonly loadOlder: Actions<M>["loadOlder"] = () =>
     this.#act(() => this.#follower.loadOlder().then(() => true))
@@ -184,6 +192,15 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     } finally {
       this.#update()
     }
+  }
+
+  #handles(): SharedChatOptions<M>[] {
+    return [this.#latest, ...this.#listeners.values()]
+  }
+
+  // A request would have the cookies of the next user. With a subscriber, the application shows two users at once.
+  #hasUserLeft(): boolean {
+    return this.#listeners.size === 0 && hasOtherUser(this)
   }
 
   #find(isMeant: (call: ToolPart) => boolean): { messageId: string; call: ToolPart } {
@@ -256,6 +273,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
     const [outbox, stored] = [this.#outbox, this.#follower.stored]
     if (stored?.answerId) this.#hasAsked = outbox.answerIds.has(stored.answerId)
     else if (outbox.pending.some(({ saved }) => outbox.answerIds.has(saved.answerId))) this.#hasAsked = true
+    if (this.#hasUserLeft()) outbox.interrupt()
     outbox.review()
     const last = stored?.answerId ? undefined : stored?.messages.at(-1)
     const blocks = ({ state, saved: { change } }: Action) =>
@@ -272,6 +290,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
 
   // An action goes on after its user has left the chat. An own answer goes on in a hidden tab, because it can call a tool.
   #need(): Need {
+    if (this.#hasUserLeft()) return "never"
     const { stored, error } = this.#follower
     const isWatched = this.#listeners.size > 0
     const isUnderWay = ({ state }: Action) => state !== "held" || !stored || !!stored.answerId

@@ -26,6 +26,10 @@ export type ActionState =
 export interface Action {
   readonly saved: SavedAction
   state: ActionState
+  /** The options of the handle that has made the action. They outlast its subscription. */
+  readonly options: SharedChatOptions
+  /** The options for its headers, credentials and `fetch`. `retry` takes the current ones, because a token expires. */
+  login: SharedChatOptions
   /** Why it has failed, or why its request is being repeated. */
   error?: Error | undefined
   wasRepeated?: boolean
@@ -40,6 +44,7 @@ const obsoleteText = "The chat has gone on without this response."
 const reloadText = "The page was closed before the server confirmed this action. Repeat it."
 const lostFilesText = "The page was closed before the files were stored. Attach them again."
 const deletedText = "The chat has been deleted."
+const userText = "The user has changed before the server confirmed this action. Repeat it."
 const outdatedText = "The server is too old for this page. Update its package of Mainstem."
 
 const defaultToolRounds = 20
@@ -50,8 +55,9 @@ export class Outbox {
   failure: Action | undefined
   /** The IDs of the answers that this page has requested. */
   readonly answerIds = new Set<string>()
+  /** The options of the action that has requested the last of these answers. */
+  askedWith: SharedChatOptions | undefined
   readonly #options: SharedChatOptions
-  readonly #send: Send
   readonly #follower: Follower
   readonly #onChange: () => void
   readonly #saved: SavedActions
@@ -62,12 +68,11 @@ export class Outbox {
   // How often an answer has continued since its user has last acted. Each round is a request, so no server counts them.
   #rounds = { messageId: "", count: 0 }
 
-  constructor(options: SharedChatOptions, send: Send, follower: Follower, onChange: () => void) {
+  constructor(options: SharedChatOptions, follower: Follower, onChange: () => void) {
     this.#options = options
-    this.#send = send
     this.#follower = follower
     this.#onChange = onChange
-    this.#saved = new SavedActions(urlOf(options, options.id), options.storage)
+    this.#saved = new SavedActions(urlOf(options, options.id), options)
   }
 
   get pending(): Action[] {
@@ -82,7 +87,7 @@ export class Outbox {
   /** Takes over what the page has left at its last reload. */
   restore(): void {
     for (const saved of this.#saved.read()) {
-      const action = Object.assign(this.#push(saved), { wasRepeated: true })
+      const action = Object.assign(this.#push(saved, this.#options), { wasRepeated: true })
       if (dropFiles(saved.change)) this.#fail(action, new Error(lostFilesText))
       else if (saved.errorText) this.#fail(action, new Error(saved.errorText))
       else if (isHeld(saved.change)) action.state = "held"
@@ -91,8 +96,8 @@ export class Outbox {
     }
   }
 
-  add(change: Change, body?: object): Promise<boolean> {
-    return this.#begin(this.#push({ id: newId(), change, body, end: 0, ...this.#newAttempt() }))
+  add(change: Change, options: SharedChatOptions, body?: object): Promise<boolean> {
+    return this.#begin(this.#push({ id: newId(), change, body, end: 0, ...this.#newAttempt() }, options))
   }
 
   /** Returns the part for a file. The action that has this part stores the file before its message. */
@@ -105,25 +110,25 @@ export class Outbox {
   }
 
   /** Adds a result to the others for the same answer, and repeats those that have failed. */
-  addResult(messageId: string, result: ToolResult, source: "user" | "tool"): Promise<boolean> {
+  addResult(messageId: string, result: ToolResult, source: "user" | "tool", options: SharedChatOptions): Promise<boolean> {
     if (source === "user" || this.#rounds.messageId !== messageId) this.#rounds = { messageId, count: 0 }
     for (const action of this.actions) {
       const { change } = action.saved
       if (change.type !== "results" || change.messageId !== messageId) continue
       if (action.state !== "held" && action.state !== "failed") continue
       change.results = [...change.results.filter(({ toolCallId }) => toolCallId !== result.toolCallId), result]
-      return this.#beginAgain(action)
+      return this.#beginAgain(action, options)
     }
-    return this.add({ type: "results", messageId, results: [result] })
+    return this.add({ type: "results", messageId, results: [result] }, options)
   }
 
   /** Stops the running answer, and those of the pending actions, whose messages are still stored. */
-  stop(): Promise<boolean> {
+  stop(options: SharedChatOptions): Promise<boolean> {
     const asks = this.pending.filter(({ saved }) => isAsk(saved.change))
     for (const { saved } of asks) this.#saved.write(saved.id, Object.assign(saved, { isStopped: true }))
     const requested = asks.map(({ saved }) => saved.answerId).filter((id) => this.answerIds.has(id))
     const answerIds = [...new Set([this.#follower.stored?.answerId ?? [], requested].flat())]
-    return answerIds.length ? this.add({ type: "stop", answerIds }) : Promise.resolve(true)
+    return answerIds.length ? this.add({ type: "stop", answerIds }, options) : Promise.resolve(true)
   }
 
   retry(action: Action): Promise<boolean> {
@@ -132,13 +137,21 @@ export class Outbox {
     // A reload has lost the files, which were the whole question.
     if ("message" in change && !change.message.parts.length) return Promise.resolve(false)
     this.#rounds.count = 0
-    return this.#beginAgain(action)
+    return this.#beginAgain(action, this.#options)
   }
 
   /** Drops all actions, also those that are being repeated. */
   clear(): void {
     for (const action of [...this.actions]) this.#remove(action, false)
     this.#onChange()
+  }
+
+  /** Ends the requests of the pending actions, and lets them fail. Their user finds them after the next sign-in. */
+  interrupt(): void {
+    for (const action of this.pending) {
+      action.end.abort()
+      this.#fail(action, new Error(userText))
+    }
   }
 
   discard(action: Action): void {
@@ -179,14 +192,15 @@ export class Outbox {
     this.#fail(action, new Error(`The answer has used the tools of this page ${maxToolRounds} times. Try again to let it go on.`))
   }
 
-  #push(saved: SavedAction): Action {
-    const action: Action = { saved, state: "held", end: new AbortController(), callers: [] }
+  #push(saved: SavedAction, options: SharedChatOptions): Action {
+    const action: Action = { saved, options, login: options, state: "held", end: new AbortController(), callers: [] }
     this.actions.push(action)
     return action
   }
 
   // After a refusal, the stream of the earlier ID exists, and a request with this ID would only read it.
-  #beginAgain(action: Action): Promise<boolean> {
+  #beginAgain(action: Action, login: SharedChatOptions): Promise<boolean> {
+    action.login = login
     Object.assign(action.saved, this.#newAttempt(), { isStopped: false, errorText: undefined })
     this.actions.push(...this.actions.splice(this.actions.indexOf(action), 1))
     return this.#begin(action)
@@ -209,6 +223,7 @@ export class Outbox {
     this.#saved.write(saved.id, saved)
     const { signal } = action.end
     const onError = (error: Error | undefined) => {
+      if (signal.aborted) return
       Object.assign(action, { error, wasRepeated: true })
       this.#onChange()
     }
@@ -228,20 +243,23 @@ export class Outbox {
   async #request(action: Action, signal: AbortSignal): Promise<void> {
     const { change } = action.saved
     if (isAsk(change)) return this.#ask(action, change, signal)
-    if (change.type === "stop") await Promise.all(change.answerIds.map((answer) => this.#stop(answer)))
-    else if (change.type === "version") await sendChange(this.#send, {}, "PATCH", { branch: change.branch })
-    else await sendChange(this.#send, {}, "PATCH", { metadata: change.values, messageId: change.messageId })
+    const send = routeOfAction(action, signal, this.#options.id)
+    if (change.type === "stop") await Promise.all(change.answerIds.map((answer) => stopAnswer(send, answer)))
+    else if (change.type === "version") await sendChange(send, {}, "PATCH", { branch: change.branch })
+    else await sendChange(send, {}, "PATCH", { metadata: change.values, messageId: change.messageId })
     this.#saved.write(action.saved.id)
   }
 
   async #ask(action: Action, change: Ask, signal: AbortSignal): Promise<void> {
-    const [{ saved }, options] = [action, this.#options]
+    const { saved, options } = action
+    const send = routeOfAction(action, signal, this.#options.id)
+    this.askedWith = options
     if (await this.#hasArrived(action)) return void this.answerIds.add(saved.answerId)
-    const message = change.type === "results" ? this.#withResults(change) : await this.#upload(change)
+    const message = change.type === "results" ? this.#withResults(change) : await this.#upload(change, send)
     const body = {
       ...(typeof options.body === "function" ? await (options.body as () => object | Promise<object>)() : options.body),
       ...saved.body,
-      id: options.id,
+      id: this.#options.id,
       messages: [change.type === "results" ? onlyResponses(message, change.results) : message],
       trigger: change.type === "regenerate" ? "regenerate-message" : "submit-message",
       messageId: change.type === "send" ? undefined : change.messageId,
@@ -251,11 +269,11 @@ export class Outbox {
     // The action can have left the outbox during an upload.
     signal.throwIfAborted()
     this.answerIds.add(saved.answerId)
-    if (saved.isStopped) await this.#stop(saved.answerId)
-    const response = await routeOf(urlOf(options), options)({}, { method: "POST", body: JSON.stringify(body) })
+    if (saved.isStopped) await stopAnswer(send, saved.answerId)
+    const response = await routeOfAction(action, signal)({}, { method: "POST", body: JSON.stringify(body) })
     // A backend that does not pass the field on chooses another ID.
     const answerId = response.headers.get(answerHeader) ?? saved.answerId
-    if (saved.isStopped && answerId !== saved.answerId) void this.add({ type: "stop", answerIds: [answerId] })
+    if (saved.isStopped && answerId !== saved.answerId) void this.add({ type: "stop", answerIds: [answerId] }, action.login)
     this.answerIds.add((saved.answerId = answerId))
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }
@@ -272,10 +290,6 @@ export class Outbox {
     return !!stored && saved.change.type === "send" && !saved.isStopped && hasQuestion(stored, saved.change.messageId)
   }
 
-  #stop(answer: string): Promise<void> {
-    return sendChange(this.#send, { answer }, "DELETE")
-  }
-
   // If another page has responded meanwhile, the request would have no response, and would only start a model.
   #withResults(change: Extract<Change, { type: "results" }>): UIMessage {
     const stored = this.#follower.stored!
@@ -283,10 +297,10 @@ export class Outbox {
     return withResults(stored.messages.at(-1)!, change.results)
   }
 
-  async #upload(change: Extract<Change, { message: UIMessage }>): Promise<UIMessage> {
+  async #upload(change: Extract<Change, { message: UIMessage }>, send: Send): Promise<UIMessage> {
     // A regeneration must repeat its question as it is stored, also with a data URL.
     for (const part of change.type === "regenerate" ? [] : filesOf(change)) {
-      const { url } = await uploadFile(this.#files.get(part.url) ?? part, this.#send)
+      const { url } = await uploadFile(this.#files.get(part.url) ?? part, send)
       const isSame = (other: UIMessage["parts"][number]) => other.type === "file" && other.url === part.url
       // An edit of a pending question has the same file.
       for (const { saved } of this.actions) {
@@ -350,6 +364,22 @@ export class Outbox {
     const runs = this.pending.filter(({ saved }) => isAsk(saved.change)).map(({ saved }) => saved.answerId)
     return [shown.map(({ id }) => id), this.#follower.stored?.answerId ?? [], runs].flat()
   }
+}
+
+// The user can change between two requests of an action, and while a function computes the headers.
+function routeOfAction({ login }: Action, signal: AbortSignal, chatId?: string): Send {
+  const unlessEnded: typeof fetch = (url, init) => {
+    signal.throwIfAborted()
+    return (login.fetch ?? fetch)(url, init)
+  }
+  return (query, init) => {
+    const { headers, credentials } = login
+    return routeOf(urlOf(login, chatId), { headers, credentials, fetch: unlessEnded })(query, init)
+  }
+}
+
+function stopAnswer(send: Send, answer: string): Promise<void> {
+  return sendChange(send, { answer }, "DELETE")
 }
 
 // `review` decides when such an action is sent.

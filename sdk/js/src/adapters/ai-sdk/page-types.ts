@@ -14,6 +14,11 @@ export type PageTool = (input: any, call: { toolCallId: string; abortSignal: Abo
 export interface SharedChatOptions<M extends UIMessage = UIMessage> {
   /** The ID of the chat. */
   id: string
+  /**
+   * The ID of the signed-in user. It keeps the messages and the unconfirmed actions of one user from the next user of
+   * the tab. It is not sent to the server. Omit it only if the application has no login.
+   */
+  user?: string | undefined
   /** The route that calls `handle`. Default: `/api/chat`. */
   api?: string | undefined
   /** A function is called for each request. */

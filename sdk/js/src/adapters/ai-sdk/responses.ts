@@ -6,6 +6,7 @@ import { silenceMs } from "../../times.ts"
 import { readForUser } from "../shared.ts"
 import { answerHeader } from "./backend.ts"
 import type { ChatsOptions } from "./chat.ts"
+import { showFiles } from "./file-parts.ts"
 import { joinRun, withOutcome } from "./replay.ts"
 import type { Refusal } from "./turn.ts"
 
@@ -24,13 +25,21 @@ export function errorTextOf(refusal: Refusal | undefined): string | undefined {
   return "The page may not supply the result of this tool. If the tool runs on the page, name it in the option pageTools."
 }
 
-/** Returns the response with the events of a run, or with the option `direct` the one that names its stream. */
-export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions): Response {
+/**
+ * Returns the response with the events of a run, or with the option `direct` the one that names its stream. With
+ * `streamUrl`, the files of the chat get URLs that a page can load.
+ */
+export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
   if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
   const { stream, earlier } = direct
   const events = (signal: AbortSignal) =>
     earlier ? joinRun(reader, stream, earlier, signal) : reader.messages<UIMessageChunk>(stream, { signal })
-  return responseOf((signal) => withOutcome(reader, stream, events(signal), signal), options)
+  const chunks = (signal: AbortSignal) => withOutcome(reader, stream, events(signal), signal)
+  return responseOf(streamUrl ? (signal) => withUrls(chunks(signal), streamUrl) : chunks, options)
+}
+
+async function* withUrls(chunks: AsyncIterable<UIMessageChunk>, streamUrl: string): AsyncGenerator<UIMessageChunk, void> {
+  for await (const chunk of chunks) yield showFiles({ parts: [chunk] }, streamUrl).parts[0]!
 }
 
 /**
@@ -41,8 +50,11 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
   return async (input, init) => {
     const response = await (send ?? fetch)(input, init)
     if (!response.headers.get("Content-Type")?.startsWith(directType)) return response
+    // Only a resume has `earlier`, and its URL is that of the chat.
+    const direct = (await response.json()) as Direct
+    const url = input instanceof Request ? input.url : input.toString()
     return withAnswerId(
-      responseOfRun(reader, (await response.json()) as Direct, {}),
+      responseOfRun(reader, direct, {}, direct.earlier && url),
       response.headers.get(answerHeader),
     )
   }

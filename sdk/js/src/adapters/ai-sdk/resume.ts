@@ -4,7 +4,7 @@ import { InvalidRequestError } from "../../errors.ts"
 import { entriesFrom } from "../shared.ts"
 import { offsetOf, readChanges } from "./changes.ts"
 import type { Chat, ChatsOptions } from "./chat.ts"
-import { withFileUrl, withFileUrls } from "./file-routes.ts"
+import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
 import { chunksOf, withOutcome } from "./replay.ts"
 import { responseOf, responseOfRun, responseOfView } from "./responses.ts"
@@ -19,11 +19,11 @@ export interface View extends HistoryPage {
 /** Proxies and serverless platforms commonly end a silent request after 30 s. */
 export const pollSecondsMax = 25
 
-export async function resume(chat: Chat, ended: boolean): Promise<Response> {
+export async function resume(chat: Chat, ended: boolean, request?: Request): Promise<Response> {
   await settleRuns(chat)
   const id = await chat.lastRunId()
   const info = id ? await chat.mainstem.info(chat.runs.nameOf(id)) : undefined
-  return id && info && (ended || !info.closed) ? replay(chat, id) : new Response(null, { status: 204 })
+  return id && info && (ended || !info.closed) ? replay(chat, id, request) : new Response(null, { status: 204 })
 }
 
 /** Responds to a GET of `SharedChatTransport`. */
@@ -46,10 +46,10 @@ export function waitMsOf(query: URLSearchParams, { pollSeconds = pollSecondsMax 
   return Math.min(pollSeconds, Number(wait ?? Infinity)) * 1000
 }
 
-async function replay(chat: Chat, id: string): Promise<Response> {
+async function replay(chat: Chat, id: string, request: Request | undefined): Promise<Response> {
   const continued = chat.options.history ? await chat.read((log) => continuedBy(chat, log, id)) : undefined
   const earlier = continued ? await chunksOf(continued) : []
-  return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options)
+  return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options, request && streamUrlOf(request))
 }
 
 function eventsOf({ mainstem, runs, options }: Chat, id: string, from: string, request: Request): Response {

@@ -26,8 +26,8 @@ export class SavedActions {
   readonly #key: string
   readonly #storage: KeyValues | undefined
 
-  constructor(url: string, storage: SharedChatOptions["storage"]) {
-    this.#key = `mainstem-outbox:${url}`
+  constructor(url: string, { user, storage }: Pick<SharedChatOptions, "user" | "storage">) {
+    this.#key = `mainstem-outbox:${JSON.stringify([user, url])}`
     this.#storage = storageOf(storage)
   }
 

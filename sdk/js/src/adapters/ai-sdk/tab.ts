@@ -3,18 +3,38 @@
 export interface Owner {
   /** The URL of the chat. */
   readonly url: string
+  /** The option `user`. The same URL names another chat for each user. */
+  readonly user: string | undefined
   /** The object that stands for the tab, which is its storage if it has one. Without one, nothing is shared. */
   readonly tab: object | undefined
   /** Drops the unconfirmed actions, because the user has deleted the chat. */
   abandon: () => void
+  onUserChange: () => void
 }
 
 /** An owner is here while it has a subscriber, an action or a running tool. */
 export const owners = /* @__PURE__ */ new Set<Owner>()
 
+// The user of each tab. The chats of a browser share its cookies, whatever their storage is.
+const users = /* @__PURE__ */ new WeakMap<object, string | undefined>()
+
+/** Records that the login of a tab is now that of `user`. */
+export function setUser(user: string | undefined, tab?: object): void {
+  const key = typeof document === "undefined" ? tab : document
+  if (!key || users.get(key) === user) return
+  users.set(key, user)
+  for (const owner of [...owners]) owner.onUserChange()
+}
+
+/** Reports whether the tab of a chat has another user by now. */
+export function hasOtherUser({ user, tab }: Owner): boolean {
+  const key = typeof document === "undefined" ? tab : document
+  return !!key && users.get(key) !== user
+}
+
 /** Keeps a repeated request from bringing back a chat that this tab has deleted. */
-export function abandon(url: string): void {
+export function abandon(url: string, user: string | undefined): void {
   // On a server, the same URL can name the chats of different users.
   if (typeof document === "undefined") return
-  for (const owner of [...owners]) if (owner.url === url) owner.abandon()
+  for (const owner of [...owners]) if (owner.url === url && (user === undefined || owner.user === user)) owner.abandon()
 }

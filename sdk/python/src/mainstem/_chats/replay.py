@@ -2,7 +2,7 @@
 
 import asyncio
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import Any, Literal, TypeVar
 
@@ -20,6 +20,8 @@ from .runs import ABORT, FAILURE, WILL, Format, control_of, is_removed, stated_o
 from .wire import BrokenResponseError, Headers
 
 R = TypeVar("R", bound="Replay")
+View = Callable[[Any], Any]
+"""Returns a chunk of the AI SDK as its client gets it."""
 
 # A client can have the ID of an unlogged run before the store has its stream. Its request waits this long.
 KNOWN_RUN_SECONDS = 5.0
@@ -29,7 +31,9 @@ POLL_SECONDS = 0.1
 class Replay:
     """Reads from the start and skips the known events, because the first messages have the format."""
 
-    def __init__(self, mainstem: Mainstem, name: str, after: EventId, earlier: list[Json] | None = None) -> None:
+    def __init__(
+        self, mainstem: Mainstem, name: str, after: EventId, earlier: list[Json] | None = None, view: View | None = None
+    ) -> None:
         """With `earlier`, a page of the AI SDK joins the run, and these chunks precede its events."""
         self.headers: Headers = events.AI_SDK_HEADERS
         self.format: Format = "ai-sdk"
@@ -43,6 +47,7 @@ class Replay:
         # Up to the current end of the stream, this generator holds no connection.
         self._batches = self._read_stream()
         self._earlier = earlier
+        self._view: View = view or (lambda chunk: chunk)
         self._joined: list[tuple[Json, int]] = []
         self._count = 0
         self._records = 0
@@ -176,7 +181,8 @@ class Replay:
                 self._count += 1
                 self._joined.append((record, self._count))
             else:
-                self._add(events.with_id(events.text_of(self.format, record), self.after.at(self._count + 1)))
+                shown = self._view(record) if self.format == "ai-sdk" else record
+                self._add(events.with_id(events.text_of(self.format, shown), self.after.at(self._count + 1)))
 
     def _take_text(self, text: bytes) -> None:
         if self.format == "raw":
@@ -201,7 +207,7 @@ class Replay:
         numbers = [0] * len(earlier) + [number for _, number in self._joined]
         groups = without_calls([*earlier, *(chunk for chunk, _ in self._joined)])
         for group, number in zip(groups, numbers, strict=True):
-            text = b"\n\n".join(events.text_of("ai-sdk", chunk) for chunk in group)
+            text = b"\n\n".join(events.text_of("ai-sdk", self._view(chunk)) for chunk in group)
             self._texts.append(events.with_id(text, self.after.at(number)) if number else text + b"\n\n")
         self._earlier, self._joined = None, []
 

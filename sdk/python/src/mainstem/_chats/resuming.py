@@ -3,9 +3,8 @@
 import asyncio
 import itertools
 import time
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from typing import Any
 
 from ..errors import MainstemError
 from . import events, released
@@ -17,7 +16,7 @@ from .history import before_run
 from .joining import chunks_of_message
 from .log import Json, Log
 from .place import Place
-from .replay import Replay
+from .replay import Replay, View
 from .runs import ABORT, WILL, is_removed, stated_outcome
 from .wire import NO_STORE, BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
@@ -30,12 +29,14 @@ _AG_UI_IDS = ("messageId", "parentMessageId", "toolCallId")
 _RESUMED_HEADERS = [(b"x-accel-buffering", b"no"), (b"x-content-type-options", b"nosniff")]
 
 
-async def resume(place: Place, last: EventId | None, request_headers: Headers, *, replay_ended: bool) -> Reply:
+async def resume(
+    place: Place, last: EventId | None, request_headers: Headers, view: View, *, replay_ended: bool
+) -> Reply:
     """Status 204 tells EventSource and the AI SDK that there is nothing to resume."""
     if last and last.number is None:
         return text_reply(204)
     try:
-        replay = await (_continue(place, last) if last else _find(place, replay_ended))
+        replay = await (_continue(place, last, view) if last else _find(place, replay_ended, view))
     except BrokenResponseError:
         return text_reply(503, UNAVAILABLE)
     if last and not replay:
@@ -76,7 +77,7 @@ async def reconnect(place: Place, request: Json) -> Reply:
     return _reply_with(replay.headers, chunks(), KeepAlive(replay.after.line()))
 
 
-async def records(place: Place, run: str, first: int, view: Callable[[Any], Any] = lambda record: record) -> Reply:
+async def records(place: Place, run: str, first: int, view: View = lambda record: record) -> Reply:
     """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
     deadline = time.monotonic() + replays.KNOWN_RUN_SECONDS
@@ -115,28 +116,28 @@ def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_aliv
     return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive)
 
 
-async def _continue(place: Place, last: EventId) -> Replay | None:
+async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
     chat, seconds = place.chat, replays.KNOWN_RUN_SECONDS
     if released.is_released(last.run):
         return await released.open_answer(chat, last, seconds)
-    replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last).open(seconds)
+    replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last, view=view).open(seconds)
     if replay:
         await replay.wait_for_response()
     return replay
 
 
-async def _find(place: Place, replay_ended: bool) -> Replay | None:
+async def _find(place: Place, replay_ended: bool, view: View | None = None) -> Replay | None:
     chat = place.chat
     log = await chat.tail(_LAST_TURN_ENTRIES)
     if id := place.run or next(reversed(announced_runs(log)), None):
-        return await _open_run(place, log, {"id": id}, replay_ended)
+        return await _open_run(place, log, {"id": id}, replay_ended, view)
     if (not log.run or log.state.get("released")) and (old := await chat.mainstem.info(chat.name)):
         start = EventId(place.answer_id, "", 0)
         return await released.open_answer(chat, start) if replay_ended or not old.closed else None
-    return await _open_run(place, log, log.run, replay_ended) if log.run else None
+    return await _open_run(place, log, log.run, replay_ended, view) if log.run else None
 
 
-async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Replay | None:
+async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view: View | None) -> Replay | None:
     chat = place.chat
     is_last, continued = await before_run(log, run["id"])
     # A page takes the answer for the last message of its chat.
@@ -144,7 +145,8 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Re
     if not (replay_ended and is_current and run.get("replays", True)) and not await chat.runs.is_open(run["id"]):
         return None
     earlier = chunks_of_message(continued) if continued else []
-    replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), EventId(place.answer_id, run["id"], 0), earlier)
+    start = EventId(place.answer_id, run["id"], 0)
+    replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), start, earlier, view)
     if not await replay.open(replays.KNOWN_RUN_SECONDS if place.run else 0):
         return None
     await replay.wait_for_response()
@@ -156,5 +158,5 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool) -> Re
     other = {"id": ids[-1]} if ids else latest.run
     is_other = other.get("id") not in (None, run["id"])
     if is_other and (other["id"] != log.run.get("id") or await chat.runs.is_open(other["id"])):
-        return await _open_run(place, latest, other, replay_ended)
+        return await _open_run(place, latest, other, replay_ended, view)
     return replay

@@ -6,6 +6,7 @@ import hashlib
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
 from contextlib import aclosing, suppress
+from functools import partial
 from typing import Any
 
 from .._client import Mainstem
@@ -132,12 +133,13 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
         if not is_ag_ui(body):
             raise InvalidRequestError("The body is not the input of AG-UI. Use GET to resume an answer.")
         return await resuming.reconnect(place, body)
+    view = partial(with_file_url, request=request)
     if "answer" not in query:
-        return await resuming.resume(place, last, request.headers, replay_ended=replay_ended)
+        return await resuming.resume(place, last, request.headers, view, replay_ended=replay_ended)
     if not re.fullmatch("[0-9]{1,15}", query.get("from", "0")):
         raise InvalidRequestError("from is invalid. Pass the number of received events.")
     first = int(query.get("from", "0"))
-    return await resuming.records(place, query["answer"], first, lambda record: with_file_url(record, request))
+    return await resuming.records(place, query["answer"], first, view)
 
 
 # EventSource gives up after another status than 200, but reconnects after a break. Other clients see a failure too.
