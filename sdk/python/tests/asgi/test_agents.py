@@ -16,7 +16,7 @@ from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, Mainstem
+from mainstem import Chats, InvalidRequestError, Mainstem
 from mainstem._chats.wire import BrokenResponseError
 from mainstem.asgi import Resumable, answer_of
 
@@ -292,6 +292,64 @@ async def test_langgraph_continues_an_approval_in_the_retry_of_a_job(open_page: 
     assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
     assert page.script.effects == ["pay 90", "search Oslo"]
     assert await page.next_prompt() == [*PAY, "result: receipt", *SEARCH[1:], "result: found", RAINS]
+
+
+async def reserve_approved_payment(page: Page) -> str:
+    await page.ask("use pay")
+    await page.texts()
+    answer = (await page.chats.history(page.name)).messages[-1]
+    answer["parts"][-1]["state"], answer["parts"][-1]["approval"]["approved"] = "approval-responded", True
+    return await page.chats.reserve(page.name, {"messages": [answer]}, format="parts")
+
+
+@pytest.mark.parametrize("case", ["after the graph", "subgraph", "durability"])
+async def test_langgraph_keeps_a_result_that_its_checkpoints_lack(open_page: Open, case: str) -> None:
+    outer = "StateGraph(MessagesState).add_node('inner', builder.compile()).add_edge(START, 'inner')"
+    code = f"\ngraph = {outer}.compile(InMemorySaver())" if case == "subgraph" else ""
+    page = open_page("langgraph", lambda guide: guide + code)
+
+    async def model(run: Any) -> AsyncIterator[object]:
+        options = {"durability": "exit"} if case == "durability" else {}
+        async for part in page.names["langgraph"].stream(page.names["graph"], run, **options):
+            yield part
+        raise ConnectionError("The usage is not saved.")
+
+    id = await reserve_approved_payment(page)
+    for is_last in False, True:
+        if case != "after the graph":
+            fail_once(page.script, "result: receipt")
+        with pytest.raises((ConnectionError, InvalidRequestError)):
+            await page.chats.write(page.name, id, model, is_last=is_last)
+    assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available"], ["pay 90"])
+
+
+async def test_langgraph_repeats_a_subgraph_only_from_its_interrupt(open_page: Open) -> None:
+    code = """
+failures = [ConnectionError("The usage is not saved.")]
+def save(state):
+    if failures: raise failures.pop()
+outer = StateGraph(MessagesState).add_sequence([("inner", builder.compile()), save])
+graph = outer.add_edge(START, "inner").compile(InMemorySaver())
+"""
+    page = open_page("langgraph", lambda guide: guide + code)
+    id = await reserve_approved_payment(page)
+    with pytest.raises(ConnectionError, match="usage"):
+        await page.chats.write(page.name, id, page.names["model"])
+    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+    assert await page.texts() == ["use pay", "Wait. output-available It rains."]
+
+
+async def test_langgraph_does_not_repeat_a_node_beside_an_interrupt(open_page: Open) -> None:
+    code = """
+def review(state): interrupt("Go on?")
+both = StateGraph(MessagesState).add_node(agent).add_node(review)
+graph = both.add_edge(START, "agent").add_edge(START, "review").compile(InMemorySaver())
+"""
+    page = open_page("langgraph", lambda guide: guide + code)
+    await page.ask("hello")
+    await page.texts()
+    await (await page.decision(True))()
+    assert await page.texts() == ["hello", "It rains. output-available"]
 
 
 @pytest.mark.parametrize(

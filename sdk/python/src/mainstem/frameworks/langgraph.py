@@ -21,6 +21,7 @@ from .._chats.log import Json, present
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from .._messages import encode
 from ..errors import InvalidRequestError
+from ._retries import earlier_results, output_of
 
 __all__ = ["messages_of", "steering", "stream"]
 
@@ -69,13 +70,22 @@ async def stream(
     thread = _details_of(decisions[0])["thread"] if decisions else secrets.token_hex(8)
     own = {"thread_id": f"{run.name}/{thread}", _RUN_KEY: run}
     config = {**(config or {}), "configurable": {**(config or {}).get("configurable", {}), **own}}
+    answer = _Answer(run.messages, history, nodes)
+    # The checkpoints lack a result from a subgraph or with durability="exit", and are gone after the end of the graph.
+    _, earlier = await earlier_results(run)
+    results = {event["toolCallId"]: output_of(event) for event in earlier}
+    for part in answer.restore(results):
+        yield part
     has_saver = isinstance(graph.checkpointer, BaseCheckpointSaver)
     steps = await _steps_since_interrupt(graph, config, decisions) if decisions and has_saver else []
     if decisions and not steps:
-        raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
+        raise InvalidRequestError(
+            "The graph lacks the interrupt. Unless an earlier attempt has finished the graph, "
+            "give it a checkpointer that all servers share."
+        )
 
-    answer = _Answer(run.messages, history, nodes)
-    for part in (*answer.begin(decisions), *answer.repeat(steps)):
+    remaining = [decision for decision in decisions if decision.call.id not in results]
+    for part in (*answer.begin(remaining), *answer.repeat(steps, decisions)):
         yield part
     input = Command(resume=_responses_of(decisions)) if decisions else {**(state or {}), "messages": history}
     events = graph.astream(input, config, stream_mode=["messages", "updates"], subgraphs=True, version="v1", **options)
@@ -123,6 +133,11 @@ class _Answer:
             if result_of(call) in (None, _POSTPONED_TEXT)
         }
 
+    def restore(self, results: Json) -> Iterator[parts.AnswerPart]:
+        for id, output in results.items():
+            self._open.pop(id, None)
+            yield parts.ToolResult(id, output)
+
     def begin(self, decisions: list[parts.Decision]) -> Iterator[parts.AnswerPart]:
         for decision in decisions:
             id = decision.call.id
@@ -130,11 +145,15 @@ class _Answer:
                 self._open.pop(id, None)
                 yield parts.ToolResult(id, True) if decision.is_approved else parts.ToolDenied(id)
 
-    def repeat(self, steps: list[StateSnapshot]) -> Iterator[parts.AnswerPart]:
+    def repeat(self, steps: list[StateSnapshot], decisions: list[parts.Decision]) -> Iterator[parts.AnswerPart]:
         """Returns what an earlier attempt has added to the answer. The graph continues after these tasks."""
         self._earlier |= {message.id for step in steps[:1] for message in _messages_in(step.values)}
+        resumed, call_ids = _responses_of(decisions), {decision.call.id for decision in decisions}
+        # The other tasks of the first step had finished before the approval, so the answer has their parts.
+        tasks = [task for step in steps[:1] for task in step.tasks if any(one.id in resumed for one in task.interrupts)]
+        self._earlier |= {message.id for task in tasks for message in _until_call(task.result, call_ids)}
         self._earlier.discard(None)
-        for task in (task for step in steps for task in step.tasks):
+        for task in (*tasks, *(task for step in steps[1:] for task in step.tasks)):
             for message in _messages_in(task.result):
                 yield from self.of_message((), message, {"langgraph_node": task.name})
             yield from self.of_update((), {task.name: task.result})
@@ -252,6 +271,15 @@ def _messages_in(writes: object) -> Iterator[BaseMessage]:
     elif isinstance(writes, list | tuple):
         for one in writes:
             yield from _messages_in(one)
+
+
+# A subgraph also returns the messages that it had before its interrupt. They end with the call that the user has seen.
+def _until_call(writes: object, call_ids: set[str]) -> list[BaseMessage]:
+    messages = [*_messages_in(writes)]
+    for i, message in enumerate(messages):
+        if isinstance(message, AIMessage) and any(call["id"] in call_ids for call in message.tool_calls):
+            return messages[: i + 1]
+    return []
 
 
 def _of_step(step: list[Json], id: str) -> Iterator[BaseMessage]:
