@@ -120,13 +120,13 @@ async def test_question_that_the_route_refuses_changes_nothing(
     assert await app.texts() == ["q1", "a"] and b'"a"' in (await Call(app.worker(), "GET /chat/c/stream")).body
 
 
-@pytest.mark.parametrize("status", [200, 303, 429, 503])
-async def test_waiting_question_that_the_route_refuses_leaves_the_history(client: Mainstem, status: int) -> None:
+@pytest.mark.parametrize("status", [200, 202, 303, 429, 503])
+async def test_waiting_question_leaves_the_history_if_the_route_refuses_it(client: Mainstem, status: int) -> None:
     app = Application(client, overlap="wait", context="store")
     await app.ask(["q1"], say("a1"))
     assert (await app.ask(["q2"], JSONResponse("No.", status))).status == status
     await app.ask(["q3"], say("a3"))
-    assert summary(app.answers[-1].messages) == ["q1", "a1", "q3"]
+    assert summary(app.answers[-1].messages) == ["q1", "a1", *["q2"] * (status < 300), "q3"]
 
 
 @pytest.mark.parametrize(("context", "status"), [("page", 429), ("store", 429), ("page", 303), ("page", 503)])

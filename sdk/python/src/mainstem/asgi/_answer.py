@@ -316,7 +316,7 @@ class Answer:
     # A route can run an approved tool, and then succeed without a stream or fail. A second approval would run it again.
     # Status 500 stands for an exception, which fails the answer.
     def _is_refusal(self, status: int) -> bool:
-        return 300 <= status < 500 if self.turn.request.has_approval else status != 500
+        return status >= 300 and (status < 500 if self.turn.request.has_approval else status != 500)
 
     # FastAPI begins the response of a generator before its first line. A question that steers would reach the running
     # model at once, so it waits for `accept` or for the first event.
