@@ -14,15 +14,13 @@ interface Case {
   earlier?: UIMessage["parts"]
   events: unknown[]
   text?: string
-  /** The text if version 0.2.0 has stored the events, where it differs. */
-  stored?: string
   parts?: unknown[]
 }
 
 const cases = JSON.parse(readFileSync(new URL("../../format-cases.json", import.meta.url), "utf8")) as Record<string, Case>
 
 describe("the history has the content of", () => {
-  for (const [title, { format, contentType, earlier, events, text, stored, parts }] of Object.entries(cases)) {
+  for (const [title, { format, contentType, earlier, events, text, parts }] of Object.entries(cases)) {
     it(title, async () => {
       const kept = new KeptEvents()
       const response = { mainstem: "response", format, headers: { "content-type": contentType } }
@@ -38,7 +36,7 @@ describe("the history has the content of", () => {
     it(`${title}, as version 0.2.0 has stored them`, async () => {
       const end = { type: "end", outcome: "finished", events: [events.join("")] }
       const got = (await build("a", [{ type: "run", format }, end] as Step[], assert.ifError))?.parts ?? []
-      assert.equal(got.map((part) => (part.type === "text" ? part.text : part.type)).join(""), stored ?? text)
+      assert.equal(got.map((part) => (part.type === "text" ? part.text : part.type)).join(""), text)
     })
   }
 })

@@ -55,12 +55,12 @@ def test_shared_case_as_the_release_has_stored_it(title: str) -> None:
     case = CASES[title]
     end = {"type": "end", "outcome": "finished", "events": ["".join(case["events"])]}
     message, _ = build("a", [{"type": "run", "format": "sse"}, end])
-    assert (parts.text_of(message) if message else "") == case.get("stored", case["text"])
+    assert (parts.text_of(message) if message else "") == case["text"]
 
 
-def test_next_attempt_forgets_the_kinds_of_events() -> None:
-    first, second = 'data: "a"\n\n', 'event: update\ndata: "b"\n\n'
-    assert outline(parts_of([response_record("sse", {}), first, ATTEMPT, second, COMPLETE], "sse")) == ["b"]
+def test_next_attempt_is_no_repetition() -> None:
+    first, second = 'data: "a"\n\n', 'event: update\ndata: "a"\n\n'
+    assert outline(parts_of([response_record("sse", {}), first, ATTEMPT, second, COMPLETE], "sse")) == ["a"]
 
 
 def test_text_that_looks_like_an_event_remains_text() -> None:

@@ -25,8 +25,7 @@ export function chunksOfEvents(events: unknown[], format: string, earlierCalls: 
   // A run enters the log before its body shows that it is plain text with the content type of events.
   const isSse = format !== "raw" && beginsEvent(events.find((event) => typeof event === "string") ?? "")
   const translator = new Translator(earlierCalls)
-  // Only version 0.2.0 has stored whole events, and it has shown the text of unknown ones.
-  const guessed = new GuessedText({ keepsUnknown: true })
+  const guessed = new GuessedText()
   for (const event of events) {
     for (const value of typeof event === "string" && isSse ? valuesOfBody(event) : [event]) {
       const type = typeOf(value)

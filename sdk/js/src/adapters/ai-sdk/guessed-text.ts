@@ -6,40 +6,33 @@ type Fields = Record<string, unknown>
 const textPaths = [["text"], ["delta"], ["delta", "text"], ["choices", "0", "delta", "content"]]
 // These patterns match the words in the name and the type of an event.
 const otherContent = /^(status|reasoning|thinking|thought|tool|function|argument|error|ping|heartbeat|usage|metadata)s?$/
-const textWord = /^(text|token|delta|chunk|content|stream|ai|answer|assistant|block|chat|completion|llm|message|model|new|output|response)s?$/
 const endWord = /^(done|end|stop|final|finish(ed)?|completed?)$/
 const endFields = ["done", "final", "finished"]
 const otherRoles: unknown[] = ["user", "human", "system", "developer", "tool", "function"]
 const marker = /^\[(START|DONE|END|EOS|EOF|STOP|COMPLETE)\]$/
+// The data of a last event that has nothing to say.
+const filler = /^(null|true|"?(done|end|stop|final|finish(ed)?|completed?)"?)$/i
 
 /** The text of one event. */
 export class Piece {
   readonly text: string
   /** It is the same for events with the same names and the same field for their text. */
   kind = ""
-  /** The names of the event announce text, or it has none. */
-  isKnown = true
   isLast = false
-  /** The data is an object. Other data of a last event is mostly a filler, such as null. */
-  hasField = true
 
   constructor(text: string) {
     this.text = text
   }
 }
 
-/** Events with unknown names count only if no other event has text. A repetition of the text does not count. */
+/** Joins the texts of events, except for repetitions. */
 export class GuessedText {
-  readonly #keepsUnknown: boolean
-  #hasKnown = false
   #last: Piece | undefined
   readonly #texts: string[] = []
   // The number of texts before those of `pending`.
   #taken = 0
-
-  constructor({ keepsUnknown = false } = {}) {
-    this.#keepsUnknown = keepsUnknown
-  }
+  // The number of texts before the latest series of events of one kind. A repetition also ends a series.
+  #beforeSeries = 0
 
   get isPending(): boolean {
     return this.#texts.length > this.#taken
@@ -53,15 +46,12 @@ export class GuessedText {
     this.#taken = this.#texts.length
   }
 
-  /** Reports whether the piece belongs to the text. It can displace the pending ones. */
+  /** Reports whether the piece belongs to the text. */
   add(piece: Piece): boolean {
     if (!piece.text) return false
-    if (this.#hasKnown && !piece.isKnown && !this.#keepsUnknown) return false
-    if (this.#last && ((piece.isLast && !piece.hasField) || this.#repeats(piece, this.#last))) return false
-    if (piece.isKnown && !(piece.isLast || this.#hasKnown || this.#keepsUnknown)) {
-      this.#hasKnown = true
-      this.#texts.length = this.#taken
-    }
+    const repeats = this.#last && this.#repeats(piece, this.#last)
+    if (repeats || piece.kind !== this.#last?.kind) this.#beforeSeries = this.#texts.length
+    if (repeats) return false
     this.#texts.push(piece.text)
     this.#last = piece
     return true
@@ -71,9 +61,10 @@ export class GuessedText {
   #repeats(piece: Piece, previous: Piece): boolean {
     const text = piece.text.trim()
     if (!text || (piece.kind === previous.kind && !(piece.isLast && text.length > previous.text.length))) return false
-    const last = this.#texts.slice(-piece.text.length - 1)
-    const end = last.join("").trim()
-    return piece.isLast ? end.endsWith(text) : end === text
+    // No text is empty, so more of them than this cannot be equal to the piece.
+    const first = this.#texts.length - piece.text.length - 1
+    const textFrom = (start: number) => this.#texts.slice(Math.max(start, first)).join("")
+    return textFrom(0).trim() === text || (piece.isLast && textFrom(this.#beforeSeries).trim() === text)
   }
 }
 
@@ -90,9 +81,9 @@ export function pieceOf(value: unknown, data: string, name = ""): Piece | undefi
   const [path, text] = hasField ? fieldOf(fields) : [-1, typeof value === "string" ? value : data]
   if (typeof text !== "string") return undefined
   words.push(...wordsOf(fields.status))
-  const isKnown = words.every((word) => textWord.test(word) || endWord.test(word))
   const isLast = words.some((word) => endWord.test(word)) || endFields.some((field) => fields[field] === true)
-  return Object.assign(new Piece(text), { kind: [path, ...words].join(), isKnown, isLast, hasField })
+  if (isLast && filler.test(data)) return undefined
+  return Object.assign(new Piece(text), { kind: [path, ...words].join(), isLast })
 }
 
 export function isFields(value: unknown): value is Fields {

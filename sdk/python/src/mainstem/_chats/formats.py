@@ -27,8 +27,7 @@ def chunks_of_events(events: list[Any], format: str, earlier_calls: Iterable[Jso
     # A run enters the log before its body shows that it is plain text with the content type of events.
     has_events = format != "raw" and begins_event(next((one for one in events if isinstance(one, str)), ""))
     translator = _Translator(earlier_calls)
-    # Only version 0.2.0 has stored whole events, and it has shown the text of unknown ones.
-    guessed = GuessedText(keeps_unknown=True)
+    guessed = GuessedText()
     for event in events:
         values = values_of(event) if isinstance(event, str) and has_events else [event]
         for value in values:

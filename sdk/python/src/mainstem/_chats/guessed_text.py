@@ -16,14 +16,12 @@ _TEXT_PATHS: list[tuple[str | int, ...]] = [
 _OTHER_CONTENT = re.compile(
     "(status|reasoning|thinking|thought|tool|function|argument|error|ping|heartbeat|usage|metadata)s?"
 )
-_TEXT = re.compile(
-    "(text|token|delta|chunk|content|stream|ai|answer|assistant|block|chat|completion|llm|message|model|new|output"
-    "|response)s?"
-)
 _END = re.compile("done|end|stop|final|finish(ed)?|completed?")
 _END_FIELDS = ("done", "final", "finished")
 _OTHER_ROLES = ("user", "human", "system", "developer", "tool", "function")
 _MARKER = re.compile(r"\[(START|DONE|END|EOS|EOF|STOP|COMPLETE)\]")
+# The data of a last event that has nothing to say.
+_FILLER = re.compile(f'null|true|"?({_END.pattern})"?', re.IGNORECASE)
 
 
 @dataclass(frozen=True)
@@ -33,23 +31,19 @@ class Piece:
     text: str
     kind: str = ""
     """It is the same for events with the same names and the same field for their text."""
-    is_known: bool = True
-    """The names of the event announce text, or it has none."""
     is_last: bool = False
-    has_field: bool = True
-    """The data is an object. Other data of a last event is mostly a filler, such as null."""
 
 
 class GuessedText:
-    """Events with unknown names count only if no other event has text. A repetition of the text does not count."""
+    """Joins the texts of events, except for repetitions."""
 
-    def __init__(self, *, keeps_unknown: bool = False) -> None:
-        self._keeps_unknown = keeps_unknown
-        self._has_known = False
+    def __init__(self) -> None:
         self._last: Piece | None = None
         self._texts: list[str] = []
         # The number of texts before those of `pending`.
         self._taken = 0
+        # The number of texts before the latest series of events of one kind. A repetition also ends a series.
+        self._before_series = 0
 
     @property
     def is_pending(self) -> bool:
@@ -62,16 +56,14 @@ class GuessedText:
         self._taken = len(self._texts)
 
     def add(self, piece: Piece) -> bool:
-        """Reports whether the piece belongs to the text. It can displace the pending ones."""
+        """Reports whether the piece belongs to the text."""
         if not piece.text:
             return False
-        if self._has_known and not piece.is_known and not self._keeps_unknown:
+        repeats = self._last and self._repeats(piece, self._last)
+        if repeats or (self._last and piece.kind != self._last.kind):
+            self._before_series = len(self._texts)
+        if repeats:
             return False
-        if self._last and ((piece.is_last and not piece.has_field) or self._repeats(piece, self._last)):
-            return False
-        if piece.is_known and not (piece.is_last or self._has_known or self._keeps_unknown):
-            self._has_known = True
-            del self._texts[self._taken :]
         self._texts.append(piece.text)
         self._last = piece
         return True
@@ -81,8 +73,10 @@ class GuessedText:
         text = piece.text.strip()
         if not text or (piece.kind == previous.kind and not (piece.is_last and len(text) > len(previous.text))):
             return False
-        end = "".join(self._texts[-len(piece.text) - 1 :]).strip()
-        return end.endswith(text) if piece.is_last else end == text
+        # No text is empty, so more of them than this cannot be equal to the piece.
+        first = len(self._texts) - len(piece.text) - 1
+        starts = (0, self._before_series) if piece.is_last else (0,)
+        return any("".join(self._texts[max(start, first) :]).strip() == text for start in starts)
 
 
 def piece_of(value: Any, data: str, name: str = "") -> Piece | None:
@@ -101,9 +95,10 @@ def piece_of(value: Any, data: str, name: str = "") -> Piece | None:
         # A token can look like JSON, as 42 and [1] do.
         path, text = -1, value if isinstance(value, str) else data
     words += _words_of(fields.get("status"))
-    is_known = all(_TEXT.fullmatch(word) or _END.fullmatch(word) for word in words)
     is_last = any(map(_END.fullmatch, words)) or any(fields.get(field) is True for field in _END_FIELDS)
-    return None if text is None else Piece(text, f"{path} {words}", is_known, is_last, path >= 0)
+    if text is None or (is_last and _FILLER.fullmatch(data)):
+        return None
+    return Piece(text, f"{path} {words}", is_last)
 
 
 def _field_of(value: Any) -> tuple[int, str | None]:
