@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/pprof"
 	"strings"
 	"sync"
 	"testing"
@@ -66,7 +67,11 @@ func launchWith(t *testing.T, environ []string, args ...string) *process {
 	t.Cleanup(func() {
 		cancel()
 		<-p.done
-		if t.Failed() {
+		isHung := strings.Contains(p.stderr.String(), "was not closed within")
+		if isHung {
+			_ = pprof.Lookup("goroutine").WriteTo(&p.stderr, 1)
+		}
+		if t.Failed() || isHung {
 			t.Logf("%q wrote:\n%s%s", args, p.stdout.String(), p.stderr.String())
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"sync/atomic"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -61,7 +62,8 @@ type server struct {
 	admin       *adminapi.API       // nil until the node is open
 	overview    *overview.Collector // nil until the node is open
 
-	opened closers.Stack
+	opened      closers.Stack
+	isAbandoned atomic.Bool // the close has not ended in time, and Run has returned
 }
 
 // Run runs a node until ctx ends, the node fails, or its cluster removes it. An error of the start has the

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"time"
 )
 
@@ -87,14 +88,19 @@ func (s *server) close(deadline time.Time) error {
 		}
 		return err
 	case <-time.After(time.Until(deadline)):
+		s.isAbandoned.Store(true)
 		return fmt.Errorf("the node was not closed within --shutdown-timeout %s; acknowledged data is stored on disk",
 			s.cfg.Server.ShutdownTimeout)
 	}
 }
 
 // exit ends the process after an error that leaves data in an unknown state. It closes nothing, because
-// this could write more: the next start recovers from the state on disk as after a crash.
+// this could write more: the next start recovers from the state on disk as after a crash. After Run has returned, its
+// caller decides about the process and the directory, so only the goroutine ends.
 func (s *server) exit(err error) {
+	if s.isAbandoned.Load() {
+		runtime.Goexit()
+	}
 	s.log.Error("storage failed; the process ends",
 		"err", adviseRecovery(err, s.cfg.Storage.DataDir))
 	os.Exit(1)
