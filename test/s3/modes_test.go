@@ -14,7 +14,8 @@ const modeIsSet = "the mode is set"
 
 func TestLeaderIsKilledWhileTheTierTurnsOff(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
-	c := newFaultyCluster(t).start()
+	// By default, nothing returns from the tier if the disk of this machine is 90 % full.
+	c := newFaultyCluster(t, "--disk-soft-free=512MiB", "--disk-hard-free=256MiB").start()
 	c.write(2, appendBytes)
 	c.waitArchived(0)
 	c.waitReceipts()
