@@ -16,13 +16,13 @@ import pytest
 from aiohttp import web
 from chats import Application, message, say, summary
 from fastapi import FastAPI, Request
-from test_guides import blocks_of
 from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, parts, path
 
 from cluster import PROGRAM, ROOT, Cluster, free_address
+from manual import blocks_of
 from support import Connect
 
 FOREVER = 100 * 365 * 86_400

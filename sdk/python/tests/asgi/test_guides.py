@@ -22,12 +22,9 @@ from mainstem import Chats, Mainstem, blocking, parts
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT, Cluster
+from manual import blocks_of
 
 GUIDE, JOBS = "docs/guides/fastapi.md", "docs/guides/jobs.md"
-
-
-def blocks_of(page: str) -> list[str]:
-    return re.findall(r"^```python\n(.*?)^```", (ROOT / page).read_text(), re.M | re.DOTALL)
 
 
 def block_with(text: str, page: str = GUIDE) -> str:
