@@ -35,6 +35,7 @@ var guidesThatCannotRun = []string{
 	"chats.md",            // needs the AI SDK; see sdk/js/test and test/apps
 	"database.md",         // needs both packages; see their tests
 	"fastapi.md",          // needs the Python package; see test/apps
+	"frameworks.md",       // needs the Python package; see sdk/python/tests
 	"jobs.md",             // needs the Python package; see sdk/python/tests
 	"kubernetes.md",       // needs a cluster; see test/deploy
 	"nextjs.md",           // needs Next.js; see test/apps

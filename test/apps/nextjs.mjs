@@ -97,8 +97,11 @@ phone.once("dialog", (dialog) => dialog.accept("<b>Rent</b>"))
 await button(phone, "Rename").click()
 await lists(laptop, "<b>Rent</b> needs-approval")
 let hasSeen = false
-await old.route("**/stream?*", (route) => (hasSeen ? route.abort() : route.continue().then(() => (hasSeen = true))))
+const isFirstLoad = (route) => !hasSeen && new URL(route.request().url()).searchParams.get("after") === ""
+await old.route("**/stream?*", (route) => (isFirstLoad(route) ? route.continue() : route.abort()))
 await old.reload()
+await button(old, "Approve").waitFor()
+hasSeen = true
 await old.getByRole("alert").filter({ hasText: /./ }).waitFor() // Next.js has an empty one.
 await button(laptop, "Approve").click()
 for (const page of [laptop, phone]) await has(page, 3, "[output-available] 1 2 3")
