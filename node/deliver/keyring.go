@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -127,12 +128,19 @@ func findKey(keys []subs.Key, id string) (ed25519.PublicKey, bool) {
 	return nil, false
 }
 
+// currentKeysWait is the time after which a node without a leader publishes the keys that it has.
+const currentKeysWait = 3 * time.Second
+
 // jwks returns the JWK Set of §6.5: the active key first, then the retired keys whose signatures
 // may still be in use.
 func (r *keyring) jwks(ctx context.Context) ([]byte, error) {
 	if _, err := r.ensureKey(ctx); err != nil {
 		return nil, err
 	}
+	// The leader can already have signed with a key that this replica lacks.
+	waiting, cancel := context.WithTimeout(ctx, currentKeysWait)
+	defer cancel()
+	_ = r.consensus.WaitCurrent(waiting)
 	set := jose.JSONWebKeySet{Keys: []jose.JSONWebKey{}}
 	for _, k := range slices.Backward(r.store.SigningKeys()) {
 		set.Keys = append(set.Keys, jose.JSONWebKey{

@@ -267,6 +267,25 @@ func publishedKids(t *testing.T, d *Deliverer) (kids []string) {
 	return kids
 }
 
+func TestANodeThatIsBehindPublishesTheNewKey(t *testing.T) {
+	store := &keyStore{}
+	d, _ := signer(t, store, Config{})
+	mustToken(t, d, 1, 1)
+	before := append([]subs.Key(nil), store.keys...)
+	kid, err := d.RotateKey(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	late, _ := signer(t, &keyStore{keys: before, behind: store.keys}, Config{})
+	if kids := publishedKids(t, late); len(kids) != 2 || kids[0] != kid {
+		t.Errorf("published %v, want %s first", kids, kid)
+	}
+	isolated, _ := signer(t, &keyStore{keys: before, err: context.DeadlineExceeded}, Config{})
+	if kids := publishedKids(t, isolated); len(kids) != 1 {
+		t.Errorf("a node without a leader has published %v, want its one key", kids)
+	}
+}
+
 func TestTheFirstKeyIsCreatedOnce(t *testing.T) {
 	store := &keyStore{}
 	d, _ := signer(t, store, Config{})
