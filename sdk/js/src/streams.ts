@@ -78,3 +78,15 @@ export function within(ms: number, work: Promise<unknown> | undefined): Promise<
 export function noop(): undefined {
   return undefined
 }
+
+/** Returns the text of a body, or `undefined` as soon as it has more than `bytesMax`. */
+export async function textWithin(body: ReadableStream<Uint8Array> | null, bytesMax: number): Promise<string | undefined> {
+  const decoder = new TextDecoder()
+  let [text, size] = ["", 0]
+  for await (const bytes of body ? valuesOf(body) : []) {
+    size += bytes.length
+    if (size > bytesMax) return undefined
+    text += decoder.decode(bytes, { stream: true })
+  }
+  return text + decoder.decode()
+}

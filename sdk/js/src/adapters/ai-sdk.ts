@@ -54,6 +54,7 @@ import {
 } from "./ai-sdk/history.ts"
 import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
 import type { Outcome } from "./ai-sdk/log.ts"
+import { idLengthMax } from "./ai-sdk/log.ts"
 import type { Metadata } from "./ai-sdk/metadata.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
 import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.ts"
@@ -200,8 +201,6 @@ export interface Chats {
   delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
 }
 
-// Each append repeats the ID of the first question.
-const idLengthMax = 1024
 // Longer than the timeouts of common providers and tools.
 const handleSilenceSeconds = 600
 

@@ -32,7 +32,6 @@ export const orderMs = 1.5 * outageMs
 
 interface Running {
   stop: () => void
-  opened: Promise<unknown>
   settled: () => Promise<unknown>
 }
 
@@ -43,15 +42,6 @@ const running = new WeakMap<Mainstem, Map<string, Running>>()
 export async function settleHere(mainstem: Mainstem, key: string): Promise<void> {
   const answer = running.get(mainstem)?.get(key)
   if (answer) await within(patienceMs, answer.settled())
-}
-
-/** Stops the answer of this client, if any, and waits until the store has it, so that the next one follows it. */
-export async function replaceHere(mainstem: Mainstem, key: string): Promise<void> {
-  const answer = running.get(mainstem)?.get(key)
-  if (!answer) return
-  answer.stop()
-  await within(orderMs, answer.opened)
-  await within(patienceMs, answer.settled())
 }
 
 /** Stops an answer through the store. If this client is recording it, the stop does not depend on the store. */
@@ -112,7 +102,7 @@ export class Recording<T> {
     // In Cloudflare Workers, another request can resolve a promise of this one, but cannot abort its signal.
     let stop!: () => void
     void new Promise<void>((resolve) => (stop = resolve)).then(() => this.stop())
-    const entry = { stop, opened: this.opened, settled: () => this.#closed ?? this.opened.catch(noop) }
+    const entry = { stop, settled: () => this.#closed ?? this.opened.catch(noop) }
     const answers = running.get(mainstem) ?? new Map<string, Running>()
     running.set(mainstem, answers.set(options.key, entry))
     this.#unregister = () => answers.get(options.key) === entry && answers.delete(options.key)

@@ -5,13 +5,12 @@ import type { UIMessage } from "ai"
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { report } from "../shared.ts"
 import type { Chat } from "./chat.ts"
+import { messagesPerTurnMax } from "./history.ts"
 import type { Log, State } from "./log.ts"
 import { build, settleEarlierTools } from "./messages.ts"
 import { deletedIds, type Node, nodesFrom } from "./tree.ts"
 
 const defaultTurns = 50
-// A chat without questions has a window too.
-const messagesPerTurnMax = 10
 // The search for the first question ends after this number of entries.
 const openingEntriesMax = 256
 

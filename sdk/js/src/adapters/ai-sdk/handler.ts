@@ -1,7 +1,7 @@
 // One handler for all routes of chats. docs/chat-routes.md describes them.
 import type { UIMessage } from "ai"
 import { ConflictError, InvalidRequestError, MainstemError } from "../../errors.ts"
-import { valuesOf } from "../../streams.ts"
+import { textWithin } from "../../streams.ts"
 import { forUser, lacksRoom } from "../shared.ts"
 import type { Overlap } from "./chat.ts"
 import { asksForFile, type CheckFile } from "./file-routes.ts"
@@ -86,18 +86,11 @@ async function readBody({ method, headers, body }: Request, bytesMax: number): P
   }
   const tooLarge = () => refusal(413, `The request has more than ${bytesMax} bytes. Send less text or smaller files.`)
   if (Number(headers.get("Content-Length")) > bytesMax) return tooLarge()
-  const decoder = new TextDecoder()
-  let [text, size] = ["", 0]
   try {
-    for await (const bytes of body ? valuesOf<Uint8Array>(body) : []) {
-      size += bytes.length
-      if (size > bytesMax) return tooLarge()
-      text += decoder.decode(bytes, { stream: true })
-    }
+    return (await textWithin(body, bytesMax)) ?? tooLarge()
   } catch {
     return refusal(408, "The body of the request is incomplete. Send it again.")
   }
-  return text + decoder.decode()
 }
 
 // The statuses of the nodes concern the key and the requests of the application, so the page does not get them.

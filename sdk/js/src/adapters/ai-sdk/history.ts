@@ -78,8 +78,8 @@ interface Turns {
 export const pageTurns = 25
 // A turn has a question, the start and the end of a run, and two states.
 const entriesPerTurn = 5
-// A chat without questions has pages too.
-const messagesPerTurnMax = 10
+/** A chat without questions has pages and a window too. */
+export const messagesPerTurnMax = 10
 
 /** Returns the number of entries that the first read for a page takes. */
 export function pageEntries(limit: number): number {

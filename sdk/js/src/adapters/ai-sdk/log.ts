@@ -83,6 +83,8 @@ export interface State {
   imported?: { offset?: string | undefined; answer?: string | undefined }
 }
 
+/** The limit for the ID of a message. Each append repeats that of the first question. */
+export const idLengthMax = 1024
 // A position of the nodes rounds down to the start of an append. With this limit, a reader can name a later append.
 const appendEntriesMax = 64
 // A character needs up to three bytes, so an append stays below 1 MiB.

@@ -1,7 +1,8 @@
 // The small values that an application stores with a chat and with its messages.
 import { GoneError, ignore, InvalidRequestError } from "../../errors.ts"
 import { isFields } from "./formats.ts"
-import type { Log, MetadataRow } from "./log.ts"
+import { idLengthMax, type Log, type MetadataRow } from "./log.ts"
+import { merged } from "./stored.ts"
 
 export type Metadata = Record<string, unknown>
 
@@ -10,7 +11,6 @@ const chatBytesMax = 256
 const messageBytesMax = 1024
 // A page reads the metadata of all messages.
 const totalBytesMax = 1024 * 1024
-const idLengthMax = 1024
 // To store this number of rows again costs less than a further read.
 const fewRows = 16
 
@@ -37,14 +37,14 @@ export function parseObject(text: () => string): Metadata | undefined {
 /** Merges values into the metadata of the chat or of a message. `null` removes a key. */
 export async function setMetadata(log: Log, { values, messageId: id }: ReturnType<typeof checkMetadata>): Promise<void> {
   if (id === undefined) {
-    const whole = merged(log.state.metadata, values, chatBytesMax)
+    const whole = mergedWithin(log.state.metadata, values, chatBytesMax)
     log.state.metadata = Object.keys(whole).length ? whole : undefined
     return
   }
   const earlier = await entriesSince(log, -1)
   const all = latestOf(earlier)
   const old = all.get(id)?.values ?? {}
-  const row = { id, at: log.length, values: merged(old, values, messageBytesMax) }
+  const row = { id, at: log.length, values: mergedWithin(old, values, messageBytesMax) }
   if (JSON.stringify(row.values) === JSON.stringify(old)) return
   if (bytesOf(row.values) > bytesOf(old) && bytesOf([...all.set(id, row).values()]) > totalBytesMax) {
     throw new InvalidRequestError(`The messages of the chat have more than ${totalBytesMax} bytes of metadata. Remove some.`)
@@ -80,8 +80,8 @@ function latestOf(entries: { rows: MetadataRow[] }[]): Map<string, MetadataRow> 
   return latest
 }
 
-function merged(old: Metadata | undefined, values: Metadata, bytesMax: number): Metadata {
-  const whole = Object.fromEntries(Object.entries({ ...old, ...values }).filter(([, value]) => value !== null))
+function mergedWithin(old: Metadata | undefined, values: Metadata, bytesMax: number): Metadata {
+  const whole = merged(old ?? {}, values)
   if (bytesOf(whole) <= bytesMax) return whole
   throw new InvalidRequestError(`The metadata has more than ${bytesMax} bytes as JSON. Store larger values in your database.`)
 }

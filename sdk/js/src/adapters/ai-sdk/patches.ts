@@ -1,6 +1,6 @@
 // The changes that a page makes with a PATCH.
 import { ConflictError, InvalidRequestError } from "../../errors.ts"
-import { valuesOf } from "../../streams.ts"
+import { textWithin } from "../../streams.ts"
 import type { Chat } from "./chat.ts"
 import { claim } from "./claims.ts"
 import { openBranch } from "./history.ts"
@@ -54,12 +54,6 @@ function responseOfChange(exists: boolean): Response {
 
 // A body that is too large or no JSON object has no fields.
 async function bodyOf({ body }: Request): Promise<Record<string, unknown>> {
-  const decoder = new TextDecoder()
-  let [text, bytes] = ["", 0]
-  for await (const chunk of body ? valuesOf(body) : []) {
-    bytes += chunk.length
-    if (bytes > bodyBytesMax) return {}
-    text += decoder.decode(chunk, { stream: true })
-  }
+  const text = (await textWithin(body, bodyBytesMax)) ?? ""
   return parseObject(() => text) ?? {}
 }
