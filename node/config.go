@@ -16,6 +16,7 @@ import (
 	"mainstem/fsm"
 	"mainstem/httpapi"
 	"mainstem/internal/closers"
+	"mainstem/internal/conditions"
 	"mainstem/node/deliver"
 	"mainstem/storage"
 	"mainstem/storage/datadir"
@@ -69,6 +70,8 @@ type Environment struct {
 	Tracer   trace.Tracer         // nil: requests are not traced
 	Progress closers.Progress     // receives the name of each part that has been opened; nil: not reported
 
+	Conditions *conditions.List // receives what is wrong with the node, which runs it; nil: a new one
+
 	Interceptor Interceptor // nil: none
 }
 
@@ -103,6 +106,9 @@ func (c Config) withDefaults() Config {
 	c.EraseGrace = cmp.Or(c.EraseGrace, defaultEraseGrace)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	c.Metrics = cmp.Or(c.Metrics, prometheus.NewRegistry())
+	if c.Conditions == nil {
+		c.Conditions = conditions.New(conditions.Config{NodeID: c.ID, Log: c.Log, Metrics: c.Metrics})
+	}
 	if c.Interceptor == nil {
 		c.Interceptor = passThrough{}
 	}

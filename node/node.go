@@ -152,7 +152,7 @@ func (c tierCluster) HandOver(ctx context.Context) (err error) {
 func (n *Node) openTier() (err error) {
 	c := n.cfg.Tier
 	c.FS, c.CacheDir, c.ClearLeftovers = n.cfg.FS, n.cfg.dataDir().TierCache(), n.clearLeftovers
-	c.Now, c.Log, c.Metrics = n.agreedNow, n.cfg.Log, n.cfg.Metrics
+	c.Now, c.Log, c.Metrics, c.Conditions = n.agreedNow, n.cfg.Log, n.cfg.Metrics, n.cfg.Conditions
 	if c.Store != nil && !n.cfg.inMemory() {
 		c.Original = n.findOriginal
 		c.Original() // records the path, also on a node that never leads
@@ -177,7 +177,7 @@ func (n *Node) findOriginal() string {
 func (n *Node) openCluster() (err error) {
 	c := n.cfg.Cluster
 	c.NodeID, c.Health, c.Local, c.Replica = n.cfg.ID, n.Health, local{n}, n.cfg.Interceptor.Replica(replaceable{n})
-	c.Log, c.Metrics, c.Tracer = n.cfg.Log, n.cfg.Metrics, n.cfg.Tracer
+	c.Log, c.Metrics, c.Tracer, c.Conditions = n.cfg.Log, n.cfg.Metrics, n.cfg.Tracer, n.cfg.Conditions
 	if c.RestoreOnStart, err = n.isBehindSnapshot(); err != nil {
 		return err
 	}
@@ -221,6 +221,7 @@ func (n *Node) runInBackground() {
 	running.Go(func() { n.reclaim(ctx) })
 	running.Go(func() { n.upkeep(ctx) })
 	running.Go(func() { n.Vitals.Run(ctx) })
+	running.Go(func() { n.cfg.Conditions.Run(ctx) })
 	running.Go(func() { _ = n.Streams.Run(ctx) }) // returns nil when ctx ends
 	if n.scrubber != nil {
 		running.Go(func() { _ = n.scrubber.Run(ctx, n.clusterRef.members) }) // returns nil when ctx ends

@@ -14,6 +14,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"mainstem/cluster/peer"
+	"mainstem/internal/conditions"
 	"mainstem/stream"
 )
 
@@ -131,11 +132,14 @@ type Config struct {
 	CatchUpBytes      int64         // 64 MiB; memory for the entries that a leader reads for all members that are behind
 	RestoreOnStart    bool          // restore the newest snapshot; only if the machine is behind it
 
-	Health  Health                // Healthy
-	Replica Replica               // one that always has room
-	Now     func() time.Time      // time.Now
-	Log     *slog.Logger          // no log
-	Tracer  trace.Tracer          // no traces
+	Health  Health           // Healthy
+	Replica Replica          // one that always has room
+	Now     func() time.Time // time.Now
+	Log     *slog.Logger     // no log
+	Tracer  trace.Tracer     // no traces
+
+	Conditions *conditions.List // not reported
+
 	Metrics prometheus.Registerer // no metrics
 }
 

@@ -45,7 +45,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 		Tier: c.Tier.Config, EraseGrace: c.Storage.EraseGrace,
 		Environment: node.Environment{
 			Network: s.peerNetwork(), Discovery: s.ports.discovery, Fatal: s.exit, Progress: s.startup,
-			Log: s.log, Metrics: s.metrics, Tracer: s.tracer,
+			Log: s.log, Metrics: s.metrics, Tracer: s.tracer, Conditions: s.conditions,
 		},
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/overview"
 	"mainstem/internal/closers"
+	"mainstem/internal/conditions"
 	"mainstem/internal/phase"
 	"mainstem/internal/resources"
 	"mainstem/internal/tracing"
@@ -54,6 +55,7 @@ type server struct {
 	metrics *prometheus.Registry
 	tracer  trace.Tracer // nil if requests are not traced
 
+	conditions  *conditions.List
 	stopping    <-chan struct{} // closed when the context of Run ends
 	credentials *credentials
 	ports       *ports
@@ -150,6 +152,8 @@ func (s *server) checkDataDir() error {
 func newServer(cfg Config) *server {
 	s := &server{cfg: cfg.Settings, version: cfg.Version, recent: &adminapi.RecentLog{}, metrics: newRegistry(cfg.Version)}
 	s.log = newLogger(s.cfg.Log, withoutSecrets{cfg.LogTo, s.cfg.Redactor()}, s.recent)
+	s.conditions = conditions.New(conditions.Config{NodeID: s.cfg.Cluster.NodeID, Log: s.log, Metrics: s.metrics,
+		Secrets: s.cfg.Redactor()})
 	return s
 }
 

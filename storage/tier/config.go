@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/internal/conditions"
 	"mainstem/stream"
 )
 
@@ -36,6 +37,7 @@ type Config struct {
 	Now            func() time.Time      // time.Now
 	Log            *slog.Logger          // nothing is logged
 	Metrics        prometheus.Registerer // a new registry
+	Conditions     *conditions.List      // nothing is reported
 }
 
 // Store stores objects by name. objectstore.Bucket implements it. After an error, the store can still
