@@ -9,7 +9,7 @@ from mainstem import InvalidRequestError, parts
 from mainstem._chats.declared import encoder_of
 from mainstem._chats.messages import build
 from mainstem._chats.prompts import prompt_of
-from mainstem._chats.runs import ATTEMPT, COMPLETE, Events, response_record
+from mainstem._chats.runs import COMPLETE, Events, response_record
 
 from cluster import ROOT
 
@@ -60,7 +60,9 @@ def test_shared_case_as_the_release_has_stored_it(title: str) -> None:
 
 def test_next_attempt_is_no_repetition() -> None:
     first, second = 'data: "a"\n\n', 'event: update\ndata: "a"\n\n'
-    assert outline(parts_of([response_record("sse", {}), first, ATTEMPT, second, COMPLETE], "sse")) == ["a"]
+    assert outline(parts_of([response_record("sse", {}), first, {"mainstem": "attempt"}, second, COMPLETE], "sse")) == [
+        "a"
+    ]
 
 
 def test_text_that_looks_like_an_event_remains_text() -> None:

@@ -6,6 +6,7 @@ from ._chats.history import Branch, History
 from ._chats.listing import ChatEntry, ChatList
 from ._chats.model import ModelRun
 from ._client import Deletion, Mainstem
+from ._jobs import AttemptStart, Runs
 from ._names import path
 from ._reader import Batch, Folder, Page, Position, StreamEntry, StreamInfo
 from ._responses import AnswerResponse
@@ -34,6 +35,7 @@ from .parts import Message
 
 __all__ = [
     "AnswerResponse",
+    "AttemptStart",
     "AuthenticationError",
     "Batch",
     "Branch",
@@ -56,6 +58,7 @@ __all__ = [
     "Page",
     "Position",
     "ReadTimeoutError",
+    "Runs",
     "Scope",
     "StoredFile",
     "StreamEntry",

@@ -6,23 +6,26 @@ import weakref
 from collections.abc import AsyncGenerator, AsyncIterable, Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
+from functools import partial
 from typing import Any, Literal, overload
 
 from . import _frameworks, _jobs
 from ._chats import history, metadata, serving, summary
-from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body, refusal_of_files
-from ._chats.chat import Chat, Options, Overlap, logger
+from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body, refusal_of_files, stored_format
+from ._chats.chat import Chat, Options, Overlap
 from ._chats.declared import DeclaredFormat, check_format
 from ._chats.files import FILE_BYTES_MAX, StoredFile, media_type_of
 from ._chats.history import Branch, History
 from ._chats.listing import ChatList, Lister
 from ._chats.model import Model, check_model
 from ._chats.placement import ChatRequest, message_of
-from ._chats.run import LocalRuns
+from ._chats.run import LocalRuns, Run
+from ._chats.turn import Turn
 from ._chats.wire import Reply, Request, header, text_reply
 from ._client import Mainstem
 from ._connection import impatiently
-from ._jobs import AttemptOutcome, JobOutcome, Reservation
+from ._jobs import AttemptOutcome, JobOutcome, Reservation, Runs
+from ._jobs.start import Plan, checked_data
 from ._messages import listed
 from ._responses import AnswerResponse, response_of, until_disconnect
 from ._tasks import keep
@@ -99,11 +102,12 @@ class Chats:
         self,
         chat: str,
         question: object,
-        model: Model | None = None,
+        model: Model | Runs | None = None,
         *,
         job: SendJob | None = None,
-        format: DeclaredFormat = "text",
+        format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
+        data: object = None,
     ) -> Any:
         """Stores a question and answers it. Call it after the checks of a route, and return its result.
 
@@ -113,18 +117,20 @@ class Chats:
         Args:
             question: The body that a page has posted, as a dict, a pydantic model or bytes. Or a text, or a message.
             model: A generator function, async or not, that gets a `ModelRun`. It is called only if the question needs
-                an answer of its own.
+                an answer of its own. With `Runs` in its place, another server continues the answer if this one stops.
             job: In place of `model`: a function such as `task.delay`, which gets `chat` and the ID of the answer. Its
                 task passes them to `write`.
-            format: What the model yields.
+            format: What the model yields. Default: the format of `Runs`, or else "text".
             overlap: The question stops the running answer of the chat, waits for its end, or enters it.
+            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No page can read or set it.
         """
         framework = _frameworks.calling_framework()
         await _frameworks.prepare(framework)
-        call = await self._ask(chat, question, model, job, format, overlap)
+        call = await self._ask(chat, question, model, job, format, overlap, data)
         if isinstance(call, Answering):
             assert model
-            work = keep(_frameworks.start_model(framework, _with_report(call, call.drive(model))))
+            driving = call.drive_alone(model._model if isinstance(model, Runs) else model)
+            work = keep(_frameworks.start_model(framework, driving))
             return _frameworks.response_for(framework, response_of(await call.reply(), [work, call.run.task]))
         if isinstance(call, Reservation):
             assert job
@@ -236,6 +242,7 @@ class Chats:
         *,
         format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
+        data: object = None,
     ) -> str:
         """Begins an answer for a job, and returns its ID. Clients can read and stop it at once.
 
@@ -245,12 +252,13 @@ class Chats:
         format = format or ("text" if is_body(question) else None)
         if format:
             check_format(format)
+        plan = Plan(format, self._deadline_seconds, checked_data(data))
         one = self._chat(chat, lease_seconds=self._deadline_seconds, overlap=overlap)
         asked = Asked(ChatRequest(), {}) if question is None else asked_of(question, format, one)
         if not asked.body:
             one.options = replace(one.options, history=question is not None, context="page")
         await impatiently(one.files.check(last for last in asked.request.messages[-1:] if last["role"] == "user"))
-        reservation = await impatiently(_jobs.reserve(asked.chat_for(one) if asked.body else one, asked, format))
+        reservation = await impatiently(_jobs.reserve(asked.chat_for(one) if asked.body else one, asked, plan))
         if reservation.refusal in ("blocked", "unavailable"):
             raise reservation.error
         if asked.body and (failure := failure_of_refusal(reservation)):
@@ -258,23 +266,27 @@ class Chats:
         return reservation.turn.id
 
     @overload
-    async def write(self, chat: str, answer_id: str, source: Model, *, is_last: bool = False) -> AttemptOutcome: ...
+    async def write(
+        self, chat: str, answer_id: str, source: Model, *, is_last: bool = False, continues: bool = False
+    ) -> AttemptOutcome: ...
 
     @overload
     async def write(
         self, chat: str, answer_id: str, source: AsyncIterable[object], *, is_last: bool = False
     ) -> JobOutcome: ...
 
-    async def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False) -> str:
+    async def write(
+        self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False
+    ) -> str:
         """Replaces all earlier attempts of a job with the values of a model, unless the answer has ended.
 
         `source` is the `model` of `answer`. The result is the outcome of the answer, or "replaced" if another attempt
         has taken over or has finished it. An exception of the model is raised again. The answer then waits for the next
-        attempt, unless `is_last` is true.
+        attempt, unless `is_last` is true. With `continues`, an attempt keeps the finished steps of the earlier ones.
 
         `source` can also be the values themselves. The result then has the words of version 0.2.0.
         """
-        job = _jobs.Job(self._chat(chat), answer_id, source, is_last=is_last)
+        job = _jobs.Job(self._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
             if attempt := await job.begin():
                 await attempt.drive(job.model)
@@ -308,12 +320,26 @@ class Chats:
 
     # Returns the run of a question, or the response to a bad one.
     async def _ask(
-        self, name: str, question: object, model: object, job: object, format: DeclaredFormat, overlap: Overlap
+        self,
+        name: str,
+        question: object,
+        model: object,
+        job: object,
+        format: DeclaredFormat | None,
+        overlap: Overlap,
+        data: object,
     ) -> Answering | Reservation | Reply:
         if (model is None) == (job is None):
             raise InvalidRequestError("answer needs either model or job. Pass one of them.")
-        check_model(model if job is None else job)
+        runs = model if isinstance(model, Runs) else None
+        own_format = runs._settings.format if runs else None
+        if not runs:
+            check_model(model if job is None else job)
+        if format and own_format not in (None, format):
+            raise InvalidRequestError(f'format is "{format}", but that of Runs is "{own_format}". Omit it here.')
+        format = own_format or ("text" if format is None else format)
         check_format(format)
+        data = checked_data(data)
         chat = self._chat(name, overlap=overlap, **({"lease_seconds": self._deadline_seconds} if job else {}))
         try:
             asked = asked_of(question, format, chat)
@@ -321,9 +347,15 @@ class Chats:
             return text_reply(400, str(error))
         if refusal := await refusal_of_files(chat, asked.request):
             return refusal
+        chat = asked.chat_for(chat)
         if job:
-            return await impatiently(_jobs.reserve(asked.chat_for(chat), asked, format))
-        return Answering(chat, asked, format, self._runs)
+            return await impatiently(_jobs.reserve(chat, asked, Plan(format, self._deadline_seconds, data)))
+        if runs:
+            return runs._answer(chat, asked, format, data)
+        turn = Turn(chat, asked.request, stored_format(format))
+        call = Answering(turn, asked, format, partial(Run, turn, self._runs))
+        call.data = data
+        return call
 
     async def _respond(self, request: Any, route: Callable[[Request], Coroutine[Any, Any, Reply]]) -> Any:
         framework = _frameworks.framework_of(request)
@@ -350,18 +382,6 @@ class Chats:
 
     async def _events(self, chat: str, answer_id: str, request: Request) -> Reply:
         return await impatiently(_jobs.response(self._chat(chat), answer_id, header(request.headers, b"last-event-id")))
-
-
-def report_failure(call: Answering) -> None:
-    """Logs the current exception of a model, which no caller can get."""
-    logger.exception("The model of %s has failed.", call.run.turn.chat.name)
-
-
-async def _with_report(call: Answering, work: Coroutine[Any, Any, None]) -> None:
-    try:
-        await work
-    except Exception:
-        report_failure(call)
 
 
 async def _send_job(reservation: Reservation, job: SendJob, chat: str) -> None:

@@ -47,6 +47,12 @@ def calling_framework() -> Framework:
     return "starlette" if "starlette.responses" in sys.modules else "none"
 
 
+def framework_of_process() -> Framework:
+    """Returns the framework for a model without a request. Only Django needs care then."""
+    conf = sys.modules.get("django.conf")
+    return "django" if conf and conf.settings.configured else "none"
+
+
 def request_of(request: Any) -> Request:
     """Call it in the thread of the route. The result can be read in any event loop."""
     framework = framework_of(request)

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection
 from contextlib import aclosing, suppress
 
+from ._chats import shutdown
 from ._chats.wire import BrokenResponseError, Headers, Message, Receive, Reply, Scope, Send
 from ._connection import impatience
 
@@ -91,6 +92,10 @@ async def _chunks_of(reply: Reply) -> AsyncGenerator[bytes, None]:
         while chunk is not None:
             if chunk:
                 yield chunk
+            if reply.at_hand_over and shutdown.ends_readers():
+                if reply.at_hand_over == "break":
+                    raise BrokenResponseError
+                return
             if not (await asyncio.wait([reading], timeout=KEEP_ALIVE_SECONDS))[0]:
                 chunk = keep_alive.text() if keep_alive else b""
             elif (chunk := reading.result()) is not None:

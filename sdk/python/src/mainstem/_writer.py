@@ -47,6 +47,8 @@ class Lease:
     will: list[bytes]
     # A heartbeat also renews the TTL of the stream, which can be shorter than the lease.
     ttl_seconds: int | None = None
+    # No user closes the stream, so its heartbeats are only as frequent as the lease needs.
+    is_quiet: bool = False
 
     def headers(self) -> dict[str, str]:
         if not self.seconds:
@@ -61,9 +63,7 @@ class Lease:
 class Writer:
     """Writes one answer. `Mainstem.writer` creates it. It belongs to the event loop that has created it."""
 
-    def __init__(
-        self, sharing: Sharing, name: str, lease: Lease, put: Response, producer: dict[str, str] | None = None
-    ) -> None:
+    def __init__(self, sharing: Sharing, name: str, lease: Lease, put: Response) -> None:
         connection = sharing.connection
         self.name = name
         self.aborted = asyncio.Event()
@@ -82,7 +82,7 @@ class Writer:
         self._producer = Producer(
             connection,
             self._path,
-            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", **(producer or {})},
+            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0"},
             on_idle=self._on_idle,
             explain=self._explain,
             lane=Lane(sharing, self._path),
@@ -91,6 +91,7 @@ class Writer:
         self._on_abort: Callable[[], None] = lambda: None
         # The labels of the close that follows a rejected message.
         self._failure_labels: Labels | None = None
+        self._can_be_fenced = False
         self._claiming: Stored | None = None
         self._closing: asyncio.Task[None] | None = None
         # The application has got the end from `pipe`, `claim` or `close`, so the `with` block does not repeat it.
@@ -180,6 +181,11 @@ class Writer:
             return
         await (self._give_up() if kind else self.close())
 
+    def _share_producer(self, id: str, epoch: int) -> None:
+        """Call it before the first append. A writer with this ID and a higher epoch then fences this one."""
+        self._producer._headers = {**self._binding, "Producer-Id": id, "Producer-Epoch": str(epoch)}
+        self._can_be_fenced = True
+
     def _collect(self) -> None:
         """Lets the messages wait for further ones, because the user gets them in another way. `flush` sends them."""
         self._producer.collects = True
@@ -264,7 +270,7 @@ class Writer:
 
     # The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
     async def _close_after_rejection(self) -> None:
-        headers = {**JSON, **_FAILED, **self._binding}
+        headers = {**JSON, **_FAILED, **(self._producer.headers if self._can_be_fenced else self._binding)}
         labelled = headers | label_headers(self._failure_labels)
         # A full stream or folder has no room for the will either. The end of a lease also omits such a will.
         for body in array_of(self._lease.will), *[b""] * (labelled != headers):
@@ -330,7 +336,8 @@ class Writer:
         return is_overdue
 
     async def _renew(self, has_lease: bool) -> None:
-        interval = min(_HEARTBEAT_SECONDS, self._lease.seconds / 4, (self._lease.ttl_seconds or math.inf) / 4)
+        longest = math.inf if self._lease.is_quiet else _HEARTBEAT_SECONDS
+        interval = min(longest, self._lease.seconds / 4, (self._lease.ttl_seconds or math.inf) / 4)
         # A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
         await asyncio.sleep(interval if has_lease else 0)
         if self._claiming and not has_lease:

@@ -5,6 +5,7 @@ It runs the client for asyncio in a thread, so leases are renewed while the appl
 
 import asyncio
 import functools
+import inspect
 import os
 import threading
 import weakref
@@ -22,7 +23,7 @@ from ._chats.chat import Overlap
 from ._chats.declared import DeclaredFormat
 from ._chats.files import FILE_BYTES_MAX
 from ._chats.listing import ChatList
-from ._chats.model import Model
+from ._chats.model import Model, ModelCall
 from ._chats.wire import Reply, Request
 from ._connection import impatiently
 from ._credentials import Token
@@ -32,12 +33,12 @@ from ._reader import Position
 from ._sources import CLEANUP_SECONDS, values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
-from .parts import Message
+from .parts import Message, ToolCall
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-__all__ = ["AnswerResponse", "Chats", "Mainstem", "ModelRun", "Writer"]
+__all__ = ["AnswerResponse", "Chats", "Mainstem", "ModelRun", "Runs", "Writer"]
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -340,6 +341,10 @@ class ModelRun(Protocol):
     body: dict[str, Any]
     messages: list[Message]
     has_older: bool
+    data: Any
+    attempt: int
+    continues: bool
+    interrupted: list[ToolCall]
 
     @property
     def is_stopped(self) -> bool: ...
@@ -349,6 +354,12 @@ class ModelRun(Protocol):
     def load_older(self, limit: int = 50) -> list[Message]: ...
 
     def steering(self) -> list[Message]: ...
+
+    def save(self) -> None: ...
+
+    def wait_for_call(self, call_id: str) -> None: ...
+
+    def store_result(self, result: object) -> None: ...
 
 
 class Chats:
@@ -394,20 +405,23 @@ class Chats:
         self,
         chat: str,
         question: object,
-        model: Model | None = None,
+        model: "Model | Runs | None" = None,
         *,
         job: _chat_client.SendJob | None = None,
-        format: DeclaredFormat = "text",
+        format: DeclaredFormat | None = None,
         overlap: Overlap = "replace",
+        data: object = None,
     ) -> Any:
         """Like `mainstem.Chats.answer`. The model gets a thread, and an async one runs in that of the client.
 
         The result is a response of Django, Flask or Starlette, or else a WSGI application.
         """
         framework, thread = _frameworks.calling_framework(), self._mainstem._thread
-        call = thread.run(self._chats._ask(chat, question, model, job, format, overlap))
+        source = model._runs if isinstance(model, Runs) else model
+        call = thread.run(self._chats._ask(chat, question, source, job, format, overlap, data))
         if isinstance(call, Answering):
-            self._start(call, model, thread, _frameworks.model_context(framework))
+            function = source._model if isinstance(source, _jobs.Runs) else source
+            self._start(call, function, thread, _frameworks.model_context(framework))
         elif isinstance(call, _jobs.Reservation) and call.needs_job:
             assert job
             try:
@@ -440,16 +454,19 @@ class Chats:
         yield from self._mainstem._thread.iterate(self._chats.follow(prefix, before=before, limit=limit))
 
     @overload
-    def write(self, chat: str, answer_id: str, source: Model, *, is_last: bool = False) -> _jobs.AttemptOutcome: ...
+    def write(
+        self, chat: str, answer_id: str, source: Model, *, is_last: bool = False, continues: bool = False
+    ) -> _jobs.AttemptOutcome: ...
 
     @overload
     def write(
         self, chat: str, answer_id: str, source: Iterable[object], *, is_last: bool = False
     ) -> _jobs.JobOutcome: ...
 
-    def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False) -> str:
+    def write(self, chat: str, answer_id: str, source: Any, *, is_last: bool = False, continues: bool = False) -> str:
         """Like `mainstem.Chats.write`. The model runs in the calling thread, and an async one in that of the client."""
-        thread, job = self._mainstem._thread, _jobs.Job(self._chats._chat(chat), answer_id, source, is_last=is_last)
+        thread = self._mainstem._thread
+        job = _jobs.Job(self._chats._chat(chat), answer_id, source, is_last=is_last, continues=continues)
         try:
             if attempt := thread.run(job.begin()):
                 attempt.drive_blocking(job.model, thread)
@@ -494,13 +511,13 @@ class Chats:
     def _response_of(self, reply: Reply) -> AnswerResponse:
         return AnswerResponse(self._mainstem, _responses.response_of(reply))
 
-    def _start(self, call: Answering, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
+    def _start(self, call: ModelCall, model: Any, thread: LoopThread, context: AbstractContextManager[None]) -> None:
         def drive() -> None:
             with context:
                 try:
                     call.drive_blocking(model, thread)
                 except Exception:
-                    _chat_client.report_failure(call)
+                    call.report_failure()
 
         # A worker that ends normally waits for this thread, and so for its answers, but not for a model that hangs.
         # The argument keeps the client, whose event loop ends with its last reference.
@@ -512,6 +529,71 @@ class Chats:
         driver = threading.Thread(target=drive, name="mainstem-model", daemon=True)
         driver.start()
         threading.Thread(target=wait, args=(self._mainstem,), name="mainstem-answer", daemon=False).start()
+
+
+class Runs:
+    """Has the arguments and methods of `mainstem.Runs`. Call `start` in each worker process, after its fork."""
+
+    def __init__(
+        self,
+        chats: Chats,
+        model: Model,
+        *,
+        folder: str,
+        format: DeclaredFormat | None = None,
+        grace_seconds: float = 20,
+        max_attempts: int = 10,
+        deadline_seconds: int = 600,
+        on_attempt: Callable[[_jobs.AttemptStart], object] | None = None,
+    ) -> None:
+        if not isinstance(chats, Chats):
+            raise InvalidRequestError("chats is not the blocking class. Pass mainstem.blocking.Chats(mainstem).")
+        self._chats = chats
+        self._runs = _jobs.Runs(
+            chats._chats,
+            model,
+            folder=folder,
+            format=format,
+            grace_seconds=grace_seconds,
+            max_attempts=max_attempts,
+            deadline_seconds=deadline_seconds,
+            on_attempt=functools.partial(_call_outside_loop, on_attempt) if callable(on_attempt) else on_attempt,
+        )
+        self._runs._start_model = self._start_model
+
+    def __enter__(self) -> "Runs":
+        self.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.hand_over()
+
+    def start(self) -> None:
+        """Checks the rights for the folder, and then continues each run there that needs a server."""
+        shutdown.watch()
+        self._chats._mainstem._thread.run(self._runs.start())
+
+    def hand_over(self, *, grace_seconds: float | None = None) -> None:
+        """Leaves all runs to other servers, and takes no more. It first waits for running tools, within the grace."""
+        self._chats._mainstem._thread.run(self._runs.hand_over(grace_seconds=grace_seconds))
+
+    def handle_wake(self, request: object) -> Any:
+        """Responds to the webhook of a subscription to the folder, and continues its runs in the background."""
+        return self._chats._respond(request, self._runs._wake)
+
+    def idle(self) -> None:
+        """Returns when this object has no run."""
+        self._chats._mainstem._thread.run(self._runs.idle())
+
+    def _start_model(self, call: ModelCall) -> None:
+        thread = next(one for one in self._chats._mainstem._threads.copy().values() if one._is_current())
+        context = _frameworks.model_context(_frameworks.framework_of_process())
+        thread.callers.call(functools.partial(self._chats._start, call, self._runs._model, thread, context))
+
+
+async def _call_outside_loop(function: Callable[[T], object], argument: T) -> None:
+    if inspect.isawaitable(result := await asyncio.to_thread(function, argument)):
+        await result
 
 
 # The reference is weak, because the traceback of an error leads from the writer back to its blocking one.

@@ -298,7 +298,10 @@ async def test_failed_attempt_breaks_the_response_and_the_page_resumes(connect: 
     assert await site.chats.write(*sent[0], saying("new")) == "finished"
     assert (text_in((await asked).body), asked.is_complete) == ("old", False)
     rest = await site.serve(f"GET /c/stream?answer={sent[0][1]}&from={len(chunks_in(asked.body))}")
-    assert (chunks_in(rest.body)[0], text_in(rest.body)) == ({"mainstem": "attempt"}, "new")
+    assert (chunks_in(rest.body)[0], text_in(rest.body)) == (
+        {"mainstem": "attempt", "number": 2, "cause": "retry", "kept": 0},
+        "new",
+    )
     assert await site.history() == (["q", "new"], [])
     assert await site.chats.write(*sent[0], saying(AssertionError())) == "replaced"
 
@@ -437,7 +440,7 @@ async def test_question_gets_a_status_without_the_store(
 async def test_page_of_a_job_waits_for_the_store(
     connect: Connect, proxy: Proxy, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("mainstem._jobs._RETRY_SECONDS", 0.01)
+    monkeypatch.setattr("mainstem._jobs.events._RETRY_SECONDS", 0.01)
     site, away = Site(connect()), Chats(connect(proxy.url, retry_seconds=0))
     id = await site.chats.reserve(site.name, "q")
     await site.chats.write(site.name, id, saying("a"))

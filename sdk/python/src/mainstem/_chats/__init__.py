@@ -12,6 +12,7 @@ prompts                    the messages for a model
 placement, turn            what a request adds to the log
 context                    the messages for the model
 page_input                 what a page may add if the store has the context
+attempts                   the messages with which a stream shows its attempts
 kept_events                the events that the end of a run keeps
 history, messages          from entries to messages
 declared                   from the values of a model to the events of its run

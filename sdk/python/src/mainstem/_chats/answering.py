@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Any
@@ -11,6 +11,7 @@ from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
 from . import ag_ui, events, resuming
 from . import delivery as deliveries
+from .attempts import is_attempt
 from .chat import Chat, logger
 from .declared import DeclaredFormat, encoder_of
 from .delivery import Delivery, error_event
@@ -23,8 +24,8 @@ from .page_input import check_question
 from .place import Place, id_in_events
 from .placement import ChatRequest, message_of
 from .question import question_of
-from .run import LocalRuns, Run, State
-from .runs import ATTEMPT, Format, control_of
+from .run import Run, State
+from .runs import Format, control_of
 from .serving import failure_of
 from .turn import Turn
 from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
@@ -91,11 +92,16 @@ def is_body(question: object) -> bool:
 class Answering(ModelCall):
     """The run does not depend on its request, so it goes on when the page leaves."""
 
-    def __init__(self, chat: Chat, asked: Asked, format: DeclaredFormat, local: LocalRuns) -> None:
-        turn = Turn(asked.chat_for(chat), asked.request, stored_format(format))
+    _delivery_type = Delivery
+
+    def __init__(
+        self, turn: Turn, asked: Asked, format: DeclaredFormat, run_of: Callable[[Callable[[], object]], Run]
+    ) -> None:
+        """`run_of` gets the argument `on_stop` of the run."""
         super().__init__(encoder_of(format, turn.message_id), asked.body, extracts_files=bool(asked.request.answer_id))
-        self.run = Run(turn, local, self._on_stop)
-        self._delivery = Delivery(self.run, EventId(id_in_events(chat), turn.id, 0), turn.format, EVENT_HEADERS)
+        self.run = run_of(self._on_stop)
+        start = EventId(id_in_events(turn.chat), turn.id, 0)
+        self._delivery = self._delivery_type(self.run, start, turn.format, EVENT_HEADERS)
         self.run.accept()
 
     async def reply(self) -> Reply:
@@ -194,7 +200,7 @@ async def reply_from_stream(turn: Turn) -> Reply:
 
     def chunk_of(record: Any) -> Any:
         nonlocal has_events
-        if record == ATTEMPT and has_events:
+        if is_attempt(record) and has_events:
             raise BrokenResponseError
         has_events |= bool(type_of(record))
         return {"type": "data-mainstem", "data": None, "transient": True} if control_of(record) else record

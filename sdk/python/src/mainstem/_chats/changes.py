@@ -66,6 +66,7 @@ def json_of(page: History) -> Json:
         "waiting": page.waiting,
         "outcomes": page.outcomes,
         "times": page.times,
+        "attempts": page.attempts,
         "versions": page.versions,
         "metadata": page.metadata,
         "messageMetadata": page.message_metadata,

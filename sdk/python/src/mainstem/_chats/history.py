@@ -53,6 +53,8 @@ class History:
     """What `set_metadata` has stored with the chat."""
     message_metadata: dict[str, Json] = field(default_factory=dict)
     """What `set_metadata` has stored with each message, by its ID."""
+    attempts: dict[str, int] = field(default_factory=dict)
+    """The number of attempts of each answer that has needed more than one, by the ID of its message."""
 
 
 @dataclass(frozen=True)
@@ -228,7 +230,13 @@ def _page_with(turns: Turns) -> History:
         None if turns.before is None else str(turns.before),
         outcomes={one.message["id"]: one.outcome for one in turns.shown if one.outcome},
         times={one.message["id"]: one.node.steps[0]["time"] for one in turns.shown if "time" in one.node.steps[0]},
+        attempts={one.message["id"]: count for one in turns.shown if (count := _attempts_of(one.node))},
     )
+
+
+# An answer that an approval has continued has several runs. The last one with attempts counts.
+def _attempts_of(node: Node) -> int | None:
+    return next((step["attempts"] for step in reversed(node.steps) if "attempts" in step), None)
 
 
 async def _with_details(log: Log, turns: Turns, page: History) -> History:

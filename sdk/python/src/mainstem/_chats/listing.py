@@ -4,13 +4,14 @@ import asyncio
 import json
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from urllib.parse import unquote
 
 from .._client import Mainstem
 from .._names import escape_name, key_of
 from .._reader import StreamEntry
 from ..errors import InvalidRequestError
+from .attempts import ATTEMPT_LABEL
 from .chat import Chat, Options, logger
 from .files import FILE_LABEL
 from .log import DamagedError, Json, Log
@@ -30,6 +31,8 @@ class ChatEntry:
     """The state is "needs-approval" because the answer waits for the result of a tool of the page."""
     metadata: Json = field(default_factory=dict, hash=False)
     """What `set_metadata` has stored with the chat."""
+    attempt: int = 1
+    """The number of the attempt of its running answer."""
 
 
 @dataclass(frozen=True)
@@ -75,14 +78,16 @@ class Lister:
                 last = page
 
     async def _page_of(self, streams: list[StreamEntry]) -> ChatList:
-        open_runs: dict[str, set[str]] = {}
+        # The attempt of each open run, by the IDs of its chat and itself.
+        open_runs: dict[str, dict[str, int]] = {}
         logs = []
         for stream in streams:
             id, *rest = stream.name.split("/")[self._depth - 1 :]
             if rest == ["log"]:
                 logs.append((time_of(stream), unquote(id), stream))
             elif len(rest) == 2 and rest[0] == "answers" and not stream.closed:
-                open_runs.setdefault(unquote(id), set()).add(unquote(rest[1]))
+                label = stream.labels.get(ATTEMPT_LABEL, "")
+                open_runs.setdefault(unquote(id), {})[unquote(rest[1])] = int(label) if label.isdecimal() else 1
         # The first chat is last. Chats with the same time have the order of their IDs.
         logs = sorted((log for log in logs if self._follows_cursor(*log[:2])), key=lambda log: log[1], reverse=True)
         logs.sort(key=lambda log: log[0])
@@ -90,11 +95,12 @@ class Lister:
         before = None
         while logs and len(chats) < self._limit:
             batch = [logs.pop() for _ in range(min(len(logs), self._limit - len(chats)))]
-            summaries = await asyncio.gather(*(self._summary(log, open_runs.get(id, set())) for _, id, log in batch))
+            summaries = await asyncio.gather(*(self._summary(log, open_runs.get(id, {})) for _, id, log in batch))
             for (time, id, _), summary in zip(batch, summaries, strict=True):
                 before = f"{time}~{id}"
                 if summary.get("state"):
-                    chats.append(_entry_of(id, time, summary))
+                    attempt = open_runs.get(id, {}).get(summary.get("run", ""), 1)
+                    chats.append(replace(_entry_of(id, time, summary), attempt=attempt))
         return ChatList(chats, before if logs else None)
 
     def _follows_cursor(self, time: str, id: str) -> bool:
@@ -102,7 +108,7 @@ class Lister:
         return not before or time < before or (time == before and id > self._before_id)
 
     # The labels do not show a dead writer, and older nodes have none.
-    async def _summary(self, stream: StreamEntry, open_runs: set[str]) -> dict[str, str]:
+    async def _summary(self, stream: StreamEntry, open_runs: dict[str, int]) -> dict[str, str]:
         labels = stream.labels or {}
         if labels.get("state") and (labels["state"] != "running" or labels.get("run") in open_runs):
             return dict(labels)

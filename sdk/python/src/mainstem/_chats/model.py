@@ -7,7 +7,7 @@ next value, or earlier if it asks `ModelRun`. It can hang, so nothing waits long
 import asyncio
 import inspect
 import threading
-from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterable, Awaitable, Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
 from contextvars import copy_context
@@ -20,7 +20,7 @@ from .._messages import is_one
 from .._sources import CLEANUP_SECONDS, close, pull, values_of
 from .._tasks import is_set_within
 from ..errors import InvalidRequestError, MainstemError
-from ..parts import Message
+from ..parts import Message, ToolCall
 from .chat import logger
 from .declared import Encoder
 from .file_parts import FILE_TYPES
@@ -71,6 +71,17 @@ class ModelRun:
         """The messages for the model. The last one is the question, or the answer that this run continues."""
         self.has_older = turn.has_older
         """The history has messages before `messages`."""
+        self.data: Any = call.data
+        """The argument `data` of `Chats.answer`."""
+        self.attempt = call.number
+        """The number of this attempt, from 1."""
+        self.continues = call.continues
+        """A later attempt would keep the finished steps of this one."""
+        self.interrupted = [*call.interrupted]
+        """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says so.
+
+        To repeat an idempotent one, yield its result before any other value. `messages` then has this result.
+        """
         self._call = call
 
     @property
@@ -86,9 +97,8 @@ class ModelRun:
         """Adds this number of older questions with their answers to `messages`, and returns all messages."""
 
         async def load() -> list[Message]:
-            turn = self._call.run.turn
-            await impatiently(turn.load_older(limit))
-            self.messages, self.has_older = cast(list[Message], turn.prompt), turn.has_older
+            await impatiently(self._call.run.turn.load_older(limit))
+            self._reload()
             return self.messages
 
         return self._call.for_model(load())
@@ -100,6 +110,28 @@ class ModelRun:
         """
         return self._call.for_model(self._call.take_steering())
 
+    def save(self) -> Awaitable[None]:
+        """Stores the answer so far as a finished step. This and the next two methods need `continues`."""
+        return self._call.for_model(self._call.save())
+
+    def wait_for_call(self, call_id: str) -> Awaitable[None]:
+        """For a framework that runs ahead of its events: returns when the tool of this call may start.
+
+        That is when the model has yielded the call, and the store has it. It raises an error if the attempt has ended.
+        """
+        return self._call.for_model(self._call.wait_for_call(call_id))
+
+    def store_result(self, result: object) -> Awaitable[None]:
+        """For the same tool: stores a `ToolResult`, a `ToolError`, or such an event of the declared format.
+
+        A result that the model yields later for this call is dropped.
+        """
+        return self._call.for_model(self._call.store_result(result))
+
+    def _reload(self) -> None:
+        turn = self._call.run.turn
+        self.messages, self.has_older = cast(list[Message], turn.prompt), turn.has_older
+
 
 class ModelCall:
     """The steps from the entry into the log to the last value. A subclass decides where the events go."""
@@ -107,6 +139,11 @@ class ModelCall:
     run: Run
     has_attempts = False
     """The stream of the run can have the events of an earlier call."""
+    # These are for `ModelRun`. ../_jobs gives them other values, and gives the methods for attempts their effect.
+    data: object = None
+    number = 1
+    continues = False
+    interrupted: Sequence[ToolCall] = ()
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a page that names its run knows references. Other programs expect the data URLs of their model."""
@@ -120,6 +157,7 @@ class ModelCall:
         # A notebook runs blocking code within an event loop.
         self._loop_of_caller: asyncio.AbstractEventLoop | None = None
         self._has_events = False
+        self._argument: ModelRun | None = None
 
     async def drive(self, model: Model) -> None:
         """Calls the model if the log takes the request. It raises the exception of the model."""
@@ -131,6 +169,17 @@ class ModelCall:
                 self._finish()
         finally:
             self._leave()
+
+    async def drive_alone(self, model: Model) -> None:
+        """Like `drive`, for a task whose exception no caller can get."""
+        try:
+            await self.drive(model)
+        except Exception:
+            self.report_failure()
+
+    def report_failure(self) -> None:
+        """Logs the current exception of the model."""
+        logger.exception("The model of %s has failed.", self.run.turn.chat.name)
 
     def drive_blocking(self, model: Model, bridge: Bridge) -> None:
         """Like `drive`, for another thread than that of the event loop. A blocking model runs in this thread."""
@@ -167,6 +216,26 @@ class ModelCall:
             self._add_all(self._encoder.steer(message))
         return cast(list[Message], [whole for _, whole in messages]) if self.run.is_active else []
 
+    async def save(self) -> None:
+        pass
+
+    async def wait_for_call(self, id: str) -> None:
+        pass
+
+    async def store_result(self, value: object) -> None:
+        pass
+
+    def _needs_store(self, records: list[Json]) -> bool:
+        """Reports whether the model has to wait for `_store` after these events."""
+        return False
+
+    async def _store(self) -> None:
+        pass
+
+    async def _open(self) -> None:
+        """Begins the answer when the run has its turn."""
+        self._add_all(self._encoder.begin())
+
     @property
     def _is_full(self) -> bool:
         return self.run.is_full
@@ -187,10 +256,11 @@ class ModelCall:
 
     async def _begin(self) -> ModelRun | None:
         await self.run.enter()
-        self._add_all(self._encoder.begin())
+        await self._open()
         if self.run.is_active:
             await self.run.turn.load_files()
-        return ModelRun(self) if self.run.is_active else None
+        self._argument = ModelRun(self) if self.run.is_active else None
+        return self._argument
 
     def _finish(self) -> None:
         if self.run.is_active:
@@ -211,7 +281,7 @@ class ModelCall:
         return self._extracts_files and any(record["type"] in FILE_TYPES for record in records)
 
     # After a failure of the store, a file keeps its data URL.
-    async def _add_with_files(self, records: list[Json]) -> None:
+    async def _add_and_wait(self, records: list[Json]) -> None:
         chat = self.run.turn.chat
         for record in records:
             if self.run.is_active and self._has_file([record]):
@@ -220,6 +290,8 @@ class ModelCall:
                 except MainstemError as error:
                     logger.error("The answer %s keeps a file in its message. %s", chat.name, error)
             self._add_all([record])
+        if self._needs_store(records):
+            await self._store()
 
     # Takes the values of a blocking source in this thread. It returns an async one, which needs the event loop.
     def _call(self, model: Model, argument: ModelRun) -> Source | None:
@@ -255,7 +327,7 @@ class ModelCall:
 
     async def _pull(self, source: Any) -> None:
         async def take(value: object) -> None:
-            await self._add_with_files(self._encoder.encode(value))
+            await self._add_and_wait(self._encoder.encode(value))
             await self._room()
 
         try:
@@ -271,8 +343,8 @@ class ModelCall:
         with values_of(source) as values:
             for count, value in enumerate(values if self.run.is_active else (), 1):
                 records = self._encoder.encode(value)
-                if self._has_file(records):
-                    self._bridge.run(self._add_with_files(records))
+                if self._has_file(records) or self._needs_store(records):
+                    self._bridge.run(self._add_and_wait(records))
                 else:
                     self._bridge.defer(partial(self._add_all, records))
                 if self._is_full or count % _VALUES_AHEAD_MAX == 0:

@@ -11,6 +11,7 @@ from .._connection import NO_RULES
 from .._reader import Batch, batches
 from ..errors import GoneError, MainstemError, NotFoundError
 from . import events
+from .attempts import Copies, number_of
 from .chat import logger
 from .events import EventId, Interruption
 from .formats import type_of
@@ -26,6 +27,7 @@ View = Callable[[Any], Any]
 # A client can have the ID of an unlogged run before the store has its stream. Its request waits this long.
 KNOWN_RUN_SECONDS = 5.0
 POLL_SECONDS = 0.1
+_EVENTS_PER_ATTEMPT = 10**9
 
 
 class Replay:
@@ -49,6 +51,9 @@ class Replay:
         self._earlier = earlier
         self._view: View = view or (lambda chunk: chunk)
         self._joined: list[tuple[Json, int]] = []
+        self._copies = Copies()
+        # The client that has asked got its events before the store did.
+        self._can_be_ahead = False
         self._count = 0
         self._records = 0
         self._has_shown = bool(after.number)
@@ -138,7 +143,7 @@ class Replay:
         if (batch.index or 0) > self._records:
             raise GoneError("A retention has removed its beginning. Give answers no retention.")
         self._records += len(batch.messages)
-        for record in batch.messages:
+        for record in (one for message in batch.messages for one in self._copies.add(message)):
             if not self.end:
                 self._take(record)
                 self._last_type = type_of(record)
@@ -163,13 +168,14 @@ class Replay:
 
     def _take(self, record: Any) -> None:
         control = control_of(record)
+        self._can_be_ahead |= bool(control) and "key" in record.get("job", ())
         # Only the package writes the chunk `error` into a run of another format.
         if record in (ABORT, WILL, FAILURE) or (self.format != "ai-sdk" and type_of(record) == "error"):
             self.end = "stopped" if record == ABORT else "incomplete"
         elif control == "response":
             self._begin(record["format"], record["headers"])
         elif control == "attempt":
-            self._begin_attempt()
+            self._begin_attempt(number_of(record))
         elif control == "complete":
             self._add(self._part)
             self.end = "complete"
@@ -212,8 +218,9 @@ class Replay:
         self._earlier, self._joined = None, []
 
     # An attempt counts as an event, so an ID shows whether its client has seen the attempt begin.
-    def _begin_attempt(self) -> None:
-        self._count += 1
+    # A client can have more events of a first attempt than the stream. So the numbers of the next one begin far later.
+    def _begin_attempt(self, number: int) -> None:
+        self._count = max(self._count + 1, number * _EVENTS_PER_ATTEMPT if self._can_be_ahead else 0)
         self._joined, self._part = [], b""
         if self._count > (self.after.number or 0):
             self._texts = []

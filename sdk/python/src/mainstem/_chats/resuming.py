@@ -5,6 +5,8 @@ import itertools
 import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
+from dataclasses import replace
+from typing import cast
 
 from ..errors import MainstemError
 from . import events, released
@@ -96,7 +98,7 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
                     number += len(batch.messages)
                     if batch.messages:
                         last, is_sent = batch.messages[-1], bool(unseen)
-                    yield b"".join(events.text_of("ai-sdk", view(record)) + b"\n\n" for record in unseen)
+                    yield b"".join(events.text_of("ai-sdk", view(_public(record))) + b"\n\n" for record in unseen)
             # A full store has no room for the last message.
             if type_of(last) not in ("finish", "abort", "error"):
                 outcome = stated_outcome(await mainstem.info(name))
@@ -109,11 +111,18 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
             yield events.text_of("ai-sdk", last) + b"\n\n"
         yield events.DONE + b"\n\n"
 
-    return _reply_with(events.AI_SDK_HEADERS, chunks(), KeepAlive(None))
+    # The page resumes a response that lacks [DONE].
+    return replace(_reply_with(events.AI_SDK_HEADERS, chunks(), KeepAlive(None)), at_hand_over="end")
+
+
+# The description of a job has the data of the application.
+def _public(record: object) -> object:
+    is_head = isinstance(record, dict) and "mainstem" in record and "job" in record
+    return {field: value for field, value in cast(Json, record).items() if field != "job"} if is_head else record
 
 
 def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_alive: KeepAlive) -> Reply:
-    return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive)
+    return Reply(200, [*headers, *_RESUMED_HEADERS, NO_STORE], chunks, keep_alive, "break")
 
 
 async def _continue(place: Place, last: EventId, view: View) -> Replay | None:

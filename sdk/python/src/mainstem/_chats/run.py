@@ -9,7 +9,7 @@
 A stop closes the stream of the run (`Chat.stop`). The writer notices this (`_on_abort`), and `stop` calls `on_stop`,
 with which the caller ends its model.
 
-`Chats.answer` (answering.py), the jobs (../_jobs.py) and `Resumable` (../asgi/_answer.py) are the callers.
+`Chats.answer` (answering.py), the jobs (../_jobs) and `Resumable` (../asgi/_answer.py) are the callers.
 """
 
 import asyncio

@@ -16,10 +16,11 @@ from .._reader import StreamInfo, batches
 from .._writer import Writer
 from ..errors import ClosedError, ConflictError, MainstemError, NotFoundError
 from ..errors import PermissionError as DeniedError
+from .attempts import Copies, is_attempt, number_of
 from .formats import type_of
 from .kept_events import KeptEvents
 from .log import Json, Log, present
-from .tree import drop_waiting
+from .tree import drop_waiting, take_waiting
 
 Format = Literal["ai-sdk", "ag-ui", "sse", "raw"]
 # What the writer or a stop states. A run that has ended without such a statement is "lost".
@@ -29,7 +30,6 @@ ABORT = {"type": "abort"}
 WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
 # The end of a job whose last attempt has failed. With the will, a reader would record the answer as lost.
 FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
-ATTEMPT = {"mainstem": "attempt"}
 COMPLETE = {"mainstem": "complete"}
 
 # A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
@@ -48,6 +48,8 @@ class Events:
     def __init__(self) -> None:
         self.lacks_beginning = False
         """A retention has removed the first messages of the stream."""
+        self.attempts = 1
+        self._copies = Copies()
         self._kept = KeptEvents()
         self._lacks_end = False
 
@@ -56,7 +58,10 @@ class Events:
         control = control_of(record)
         if control in ("response", "complete"):
             self._lacks_end = control == "response"
-        self._kept.add(record)
+        if is_attempt(record):
+            self.attempts = max(self.attempts, number_of(record))
+        for one in self._copies.add(record):
+            self._kept.add(one)
 
     def joined(self) -> list[Any]:
         return self._kept.events()
@@ -149,6 +154,10 @@ class RunStreams:
         """Stops a run, and returns whether its stream was open."""
         return await close_stream(self._mainstem, self.name_of(id), ABORT, "stopped")
 
+    async def close_as_lost(self, id: str) -> None:
+        """Ends a run as its lease would."""
+        await close_stream(self._mainstem, self.name_of(id), WILL, None)
+
     async def stop_failed(self, id: str, *, or_prevent: bool = False) -> None:
         """Stops a model that goes on after its stream has failed. Its writer polls the label `stop`.
 
@@ -173,18 +182,31 @@ class RunStreams:
 
         With `assumes_stop`, such a run gets the end that a stop would give it now.
         """
-        if "entry" not in log.run:
-            return True
-        info = await self._mainstem.info(self.name_of(log.run["id"]))
-        if info and not info.closed and not assumes_stop:
-            return False
-        events = await self.read(log.run["id"]) if info else Events()
-        if info and not info.closed:
-            await add_end(log, events, "stopped")
-            return False
+        if "entry" in log.run:
+            info = await self._mainstem.info(self.name_of(log.run["id"]))
+            if info and not info.closed:
+                if assumes_stop:
+                    await add_end(log, await self.read(log.run["id"]), "stopped")
+                return False
+            await self._add_end(log, log.run["id"], info)
+        await self._end_waiting(log)
+        return True
+
+    # The run of a waiting question can end before its turn, with no process that would tell the log.
+    async def _end_waiting(self, log: Log) -> None:
+        while (first := next((one for one in log.waiting if "asks" in one), None)) and "run" in first:
+            info = await self._mainstem.info(self.name_of(first["run"]))
+            if info and not info.closed:
+                return
+            await take_waiting(log, log.waiting.index(first) + 1)
+            entry = log.extend({"type": "run", "id": first["run"], "format": "ai-sdk"})
+            log.state["run"] = {"id": first["run"], "entry": entry}
+            await self._add_end(log, first["run"], info)
+
+    async def _add_end(self, log: Log, id: str, info: StreamInfo | None) -> None:
+        events = await self.read(id) if info else Events()
         is_lost = not info or events.lacks_beginning
         await add_end(log, events, "lost" if is_lost else stated_outcome(info) or events.outcome)
-        return True
 
 
 async def add_end(log: Log, events: Events, outcome: str) -> None:
@@ -199,7 +221,7 @@ async def add_end(log: Log, events: Events, outcome: str) -> None:
     if start.get("isVersion") and not begins_message(kept):
         kept = [{"type": "start", "messageId": message_id}, *kept]
     end = {"type": "end", "outcome": outcome, "messageId": message_id, "events": kept}
-    log.extend({**end, "steered": steered or None})
+    log.extend({**end, "steered": steered or None, "attempts": events.attempts if events.attempts > 1 else None})
     drop_waiting(log, steered)
     if log.run.get("id") == start["id"]:
         log.state["run"] = present({**log.run, "entry": None})
@@ -210,10 +232,13 @@ def begins_message(events: list[Any]) -> bool:
     return bool(events) and type_of(events[0]) not in ("abort", "error")
 
 
-async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Outcome) -> bool:
-    """Closes a stream, and returns whether it was open. Without room, it omits the message, and then the label."""
-    connection, label = mainstem._connection, label_headers(outcome_label(outcome))
-    reason = {"Stream-Close-Reason": "lease_expired"} if outcome == "failed" else {}
+async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Outcome | None) -> bool:
+    """Closes a stream, and returns whether it was open. Without room, it omits the message, and then the label.
+
+    Without an outcome, the run is lost.
+    """
+    connection, label = mainstem._connection, label_headers(outcome and outcome_label(outcome))
+    reason = {"Stream-Close-Reason": "lease_expired"} if outcome in ("failed", None) else {}
     # With producer headers, a repetition gets the same result.
     producer = {"Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", "Producer-Seq": "0"}
     headers = {**JSON, **NO_RULES, **producer, **reason, "Stream-Closed": "true"}
@@ -223,7 +248,7 @@ async def close_stream(mainstem: Mainstem, name: str, last: object, outcome: Out
         except (ClosedError, NotFoundError):
             return False
         except MainstemError as error:
-            if not (labels and (lacks_room(error) or error.reason == "UPGRADE_UNFINISHED")):
+            if not ((body or labels) and (lacks_room(error) or error.reason == "UPGRADE_UNFINISHED")):
                 raise
         else:
             break

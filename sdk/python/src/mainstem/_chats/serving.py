@@ -208,7 +208,8 @@ def _wait_of(request: Request, options: Options) -> float:
 
 
 def _json_of_entry(chat: ChatEntry) -> Json:
-    details = {"needsResult": chat.needs_result or None, "metadata": chat.metadata or None}
+    details: Json = {"needsResult": chat.needs_result or None, "metadata": chat.metadata or None}
+    details["attempt"] = chat.attempt if chat.attempt > 1 else None
     return {"id": chat.id, "title": chat.title, "time": chat.time, "state": chat.state, **present(details)}
 
 
@@ -216,7 +217,8 @@ def _json_of_entry(chat: ChatEntry) -> Json:
 # becomes its index in the list of that page.
 def _with_indexes(view: Json, chats: list[ChatEntry], known: str) -> Json:
     def mark_of(chat: ChatEntry) -> str:
-        text = encode([chat.id, chat.title, chat.time, chat.state, chat.needs_result, chat.metadata])
+        attempt = [chat.attempt] if chat.attempt > 1 else []
+        text = encode([chat.id, chat.title, chat.time, chat.state, chat.needs_result, chat.metadata, *attempt])
         return base64.urlsafe_b64encode(hashlib.sha256(text).digest()).decode()[:_MARK_LENGTH]
 
     marks = [*map(mark_of, chats)]

@@ -24,6 +24,10 @@ CHECK_SECONDS = 1.0
 _SHUTDOWN_SECONDS = 60.0
 
 
+class _Process:
+    has_runs = False
+
+
 class _Handler:
     called_at = -math.inf
 
@@ -49,6 +53,15 @@ def watch() -> None:
 
 def has_begun() -> bool:
     return _is_exiting(signal.getsignal(signal.SIGTERM)) or time.monotonic() - _Handler.called_at < _SHUTDOWN_SECONDS
+
+
+def end_readers_too() -> None:
+    """States that this process hands its answers over, so it must not wait for those that it only reads."""
+    _Process.has_runs = True
+
+
+def ends_readers() -> bool:
+    return _Process.has_runs and has_begun()
 
 
 async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:

@@ -55,6 +55,9 @@ class _Step(enum.IntEnum):
 
 
 class Turn:
+    outlives_process = False
+    """Nothing but its stream shows that the run has ended, also while its question waits."""
+
     def __init__(self, chat: Chat, request: ChatRequest, format: Format, *, is_parallel: bool = False) -> None:
         if request.context:
             chat = copy.copy(chat)
@@ -137,16 +140,17 @@ class Turn:
     @property
     def prompt(self) -> list[Json]:
         """The messages for the model. They have the files that `load_files` has read."""
-        return with_files(self._stored_prompt, self._files, self.chat.files.room())
+        return with_files(self.stored_prompt, self._files, self.chat.files.room())
 
     @property
-    def _stored_prompt(self) -> list[Json]:
+    def stored_prompt(self) -> list[Json]:
+        """`prompt` with the references to its files."""
         # A route can read them while its run enters the log.
         context = self.context if self.is_logged else self._previewed_context or self.context
         return prompt_of(context or settle_earlier_tools(self.request.messages))
 
     async def load_files(self) -> None:
-        if files_of(messages := self._stored_prompt):
+        if files_of(messages := self.stored_prompt):
             self._files = await impatiently(self.chat.files.load(messages, self._files, are_logged=self.is_logged))
 
     async def load_older(self, limit: int = 50) -> None:
@@ -428,6 +432,10 @@ class Turn:
                 return None
             add_waiting(log, message, self._overlap)
         index = [one["id"] for one in log.waiting].index(message["id"])
+        # A repetition of the question takes the place of the first request.
+        if not self.is_queued:
+            waiting = log.state["waiting"] = [*log.waiting]
+            waiting[index] = present({**waiting[index], "run": self.id if self.outlives_process else None})
         earlier = sum("asks" in one for one in log.waiting[:index])
         self._idle_since = (self._idle_since or time.monotonic()) if is_idle else None
         if not self._idle_since or time.monotonic() - self._idle_since < earlier * PRECEDENCE_SECONDS:

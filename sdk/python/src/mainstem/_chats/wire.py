@@ -4,7 +4,7 @@ import json
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping, MutableMapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from .._messages import encode
 
@@ -76,6 +76,8 @@ class Reply:
     """The sender closes a generator. After a `BrokenResponseError`, it must not end the response normally."""
     keep_alive: KeepAlive | None = None
     """For a body of events: the sender adds its text while the body is silent."""
+    at_hand_over: Literal["end", "break"] | None = None
+    """How a body from the store ends if its server hands over. The answer can run for hours on another one."""
 
     def __post_init__(self) -> None:
         if not header(self.headers, b"cache-control"):

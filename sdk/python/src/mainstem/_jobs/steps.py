@@ -1,0 +1,159 @@
+"""The order of storage in an attempt: a call before its tool, and a result before the next step.
+
+An attempt that has been replaced cannot store its next call, so it starts no further tool.
+"""
+
+import asyncio
+import secrets
+from typing import Any
+
+from .. import _connection, parts
+from .._chats.attempts import SAVED
+from .._chats.declared import chunk_of
+from .._chats.formats import has_effect, type_of
+from .._chats.log import Json
+from .._chats.model import ModelCall
+from .._chats.run import State
+from .._messages import decode, encode
+from ..errors import ClosedError, InvalidRequestError
+from .progress import CALLS, ENDS, STARTS, Calls, is_result
+from .run import JobRun
+
+INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
+# A tool waits this long for the event with its call.
+CALL_SECONDS = 60.0
+
+
+class StepwiseCall(ModelCall):
+    """The call of a model in any attempt. A job that starts again needs this order only for approved tools."""
+
+    run: JobRun
+
+    def _init_steps(self, kept: list[Json]) -> None:
+        self._has_start = any(event["type"] in STARTS for event in kept)
+        self._has_events = bool(kept)
+        self._has_end = False
+        # It is None until the run has its turn.
+        self._calls: Calls | None = None
+        self._is_ordered = False
+        self._is_leaving = False
+        # The interrupted calls that have neither their error nor a result in the stream.
+        self._unknown: list[str] = []
+        # The calls whose results have come through `store_result`.
+        self._early: set[str] = set()
+
+    def hand_over(self) -> None:
+        """Ends this attempt as soon as no tool is running."""
+        self._is_leaving = True
+        self._leave_if_idle()
+
+    async def end_within(self, seconds: float) -> None:
+        """Limits `hand_over`. A request first enters the log, or it would be lost."""
+        run = self.run
+        await run._until(lambda: run.state is not State.ENTERING, max(seconds, _connection.IMPATIENT_SECONDS))
+        if run.state is State.RUNNING:
+            await run._until(lambda: not run.is_active, seconds)
+        run.release()
+
+    async def save(self) -> None:
+        if self.continues and self.run.is_active:
+            self._add(SAVED)
+            await self._store()
+
+    async def wait_for_call(self, id: str) -> None:
+        if not self.continues:
+            return
+        calls, run = self._calls, self.run
+        assert calls
+        if id in self._unknown:
+            self._unknown.remove(id)
+            calls.running[id] = None
+        if not await run._until(lambda: id in calls.running or not run.is_active, CALL_SECONDS):
+            remedy = "Yield each call of a tool, and let the tool wait with the same ID."
+            raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
+        await self._store()
+        if not run.is_active:
+            raise ClosedError("This attempt has ended, so it must start no tool.")
+
+    async def store_result(self, value: object) -> None:
+        if not self.continues:
+            return
+        is_plain = isinstance(value, parts.ToolResult | parts.ToolError)
+        events = [self._event_of(value)] if is_plain else self._encoder.encode(value)
+        if not any(map(is_result, events)):
+            raise InvalidRequestError("The value is no result of a tool. Pass a ToolResult or a ToolError.")
+        self._add_all(events)
+        self._early.update(event["toolCallId"] for event in events if is_result(event))
+        await self._store()
+
+    async def _open(self) -> None:
+        if not self.run.is_active:
+            return
+        decisions = parts.decisions_of(self.run.turn.stored_prompt)
+        self._calls = Calls(decision.call.id for decision in decisions if decision.is_approved)
+        self._is_ordered = self.continues or bool(self._calls.running)
+        self._unknown = [call.id for call in self.interrupted]
+        self._leave_if_idle()
+        await super()._open()
+        # Without this message, the next attempt takes the approved tools for not started.
+        if self._calls.running:
+            await self.save()
+
+    def _needs_store(self, records: list[Json]) -> bool:
+        return self._is_ordered and any(map(has_effect, records))
+
+    async def _store(self) -> None:
+        await self.run.flush()
+
+    def _add_all(self, records: list[Json]) -> None:
+        for record in records:
+            if self._has_start and type_of(record) in STARTS:
+                continue
+            super()._add_all(self._admit(record) if self._is_ordered else [record])
+        self._leave_if_idle()
+
+    # Returns what the stream gets for an event of the model.
+    def _admit(self, event: Json) -> list[Json]:
+        assert self._calls
+        kind, id = event["type"], event.get("toolCallId")
+        if id in self._early and kind not in CALLS and (is_result(event) or event.get("preliminary")):
+            return []
+        errors = []
+        if is_result(event) and any(call.id == id for call in self.interrupted):
+            self._unknown = [other for other in self._unknown if other != id]
+            self._on_repeated(event)
+        elif self._unknown and kind not in STARTS and id not in self._unknown:
+            errors = [self._event_of(parts.ToolError(other, INTERRUPTED_TEXT)) for other in self._unknown]
+            self._unknown = []
+        if kind in CALLS:
+            self._early.discard(str(id))
+        self._has_end |= kind in ENDS
+        self._calls.add(event)
+        if id:
+            self.run._notify()
+        return [*errors, event]
+
+    def _on_repeated(self, result: Json) -> None:
+        """An interrupted call has got a result."""
+
+    def _leave_if_idle(self) -> None:
+        if self._is_leaving and self._calls and not (self._calls.running or self._has_end):
+            self.run.release()
+
+    def _event_of(self, result: Any) -> Json:
+        chunk: Json = decode(encode(chunk_of(result)))
+        if self._encoder.format != "ag-ui":
+            return chunk
+        output = chunk.get("errorText", chunk.get("output"))
+        content = output if isinstance(output, str) else encode(output).decode()
+        ids = {"messageId": secrets.token_hex(8), "toolCallId": chunk["toolCallId"]}
+        return {"type": "TOOL_CALL_RESULT", **ids, "content": content, "role": "tool"}
+
+    async def _pull(self, source: Any) -> None:
+        try:
+            await super()._pull(source)
+        except asyncio.CancelledError:
+            # The event loop ends, which is no fault of the model.
+            if self.run.turn.lease:
+                self.run.release()
+            raise
