@@ -46,6 +46,8 @@ type Local interface {
 	ReachesTier() bool
 	// Concerns returns the limits and the tasks of this node that need attention. It must not call Node.Status.
 	Concerns() []vitals.Concern
+	// LastBackupTime returns when the last backup was read from this node, or the zero time.
+	LastBackupTime() time.Time
 	// Lead runs the tasks of the leader until ctx ends. It is called when this node has become the
 	// leader and has applied all earlier entries.
 	Lead(ctx context.Context)
@@ -75,6 +77,9 @@ func (DefaultLocal) ReachesTier() bool { return false }
 
 // Concerns implements Local.
 func (DefaultLocal) Concerns() []vitals.Concern { return nil }
+
+// LastBackupTime implements Local.
+func (DefaultLocal) LastBackupTime() time.Time { return time.Time{} }
 
 // Note implements Local.
 func (DefaultLocal) Note() json.RawMessage { return nil }

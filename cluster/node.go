@@ -129,6 +129,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	if n.metrics, err = metricset.Register(cfg.Metrics, nodeMetrics(n)...); err != nil {
 		return err
 	}
+	watchConditions(cfg.Conditions, n.lastStatus, cfg.Now, n.group.ClockOffsets)
 	return n.start(hasState)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/vitals"
+	"mainstem/internal/conditions"
 )
 
 // reportsReachable is the number of status intervals after which a member without a new report
@@ -45,6 +46,9 @@ type report struct {
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
 	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
 	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns
+
+	Conditions []conditions.Condition `json:"conditions,omitempty"`  // of the sender
+	LastBackup *time.Time             `json:"last_backup,omitempty"` // Local.LastBackupTime; nil in 0.2.0
 
 	Access     *accessReport   `json:"access,omitempty"`      // nil without Config.Access, and up to feature level 4
 	Conflicts  []Conflict      `json:"conflicts,omitempty"`   // that the sender has detected

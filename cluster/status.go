@@ -10,6 +10,7 @@ import (
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/gossip"
 	"mainstem/cluster/vitals"
+	"mainstem/internal/conditions"
 )
 
 // Status describes the cluster as this node sees it.
@@ -29,7 +30,9 @@ type Status struct {
 	Conflicts []Conflict `json:"conflicts"`         // nodes that are refused because of a mistake in the setup
 	Waiting   *Problem   `json:"waiting,omitempty"` // why this node is not a member yet
 
-	// Concerns are the limits and the tasks of the reachable members that need attention.
+	// Conditions are all that is wrong with the members. It is nil only in the status of a node of 0.2.0.
+	Conditions []conditions.Condition `json:"conditions"`
+	// Concerns are the conditions of limits and tasks, in the form that 0.2.0 reads.
 	Concerns []vitals.Concern `json:"concerns,omitempty"`
 
 	// RefusesClients is true if this node refuses clients because only other members have access control.
@@ -66,6 +69,11 @@ type Member struct {
 	// OtherJoinToken is true if this node and the member have no join token in common. Open connections
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
+
+	// LastBackup is the time of the last backup that was read from the member.
+	LastBackup time.Time `json:"last_backup,omitzero"`
+	// reportsBackup is false before the first report, and for a member of 0.2.0.
+	reportsBackup bool
 
 	LogEnd uint64          `json:"-"` // index of its last log entry
 	Purged uint64          `json:"-"` // Local.Purged of the member
@@ -115,6 +123,7 @@ func (n *Node) Status(context.Context) Status {
 		st.Waiting = n.admission.waiting.Load()
 	}
 	st.RefusesClients = n.access != nil && errors.Is(n.access.decision.Load().err, ErrAccessMissing)
+	st.Conditions = conditionsOf(st, n.reportedConditions(st.Members), n.cfg.Now())
 	st.Summary = n.summary.summarize(st, n.commitProblem(), n.cfg.Now())
 	return st
 }
@@ -143,6 +152,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.HTTPAddr, m.Version, m.Reachable, m.Applied = n.cfg.AdvertiseHTTP, n.cfg.Version, true, n.machine.AppliedIndex()
 		m.Level, m.Disk, m.Damage = *n.cfg.Level, n.cfg.Local.Disk(), n.cfg.Health.Damage()
 		m.HasQuarantine = n.cfg.Local.HasQuarantine()
+		m.LastBackup, m.reportsBackup = n.cfg.Local.LastBackupTime(), true
 		raft := n.group.Status()
 		m.Purged, m.LogEnd, m.Stalled = n.cfg.Local.Purged(), raft.LastIndex, n.reports.commits.stalled(raft.LastIndex, raft.Stalled)
 		return m
@@ -153,6 +163,9 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		m.Level, m.Disk, m.Damage, m.Note = r.Level, r.Disk, r.Damage, r.Note
 		m.Purged, m.ReachesTier, m.LogEnd, m.Stalled = r.Purged, r.ReachesTier, r.LogEnd, r.Stalled
 		m.HasQuarantine = r.HasQuarantine
+		if m.reportsBackup = r.LastBackup != nil; m.reportsBackup {
+			m.LastBackup = *r.LastBackup
+		}
 		m.behind = r.caughtUpSince.IsZero()
 		if !m.Reachable {
 			m.UnreachableSeconds, m.Stalled = int64(time.Since(r.at).Seconds()), ""

@@ -5,14 +5,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"mainstem/cluster/vitals"
-	"mainstem/internal/diskspace"
+	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 )
-
-const seeLostMajority = `see "A majority is lost" in docs/guides/troubleshooting.md`
 
 // Severity rates the state of a cluster.
 type Severity string
@@ -37,12 +36,15 @@ type Summary struct {
 
 // Problem is something that needs the attention of an operator.
 type Problem struct {
-	Message string `json:"message"`
-	Fix     string `json:"fix"`
+	Message string    `json:"message"`
+	Fix     string    `json:"fix"`
+	Since   time.Time `json:"since,omitzero"`
 }
 
 // summarizer creates summaries, and holds the time of the last change.
 type summarizer struct {
+	last atomic.Pointer[Status] // only watchSummary writes it
+
 	mu        sync.Mutex // guards the fields below
 	accepts   bool
 	tolerance int
@@ -117,54 +119,17 @@ func describeWrites(st Status, noCommit error) (text string, accepted bool) {
 
 func problemsOf(st Status) []Problem {
 	problems := []Problem{}
-	if st.Waiting != nil {
-		problems = append(problems, *st.Waiting)
-	}
-	for _, m := range st.Members {
-		if message, fix := problemOf(m); message != "" {
-			name := m.NodeID
-			if m.ReadReplica {
-				name = "read replica " + name
-			}
-			problems = append(problems, Problem{name + " " + message, fix})
+	for _, c := range st.Conditions {
+		if !c.Severity.IsProblem() {
+			continue
 		}
-	}
-	for _, c := range st.Concerns {
-		problems = append(problems, Problem{c.Message, c.Fix})
-	}
-	for _, c := range st.Conflicts {
-		problems = append(problems, Problem{c.String(), c.Fix()})
-	}
-	if len(withoutReadReplicas(st.Members)) == 2 {
-		problems = append(problems, Problem{"two nodes tolerate no failure", "add a third node"})
+		p := Problem{Message: c.Message, Fix: c.Fix, Since: c.Since}
+		if !conditions.KindOf(c).IsOfMembers {
+			p.Fix = c.Remedy()
+		}
+		problems = append(problems, p)
 	}
 	return problems
-}
-
-// problemOf returns the most important problem of a member, without its name, or "".
-func problemOf(m Member) (message, fix string) {
-	switch {
-	case m.OtherJoinToken:
-		return "has another join token", "give all nodes the same cluster.join_token_file"
-	case m.isEmpty:
-		return "runs without its data, and only a leader can add it again",
-			"start the voters that have their data; if they are no majority, " + seeLostMajority
-	case !m.Reachable:
-		return "is unreachable", "start the node, or check the network to " + m.PeerAddr
-	case m.Damage != "":
-		return "has a damaged database", "replace its data: docs/runbooks/CorruptionDetected.md"
-	case m.Stalled != "" && (m.Voter || m.Stalled != stalledBehind):
-		return m.Stalled, "wait, or check its disk and its log: docs/runbooks/ApplyLag.md"
-	case m.Disk.Level == diskspace.Full, m.Disk.Level == diskspace.Low:
-		return fmt.Sprintf("needs disk space (%v)", m.Disk),
-			"delete streams or other files, or enlarge the disk: docs/guides/troubleshooting.md"
-	case !m.Voter && !m.ReadReplica:
-		return "is not a voter yet", "wait until it has caught up"
-	case m.behind:
-		return fmt.Sprintf("is %d log entries behind", m.Lag),
-			"wait, or check its disk and its load: docs/runbooks/ApplyLag.md"
-	}
-	return "", ""
 }
 
 // FormatAge returns a duration for people, with at most two units, such as 3h12m.
@@ -179,11 +144,11 @@ func FormatAge(d time.Duration) string {
 	return max(d, 0).Truncate(time.Second).String()
 }
 
-// watchSummary updates Summary.Since until the node closes, also if no client requests the status.
+// watchSummary updates Summary.Since and lastStatus until the node closes, also if no client requests the status.
 func (n *Node) watchSummary() {
 	for {
 		leader := n.group.Leader()
-		n.Status(n.ctx)
+		n.summary.last.Store(new(n.Status(n.ctx)))
 		select {
 		case <-leader.Changed:
 		case <-tasks.NextTick(n.cfg.StatusInterval):

@@ -2633,6 +2633,7 @@ components:
         members: {type: array, items: {$ref: '#/components/schemas/Member'}}
         conflicts: {type: array, items: {$ref: '#/components/schemas/Conflict'}}
         waiting: {$ref: '#/components/schemas/ClusterProblem'}
+        conditions: {type: array, items: {$ref: '#/components/schemas/Condition'}, description: Of all reachable members.}
         concerns: {type: array, items: {$ref: '#/components/schemas/Concern'}}
         refuses_clients: {type: boolean}
         tier: {$ref: '#/components/schemas/TierSummary'}
@@ -2645,6 +2646,21 @@ components:
         accepts_writes: {type: boolean}
         since: {type: string, format: date-time}
         problems: {type: array, items: {$ref: '#/components/schemas/ClusterProblem'}}
+    Condition:
+      type: object
+      description: Something that is wrong with a node and lasts.
+      required: [kind, severity, message, risk, fix, check, runbook]
+      properties:
+        kind: {type: string}
+        subject: {type: string, description: 'Tells the conditions of one kind apart, such as a member or a setting.'}
+        node: {type: string, description: Absent if the condition is about the cluster.}
+        severity: {type: string, enum: [notice, advice, warning, critical]}
+        since: {type: string, format: date-time, description: Absent if the start is unknown.}
+        message: {type: string, description: 'What is wrong, with the cause.'}
+        risk: {type: string}
+        fix: {type: string}
+        check: {type: string, description: The name of its findings in doctor.}
+        runbook: {type: string}
     Concern:
       type: object
       description: A limit or a background task that needs attention.
@@ -2661,6 +2677,7 @@ components:
       properties:
         message: {type: string}
         fix: {type: string}
+        since: {type: string, format: date-time}
     Member:
       type: object
       required: [node_id, peer_addr, http_addr, version, level, voter, leader, reachable, applied, lag, disk]
@@ -2684,6 +2701,7 @@ components:
         read_replica: {type: boolean}
         unreachable_seconds: {type: integer, format: int64}
         other_join_token: {type: boolean}
+        last_backup: {type: string, format: date-time, description: The time of the last backup that was read from this member.}
     Disk:
       type: object
       required: [level, free_bytes, total_bytes, ballast_bytes]
@@ -2768,8 +2786,9 @@ components:
         taken_at: {type: string, format: date-time}
     FailingSubscriptions:
       type: object
-      required: [count, oldest]
+      required: [total, count, oldest]
       properties:
+        total: {type: integer, format: int64, description: 'All subscriptions, also those that work.'}
         count: {type: integer, format: int64}
         oldest: {type: array, items: {$ref: '#/components/schemas/FailingSubscription'}}
     FailingSubscription:
@@ -2796,6 +2815,8 @@ components:
         risk: {type: string}
         fix: {type: string}
         runbook: {type: string}
+        condition: {type: string, description: The kind of the condition that a node has reported.}
+        since: {type: string, format: date-time}
     NodeConfig:
       type: object
       required: [node_id, version, profile, settings]

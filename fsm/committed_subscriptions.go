@@ -221,6 +221,7 @@ func (m *Machine) SigningKeys() []subs.Key {
 type SubscriptionStats struct {
 	Count                       int
 	Failed                      int
+	Failing                     int         // those of Failed that have work; without work, no delivery would end the failure
 	WakesStarted, LeasesExpired uint64      // since the start of the process
 	OldestPending               stream.Time // 0 if no subscription has pending links
 }
@@ -236,6 +237,9 @@ func (m *Machine) SubscriptionStats() SubscriptionStats {
 		s := c.byNumber[number]
 		if s.Failed {
 			stats.Failed++
+		}
+		if s.Failed && (s.Pending > 0 || s.WakeID != "") {
+			stats.Failing++
 		}
 		since := s.PendingSince
 		if s.WakeID == "" { // The wait for a minimum interval is intended.

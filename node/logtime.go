@@ -48,20 +48,24 @@ func (n *Node) registerLogTimeMetrics() {
 	n.cfg.Metrics.MustRegister(
 		metricset.Gauge("mainstem_log_time_ahead_seconds",
 			"Time by which the last entry of the log is ahead of the clocks of the members.",
-			func() float64 {
-				now := n.cfg.Now()
-				if c := n.clusterRef.node.Load(); c != nil {
-					now = c.Group().RepairedTime()
-				}
-				return float64(max(0, n.Machine.LogTime()-stream.TimeOf(now))) / 1000
-			}),
+			func() float64 { return n.logTimeAhead().Seconds() }),
 		metricset.Gauge("mainstem_log_time_rewound_seconds",
 			"Time by which the log was set back, for one hour after this step, and otherwise 0.",
-			func() float64 {
-				r := n.Engine.Globals().Rewind
-				if stream.TimeOf(n.agreedNow()) > r.To.Add(rewindReportTime) {
-					return 0
-				}
-				return float64(r.From-r.To) / 1000
-			}))
+			func() float64 { return n.logTimeRewound().Seconds() }))
+}
+
+func (n *Node) logTimeAhead() time.Duration {
+	now := n.cfg.Now()
+	if c := n.clusterRef.node.Load(); c != nil {
+		now = c.Group().RepairedTime()
+	}
+	return max(0, time.UnixMilli(int64(n.Machine.LogTime())).Sub(now.Truncate(time.Millisecond)))
+}
+
+func (n *Node) logTimeRewound() time.Duration {
+	r := n.Engine.Globals().Rewind
+	if stream.TimeOf(n.agreedNow()) > r.To.Add(rewindReportTime) {
+		return 0
+	}
+	return time.UnixMilli(int64(r.From)).Sub(time.UnixMilli(int64(r.To)))
 }

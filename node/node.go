@@ -69,6 +69,7 @@ func Open(s *Storage) (n *Node, err error) {
 	if err := n.openStreams(); err != nil {
 		return n, err
 	}
+	n.watchConditions()
 	n.runInBackground()
 	return n, nil
 }

@@ -29,6 +29,7 @@ func (s *Storage) openRaftStores(metrics *storage.Metrics) error {
 		return nil
 	}
 	c, logMetrics := s.cfg.RaftLog, raftlog.NewMetrics(env.Metrics)
+	s.logMetrics = logMetrics
 	c.Dir, c.Log, c.Metrics, c.Fatal, c.Damaged = dir.Log(), env.Log, logMetrics, s.fatal, s.Health.ReportCorruption
 	c.Stored = s.inventory.LogStored
 	if s.raftLog, err = raftlog.Open(c); err != nil {

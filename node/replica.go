@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"mainstem/storage"
 	"mainstem/storage/datadir"
@@ -24,5 +25,15 @@ func (s *Storage) LastBackup() (datadir.LastBackup, error) {
 
 // SaveLastBackup stores the last complete backup of this node.
 func (s *Storage) SaveLastBackup(b datadir.LastBackup) error {
-	return datadir.SaveLastBackup(s.cfg.FS, s.cfg.dataDir(), b)
+	if err := datadir.SaveLastBackup(s.cfg.FS, s.cfg.dataDir(), b); err != nil {
+		return err
+	}
+	s.lastBackupAt.Store(&b.TakenAt)
+	return nil
 }
+
+// LastBackupTime returns the time of LastBackup without a read of the disk.
+func (s *Storage) LastBackupTime() time.Time { return s.lastBackupAt.Load().UTC() }
+
+// damageCount returns the number of damaged records, files and blocks that the stores have found.
+func (s *Storage) damageCount() float64 { return s.storeMetrics.Damages() + s.logMetrics.Damages() }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
@@ -36,7 +37,11 @@ type Storage struct {
 	pacers     pacers
 	opened     closers.Stack
 
-	hasQuarantine atomic.Bool // The status of the node reads it, and must not wait for the disk.
+	hasQuarantine atomic.Bool               // The status of the node reads it, and must not wait for the disk.
+	lastBackupAt  atomic.Pointer[time.Time] // for the same reason
+
+	storeMetrics *storage.Metrics
+	logMetrics   *raftlog.Metrics // nil in memory
 }
 
 // OpenStorage opens the data of a node, and creates it in an empty directory. It returns an error that
@@ -68,7 +73,10 @@ func OpenStorage(cfg Config) (s *Storage, err error) {
 	}
 	s.hasQuarantine.Store(len(dir.Quarantines(cfg.FS)) > 0)
 	s.Health = scrub.NewHealth(scrub.HealthConfig{Replica: replica{s.clusterRef, cfg.FS, dir}, Now: cfg.Now, Log: cfg.Log})
+	last, _ := s.LastBackup() // The admin API reports a damaged record.
+	s.lastBackupAt.Store(&last.TakenAt)
 	metrics := storage.NewMetrics(cfg.Metrics)
+	s.storeMetrics = metrics
 	if err := s.openDatabase(metrics); err != nil {
 		return s, err
 	}

@@ -18,7 +18,8 @@ import (
 
 // openVitals watches the tasks and the limits of the stored data. The HTTP server and the client port add their limits.
 func (n *Node) openVitals() {
-	n.Vitals = vitals.New(vitals.Config{NodeID: n.cfg.ID, IsLeader: n.isLeader, Log: n.cfg.Log, Metrics: n.cfg.Metrics})
+	n.Vitals = vitals.New(vitals.Config{NodeID: n.cfg.ID, IsLeader: n.isLeader, Log: n.cfg.Log, Metrics: n.cfg.Metrics,
+		Conditions: n.cfg.Conditions})
 	n.Vitals.WatchLimit(vitals.TotalBytes, int64(n.cfg.Cluster.Limits.TotalBytes), func() int64 {
 		g := n.Engine.Globals()
 		return int64(g.Stored + g.Usage.Bytes)

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/internal/durable"
+	"mainstem/internal/metricset"
 )
 
 // The values of the label store.
@@ -51,6 +52,11 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 	}
 	r.MustRegister(m.freed, m.snapshotSeconds, m.snapshotBytes, m.snapshotLatest)
 	return m
+}
+
+// Damages returns the number of damaged files and blocks that were found.
+func (m *Metrics) Damages() float64 {
+	return metricset.Sum(m.corruptions[storeDatabase], m.corruptions[storeSnapshots])
 }
 
 // orUncounted returns unregistered metrics for nil.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -12,13 +11,8 @@ import (
 	"mainstem/cluster"
 )
 
-// The alerts in deploy/prometheus use the same limits.
-const (
-	clockOffsetWarning  = time.Second
-	clockOffsetCritical = 30 * time.Second // A leader may be at most 60 s ahead of the others.
-	lagWarning          = 1000             // log entries
-	backupAgeWarning    = 26 * time.Hour
-)
+// lagWarning is a number of log entries. The alert ApplyLag uses the same.
+const lagWarning = 1000
 
 // clusterChecks compare the members with each other.
 func clusterChecks() []check {
@@ -48,12 +42,6 @@ func clusterChecks() []check {
 			risk: "the cluster stops accepting writes when more voters fail than it tolerates",
 			fix: "start the voters that do not respond, wait for those that are behind, " +
 				"or add nodes until the number of voters is odd and at least 3"},
-		{name: "clocks", needs: everyMetrics, run: checkClocks,
-			risk: "streams, leases and tokens expire too early or too late if most clocks are wrong",
-			fix:  "synchronise the clocks of the machines with NTP, for example with chrony"},
-		{name: "log time", needs: everyMetrics, run: checkLogTime, ok: "the time of the log is not ahead of the clocks",
-			risk: "streams expire too early or too late while the time of the log is ahead",
-			fix:  "synchronise the clocks, and run `mainstem cluster repair-time`"},
 		{name: "bootstrap-expect", needs: everySettings, run: checkBootstrapExpect,
 			ok:   "all nodes have the same value of cluster.bootstrap_expect",
 			risk: "new nodes with different values can create several clusters, or none",
@@ -64,43 +52,10 @@ func clusterChecks() []check {
 		{name: "lag", needs: everyReport, ok: "all members are up to date", run: ofVoters(checkLag),
 			risk: "reads on this node wait or return old data, and the node cannot replace the leader quickly",
 			fix:  "check the disk and the load of the machine: docs/runbooks/ApplyLag.md"},
-		{name: "backup", needs: everyMetrics, run: checkBackup,
+		{name: "backup", needs: everyConditions, run: checkBackup,
 			risk: "only a backup can restore a stream that was deleted by mistake",
 			fix:  "create a backup every day with `mainstem backup create --url URL LOCATION`: docs/guides/backup.md"},
 	}
-}
-
-func checkAvailability(x Examination) (results []result) {
-	members := map[string]cluster.Member{}
-	for _, m := range x.view().Members {
-		members[m.NodeID] = m
-	}
-	for _, m := range x.Members {
-		if m.Responds() {
-			continue
-		}
-		if m.Rejected {
-			results = append(results, warning(m.Name(), "%s denied access to its status: %v", m.Name(), m.Err).
-				withFix("set %s to the admin token; if the nodes have admin ports (server.admin_address), "+
-					"use those for --url; the command sends the token only to the nodes in --url", x.TokenVariable))
-			continue
-		}
-		r := critical(m.Name(), "%s does not respond: %v", m.Name(), m.Err)
-		if member, ok := members[m.ID]; ok {
-			if x.view().Leader != "" { // a removal needs a leader
-				r = r.withFix("check that the process of %[1]s runs, and read its log; "+
-					"if the node is lost permanently, run `mainstem cluster remove %[1]s`", m.ID)
-			}
-			if !member.Voter {
-				r.level = Warning
-			}
-		}
-		results = append(results, r)
-	}
-	if len(results) == 0 && len(x.admitted()) == 0 {
-		return []result{noCluster()}
-	}
-	return results
 }
 
 func checkPeerConnections(x Examination) (results []result) {
@@ -160,59 +115,6 @@ func checkFailureTolerance(x Examination) []result {
 	return []result{okay("%s", tolerated)}
 }
 
-// checkClocks reports the largest difference only. If one clock is wrong, its node measures a
-// difference to all others.
-func checkClocks(x Examination) []result {
-	var offset float64 // in seconds; positive if the clock of ahead is ahead of the clock of behind
-	var ahead, behind string
-	for _, m := range x.responding() {
-		offsets := m.Metrics.ByLabel("mainstem_member_clock_offset_seconds", "member")
-		for _, other := range slices.Sorted(maps.Keys(offsets)) {
-			if o := offsets[other]; ahead == "" || math.Abs(o) > math.Abs(offset) {
-				offset, ahead, behind = o, other, m.ID
-			}
-		}
-	}
-	if len(x.view().Members) == 0 {
-		return []result{noCluster()}
-	}
-	if ahead == "" && len(x.view().Members) < 2 {
-		return []result{okay("there is only one node")}
-	}
-	if ahead == "" {
-		return []result{result{level: Unknown, message: "no node has compared its clock with another node yet"}.
-			withFix("run this command again after a minute")}
-	}
-	if offset < 0 {
-		offset, ahead, behind = -offset, behind, ahead
-	}
-	difference := time.Duration(offset * float64(time.Second)).Round(time.Millisecond)
-	message := fmt.Sprintf("the clock of %s is %s ahead of the clock of %s", ahead, difference, behind)
-	switch {
-	case difference > clockOffsetCritical:
-		return []result{critical("", "%s", message)}
-	case difference > clockOffsetWarning:
-		return []result{warning("", "%s", message)}
-	}
-	return []result{okay("the clocks differ by at most %s", difference)}
-}
-
-// logTimeAheadMax is the difference up to which the log waits for the clocks instead of going back.
-const logTimeAheadMax = 10 * time.Second
-
-// checkLogTime also covers a single node, whose clock cannot be compared with another one.
-func checkLogTime(x Examination) []result {
-	largest := func(metric string) time.Duration { return time.Duration(x.maxMetric(metric)) * time.Second }
-	if ahead := largest("mainstem_log_time_ahead_seconds"); ahead > logTimeAheadMax {
-		return []result{critical("", "the time of the log is %s ahead of the clocks", ahead)}
-	}
-	if step := largest("mainstem_log_time_rewound_seconds"); step > 0 {
-		return []result{warning("", "the time of the log was %s ahead of the clocks, and was set back in the last hour", step).
-			withFix("check that the clocks are right now, and restore streams that have expired early from a backup")}
-	}
-	return nil
-}
-
 func checkBootstrapExpect(x Examination) []result {
 	nodes := map[string][]string{}
 	for _, m := range x.responding() {
@@ -254,19 +156,24 @@ func checkLag(x Examination) (results []result) {
 	return results
 }
 
+// checkBackup also reports a cluster without any backup, which is no condition: a new cluster is healthy.
 func checkBackup(x Examination) []result {
-	newest, known := 0.0, false
+	var newest time.Time
+	isComplete := true
 	for _, m := range x.responding() {
-		if at, ok := m.Metrics.Sum("mainstem_last_backup_timestamp_seconds"); ok {
-			newest, known = max(newest, at), true
+		isComplete = isComplete && m.hasConditions()
+		for _, other := range m.Status.Members {
+			if other.LastBackup.After(newest) {
+				newest = other.LastBackup
+			}
 		}
 	}
-	switch age := x.At.Sub(time.Unix(int64(newest), 0)).Round(time.Minute); {
-	case !known:
-		return []result{{level: Unknown, message: "no node reports the time of the last backup"}}
-	case newest == 0:
+	switch age := x.At.Sub(newest).Round(time.Minute); {
+	case !isComplete: // A node of 0.2.0 can have a newer one.
+		return nil
+	case newest.IsZero():
 		return []result{warning("", "there is no backup of the nodes that respond")}
-	case age > backupAgeWarning:
+	case age > cluster.BackupAgeMax:
 		return []result{warning("", "the last backup is %s old", age)}
 	default:
 		return []result{okay("the last backup is %s old", age)}

@@ -17,6 +17,7 @@ type Examination struct {
 	Directories []Directory
 	Failing     *FailingSubscriptions // nil if unknown
 	Refused     []vitals.Refusals     // the most refused of all members; nil if unknown
+	Earlier     []Finding             // what a member for which IsEarlier is true has found in the cluster; nil if there is none
 	// TokenVariable is the name of the environment variable with the admin token. Some fixes
 	// mention it.
 	TokenVariable string
@@ -27,11 +28,10 @@ type Member struct {
 	ID  string // empty if unknown
 	URL string // empty if unknown
 
-	Err      error // why the status could not be read; the other fields are then empty
-	Rejected bool  // The node responds, but it denied access to its status.
+	Err      error    // why the status could not be read; the other fields are then empty
+	Obstacle Obstacle // the kind of Err
 	Status   cluster.Status
 
-	Metrics     Metrics           // nil if they could not be read
 	Settings    map[string]string // by key; nil if they could not be read
 	SettingsErr error
 	KeyDigests  map[string]string // by the kind of keys; nil if the member reports none
@@ -39,6 +39,12 @@ type Member struct {
 
 // Responds reports whether the status of the member is known.
 func (m Member) Responds() bool { return m.Err == nil }
+
+// hasConditions is false for a node of 0.2.0.
+func (m Member) hasConditions() bool { return m.Status.Conditions != nil }
+
+// IsEarlier reports whether the node responds, and its version has no conditions.
+func (m Member) IsEarlier() bool { return m.Responds() && !m.hasConditions() }
 
 // isAdmitted reports whether the node responds and is a member of a cluster.
 func (m Member) isAdmitted() bool { return len(m.Status.Members) > 0 }

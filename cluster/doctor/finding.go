@@ -4,6 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
+
+	"mainstem/internal/conditions"
 )
 
 // Finding is the result of a check for a node or for the cluster.
@@ -15,6 +18,9 @@ type Finding struct {
 	Risk    string `json:"risk,omitempty"`    // what can happen; empty at the level OK
 	Fix     string `json:"fix,omitempty"`     // what the operator should do; empty at the level OK
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
+
+	Condition string    `json:"condition,omitempty"` // its kind, if a node has reported the finding
+	Since     time.Time `json:"since,omitzero"`      // the start of the condition
 }
 
 // Report is the JSON form of all findings.
@@ -26,13 +32,11 @@ type Report struct {
 // NewReport returns the report with the findings.
 func NewReport(findings []Finding) Report { return Report{findings, MaxLevel(findings)} }
 
-// runbooks has the runbook of each check that corresponds to an alert.
+// runbooks has the runbook of each check that corresponds to an alert. A condition names its own.
 var runbooks = map[string]string{
 	"availability": "MemberDown", "peer connections": "MemberDown", "leader": "NoLeader", "clocks": "ClockSkew",
 	"failure tolerance": "QuorumAtRisk", "lag": "ApplyLag", "backup": "BackupStale", "disk space": "DiskWatermark",
-	"damage": "CorruptionDetected", "fsync": "FsyncSlow", "certificates": "CertificateExpiry",
-	"tier store": "TierUnavailable", "tier uploads": "TierBacklog", "tier objects": "TierDamaged",
-	"log time": "ClockSkew", "limit usage": "LimitUsage", "tasks": "TaskStuck", "subscription workers": "DeliveryLag",
+	"damage": "CorruptionDetected",
 }
 
 // Level is the severity of a finding.
@@ -71,7 +75,7 @@ type check struct {
 	ok    string // the message if run returns no results
 	risk  string
 	fix   string
-	run   func(Examination) []result
+	run   func(Examination) []result // nil if only conditions belong to the check
 }
 
 // result is a finding without the parts that are the same for all findings of the check.
@@ -81,6 +85,8 @@ type result struct {
 	message string
 	fix     string // replaces the fix of the check
 	risk    string // replaces the risk of the check
+
+	condition conditions.Condition // zero if the check has found it
 }
 
 func (r result) withFix(format string, args ...any) result {
@@ -103,37 +109,36 @@ func critical(node, format string, args ...any) result {
 // Findings runs all checks. It returns the most severe findings first.
 func (x Examination) Findings() []Finding {
 	var findings []Finding
-	checks := slices.Concat(clusterChecks(), memberChecks(), tierChecks(x), subscriptionChecks(x), accessChecks(),
-		limitChecks(), vitalChecks(x), exposureChecks(), directoryChecks())
-	for _, c := range checks {
-		for _, r := range x.results(c) {
-			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message}
+	standing := x.conditions()
+	checks := slices.Concat(clusterChecks(), memberChecks(), conditionChecks(x), subscriptionChecks(x), accessChecks(),
+		limitChecks(), refusalChecks(x), exposureChecks(), directoryChecks())
+	for _, c := range withOtherConditions(checks, standing) {
+		for _, r := range x.results(c, x.resultsOf(c.name, standing)) {
+			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message, Condition: r.condition.Kind, Since: r.condition.Since}
 			if r.level != OK {
 				f.Risk, f.Fix = cmp.Or(r.risk, c.risk), cmp.Or(r.fix, c.fix)
 			}
 			if r.level.AtLeast(Warning) {
-				f.Runbook = runbooks[c.name]
+				f.Runbook = cmp.Or(r.condition.Runbook, runbooks[c.name])
 			}
 			findings = append(findings, f)
 		}
 	}
+	findings = withEarlier(findings, x.Earlier)
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Level.rank(), a.Level.rank()) })
 	return findings
 }
 
-// results runs a check if it has input from at least one node.
-func (x Examination) results(c check) []result {
+// results runs a check if it has input from at least one node, and adds the conditions that belong to it.
+func (x Examination) results(c check, standing []result) []result {
 	results := x.missing(c.needs)
-	if len(results) == 1 && results[0].node == "" { // no input from any node
-		return results
+	isWithoutInput := len(results) == 1 && results[0].node == ""
+	// The level OK would also cover the nodes without input or with a condition.
+	hidesOK := len(results) > 0 || slices.ContainsFunc(standing, func(r result) bool { return r.level != OK })
+	if !isWithoutInput && c.run != nil {
+		results = append(results, slices.DeleteFunc(c.run(x), func(r result) bool { return hidesOK && r.level == OK && r.node == "" })...)
 	}
-	incomplete := len(results) > 0
-	for _, r := range c.run(x) {
-		if r.level == OK && r.node == "" && incomplete { // It would also cover the nodes without input.
-			continue
-		}
-		results = append(results, r)
-	}
+	results = append(results, standing...)
 	if len(results) == 0 && c.ok != "" {
 		return []result{okay("%s", c.ok)}
 	}

@@ -26,7 +26,7 @@ type problem struct {
 
 func TestChecksFindProblems(t *testing.T) {
 	for name, p := range joinProblems(availabilityProblems(), agreementProblems(), nodeProblems(), directoryProblems(),
-		tierProblems(), accessProblems(), limitProblems()) {
+		conditionProblems(), accessProblems(), limitProblems()) {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture()
 			p.change(f)
@@ -70,7 +70,7 @@ func availabilityProblems() map[string]problem {
 				"critical failure tolerance: 0 more of 3 voters"}},
 		"a member denies access": {func(f *fixture) {
 			f.stop("c")
-			f.member("c").Rejected = true
+			f.member("c").Obstacle = Denied
 		}, []string{"critical failure tolerance: 0 more of 3 voters",
 			"warning availability: c denied access to its status"}},
 		"a non-voter is down": {func(f *fixture) {
@@ -92,14 +92,6 @@ func agreementProblems() map[string]problem {
 			f.memberIn("a", "c").OtherJoinToken, f.memberIn("c", "a").OtherJoinToken = true, true
 			f.memberIn("c", "b").OtherJoinToken = true
 		}, []string{"critical join tokens: in common: a and c, b and c"}},
-		"clock ahead": {func(f *fixture) { f.addMetric("b", `mainstem_member_clock_offset_seconds{member="c"} 3`) },
-			[]string{"warning clocks: clock of c is 3s ahead of the clock of b"}},
-		"clock behind": {func(f *fixture) { f.addMetric("b", `mainstem_member_clock_offset_seconds{member="c"} -40`) },
-			[]string{"critical clocks: clock of b is 40s ahead of the clock of c"}},
-		"log time ahead": {func(f *fixture) { f.addMetric("b", "mainstem_log_time_ahead_seconds 86400") },
-			[]string{"critical log time: is 24h0m0s ahead of the clocks"}},
-		"log time set back": {func(f *fixture) { f.addMetric("b", "mainstem_log_time_rewound_seconds 3600") },
-			[]string{"warning log time: was 1h0m0s ahead of the clocks"}},
 		"bootstrap-expect": {func(f *fixture) { f.member("c").Settings["cluster.bootstrap_expect"] = "1" },
 			[]string{"warning bootstrap-expect: 1 on c; 3 on a, b"}},
 		"version": {func(f *fixture) {
@@ -108,8 +100,13 @@ func agreementProblems() map[string]problem {
 			}
 		}, []string{"warning versions: 1.0 on a, c; 1.1 on b"}},
 		"lag": {func(f *fixture) { f.memberIn("a", "b").Lag = 5000 }, []string{"warning lag: b has not applied 5000"}},
-		"no backup": {func(f *fixture) { f.metrics = map[string][]string{"a": {"mainstem_last_backup_timestamp_seconds 0"}} },
-			[]string{"warning backup: there is no backup"}},
+		"no backup": {func(f *fixture) {
+			for _, m := range f.members {
+				for i := range m.Status.Members {
+					m.Status.Members[i].LastBackup = time.Time{}
+				}
+			}
+		}, []string{"warning backup: there is no backup"}},
 		"old backup": {func(f *fixture) { f.at = f.at.Add(48 * time.Hour) }, []string{"warning backup: is 49h0m0s old"}},
 	}
 }
@@ -124,22 +121,6 @@ func nodeProblems() map[string]problem {
 			[]string{"critical disk space: disk space of b: full"}},
 		"damaged database": {func(f *fixture) { f.memberIn("b", "b").Damage = "bad checksum" },
 			[]string{"critical damage: database of b is damaged: bad checksum"}},
-		"damaged records": {func(f *fixture) { f.addMetric("c", `mainstem_corruption_total{store="log"} 2`) },
-			[]string{"warning damage: c has found damaged records"}},
-		"replicas differ": {func(f *fixture) { f.addMetric("c", `mainstem_scrub_mismatch_total 1`) },
-			[]string{"warning damage: c has found differences between the replicas (1"}},
-		"slow disk": {func(f *fixture) { f.addWrites("a", "0.05", 500) },
-			[]string{"warning fsync: Raft log of a take up to 50ms"}},
-		"very slow disk": {func(f *fixture) { f.addWrites("a", "0.5", 500) },
-			[]string{"critical fsync: Raft log of a take up to 500ms"}},
-		"few slow writes": {func(f *fixture) { f.addWrites("a", "0.5", 20) }, nil},
-		"fast disk":       {func(f *fixture) { f.addWrites("a", "0.005", 500) }, nil},
-		"certificate expires in 5 days": {func(f *fixture) { f.addCertificate("b", "clients", 5*24*time.Hour) },
-			[]string{"warning certificates: certificate of b for clients expires at"}},
-		"certificate expires in a day": {func(f *fixture) { f.addCertificate("b", "clients", 24*time.Hour) },
-			[]string{"critical certificates: certificate of b for clients expires at"}},
-		"expired certificate": {func(f *fixture) { f.addCertificate("b", "clients", -time.Second) },
-			[]string{"critical certificates: certificate of b for clients expired at"}},
 		"no TLS between nodes": {func(f *fixture) { f.member("b").Settings["cluster.tls.mode"] = "permissive" },
 			[]string{"warning peer encryption: b: nodes connect without TLS"}},
 		"no TLS on loopback": {func(f *fixture) {
@@ -170,7 +151,7 @@ func directoryProblems() map[string]problem {
 func TestFixesNameAdminToken(t *testing.T) {
 	f := newFixture()
 	f.stop("c")
-	f.member("c").Rejected = true
+	f.member("c").Obstacle = Denied
 	f.member("b").Settings, f.member("b").SettingsErr = nil, errors.New("403")
 	named := 0
 	for _, finding := range f.examination().Findings() {

@@ -2,12 +2,11 @@ package doctor
 
 import (
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"mainstem/cluster"
+	"mainstem/internal/conditions"
 	"mainstem/internal/diskspace"
 )
 
@@ -15,19 +14,19 @@ import (
 type fixture struct {
 	at          time.Time
 	members     []*Member
-	metrics     map[string][]string // lines by node
 	directories []Directory
 }
 
 func newFixture() *fixture {
-	f := &fixture{at: time.Unix(1_800_000_000, 0), metrics: map[string][]string{}}
+	f := &fixture{at: time.Unix(1_800_000_000, 0)}
 	for _, id := range []string{"a", "b", "c"} {
-		status := cluster.Status{NodeID: id, ClusterID: "one", Leader: "a", Term: 3, FailureTolerance: 1}
+		status := cluster.Status{NodeID: id, ClusterID: "one", Leader: "a", Term: 3, FailureTolerance: 1,
+			Conditions: []conditions.Condition{}}
 		for _, other := range []string{"a", "b", "c"} {
 			status.Members = append(status.Members, cluster.Member{
 				NodeID: other, Voter: true, Leader: other == "a", Reachable: true, Version: "1.0",
-				HTTPAddr: other + ":4437",
-				Disk:     cluster.Disk{Level: diskspace.OK, FreeBytes: 50, TotalBytes: 100},
+				HTTPAddr: other + ":4437", LastBackup: f.at.Add(-time.Hour),
+				Disk: cluster.Disk{Level: diskspace.OK, FreeBytes: 50, TotalBytes: 100},
 			})
 		}
 		f.members = append(f.members, &Member{
@@ -39,34 +38,15 @@ func newFixture() *fixture {
 				"transport.mode": "tls", "auth.api_keys_path": "keys.toml",
 			},
 		})
-		f.addMetric(id, "mainstem_last_backup_timestamp_seconds %d", f.at.Add(-time.Hour).Unix())
-		f.addCertificate(id, "peers", 60*24*time.Hour)
 	}
-	f.addMetric("a", `mainstem_member_clock_offset_seconds{member="b"} 0.002`)
 	return f
 }
 
-func (f *fixture) addMetric(id, line string, args ...any) {
-	f.metrics[id] = append(f.metrics[id], fmt.Sprintf(line, args...))
-}
-
-func (f *fixture) addCertificate(id, use string, left time.Duration) {
-	f.addMetric(id, `mainstem_certificate_expiry_timestamp_seconds{use=%q} %d`, use, f.at.Add(left).Unix())
-}
-
-// addWrites adds a histogram in which all writes to the Raft log are in the bucket with an upper
-// bound.
-func (f *fixture) addWrites(id, bound string, n int) {
-	f.addMetric(id, "# TYPE mainstem_fsync_seconds histogram")
-	for _, le := range []string{"0.005", bound, "+Inf"} {
-		count := n
-		if le == "0.005" && bound != le {
-			count = 0
-		}
-		f.addMetric(id, `mainstem_fsync_seconds_bucket{store="log",le="%s"} %d`, le, count)
+// report adds a condition of one node to the status of all.
+func (f *fixture) report(id string, k *conditions.Kind, fault conditions.Fault) {
+	for _, m := range f.members {
+		m.Status.Conditions = append(m.Status.Conditions, k.Condition(id, fault, f.at))
 	}
-	f.addMetric(id, `mainstem_fsync_seconds_sum{store="log"} 1`)
-	f.addMetric(id, `mainstem_fsync_seconds_count{store="log"} %d`, n)
 }
 
 func (f *fixture) member(id string) *Member {
@@ -94,12 +74,6 @@ func (f *fixture) stop(id string) {
 func (f *fixture) examination() Examination {
 	x := Examination{At: f.at, Directories: f.directories, TokenVariable: "TOKEN"}
 	for _, m := range f.members {
-		if m.Responds() {
-			if !strings.Contains(strings.Join(f.metrics[m.ID], ""), "fsync") {
-				f.addWrites(m.ID, "0.008", 500)
-			}
-			m.Metrics = ParseMetrics([]byte(strings.Join(f.metrics[m.ID], "\n") + "\n"))
-		}
 		x.Members = append(x.Members, *m)
 	}
 	return x

@@ -11,13 +11,13 @@ import (
 type input int
 
 const (
-	noInput       input = iota // The check also examines members that do not respond.
-	anyStatus                  // the status of one member
-	everyStatus                // the status of every member
-	everyAdmitted              // the same, and every node has joined a cluster
-	everyReport                // a recent report of every member in the status of one member
-	everyMetrics               // the metrics of every member
-	everySettings              // the settings of every member
+	noInput         input = iota // The check also examines members that do not respond.
+	anyStatus                    // the status of one member
+	everyStatus                  // the status of every member
+	everyAdmitted                // the same, and every node has joined a cluster
+	everyReport                  // a recent report of every member in the status of one member
+	everyConditions              // the status of every member, from a version that has conditions
+	everySettings                // the settings of every member
 )
 
 const seeMembership = `see the check "membership"`
@@ -92,16 +92,17 @@ func (x Examination) missingFrom(m Member, needs input) result {
 			"only the nodes in --url receive it: docs/security.md",
 			x.TokenVariable)
 	switch {
-	case m.Rejected:
-		r.message = m.Name() + " denied access to its status"
 	case !m.Responds():
-		r.message = m.Name() + " does not respond"
-		r.fix = "start the node, or correct --url; use https:// if the node uses TLS"
+		does, fix := x.explain(m)
+		r.message = m.Name() + " " + does
+		if m.Obstacle != Denied {
+			r.fix = cmp.Or(fix, "start the node, or correct --url; use https:// if the node uses TLS")
+		}
 	case needs == everyAdmitted && !m.isAdmitted():
 		r.message, r.fix = m.ID+" is not a member of a cluster", seeMembership
-	case needs == everyMetrics && m.Metrics == nil:
-		r.message = "the metrics of " + m.ID + " could not be read"
-		r.fix = "run this command again, and read the log of the node if the metrics are still missing"
+	case needs == everyConditions && !m.hasConditions():
+		r.message = m.ID + " runs an earlier version, which reports no conditions"
+		r.fix = "name this node in --url, with the admin token, or upgrade it: docs/upgrading.md"
 	case needs == everySettings && m.Settings == nil:
 		r.message = fmt.Sprintf("the settings of %s could not be read: %v", m.ID, cmp.Or(m.SettingsErr, errNoResponse))
 	}

@@ -10,7 +10,7 @@ import (
 // TestMissingInputIsNotOK removes the input of checks. None of these checks may report ok.
 func TestMissingInputIsNotOK(t *testing.T) {
 	settings := []string{"bootstrap-expect", "access control", "web pages", "peer encryption"}
-	metrics := []string{"clocks", "backup", "damage", "fsync", "certificates"}
+	listed := []string{"clocks", "backup", "damage", "fsync", "certificates"}
 	everyStatus := []string{"peer connections", "leader", "join tokens"}
 	anyStatus := []string{"failure tolerance", "versions", "lag", "disk space"}
 	withoutSettings := func(m *Member) { m.Settings, m.SettingsErr = nil, errors.New("403") }
@@ -23,11 +23,11 @@ func TestMissingInputIsNotOK(t *testing.T) {
 	}{
 		"no settings":             {withoutSettings, "abc", settings, true},
 		"no settings of one node": {withoutSettings, "b", settings, false},
-		"no metrics":              {func(m *Member) { m.Metrics = nil }, "abc", metrics, true},
-		"one node is down":        {down, "c", append(append(everyStatus, metrics...), settings...), false},
-		"all nodes are down": {down, "abc", append(append(append(everyStatus, metrics...), settings...),
+		"earlier version":         {func(m *Member) { m.Status.Conditions = nil }, "abc", listed, true},
+		"one node is down":        {down, "c", append(append(everyStatus, listed...), settings...), false},
+		"all nodes are down": {down, "abc", append(append(append(everyStatus, listed...), settings...),
 			anyStatus...), true},
-		"no permission": {func(m *Member) { down(m); m.Rejected = true }, "abc",
+		"no permission": {func(m *Member) { down(m); m.Obstacle = Denied }, "abc",
 			append(append(everyStatus, settings...), anyStatus...), true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -11,14 +11,12 @@ func limitProblems() map[string]problem {
 		}
 	}
 	return map[string]problem{
-		"limits and tasks": {func(f *fixture) {
+		"limits and tasks of 0.2.0": {func(f *fixture) {
+			f.member("a").Status.Conditions, f.member("b").Status.Conditions = nil, nil
 			near := vitals.Concern{Name: "x", State: vitals.Near, Message: "nearly", Fix: "f"}
 			f.member("a").Status.Concerns = []vitals.Concern{near, {Name: "y", State: vitals.Stuck, Message: "late", Fix: "f"}}
 			f.member("b").Status.Concerns = []vitals.Concern{near, {Name: "z", Node: "b", State: vitals.Reached, Message: "full", Fix: "f"}}
 		}, []string{"critical limit usage: full", "warning limit usage: nearly", "warning tasks: late"}},
-		"idle worker": {func(f *fixture) {
-			f.addMetric("a", "mainstem_subscriptions 1\nmainstem_subscriptions_oldest_pending_seconds 7200")
-		}, []string{"warning subscription workers: for 2h0m"}},
 		"other limit": {set("limits.max_total_bytes", "1GiB", "", "1GiB"),
 			[]string{"warning limits: limits.max_total_bytes: 0 on b; 1GiB on a, c"}},
 		"other timeout": {set("server.read_body_timeout", "1m", "1m", "5s"),

@@ -56,7 +56,7 @@ func (x Examination) majorityRuns(status cluster.Status) bool {
 			continue
 		}
 		voters++
-		runs := func(m Member) bool { return m.ID == v.NodeID && (m.Rejected || m.isAdmitted()) }
+		runs := func(m Member) bool { return m.ID == v.NodeID && (m.Obstacle.showsLife() || m.isAdmitted()) }
 		if v.Reachable || slices.ContainsFunc(x.Members, runs) {
 			running++
 		}

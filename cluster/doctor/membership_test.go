@@ -11,7 +11,7 @@ import (
 
 func (f *fixture) neverFormed() {
 	for _, m := range f.members {
-		m.Status = cluster.Status{NodeID: m.ID, Waiting: &cluster.Problem{Message: "waits", Fix: "advice of the node"}}
+		m.Status = cluster.Status{NodeID: m.ID, Conditions: m.Status.Conditions, Waiting: &cluster.Problem{Message: "waits", Fix: "advice of the node"}}
 	}
 }
 
@@ -28,6 +28,11 @@ func TestRecoveryIsRecommendedOnlyForALostMajority(t *testing.T) {
 				f.member(id).Err = nil
 			}
 		}, recovery},
+		"refusing majority": {func(f *fixture) {
+			f.stop("b")
+			f.stop("c")
+			f.member("b").Obstacle = Unavailable
+		}, "an election"},
 		"election":      {func(f *fixture) { f.stop("c") }, "an election"},
 		"isolated node": {func(f *fixture) { f.member("a").Status.Leader = "a" }, "other nodes have a leader"},
 		"never formed":  {(*fixture).neverFormed, "advice of the node"},
@@ -58,7 +63,6 @@ func TestChecksWithoutCurrentValuesAreUnknown(t *testing.T) {
 		"stopped member": {func(f *fixture) { f.stop("c") }, []string{"versions", "lag", "disk space"}},
 		"two clusters": {func(f *fixture) { f.member("b").Status.ClusterID = "two" },
 			[]string{"failure tolerance", "lag"}},
-		"few writes": {func(f *fixture) { f.addWrites("a", "0.5", 20) }, []string{"fsync"}},
 		"never formed": {(*fixture).neverFormed,
 			[]string{"versions", "lag", "disk space", "peer connections", "join tokens", "leader", "clocks",
 				"availability", "bootstrap-expect"}},

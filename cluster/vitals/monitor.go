@@ -1,6 +1,7 @@
 package vitals
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -9,7 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"mainstem/internal/loglimit"
+	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 )
 
@@ -17,8 +18,6 @@ const (
 	checkInterval = time.Second
 	// taskChecks is the number of intervals between two checks of the tasks, which read the database.
 	taskChecks = 10
-	// reminderInterval is the time between two warnings about the same concern.
-	reminderInterval = 10 * time.Minute
 )
 
 // State rates a limit or a task.
@@ -41,6 +40,18 @@ type Concern struct {
 	Fix     string `json:"fix"`
 }
 
+// kinds has the kind of condition of each state.
+var kinds = map[State]*conditions.Kind{Near: conditions.LimitNear, Reached: conditions.LimitReached, Stuck: conditions.TaskStuck}
+
+// Condition returns the concern as a condition without a start.
+func (c Concern) Condition() conditions.Condition {
+	return cmp.Or(kinds[c.State], conditions.LimitNear).Condition(c.Node, c.fault(), time.Time{})
+}
+
+func (c Concern) fault() conditions.Fault {
+	return conditions.Fault{Subject: c.Name, Cause: c.Message, Fix: c.Fix, IsOfCluster: c.Node == ""}
+}
+
 // StopsWrites reports whether all nodes refuse writes.
 func (c Concern) StopsWrites() bool { return c.State == Reached && c.Node == "" }
 
@@ -60,10 +71,11 @@ func Merge(lists ...[]Concern) (merged []Concern) {
 
 // Config configures a Monitor.
 type Config struct {
-	NodeID   string
-	IsLeader func() bool
-	Log      *slog.Logger
-	Metrics  prometheus.Registerer
+	NodeID     string
+	IsLeader   func() bool
+	Log        *slog.Logger
+	Metrics    prometheus.Registerer
+	Conditions *conditions.List // receives the concerns
 }
 
 // Monitor watches the limits and the tasks of one node. It is safe for concurrent use. A nil Monitor ignores WatchLimit,
@@ -75,16 +87,22 @@ type Monitor struct {
 	mu     sync.Mutex // guards the slices, which only grow
 	limits []*watchedLimit
 	tasks  []*watchedTask
-
-	// Only Run uses the following fields.
-	warnings loglimit.Limiter
-	warned   map[string]bool // by the name of the concern
 }
 
 // New returns a Monitor that watches nothing yet.
 func New(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg, warnings: loglimit.Limiter{Interval: reminderInterval}, warned: map[string]bool{}}
+	m := &Monitor{cfg: cfg}
 	cfg.Metrics.MustRegister(newMetrics(m))
+	for state, kind := range kinds {
+		cfg.Conditions.Watch(kind, func() (faults []conditions.Fault) {
+			for _, c := range m.Concerns() {
+				if c.State == state {
+					faults = append(faults, c.fault())
+				}
+			}
+			return faults
+		})
+	}
 	return m
 }
 
@@ -111,7 +129,7 @@ func (m *Monitor) Concerns() (concerns []Concern) {
 	return concerns
 }
 
-// Run checks the tasks, logs the concerns, and forgets old refusals until ctx ends.
+// Run checks the tasks and forgets old refusals until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	for round := 1; ; round++ {
 		select {
@@ -123,32 +141,5 @@ func (m *Monitor) Run(ctx context.Context) {
 			m.checkTasks(ctx)
 		}
 		m.refused.expire()
-		m.logConcerns()
-	}
-}
-
-// logConcerns logs the end of a concern only after a warning, so that a limit that comes and goes fills no log.
-func (m *Monitor) logConcerns() {
-	concerns := m.Concerns()
-	for _, c := range concerns {
-		if !m.warnings.Allow(c.Name + " " + string(c.State)) {
-			continue
-		}
-		m.warned[c.Name] = true
-		attrs := []any{"name", c.Name, "problem", c.Message, "fix", c.Fix}
-		switch c.State {
-		case Near:
-			m.cfg.Log.Warn("a limit is nearly reached", attrs...)
-		case Reached:
-			m.cfg.Log.Error("a limit is reached", attrs...)
-		case Stuck:
-			m.cfg.Log.Warn("a task is stuck", attrs...)
-		}
-	}
-	for name := range m.warned {
-		if !slices.ContainsFunc(concerns, func(c Concern) bool { return c.Name == name }) {
-			delete(m.warned, name)
-			m.cfg.Log.Info("this node no longer reports a limit or a task", "name", name)
-		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
 	"mainstem/test/harness"
 )
 
@@ -21,6 +23,7 @@ type watcher struct {
 	*Monitor
 	isFollower atomic.Bool
 	registry   *prometheus.Registry
+	list       *conditions.List
 	harness.LogBuffer
 }
 
@@ -29,8 +32,11 @@ func (w *watcher) lines(text string) int { return strings.Count(w.String(), text
 func watch(t *testing.T, test func(*testing.T, *watcher)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &watcher{registry: prometheus.NewRegistry()}
+		log := slog.New(slog.NewTextHandler(w, nil))
+		w.list = conditions.New(conditions.Config{NodeID: "a", Log: log})
 		w.Monitor = New(Config{NodeID: "a", IsLeader: func() bool { return !w.isFollower.Load() },
-			Log: slog.New(slog.NewTextHandler(w, nil)), Metrics: w.registry})
+			Log: log, Metrics: w.registry, Conditions: w.list})
+		go w.list.Run(t.Context())
 		go w.Run(t.Context())
 		test(t, w)
 	})
@@ -86,8 +92,22 @@ func TestAStoreFillsAndGetsRoom(t *testing.T) {
 		used.Store(0)
 		pass(time.Second)
 		w.want(t, "")
-		if w.lines("level=WARN") != 1 || w.lines("level=ERROR") != 1 || w.lines("level=INFO") != 1 {
-			t.Fatalf("got %s, want one line of each level", w.String())
+		if w.lines("level=WARN") != 2 || w.lines("level=ERROR") != 2 || w.lines("level=INFO") != 4 {
+			t.Fatalf("got %s, want the start and the end of both times in each state", w.String())
+		}
+	})
+}
+
+func TestConcernsAreConditions(t *testing.T) {
+	watch(t, func(t *testing.T, w *watcher) {
+		var used, age atomic.Int64
+		w.WatchLimit(Streams, 10, used.Load)
+		w.WatchTask(Scrub, func(context.Context) (Backlog, error) { return Backlog{Age: time.Duration(age.Load())}, nil })
+		conditionstest.Cycle(t, conditions.LimitNear, w.list.Current, func() { used.Store(8) }, func() { used.Store(7) })
+		conditionstest.Cycle(t, conditions.LimitReached, w.list.Current, func() { used.Store(10) }, func() { used.Store(9) })
+		c := conditionstest.Cycle(t, conditions.TaskStuck, w.list.Current, func() { age.Store(int64(time.Hour)) }, func() { age.Store(0) })
+		if c.Node != "a" || c.Subject != "scrub" || c.Remedy() != Scrub.Fix+taskRunbook {
+			t.Fatalf("got %+v", c)
 		}
 	})
 }

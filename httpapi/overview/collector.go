@@ -182,10 +182,10 @@ func (c *Collector) copyEvents(ctx context.Context) {
 	}
 }
 
-func (c *Collector) metrics() doctor.Metrics {
-	families, _ := c.cfg.Metrics.Gather() // After an error, the result has all other metrics.
-	metrics := doctor.Metrics{}
-	for _, f := range families {
+func (c *Collector) metrics() families {
+	gathered, _ := c.cfg.Metrics.Gather() // After an error, the result has all other metrics.
+	metrics := families{}
+	for _, f := range gathered {
 		metrics[f.GetName()] = f
 	}
 	return metrics
@@ -246,10 +246,10 @@ func (c *Collector) MemberPage(ctx context.Context, id, page string) ([]byte, er
 
 func (c *Collector) combine(ctx context.Context) wire.Overview {
 	metrics := c.metrics()
-	stored, _ := metrics.Sum("mainstem_stored_bytes")
+	stored := metrics.sum("mainstem_stored_bytes")
 	o := wire.Overview{
 		Streams: c.streams.get(ctx), StoredBytes: int64(stored), StepSeconds: step.Seconds(),
-		ClockOffsets: metrics.ByLabel("mainstem_member_clock_offset_seconds", "member"),
+		ClockOffsets: metrics.byLabel("mainstem_member_clock_offset_seconds", "member"),
 		JoinAddress:  c.cfg.JoinAddress, JoinFlags: c.cfg.JoinFlags, Backups: []wire.Backup{}, Missing: []string{},
 		Failing: c.failingSubscriptions(ctx), Limits: []vitals.Use{},
 	}
@@ -291,7 +291,7 @@ func (c *Collector) examine(ctx context.Context) []doctor.Finding {
 	for _, r := range askAll[diagnosis](ctx, c.cfg.Cluster, topicDiagnosis) {
 		m := doctor.Member{ID: r.id, Err: r.err}
 		if r.err == nil {
-			m.Status, m.Metrics = r.data.Status, doctor.ParseMetrics([]byte(r.data.Metrics))
+			m.Status = r.data.Status
 			m.Settings, m.KeyDigests = wire.SettingValues(r.data.Settings), r.data.KeyDigests
 		}
 		x.Members, refusals = append(x.Members, m), append(refusals, r.data.Refusals...)

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"mainstem/cluster/doctor"
 	"mainstem/httpapi/adminapi/wire"
 )
 
@@ -51,16 +50,16 @@ func (h *history) add(counters sample, now time.Time) {
 	h.samples, h.counters, h.at = h.samples[max(0, len(h.samples)-samplesMax):], counters, now
 }
 
-func countersOf(metrics doctor.Metrics) sample {
+func countersOf(metrics families) sample {
 	s := sample{Latency: map[time.Duration]float64{}}
-	s.Readers, _ = metrics.Sum("mainstem_live_readers")
+	s.Readers = metrics.sum("mainstem_live_readers")
 	for _, m := range metrics["mainstem_http_requests_total"].GetMetric() {
-		if doctor.Label(m, "operation") == "append" && strings.HasPrefix(doctor.Label(m, "code"), "2") {
+		if labelOf(m, "operation") == "append" && strings.HasPrefix(labelOf(m, "code"), "2") {
 			s.Appends += m.GetCounter().GetValue()
 		}
 	}
 	for _, m := range metrics["mainstem_http_request_seconds"].GetMetric() {
-		if doctor.Label(m, "operation") != "append" {
+		if labelOf(m, "operation") != "append" {
 			continue
 		}
 		var below uint64

@@ -18,6 +18,7 @@ func (c *Collector) failingSubscriptions(ctx context.Context) *doctor.FailingSub
 	}
 	var webhookErrors map[uint64]string
 	c.cfg.EachSubscription(func(s *subs.Subscription) bool {
+		failing.Total++
 		if !s.Failed || s.Pending == 0 && s.WakeID == "" { // Without work, no delivery would end the failure.
 			return true
 		}

@@ -56,6 +56,11 @@ func (k *Kind) Condition(node string, f Fault, since time.Time) Condition {
 	return c
 }
 
+// Is reports whether both describe the same fault, possibly at different times.
+func (c Condition) Is(o Condition) bool {
+	return c.Kind == o.Kind && c.Subject == o.Subject && c.Node == o.Node
+}
+
 // Remedy returns the fix with the path of the runbook.
 func (c Condition) Remedy() string {
 	if strings.Contains(c.Fix, "docs/") {
@@ -71,10 +76,8 @@ func Merge(lists ...[]Condition) (merged []Condition) {
 		return cmp.Or(cmp.Compare(b.Severity.rank(), a.Severity.rank()),
 			cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Subject, b.Subject))
 	})
-	seen := map[[3]string]bool{}
 	for _, c := range all {
-		if key := [3]string{c.Kind, c.Subject, c.Node}; !seen[key] {
-			seen[key] = true
+		if !slices.ContainsFunc(merged, c.Is) {
 			merged = append(merged, c)
 		}
 	}

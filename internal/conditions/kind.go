@@ -58,6 +58,11 @@ type Kind struct {
 	HasOwnAlert bool
 	// CauseIsMessage is true if the cause is a whole message that also names the node.
 	CauseIsMessage bool
+	// IsOfMembers is true if each node derives the kind from the reports of all members. The status shows the view of its
+	// own node without the delay of After, and doctor compares the views.
+	IsOfMembers bool
+	// IsLoggedByPart is true if the part logs the events itself with more details, such as each damaged file.
+	IsLoggedByPart bool
 }
 
 // declared changes only while the variables of this package are initialised.
@@ -71,6 +76,14 @@ func declare(k Kind) *Kind {
 // Kinds returns all kinds, sorted by name.
 func Kinds() []*Kind {
 	return slices.SortedFunc(slices.Values(declared), func(a, b *Kind) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// KindOf returns the kind of a condition, or an empty one if a later version has added it.
+func KindOf(c Condition) *Kind {
+	if i := slices.IndexFunc(declared, func(k *Kind) bool { return k.Name == c.Kind }); i >= 0 {
+		return declared[i]
+	}
+	return &Kind{}
 }
 
 // Alert returns the name of the alert that fires for the kind.

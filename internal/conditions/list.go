@@ -71,6 +71,9 @@ func New(cfg Config) *List {
 	return l
 }
 
+// NodeID returns the node of the list.
+func (l *List) NodeID() string { return l.cfg.NodeID }
+
 // Watch derives conditions from the state of a part: they stand while find returns them. Run calls find once per second,
 // so find must not wait for the disk or the network. The result calls find at once, for a caller that cannot wait for Run.
 func (l *List) Watch(k *Kind, find func() []Fault) (check func()) {
@@ -232,7 +235,7 @@ func (l *List) clean(text string) string { return oneLine(l.cfg.Secrets.Replace(
 
 func (l *List) isDueInLog(k *Kind, e *entry, now time.Time) bool {
 	switch {
-	case !e.stands(k):
+	case !e.stands(k), k.IsLoggedByPart:
 		return false
 	case e.loggedAt.IsZero(), e.Severity.rank() > e.loggedAs.rank():
 		return l.starts.Allow(k.Name + " " + e.Subject + " " + string(e.Severity))

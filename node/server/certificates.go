@@ -96,9 +96,9 @@ func (c *clientTLS) serverConfig() *tls.Config {
 
 // openPeerTLS loads the certificate files for connections between nodes. It returns nil if these have no
 // TLS.
-func openPeerTLS(c peertls.Config, log *slog.Logger, r *prometheus.Registry) (*peertls.Layer, error) {
+func openPeerTLS(c peertls.Config, log *slog.Logger, r *prometheus.Registry) (_ *peertls.Layer, expiry *atomic.Int64, _ error) {
 	if c.Mode == peertls.Off {
-		return nil, nil
+		return nil, nil, nil
 	}
 	metrics, first := newCertificateMetrics(r, "peers"), true
 	c.Log, c.Metrics = log, r
@@ -112,36 +112,37 @@ func openPeerTLS(c peertls.Config, log *slog.Logger, r *prometheus.Registry) (*p
 	c.Invalid = func(error) { metrics.rejected.Inc() }
 	layer, err := peertls.Open(c)
 	if err != nil {
-		return nil, certificateError(err)
+		return nil, nil, certificateError(err)
 	}
-	return layer, nil
+	return layer, metrics.expiry, nil
 }
 
 // certificateMetrics are the metrics of one certificate.
 type certificateMetrics struct {
-	expiry           prometheus.Gauge
+	expiry           *atomic.Int64      // Unix time
 	loaded, rejected prometheus.Counter // changed files
 }
 
 // newCertificateMetrics registers the metrics. use is "clients" or "peers".
 func newCertificateMetrics(r prometheus.Registerer, use string) certificateMetrics {
 	labels := prometheus.Labels{"use": use}
-	m := certificateMetrics{expiry: prometheus.NewGauge(prometheus.GaugeOpts{
+	m := certificateMetrics{expiry: new(atomic.Int64)}
+	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "mainstem_certificate_expiry_timestamp_seconds",
 		Help:        "Unix time at which the certificate in use expires, by use.",
 		ConstLabels: labels,
-	})}
+	}, func() float64 { return float64(m.expiry.Load()) })
 	reloads := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name:        "mainstem_certificate_reloads_total",
 		Help:        "Number of times that changed certificate files were loaded or rejected.",
 		ConstLabels: labels,
 	}, []string{"result"})
-	r.MustRegister(m.expiry, reloads)
+	r.MustRegister(expiry, reloads)
 	m.loaded, m.rejected = reloads.WithLabelValues("loaded"), reloads.WithLabelValues("rejected")
 	return m
 }
 
-func (m certificateMetrics) setExpiry(t time.Time) { m.expiry.Set(float64(t.Unix())) }
+func (m certificateMetrics) setExpiry(t time.Time) { m.expiry.Store(t.Unix()) }
 
 // certificateError adds the phase of the start to an error of certificate files.
 func certificateError(err error) error {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -29,6 +30,7 @@ type credentials struct {
 
 	clientTLS  *clientTLS     // nil if clients connect without TLS
 	peerTLS    *peertls.Layer // nil if nodes connect without TLS
+	peerExpiry *atomic.Int64  // of the certificate of peerTLS
 	joinTokens *joinTokens
 	webhookKey []byte // encrypts the signing keys of webhooks; nil for none
 	clients    *auth.Authenticator
@@ -42,7 +44,7 @@ func openCredentials(cfg settings.Config, log *slog.Logger, metrics *prometheus.
 	c := &credentials{log: log, adminConfigured: cfg.Auth.AdminToken}
 	var clientErr, peerErr, joinErr, webhookErr, authErr error
 	c.clientTLS, clientErr = openClientTLS(cfg.TLS, log, metrics)
-	c.peerTLS, peerErr = openPeerTLS(cfg.Peers.TLS, log, metrics)
+	c.peerTLS, c.peerExpiry, peerErr = openPeerTLS(cfg.Peers.TLS, log, metrics)
 	c.joinTokens, joinErr = openJoinTokens(cfg.Peers.JoinTokenFile, log, c.configureAdminToken)
 	c.webhookKey, webhookErr = readWebhookKey(cfg.Webhooks)
 	c.clients, authErr = openAuthenticator(cfg, &c.adminToken, log)

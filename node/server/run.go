@@ -78,6 +78,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	if s.credentials, err = openCredentials(s.cfg.Config, s.log, s.metrics); err != nil {
 		return err
 	}
+	s.credentials.watchExpiries(s.conditions)
 	resources.LimitMemory(s.log)
 	defer resources.PaceGC()()
 	if err := s.openTracing(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/internal/durable"
+	"mainstem/internal/metricset"
 )
 
 // The values of the label store.
@@ -49,4 +50,12 @@ func (m *Metrics) corruption(store string) {
 	if m != nil {
 		m.corruptions[store].Inc()
 	}
+}
+
+// Damages returns the number of damaged records that were found.
+func (m *Metrics) Damages() float64 {
+	if m == nil {
+		return 0
+	}
+	return metricset.Sum(m.corruptions[storeLog], m.corruptions[storeStable])
 }

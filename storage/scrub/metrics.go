@@ -1,6 +1,10 @@
 package scrub
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/internal/metricset"
+)
 
 type metrics struct {
 	bytes       prometheus.Counter
@@ -39,3 +43,6 @@ func newMetrics(r prometheus.Registerer, h *Health) *metrics {
 	}
 	return m
 }
+
+// Differences returns the number of ranges in which replicas have differed.
+func (s *Scrubber) Differences() float64 { return metricset.Sum(s.metrics.differences) }

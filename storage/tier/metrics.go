@@ -62,12 +62,7 @@ func newMetrics(r prometheus.Registerer, engine *storage.Engine) *metrics {
 	gauge("mainstem_tier_archived_bytes", "Size of the data of streams that is only in the object store.",
 		func(s stream.TierState) uint64 { return s.ArchivedBytes })
 	gauge("mainstem_tier_local_limit_bytes", "Value of tier.local_bytes on the leader, or 0 without a tier.",
-		func(s stream.TierState) uint64 {
-			if s.Mode == stream.TierOff && s.ArchivedBytes == 0 {
-				return 0
-			}
-			return s.LocalBytes
-		})
+		localLimit)
 	gauge("mainstem_tier_objects", "Number of objects, including those that wait for their deletion.",
 		func(s stream.TierState) uint64 { return s.Objects })
 	gauge("mainstem_tier_object_bytes", "Size of all objects, including those that wait for their deletion.",

@@ -41,6 +41,7 @@ func Open(cfg Config, engine *storage.Engine, cluster Cluster) (*Tier, error) {
 	t := &Tier{replica: &replica{cfg: cfg, engine: engine, tables: engine.Tier(), cluster: cluster, metrics: m}}
 	if cfg.Store == nil {
 		removeCache(cfg)
+		t.watchConditions()
 		return t, nil
 	}
 	c, err := openCache(cfg, m, cluster.DiskIsLow)
@@ -48,6 +49,7 @@ func Open(cfg Config, engine *storage.Engine, cluster Cluster) (*Tier, error) {
 		return nil, fmt.Errorf("open the cache of the tier: %w", err)
 	}
 	t.store, t.reader = meteredStore{cfg.Store, cfg.Timeout, m}, newReader(t.replica, c)
+	t.watchConditions()
 	return t, nil
 }
 
@@ -74,7 +76,7 @@ func (t *Tier) Run(ctx context.Context) {
 		return
 	}
 	var tasks sync.WaitGroup
-	tasks.Go(func() { t.repeat(ctx, "the object store of the tier is not usable", t.checkStore) })
+	tasks.Go(func() { t.repeat(ctx, "the state of the tier cannot be read", t.checkStore) })
 	select { // After a start, the database lacks extents until Raft has applied the log again.
 	case <-time.After(t.cfg.upkeepInterval()):
 	case <-ctx.Done():
@@ -149,8 +151,8 @@ func (t *Tier) checkStore(ctx context.Context) (time.Duration, error) {
 	isCopy := t.copyProblem() != nil
 	t.metrics.copyFound.Set(oneIf[err == nil && isCopy])
 	t.metrics.ready.Set(oneIf[err == nil && !isCopy])
-	if err != nil {
-		return 0, err
+	if err != nil { // The condition TierUnavailable has the error.
+		return retryPause, nil
 	}
 	return t.cfg.upkeepInterval(), nil
 }

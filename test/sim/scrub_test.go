@@ -13,6 +13,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
 	"mainstem/storage"
 	"mainstem/storage/scrub"
 	"mainstem/stream"
@@ -260,4 +262,33 @@ func mismatches(t *testing.T, n *Node) (sum float64) {
 		}
 	}
 	return sum
+}
+
+// TestFindsOfDamageEndWithTheData uses the status of the damaged node, which has the conditions of all.
+func TestFindsOfDamageEndWithTheData(t *testing.T) {
+	for kind, damage := range map[*conditions.Kind]func(*testing.T, *Cluster, *Node){
+		conditions.DamageFound: func(t *testing.T, c *Cluster, n *Node) { damageTables(t, c, n) },
+		conditions.ReplicasDiffer: func(t *testing.T, _ *Cluster, n *Node) {
+			state, err := n.Engine.Stream("s-00")
+			if err == nil {
+				b := n.Engine.NewBatch()
+				b.PutStream("additional", stream.AppendState(nil, state))
+				err = n.Engine.Commit(b, n.Engine.Globals())
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(kind.Name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, dir string) {
+				c, victim := clusterWithData(t, dir, false, scrubOften)
+				own := func() []conditions.Condition {
+					return slices.DeleteFunc(c.Node(victim.ID).Cluster.Status(t.Context()).Conditions,
+						func(o conditions.Condition) bool { return o.Node != victim.ID })
+				}
+				conditionstest.Cycle(t, kind, own, func() { damage(t, c, victim) }, func() { expectRestore(t, c, victim) })
+			})
+		})
+	}
 }

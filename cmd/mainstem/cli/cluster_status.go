@@ -58,11 +58,16 @@ func printSummary(out io.Writer, s cluster.Summary) {
 	var fixes []string
 	for _, p := range s.Problems {
 		fmt.Fprintf(out, "  problem: %s\n      fix: %s\n", p.Message, p.Fix)
+		if !p.Since.IsZero() {
+			fmt.Fprintf(out, "    since: %s\n", formatSince(p.Since))
+		}
 		fixes = append(fixes, p.Fix)
 	}
 	printManualHint(out, fixes...)
 	fmt.Fprintln(out)
 }
+
+func formatSince(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
 // printTierSummary prints nothing for a node without a tier.
 func printTierSummary(out io.Writer, s *wire.TierSummary) error {

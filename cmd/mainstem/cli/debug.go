@@ -142,7 +142,7 @@ func (b *debugBundle) write(ctx context.Context, to io.Writer) error {
 	compressed := gzip.NewWriter(to)
 	a := &bundleArchive{tar: tar.NewWriter(compressed), time: time.Now().UTC()}
 	b.note("requesting the members")
-	x := doctor.Examination{At: time.Now(), Members: b.collect(ctx), TokenVariable: wire.TokenVariable}
+	x := b.examination(ctx)
 	findings := x.Findings()
 	if _, err := a.addJSON("doctor.json", map[string]any{"level": doctor.MaxLevel(findings),
 		"findings": findings}); err != nil {

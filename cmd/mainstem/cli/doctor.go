@@ -95,7 +95,7 @@ func (d *doctorCommand) examine(ctx context.Context) ([]doctor.Finding, error) {
 		return report.Findings, err
 	}
 	d.dataDirs = append(d.dataDirs, d.dirs...)
-	x := doctor.Examination{At: time.Now(), Members: d.collect(ctx), TokenVariable: wire.TokenVariable}
+	x := d.examination(ctx)
 	for _, path := range d.dirs {
 		x.Directories = append(x.Directories, checkDir(ctx, path))
 	}
@@ -133,6 +133,9 @@ func (d *doctorCommand) print(findings []doctor.Finding) error {
 	var fixes []string
 	for _, f := range joinUnknown(findings) {
 		fmt.Fprintf(d.out, "%-8s  %s: %s\n", f.Level, f.Check, f.Message)
+		if !f.Since.IsZero() && f.Level != doctor.OK {
+			fmt.Fprintf(d.out, "          since %s\n", formatSince(f.Since))
+		}
 		if f.Risk != "" {
 			fmt.Fprintf(d.out, "          risk: %s\n", f.Risk)
 		}

@@ -1,6 +1,10 @@
 package cli
 
 import (
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -23,5 +27,40 @@ func TestDoctorDoesNotRecommendAnotherNodeForADeadMember(t *testing.T) {
 	out, _, code := runCommand(t, nil, "doctor", "--url", "127.0.0.1:1")
 	if code != 1 || !strings.Contains(out, "nothing listens on 127.0.0.1:1\n") {
 		t.Errorf("got code %d, %q", code, out)
+	}
+}
+
+func TestDoctorDoesNotRecommendToStartANodeThatRefusesIt(t *testing.T) {
+	responds := func(status int, body string) http.HandlerFunc {
+		return func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, body)
+		}
+	}
+	serve := func(start func(*httptest.Server), h http.HandlerFunc) string {
+		s := httptest.NewUnstartedServer(h)
+		s.Config.ErrorLog = log.New(io.Discard, "", 0)
+		start(s)
+		t.Cleanup(s.Close)
+		return s.Listener.Addr().String()
+	}
+	plain, secure := (*httptest.Server).Start, (*httptest.Server).StartTLS
+	for url, want := range map[string]string{
+		serve(plain, responds(401, "")):                                                        "denied access",
+		serve(plain, responds(403, "")):                                                        "denied access",
+		serve(plain, responds(429, "")):                                                        "limits the requests",
+		serve(plain, responds(503, `{"detail":"too many connections"}`)):                       "too many connections",
+		serve(plain, responds(500, "")):                                                        "responds with an error",
+		serve(plain, responds(200, "<html>")):                                                  "is not at its address",
+		serve(plain, responds(200, "{}")):                                                      "is not a Mainstem node",
+		serve(plain, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }): "closes the connection",
+		"https://" + serve(plain, responds(200, "")):                                           "TLS fails",
+		"https://" + serve(secure, responds(200, "")):                                          "TLS fails",
+		"http://" + serve(secure, responds(200, "")):                                           "TLS fails",
+	} {
+		out, _, code := runCommand(t, nil, "doctor", "--url", url)
+		if code != 1 || !strings.Contains(out, want) || strings.Contains(out, "start the node") || strings.Contains(out, "does not respond") {
+			t.Errorf("got code %d and %s, want %q", code, out, want)
+		}
 	}
 }

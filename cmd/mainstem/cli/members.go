@@ -67,18 +67,27 @@ func (c *memberCollector) collect(ctx context.Context) []doctor.Member {
 	}
 	urls, ids := otherMembers(all)
 	all = identify(append(all, c.requestAll(ctx, urls, ids)...))
-	for i := range all {
-		all[i].Rejected = isRejection(all[i].Err)
-	}
 	slices.SortStableFunc(all, func(a, b doctor.Member) int { return cmp.Compare(a.Name(), b.Name()) })
 	return all
+}
+
+// examination collects the input of the doctor from all members. A node of 0.2.0 has no conditions, but a doctor of its own.
+func (c *memberCollector) examination(ctx context.Context) doctor.Examination {
+	x := doctor.Examination{At: time.Now(), Members: c.collect(ctx), TokenVariable: wire.TokenVariable}
+	for _, m := range x.Members {
+		var report doctor.Report
+		if m.IsEarlier() && c.getJSON(ctx, m, wire.DoctorPath, &report) == nil {
+			x.Earlier = report.Findings
+			break
+		}
+	}
+	return x
 }
 
 // isRejection reports whether a node has responded, but has refused to return its state.
 func isRejection(err error) bool {
 	var response *statusError
-	return errors.As(err, &response) && response.status != http.StatusBadRequest &&
-		response.status < http.StatusInternalServerError
+	return errors.As(err, &response) && response.status != http.StatusBadRequest
 }
 
 // otherMembers returns the members that the responses in all mention, and that have not responded.
@@ -141,6 +150,7 @@ func identify(all []doctor.Member) (out []doctor.Member) {
 		}
 		m := silent[at]
 		if silent = slices.Delete(silent, at, at+1); m.URL != given.URL {
+			m.Obstacle = given.Obstacle
 			m.URL, m.Err = given.URL, fmt.Errorf("%w; the address that the other members know failed, too: %w",
 				given.Err, m.Err)
 		}
@@ -205,6 +215,7 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 		return m
 	}
 	if m.Err = c.getJSON(ctx, m, wire.StatusPath, &m.Status); m.Err != nil {
+		m.Obstacle = obstacleOf(m.Err)
 		if refused, ok := errors.AsType[*refusedError](m.Err); ok { // The finding about this member contains the solution.
 			m.Err = errors.New(refused.withoutSolution())
 		}
@@ -212,17 +223,14 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 	}
 	switch {
 	case m.Status.NodeID == "":
-		m.Err = fmt.Errorf("the server at %s is not a Mainstem node", withoutPassword(address))
+		m.Obstacle, m.Err = doctor.OtherServer, fmt.Errorf("the server at %s is not a Mainstem node", withoutPassword(address))
 		return m
 	case id != "" && m.Status.NodeID != id:
-		m.Err = fmt.Errorf("the node at its address %s has the ID %s", address, m.Status.NodeID)
+		m.Obstacle, m.Err = doctor.OtherServer, fmt.Errorf("the node at its address %s has the ID %s", address, m.Status.NodeID)
 		m.Status = cluster.Status{}
 		return m
 	}
 	m.ID = m.Status.NodeID
-	if body, err := c.get(ctx, memberTimeout, m, wire.MetricsPath); err == nil {
-		m.Metrics = doctor.ParseMetrics(body)
-	}
 	var config wire.Config
 	if m.SettingsErr = c.getJSON(ctx, m, wire.ConfigPath, &config); m.SettingsErr == nil {
 		m.Settings, m.KeyDigests = wire.SettingValues(config.Settings), config.KeyDigests
@@ -243,6 +251,9 @@ func (c *memberCollector) get(ctx context.Context, timeout time.Duration, m doct
 		if relayErr == nil {
 			return relayed, nil
 		}
+	}
+	if obstacleOf(err) != doctor.Denied {
+		return body, err
 	}
 	return body, fmt.Errorf("%w; the token is only sent to the nodes in --url, so add this node there", err)
 }

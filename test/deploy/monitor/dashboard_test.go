@@ -73,6 +73,28 @@ func TestPercentilesOfAPanelHaveOneWindow(t *testing.T) {
 	}
 }
 
+// TestEachQueryFollowsTheSelectedCluster checks each selector, because the labels namespace and job identify a cluster.
+func TestEachQueryFollowsTheSelectedCluster(t *testing.T) {
+	selector := regexp.MustCompile(`\b(?:(?:mainstem|go|process)[_:][\w:]+|ALERTS|up)\b(\{[^}]*\})?`)
+	board := readDashboard(t)
+	var expressions []string
+	for _, a := range board.Annotations.List {
+		expressions = append(expressions, a.Expr)
+	}
+	for _, row := range board.Panels {
+		for _, p := range append(row.Panels, row) {
+			for _, target := range p.Targets {
+				expressions = append(expressions, target.Expr)
+			}
+		}
+	}
+	for _, s := range selector.FindAllString(strings.Join(expressions, "\n"), -1) {
+		if !strings.Contains(s, `namespace=~"$namespace`) || !strings.Contains(s, `job=~"$job`) {
+			t.Errorf("%s ignores the selected cluster", s)
+		}
+	}
+}
+
 // allExpressions returns the expressions of the rules and of the dashboard, by their location.
 func allExpressions(t *testing.T) map[string]string {
 	t.Helper()
@@ -99,7 +121,7 @@ func allExpressions(t *testing.T) map[string]string {
 
 // expandVariables replaces the variables of Grafana in an expression.
 func expandVariables(expr string) string {
-	return strings.NewReplacer("$__rate_interval", "1m", "$job", ".*", "$instance", ".*").Replace(expr)
+	return strings.NewReplacer("$__rate_interval", "1m", "$namespace", ".*", "$job", ".*", "$instance", ".*").Replace(expr)
 }
 
 // metricPattern matches the name of a metric.

@@ -38,7 +38,7 @@ func rules(t *testing.T) (all []rule) {
 
 // alertNames are the names of all alerts without the prefix. docs/runbooks has a page for each.
 var alertNames = []string{"AllNodesDown", "AppendErrorBudgetBurn", "ApplyLag", "BackupStale", "CertificateExpiry",
-	"ClockSkew", "CorruptionDetected", "DeliveryLag",
+	"ClockSkew", "Condition", "CorruptionDetected", "DeliveryLag",
 	"DiskWatermark", "DiskWillFill", "FsyncSlow", "LeaderFlapping", "LimitUsage", "MemberDown", "NoLeader", "QuorumAtRisk",
 	"ReplicaDivergence", "ScrapeFailed", "TargetsAbsent", "TaskStuck", "TierBacklog", "TierDamaged", "TierUnavailable"}
 

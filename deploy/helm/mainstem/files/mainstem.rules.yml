@@ -169,6 +169,24 @@ groups:
           summary: "The task {{ $labels.task }} of {{ $labels.job }} is stuck"
           description: "Its work is overdue. mainstem cluster status says what it waits for."
           runbook_url: "{{ $externalURL }}/user/runbooks/TaskStuck.md"
+      - alert: MainstemCondition
+        expr: >-
+          max by (namespace, job, instance, kind, runbook) (mainstem_condition{alert="MainstemCondition"}) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has the condition {{ $labels.kind }}"
+          description: "mainstem cluster status shows its cause and its remedy. The runbook of this kind is {{ $labels.runbook }}."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Condition.md"
+      - alert: MainstemCondition
+        expr: >-
+          max by (namespace, job, instance, kind, runbook) (mainstem_condition{alert="MainstemCondition"}) == 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has the critical condition {{ $labels.kind }}"
+          description: "mainstem cluster status shows its cause and its remedy. The runbook of this kind is {{ $labels.runbook }}."
+          runbook_url: "{{ $externalURL }}/user/runbooks/Condition.md"
       - alert: MainstemReplicaDivergence
         expr: >-
           max by (namespace, job, instance) (mainstem_replica_damaged) == 1 or sum by (namespace, job, instance) (increase(mainstem_scrub_mismatch_total[1h])) > 0

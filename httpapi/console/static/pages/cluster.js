@@ -8,13 +8,19 @@ export const summary = (status, problems = status.summary.problems) => h("div", 
   h(`div.banner.${status.summary.level}`, h("strong", headline(status)),
     !status.summary.accepts_writes && h("p", status.summary.text.replace(/ \(for .*/, ".")),
     h("p", `Since ${new Date(status.summary.since).toLocaleString()}`),
-    problems.map((problem) => h("p", `${problem.message}: ${problem.fix}`))))
+    problems.map((problem) => h("p", `${problem.message}${since(problem)}: ${problem.fix}`))))
 
-function headline({ summary, members, concerns, failure_tolerance: tolerance }) {
+export const since = (problem) => problem.since ? ` (since ${new Date(problem.since).toLocaleString()})` : ""
+
+function headline({ summary, members, concerns, conditions = [], failure_tolerance: tolerance }) {
   const voters = members.filter((m) => m.voter), replicas = members.filter((m) => m.read_replica)
   const hasQuorum = voters.filter((m) => m.reachable && !m.stalled).length > voters.length / 2
   if (!summary.accepts_writes) return hasQuorum ? "Writes are refused." : "No quorum: writes are refused."
   if (concerns?.length && members.every((m) => m.reachable)) return "A limit or a task needs attention."
+  const shown = ["member_unreachable", "member_damaged", "two_nodes"] // The sentence below has these in its numbers.
+  if (conditions.some((c) => /warning|critical/.test(c.severity) && !shown.includes(c.kind))) {
+    return `Writes are accepted, but ${count(summary.problems.length, "problem needs", "problems need")} attention.`
+  }
   if (members.length === 1) return "The node accepts writes. It has no replicas."
   const healthy = (all, noun) => `${all.filter((m) => m.reachable && !m.damage && !m.stalled).length} of ${count(all.length, noun)}`
   const noun = replicas.length ? "voter" : "node"

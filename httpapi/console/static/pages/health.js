@@ -1,6 +1,7 @@
 import { getCluster, getText } from "../lib/api.js"
 import { badge, body, button, card, fill, go, h, heading, snippet, table } from "../lib/dom.js"
 import { count } from "../lib/format.js"
+import { since } from "./cluster.js"
 
 export default async function health() {
   const { findings } = await getCluster("doctor")
@@ -20,7 +21,7 @@ export default async function health() {
 }
 
 // finding shows the results of one check that differ only in their messages.
-const finding = ([f, ...same]) => card([badge(f.level, f.level), " ", f.check], body([f, ...same].map((s) => h("p", s.message)),
+const finding = ([f, ...same]) => card([badge(f.level, f.level), " ", f.check], body([f, ...same].map((s) => h("p", s.message + since(s))),
   h("dl.facts", h("dt", "Risk"), h("dd", inline(f.risk ?? "")), h("dt", "Fix"), h("dd", inline(f.fix ?? ""))),
   f.runbook && runbook(f.runbook)))
 

@@ -9,7 +9,7 @@ import {
 import { followFolder, writtenAt } from "../lib/folder.js"
 import { bytes, count, curl, duration, number, quote, relative } from "../lib/format.js"
 import { titleLink } from "../lib/labels.js"
-import { summary } from "./cluster.js"
+import { since, summary } from "./cluster.js"
 import { createStream, stateBadge } from "./streams.js"
 
 const RECENT_SHOWN = 6, RECENT_KEPT = 50
@@ -54,7 +54,7 @@ export default async function home({ poll, signal }) {
 function problems(status, { failing_subscriptions: failing }, findings) {
   const more = failing?.count - failing?.oldest.length
   const checks = new Set(findings.filter((f) => /warning|critical/.test(f.level)).map((f) => f.check))
-  const rows = [...status.summary.problems.map((p) => [p.message, p.fix, "cluster"]),
+  const rows = [...status.summary.problems.map((p) => [p.message + since(p), p.fix, "cluster"]),
     status.tier?.failing && ["The tier fails", "run mainstem tier status for the reason", "cluster"],
     ...(failing?.oldest ?? []).map((s) => [`Subscription ${s.id} fails`,
       `${s.reason || "the next attempt gives the reason"} (${count(s.failures, "attempt")})`, "subscriptions"]),

@@ -1,0 +1,70 @@
+package cluster
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/cluster/vitals"
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
+	"mainstem/internal/diskspace"
+)
+
+func healthyStatus() Status {
+	st := Status{NodeID: "a", Leader: "a"}
+	for _, id := range []string{"a", "b", "c"} {
+		st.Members = append(st.Members, Member{NodeID: id, Voter: true, Reachable: true, reportsBackup: true})
+	}
+	return st
+}
+
+func TestConditionsOfMembersFollowTheStatus(t *testing.T) {
+	for kind, damage := range map[*conditions.Kind]func(*Status){
+		conditions.MemberUnreachable: func(st *Status) { st.Members[1].Reachable = false },
+		conditions.MemberBehind:      func(st *Status) { st.Members[1].behind = true },
+		conditions.MemberDamaged:     func(st *Status) { st.Members[1].Damage = "a wrong checksum" },
+		conditions.MemberDiskSpace:   func(st *Status) { st.Members[1].Disk.Level = diskspace.Low },
+		conditions.JoinTokenDiffers:  func(st *Status) { st.Members[1].OtherJoinToken = true },
+		conditions.TwoVoters:         func(st *Status) { st.Members = st.Members[:2] },
+		conditions.NodeRefused:       func(st *Status) { st.Conflicts = []Conflict{{Kind: DuplicateNodeID, NodeID: "b"}} },
+		conditions.NotAMember:        func(st *Status) { st.Waiting = &Problem{Message: "a waits"} },
+		conditions.BackupStale:       func(st *Status) { st.Members[1].LastBackup = time.Now().Add(-27 * time.Hour) },
+		conditions.ClientsRefused:    func(st *Status) { st.RefusesClients = true },
+		conditions.ClockSkew:         func(st *Status) { st.Term = 1 },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			st, list := healthyStatus(), conditions.New(conditions.Config{NodeID: "a"})
+			watchConditions(list, func() Status { return st }, time.Now, func() map[string]time.Duration {
+				return map[string]time.Duration{"b": time.Second, "c": -3 * time.Second * time.Duration(st.Term), "gone": time.Hour}
+			})
+			c := conditionstest.Cycle(t, kind, conditionstest.Checked(list), func() { damage(&st) }, func() { st = healthyStatus() })
+			if kind == conditions.ClockSkew && c.Message != "the clock of a is 3s ahead of the clock of c" || len(list.Current()) > 0 {
+				t.Errorf("got %+v, and then %+v", c, list.Current())
+			}
+		})
+	}
+}
+
+func TestABackupIsNotStaleWhileAMemberMayHaveANewerOne(t *testing.T) {
+	st, now := healthyStatus(), time.Now()
+	st.Members[0].LastBackup, st.Members[1].reportsBackup = now.Add(-48*time.Hour), false
+	if got := conditionsOf(st, nil, now); len(got) > 0 {
+		t.Fatalf("got %+v", got)
+	}
+}
+
+func TestTheStatusTakesOnlyTheStartOfDerivedConditionsFromTheLists(t *testing.T) {
+	st, now := healthyStatus(), time.Now()
+	start := now.Add(-time.Hour)
+	st.Members[1].Reachable = false
+	st.Concerns = []vitals.Concern{{Name: "x", Node: "c", State: vitals.Near, Message: "of 0.2.0", Fix: "f: docs/x.md"}}
+	of := func(subject string) conditions.Fault { return conditions.Fault{Subject: subject, IsOfCluster: true} }
+	st.Conditions = conditionsOf(st, []conditions.Condition{
+		conditions.MemberUnreachable.Condition("a", of("b"), start), conditions.MemberUnreachable.Condition("a", of("c"), start),
+		conditions.LimitReached.Condition("a", of("ended"), start), conditions.LogTimeSetBack.Condition("a", of(""), start),
+	}, now)
+	if p := problemsOf(st); len(st.Conditions) != 3 || len(p) != 2 || !p[0].Since.Equal(start) || p[1].Message != "of 0.2.0" {
+		t.Fatalf("got %+v and %+v", st.Conditions, p)
+	}
+}

@@ -1,0 +1,116 @@
+package doctor
+
+import (
+	"slices"
+
+	"mainstem/cluster"
+	"mainstem/internal/conditions"
+)
+
+// otherConditions is the check that says that no condition outside of the other checks stands.
+const otherConditions = "conditions"
+
+// conditionChecks only show the conditions of the nodes. The tier and the subscriptions have checks if they are in use.
+func conditionChecks(x Examination) []check {
+	checks := []check{
+		{name: "clocks", needs: everyConditions, run: clocksAgree},
+		{name: "log time", needs: everyConditions, ok: "the time of the log is not ahead of the clocks"},
+		{name: "fsync", needs: everyConditions, ok: "no node has measured slow writes"},
+		{name: "certificates", needs: everyConditions, ok: "no certificate expires soon"},
+		{name: "limit usage", needs: anyStatus, ok: "no limit that can refuse all clients is nearly reached"},
+		{name: "tasks", needs: anyStatus, ok: "no background task is stuck"},
+	}
+	if slices.ContainsFunc(x.Members, func(m Member) bool { return m.Settings["tier.url"] != "" }) {
+		checks = append(checks,
+			check{name: "tier store", needs: everyConditions, ok: "all nodes can read the object store"},
+			check{name: "tier uploads", needs: everyConditions, ok: "old data does not accumulate"},
+			check{name: "tier objects", needs: everyConditions, ok: "no node has read a damaged object"})
+	}
+	return checks
+}
+
+// withOtherConditions adds a check for each condition that belongs to none of the checks, also for those of later versions.
+func withOtherConditions(checks []check, standing []conditions.Condition) []check {
+	known := len(checks)
+	for _, c := range standing {
+		if !slices.ContainsFunc(checks, func(o check) bool { return o.name == c.Check }) {
+			checks = append(checks, check{name: c.Check})
+		}
+	}
+	if len(checks) == known {
+		checks = append(checks, check{name: otherConditions, needs: anyStatus, ok: "no node reports another condition"})
+	}
+	return checks
+}
+
+// conditions returns the conditions in the status of all members. Those of a node that responds are from its own status,
+// which is the newest. It omits the conditions of members, because the checks compare the views of all nodes.
+func (x Examination) conditions() []conditions.Condition {
+	var all []conditions.Condition
+	responding := x.responding()
+	for _, m := range responding {
+		list := m.Status.Conditions
+		if !m.hasConditions() {
+			for _, c := range m.Status.Concerns {
+				list = append(list, c.Condition())
+			}
+		}
+		for _, c := range list {
+			isCopy := c.Node != m.ID && slices.ContainsFunc(responding, func(o Member) bool { return o.ID == c.Node })
+			k := conditions.KindOf(c)
+			hasBetterCheck := k == conditions.SubscriptionsFail && x.Failing != nil || k == conditions.ClientsRefused && m.Settings != nil
+			if !isCopy && !hasBetterCheck && !k.IsOfMembers {
+				all = append(all, c)
+			}
+		}
+	}
+	return conditions.Merge(all)
+}
+
+// resultsOf returns the conditions that belong to a check.
+func (x Examination) resultsOf(name string, standing []conditions.Condition) (results []result) {
+	for _, c := range standing {
+		if c.Check != name {
+			continue
+		}
+		r := result{level: Warning, node: c.Node, message: c.Message, risk: c.Risk, fix: c.Remedy(), condition: c}
+		if c.Severity == conditions.Notice {
+			r.level = OK
+		} else if c.Severity == conditions.Critical {
+			r.level = Critical
+		}
+		if (name == "fsync" || name == "damage") && x.isReadReplica(c.Node) {
+			r = r.forReadReplica()
+		}
+		results = append(results, r)
+	}
+	return results
+}
+
+func clocksAgree(x Examination) []result {
+	switch len(x.view().Members) {
+	case 0:
+		return []result{noCluster()}
+	case 1:
+		return []result{okay("there is only one node")}
+	}
+	return []result{okay("the clocks differ by at most %s", cluster.ClockOffsetMax)}
+}
+
+// earlierChecks are the checks that a node of 0.2.0 calculates from the metrics of all members.
+var earlierChecks = []string{"clocks", "log time", "backup", "damage", "fsync", "certificates", "tier store", "tier uploads",
+	"tier objects", "subscriptions", "subscription workers"}
+
+// withEarlier completes findings with those of a node of 0.2.0. In its checks, only the problems that it has missed remain.
+func withEarlier(findings, earlier []Finding) []Finding {
+	earlier = slices.DeleteFunc(slices.Clone(earlier), func(f Finding) bool { return !slices.Contains(earlierChecks, f.Check) })
+	findings = slices.DeleteFunc(findings, func(f Finding) bool {
+		return slices.ContainsFunc(earlier, func(e Finding) bool {
+			return e.Check == f.Check && (!f.Level.AtLeast(Warning) || e.Node == f.Node && e.Level.AtLeast(f.Level))
+		})
+	})
+	earlier = slices.DeleteFunc(earlier, func(e Finding) bool {
+		return e.Level == OK && slices.ContainsFunc(findings, func(f Finding) bool { return f.Check == e.Check })
+	})
+	return append(findings, earlier...)
+}

@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"syscall"
+
+	"mainstem/cluster/doctor"
+)
+
+// obstacleOf classifies the error of a request for the status of a node.
+func obstacleOf(err error) doctor.Obstacle {
+	if response, ok := errors.AsType[*statusError](err); ok {
+		switch response.status {
+		case http.StatusBadRequest: // net/http answers so to a request without TLS
+			return doctor.TLSFails
+		case http.StatusTooManyRequests:
+			return doctor.Throttled
+		case http.StatusServiceUnavailable:
+			return doctor.Unavailable
+		}
+		if response.status < http.StatusInternalServerError {
+			return doctor.Denied
+		}
+		return doctor.ServerError
+	}
+	operation, _ := errors.AsType[*net.OpError](err)
+	switch {
+	case errors.As(err, new(*json.SyntaxError)), errors.As(err, new(*json.UnmarshalTypeError)):
+		return doctor.OtherServer
+	case errors.Is(err, http.ErrSchemeMismatch), errors.As(err, new(tls.RecordHeaderError)),
+		errors.As(err, new(*tls.CertificateVerificationError)), operation != nil && operation.Op == "remote error":
+		return doctor.TLSFails
+	case errors.As(err, new(*refusedError)):
+		return doctor.NotListening
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		return doctor.Disconnected
+	}
+	return doctor.Silent
+}

@@ -1,0 +1,107 @@
+package conditions
+
+import "time"
+
+// The conditions of members. Each node derives them from the reports that it receives.
+var (
+	MemberUnreachable = declare(Kind{Name: "member_unreachable", Check: "availability", Severity: Warning,
+		Summary: "a member is unreachable", Risk: "the cluster stops accepting writes when a majority of its voters fails",
+		Fix: "start the node, or check the network", Runbook: "MemberDown", Ends: "when the member responds, or is removed",
+		HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	MemberBehind = declare(Kind{Name: "member_behind", Check: "lag", Severity: Warning,
+		Summary: "a member is behind, stores no new entries, or is not a voter yet",
+		Risk:    "reads on this node wait or return old data, and the node cannot replace the leader quickly",
+		Fix:     "wait, or check its disk, its load and its log", Runbook: "ApplyLag", Ends: "when the member has caught up",
+		HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	MemberDamaged = declare(Kind{Name: "member_damaged", Check: "damage", Severity: Critical,
+		Summary: "the database of a member is damaged", Risk: "a damaged node serves no reads, and the cluster tolerates one failure less",
+		Fix: "replace its data: docs/runbooks/CorruptionDetected.md", Runbook: "ReplicaDivergence",
+		Ends:        "when the member has received its data again",
+		HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	MemberDiskSpace = declare(Kind{Name: "disk_space", Check: "disk space", Severity: Warning,
+		Summary: "a member needs disk space", Risk: "when the disk of one voter is full, the cluster rejects all appends",
+		Fix: "delete streams or other files, or enlarge the disk: docs/guides/troubleshooting.md", Runbook: "DiskWatermark",
+		Ends:        "when the free space is above the soft watermark",
+		HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	TwoVoters = declare(Kind{Name: "two_nodes", Check: "failure tolerance", Severity: Warning,
+		Summary: "the cluster has two nodes", Risk: "the cluster stops accepting writes when one of them fails",
+		Fix: "add a third node", Runbook: "QuorumAtRisk", Ends: "when a node is added or removed",
+		After: time.Minute, HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true})
+	JoinTokenDiffers = declare(Kind{Name: "join_token_differs", Check: "join tokens", Severity: Critical,
+		Summary: "a member has another join token", Risk: "the nodes cannot connect again after an interruption",
+		Fix: "give all nodes the same cluster.join_token_file", Runbook: "Membership", Ends: "when the nodes have a token in common",
+		CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	NodeRefused = declare(Kind{Name: "node_refused", Check: "membership", Severity: Warning,
+		Summary: "a node is refused because of a mistake in the setup", Risk: "the node serves no requests and holds no copy of the data",
+		Fix: "correct the node ID or the join addresses of the node", Runbook: "Membership", Ends: "after the node has stopped trying",
+		CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	NotAMember = declare(Kind{Name: "not_a_member", Check: "membership", Severity: Warning,
+		Summary: "the node waits for a cluster", Risk: "the node serves no requests and holds no copy of the data",
+		Fix: "start all nodes of a new cluster with the same --bootstrap-expect and --join", Runbook: "Membership",
+		Ends:           "when the node has joined or created a cluster",
+		CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
+	BackupStale = declare(Kind{Name: "backup_stale", Check: "backup", Severity: Warning,
+		Summary: "the last backup is more than 26 hours old", Risk: "only a backup can restore a stream that was deleted by mistake",
+		Fix: "create a backup every day with `mainstem backup create --url URL LOCATION`: docs/guides/backup.md", Runbook: "BackupStale",
+		Ends: "with the next backup", HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true})
+)
+
+// ClientsRefused is the condition of a node that lacks the access control of the others.
+var ClientsRefused = declare(Kind{Name: "clients_refused", Check: "access settings", Severity: Critical,
+	Summary: "all clients are refused", Risk: "the node is not ready, and its clients get status 503",
+	Fix: "give the node the auth settings and key files of the others", Runbook: "Membership",
+	Ends: "when all members have access control, or none", IsLoggedByPart: true})
+
+// The conditions of time.
+var (
+	ClockSkew = declare(Kind{Name: "clock_skew", Check: "clocks", Severity: Warning,
+		Summary: "the clocks of two members differ by more than a second",
+		Risk:    "streams, leases and tokens expire too early or too late if most clocks are wrong",
+		Fix:     "synchronise the clocks of the machines with NTP, for example with chrony", Runbook: "ClockSkew",
+		Ends: "when the clocks agree", After: 5 * time.Second, HasOwnAlert: true, CauseIsMessage: true})
+	LogTimeAhead = declare(Kind{Name: "log_time_ahead", Check: "log time", Severity: Critical,
+		Summary: "the time of the log is ahead of the clocks",
+		Risk:    "streams expire too early or too late while the time of the log is ahead",
+		Fix:     "synchronise the clocks, and run `mainstem cluster repair-time`", Runbook: "ClockSkew",
+		Ends: "when the time of the log is set back, or the clocks have reached it", CauseIsMessage: true})
+	LogTimeSetBack = declare(Kind{Name: "log_time_set_back", Check: "log time", Severity: Advice,
+		Summary: "the time of the log was set back", Risk: "streams can have expired too early",
+		Fix: "check that the clocks are right now, and restore streams that have expired early from a backup", Runbook: "ClockSkew",
+		Ends: "after one hour", CauseIsMessage: true})
+)
+
+// The conditions of package vitals. Their faults have the fix of the limit or the task.
+var (
+	LimitNear = declare(Kind{Name: "limit_near", Check: "limit usage", Severity: Warning,
+		Summary: "a limit is nearly reached", Risk: "a limit that is reached refuses the requests of all clients",
+		Fix: "reduce the use, or raise the limit", Runbook: "LimitUsage", Ends: "when less than 80 % of the limit is in use",
+		HasOwnAlert: true, CauseIsMessage: true})
+	LimitReached = declare(Kind{Name: "limit_reached", Check: "limit usage", Severity: Critical,
+		Summary: "a limit is reached", Risk: "a limit that is reached refuses the requests of all clients",
+		Fix: "reduce the use, or raise the limit", Runbook: "LimitUsage", Ends: "when the limit has room for requests again",
+		HasOwnAlert: true, CauseIsMessage: true})
+	TaskStuck = declare(Kind{Name: "task_stuck", Check: "tasks", Severity: Warning,
+		Summary: "a task is stuck", Risk: "data that should be removed stays, or clients wait for work that the cluster has promised",
+		Fix: "remove what the task waits for", Runbook: "TaskStuck", Ends: "when the task has done its overdue work",
+		HasOwnAlert: true, CauseIsMessage: true})
+)
+
+// The conditions of subscriptions. The leader finds them.
+var (
+	// Any client can create a subscription whose receiver fails, so the cluster stays healthy.
+	SubscriptionsFail = declare(Kind{Name: "subscriptions_fail", Check: "subscriptions", Severity: Advice,
+		Summary: "the wakes of subscriptions cannot be delivered",
+		Risk:    "nobody processes the streams of such a subscription, and their data can expire before that",
+		Fix:     "repair the receiver or the wake stream, or run `mainstem subscription delete`; the leader continues to retry",
+		Runbook: "DeliveryLag", Ends: "when the wakes are delivered, or the subscriptions are deleted", HasOwnAlert: true, CauseIsMessage: true})
+	SubscriptionLag = declare(Kind{Name: "subscription_lag", Check: "subscription workers", Severity: Warning,
+		Summary: "a subscription has had unprocessed data for more than an hour", Risk: "the data can expire before a worker processes it",
+		Fix: "run `mainstem subscription list`, and check that the workers run and acknowledge", Runbook: "DeliveryLag",
+		Ends: "when a worker acknowledges the data, or the subscription is deleted", HasOwnAlert: true, CauseIsMessage: true})
+)
+
+// CertificateExpiry has the use of the certificate as its subject.
+var CertificateExpiry = declare(Kind{Name: "certificate_expiry", Check: "certificates", Severity: Warning,
+	Summary: "a certificate expires within 14 days", Risk: "when the certificate has expired, new connections fail",
+	Fix: "renew the certificate and replace its files; the node reads changed files without a restart", Runbook: "CertificateExpiry",
+	Ends: "when the node has loaded a renewed certificate", HasOwnAlert: true, CauseIsMessage: true})

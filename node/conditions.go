@@ -1,0 +1,78 @@
+package node
+
+import (
+	"fmt"
+	"time"
+
+	"mainstem/cluster"
+	"mainstem/fsm"
+	"mainstem/internal/conditions"
+	"mainstem/stream"
+)
+
+const (
+	// logTimeAheadMax is the difference up to which the log waits for the clocks instead of going back.
+	logTimeAheadMax = 10 * time.Second
+	// pendingAgeMax is also the limit of the alert DeliveryLag.
+	pendingAgeMax = time.Hour
+	// subscriptionsInterval is the time between two looks at all subscriptions.
+	subscriptionsInterval = 5 * time.Second
+)
+
+// watchConditions adds the conditions that need several parts of the node, or whose part has no list.
+func (n *Node) watchConditions() {
+	list := n.cfg.Conditions
+	list.WatchCount(conditions.DamageFound, "%s has found damaged records, files or blocks (%v since its start)", n.damageCount)
+	if n.scrubber != nil {
+		list.WatchCount(conditions.ReplicasDiffer, "%s has found differences between the replicas (%v since its start)", n.scrubber.Differences)
+	}
+	watchLogTime(list, n.logTimeAhead, n.logTimeRewound)
+	watchSubscriptions(list, n.agreedNow, func() fsm.SubscriptionStats {
+		if !n.isLeader() { // A follower that is behind sees old work.
+			return fsm.SubscriptionStats{}
+		}
+		return n.Machine.SubscriptionStats()
+	})
+}
+
+// watchLogTime also covers a single node, whose clock cannot be compared with another one.
+func watchLogTime(list *conditions.List, ahead, rewound func() time.Duration) {
+	list.Watch(conditions.LogTimeAhead, func() []conditions.Fault {
+		d := ahead().Truncate(time.Second)
+		return clusterFault(d > logTimeAheadMax, "the time of the log is %s ahead of the clocks", d)
+	})
+	list.Watch(conditions.LogTimeSetBack, func() []conditions.Fault {
+		d := rewound().Truncate(time.Second)
+		return clusterFault(d > 0, "the time of the log was %s ahead of the clocks, and was set back in the last hour", d)
+	})
+}
+
+func watchSubscriptions(list *conditions.List, now func() time.Time, read func() fsm.SubscriptionStats) {
+	stats := func() func() fsm.SubscriptionStats {
+		var last fsm.SubscriptionStats
+		var readAt time.Time
+		return func() fsm.SubscriptionStats {
+			if time.Since(readAt) >= subscriptionsInterval {
+				last, readAt = read(), time.Now()
+			}
+			return last
+		}
+	}
+	failing, pending := stats(), stats()
+	list.Watch(conditions.SubscriptionsFail, func() []conditions.Fault {
+		n := failing().Failing
+		return clusterFault(n > 0, "subscriptions fail (%d); `mainstem subscription list` shows the reasons", n)
+	})
+	list.Watch(conditions.SubscriptionLag, func() []conditions.Fault {
+		oldest := pending().OldestPending
+		age := time.Duration(stream.TimeOf(now())-oldest) * time.Millisecond
+		return clusterFault(oldest != 0 && age > pendingAgeMax, "a subscription has had unprocessed data for %s", cluster.FormatAge(age))
+	})
+}
+
+func clusterFault(stands bool, format string, args ...any) []conditions.Fault {
+	if !stands {
+		return nil
+	}
+	return []conditions.Fault{{IsOfCluster: true, Cause: fmt.Sprintf(format, args...)}}
+}
