@@ -359,8 +359,6 @@ class ModelRun(Protocol):
 
     def wait_for_call(self, call_id: str) -> None: ...
 
-    def store_result(self, result: object) -> None: ...
-
 
 class Chats:
     """Has the arguments and methods of `mainstem.Chats`, for the views of Django and Flask and for tasks."""

@@ -11,7 +11,7 @@ from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
 from . import ag_ui, events, resuming
 from . import delivery as deliveries
-from .attempts import is_attempt
+from .attempts import PLACEHOLDER, is_attempt
 from .chat import Chat, logger
 from .declared import DeclaredFormat, encoder_of
 from .delivery import Delivery, error_event
@@ -193,8 +193,7 @@ async def reply_to_refusal(run: Run) -> Reply | None:
 async def reply_from_stream(turn: Turn) -> Reply:
     """Returns the response to a question of the AI SDK whose model runs elsewhere.
 
-    A page counts all messages of the stream, but `useChat` rejects those that are no chunks. So each of them becomes a
-    chunk without an effect. No chunk can discard a failed attempt. The response breaks there, and the page resumes it.
+    No chunk can discard a failed attempt. The response breaks there, and the page resumes it.
     """
     has_events = False
 
@@ -203,14 +202,14 @@ async def reply_from_stream(turn: Turn) -> Reply:
         if is_attempt(record) and has_events:
             raise BrokenResponseError
         has_events |= bool(type_of(record))
-        return {"type": "data-mainstem", "data": None, "transient": True} if control_of(record) else record
+        return PLACEHOLDER if control_of(record) else record
 
     try:
         reply = await impatiently(resuming.records(Place(turn.chat, id_in_events(turn.chat)), turn.id, 0, chunk_of))
     except MainstemError as error:
         return text_reply(*failure_of(error))
     reply.headers.append((b"mainstem-answer", turn.id.encode()))
-    return reply
+    return replace(reply, at_hand_over="break")
 
 
 def _misses_interrupts(run: Run) -> bool:

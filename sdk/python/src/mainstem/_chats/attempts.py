@@ -6,6 +6,8 @@ from .formats import type_of
 
 ATTEMPT_LABEL = "attempt"
 SAVED = {"mainstem": "saved"}
+# A page counts all messages of the stream, but `useChat` rejects those that are no chunks. It gets this one instead.
+PLACEHOLDER = {"type": "data-mainstem", "data": None, "transient": True}
 
 
 class Copies:
@@ -33,6 +35,12 @@ class Copies:
 
 def is_attempt(record: object) -> bool:
     return isinstance(record, dict) and record.get("mainstem") == "attempt"
+
+
+def has_first_client(record: object) -> bool:
+    """Reports whether a message begins a run of `Runs`, whose first attempt sends its events directly to a client."""
+    job = record.get("job") if isinstance(record, dict) and "mainstem" in record else None
+    return isinstance(job, dict) and "key" in job
 
 
 def number_of(attempt: Any) -> int:

@@ -122,7 +122,7 @@ class _Parts(_Text):
             if not isinstance(text, str):
                 raise _wrong_value(text, "text")
             return [*self._begin_step(), *self._piece(kind, text)] if text else []
-        chunk = _checked(decode(encode(chunk_of(value))))
+        chunk = _checked(decode(encode(_chunk_of(value))))
         if isinstance(value, parts.Data | parts.Source):
             return [chunk]
         if isinstance(value, parts.ToolCall | parts.File):
@@ -185,7 +185,7 @@ class _AgUi(Encoder):
         return [event]
 
 
-def chunk_of(value: object) -> Json:
+def _chunk_of(value: object) -> Json:
     match value:
         case parts.ToolCall(id, name, input):
             return {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}

@@ -234,9 +234,9 @@ def _page_with(turns: Turns) -> History:
     )
 
 
-# An answer that an approval has continued has several runs. The last one with attempts counts.
+# An answer that an approval has continued has several runs.
 def _attempts_of(node: Node) -> int | None:
-    return next((step["attempts"] for step in reversed(node.steps) if "attempts" in step), None)
+    return max((step["attempts"] for step in node.steps if "attempts" in step), default=None)
 
 
 async def _with_details(log: Log, turns: Turns, page: History) -> History:

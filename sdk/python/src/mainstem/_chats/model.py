@@ -111,7 +111,7 @@ class ModelRun:
         return self._call.for_model(self._call.take_steering())
 
     def save(self) -> Awaitable[None]:
-        """Stores the answer so far as a finished step. This and the next two methods need `continues`."""
+        """Stores the answer so far as a finished step. Without `continues`, it has no effect."""
         return self._call.for_model(self._call.save())
 
     def wait_for_call(self, call_id: str) -> Awaitable[None]:
@@ -120,13 +120,6 @@ class ModelRun:
         That is when the model has yielded the call, and the store has it. It raises an error if the attempt has ended.
         """
         return self._call.for_model(self._call.wait_for_call(call_id))
-
-    def store_result(self, result: object) -> Awaitable[None]:
-        """For the same tool: stores a `ToolResult`, a `ToolError`, or such an event of the declared format.
-
-        A result that the model yields later for this call is dropped.
-        """
-        return self._call.for_model(self._call.store_result(result))
 
     def _reload(self) -> None:
         turn = self._call.run.turn
@@ -220,9 +213,6 @@ class ModelCall:
         pass
 
     async def wait_for_call(self, id: str) -> None:
-        pass
-
-    async def store_result(self, value: object) -> None:
         pass
 
     def _needs_store(self, records: list[Json]) -> bool:

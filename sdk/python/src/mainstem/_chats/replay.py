@@ -11,7 +11,7 @@ from .._connection import NO_RULES
 from .._reader import Batch, batches
 from ..errors import GoneError, MainstemError, NotFoundError
 from . import events
-from .attempts import Copies, number_of
+from .attempts import Copies, has_first_client, number_of
 from .chat import logger
 from .events import EventId, Interruption
 from .formats import type_of
@@ -168,7 +168,7 @@ class Replay:
 
     def _take(self, record: Any) -> None:
         control = control_of(record)
-        self._can_be_ahead |= bool(control) and "key" in record.get("job", ())
+        self._can_be_ahead |= has_first_client(record)
         # Only the package writes the chunk `error` into a run of another format.
         if record in (ABORT, WILL, FAILURE) or (self.format != "ai-sdk" and type_of(record) == "error"):
             self.end = "stopped" if record == ABORT else "incomplete"

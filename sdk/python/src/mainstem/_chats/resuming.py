@@ -11,6 +11,7 @@ from typing import cast
 from ..errors import MainstemError
 from . import events, released
 from . import replay as replays
+from .attempts import ATTEMPT_LABEL, has_first_client, is_attempt
 from .chat import announced_runs
 from .events import EventId
 from .formats import type_of
@@ -87,13 +88,19 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
         if time.monotonic() >= deadline:
             return text_reply(404, _MISSING)
         await asyncio.sleep(replays.POLL_SECONDS)
+    if first and ATTEMPT_LABEL in info.labels:
+        first = await _safe_start(place, name, first)
 
     async def chunks() -> AsyncGenerator[bytes, None]:
+        nonlocal first
         # The user who asks gets tokens before the store does. The stream can then end before `first`.
         number, last, is_sent = max(min(first, (info.next_index or 0) - 1), 0), None, False
         try:
             async with aclosing(mainstem.read(name, index=number)) as batches:
                 async for batch in batches:
+                    for index, record in enumerate(batch.messages, number):
+                        if is_attempt(record) and (info.next_index or 0) <= index < first:
+                            first = index
                     unseen = batch.messages[max(first - number, 0) :]
                     number += len(batch.messages)
                     if batch.messages:
@@ -113,6 +120,19 @@ async def records(place: Place, run: str, first: int, view: View = lambda record
 
     # The page resumes a response that lacks [DONE].
     return replace(_reply_with(events.AI_SDK_HEADERS, chunks(), KeepAlive(None)), at_hand_over="end")
+
+
+# The page that has asked gets the events of `Runs` before the store does. After a crash, its count can thus lie beyond
+# the next attempt, and stays too high. The last attempt replaces all that the page has.
+async def _safe_start(place: Place, name: str, first: int) -> int:
+    attempts, index = [], 0
+    async with aclosing(place.chat.mainstem.messages(name, live=False)) as messages:
+        async for record in messages:
+            if not index and not has_first_client(record):
+                return first
+            attempts += [index] if is_attempt(record) else []
+            index += 1
+    return attempts[-1] if attempts and first > attempts[0] else first
 
 
 # The description of a job has the data of the application.

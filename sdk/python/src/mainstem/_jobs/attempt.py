@@ -57,6 +57,8 @@ class Attempt(StepwiseCall):
         self._has_started = stored.progress.has_started
         self._init_steps(terms.kept)
         self.run._steered.update(event["id"] for event in terms.kept if event["type"] == "steering-message")
+        # The run takes over the writer, also if no model is ever called.
+        self.run.accept()
 
     @property
     def awaits_retry(self) -> bool:

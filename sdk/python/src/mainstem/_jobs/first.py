@@ -7,8 +7,8 @@ from functools import partial
 
 from .._chats import delivery as deliveries
 from .._chats.answering import Answering, Asked
-from .._chats.attempts import ATTEMPT_LABEL
-from .._chats.chat import Chat
+from .._chats.attempts import ATTEMPT_LABEL, PLACEHOLDER
+from .._chats.chat import Chat, logger
 from .._chats.delivery import Delivery
 from .._chats.events import text_of
 from .._chats.log import Json
@@ -31,17 +31,15 @@ class _Delivery(Delivery):
     _run: JobRun
 
     def add_event(self, record: Json) -> None:
-        if control := control_of(record):
+        if control_of(record):
             self._run.add(record)
-            self.announce(control)
+            self.add_placeholder()
         else:
             super().add_event(record)
 
-    def announce(self, control: str) -> None:
-        """A page counts all messages of the stream. So it gets a chunk for each that is no event, without an effect."""
+    def add_placeholder(self) -> None:
         if self.format == "ai-sdk":
-            chunk = {"type": "message-metadata", "messageMetadata": None, "mainstem": control}
-            self.outbox.add(text_of("ai-sdk", chunk) + b"\n\n", self.count)
+            self.outbox.add(text_of("ai-sdk", PLACEHOLDER) + b"\n\n", self.count)
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         while chunk := await self.outbox.take():
@@ -77,8 +75,13 @@ class FirstAttempt(StepwiseCall, Answering):
         super().__init__(turn, asked, plan.format, partial(JobRun, turn, has_client=True))
         self.data = plan.data
         self._init_steps([])
-        self._delivery.announce("job")
+        self._delivery.add_placeholder()
         self._can_resume = "mainstem" in asked.body or "seen" in asked.body
+
+    def _on_stop(self) -> None:
+        if self.run.refusal == "unavailable":
+            logger.error("The answer %s cannot begin. %s", self.run.turn.chat.name, self.run.cause)
+        super()._on_stop()
 
     async def _chunks(self) -> AsyncGenerator[bytes, None]:
         try:

@@ -66,12 +66,14 @@ class Progress:
         # The events after the last mark.
         self._rest: list[Json] = []
         self._has_stored_step = False
-        self._spent = 0
+        # Of the attempts before the last one: how many were lost, and how many in a row have stored no step.
+        self._failures = 0, 0
 
     def add(self, message: Any) -> None:
-        if is_attempt(message):
-            self.number = max(number_of(message), self.number + 1)
-            self._spent, self._has_stored_step = self.spent_after(message.get("cause")), False
+        # A server repeats its attempt if it has got no response.
+        if is_attempt(message) and (number := number_of(message) or self.number + 1) > self.number:
+            self.number, self._failures = number, self._failures_after(message.get("cause"))
+            self._has_stored_step = False
         records = self._copies.add(message)
         if records and is_attempt(records[0]):
             self._kept, self._rest = KeptEvents(), records[1:]
@@ -79,9 +81,9 @@ class Progress:
         elif records:
             self._add_event(message)
 
-    def spent_after(self, cause: object) -> int:
+    def spent_after(self, cause: Cause) -> int:
         """Returns how many attempts count towards the limit, if the last one has ended for this cause."""
-        return self._spent + (0 if cause == "handover" and self._has_stored_step else 1)
+        return max(self._failures_after(cause))
 
     def finished_steps(self) -> list[Json]:
         """Returns the events for an attempt that continues."""
@@ -98,6 +100,10 @@ class Progress:
                 results.append(event)
             seen.add(event.get("toolCallId"))
         return [*(event for event in events[:1] if event["type"] in STARTS), *results] if results else []
+
+    def _failures_after(self, cause: object) -> tuple[int, int]:
+        lost, fruitless = self._failures
+        return lost + (cause == "lost"), 0 if self._has_stored_step else fruitless + 1
 
     def _add_event(self, record: Any) -> None:
         kind = type_of(record)

@@ -127,10 +127,10 @@ class JobRun(Run):
     async def _end_lease(self, lease: Writer, is_over: bool) -> None:
         name = self.turn.chat.name
         if self.cause and not self.refusal:
-            if is_over:
+            if isinstance(self.cause, InvalidRequestError):
                 logger.error("The answer %s has failed. %s", name, self.cause)
             else:
-                logger.warning("The answer %s needs another attempt. %s", name, self.cause)
+                logger.warning("This server leaves the answer %s. %s", name, self.cause)
         lease._end_heartbeats()
         # After a failure, the lease runs out.
         with suppress(MainstemError, asyncio.TimeoutError):

@@ -58,7 +58,7 @@ class Runs:
             and the key needs the scopes read, append, create and delete there.
         format: What the model yields. Default: the argument of `answer`, and "ai-sdk" for a run of JavaScript.
         grace_seconds: At a hand-over, a running tool has this time to finish.
-        max_attempts: After this number of attempts, a run fails. One that stores a step and hands over does not count.
+        max_attempts: A run fails when this many attempts were lost, or when this many in a row have stored no step.
         deadline_seconds: A run is lost if no attempt has been alive for this time.
         on_attempt: A function, async or not, that gets an `AttemptStart` when this server continues a run.
     """

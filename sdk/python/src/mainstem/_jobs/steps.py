@@ -9,14 +9,12 @@ from typing import Any
 
 from .. import _connection, parts
 from .._chats.attempts import SAVED
-from .._chats.declared import chunk_of
 from .._chats.formats import has_effect, type_of
 from .._chats.log import Json
 from .._chats.model import ModelCall
 from .._chats.run import State
-from .._messages import decode, encode
 from ..errors import ClosedError, InvalidRequestError
-from .progress import CALLS, ENDS, STARTS, Calls, is_result
+from .progress import ENDS, STARTS, Calls, is_result
 from .run import JobRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
@@ -39,8 +37,6 @@ class StepwiseCall(ModelCall):
         self._is_leaving = False
         # The interrupted calls that have neither their error nor a result in the stream.
         self._unknown: list[str] = []
-        # The calls whose results have come through `store_result`.
-        self._early: set[str] = set()
 
     def hand_over(self) -> None:
         """Ends this attempt as soon as no tool is running."""
@@ -75,17 +71,6 @@ class StepwiseCall(ModelCall):
         if not run.is_active:
             raise ClosedError("This attempt has ended, so it must start no tool.")
 
-    async def store_result(self, value: object) -> None:
-        if not self.continues:
-            return
-        is_plain = isinstance(value, parts.ToolResult | parts.ToolError)
-        events = [self._event_of(value)] if is_plain else self._encoder.encode(value)
-        if not any(map(is_result, events)):
-            raise InvalidRequestError("The value is no result of a tool. Pass a ToolResult or a ToolError.")
-        self._add_all(events)
-        self._early.update(event["toolCallId"] for event in events if is_result(event))
-        await self._store()
-
     async def _open(self) -> None:
         if not self.run.is_active:
             return
@@ -116,17 +101,13 @@ class StepwiseCall(ModelCall):
     def _admit(self, event: Json) -> list[Json]:
         assert self._calls
         kind, id = event["type"], event.get("toolCallId")
-        if id in self._early and kind not in CALLS and (is_result(event) or event.get("preliminary")):
-            return []
         errors = []
         if is_result(event) and any(call.id == id for call in self.interrupted):
             self._unknown = [other for other in self._unknown if other != id]
             self._on_repeated(event)
         elif self._unknown and kind not in STARTS and id not in self._unknown:
-            errors = [self._event_of(parts.ToolError(other, INTERRUPTED_TEXT)) for other in self._unknown]
+            errors = [self._error_of(other) for other in self._unknown]
             self._unknown = []
-        if kind in CALLS:
-            self._early.discard(str(id))
         self._has_end |= kind in ENDS
         self._calls.add(event)
         if id:
@@ -140,14 +121,11 @@ class StepwiseCall(ModelCall):
         if self._is_leaving and self._calls and not (self._calls.running or self._has_end):
             self.run.release()
 
-    def _event_of(self, result: Any) -> Json:
-        chunk: Json = decode(encode(chunk_of(result)))
+    def _error_of(self, id: str) -> Json:
         if self._encoder.format != "ag-ui":
-            return chunk
-        output = chunk.get("errorText", chunk.get("output"))
-        content = output if isinstance(output, str) else encode(output).decode()
-        ids = {"messageId": secrets.token_hex(8), "toolCallId": chunk["toolCallId"]}
-        return {"type": "TOOL_CALL_RESULT", **ids, "content": content, "role": "tool"}
+            return {"type": "tool-output-error", "toolCallId": id, "errorText": INTERRUPTED_TEXT}
+        ids = {"messageId": secrets.token_hex(8), "toolCallId": id}
+        return {"type": "TOOL_CALL_RESULT", **ids, "content": INTERRUPTED_TEXT, "role": "tool"}
 
     async def _pull(self, source: Any) -> None:
         try:

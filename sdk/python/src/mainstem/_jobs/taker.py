@@ -162,15 +162,15 @@ class Taker:
                 return
             ticket, cause = found
             stored = StoredRun(self._settings.chat_of(ticket.chat), ticket.answer_id)
-            if await impatiently(self._needs(stored, ticket.next)):
+            if await impatiently(self._is_open(stored, ticket)) and stored.progress.number <= ticket.number:
                 if self.leaving.is_set():
                     return
                 if lease := await leases.hold(ticket.next, stored.job["deadline"]):
                     await self._continue(stored, ticket.next, cause, lease)
             await impatiently(leases.delete(ticket))
 
-    # Reports whether the run needs the attempt of this ticket. A run that has ended gets its end in the log.
-    async def _needs(self, stored: StoredRun, ticket: Ticket) -> bool:
+    # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
+    async def _is_open(self, stored: StoredRun, ticket: Ticket) -> bool:
         try:
             is_open = await stored.read()
         except GoneError as error:
@@ -179,7 +179,7 @@ class Taker:
             is_open = False
         if not is_open:
             await record_end(stored.chat, stored.id)
-        return is_open and stored.job.get("key") == ticket.key and stored.progress.number < ticket.number
+        return is_open and stored.job.get("key") == ticket.key
 
     async def _continue(self, stored: StoredRun, ticket: Ticket, cause: Cause, lease: Writer) -> None:
         try:
@@ -209,8 +209,9 @@ class Taker:
             return None
         while True:
             kept = stored.progress.finished_steps()
-            if stored.progress.spent_after(cause) >= limit and not is_complete(kept):
-                text = f"The answer is incomplete, because its server has stopped in each of {limit} attempts."
+            is_spent = stored.progress.number < ticket.number and stored.progress.spent_after(cause) >= limit
+            if is_spent and not is_complete(kept):
+                text = f"The answer is incomplete, because its server has stopped {limit} times."
                 logger.error(
                     "The answer %s has failed. %s Raise max_attempts if it needs more.", stored.chat.name, text
                 )
@@ -225,7 +226,8 @@ class Taker:
                         logger.error("The answer %s cannot continue. %s", stored.chat.name, error)
                     elif not is_superfluous(error):
                         raise
-            if not await self._needs(stored, ticket):
+            # Only this server can have appended its own number. The response was lost then.
+            if not await self._is_open(stored, ticket) or stored.progress.number > ticket.number:
                 return None
 
 

@@ -1,0 +1,71 @@
+"""The applications with `Runs` of test_shutdown.py. Only a hand-over ends their model."""
+
+import asyncio
+import os
+import time
+from collections.abc import AsyncIterator, Iterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import mainstem
+from mainstem import _responses, blocking, parts
+
+NAME, NOTES = os.environ["CHAT"], Path(os.environ["NOTES"])
+_responses.KEEP_ALIVE_SECONDS = 0.1
+
+
+def tool() -> parts.ToolResult:
+    (NOTES / "tool").touch()
+    while not (NOTES / "result").exists():
+        time.sleep(0.02)
+    return parts.ToolResult("c", "receipt")
+
+
+def blocking_model(run: blocking.ModelRun) -> Iterator[Any]:
+    yield parts.ToolCall("c", "pay", {})
+    yield tool()
+    run.wait_for_stop()
+
+
+async def async_model(run: mainstem.ModelRun) -> AsyncIterator[Any]:
+    yield parts.ToolCall("c", "pay", {})
+    yield await asyncio.to_thread(tool)
+    await asyncio.Event().wait()
+
+
+def runs_of(package: Any, model: Any) -> tuple[Any, Any]:
+    client = package.Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=90)
+    chats, limits = package.Chats(client, lease_seconds=3600), {"grace_seconds": 3600, "deadline_seconds": 7200}
+    return chats, package.Runs(chats, model, folder=f"{NAME}-runs/", format="parts", **limits)
+
+
+def starlette(model: Any = async_model) -> Any:
+    from starlette.applications import Starlette
+    from starlette.routing import Route
+
+    chats, runs = runs_of(mainstem, model)
+
+    async def respond(request: Any) -> Any:
+        return await (chats.answer(NAME, "q", runs) if request.method == "POST" else chats.serve(NAME, request))
+
+    @asynccontextmanager
+    async def lifespan(_: object) -> AsyncIterator[None]:
+        async with runs:
+            yield
+
+    return Starlette(routes=[Route("/", respond, methods=["GET", "POST"])], lifespan=lifespan)
+
+
+def with_blocking_model() -> Any:
+    return starlette(blocking_model)
+
+
+def flask() -> Any:
+    from flask import Flask, request
+
+    app, (chats, runs) = Flask(__name__), runs_of(blocking, blocking_model)
+    runs.start()
+    app.post("/", endpoint="ask")(lambda: chats.answer(NAME, "q", runs))
+    app.get("/", endpoint="serve")(lambda: chats.serve(NAME, request))
+    return app
