@@ -40,6 +40,7 @@ var guidesThatCannotRun = []string{
 	"kubernetes.md",       // needs a cluster; see test/deploy
 	"nextjs.md",           // needs Next.js; see test/apps
 	"object-stores.md",    // needs a bucket; see test/s3
+	"sessions.md",         // needs both packages; see their tests
 	"several-clusters.md", // needs HAProxy and both packages; see test/apps
 }
 

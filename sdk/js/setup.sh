@@ -13,6 +13,7 @@ command -v npm >/dev/null || fail "npm is missing; install Node.js 20.19 or late
 
 [ "${1:-}" != runtimes ] || cd test/runtimes
 
+# The Claude Agent SDK installs a program of 300 MB, which no test needs. `overrides` in package.json replaces it.
 # The copy is written last, so an interrupted installation is repeated. The times of files change with each checkout.
 installed=node_modules/.installed-lock.json
 if ! cmp -s package-lock.json $installed; then

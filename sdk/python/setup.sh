@@ -26,7 +26,8 @@ fi
 record() { pwd; cat pyproject.toml requirements.txt; }
 if ! record | cmp -s - .venv/installed || [ ! -x .venv/bin/python ]; then
   uv venv --allow-existing --no-project --python "$(command -v "$python")" .venv
-  uv pip sync --python .venv requirements.txt
+  # The wheel of the Claude Agent SDK contains a program of 300 MB, which no test needs.
+  uv pip sync --python .venv --no-binary claude-agent-sdk requirements.txt
   uv pip install --python .venv --no-deps --no-build-isolation --editable .
   ln -sf "$tools/bin/uv" .venv/bin/uv
   record >.venv/installed

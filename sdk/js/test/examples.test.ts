@@ -21,6 +21,7 @@ import { handlerOf } from "./devices.ts"
 import { examples, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
+import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
 // React components need a browser, so only their types are checked.
@@ -339,6 +340,9 @@ describe("the examples of the manual", () => {
     await Promise.all([first, ask("left")]).then(idle)
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world (left) Hello world"])
   })
+
+  example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
+  example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)
 
   example("guides/ai.md: HTTP/2 and broken responses", async (run) => {
     const [mainstem, streamName] = [connect(), unique()]

@@ -7,7 +7,7 @@ import manifest from "../package.json" with { type: "json" }
 import { apiKey, urls } from "./cluster.ts"
 
 export const root = join(import.meta.dirname, "..")
-export const pages = ["javascript.md", "guides/chats.md", "guides/ai.md", "guides/attachments.md", "guides/database.md"]
+export const pages = ["javascript.md", "guides/chats.md", "guides/ai.md", "guides/attachments.md", "guides/database.md", "guides/sessions.md"]
 export const read = (page: string) => readFileSync(join(root, "../../docs", page), "utf8")
 
 /** The source file of each entry point. */

@@ -20,6 +20,7 @@ declare global {
   const show: (value: unknown) => void, after: (work: Promise<unknown>) => void
   const callModel: (options: { signal: AbortSignal }) => Promise<ReadableStream<string>>
   const adapter: Parameters<typeof import("@tanstack/ai").chat>[0]["adapter"]
+  const settings: import("@anthropic-ai/claude-agent-sdk").Options, assistant: import("@openai/agents").Agent
   const researcher: import("@mastra/core/agent").Agent, world: import("@workflow/world").World
 }`
 

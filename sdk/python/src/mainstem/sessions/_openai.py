@@ -1,0 +1,88 @@
+"""The `Session` of the OpenAI Agents SDK."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from .._chats.log import Log
+from .._client import Mainstem
+from ..errors import InvalidRequestError
+from ._items import Items, add, check_options, copy_of, last_entries
+from ._names import folder_of, segment_of
+
+
+class OpenAISession:
+    """The history of one conversation: `Runner.run(agent, text, session=OpenAISession(mainstem, id))`.
+
+    The object has no state, so you can create one for each request.
+
+    Args:
+        prefix: The folder of the sessions. Give each user their own.
+        ttl_seconds: The server deletes a new session after this time without use. By default, its rules apply.
+        session_settings: The `SessionSettings` of the SDK. Their `limit` is the default of `get_items`.
+    """
+
+    def __init__(
+        self,
+        mainstem: Mainstem,
+        session_id: str,
+        *,
+        prefix: str = "openai-sessions/",
+        ttl_seconds: int | None = None,
+        session_settings: Any = None,
+    ) -> None:
+        ttl_seconds = check_options(mainstem, ttl_seconds)
+        # With a missing ID, all conversations would share one session.
+        if session_id == "":
+            raise InvalidRequestError("session_id is empty. Pass the ID of the conversation.")
+        if isinstance(session_settings, Mapping):
+            from agents import SessionSettings
+
+            session_settings = SessionSettings(**session_settings)
+        self.session_id = session_id
+        self.session_settings = session_settings
+        self._items = Items(mainstem, folder_of(prefix) + segment_of(session_id), ttl_seconds)
+
+    async def get_items(self, limit: int | None = None) -> list[Any]:
+        """Returns the last `limit` items, oldest first."""
+        if limit is None and self.session_settings:
+            limit = self.session_settings.limit
+        if not isinstance(limit, int | None):
+            raise InvalidRequestError(f"limit is {limit!r}. Pass an int, or None.")
+        return await self._items.read(limit) if limit is None or limit > 0 else []
+
+    async def add_items(self, items: list[Any]) -> None:
+        """Stores all items or none."""
+        copies = copy_of(items)
+
+        async def append(log: Log) -> None:
+            add(log, copies)
+
+        if copies:
+            await self._items.change(append)
+
+    async def pop_item(self) -> Any:
+        """Removes and returns the last item, or returns None. Concurrent calls get different items."""
+
+        async def pop(log: Log) -> Any:
+            for entry in await last_entries(log, 1):
+                log.state["head"] = entry.get("parent")
+                return entry["item"]
+            return None
+
+        return await self._items.change(pop)
+
+    async def clear_session(self) -> None:
+        """Deletes the stream of the session."""
+        await self._items.delete()
+
+    # OpenAIResponsesCompactionSession looks for this name. Without it, the SDK clears the session and then adds the
+    # items, and a crash between these steps loses the conversation.
+    async def _atomic_replace_items(self, items: list[Any]) -> bool:
+        copies = copy_of(items)
+
+        async def replace(log: Log) -> None:
+            log.state["head"] = None
+            add(log, copies)
+
+        await self._items.change(replace)
+        return True
