@@ -85,7 +85,12 @@ export class Mainstem extends Reader {
   /** Creates a stream with a lease, and returns its writer. If an open stream exists, the writer continues it. */
   async writer<T = unknown>(name: string, options: CreateOptions & LeaseOptions = {}): Promise<Writer<T>> {
     const response = await this.#put(name, { ...options, headers: { ...leaseHeaders(options), ...options.headers } })
-    return new Writer(this.connection, this.#sharing, name, options, response)
+    return this.writerAfter(response, name, options)
+  }
+
+  /** @internal Returns the writer of a stream whose PUT has got this response. */
+  writerAfter<T = unknown>(put: Response, name: string, options: CreateOptions & LeaseOptions): Writer<T> {
+    return new Writer(this.connection, this.#sharing, name, options, put)
   }
 
   /**

@@ -23,6 +23,8 @@ export interface LeaseOptions {
   leaseSeconds?: number | undefined
   /** The last message of the stream if the writer dies or fails. Use an error message of your readers. */
   will?: unknown
+  /** @internal The writer is one of the attempts of a run. A higher epoch fences it, and `explain` replaces its errors. */
+  attempt?: { epoch: number; explain: (error: Error) => Promise<Error> }
 }
 
 export interface CloseOptions extends LabelOptions {
@@ -48,6 +50,9 @@ export class Writer<T = unknown> {
    * write has failed. Pass it to the model. Its `reason` is the error. A successful `close` does not abort it.
    */
   readonly signal: AbortSignal
+  /** @internal Another writer can bind itself to the same stream with it. */
+  readonly incarnation: string
+  readonly #attempt: LeaseOptions["attempt"]
   readonly #aborted = new AbortController()
   readonly #heartbeats = new AbortController()
   // Ends the repetitions of a heartbeat that is in flight.
@@ -80,14 +85,16 @@ export class Writer<T = unknown> {
     this.signal = this.#aborted.signal
     this.#connection = connection
     const incarnation = put.headers.get("Stream-Incarnation")
+    this.incarnation = incarnation ?? ""
+    this.#attempt = options.attempt
     this.#binding = incarnation ? { "Stream-Incarnation": incarnation } : noRules
     // Nodes that cannot bind a writer record no reason, and the oldest refuse unknown headers of a page.
     this.#failure = incarnation ? { "Stream-Close-Reason": "lease_expired" } : {}
     this.#offset = incarnation ? undefined : infoOf(put).offset
     this.#will = options.will === undefined ? [] : [encode(options.will)]
     this.#producer = new Producer(connection, name, {
-      id: crypto.randomUUID(),
-      epoch: 0,
+      id: options.attempt ? "attempt" : crypto.randomUUID(),
+      epoch: options.attempt?.epoch ?? 0,
       sharing,
       headers: this.#binding,
       explain: (error) => this.#explain(error),
@@ -103,6 +110,11 @@ export class Writer<T = unknown> {
    */
   write(message: T, options: WriteOptions = {}): Promise<number | undefined> {
     return this.#add([encode(message)], headersOf(options), options.collect)
+  }
+
+  /** @internal Appends all messages or none, with further headers. */
+  async writeAll(messages: T[], headers: Record<string, string>): Promise<void> {
+    await this.#add(messages.map(encode), headers)
   }
 
   /** Waits until all messages are stored, and sends collected ones at once. It throws after a stop or a failure. */
@@ -155,6 +167,11 @@ export class Writer<T = unknown> {
       await this.#request({ method: "POST", headers })
     }
     return (this.#closing ??= release())
+  }
+
+  /** @internal Stores the waiting messages, and ends the heartbeats. The stream remains open, and its lease runs on. */
+  leave(): Promise<void> {
+    return (this.#closing ??= this.#producer.stored().finally(() => this.#end()))
   }
 
   /**
@@ -232,13 +249,15 @@ export class Writer<T = unknown> {
     this.#aborted.abort(error)
     if (!(error instanceof InvalidRequestError)) return
     // The server has rejected one message, and the stream is intact. Its readers need not wait for the lease.
-    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#failure, ...this.#binding }
+    const binding = this.#attempt ? { ...this.#producer.headers, ...labelHeaders({ outcome: "failed" }) } : this.#binding
+    const headers = { "Content-Type": "application/json", "Stream-Closed": "true", ...this.#failure, ...binding }
     const body = this.#will.length ? `[${this.#will.join()}]` : null
     this.#request({ method: "POST", headers, body }).catch(noop)
   }
 
   // A stop and the end of the lease both close the stream. Older nodes record no reason, and only the will shows it.
   async #explain(error: Error): Promise<Error> {
+    if (this.#attempt) return this.#attempt.explain(error)
     const [will] = this.#will
     if (!(error instanceof ClosedError) || !(will ?? this.#renewing) || this.#claiming) return error
     const hasExpired = async () => {

@@ -2,6 +2,8 @@
 //
 //   handler.ts                               one handler for all routes
 //   run.ts                                   one request: its states and its model
+//   runs.ts                                  runs that outlive their server; it lists its further files
+//   steering.ts                              the messages that enter a running answer
 //   context.ts                               the messages for the model
 //   run-streams.ts                           the stream of each run, which a stop closes
 //   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
@@ -36,7 +38,7 @@ import type { Mainstem } from "../mainstem.ts"
 import { within } from "../streams.ts"
 import { momentMs, patienceMs } from "../times.ts"
 import type { ChatListPage } from "./ai-sdk/chat-list.ts"
-import { Chat, type ChatsOptions, type Overlap } from "./ai-sdk/chat.ts"
+import { Chat, type ChatsOptions, handleSilenceSeconds, type Overlap } from "./ai-sdk/chat.ts"
 import { filesOf, referToFiles } from "./ai-sdk/file-parts.ts"
 import { asksForFile, type CheckFile, serveFile } from "./ai-sdk/file-routes.ts"
 import { checkFileOptions } from "./ai-sdk/files.ts"
@@ -59,9 +61,12 @@ import type { Metadata } from "./ai-sdk/metadata.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
 import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
-import { errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
+import { forAsker } from "./ai-sdk/replay.ts"
+import { cutAt, errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
-import { type Answer, type ModelRun, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns, type Steering } from "./ai-sdk/run.ts"
+import { type Answer, type ModelRun, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns } from "./ai-sdk/run.ts"
+import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "./ai-sdk/runs.ts"
+import type { Steering } from "./ai-sdk/steering.ts"
 import { partOf } from "./ai-sdk/uploads.ts"
 import { blockedText, guarded, inBackground, prefixOf } from "./shared.ts"
 
@@ -70,6 +75,9 @@ export { ChatList } from "./ai-sdk/chat-list.ts"
 export type { ChatListOptions, ChatListPage, ChatListState, ChatState, ListedChat } from "./ai-sdk/chat-list.ts"
 export type { ListChatsOptions } from "./ai-sdk/list.ts"
 export type { Metadata } from "./ai-sdk/metadata.ts"
+export type { Prepared, PrepareOptions } from "./ai-sdk/prepare.ts"
+export type { InterruptedCall } from "./ai-sdk/progress.ts"
+export type { AttemptInfo, RunsOptions } from "./ai-sdk/runs.ts"
 export type { Versions } from "./ai-sdk/versions.ts"
 export { directFetch } from "./ai-sdk/responses.ts"
 export type { ChatBody, HandleOptions, ModelRun, Outcome }
@@ -109,15 +117,20 @@ export type GenerateAnswer<M extends UIMessage = UIMessage> = (
 ) => Answer | Promise<Answer>
 
 /** A `GenerateAnswer` that also uses the body of the request, or the older messages. */
-export type GenerateRun<M extends UIMessage = UIMessage> = (
+export type GenerateRun<M extends UIMessage = UIMessage, D = unknown> = (
   abortSignal: AbortSignal,
   messages: M[],
-  run: ModelRun<M>,
+  run: ModelRun<M, D>,
 ) => Answer | Promise<Answer>
 
-export interface RequestOptions {
+/** The result of `createRuns`. Pass it to `handle`, `answer` or `start` in place of the function. */
+export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, D> & RunsControls
+
+export interface RequestOptions<D = unknown> {
   /** Replaces the option `overlap` for this request. */
   overlap?: Overlap | undefined
+  /** With `createRuns`: the value that each attempt gets as `run.data`, such as the user. As JSON, it can have 16 KiB. */
+  data?: D
 }
 
 export interface StopOptions {
@@ -133,25 +146,25 @@ export interface Chats {
    * request and a failure of the store get a status with a text for the user. An error of `generate` ends the answer,
    * and goes to `onError`.
    */
-  handle: <M extends UIMessage = UIMessage>(
+  handle: <M extends UIMessage = UIMessage, D = unknown>(
     request: Request,
-    generate: GenerateRun<M>,
-    options?: HandleOptions<M>,
+    generate: GenerateRun<M, D>,
+    options?: HandleOptions<M, NoInfer<D>>,
   ) => Promise<Response>
   /**
    * Starts an answer, and returns the response for `useChat`. `chat` is the body of the request. Without the option
    * `history`, the ID of the chat is sufficient.
    */
-  answer: <M extends UIMessage = UIMessage>(
+  answer: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
-    generate: GenerateRun<M>,
-    options?: RequestOptions,
+    generate: GenerateRun<M, D>,
+    options?: RequestOptions<NoInfer<D>>,
   ) => Promise<Response>
   /** Like `answer`, but returns the name of the stream of the answer, when this stream exists. */
-  start: <M extends UIMessage = UIMessage>(
+  start: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
-    generate: GenerateRun<M>,
-    options?: RequestOptions,
+    generate: GenerateRun<M, D>,
+    options?: RequestOptions<NoInfer<D>>,
   ) => Promise<string>
   /**
    * Returns the current answer from its start, or status 204. With `ended`, also one that has ended. With `request`, a
@@ -201,8 +214,23 @@ export interface Chats {
   delete: (chatId: string, options?: { erase?: boolean; blockSeconds?: number | undefined }) => Promise<Response>
 }
 
-// Longer than the timeouts of common providers and tools.
-const handleSilenceSeconds = 600
+// What `createRuns` needs of the result of `createChats`.
+const settingsOfChats = new WeakMap<Chats, [Mainstem, ChatsOptions]>()
+
+/**
+ * Returns runs that another server continues after a crash or a hand-over. `generate` answers in each attempt. The later
+ * ones use the client and the options of `chats`, so its token needs the rights for the chats of all users.
+ */
+export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
+  chats: Chats,
+  generate: GenerateRun<M, D>,
+  options: RunsOptions,
+): Runs<M, D> {
+  const settings = settingsOfChats.get(chats)
+  if (!settings || typeof generate !== "function") throw new InvalidRequestError("Pass the result of createChats, and a function.")
+  needHistory(settings[1])
+  return withRunner(...settings, generate as unknown as GenerateRun, options) as unknown as Runs<M, D>
+}
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */
 export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Chats {
@@ -265,23 +293,27 @@ export function createChats(mainstem: Mainstem, options: ChatsOptions = {}): Cha
       return new Response(null, { status: 204 })
     }),
   }
+  settingsOfChats.set(chats, [mainstem, options])
   return chats
 }
 
 function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions, chats: () => Chats) {
-  async function run<M extends UIMessage>(
+  async function run<M extends UIMessage, D>(
     chat: string | ChatRequest<M>,
-    generate: GenerateRun<M>,
-    { overlap = options.overlap ?? "replace" }: RequestOptions = {},
+    generate: GenerateRun<M, D>,
+    { overlap = options.overlap ?? "replace", data }: RequestOptions = {},
     { storedOnly = !!(options.storedOnly || options.direct), respondsEarly = false }: Partial<RunOptions> = {},
   ) {
+    const runs = runnerOf(generate)
+    if (runs) needHistory(options)
     const silenceSeconds = options.silenceSeconds ?? (respondsEarly ? handleSilenceSeconds : 0)
     const own = { ...optionsFor(chat, options), silenceSeconds }
     checkOptions({ ...own, overlap })
     const request = requestOf(chat, own)
     const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
     if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
-    const run = new Run(target, request, { overlap, storedOnly, respondsEarly })
+    const create = (attempt?: RunOptions["attempt"]) => new Run(target, request, { overlap, storedOnly, respondsEarly, attempt })
+    const run = runs ? runs.begin(data, create) : create()
     await run.start(generate as unknown as GenerateRun)
     return run
   }
@@ -291,13 +323,15 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
       needHistory(options)
       const { serve, serveList } = chats()
       const validate = (body: ChatRequest) => void requestOf(body, optionsFor(body, options))
-      const answer = async (body: Parameters<typeof run>[0], overlap: Overlap | undefined) => {
-        const started = await run(body, generate as unknown as GenerateRun, { overlap }, { respondsEarly: true })
+      const answer = async (body: ChatBody, overlap: Overlap | undefined) => {
+        const data = typeof more.data === "function" ? await (more.data as (body: ChatBody) => unknown)(body) : more.data
+        const started = await run(body, generate as unknown as GenerateRun, { overlap, data }, { respondsEarly: true })
         return responseToQuestion(mainstem, started, options)
       }
       const serveFileOf = (id: string, request: Request, check: CheckFile) =>
         guarded(options, serveFile)(new Chat(mainstem, prefix, id, options), request, check)
-      return handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
+      const respond = (request: Request) => handle(request, { validate, answer, serve, serveFile: serveFileOf, serveList }, more)
+      return runnerOf(generate)?.serve(request, respond) ?? respond(request)
     },
     answer: async (chat, generate, more) => responseToQuestion(mainstem, await run(chat, generate, more), options),
     async start(chat, generate, more) {
@@ -376,16 +410,21 @@ function conflictOf({ refusal }: Run): string | undefined {
 function responseToQuestion(mainstem: Mainstem, run: Run, options: ChatsOptions): Response {
   const conflict = conflictOf(run)
   if (conflict) return new Response(conflict, { status: 409 })
-  if (options.storedOnly || options.direct || run.refusal === "repeated") {
-    return withAnswerId(responseOfRun(mainstem, { stream: run.name }, options), run.id)
-  }
-  const response = responseOf(async function* (signal) {
+  const { attempt, request } = run
+  const continues = (attempt && request.messages.at(-1)?.role === "assistant") || undefined
+  async function* records(signal: AbortSignal) {
+    if (attempt) yield { mainstem: "job" } as unknown as UIMessageChunk
     let last: UIMessageChunk | undefined
     for await ([, last] of run.delivery.entries(signal)) yield last
     const errorText = errorTextOf(run.refusal)
-    if (errorText && last?.type !== "error") yield { type: "error", errorText }
-  }, options)
-  return withAnswerId(response, run.id)
+    if (errorText && last?.type !== "error") yield { type: "error", errorText } as const
+  }
+  const response =
+    options.storedOnly || options.direct || run.refusal === "repeated"
+      ? responseOfRun(mainstem, { stream: run.name, continues }, options)
+      : responseOf(attempt ? (signal) => forAsker(records(signal), !!continues) : records, options)
+  withAnswerId(response, run.id)
+  return attempt ? cutAt(response, (cut) => attempt.onRelease(cut), !!(request.mainstem ?? request.seen)) : response
 }
 
 async function history(chat: Chat, options: PageOptions = {}): Promise<HistoryPage> {

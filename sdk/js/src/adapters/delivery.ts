@@ -10,6 +10,8 @@ export interface DeliverySettings<T> extends RecordingOptions<T> {
   name: string
   /** The number of the first message of the answer in the stream. */
   firstIndex: number
+  /** No user waits for the answer here. */
+  isUnattended?: boolean
   /** Reports whether a stop or a failure has appended this message. */
   isInterruption: (message: T) => boolean
   /** Gets each message of the answer, and its JSON. */
@@ -48,7 +50,7 @@ export class Delivery<T> {
     this.recording = new Recording(mainstem, settings)
     this.#mainstem = mainstem
     this.#settings = settings
-    this.#state = settings.storedOnly ? "stored" : "direct"
+    this.#state = settings.storedOnly || settings.isUnattended ? "stored" : "direct"
   }
 
   /** Returns the messages for the user who asks, with their numbers. Call it once. */
@@ -96,6 +98,12 @@ export class Delivery<T> {
       this.recording.forget()
     }
     return (this.#ended ??= end())
+  }
+
+  /** Ends the part of this process without a last message. The stream remains open. */
+  release(): void {
+    this.recording.release()
+    void this.end()
   }
 
   /**

@@ -21,6 +21,11 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
   labelsOfEnd?: (last: T | undefined) => Labels
   /** Replaces the function of this name, for messages that are encoded. */
   hasEffect?: (message: T) => boolean
+  /**
+   * With it, the answer does not go on without the store. It gets each error of the writer, and returns `true` if it
+   * has left the answer to another writer.
+   */
+  releases?: ((error: unknown) => boolean) | undefined
 }
 
 /** The characters of an answer that can wait for the store, and as many for the user who asks. */
@@ -129,7 +134,7 @@ export class Recording<T> {
       const progress = new Promise<void>((resolve) => (this.#onProgress = resolve))
       // The answer continues without a store that takes nothing.
       const restMs = Math.max(0, this.#progressAt + patienceMs - Date.now())
-      if (this.#options.storedOnly) await progress
+      if (this.#options.storedOnly || this.#options.releases) await progress
       else if (!(await within(restMs, progress))) this.#fail(bufferFull())
     }
   }
@@ -151,6 +156,12 @@ export class Recording<T> {
   stop(): void {
     if (this.#closed && !this.failure) return
     void this.close(this.#options.stopMessage)
+    this.#aborted.abort()
+  }
+
+  /** Stores the waiting messages, leaves the stream open for another writer, and aborts the signal. */
+  release(): void {
+    void this.#close((writer) => writer.leave())
     this.#aborted.abort()
   }
 
@@ -176,9 +187,14 @@ export class Recording<T> {
       await write(writer)
       this.#hasStored = true
     } catch (error) {
+      if (this.#releases(error)) return
       this.#noteDeletion(error)
       if (!isStop(error)) this.#fail(error as Error)
     }
+  }
+
+  #releases(error: unknown): boolean {
+    return !this.failure && !!this.#options.releases?.(error)
   }
 
   // A stream that has failed can also be deleted by a stop.
@@ -187,6 +203,7 @@ export class Recording<T> {
   }
 
   #interrupt(error: Error): void {
+    if (this.#releases(error)) return
     this.#noteDeletion(error)
     if (!isStop(error)) return this.#fail(error)
     if (this.#closed && !this.failure) return

@@ -9,7 +9,7 @@ import {
   UnavailableError,
 } from "../errors.ts"
 import type { CreateOptions, Mainstem } from "../mainstem.ts"
-import type { Reader } from "../reader.ts"
+import type { Reader, StreamMetadata } from "../reader.ts"
 import { sleep } from "../streams.ts"
 import { backoffMs, beatMs, patienceMs } from "../times.ts"
 import type { LeaseOptions, Writer } from "../writer.ts"
@@ -191,8 +191,16 @@ export async function* entriesFrom<T>(
   reader: Reader,
   name: string,
   first: number,
-  { signal, isInterruption }: { signal: AbortSignal | undefined; isInterruption: (message: T) => boolean },
+  options: {
+    signal: AbortSignal | undefined
+    isInterruption: (message: T) => boolean
+    /** Can return another number for `first`. */
+    firstOf?: (info: StreamMetadata) => Promise<number | undefined>
+    /** Reports whether the result begins at this message, if it arrives during the wait for `first`. */
+    isRestart?: (message: T) => boolean
+  },
 ): AsyncGenerator<[number, T], void> {
+  const { signal, isInterruption, firstOf, isRestart } = options
   // Unlike the read, info does not wait for a missing stream if a rule has wait_for_creation.
   const find = () => reader.info(name, { signal })
   const info = await (async () => (await find()) ?? recheck(find, true))().catch((error: unknown) => {
@@ -200,10 +208,12 @@ export async function* entriesFrom<T>(
   })
   if (signal?.aborted) return
   if (!info) throw new NotFoundError(`${name} does not exist.`, { reason: "STREAM_NOT_FOUND" })
+  first = (await firstOf?.(info)) ?? first
   const index = first && Math.min(first, numbered(info.nextIndex) - 1)
   let skipped: T | undefined
   for await (const entry of entriesOf(reader.read<T>(name, { from: index > 0 ? { index } : "start", signal }))) {
     if (signal?.aborted) return
+    if (entry[0] < first && entry[0] >= info.nextIndex! && isRestart?.(entry[1])) first = entry[0]
     skipped = entry[0] < first ? entry[1] : undefined
     if (entry[0] >= first) yield entry
   }

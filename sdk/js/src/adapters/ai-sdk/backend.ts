@@ -4,10 +4,14 @@ import { toBase64Url } from "../../base64.ts"
 import { liveSilenceMs, uploadMs } from "../../retries.ts"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { backoffMs } from "../../times.ts"
+import { isAttempt } from "./copies.ts"
 import type { SharedChatOptions } from "./page-types.ts"
 
 /** The response to a question has the ID of its answer in this header. */
 export const answerHeader = "Mainstem-Answer"
+
+/** The last chunk of a response whose run continues elsewhere. A page that can resume does so instead. */
+export const movedChunk = { type: "error", errorText: "The answer continues on another server. Reload the page.", mainstem: "moved" }
 
 /** Sends a request to one route, with the headers and credentials of the page. */
 export type Send = (query: Record<string, string>, init?: RequestInit) => Promise<Response>
@@ -109,15 +113,27 @@ export async function* recordsOfRun(
   { signal, onError }: { signal: AbortSignal; onError: (error: Error | undefined) => void },
   first?: AsyncIterable<UIMessageChunk>,
 ): AsyncGenerator<UIMessageChunk, void> {
+  // The last attempt, and how many records the page has from there on. After a break, a server sends these again.
+  let attempt = { number: undefined as number | undefined, count: 0 }
   for (let count = 0, failures = 0; !signal.aborted; first = undefined) {
     let last: UIMessageChunk | undefined
+    let repeated = 0
     try {
       const records = first ?? recordsOf(await send({ answer: answer!, from: `${count}` }, { signal }), signal)
       onError(undefined)
-      for await (last of records) {
+      for await (const record of records) {
+        const mainstem = (record as { mainstem?: string } | null)?.mainstem
+        // What follows in the first response is meant for a page that cannot resume.
+        if (first && answer && (mainstem === "attempt" || mainstem === "moved")) break
+        if (isAttempt(record)) {
+          repeated = record.number !== undefined && record.number === attempt.number ? attempt.count : 0
+          if (!repeated) attempt = { number: record.number, count: 0 }
+        }
+        if (repeated-- > 0) continue
         count++
+        attempt.count++
         failures = 0
-        yield last
+        yield (last = record)
       }
       // The first response does not show whether a proxy has ended it early.
       if (!first || !answer || last?.type === "finish" || last?.type === "abort" || last?.type === "error") return

@@ -15,6 +15,8 @@ export interface ListedChat {
   state: ChatState
   /** The state is `"needs-approval"` because the answer waits for the result of a tool of the page. */
   needsResult?: true
+  /** The number of the running attempt, if it is above 1. */
+  attempt?: number
   /** What `setMetadata` has stored with the chat. */
   metadata?: Record<string, unknown>
 }

@@ -63,6 +63,9 @@ interface LoadOptions {
   expectsOld?: boolean
 }
 
+/** The default of `silenceSeconds` with `handle`. It is longer than the timeouts of common providers and tools. */
+export const handleSilenceSeconds = 600
+
 // The last turn and the state fit into this number of entries.
 const tailEntries = 16
 const attemptsMax = 100
@@ -71,6 +74,9 @@ const attemptsMax = 100
 export class Chat {
   readonly mainstem: Mainstem
   readonly options: ChatsOptions
+  readonly id: string
+  /** The prefix and the escaped ID. */
+  readonly name: string
   readonly folder: string
   readonly logName: string
   readonly runs: RunStreams
@@ -80,9 +86,16 @@ export class Chat {
     if (/\p{Surrogate}/u.test(id)) throw new InvalidRequestError("The ID of the chat is not Unicode text.")
     this.mainstem = mainstem
     this.options = options
+    this.id = id
     this.folder = prefix + path`${id}/`
+    this.name = this.folder.slice(0, -1)
     this.logName = `${this.folder}log`
     this.runs = new RunStreams(mainstem, `${this.folder}answers/`)
+  }
+
+  /** Returns the same chat with further options. */
+  with(options: ChatsOptions): Chat {
+    return new Chat(this.mainstem, this.name.slice(0, -path`${this.id}`.length), this.id, { ...this.options, ...options })
   }
 
   /** The TTL of the log, unless it is left to the rules. */

@@ -2,6 +2,7 @@
 import type { UIMessageChunk } from "ai"
 import { GoneError, ignore } from "../../errors.ts"
 import { incompleteText } from "../shared.ts"
+import { isAttempt } from "./copies.ts"
 import { isFields, typeOf } from "./formats.ts"
 import { KeptEvents, type RunEvent } from "./kept-events.ts"
 import type { Log, Outcome } from "./log.ts"
@@ -13,6 +14,8 @@ export const will: UIMessageChunk = { type: "error", errorText: incompleteText }
 
 /** The events that the end of a run keeps. */
 export class Events {
+  /** The number of the last attempt. */
+  attempts = 1
   // A run in another format has begun, and is not complete.
   #lacksEnd = false
   readonly #kept = new KeptEvents()
@@ -25,6 +28,7 @@ export class Events {
   add(record: unknown): void {
     const control = controlOf(record)
     if (control === "response" || control === "complete") this.#lacksEnd = control === "response"
+    if (isAttempt(record) && typeof record.number === "number") this.attempts = record.number
     this.#kept.add(record)
   }
 
@@ -64,7 +68,8 @@ export async function addEnd(log: Log, events: Events, outcome: Outcome): Promis
   const messageId = start.continues ?? events.messageId ?? start.id
   // A page offers the other versions at a message. Without one, the user could not return to them.
   const opening = stored?.isVersion && !beginsMessage(events.list) ? [{ type: "start", messageId }] : []
-  log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...(steered.length && { steered }) })
+  const details = { ...(steered.length && { steered }), ...(events.attempts > 1 && { attempts: events.attempts }) }
+  log.extend({ type: "end", outcome, messageId, events: [...opening, ...events.list], ...details })
   dropWaiting(log, steered)
   if (log.state.run?.id === start.id) log.state.run.entry = undefined
 }

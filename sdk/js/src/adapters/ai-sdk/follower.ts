@@ -4,6 +4,7 @@ import type { readUIMessageStream, UIMessage, UIMessageChunk } from "ai"
 import { childOf, noop, readableOf, sleep, valuesOf } from "../../streams.ts"
 import { momentMs } from "../../times.ts"
 import { recordsOf, recordsOfRun, type Send } from "./backend.ts"
+import { Copies, isAttempt } from "./copies.ts"
 import { type Need, Poller } from "./polling.ts"
 import { nothingStored, type PageResponse, type Stored, withChanges, withMessage, withOlder } from "./stored.ts"
 
@@ -17,6 +18,8 @@ export interface LiveAnswer {
   ended: Promise<void>
   hasEvents?: boolean
   message?: UIMessage
+  /** The number of its last attempt, if it has several. */
+  attempt?: number | undefined
   /** The first error among its events. */
   error?: Error
 }
@@ -60,6 +63,12 @@ export class Follower {
 
   get runningMessage(): UIMessage | undefined {
     return this.#running?.message
+  }
+
+  /** The attempts of the stored messages, and of the running answer. */
+  get attempts(): Stored["attempts"] {
+    const [{ attempts } = nothingStored, { message, attempt = 1 } = {} as LiveAnswer] = [this.stored, this.#running ?? this.#last]
+    return message && attempt > 1 ? { ...attempts, [message.id]: attempt } : attempts
   }
 
   /** The error among the events of the last answer, if the page has read them. */
@@ -191,16 +200,20 @@ export class Follower {
   async #build(answer: LiveAnswer, records: AsyncGenerator<UIMessageChunk, void>, continued: UIMessage | undefined) {
     const owner = this.#owner
     const readMessages = await owner.loadReader()
-    let [hasRestarted, failure] = [true, undefined as Error | undefined]
+    const copies = new Copies()
+    // `copy` has the events with which the message begins again.
+    let [copy, failure] = [[] as UIMessageChunk[] | undefined, undefined as Error | undefined]
     // Returns the next event. The AI SDK would swallow an error of the request.
     async function next(): Promise<UIMessageChunk | undefined> {
       for (;;) {
         const record = await records.next().catch((error: Error) => void (failure = error))
         if (!record || record.done) return
-        const event = record.value as (UIMessageChunk & { mainstem?: string }) | null
-        hasRestarted ||= event?.mainstem === "attempt"
-        if (hasRestarted) return
-        if (typeof event?.type !== "string" || event.mainstem !== undefined) continue
+        const [event, ...kept] = copies.add<UIMessageChunk & { mainstem?: string }>(record.value)
+        if (isAttempt(event)) {
+          answer.attempt = event.number
+          return void (copy = kept)
+        }
+        if (typeof event?.type !== "string" || event.mainstem !== undefined || event.type === "data-mainstem") continue
         if (event.type === "error") answer.error ??= new Error(event.errorText)
         answer.hasEvents = true
         owner.onEvent?.(answer.id, event)
@@ -210,16 +223,25 @@ export class Follower {
     async function* attempt(): AsyncGenerator<UIMessageChunk, void> {
       for (let event; (event = await next()) && event.type !== "error";) yield event
     }
-    while (hasRestarted) {
-      hasRestarted = false
+    while (copy) {
+      const kept = copy
+      copy = undefined
       answer.error = undefined
-      const message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
+      let message: UIMessage = continued ? structuredClone(continued) : { id: answer.id, role: "assistant", parts: [] }
+      if (kept.length) {
+        // The page shows the copy in one change.
+        const stream = new ReadableStream<UIMessageChunk>({ start: (all) => (kept.forEach((event) => all.enqueue(event)), all.close()) })
+        for await (message of valuesOf(readMessages({ message, stream, onError: noop })));
+        answer.message = structuredClone(message)
+        answer.hasEvents = true
+        if (!answer.end.signal.aborted) owner.onChange(false)
+      }
       for await (answer.message of valuesOf(readMessages({ message, stream: readableOf(attempt), onError: noop }))) {
         if (!answer.end.signal.aborted) owner.onChange(true)
       }
       if (answer.error) owner.onChange(false)
       // A run can go on after an error.
-      while (!hasRestarted && (await next()));
+      while (!copy && (await next()));
     }
     if (failure) throw failure
   }

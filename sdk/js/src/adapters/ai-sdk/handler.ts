@@ -11,7 +11,7 @@ import type { ChatRequest } from "./placement.ts"
 /** The body of a question, with the fields that the application has added on the page. */
 export type ChatBody<M extends UIMessage = UIMessage> = ChatRequest<M> & Record<string, unknown>
 
-export interface HandleOptions<M extends UIMessage = UIMessage> {
+export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   /**
    * Gets the body of each valid question, edit or approval before anything changes. Return a response to refuse it. The
    * page shows the text of this response.
@@ -21,6 +21,8 @@ export interface HandleOptions<M extends UIMessage = UIMessage> {
   checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>
   /** Replaces the option `overlap` of the chats. */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
+  /** With `createRuns`: the value that each attempt gets as `run.data`, such as the user. As JSON, it can have 16 KiB. */
+  data?: D | ((body: ChatBody<M>) => D | Promise<D>)
   /** The path of the routes, such as "/api/chat". It is needed only if it ends with "/stream". */
   api?: string
   /** The limit for a JSON body. Default: 32 MiB, because a page of `useChat` sends all messages with their files. */

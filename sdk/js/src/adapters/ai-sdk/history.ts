@@ -36,6 +36,8 @@ export interface HistoryPage<M extends UIMessage = UIMessage> {
   outcomes?: Record<string, "stopped" | "failed" | "lost">
   /** The time of each message by its ID, as in RFC 3339. That of an answer is its start. Earlier releases stored none. */
   times?: Record<string, string>
+  /** The answers that have taken several attempts, with their number, by the ID of their message. */
+  attempts?: Record<string, number>
   /** The versions of each message that has several, by its ID. An edit or a regeneration adds one. */
   versions?: Record<string, Versions>
   /** What `setMetadata` has stored with the chat, and with each message by its ID. */
@@ -157,12 +159,17 @@ export async function withEnd(log: Log, turns: Turns, isAnswering: boolean): Pro
 function pageWith({ shown, before }: Turns): HistoryPage {
   const outcomes = shown.flatMap(({ message, outcome }) => (outcome ? [[message.id, outcome] as const] : []))
   const times = shown.flatMap(({ message, node }) => (node.time ? [[message.id, node.time] as const] : []))
+  const attempts = shown.flatMap(({ message, node }) => {
+    const count = Math.max(1, ...node.steps.map((step) => (step.type === "end" && step.attempts) || 1))
+    return count > 1 ? [[message.id, count] as const] : []
+  })
   return {
     messages: settleEarlierTools(shown.map(({ message }) => message).reverse()),
     before: before?.toString(),
     isAnswering: false,
     ...(outcomes.length && { outcomes: Object.fromEntries(outcomes) }),
     ...(times.length && { times: Object.fromEntries(times) }),
+    ...(attempts.length && { attempts: Object.fromEntries(attempts) }),
   }
 }
 

@@ -1,5 +1,6 @@
 // Reduces the events of a run to those that its message needs, while they arrive. The writer and the log then need about
 // as much room as the message. _chats/kept_events.py keeps the same events.
+import { Copies } from "./copies.ts"
 import { beginsEvent, hasJsonLines, isAgUi, isFields, pieceOfLine, typeOf, valuesOfBody } from "./formats.ts"
 import { GuessedText, Piece } from "./guessed-text.ts"
 
@@ -21,6 +22,7 @@ const agUiState = /^(STATE_|STEP_|MESSAGES_SNAPSHOT$|ACTIVITY_DELTA$|CUSTOM$|RAW
 const inheritedFields = ["providerExecuted", "providerMetadata", "toolMetadata"]
 
 export class KeptEvents {
+  readonly #copies = new Copies()
   #events: RunEvent[] = []
   // For each part, the last kept event, which the next one can extend or replace.
   #latest = new Map<string, Fields>()
@@ -35,9 +37,13 @@ export class KeptEvents {
 
   /** Takes over a record of the stream of a run. */
   add(record: unknown): void {
+    for (const effective of this.#copies.add(record)) this.#add(effective)
+  }
+
+  #add(record: unknown): void {
     if (isFields(record) && record.mainstem) return this.#addControl(record)
     if (this.#hasError) return // A page ignores what follows an error.
-    if (typeof record === "string") for (const event of this.#body.add(record)) this.add(event)
+    if (typeof record === "string") for (const event of this.#body.add(record)) this.#add(event)
     else if (typeOf(record)) this.#addEvent(record as Fields)
   }
 

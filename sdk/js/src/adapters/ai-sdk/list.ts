@@ -26,6 +26,8 @@ interface Folder {
   messages?: StreamEntry
   /** The IDs of the runs whose streams are open. */
   open: (string | undefined)[]
+  /** Their labels `attempt`. */
+  attempts: Map<string | undefined, number>
 }
 
 type Row = Folder & { time: string }
@@ -91,7 +93,10 @@ export class Listing {
     while (rows.length && chats.length < this.#limit) {
       const next = rows.splice(0, Math.min(concurrentReads, this.#limit - chats.length))
       const summaries = await Promise.all(next.map((row) => this.#summaryOf(row)))
-      for (const [i, { id, time }] of next.entries()) if (summaries[i]) chats.push({ id, time, ...summaries[i] })
+      for (const [i, { id, time, log, attempts }] of next.entries()) {
+        const attempt = attempts.get(log?.labels?.run) ?? 1
+        if (summaries[i]) chats.push({ id, time, ...summaries[i], ...(attempt > 1 && { attempt }) })
+      }
     }
     const last = chats.at(-1)
     return { chats, before: rows.length ? `${last!.time}~${last!.id}` : undefined }
@@ -132,10 +137,11 @@ function rowsOf(streams: StreamEntry[], prefix: string): Row[] {
     const [, segment, kind, run] = /^([^/]+)\/(?:(log|messages)|answers\/([^/]+))$/.exec(rest) ?? []
     const id = segment && decoded(segment)?.slice(start)
     if (!id) continue
-    const folder = folders.get(id) ?? { id, open: [] }
+    const folder: Folder = folders.get(id) ?? { id, open: [], attempts: new Map() }
     folders.set(id, folder)
     if (kind && entry.content_type.startsWith("application/json")) folder[kind as "log" | "messages"] = entry
     if (run && !entry.closed) folder.open.push(decoded(run))
+    if (run && !entry.closed) folder.attempts.set(decoded(run), Number(entry.labels?.attempt))
   }
   return [...folders.values()]
     .filter(({ log, messages }) => log ?? messages)
@@ -166,8 +172,8 @@ async function changesOf({ chats, before }: ChatListPage, hash: string, known: s
   return { chats: chats.map((chat, i) => indexes.get(marks[i]!) ?? chat), before, position, changes: true }
 }
 
-async function markOf({ id, title, time, state, needsResult, metadata = {} }: ListedChat): Promise<string> {
-  const bytes = new Uint8Array(await digestOf([id, title, time, state, !!needsResult, metadata]), 0, markLength)
+async function markOf({ id, title, time, state, needsResult, metadata = {}, attempt }: ListedChat): Promise<string> {
+  const bytes = new Uint8Array(await digestOf([id, title, time, state, !!needsResult, metadata, ...(attempt ? [attempt] : [])]), 0, markLength)
   return btoa(String.fromCharCode(...bytes)).replaceAll("+", "-").replaceAll("/", "_").slice(0, markLength)
 }
 

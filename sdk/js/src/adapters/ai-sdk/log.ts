@@ -31,7 +31,7 @@ export type Step =
       /** The first entry of the messages that its model has got from the store, if there are older ones. */
       window?: number | undefined
     }
-  | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[] }
+  | { type: "end"; outcome: Outcome; messageId: string; events: unknown[]; steered?: string[]; attempts?: number }
 
 /** The whole metadata of a message. `at` is the length of the log before its last change. */
 export interface MetadataRow {

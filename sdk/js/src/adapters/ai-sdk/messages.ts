@@ -106,3 +106,25 @@ export function omitEmptySteps<M extends UIMessage>(messages: M[]): M[] {
     return parts.some(({ type }) => type !== "step-start") ? [{ ...message, parts }] : []
   })
 }
+
+/** The chunk tool-input-available calls `onToolCall`. From the result, a page builds the same input, and calls nothing. */
+export function withoutCalls(chunks: UIMessageChunk[]): UIMessageChunk[] {
+  const lastIndexes = new Map(chunks.map((chunk, i) => ["toolCallId" in chunk ? chunk.toolCallId : undefined, i]))
+  const responses = new Set(chunks.flatMap((c) => (c.type === "tool-approval-response" ? [c.approvalId] : [])))
+  return chunks.flatMap((chunk): UIMessageChunk[] => {
+    if (chunk.type !== "tool-input-available" || chunk.providerExecuted) return [chunk]
+    const { input, ...call } = chunk
+    const { toolCallId, dynamic } = call
+    const last = chunks[lastIndexes.get(toolCallId)!]!
+    const isAnswered = last.type === "tool-approval-request" && responses.has(last.approvalId)
+    if (!last.type.startsWith("tool-output-") && !isAnswered) return [chunk]
+    return [
+      { ...call, type: "tool-input-start" },
+      { type: "tool-input-delta", toolCallId, inputTextDelta: JSON.stringify(input) ?? "" },
+      // An error would keep the text of the input in the part, and a result removes it.
+      ...(last.type === "tool-output-error"
+        ? [{ type: "tool-output-available" as const, toolCallId, dynamic, output: null }]
+        : []),
+    ]
+  })
+}

@@ -325,6 +325,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       ),
       outcomes: stored.outcomes,
       times: stored.times,
+      attempts: this.#follower.attempts,
       metadata: stored.metadata,
       messageMetadata: stored.messageMetadata,
     }

@@ -93,6 +93,8 @@ export interface SharedChatState<M extends UIMessage = UIMessage> {
   outcomes: Record<string, "stopped" | "failed" | "lost">
   /** The time of each stored message by its ID, as in RFC 3339. */
   times: Record<string, string>
+  /** The answers that have taken several attempts, with their number, by the ID of their message. It includes a running one. */
+  attempts: Record<string, number>
   /** The metadata of the chat. */
   metadata: Record<string, unknown>
   /** The metadata that `setMetadata` has given to messages, by their ID. */

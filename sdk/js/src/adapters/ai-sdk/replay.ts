@@ -2,11 +2,11 @@
 import type { UIMessage, UIMessageChunk } from "ai"
 import type { Reader } from "../../reader.ts"
 import { noop } from "../../streams.ts"
+import { Copies, isAttempt } from "./copies.ts"
 import { abortChunk, controlOf, Events, will } from "./events.ts"
 import { chunksOfEvents, typeOf } from "./formats.ts"
-import { replay, type ToolPart, toolsOf } from "./messages.ts"
-
-const restartChunk: UIMessageChunk = { type: "error", errorText: "The answer has started again. Reload the page." }
+import { replay, type ToolPart, toolsOf, withoutCalls } from "./messages.ts"
+import { restartChunk, Rewinder } from "./rewinder.ts"
 
 /** Returns `earlier` and the events of a run from its start. A run in another format follows whole at its end. */
 export async function* joinRun(
@@ -15,20 +15,44 @@ export async function* joinRun(
   earlier: UIMessageChunk[],
   signal: AbortSignal,
 ): AsyncGenerator<UIMessageChunk, void, void> {
+  const [copies, rewinder] = [new Copies(), new Rewinder(earlier.length > 0)]
+  // The page gets the stored events at once, so it never sees those that an attempt has discarded.
   let stored: UIMessageChunk[] | undefined = []
   for await (const { messages, upToDate, closed } of reader.read<UIMessageChunk>(name, { signal })) {
     for (const record of messages) {
-      const control = controlOf(record)
-      if (control === "response") return yield* translate(reader, name, earlier, signal)
-      if (control === "attempt" && !stored) return yield restartChunk
-      if (control === "attempt") stored = []
-      if (control !== undefined) continue
-      if (stored) stored.push(record)
-      else yield record
+      if (controlOf(record) === "response") return yield* translate(reader, name, earlier, signal)
+      for (const effective of copies.add(record)) {
+        if (stored && isAttempt(effective)) stored = []
+        else if (stored) stored.push(effective)
+        else {
+          const chunks = await rewinder.add(effective)
+          if (!chunks) return yield restartChunk
+          yield* chunks
+        }
+      }
     }
     if (!stored || !(upToDate || closed)) continue
-    yield* withoutCalls([...earlier, ...stored])
+    for (const event of stored) await rewinder.add(event)
+    yield* withoutCalls([...earlier, ...stored.filter((record) => controlOf(record) === undefined)])
     stored = undefined
+  }
+}
+
+/**
+ * Returns the chunks for the page that has asked. It counts them to resume, but `useChat` rejects a record that is no
+ * event. Such a record therefore becomes a chunk without an effect. A page that can resume does so at an attempt.
+ */
+export async function* forAsker(records: AsyncIterable<UIMessageChunk>, continues: boolean): AsyncGenerator<UIMessageChunk, void> {
+  let rewinder: Rewinder | undefined
+  for await (const record of records) {
+    const mainstem = controlOf(record)
+    if (mainstem !== undefined) {
+      rewinder ??= new Rewinder(continues)
+      yield { type: "data-mainstem", data: null, transient: true, mainstem } as UIMessageChunk
+    }
+    const chunks = rewinder ? await rewinder.add(record) : [record]
+    if (!chunks) return yield restartChunk
+    yield* chunks
   }
 }
 
@@ -81,28 +105,6 @@ function callsOf(chunks: UIMessageChunk[]) {
     if (chunk.type === "tool-approval-response" && calls.length) calls.at(-1)!.approval = chunk
   }
   return calls
-}
-
-// The chunk tool-input-available calls onToolCall. The page builds the same input from a delta, and calls nothing.
-function withoutCalls(chunks: UIMessageChunk[]): UIMessageChunk[] {
-  const lastIndexes = new Map(chunks.map((chunk, i) => ["toolCallId" in chunk ? chunk.toolCallId : undefined, i]))
-  const responses = new Set(chunks.flatMap((c) => (c.type === "tool-approval-response" ? [c.approvalId] : [])))
-  return chunks.flatMap((chunk): UIMessageChunk[] => {
-    if (chunk.type !== "tool-input-available" || chunk.providerExecuted) return [chunk]
-    const { input, ...call } = chunk
-    const { toolCallId, dynamic } = call
-    const last = chunks[lastIndexes.get(toolCallId)!]!
-    const isAnswered = last.type === "tool-approval-request" && responses.has(last.approvalId)
-    if (!last.type.startsWith("tool-output-") && !isAnswered) return [chunk]
-    return [
-      { ...call, type: "tool-input-start" },
-      { type: "tool-input-delta", toolCallId, inputTextDelta: JSON.stringify(input) ?? "" },
-      // An error would keep the text of the input in the part, and a result removes it.
-      ...(last.type === "tool-output-error"
-        ? [{ type: "tool-output-available" as const, toolCallId, dynamic, output: null }]
-        : []),
-    ]
-  })
 }
 
 function chunksOfPart(part: UIMessage["parts"][number], fallbackId: string): UIMessageChunk[] {

@@ -1,13 +1,13 @@
 import { UI_MESSAGE_STREAM_HEADERS, type UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import type { Reader } from "../../reader.ts"
-import { noop } from "../../streams.ts"
+import { childOf, noop, readableOf, valuesOf } from "../../streams.ts"
 import { silenceMs } from "../../times.ts"
-import { readForUser } from "../shared.ts"
-import { answerHeader } from "./backend.ts"
+import { incompleteText, readForUser } from "../shared.ts"
+import { answerHeader, movedChunk } from "./backend.ts"
 import type { ChatsOptions } from "./chat.ts"
 import { showFiles } from "./file-parts.ts"
-import { joinRun, withOutcome } from "./replay.ts"
+import { forAsker, joinRun, withOutcome } from "./replay.ts"
 import type { Refusal } from "./turn.ts"
 
 const directType = "application/vnd.mainstem.answer+json"
@@ -16,11 +16,14 @@ const directType = "application/vnd.mainstem.answer+json"
 interface Direct {
   stream: string
   earlier?: UIMessageChunk[] | undefined
+  /** The page that has asked has a part of the message. */
+  continues?: true | undefined
 }
 
 /** Returns the error for a page whose request the log has refused for its content. */
 export function errorTextOf(refusal: Refusal | undefined): string | undefined {
   if (refusal === "stale") return "The chat has changed on another page. Reload this one."
+  if (refusal === "lost") return incompleteText
   if (refusal !== "unpermitted") return undefined
   return "The page may not supply the result of this tool. If the tool runs on the page, name it in the option pageTools."
 }
@@ -31,9 +34,9 @@ export function errorTextOf(refusal: Refusal | undefined): string | undefined {
  */
 export function responseOfRun(reader: Reader, direct: Direct, options: ChatsOptions, streamUrl?: string): Response {
   if (options.direct) return Response.json(direct, { headers: { "Content-Type": directType } })
-  const { stream, earlier } = direct
+  const { stream, earlier, continues = false } = direct
   const events = (signal: AbortSignal) =>
-    earlier ? joinRun(reader, stream, earlier, signal) : reader.messages<UIMessageChunk>(stream, { signal })
+    earlier ? joinRun(reader, stream, earlier, signal) : forAsker(reader.messages(stream, { signal }), continues)
   const chunks = (signal: AbortSignal) => withOutcome(reader, stream, events(signal), signal)
   return responseOf(streamUrl ? (signal) => withUrls(chunks(signal), streamUrl) : chunks, options)
 }
@@ -58,6 +61,33 @@ export function directFetch(reader: Reader, send?: typeof fetch): typeof fetch {
       response.headers.get(answerHeader),
     )
   }
+}
+
+/**
+ * Ends a response with events before its time, because another server continues its run. `subscribe` calls its argument
+ * at that moment, and returns the function that cancels this. A page that `resumes` needs no error.
+ */
+export function cutAt(response: Response, subscribe: (cut: () => void) => () => void, resumes: boolean): Response {
+  const { body, headers } = response
+  if (!body || !headers.get("Content-Type")?.startsWith("text/event-stream")) return response
+  async function* bytes(cancelled: AbortSignal) {
+    const end = childOf(cancelled)
+    const forget = subscribe(() => end.abort())
+    try {
+      if (end.signal.aborted) body!.cancel().catch(noop)
+      else yield* valuesOf(body!, end.signal)
+    } catch (error) {
+      if (!end.signal.aborted) throw error
+    } finally {
+      forget()
+    }
+    if (end.signal.aborted && !resumes) yield new TextEncoder().encode(`data: ${JSON.stringify(movedChunk)}\n\n`)
+  }
+  const source = (cancelled: AbortSignal) => {
+    cancelled.addEventListener("abort", () => void body.cancel().catch(noop)) // The generator may not have begun.
+    return bytes(cancelled)
+  }
+  return new Response(readableOf(source), response)
 }
 
 /** Without a view, nothing has changed. */

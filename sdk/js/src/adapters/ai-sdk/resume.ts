@@ -1,9 +1,13 @@
 // The responses for pages that have not asked.
 import type { UIMessageChunk } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import { entriesFrom } from "../shared.ts"
+import type { StreamMetadata } from "../../reader.ts"
+import { entriesFrom, entriesOf } from "../shared.ts"
+import type { Job } from "./attempt.ts"
 import { offsetOf, readChanges } from "./changes.ts"
 import type { Chat, ChatsOptions } from "./chat.ts"
+import { isAttempt } from "./copies.ts"
+import { controlOf } from "./events.ts"
 import { streamUrlOf, withFileUrl, withFileUrls } from "./file-routes.ts"
 import { continuedBy, type HistoryPage, readPage } from "./history.ts"
 import { chunksOf, withOutcome } from "./replay.ts"
@@ -52,14 +56,28 @@ async function replay(chat: Chat, id: string, request: Request | undefined): Pro
   return responseOfRun(chat.mainstem, { stream: chat.runs.nameOf(id), earlier }, chat.options, request && streamUrlOf(request))
 }
 
-function eventsOf({ mainstem, runs, options }: Chat, id: string, from: string, request: Request): Response {
+// The page that has asked is ahead of the store, so its count can lie beyond an attempt, and is wrong from then on. Once
+// a run with a key has an attempt before `from`, the page therefore gets the last attempt again.
+async function lastAttempt({ mainstem }: Chat, name: string, from: number, signal: AbortSignal): Promise<number | undefined> {
+  const indexes = []
+  for await (const [index, record] of entriesOf(mainstem.read<{ job?: Partial<Job> } | null>(name, { live: false, signal }))) {
+    if (index === 0 && !record?.job?.key) return undefined
+    if (isAttempt(record)) indexes.push(index)
+  }
+  return indexes[0]! < from ? indexes.at(-1) : undefined
+}
+
+function eventsOf(chat: Chat, id: string, from: string, request: Request): Response {
+  const { mainstem, runs, options } = chat
   if (!/^\d{1,15}$/.test(from)) throw new InvalidRequestError("from is invalid. Pass the number of received events.")
   const name = runs.nameOf(id)
   const isInterruption = ({ type }: UIMessageChunk) => type === "abort" || type === "error"
   // The page counts the records, so it gets those that are no events too.
   async function* records(signal: AbortSignal) {
-    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption })) {
-      yield withFileUrl(record, request)
+    const firstOf = async ({ labels }: StreamMetadata) => (labels.attempt && +from ? lastAttempt(chat, name, +from, signal) : undefined)
+    for await (const [, record] of entriesFrom(mainstem, name, +from, { signal, isInterruption, firstOf, isRestart: isAttempt })) {
+      // The field job has the data of the application.
+      yield controlOf(record) ? { ...record, job: undefined } : withFileUrl(record, request)
     }
   }
   return responseOf((signal) => withOutcome(mainstem, name, records(signal), signal), options)

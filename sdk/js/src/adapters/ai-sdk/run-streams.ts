@@ -39,7 +39,8 @@ export class RunStreams {
   async createOnce(id: string, options: CreateOptions & LeaseOptions): Promise<Writer> {
     // The label tells a repetition of the PUT after a lost response from another request.
     const [name, request] = [this.nameOf(id), crypto.randomUUID()]
-    const create = (headers: Record<string, string>) => this.#mainstem.writer(name, { ...options, labels: { request }, headers })
+    const create = (headers: Record<string, string>) =>
+      this.#mainstem.writer(name, { ...options, labels: { request }, headers: { ...options.headers, ...headers } })
     const writer = await create({ "If-None-Match": "*" }).catch(ignoreExisting)
     if (writer) return writer
     const info = await this.#mainstem.info(name)
@@ -99,7 +100,7 @@ export class RunStreams {
   }
 
   /** Closes a stream with a last event and its outcome. It returns `true` if this event has certainly closed it. */
-  async close(id: string, outcome: "stopped" | "failed"): Promise<boolean> {
+  async close(id: string, outcome: "stopped" | "failed", last = outcome === "failed" ? will : abortChunk): Promise<boolean> {
     const name = this.nameOf(id)
     const reason = outcome === "failed" && { "Stream-Close-Reason": "lease_expired" }
     const post = async (labels: Record<string, string>, body?: string) => {
@@ -115,7 +116,7 @@ export class RunStreams {
     const labels = { "Stream-Labels": `outcome=${outcome}` }
     // A full folder takes no event, and with nodes of 0.2.0 no label. A failure without both would look like a finished
     // answer, so it is left to the lease.
-    const closed = post(labels, JSON.stringify([outcome === "failed" ? will : abortChunk]))
+    const closed = post(labels, JSON.stringify([last]))
       .catch(withoutRoom(() => post(labels)))
       .catch(withoutRoom(async () => outcome === "stopped" && post({})))
     return !!(await closed.catch(ignore(ClosedError)).catch(ignore(NotFoundError)))

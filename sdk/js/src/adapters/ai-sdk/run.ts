@@ -1,41 +1,31 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
 // gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
-import {
-  convertToModelMessages,
-  type FileUIPart,
-  type TextUIPart,
-  type UIMessage,
-  type UIMessageChunk,
-  type UserModelMessage,
-} from "ai"
+import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
-import type { Mainstem } from "../../mainstem.ts"
+import type { CreateOptions, Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { beatMs, momentMs, patienceMs, silenceMs } from "../../times.ts"
-import { type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
+import { type LeaseOptions, type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
 import { orderMs } from "../recording.ts"
 import { guarded, inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
+import { type Attempt, isForAnother } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { Context } from "./context.ts"
 import { abortChunk, Events, will } from "./events.ts"
-import { filesOf } from "./file-parts.ts"
 import type { Outcome } from "./log.ts"
 import { denyEarlierApprovals, omitEmptySteps } from "./messages.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
+import { prepare, type Prepared, type PrepareOptions } from "./prepare.ts"
+import type { InterruptedCall } from "./progress.ts"
 import { errorTextOf } from "./responses.ts"
 import { TakenError } from "./run-streams.ts"
-import { messagesOf } from "./tree.ts"
+import { type Steering, SteeringMessages } from "./steering.ts"
 import { type Refusal, Turn } from "./turn.ts"
 
 /** The result of `streamText`, or the chunks of a UI message. */
 export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
-
-/** The result of `experimental_createSteering` of the AI SDK. */
-export interface Steering {
-  steer: (message: UserModelMessage, options: { id: string }) => unknown
-}
 
 /** The answer for which `generate` is called. */
 export interface RunningAnswer {
@@ -46,7 +36,7 @@ export interface RunningAnswer {
 }
 
 /** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
-export interface ModelRun<M extends UIMessage = UIMessage> extends RunningAnswer {
+export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
   /** Its ID, for `stop`. */
   answerId: string
   /** The body of its request, with the fields that the application has added on the page. */
@@ -55,15 +45,29 @@ export interface ModelRun<M extends UIMessage = UIMessage> extends RunningAnswer
   hasOlder: boolean
   /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
   loadOlder: (options?: { limit?: number }) => Promise<M[]>
+  /** The prefix and the escaped ID of its chat. */
+  chat: string
+  /** The number of this attempt, from 1. Only a run of `createRuns` has several. */
+  attempt: number
+  /** The option `data` of its request, as JSON has stored it. */
+  data: D
+  /** The calls that were running when the last attempt ended. In the messages, their error says that the outcome is unknown. */
+  interrupted: InterruptedCall[]
+  /** Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each step. */
+  save: () => Promise<void>
+  /** Repeats the interrupted calls of idempotent tools, and returns options for `streamText` whose tools wait for the store. */
+  prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
 }
 
-type Generate = (signal: AbortSignal, messages: UIMessage[], run: ModelRun) => Answer | Promise<Answer>
+export type Generate = (signal: AbortSignal, messages: UIMessage[], run: ModelRun) => Answer | Promise<Answer>
 
 export interface RunOptions {
   overlap: Overlap
   storedOnly: boolean
   /** `start` returns before `generate` does, whose error then ends the answer and goes to `onError`. */
   respondsEarly: boolean
+  /** Another server can continue the run. */
+  attempt?: Attempt | undefined
 }
 
 export type RunState =
@@ -132,19 +136,19 @@ export class Run {
   readonly #steps = { stopped: deferred(), waits: deferred(), retries: deferred(), done: deferred() }
   // Why the first attempt to enter the log has failed. It is reported at once, and only then.
   #outage: unknown
-  // The stored parts of the steering messages that have files, by their ID.
-  readonly #steeredParts = new Map<string, (TextUIPart | FileUIPart)[]>()
+  readonly #steering: SteeringMessages
   // Ends the work that accompanies the model.
   readonly #modelEnd = new AbortController()
 
   constructor(chat: Chat, request: ChatRequest, options: RunOptions) {
-    const { overlap, storedOnly } = options
+    const { overlap, storedOnly, attempt } = options
     const { history, context } = chat.options
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id))
+    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id), attempt?.taken)
     this.id = this.#turn.id
+    this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
     // After a refusal of the nodes, the model would run without the log.
     if (isTooLong(this.name)) {
@@ -152,31 +156,41 @@ export class Run {
     }
     const { isNamed } = this.#turn
     this.#options = options
-    this.#needsLog = storedOnly || isNamed || (!!history && (mayWait || context === "store" || hasApproval(request)))
+    this.#needsLog = storedOnly || isNamed || !!attempt || (!!history && (mayWait || context === "store" || hasApproval(request)))
     // Only the store can refuse a request, and it refuses no question, unless this is a repetition.
-    const replaces = !isNamed && (!history || (isQuestion(request) && !mayWait))
+    const replaces = !isNamed && !attempt && (!history || (isQuestion(request) && !mayWait))
     if (replaces) for (const run of earlier) if (run.isCurrent) run.stop()
     this.delivery = new Delivery<UIMessageChunk>(chat.mainstem, {
       name: this.name,
       key: this.name,
-      firstIndex: 0,
+      firstIndex: attempt ? 1 : 0,
+      isUnattended: !!attempt?.taken,
+      releases: attempt && ((error) => isForAnother(error) && (attempt.release(error), true)),
       open: () => this.#open(earlier),
       stopMessage: abortChunk,
       labelsOfEnd: (last) => ({ outcome: outcomeAfter(this.#outcome, last) }),
       isInterruption: ({ type }) => type === "abort" || type === "error",
-      onMessage: (json, chunk) => {
-        this.#outcome = outcomeAfter(this.#outcome, chunk)
-        this.#heardAt = performance.now()
-        if (history) this.#events.add(JSON.parse(json))
-      },
+      onMessage: (json, chunk) => this.#note(chunk, json),
       onEnd: (closed) => void this.#end(closed),
       storedOnly,
-      onError: (error) => void (error !== this.#outage && report(error, chat.options)),
+      onError: (error) => this.#onError(error),
     })
+    attempt?.bind(chat, this.delivery)
+    this.#events.attempts = attempt?.number ?? 1
+    for (const event of attempt?.taken?.kept.events ?? []) this.#events.add(event)
+    this.#outcome = attempt?.taken?.kept.isComplete ? attempt.taken.kept.events.reduce(outcomeAfter, "finished") : undefined
     const { recording } = this.delivery
     recording.signal.addEventListener("abort", () => this.#moveTo("ending"))
     void this.#steps.stopped.promise.then(() => recording.stop())
     this.#setLocalRuns([...earlier, this])
+  }
+
+  get request(): ChatRequest {
+    return this.#turn.request
+  }
+
+  get attempt(): Attempt | undefined {
+    return this.#options.attempt
   }
 
   /** A stop without an ID means this run. */
@@ -222,6 +236,22 @@ export class Run {
     }
   }
 
+  #note(chunk: UIMessageChunk, json: string): void {
+    this.#outcome = outcomeAfter(this.#outcome, chunk)
+    this.#heardAt = performance.now()
+    if (this.#chat.options.history) this.#events.add(JSON.parse(json))
+  }
+
+  #onError(error: unknown): void {
+    if (error !== this.#outage) report(error, this.#chat.options)
+    if (this.attempt && this.delivery.recording.failure && this.#state === "running") this.#fail(will)
+  }
+
+  #fail(last: UIMessageChunk): void {
+    void this.delivery.end(last, { failed: true })
+    this.delivery.recording.abort()
+  }
+
   // The log, the model and a stop do not wait for each other, so a change can come too late. It then has no effect.
   #moveTo(state: RunState): void {
     if (!successors[this.#state].includes(state)) return
@@ -229,6 +259,7 @@ export class Run {
     if (state === "waiting") this.#steps.waits.resolve()
     else if (!this.isCurrent) this.#modelEnd.abort()
     else if (this.delivery.recording.signal.aborted) this.#moveTo("ending")
+    if (state === "waiting" || state === "running") this.attempt?.onEntered()
   }
 
   // Waits until the log has the request or has refused it. It throws a failure of the store.
@@ -239,8 +270,10 @@ export class Run {
   // Creates the stream, and enters the log. Without a writer, the answer is not stored.
   async #open(earlier: Run[]): Promise<Writer | undefined> {
     const { mainstem, options, runs } = this.#chat
-    const settings = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }
-    const create = () => (this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings))
+    const { attempt, overlap } = this.#options
+    const put = (settings: CreateOptions & LeaseOptions = { ...ttlOf(options), leaseSeconds: options.leaseSeconds, will }) =>
+      this.#turn.isNamed ? runs.createOnce(this.id, settings) : mainstem.writer(this.name, settings)
+    const create = () => (attempt ? attempt.open(this.#chat, this.#turn, overlap, put) : put())
     let creating = create()
     creating.catch(noop)
     try {
@@ -256,6 +289,7 @@ export class Run {
       }
       return await creating
     } catch (error) {
+      if (attempt && (attempt.taken || this.#state === "waiting") && isForAnother(error)) return (attempt.release(error), creating)
       await creating.then((writer) => this.#giveUp(writer), noop)
       if (isBlocked(error)) this.#refuse("blocked")
       else if (error instanceof TakenError) await this.#yieldTo(error.by)
@@ -305,7 +339,8 @@ export class Run {
     let entrance
     while ((entrance = await turn.enter(creating)) === "waiting") {
       this.#moveTo("waiting")
-      await chat.waitForChange(turn.offset, beatMs) // No change of the log shows that a writer has died.
+      await chat.waitForChange(turn.offset, beatMs, this.attempt?.released) // No change of the log shows that a writer has died.
+      if (this.attempt?.released.aborted) return
     }
     // If the page already has the ID, a stop or a deletion can have preceded the entry.
     const stop = entrance === "running" && this.#state !== "entering" && (await chat.runs.findStop(this.id))
@@ -332,28 +367,49 @@ export class Run {
   async #generate(generate: Generate): Promise<Puller<UIMessageChunk>> {
     // With `storedOnly`, and after a repetition of its request, a page reads only the stream of the run.
     const errorText = errorTextOf(this.refusal)
-    if (errorText && (this.#options.storedOnly || this.#turn.isNamed)) return sourceOf([{ type: "error", errorText }])
+    if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt)) return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
-    const steer = <S extends Steering>(steering: S) => {
-      this.#steer(steering).catch((error: unknown) => report(error, this.#chat.options))
-      return steering
-    }
-    const { request, context = new Context(this.#chat, request.messages) } = this.#turn
-    const [{ files, options }, { signal }] = [this.#chat, this.delivery.recording]
-    const prompt = () => files.inline(omitEmptySteps(denyEarlierApprovals(context.messages)), files.room(), signal)
-    const loadOlder = guarded(options, async ({ limit }: { limit?: number } = {}) => {
-      await context.loadOlder(limit)
-      running.hasOlder = context.hasOlder
-      return prompt()
-    })
-    const running = { answerId: this.id, id: this.id, body: { ...request }, hasOlder: context.hasOlder, loadOlder, steer }
-    const messages = await prompt().catch((error: unknown) => (signal.aborted ? undefined : throwToHandler(error)))
-    if (!messages || signal.aborted) return sourceOf([])
+    const { attempt } = this
+    const [{ options }, { signal }] = [this.#chat, this.delivery.recording]
+    if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
+    const [messages, run] = (await this.#modelRun().catch((error: unknown) => (signal.aborted ? undefined : throwToHandler(error)))) ?? []
+    if (!messages || !run || signal.aborted) return sourceOf([])
     this.#heardAt = performance.now()
-    const answer = await generate(signal, messages, running)
+    const answer = await generate(signal, messages, run)
+    if ("toUIMessageStream" in answer) attempt?.expectPrepared()
     const source = pullerOf("toUIMessageStream" in answer ? answer.toUIMessageStream() : answer)
     if (!options.history) return source
-    return withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
+    const whole = withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
+    return attempt?.steps.follow(whole) ?? whole
+  }
+
+  // Returns the arguments of `generate`.
+  async #modelRun(): Promise<[UIMessage[], ModelRun]> {
+    const { request, continues, context = new Context(this.#chat, request.messages) } = this.#turn
+    const [{ files, options, name }, { recording }, { number = 1, data, steps, taken } = {} as Partial<Attempt>] = [this.#chat, this.delivery, this.attempt]
+    const onError = (error: unknown) => report(error, options)
+    const isLogged = () => recording.opened.catch(noop).then(() => this.#state === "running")
+    const prompt = async () => {
+      const messages = (await steps?.messagesAfter(context.messages, this.id, continues)) ?? context.messages
+      return files.inline(omitEmptySteps(denyEarlierApprovals(messages)), files.room(), recording.signal)
+    }
+    // A discarded steering message can be the only thing to which the model has to respond.
+    if (taken) await this.#steering.load()
+    let messages = await prompt()
+    await steps?.begin(messages.at(-1))
+    const run: ModelRun = {
+      ...{ answerId: this.id, id: this.id, chat: name, body: { ...request }, hasOlder: context.hasOlder },
+      ...{ attempt: number, data, interrupted: steps?.interrupted ?? [] },
+      loadOlder: guarded(options, async ({ limit } = {}) => {
+        await context.loadOlder(limit)
+        run.hasOlder = context.hasOlder
+        return (messages = await prompt())
+      }),
+      steer: (steering) => (void this.#steering.pass(steering, isLogged, this.#modelEnd.signal).catch(onError), steering),
+      save: () => steps?.save() ?? recording.stored().catch(noop),
+      prepare: (more = {}) => prepare({ steps, abortSignal: recording.signal, messages, reload: prompt, onError }, more),
+    }
+    return [messages, run]
   }
 
   // Only a page that names its run knows references. Other programs expect the data URLs of their model.
@@ -372,8 +428,7 @@ export class Run {
       if (this.#chat.options.history && chunk.type === "start") {
         return { ...chunk, messageId: (messageId ??= chunk.messageId ?? this.id) }
       }
-      // The chunk repeats the question as the model has got it, with the bytes of its files.
-      if (chunk.type === "steering-message") return { ...chunk, parts: this.#steeredParts.get(chunk.id) ?? chunk.parts }
+      if (chunk.type === "steering-message") return this.#steering.withReferences(chunk)
       return { ...chunk } // A source can reuse its object while the chunk waits for the user.
     }
     // The AI SDK sends the chunk abort only after onAbort has returned, which can write to a database.
@@ -385,6 +440,7 @@ export class Run {
     this.#moveTo("ending")
     try {
       await closed
+      if (this.attempt?.released.aborted) return
       if (recording.isDeleted && this.#turn.hasCreatedLog && !this.refusal) {
         // The deletion of the chat has come between the creation of the stream and that of the log.
         this.refusal = "deleted"
@@ -402,6 +458,7 @@ export class Run {
     } finally {
       this.#moveTo("ended")
       this.#setLocalRuns(runsOf(this.#chat).filter((run) => run !== this))
+      if (this.attempt) await this.attempt.end()
       this.#steps.done.resolve()
     }
   }
@@ -417,30 +474,6 @@ export class Run {
       const stored = await this.#chat.runs.read(this.id)
       if (stored.outcome) await turn.end(stored.events, failure ? stored.outcome : outcome)
     } else await turn.end(this.#events, outcome)
-  }
-
-  // The events of the answer show which questions it has taken. The others keep waiting, so none is lost or doubled.
-  async #steer(steering: Steering): Promise<void> {
-    const { signal } = this.#modelEnd
-    const [passed, room] = [new Set<string>(), this.#chat.files.room()]
-    await this.delivery.recording.opened.catch(noop)
-    while (this.#state === "running" && !room.isExceeded) {
-      const offset = await this.#chat.read(async (log) => {
-        for (const { id, entry, asks } of log.state.run?.id === this.id ? (log.state.waiting ?? []) : []) {
-          if (asks !== "steer" || passed.has(id)) continue
-          const [stored] = await messagesOf(log, [{ entry }])
-          const [message] = await convertToModelMessages(await this.#chat.files.inline(stored ? [stored] : [], room))
-          if (room.isExceeded) break // With its own answer, the question gets all its files.
-          if (stored && filesOf(stored).length) {
-            this.#steeredParts.set(id, stored.parts.filter((part) => part.type === "text" || part.type === "file"))
-          }
-          passed.add(id)
-          if (message?.role === "user") steering.steer(message, { id })
-        }
-        return log.offset
-      })
-      await this.#chat.waitForChange(offset, orderMs, signal)
-    }
   }
 
   // Renews the streams of the chat, which a long answer would outlast. A writer that has failed notices no stop, so
@@ -466,8 +499,7 @@ export class Run {
     if (!silenceSeconds || this.#heardAt === undefined || performance.now() - this.#heardAt < silenceSeconds * 1000) return
     const text = `The model has sent nothing for ${silenceSeconds} seconds.`
     report(new Error(`${text} If one of its tools takes this long, raise silenceSeconds.`), this.#chat.options)
-    void this.delivery.end({ type: "error", errorText: `${text} Ask again.` }, { failed: true })
-    this.delivery.recording.abort()
+    this.#fail({ type: "error", errorText: `${text} Ask again.` })
   }
 
   async #findsStop(signal: AbortSignal): Promise<boolean> {

@@ -6,6 +6,7 @@ import type { SharedChatState } from "./page-types.ts"
 interface Details {
   outcomes: SharedChatState["outcomes"]
   times: SharedChatState["times"]
+  attempts: SharedChatState["attempts"]
   versions: Record<string, { index: number; branches: string[] }>
   messageMetadata: SharedChatState["messageMetadata"]
 }
@@ -39,6 +40,7 @@ export const nothingStored: Stored = {
   metadata: {},
   outcomes: {},
   times: {},
+  attempts: {},
   versions: {},
   messageMetadata: {},
 }
@@ -60,6 +62,7 @@ export function withChanges(stored: Stored, response: PageResponse): Stored | un
     outcomes: without(stored.outcomes, gone),
     versions: without(stored.versions, gone),
     times: stored.times,
+    attempts: without(stored.attempts, gone),
     messageMetadata: without(stored.messageMetadata, isWhole ? gone : deleted),
   }
   return {
@@ -107,6 +110,7 @@ function merge(details: Details, changes: Partial<Details>): Details {
   return {
     outcomes: merged(details.outcomes, changes.outcomes),
     times: merged(details.times, changes.times),
+    attempts: merged(details.attempts, changes.attempts),
     versions: merged(details.versions, changes.versions),
     messageMetadata: merged(details.messageMetadata, changes.messageMetadata),
   }

@@ -12,9 +12,9 @@ import { InvalidRequestError } from "../../errors.ts"
 import { readableOf, valuesOf } from "../../streams.ts"
 import { outageMs } from "../../times.ts"
 import { answerHeader, checked, recordsOfRun, repeat, type Send, withQuery, withSilenceLimit } from "./backend.ts"
-import { controlOf } from "./events.ts"
 import { type FollowOptions, Mirror, type OwnRequest, type SharedState } from "./mirror.ts"
 import { toolsOf } from "./results.ts"
+import { restartChunk, Rewinder } from "./rewinder.ts"
 
 export type { FollowOptions, SharedState }
 
@@ -95,19 +95,32 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
   async *#receive(own: OwnRequest, chunks: ReadableStream<UIMessageChunk>, signal: AbortSignal) {
     signal.addEventListener("abort", () => this.#moveTo(own, "left"))
     const options = { signal, onError: this.#reporterOf(own) }
+    const records = recordsOfRun(this.#routeOf(own.chatId).send, own.answerId, options, valuesOf(chunks, signal))
+    const rewinder = new Rewinder(own.message?.role === "assistant")
     try {
-      for await (const record of recordsOfRun(this.#routeOf(own.chatId).send, own.answerId, options, valuesOf(chunks, signal))) {
-        if (controlOf(record) !== undefined) continue
-        if (record.type === "start") own.answerMessageId = record.messageId
-        if (record.type === "text-start") own.hasText = true
-        if (record.type === "tool-input-available") own.toolCallIds.add(record.toolCallId)
-        if (own.state === "accepted" || record.type === "start") this.#moveTo(own, "streaming")
-        yield record
+      for await (const record of records) {
+        const rewound = await rewinder.add(record)
+        if (!rewound) return yield* this.#leave(own, records)
+        for (const chunk of rewound) {
+          if (chunk.type === "start") own.answerMessageId = chunk.messageId
+          if (chunk.type === "text-start") own.hasText = true
+          if (chunk.type === "tool-input-available") own.toolCallIds.add(chunk.toolCallId)
+          if (own.state === "accepted" || chunk.type === "start") this.#moveTo(own, "streaming")
+          yield chunk
+        }
       }
       this.#moveTo(own, "received")
     } finally {
       this.#moveTo(own, "left")
     }
+  }
+
+  // `useChat` cannot follow an attempt, so the mirror shows the rest. `useChat` still waits for the end, because it could
+  // otherwise send the half answer back.
+  async *#leave(own: OwnRequest, records: AsyncIterable<UIMessageChunk>): AsyncGenerator<UIMessageChunk, void> {
+    if (!this.#mirrorOf(own)) return yield restartChunk
+    this.#moveTo(own, "left")
+    for await (const record of records) if (record.type === "error") return yield record
   }
 
   #moveTo(own: OwnRequest, state: OwnRequest["state"]): void {

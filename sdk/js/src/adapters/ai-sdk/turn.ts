@@ -3,6 +3,7 @@ import type { UIMessageChunk } from "ai"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { beatMs } from "../../times.ts"
 import { report } from "../shared.ts"
+import type { Taken } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { Context, openingOf } from "./context.ts"
 import { abortChunk, addEnd, Events, format, will } from "./events.ts"
@@ -16,9 +17,10 @@ import { addWaiting, dropWaiting, isSame, lastNodes, moveHead, type Node, nodesF
 /**
  * Why the log has not taken a request. For "late", "stale" and "unpermitted", see `Placement`. "deleted": the chat was
  * deleted after the request had arrived. "blocked": a deletion blocks the folder of the chat. "repeated": a request with
- * the same `answerId` was first, and the stream of the run has its answer.
+ * the same `answerId` was first, and the stream of the run has its answer. "lost": the server of the request has died
+ * before the log had it.
  */
-export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" | "repeated"
+export type Refusal = "late" | "stale" | "unpermitted" | "deleted" | "blocked" | "repeated" | "lost"
 
 type Entrance = "running" | "waiting" | Refusal
 
@@ -40,14 +42,16 @@ export class Turn {
   readonly #stop: (id: string) => Promise<unknown>
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
+  readonly #taken: Taken | undefined
   #hasWaited = false
   // The log can have the start, although the attempt seems to have failed.
   #hasSentStart = false
   #idleSince: number | undefined
 
-  /** `stop` ends the run that this one replaces. */
-  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>) {
-    this.id = request.mainstem?.answerId ?? crypto.randomUUID()
+  /** `stop` ends the run that this one replaces. With `taken`, an earlier attempt has begun the turn. */
+  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>, taken?: Taken) {
+    this.#taken = taken
+    this.id = taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
     this.#stop = stop
     this.#chat = chat
     this.request = request
@@ -56,13 +60,13 @@ export class Turn {
 
   /** The page has chosen the ID, so a stop or a repetition of the request can come first. */
   get isNamed(): boolean {
-    return this.id === this.request.mainstem?.answerId
+    return this.#taken ? !!this.#taken.job.files : this.id === this.request.mainstem?.answerId
   }
 
   /** The ID of the message that the run continues. */
   get continues(): string | undefined {
     const last = this.request.messages.at(-1)
-    return last?.role === "assistant" ? last.id : undefined
+    return last?.role === "assistant" ? last.id : this.#taken?.job.continues
   }
 
   /** The log has the start of the run. */
@@ -82,7 +86,9 @@ export class Turn {
       this.offset = log.offset ?? this.offset
       await created
       if (isDeleted) return { log, entrance: "deleted" as const }
-      const canRepeat = this.isNamed && !this.#hasWaited && !this.#hasSentStart
+      const found = this.#taken && (await this.#findTaken(log))
+      if (found) return { log, entrance: found }
+      const canRepeat = this.isNamed && !this.#taken && !this.#hasWaited && !this.#hasSentStart
       const earlier = canRepeat && (await findRun(log, this.request, this.id))
       if (earlier) {
         this.earlierAnswer = chunksOfRun(earlier)
@@ -163,6 +169,21 @@ export class Turn {
   // The request would bring the chat back, with all messages of its page.
   #isDeleted(log: Log): boolean {
     return this.offset !== undefined && log.offset === undefined
+  }
+
+  // Has no result if the request still has to be placed.
+  async #findTaken(log: Log): Promise<Entrance | undefined> {
+    const { run, waiting } = log.state
+    if (run?.id === this.id && run.entry !== undefined) {
+      this.context = await Context.ofStore(this.#chat, log)
+      return "running"
+    }
+    const message = this.request.messages.at(-1)
+    if (!message || log.offset === undefined) return "lost"
+    // An approval waits without an entry.
+    if (this.#hasWaited || hasApproval(this.request) || waiting?.some(({ id }) => id === message.id)) return undefined
+    const recent = await lastNodes(log, recentMessages)
+    return recent.some((node) => isSame(node, message) || node.steered.includes(message.id)) ? "late" : "lost"
   }
 
   async #addMessages(log: Log): Promise<Entrance> {

@@ -1,0 +1,423 @@
+// Runs that outlive their server: what the next attempt keeps, who takes it, and the hand-over.
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { readFileSync } from "node:fs"
+import { createServer } from "node:http"
+import { join } from "node:path"
+import { text as textOf } from "node:stream/consumers"
+import { describe, it } from "node:test"
+import { jsonSchema, streamText, type UIMessageChunk } from "ai"
+import { streamText as streamText6 } from "ai-6"
+import { createChats, createRuns, type GenerateRun } from "../src/adapters/ai-sdk.ts"
+import { Progress } from "../src/adapters/ai-sdk/progress.ts"
+import { unknownText } from "../src/adapters/ai-sdk/steps.ts"
+import { createToken, PermissionError } from "../src/index.ts"
+import { type Server, type Site, withSite, Worker } from "./attempts.ts"
+import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
+import { answer, plain, question, say, summary } from "./pages.ts"
+import { aborted, all, timeout, unique, until } from "./support.ts"
+
+const whole = ["q", "step 1 output-available step 2 output-available done"]
+const call = (toolCallId: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName: "work", input: {} })
+const result = (toolCallId: string, output: unknown = "ok"): UIMessageChunk => ({ type: "tool-output-available", toolCallId, output })
+const frozen = (server: Server) => until("the freeze", () => server.isFrozen)
+
+/** Starts a run that waits in its second tool. */
+async function inTool(site: Site, worker = new Worker()) {
+  const [first, gate] = [site.add(worker.generate), worker.at("tool 2")]
+  const runId = await site.ask(first)
+  await gate.reached
+  return { worker, first, gate, runId }
+}
+
+describe("what an attempt keeps", () => {
+  type Case = { records: unknown[]; approved?: string[]; kept: unknown[]; interrupted: string[]; complete: boolean }
+  const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../attempt-cases.json"), "utf8")) as Record<string, Case>
+  for (const [name, { records, approved = [], ...want }] of Object.entries(cases)) {
+    it(name, () => {
+      const progress = new Progress()
+      for (const record of records) progress.add(record)
+      const { events, interrupted, isComplete } = progress.kept(approved.map((toolCallId) => ({ toolCallId, toolName: "t", input: {} })))
+      assert.deepEqual({ kept: plain(events), interrupted: interrupted.map(({ toolCallId }) => toolCallId), complete: isComplete }, want)
+    })
+  }
+})
+
+describe("a run that can continue", { concurrency: 4, timeout }, () => {
+  for (const [version, stream] of [[7, streamText], [6, streamText6 as unknown as typeof streamText]] as const) {
+    it(`stores each result before the next step, with version ${version}`, withSite(async (site) => {
+      const [worker, stored] = [new Worker(), [] as number[]]
+      worker.onStep = async () => void stored.push((await site.records()).filter(({ type }) => type === "tool-output-available").length)
+      const server = site.add(worker.generateWith(stream))
+      await site.ask(server)
+      const { texts, attempts } = await site.ended()
+      assert.deepEqual([texts, attempts, stored, server.errors], [whole, undefined, [0, 1, 2], []])
+    }))
+
+    it(`tells the model of an interrupted call, and fences the thawed server, with version ${version}`, withSite(async (site) => {
+      const worker = new Worker()
+      const [first, gate, generate] = [site.add(worker.generateWith(stream)), worker.at("tool 2"), worker.generateWith(stream)]
+      const answerId = await site.ask(first)
+      await gate.reached
+      const seen: unknown[] = []
+      const second = await site.start((signal, messages, run) => {
+        seen.push(run.chat, run.attempt, run.data, run.body.tone, summary(messages))
+        return generate(signal, messages, run)
+      })
+      await site.crash(first)
+      const before = await site.ended()
+      gate.open()
+      await first.thaw()
+      assert.deepEqual(await site.ended(), before)
+      assert.deepEqual([before.texts[1], before.attempts], ["step 1 output-available step 2 output-error done", { [answerId]: 2 }])
+      assert.deepEqual([worker.calls, worker.prompts[2], second.errors], [["c1", "c2"], ["did c1", unknownText], []])
+      const chat = site.prefix + site.id
+      assert.deepEqual(seen, [chat, 2, { user: "ann" }, "dry", ["q", "step 1 output-available step 2 output-error"]])
+      const interrupted = [{ toolCallId: "c2", toolName: "work", input: {} }]
+      assert.deepEqual(site.attempts, [{ chat, answerId, attempt: 2, cause: "lost", interrupted }])
+    }))
+  }
+
+  // The server freezes before the request that has this text.
+  const points = {
+    '"text-start"': { text: whole[1], calls: ["c1", "c2"] },
+    '"tool-input-available","toolCallId":"c2"': { text: whole[1], calls: ["c1", "c2"] },
+    "did c1": { text: "step 1 output-error step 2 output-available done", calls: ["c1", "c2"] },
+    '"finish"': { text: whole[1], calls: ["c1", "c2"] },
+    '"type":"end"': { text: whole[1], calls: ["c1", "c2"] },
+    DELETE: { text: whole[1], calls: ["c1", "c2"] },
+  }
+  for (const [point, want] of Object.entries(points)) {
+    it(`continues after a crash before ${point}`, withSite(async (site) => {
+      const worker = new Worker()
+      const first = site.add(worker.generate)
+      first.freezesAt = (request) => request.includes(point)
+      await site.ask(first)
+      await frozen(first)
+      await site.crash(first)
+      await site.start(worker.generate)
+      await site.ended()
+      assert.equal((await site.chats.list()).chats[0]!.state, "idle")
+      await first.thaw()
+      assert.deepEqual({ text: (await site.ended()).texts[1], calls: worker.calls }, want)
+    }))
+  }
+
+  for (const point of ['"mainstem":"job"', '"type":"run"']) {
+    it(`starts no model after a crash before ${point}`, withSite(async (site) => {
+      const [worker, first] = [new Worker(), site.add(answer("a"))]
+      first.freezesAt = (request) => request.includes(point)
+      const asked = site.ask(first).catch(() => {})
+      await frozen(first)
+      await site.crash(first)
+      await site.start(worker.generate)
+      assert.deepEqual([(await site.ended()).texts, worker.prompts], [[], []])
+      await first.thaw()
+      await asked
+    }))
+  }
+
+  for (const point of ['"mainstem":"attempt"', "DELETE", '"tool-output-error"']) {
+    it(`gets a third server if the second crashes before ${point}`, withSite(async (site) => {
+      const { worker, first } = await inTool(site)
+      const second = await site.start(worker.generate)
+      second.freezesAt = (request) => request.includes(point)
+      await site.crash(first)
+      await frozen(second)
+      await site.crash(second)
+      await site.start(worker.generate)
+      const before = await site.ended()
+      await Promise.all([first.thaw(), second.thaw()])
+      assert.deepEqual(await site.ended(), before)
+      assert.deepEqual([before.texts[1], worker.calls], ["step 1 output-available step 2 output-error done", ["c1", "c2"]])
+    }))
+  }
+
+  it("has one of three takers, and repeats an idempotent call with its ID", withSite(async (site) => {
+    const { worker, first } = await inTool(site)
+    worker.idempotent = ["work"]
+    await Promise.all([1, 2, 3].map(() => site.start(worker.generate)))
+    const last = worker.at("text 3")
+    await site.crash(first)
+    await last.reached
+    assert.equal((await site.chats.list()).chats[0]!.attempt, 2)
+    last.open()
+    assert.deepEqual([(await site.ended()).texts, worker.calls, site.attempts.length], [whole, ["c1", "c2", "c2"], 1])
+    assert.deepEqual([worker.prompts.at(-1), (await site.chats.list()).chats[0]!.attempt], [["did c1", "did c2"], undefined])
+  }))
+
+  it("goes on if the response to its attempt is lost", withSite(async (site) => {
+    const { worker, first } = await inTool(site)
+    let isLost = false
+    site.connection.fetch = async (url, init) => {
+      const response = await fetch(url, init)
+      if (isLost || typeof init?.body !== "string" || !init.body.includes('"mainstem":"attempt"')) return response
+      isLost = true
+      throw new TypeError("fetch failed")
+    }
+    await site.start(worker.generate)
+    await site.crash(first)
+    assert.deepEqual([(await site.ended()).texts[1], isLost], ["step 1 output-available step 2 output-error done", true])
+  }))
+
+  it("fails at the limit of attempts, which a hand-over after a step does not use", withSite(async (site) => {
+    const generate: GenerateRun = async function* (signal, _, { attempt }) {
+      yield* [call(`c${attempt}`), result(`c${attempt}`, `r${attempt}`)]
+      await aborted(signal)
+    }
+    let server = site.add(generate)
+    const runId = await site.ask(server)
+    for (const attempt of [1, 2, 3, 4]) {
+      await site.stores(`r${attempt}`)
+      await (attempt <= 2 ? server.runs.handOver() : site.crash(server))
+      server = await site.start(generate, {}, { maxAttempts: 2 })
+    }
+    const { outcomes, attempts } = await site.ended()
+    assert.deepEqual([outcomes, attempts], [{ [runId]: "failed" }, { [runId]: 4 }])
+    assert.match(JSON.stringify((await site.records()).at(-1)), /has stopped in 2 attempts/)
+    await site.servers[3]!.thaw()
+    assert.deepEqual((await site.ended()).outcomes, outcomes)
+  }))
+
+  it("fails after hand-overs without a step", withSite(async (site) => {
+    let server = site.add(async function* (signal) {
+      yield* say("a")
+      await aborted(signal)
+    })
+    const generate = server.runs
+    await site.ask(server)
+    for (const attempt of [1, 2]) {
+      await until("the attempt", () => site.attempts.length === attempt - 1)
+      await server.runs.handOver()
+      server = await site.start(generate, {}, { maxAttempts: 2 })
+    }
+    assert.deepEqual([Object.values((await site.ended()).outcomes!), site.attempts.length], [["failed"], 1])
+  }))
+
+  const endings = {
+    stop: (site: Site) => site.chats.stop(site.id),
+    delete: (site: Site) => site.chats.delete(site.id),
+    erase: (site: Site) => site.mainstem.deletePrefix(site.prefix, { erase: true }),
+  }
+  for (const [name, end] of Object.entries(endings)) {
+    for (const moment of ["before", "during", "after"]) {
+      it(`does not go on after a ${name} ${moment} the takeover`, withSite(async (site) => {
+        const { worker, first, runId } = await inTool(site)
+        const [second, last] = [site.add(worker.generate), worker.at("text 3")]
+        await site.crash(first)
+        if (moment === "before") await end(site)
+        if (moment === "during") second.freezesAt = (request) => request.includes('"mainstem":"attempt"')
+        await second.runs.start()
+        if (moment !== "before") await (moment === "during" ? frozen(second) : last.reached).then(() => end(site))
+        await Promise.all([second.thaw(), first.thaw()])
+        const { outcomes } = await site.ended()
+        assert.equal(worker.prompts.length, moment === "after" ? 3 : 2)
+        if (name === "stop") assert.deepEqual(outcomes, { [runId]: "stopped" })
+        else assert.deepEqual(await all(site.mainstem.list(site.prefix)), [])
+      }))
+    }
+  }
+
+  it("keeps what a generator has saved, its file and a large result, also if the copy is cut", withSite(async (site) => {
+    const large = "x".repeat(300_000)
+    const seen: unknown[] = []
+    const generate: GenerateRun = async function* (signal, messages, run) {
+      if (run.attempt > 1) {
+        seen.push(...messages.at(-1)!.parts.map((part) => ("url" in part ? part.url : "output" in part ? part.output === large : part.type)))
+        return yield* [result("c2"), ...say("rest")]
+      }
+      yield* [{ type: "file", mediaType: "image/png", url: "data:image/png;base64,AAAA" } as const, call("c1"), result("c1", large), call("c2")]
+      yield* say("saved")
+      await run.save()
+      yield* say("unsaved")
+      await aborted(signal)
+    }
+    const first = site.add(generate)
+    await site.ask(first)
+    await site.stores("unsaved")
+    const second = await site.start(generate)
+    second.freezesAt = (request) => request.includes('"saved"')
+    await site.crash(first)
+    await frozen(second)
+    await site.crash(second)
+    await site.start(generate)
+    const { texts, messages } = await site.ended()
+    assert.deepEqual([texts[1], seen], ["output-available output-available saved rest", ["data:image/png;base64,AAAA", true, false, "text"]])
+    assert.match(JSON.stringify(messages[1]!.parts[0]), /mainstem-file:/)
+  }))
+
+  it("does not let a thawed generator run a call that the store lacks", withSite(async (site) => {
+    const ran: number[] = []
+    const generate: GenerateRun = async function* (_, __, { attempt }) {
+      yield call("c1")
+      ran.push(await Promise.resolve(attempt))
+      yield result("c1")
+    }
+    const first = site.add(generate)
+    first.freezesAt = (request) => request.includes("tool-input-available")
+    await site.ask(first)
+    await frozen(first)
+    await site.crash(first)
+    await site.start(generate)
+    await site.ended()
+    await first.thaw()
+    assert.deepEqual(ran, [2])
+  }))
+
+  it("keeps a waiting message, and passes a discarded steering message again", withSite(async (site) => {
+    const steered: string[] = []
+    const generate: GenerateRun = async function* (signal, messages, run) {
+      if (messages.at(-1)!.id === "later") return yield* say(summary(messages).join())
+      const ids: string[] = []
+      run.steer({ steer: (_, { id }) => (ids.push(id), steered.push(`${run.attempt} ${id}`)) })
+      for (const id of run.attempt === 1 ? ["s1", "s2"] : ["s2"]) {
+        await until(id, () => ids.includes(id))
+        yield { type: "steering-message", id, parts: [{ type: "text", text: id }] }
+        if (id === "s1") await run.save()
+      }
+      if (run.attempt === 1) await aborted(signal)
+    }
+    const first = site.add(generate)
+    await site.ask(first)
+    for (const text of ["s1", "s2"]) await site.ask(first, text, "steer")
+    await site.ask(first, "later", "wait")
+    await site.stores("s2")
+    await site.crash(first)
+    await site.start(generate)
+    assert.deepEqual((await site.ended()).texts, ["q", "(s1) (s2)", "later", "q,(s1) (s2),later"])
+    assert.deepEqual(steered, ["1 s1", "1 s2", "2 s2"])
+  }))
+
+  it("passes the preliminary results of a streaming tool, and reports tools that are not prepared", withSite(async (site) => {
+    const outputs: unknown[] = []
+    const server = site.add(async function* (_, __, run) {
+      const execute = async function* () {
+        yield* await Promise.resolve([1, 2])
+      }
+      const { tools } = await run.prepare({ tools: { work: { inputSchema: jsonSchema({}), execute } } })
+      const running = all((tools.work.execute as (...args: unknown[]) => AsyncIterable<number>)({}, { toolCallId: "c" }))
+      yield call("c")
+      outputs.push(...(await running))
+    })
+    await site.ask(server)
+    await site.ended()
+    const careless = site.add(() => ({ toUIMessageStream: () => ReadableStream.from([call("a"), result("a"), call("b"), result("b")]) }))
+    await site.ask(careless, "q2")
+    await site.ended()
+    assert.deepEqual([outputs, server.errors, careless.errors.length], [[1, 2], [], 1])
+    assert.match(String(careless.errors[0]), /run\.prepare/)
+  }))
+})
+
+describe("the hand-over", { concurrency: 4, timeout }, () => {
+  it("leaves a run without a running tool at once, without an abort in its stream", withSite(async (site) => {
+    const worker = new Worker()
+    const [first, gate] = [await site.start(worker.generate), worker.at("text 2")]
+    await site.ask(first)
+    await gate.reached
+    await first.runs.handOver({ graceSeconds: 600 })
+    assert.deepEqual([(await site.leases()).map(({ close_reason }) => close_reason), (await site.chats.history(site.id)).isAnswering], [["request"], true])
+    await site.start(worker.generate)
+    assert.deepEqual([(await site.ended()).texts, worker.calls, site.attempts[0]!.cause, first.errors], [whole, ["c1", "c2"], "handover", []])
+    assert.ok(!(await site.records()).some(({ type }) => type === "abort"))
+  }))
+
+  for (const graceSeconds of [600, 0]) {
+    it(graceSeconds ? "lets a tool finish" : "interrupts a tool after the grace", withSite(async (site) => {
+      const { worker, first, gate } = await inTool(site)
+      await site.start(worker.generate)
+      const left = first.runs.handOver({ graceSeconds })
+      if (graceSeconds) gate.open()
+      await left
+      const state = graceSeconds ? "output-available" : "output-error"
+      assert.deepEqual([(await site.ended()).texts[1], worker.calls], [`step 1 output-available step 2 ${state} done`, ["c1", "c2"]])
+      assert.deepEqual(site.attempts.map(({ interrupted }) => interrupted.length), [graceSeconds ? 0 : 1])
+    }))
+  }
+
+  it("stores a later request and a waiting one, and starts no model for them", withSite(async (site) => {
+    const first = site.add(() => assert.fail("a model has started"))
+    await first.runs.handOver()
+    await site.ask(first)
+    await site.ask(first, "later", "wait")
+    await first.runs.idle()
+    await site.start(answer("a"))
+    assert.deepEqual([(await site.ended()).texts, first.errors], [["q", "a", "later", "a"], []])
+  }))
+
+  it("reaches a function through its webhook", withSite(async (site) => {
+    const { worker, first, gate } = await inTool(site)
+    const [second, [address]] = [site.add(worker.generate), await freeAddresses(1)]
+    const hook = createServer((request, response) => {
+      void textOf(request).then(async (body) => {
+        const headers = { "Webhook-Signature": request.headers["webhook-signature"] as string }
+        const reply = await second.runs.handleWake(new Request("http://localhost/", { method: "POST", headers, body }))
+        response.writeHead(reply.status).end(await reply.text())
+      })
+    }).listen(Number(address!.split(":")[1]), "127.0.0.1")
+    await once(hook, "listening")
+    const [url, headers] = [`${urls[0]}/v1/stream/__ds/subscriptions/${unique()}`, { Authorization: `Bearer ${apiKey}`, "Content-Type": "application/json" }]
+    try {
+      const body = JSON.stringify({ type: "webhook", pattern: `${site.folder}*`, wake_on: ["close"], webhook: { url: `http://${address}/` } })
+      assert.equal((await fetch(url, { method: "PUT", headers, body })).status, 201)
+      const left = first.runs.handOver()
+      gate.open()
+      await left
+      assert.deepEqual([(await site.ended()).texts, site.attempts.length], [whole, 1])
+      assert.equal((await second.runs.handleWake(new Request(url, { method: "POST", body: "{}" }))).status, 401)
+    } finally {
+      await fetch(url, { method: "DELETE", headers })
+      hook.close().closeAllConnections()
+    }
+  }))
+})
+
+describe("the limits of runs", { concurrency: 4, timeout }, () => {
+  it("names a missing right at the start", async () => {
+    const scopes = ["read", "append", "create", "delete"] as const
+    for (const missing of [...scopes, undefined]) {
+      const token = await createToken({ privateKey, streams: ["runs/**"], scopes: scopes.filter((scope) => scope !== missing) })
+      const runs = createRuns(createChats(connect({ token }), { history: true }), answer("a"), { folder: `runs/${unique()}/` })
+      const error = await runs.start().catch((error: unknown) => error)
+      await runs.handOver()
+      assert.equal(error instanceof PermissionError && /^Runs need the scopes/.test(error.message), !!missing, missing)
+    }
+  })
+
+  it("refuses wrong options, and too much data", withSite(async (site) => {
+    const create = (options: object, history = true) => () => createRuns(createChats(site.mainstem, { history }), answer("a"), { folder: "r/", ...options })
+    assert.throws(create({ folder: "r" }), /folder/)
+    assert.throws(create({ maxAttempts: 0 }), /maxAttempts/)
+    assert.throws(create({ deadlineSeconds: 5 }), /deadlineSeconds/)
+    assert.throws(create({}, false), /history/)
+    const { chats, runs } = site.add(answer("a"))
+    await assert.rejects(chats.answer(question("c", "q"), runs, { data: "x".repeat(17_000) }), /data has more than/)
+  }))
+
+  it("lets prepare and save work in an ordinary run", withSite(async (site) => {
+    const worker = new Worker()
+    const generate: GenerateRun = async (...args) => (await args[2].save(), worker.generate(...args))
+    await (await site.add(generate).chats.answer(question(site.id, "q"), generate)).text()
+    assert.deepEqual((await site.ended()).texts, whole)
+    assert.ok((await site.records()).every(({ mainstem }) => !mainstem))
+  }))
+
+  it("fails without a tool if the quota is full, also in a takeover", withSite(async (site) => {
+    const ran: unknown[] = []
+    const generate: GenerateRun = async function* (signal, messages) {
+      const isLarge = messages.at(-1)!.id === "large"
+      yield { ...call("c"), input: "x".repeat(isLarge ? 200_000 : 60_000) } as UIMessageChunk
+      ran.push(isLarge)
+      await aborted(signal)
+    }
+    const first = site.add(generate)
+    await site.ask(first)
+    await until("the call", () => ran.length)
+    await site.crash(first)
+    const second = await site.start(generate)
+    assert.deepEqual([Object.values((await site.ended()).outcomes!), site.attempts], [["failed"], []])
+    await site.chats.delete(site.id)
+    await site.ask(second, "large")
+    assert.deepEqual([Object.values((await site.ended()).outcomes!), ran], [["failed"], [false]])
+  }, async () => ({ url: await startNode({ DS_STREAMS__QUOTAS: '[{folders = "sites/*/", max_bytes = "100KiB"}]' }) })))
+})
