@@ -49,7 +49,11 @@ func (x Examination) explain(m Member) (does, fix string) {
 	case OtherServer:
 		return "is not at its address", "correct --url, or the address that the node advertises"
 	case Silent:
-		if slices.ContainsFunc(x.view().Members, func(o cluster.Member) bool { return o.NodeID == m.ID && o.Reachable }) {
+		runs := slices.ContainsFunc(x.view().Members, func(o cluster.Member) bool { return o.NodeID == m.ID && o.Reachable })
+		if runs && m.URL == "" { // A member has asked over the connection between the nodes.
+			return "does not respond", "the node has just sent a report, so run this command again, and read its log"
+		}
+		if runs {
 			return "does not respond", "the other members reach the node, so check the network and the firewall between " +
 				"this machine and its port, or use --on-server"
 		}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"cmp"
 	"slices"
 
 	"mainstem/cluster"
@@ -69,16 +70,12 @@ func (x Examination) conditions() []conditions.Condition {
 
 // resultsOf returns the conditions that belong to a check.
 func (x Examination) resultsOf(name string, standing []conditions.Condition) (results []result) {
+	levels := map[conditions.Severity]Level{conditions.Notice: OK, conditions.Critical: Critical}
 	for _, c := range standing {
 		if c.Check != name {
 			continue
 		}
-		r := result{level: Warning, node: c.Node, message: c.Message, risk: c.Risk, fix: c.Remedy(), condition: c}
-		if c.Severity == conditions.Notice {
-			r.level = OK
-		} else if c.Severity == conditions.Critical {
-			r.level = Critical
-		}
+		r := result{level: cmp.Or(levels[c.Severity], Warning), node: c.Node, message: c.Message, risk: c.Risk, fix: c.Remedy(), condition: c}
 		if (name == "fsync" || name == "damage") && x.isReadReplica(c.Node) {
 			r = r.forReadReplica()
 		}

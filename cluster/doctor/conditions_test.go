@@ -75,7 +75,7 @@ func TestANodeOfAnEarlierVersionAddsItsFindings(t *testing.T) {
 func TestANodeThatRunsNeedsNoStart(t *testing.T) {
 	for obstacle := range OtherServer + 1 {
 		f := newFixture()
-		*f.member("c") = Member{ID: "c", Err: errNoResponse, Obstacle: obstacle} // The others reach it.
+		*f.member("c") = Member{ID: "c", URL: "http://c", Err: errNoResponse, Obstacle: obstacle} // The others reach it.
 		got := fmt.Sprint(f.examination().Findings())
 		if (strings.Contains(got, "start the node") || strings.Contains(got, "cluster remove")) != (obstacle == NotListening) {
 			t.Errorf("obstacle %d: got %s", obstacle, got)
