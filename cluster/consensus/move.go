@@ -87,8 +87,22 @@ func (r *instance) move(id raft.ServerID, change func(*instance) raft.Future) ra
 		}
 	}
 	future := change(r)
-	_ = r.VerifyLeader().Error() // Raft handles this request after the change, and needs only heartbeats for it.
+	awaitUnlessStopped(t.node.streams.done, r.VerifyLeader) // Raft handles it after the change, and needs only heartbeats.
 	return future
+}
+
+// awaitUnlessStopped waits for a future that can remain incomplete after the shutdown of Raft. A move must end then, because
+// the shutdown waits for the goroutines in beginTurn.
+func awaitUnlessStopped(stopped <-chan struct{}, request func() raft.Future) {
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = request().Error()
+	}()
+	select {
+	case <-ended:
+	case <-stopped:
+	}
 }
 
 // failedFuture is the result of a change that Raft has not received.
