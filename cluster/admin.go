@@ -60,7 +60,7 @@ func (n *Node) Transfer(ctx context.Context, to string) error {
 // waitForLeader waits for a leader that expected accepts. After a transfer, the election may have
 // another result.
 func (n *Node) waitForLeader(ctx context.Context, expected func(id string) bool) error {
-	ctx, cancel := context.WithTimeout(ctx, leaderElections*n.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, leaderElections*n.group.ElectionTimeout())
 	defer cancel()
 	for {
 		leader := n.group.Leader()

@@ -21,8 +21,10 @@ const (
 	// togetherTime is the time before the start of Drain in which other nodes must have begun to
 	// stop to count as stopped together with this node.
 	togetherTime = 3 * time.Second
-	// noQuorumTime is the time without a leader after which the stop of this node makes no difference.
-	noQuorumTime = 2 * time.Second
+	// noQuorumTime is the time without a leader after which the stop of this node makes no difference. It
+	// is at least noQuorumElections election timeouts.
+	noQuorumTime      = 2 * time.Second
+	noQuorumElections = 4
 )
 
 // drainer prepares the stop of this node.
@@ -130,7 +132,7 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 	case staying >= quorum:
 		return dispensability{canStop: true, others: true,
 			reason: fmt.Sprintf("%d of %d voters stay", staying, len(voters))}
-	case d.group.LeaderlessFor() >= noQuorumTime:
+	case d.group.LeaderlessFor() >= max(noQuorumTime, noQuorumElections*d.group.ElectionTimeout()):
 		return dispensability{canStop: true, reason: "there is no leader"}
 	}
 	return dispensability{reason: strings.Join(missing, ", ")}

@@ -88,6 +88,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	}
 	n.peers, err = peer.Listen(peer.Config{
 		NodeID: cfg.NodeID, Network: network, JoinKeys: cfg.JoinKeys, Membership: requests{n}, Handler: requests{n}, Log: cfg.Log,
+		DialTimeout: cfg.networkTimeout(),
 	})
 	if err != nil {
 		return err

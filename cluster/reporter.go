@@ -14,8 +14,9 @@ import (
 	"mainstem/internal/tasks"
 )
 
-// reportTimeout limits one exchange of reports.
-const reportTimeout = time.Second
+// networkTimeout limits one exchange of reports, and the time to connect. It follows the configured election timeout, which
+// operators raise for a slow network.
+func (c Config) networkTimeout() time.Duration { return max(time.Second, 2*c.ElectionTimeout) }
 
 // reporter exchanges reports with the other members. It creates the report of this node, and passes
 // the content of their reports to the parts that use it.
@@ -110,7 +111,7 @@ func (r *reporter) runForMember(ctx context.Context, id string, due tasks.Trigge
 // exchangeOrSearch exchanges reports with a member. If the member does not respond or has moved, it
 // searches for it. It returns the error of the exchange.
 func (r *reporter) exchangeOrSearch(ctx context.Context, id string) error {
-	callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
+	callCtx, cancel := context.WithTimeout(ctx, r.cfg.networkTimeout())
 	defer cancel()
 	theirs, err := r.exchangeWith(callCtx, id)
 	if err != nil {
@@ -163,7 +164,7 @@ func (r *reporter) applyReport(theirs report) report {
 	caughtUp := theirs.Applied+r.cfg.ReadyLagMax >= r.machine.AppliedIndex()
 	r.reports.put(theirs, caughtUp)
 	r.group.Observe(theirs.NodeID, consensus.Report{
-		LogEnd: theirs.LogEnd, Applied: theirs.Applied, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited,
+		LogEnd: theirs.LogEnd, Applied: theirs.Applied, HasReaders: theirs.HasReaders, Awaited: theirs.Awaited, SyncTime: theirs.SyncTime,
 	})
 	r.space.update()
 	r.levels.observeAgreed(theirs.Agreed)
@@ -219,7 +220,7 @@ func (r *reporter) ownReport() report {
 		noCommit = err.Error()
 	}
 	return report{
-		Stalled: r.reports.commits.stalled(raft.LastIndex, raft.Stalled), Awaited: raft.Awaited, NoCommit: noCommit,
+		Stalled: r.reports.commits.stalled(raft.LastIndex, raft.Stalled), Awaited: raft.Awaited, NoCommit: noCommit, SyncTime: r.group.SyncTime(),
 		NodeID: r.cfg.NodeID, DirectoryID: id.DirectoryID, Version: r.cfg.Version, Level: *r.cfg.Level, Agreed: r.levels.agreedLevel(),
 		HTTPAddr: r.cfg.AdvertiseHTTP, GossipAddr: r.discovery.Addr(), PeerAddr: r.cfg.AdvertisePeer,
 		Clock: r.cfg.Now(), Applied: r.machine.AppliedIndex(), LogEnd: raft.LastIndex, HasReaders: r.cfg.Local.HasReaders(),

@@ -43,6 +43,8 @@ type report struct {
 	Damage      string    `json:"damage,omitempty"`    // of the database
 	NotReady    string    `json:"not_ready,omitempty"` // error of Node.Ready
 
+	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
+
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
 	ReachesTier   bool             `json:"reaches_tier,omitempty"`   // Local.ReachesTier
 	Concerns      []vitals.Concern `json:"concerns,omitempty"`       // Local.Concerns

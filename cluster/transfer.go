@@ -40,7 +40,7 @@ func (t *leadershipTransfer) to(ctx context.Context, id string) error {
 	if !t.group.Status().Leading {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, transferElections*t.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, transferElections*t.group.ElectionTimeout())
 	defer cancel()
 	targets, obstacles := t.targets(ctx, id)
 	if len(targets) == 0 {

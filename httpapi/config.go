@@ -48,6 +48,9 @@ type Config struct {
 	// exceed the time of an election. Default: 5 s, or more if the node has longer timeouts for Raft.
 	CutOffTimeout      time.Duration
 	TTLRenewalInterval time.Duration // between two batches of TTL renewals; 1 s
+	// ElectionTime returns how long the disks may need for an election. CutOffTimeout is at least three times as long. A node
+	// sets it.
+	ElectionTime func() time.Duration
 
 	// Limits of one request.
 

@@ -62,7 +62,8 @@ func New(cfg Config, consensus Consensus, database Database, cluster Cluster) (*
 		Consensus: consensus, Database: database, Cluster: cluster, Tier: cfg.Tier, Damaged: cfg.Damaged,
 		Rules: rules, Quotas: quotas,
 		NoLeaderGrace: cfg.NoLeaderGrace, CutOffTimeout: cfg.CutOffTimeout, TTLRenewalInterval: cfg.TTLRenewalInterval,
-		ChunkBytes: cfg.ChunkBytes, NameBytesMax: cfg.NameBytesMax, NameSegmentsMax: cfg.NameSegmentsMax,
+		ElectionTime: cfg.ElectionTime,
+		ChunkBytes:   cfg.ChunkBytes, NameBytesMax: cfg.NameBytesMax, NameSegmentsMax: cfg.NameSegmentsMax,
 		StateOffsets: cfg.StateOffsets, Now: cfg.Now, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 	s.requests = request.New(request.Config{

@@ -203,6 +203,7 @@ func (n *Node) openStreams() (err error) {
 	if c.CutOffTimeout == 0 { // An election can take several rounds, and must end no live read.
 		c.CutOffTimeout = max(5*time.Second, 5*(n.cfg.Cluster.HeartbeatTimeout+n.cfg.Cluster.ElectionTimeout))
 	}
+	c.ElectionTime = n.Cluster.Group().ElectionTime
 	if c.Now == nil {
 		c.Now = n.cfg.Now
 	}

@@ -13,7 +13,7 @@ import (
 const (
 	// candidacyStep is the time between the candidacies of two voters after the process of the
 	// leader has ended. They do not stand for election at the same time, because the votes could
-	// split.
+	// split. The time of the writes of an election is added.
 	candidacyStep = 200 * time.Millisecond
 	// When a process ends, its connections may break a moment before its port closes.
 	portChecks     = 5
@@ -82,7 +82,7 @@ func (c *candidacy) replaceDead(ctx context.Context, leader string) {
 // waitForTurn returns when the voters before this one had time to become the leader, or when there
 // is a new leader.
 func (c *candidacy) waitForTurn(ctx context.Context, position int, leader string) {
-	turn := time.NewTimer(time.Duration(position) * candidacyStep)
+	turn := time.NewTimer(time.Duration(position) * (candidacyStep + c.node.electionTime()))
 	defer turn.Stop()
 	for {
 		now := c.leader.get()

@@ -19,8 +19,8 @@
 //	commands      batcher.go, commitdelay.go, pace.go, propose.go, proposal.go, session.go, entrywriter.go, clock.go
 //	reads         readindex.go, quorum.go, notify.go
 //	Raft          raftnode.go, futures.go, candidacy.go, compact.go and trailing.go (when and where the log is truncated),
-//	              reports.go
-//	its stores    log.go (the stack of wrappers), backlog.go, outline.go, snapshots.go, heartbeat.go
+//	              reports.go, timeouts.go and writetimes.go (waits that follow the disks)
+//	its stores    log.go (the stack of wrappers), backlog.go, outline.go, snapshots.go, heartbeat.go, votes.go
 //	its network   transport.go, pipeline.go, feeder.go (requests for a member that is behind), streams.go,
 //	              transfers.go and receiver.go (the two ends of a snapshot)
 //	observation   metrics.go, trace.go, raftlogger.go

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"mainstem/cluster/peer"
+	"mainstem/internal/conditions"
 	"mainstem/internal/diskspace"
 	"mainstem/internal/tasks"
 	"mainstem/stream"
@@ -92,6 +93,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 	g.ctx, g.cancel = context.WithCancel(context.Background())
 	g.leader = newKnownLeader(g.ctx, cfg.Now())
 	g.node = &raftNode{cfg: cfg, log: cfg.Log, streams: newStreams(cfg.NodeID, peers, address)}
+	g.node.streams.diskTime = g.reports.diskTime
 	g.candidacy = &candidacy{cfg: cfg, log: cfg.Log, node: g.node, leader: g.leader, peers: peers,
 		suspects: make(chan string, 1)}
 	g.truncater = logTruncater{cfg: cfg, log: cfg.Log, node: g.node, reports: &g.reports, snapshots: stores.Snapshots, submit: g.Submit,
@@ -121,6 +123,7 @@ func New(cfg Config, machine Machine, stores Stores, peers Peers, membership Mem
 		g.cancel()
 		return nil, err
 	}
+	cfg.Conditions.Watch(conditions.SlowDisk, g.node.timeouts.own.faults)
 	return g, nil
 }
 
@@ -195,7 +198,10 @@ func (g *Group) Applied(index, term uint64) {
 }
 
 // Observe stores the report of another member.
-func (g *Group) Observe(id string, r Report) { g.reports.put(id, r) }
+func (g *Group) Observe(id string, r Report) {
+	g.reports.put(id, r)
+	g.node.adaptTimeouts(&g.reports)
+}
 
 // ObserveClock stores the current time of another member.
 func (g *Group) ObserveClock(id string, now time.Time) { g.observeClock(id, now, false) }

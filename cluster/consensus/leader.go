@@ -150,7 +150,7 @@ func (g *Group) Transfer(ctx context.Context, targets []Member) error {
 	}
 	return transferToAny(ctx, targets, func(target Member) (delivered bool, _ error) {
 		before := r.transport.delivered.Load()
-		attempt, cancel := context.WithTimeoutCause(g.ctx, transferAnswerElections*g.cfg.ElectionTimeout, errTransferUnanswered)
+		attempt, cancel := context.WithTimeoutCause(g.ctx, transferAnswerElections*g.ElectionTimeout(), errTransferUnanswered)
 		defer cancel()
 		err := await(attempt, func() raft.Future {
 			return r.LeadershipTransferToServer(raft.ServerID(target.ID), raft.ServerAddress(target.Address))
@@ -205,7 +205,7 @@ func (g *Group) watchKnownLeader(ctx context.Context, r *instance) {
 			idlePolls = 0
 		}
 		switch {
-		case g.LeaderlessFor() < noLeaderWarnElections*g.cfg.ElectionTimeout:
+		case g.LeaderlessFor() < noLeaderWarnElections*g.ElectionTimeout():
 			warnings.Reset()
 		case warnings.Allow(""):
 			g.log.Warn("no leader is known, so nothing can be written", "since", leader.Since)

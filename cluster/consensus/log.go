@@ -294,21 +294,24 @@ const (
 	blockedElections = 2
 	// blockedPause is the time between two checks of a blocked write.
 	blockedPause = 20 * time.Millisecond
+	// syncBytes is the amount of data that counts like one fsync. A large entry does not make a disk slow.
+	syncBytes = 1 << 20
 )
 
-// timedLog detects a write to the log that takes long. The main goroutine of Raft waits for the
-// disk of the leader, while other goroutines continue to send heartbeats. So the leader would
-// remain the leader.
+// timedLog measures the writes to the log, and detects one that takes long. The main goroutine of Raft
+// waits for the disk of the leader, while other goroutines continue to send heartbeats. So the leader
+// would remain the leader.
 type timedLog struct {
 	raft.LogStore
-	limit   time.Duration
+	limit   func() time.Duration // raftNode.blockedLimit
+	times   *writeTimes
 	log     *slog.Logger
 	created time.Time
 	begun   atomic.Int64 // start of the current write in nanoseconds since created, plus 1; 0 if there is none
 }
 
-func newTimedLog(s raft.LogStore, limit time.Duration, log *slog.Logger) *timedLog {
-	return &timedLog{LogStore: s, limit: limit, log: log, created: time.Now()}
+func newTimedLog(s raft.LogStore, limit func() time.Duration, times *writeTimes, log *slog.Logger) *timedLog {
+	return &timedLog{LogStore: s, limit: limit, times: times, log: log, created: time.Now()}
 }
 
 // IsMonotonic implements raft.MonotonicLogStore.
@@ -323,15 +326,20 @@ func (t *timedLog) StoreLogs(logs []*raft.Log) error {
 	t.begun.Store(int64(begun) + 1)
 	err := t.LogStore.StoreLogs(logs)
 	t.begun.Store(0)
-	if took := time.Since(t.created) - begun; took > t.limit {
+	took, bytes := time.Since(t.created)-begun, 0
+	for _, l := range logs {
+		bytes += len(l.Data)
+	}
+	t.times.add(took, 1+bytes/syncBytes)
+	if took > t.limit() {
 		t.log.Warn("a write to the raft log took long; another node replaces a leader in this time", "took", took,
-			"limit", t.limit)
+			"limit", t.limit())
 	}
 	return err
 }
 
 // blocked reports whether the current write has exceeded the limit.
-func (t *timedLog) blocked() bool { return t.blockedFor(t.limit) }
+func (t *timedLog) blocked() bool { return t.blockedFor(t.limit()) }
 
 func (t *timedLog) blockedFor(d time.Duration) bool {
 	begun := t.begun.Load()

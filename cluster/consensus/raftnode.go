@@ -29,6 +29,8 @@ type raftNode struct {
 	streams *streams
 	current atomic.Pointer[instance]
 
+	timeouts timeouts
+
 	// readyTerm is the term in which this node is the leader and has applied all entries of earlier
 	// leaders; 0 if there is none.
 	readyTerm atomic.Uint64
@@ -49,7 +51,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	if err := n.removeCoveredLog(stores); err != nil {
 		return err
 	}
-	disk := newTimedLog(stores.Log, blockedElections*n.cfg.ElectionTimeout, n.log)
+	disk := newTimedLog(stores.Log, n.blockedLimit, &n.timeouts.own, n.log)
 	sized := newSizedLog(disk)
 	transfers := newSnapshotTransfers(sized, reports)
 	transfers.isMember = func(id string) bool { return containsServer(n.servers(), raft.ServerID(id)) }
@@ -57,7 +59,8 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	cache := newLogCache(outlines, raftCacheBytes)
 	backlog := newBacklogLog(cache, n, backlogBytesMax)
 	early := &earlyLog{LogStore: backlog, commits: n}
-	guard := &heartbeatGuard{StableStore: stores.Stable}
+	votes := &voteStore{StableStore: stores.Stable, node: n, reports: reports}
+	guard := &heartbeatGuard{StableStore: votes}
 
 	rc := n.cfg.raftConfig()
 	rc.Logger = newRaftLogger(n.log)
@@ -76,7 +79,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 	snapshots := watchedSnapshots{stores.Snapshots, n.streams, n.cfg.Health}
 	t.receiver = &receiver{
 		replica: n.cfg.Replica, log: n.log, streams: n.streams, entries: early, snapshots: stores.Snapshots,
-		requests: make(chan raft.RPC), reports: reports, backlog: backlog,
+		requests: make(chan raft.RPC), reports: reports, backlog: backlog, votes: votes,
 	}
 	r, err := raft.NewRaft(rc, backlogMachine{outlineMachine{machine, outlines, n.cfg.Replica}, backlog}, early, guard, snapshots, t)
 	if err != nil {
@@ -94,6 +97,7 @@ func (n *raftNode) start(machine raft.BatchingFSM, stores Stores, reports *repor
 			return errors.Join(fmt.Errorf("configure raft: %w", err), n.stop())
 		}
 	}
+	n.adaptTimeouts(reports)
 	return nil
 }
 
@@ -156,7 +160,7 @@ func (n *raftNode) stalled(disk diskspace.Level) string {
 	switch {
 	case r == nil:
 		return ""
-	case r.transport.disk.blockedFor(max(reportLife, r.transport.disk.limit)):
+	case r.transport.disk.blockedFor(max(reportLife, n.blockedLimit())):
 		return "has a disk that does not respond"
 	}
 	return r.transport.receiver.stalled(disk)

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"math"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,6 +79,7 @@ type receiver struct {
 	snapshots SnapshotStore
 	reports   *reports
 	backlog   *backlogLog
+	votes     *voteStore
 	requests  chan raft.RPC // to Raft
 	running   sync.WaitGroup
 
@@ -141,6 +141,13 @@ func (v *receiver) handle(rpc raft.RPC) {
 			return
 		}
 		v.skipApplied(q)
+	case *raft.RequestVoteRequest:
+		v.votes.request.Store(q)
+	case *raft.RequestPreVoteRequest:
+		if v.votes.awaitsResult() {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: v.votes.node.header(), Term: v.raft.CurrentTerm()}, nil)
+			return
+		}
 	}
 	v.pass(rpc)
 }
@@ -354,18 +361,12 @@ func (v *receiver) discard(q *raft.InstallSnapshotRequest) error {
 	return v.entries.DeleteRange(first, last)
 }
 
-// standIn returns a snapshot that ends at the entry with which Raft compares the logs of candidates. Only Stats has the
-// term of this entry. Without an index of the configuration, Raft starts no election after a restart.
+// standIn returns a snapshot that ends at the entry with which Raft compares the logs of candidates. Without an index of the
+// configuration, Raft starts no election after a restart.
 func (v *receiver) standIn() (SnapshotMeta, error) {
-	index, stats := v.raft.LastIndex(), v.raft.Stats()
-	term := stats["last_snapshot_term"]
-	if stats["last_log_index"] == strconv.FormatUint(index, 10) {
-		term = stats["last_log_term"]
-	}
-	meta := SnapshotMeta{Version: raft.SnapshotVersionMax, Index: index, Configuration: v.raft.GetConfiguration().Configuration()}
-	var err error
-	meta.Term, err = strconv.ParseUint(term, 10, 64)
-	return meta, err
+	index, term, err := lastEntry(v.raft)
+	members := v.raft.GetConfiguration().Configuration()
+	return SnapshotMeta{Version: raft.SnapshotVersionMax, Index: index, Term: term, Configuration: members}, err
 }
 
 // waitForRoom waits for the work in the background: the machine applies entries, and replaced files are deleted after

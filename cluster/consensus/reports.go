@@ -14,6 +14,8 @@ type Report struct {
 	Applied    uint64 // index of its last applied entry
 	HasReaders bool   // clients wait for new data there
 	Awaited    uint64 // see Status.Awaited
+
+	SyncTime time.Duration // that an fsync may need there; 0 if unknown
 }
 
 // reports holds the last report of each other member.
@@ -40,6 +42,19 @@ func (r *reports) logEnd(id string) (index uint64, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.last[id].LogEnd, r.last[id].at
+}
+
+func (r *reports) syncTime(id string) (took time.Duration, isRecent bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	report := r.last[id]
+	return report.SyncTime, time.Since(report.at) <= reportLife
+}
+
+// diskTime returns the additional time that a member gets for a request. The request can bring a new term, and replace entries.
+func (r *reports) diskTime(id string) time.Duration {
+	took, _ := r.syncTime(id)
+	return electionTimeFor(took)
 }
 
 // awaited returns the highest index that a reachable member awaits, or 0.

@@ -6,8 +6,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// currentTermKey is the key of Raft's current term in the stable store. Raft does not export it.
-const currentTermKey = "CurrentTerm"
+// The keys of Raft in the stable store. Raft does not export them.
+const (
+	currentTermKey   = "CurrentTerm"
+	voteTermKey      = "LastVoteTerm"
+	voteCandidateKey = "LastVoteCand"
+)
 
 // The interfaces of the stores, so that other packages need not import raft.
 type (

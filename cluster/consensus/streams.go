@@ -28,6 +28,8 @@ type streams struct {
 	once     sync.Once
 	serving  tasks.Gate // accepted connections that Raft has not closed
 
+	diskTime func(id string) time.Duration // reports.diskTime; may be nil
+
 	mu      sync.Mutex            // guards the fields below
 	blocked bool                  // no new connections
 	inbound map[net.Conn]struct{} // accepted connections
@@ -138,7 +140,7 @@ func (s *streams) Dial(address raft.ServerAddress, timeout time.Duration) (net.C
 	if !ok {
 		return nil, net.ErrClosed
 	}
-	return &progressConn{Conn: tracked}, nil
+	return &progressConn{Conn: tracked, member: id, diskTime: s.diskTime}, nil
 }
 
 // Close closes the dialled connections, so that Raft does not wait for a member that does not respond.
@@ -199,9 +201,13 @@ func (e *dialError) Unwrap() error { return e.cause }
 
 // progressConn is an outgoing connection of raft that fails when it makes no progress. Raft gives a
 // request with entries a fixed time, which is too short for a large entry on a slow link. It gives a
-// snapshot hours, during which an unreachable member receives nothing else.
+// snapshot hours, during which an unreachable member receives nothing else. A member with a slow disk gets
+// more time for each step.
 type progressConn struct {
 	net.Conn
+	member   string
+	diskTime func(id string) time.Duration // streams.diskTime
+
 	requestDeadline time.Time    // of the request in progress
 	unanswered      atomic.Int64 // bytes written since the last read
 }
@@ -212,12 +218,20 @@ const progressBytes = 256 << 10
 // SetDeadline implements net.Conn. Raft calls it before each request, unless it uses a pipeline.
 func (c *progressConn) SetDeadline(t time.Time) error {
 	c.requestDeadline = t
-	return c.Conn.SetDeadline(t)
+	return c.Conn.SetDeadline(c.afterDisk(t))
 }
 
 // SetReadDeadline implements net.Conn. Raft calls it when a pipeline starts to wait for a response.
 func (c *progressConn) SetReadDeadline(t time.Time) error {
-	return c.Conn.SetReadDeadline(t.Add(transferTime(c.unanswered.Load())))
+	return c.Conn.SetReadDeadline(c.afterDisk(t).Add(transferTime(c.unanswered.Load())))
+}
+
+// afterDisk adds the time for the disk of the member to a deadline.
+func (c *progressConn) afterDisk(deadline time.Time) time.Time {
+	if c.diskTime == nil || deadline.IsZero() {
+		return deadline
+	}
+	return deadline.Add(c.diskTime(c.member))
 }
 
 func (c *progressConn) Read(p []byte) (int, error) {
@@ -235,9 +249,9 @@ func (c *progressConn) Write(p []byte) (written int, err error) {
 		large := c.unanswered.Load() >= progressBytes
 		switch {
 		case snapshot:
-			err = c.Conn.SetWriteDeadline(time.Now().Add(snapshotIdleTimeout))
+			err = c.Conn.SetWriteDeadline(c.afterDisk(time.Now().Add(snapshotIdleTimeout)))
 		case large:
-			err = c.Conn.SetWriteDeadline(time.Now().Add(raftTimeout))
+			err = c.Conn.SetWriteDeadline(c.afterDisk(time.Now().Add(raftTimeout)))
 		}
 		if err != nil {
 			return written, err

@@ -3,6 +3,7 @@ package consensus
 import (
 	"errors"
 	"io"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -123,9 +124,26 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, q *
 }
 
 // RequestPreVote implements raft.WithPreVote. See RequestVote.
+//
+// After a refusal, Raft waits for its election timeout. That is long on slow disks, but a pre-vote needs no disk. The request
+// is therefore repeated at the pace of the configured timeout.
 func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, q *raft.RequestPreVoteRequest,
 	a *raft.RequestPreVoteResponse) error {
-	return retryBroken(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, a) })
+	pause := t.node.cfg.ElectionTimeout
+	for began := time.Now(); ; {
+		err := retryBroken(func() error { return t.NetworkTransport.RequestPreVote(id, target, q, a) })
+		if err == nil && (a.Granted || a.Term > q.Term) || time.Since(began)+pause >= t.node.electionTimeout() {
+			return err
+		}
+		select {
+		case <-time.After(pause/2 + rand.N(pause/2)):
+		case <-t.node.streams.done:
+			return err
+		}
+		if r := t.node.current.Load(); r == nil || r.State() != raft.Candidate || r.CurrentTerm() >= q.Term {
+			return err
+		}
+	}
 }
 
 // retryBroken repeats a request that fails at once on a broken connection. Each failure removes one
@@ -152,7 +170,7 @@ func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, q *r
 			t.delivered.Add(1)
 		}
 		return err
-	case <-time.After(t.node.cfg.ElectionTimeout):
+	case <-time.After(t.node.electionTimeout()):
 		return errTakeOverTimeout
 	}
 }

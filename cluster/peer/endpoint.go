@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 const (
 	// connsMax limits the connections to the peer port after their handshake.
 	connsMax = 1024
-	// dialTimeout limits the time to connect. The handshake has its own limit.
+	// dialTimeout is the default of Config.DialTimeout.
 	dialTimeout = time.Second
 	// acceptPause is the time until the next attempt to accept a connection after an error.
 	acceptPause = 20 * time.Millisecond
@@ -25,7 +26,7 @@ const (
 	refusalLogInterval = time.Minute
 )
 
-// Config configures an Endpoint. All fields except JoinKeys are required.
+// Config configures an Endpoint. All fields except JoinKeys and DialTimeout are required.
 type Config struct {
 	NodeID     string
 	Network    Network
@@ -33,6 +34,8 @@ type Config struct {
 	Membership Membership
 	Handler    Handler
 	Log        *slog.Logger
+
+	DialTimeout time.Duration // limits the time to connect, including TLS; the handshake has its own limit
 }
 
 // Membership decides with which nodes an Endpoint communicates.
@@ -140,7 +143,7 @@ func (e *Endpoint) CallAdmission(ctx context.Context, to Target, method byte, bo
 // Dial opens a connection and performs the handshake. If to.ID is not "", another node at this address
 // refuses the connection.
 func (e *Endpoint) Dial(ctx context.Context, kind Kind, to Target) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(e.cfg.DialTimeout, dialTimeout))
 	defer cancel()
 	c, err := e.cfg.Network.Dial(ctx, to.Addr)
 	if err != nil {

@@ -13,6 +13,9 @@ import (
 // without one.
 const leaderTimeoutMin = 100 * time.Millisecond
 
+// cutOffElections is the number of elections on slow disks that end no live read.
+const cutOffElections = 3
+
 var errIsolated = errors.New("this node has no contact with a leader")
 
 // WaitUntilCurrent waits until the local database contains everything that was committed before the call. It returns
@@ -39,7 +42,11 @@ func (r *Replica) WaitBeforeWrite(ctx context.Context) error {
 
 // IsCutOff reports whether this node has had no leader for so long that its live readers may miss new data.
 func (r *Replica) IsCutOff() bool {
-	return r.hasNoLeaderFor(max(r.cfg.CutOffTimeout, r.cfg.NoLeaderGrace))
+	timeout := max(r.cfg.CutOffTimeout, r.cfg.NoLeaderGrace)
+	if r.cfg.ElectionTime != nil {
+		timeout = max(timeout, cutOffElections*r.cfg.ElectionTime())
+	}
+	return r.hasNoLeaderFor(timeout)
 }
 
 // LeaderSince returns when this node has last found or lost its leader.

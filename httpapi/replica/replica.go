@@ -27,6 +27,7 @@ type Config struct {
 	Quotas Quotas
 
 	NoLeaderGrace, CutOffTimeout, TTLRenewalInterval time.Duration
+	ElectionTime                                     func() time.Duration // may be nil
 	ChunkBytes, NameBytesMax, NameSegmentsMax        int
 	StateOffsets                                     bool
 

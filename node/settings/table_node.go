@@ -185,7 +185,7 @@ func raftSettings(c *Config) []setting {
 		{key: "raft.election_timeout", flag: "raft-election-timeout", def: "500ms",
 			value: duration(&c.Cluster.ElectionTimeout),
 			usage: "Time for which a candidate waits for votes before it starts another election. It must not be below " +
-				"raft.heartbeat_timeout."},
+				"raft.heartbeat_timeout. On slow disks, a node waits longer by itself."},
 		{key: "raft.leader_lease_timeout", flag: "raft-leader-lease-timeout", def: "400ms",
 			value: duration(&c.Cluster.LeaderLeaseTimeout),
 			usage: "Time without contact to a quorum after which a leader steps down. It must not exceed " +

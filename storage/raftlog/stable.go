@@ -55,8 +55,9 @@ type Stable struct {
 	failed   error  // of the first failed write, or errClosed after Close
 }
 
-// Keys of Raft for the term and the candidate of a vote. Raft does not export them.
+// Keys of Raft for its term, and for the term and the candidate of a vote. Raft does not export them.
 const (
+	currentTermKey   = "CurrentTerm"
 	voteTermKey      = "LastVoteTerm"
 	voteCandidateKey = "LastVoteCand"
 )
@@ -203,18 +204,32 @@ func (s *Stable) Get(key []byte) ([]byte, error) {
 func (s *Stable) Set(key, value []byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	values := map[string][]byte{string(key): bytes.Clone(value)}
+	if string(key) == voteCandidateKey && s.voteTerm != nil {
+		values[voteTermKey], s.voteTerm = s.voteTerm, nil
+	}
+	return s.set(string(key), values)
+}
+
+// SetVote stores the current term and the vote in this term in one write. They are durable when it returns nil.
+func (s *Stable) SetVote(term uint64, candidate []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	encoded := binary.BigEndian.AppendUint64(nil, term)
+	return s.set("the vote", map[string][]byte{currentTermKey: encoded, voteTermKey: encoded, voteCandidateKey: bytes.Clone(candidate)})
+}
+
+// set stores values in one write. what names them in an error. The caller holds mu.
+func (s *Stable) set(what string, values map[string][]byte) error {
 	if s.failed != nil {
 		return s.failed
 	}
 	next := stableState{Sequence: s.state.Sequence + 1, Values: map[string][]byte{}}
 	maps.Copy(next.Values, s.state.Values)
-	next.Values[string(key)] = bytes.Clone(value)
-	if string(key) == voteCandidateKey && s.voteTerm != nil {
-		next.Values[voteTermKey], s.voteTerm = s.voteTerm, nil
-	}
+	maps.Copy(next.Values, values)
 	start := time.Now()
 	if err := s.write(next); err != nil {
-		s.failed = fmt.Errorf("store %s in %s: %w", key, s.cfg.Dir, err)
+		s.failed = fmt.Errorf("store %s in %s: %w", what, s.cfg.Dir, err)
 		s.cfg.Fatal(s.failed)
 		return s.failed
 	}

@@ -71,6 +71,21 @@ func TestStableKeepsVoteWhenReopened(t *testing.T) {
 	}
 }
 
+// The keys are those of Raft, so all releases read such a vote.
+func TestSetVoteStoresTheTermAndTheVoteInOneWrite(t *testing.T) {
+	s := openTestStable(t, filepath.Join(t.TempDir(), "stable"))
+	if err := s.SetVote(7, []byte("node-2")); err != nil {
+		t.Fatal(err)
+	}
+	dir := copyDir(t, s.cfg.Dir)
+	if writes, err := CountWrites(dir); err != nil || writes != 1 {
+		t.Fatalf("got %d writes and %v, want 1", writes, err)
+	}
+	if err := checkVote(dir, 7, "node-2"); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // Raft compares the text of this error.
 func TestMissingKeyReturnsTheErrorThatRaftExpects(t *testing.T) {
 	s := openTestStable(t, filepath.Join(t.TempDir(), "stable"))

@@ -130,7 +130,7 @@ var clusterMutants = []mutant{
 	{
 		name:   "a stand-in forgets the last entry",
 		breaks: "after a restart, a member votes with less than it has acknowledged",
-		edits:  []edit{{"cluster/consensus/receiver.go", "term = stats[\"last_log_term\"]", "index--"}},
+		edits:  []edit{{"cluster/consensus/votes.go", "text = stats[\"last_log_term\"]", "index--"}},
 		caught: []catcher{inUnit("cluster/consensus", "TestANodeDiscardsOnlyDataThatASnapshotMakesUseless")},
 	},
 	{

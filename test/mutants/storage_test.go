@@ -66,6 +66,12 @@ var storageMutants = []mutant{
 			inUnit("storage/raftlog", "TestStableDetectsFlipsAndTruncations")},
 	},
 	{
+		name:   "early vote without a comparison of the logs",
+		breaks: "after a crash, a node votes for a candidate that lacks committed entries",
+		edits:  []edit{{"cluster/consensus/votes.go", "cmp.Compare(q.LastLogIndex, lastIndex)) < 0", "cmp.Compare(q.LastLogIndex, lastIndex)) < -1"}},
+		caught: []catcher{inUnit("cluster/consensus", "TestOnlyAValidVoteIsStoredWithItsTerm")},
+	},
+	{
 		name:   "vote not recorded after a crash",
 		breaks: "a vote that was stored just before a crash can be lost later without an error",
 		edits:  []edit{{"storage/raftlog/stable.go", "if err == nil && s.state.Sequence > s.sequence.number {", "if err == nil && false {"}},

@@ -50,3 +50,9 @@ func (s slowStable) SetUint64(key []byte, value uint64) error {
 	s.pace.wait()
 	return s.StableStore.SetUint64(key, value)
 }
+
+// SetVote implements consensus.VoteSetter.
+func (s slowStable) SetVote(term uint64, candidate []byte) error {
+	s.pace.wait()
+	return s.StableStore.(*raftlog.Stable).SetVote(term, candidate)
+}

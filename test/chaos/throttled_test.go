@@ -1,0 +1,64 @@
+package chaos
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+const (
+	throttledSync = 500 * time.Millisecond
+	// A new data directory needs about 50 fsyncs, and a new cluster 40 more.
+	throttledStartMax    = 2 * time.Minute
+	throttledFailoverMax = 30 * time.Second
+)
+
+// TestAClusterWorksOnThrottledDisks delays each fsync of all nodes from their first start on. With the default settings, they
+// must create a cluster, and replace a leader that is killed, one that is frozen and one that stops.
+func TestAClusterWorksOnThrottledDisks(t *testing.T) {
+	if !require(t).all {
+		t.Skip("needs -soak; package consensus has these cases in virtual time")
+	}
+	harness.NeedLinux(t)
+	harness.Need(t, "strace")
+	c := harness.NewCluster(t, 3)
+	for _, n := range c.Nodes { // With -D, the node is the child of the test and gets its signals.
+		n.Wrap = []string{"strace", "-D", "-f", "--seccomp-bpf", "-qqq", "-o", os.DevNull, "-e", "signal=none",
+			"-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%d", throttledSync.Microseconds())}
+	}
+	start := func() {
+		c.Start()
+		for _, n := range c.Nodes {
+			n.WaitReadyWithin(throttledStartMax)
+		}
+	}
+	began := time.Now()
+	start()
+	t.Logf("the cluster was ready after %v", time.Since(began).Round(time.Second))
+	for _, fault := range []struct {
+		name string
+		do   func(*harness.Node)
+	}{{"killed", (*harness.Node).Kill}, {"frozen", (*harness.Node).Pause}, {"stopped", (*harness.Node).Stop}} {
+		leader, follower, began := c.Leader(), c.Followers()[0], time.Now()
+		fault.do(leader)
+		harness.Eventually(t, throttledFailoverMax, "a write after the leader was "+fault.name, func() error {
+			a, err := follower.Client().Create(fault.name, nil, "x")
+			if err == nil && a.Status >= http.StatusMultipleChoices {
+				return fmt.Errorf("status %d", a.Status)
+			}
+			return err
+		})
+		took := time.Since(began).Round(100 * time.Millisecond)
+		t.Logf("a leader that was %s was replaced after %v", fault.name, took)
+		if took > throttledFailoverMax {
+			t.Fatalf("want at most %v", throttledFailoverMax)
+		}
+		leader.End()
+		start()
+	}
+	c.WaitEqual()
+}
