@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
 import { AbstractChat, DefaultChatTransport } from "ai"
-import { ChatList, createChats, Mainstem, SharedChat, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
+import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
 
 const connection = { url: process.env.STREAMS_URL.split(" "), token: process.env.STREAMS_KEY }
 const mainstem = new Mainstem(connection)
@@ -35,6 +35,7 @@ function openPage(name, messages, transport) {
 }
 
 const agents = new Map()
+const continuing = {}
 const sidebar = {}
 const tabs = new Map()
 const functions = {
@@ -67,6 +68,21 @@ const functions = {
         () => true,
         (error) => (/has changed|pageTools/.test(error.message) ? false : Promise.reject(error)),
       ),
+
+  /** Each attempt calls a tool with the number of the finished ones, and waits. It finishes no answer. */
+  startRuns(folder) {
+    const agent = (signal, messages, run) => {
+      const toolCallId = `js${messages.at(-1).parts.filter((part) => part.toolCallId).length}`
+      const call = { type: "tool-input-available", toolCallId, toolName: "note", input: {} }
+      return streamOf([{ type: "start" }, call, { type: "tool-output-available", toolCallId, output: run.data }], signal)
+    }
+    continuing.runs = createRuns(chatsIn("unused/"), agent, { folder, deadlineSeconds: 7200 })
+    return continuing.runs.start()
+  },
+  async askRuns(prefix, message, data) {
+    await chatsIn(prefix, { overlap: "wait" }).answer({ id: "c", messages: [message] }, continuing.runs, { data })
+  },
+  handOver: () => continuing.runs.handOver({ graceSeconds: 3600 }),
 
   open: (name, api, messages) => void openPage(name, messages, new DefaultChatTransport({ api })),
   follow(name, api) {

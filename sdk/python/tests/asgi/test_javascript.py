@@ -18,7 +18,7 @@ from test_guides import Server
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, ConflictError, Mainstem, ModelRun, parts, path
+from mainstem import Chats, ConflictError, Mainstem, ModelRun, Runs, parts, path
 
 from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect, until
@@ -504,3 +504,44 @@ async def test_shared_chat_shows_a_failure_or_the_next_attempt(js: JavaScript, t
         await tabs.until(["fail", "1"], "error", outcomes={answer: "failed"})
         await eventually(lambda: errors)
         assert "overloaded" in repr(errors.pop().exc_info)
+
+
+async def test_both_languages_continue_the_runs_of_the_other(js: JavaScript, client: Mainstem, name: str) -> None:
+    chats, chat, folder = Chats(client, lease_seconds=3600), f"{name}/c", f"{name}-runs/"
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        id = f"py{sum('toolCallId' in part for part in run.messages[-1]['parts'])}"
+        yield parts.ToolCall(id, "note", {})
+        yield parts.ToolResult(id, run.data)
+        await run.wait_for_stop(0 if is_last else None)
+
+    async def has_result(id: str) -> bool:
+        running = (await chats.history(chat)).answer_id
+        records = await collect(client.messages(f"{chat}/answers/{running}", live=False)) if running else []
+        return any(one.get("toolCallId") == id and "output" in one for one in records)
+
+    def server() -> Runs:
+        return Runs(chats, model, folder=folder, format="parts", deadline_seconds=7200, grace_seconds=3600)
+
+    async def has_no_runs() -> bool:
+        return not await collect(client.list(folder))
+
+    # Each language begins one run, and the second run waits for the first.
+    is_last = False
+    async with server() as runs:
+        await chats.answer(chat, message("q1"), runs, data="of Python")
+        await eventually(lambda: has_result("py0"))
+    await js("startRuns", folder)
+    await eventually(lambda: has_result("js1"))
+    await js("askRuns", f"{name}/", message("q2"), "of JavaScript")
+    await js("handOver")
+    is_last = True
+    async with server() as runs:
+        await eventually(has_no_runs)
+    history = await chats.history(chat)
+    calls = [
+        [(part["toolCallId"], part["output"]) for part in one["parts"] if "output" in part] for one in history.messages
+    ]
+    assert calls == [[], [(id, "of Python") for id in ("py0", "js1", "py2")], [], [("py0", "of JavaScript")]]
+    assert (await js("chats", f"{name}/", "history"))["attempts"] == history.attempts
+    assert sorted(history.attempts.values()) == [2, 3]
