@@ -160,7 +160,7 @@ export class Worker {
   /** The first attempt that reaches one of these points waits there: "text N" or "tool N". */
   readonly gates = new Map<string, { reached: ReturnType<typeof deferred<void>>; open: ReturnType<typeof deferred<void>> }>()
   idempotent: "work"[] = []
-  needsApproval = false
+  needsApproval: boolean | (() => Promise<boolean>) = false
   onStep: ((step: number) => Promise<void>) | undefined
 
   /** Returns a gate at a point. */

@@ -8,7 +8,7 @@ import { fetchServerSentEvents } from "@tanstack/ai-client"
 import type { World } from "@workflow/world"
 import type { UIMessage } from "ai"
 import type { ResumableStreamContext } from "assistant-stream/resumable"
-import { type Chats, SharedChat, type SharedChatTransport, type Steering } from "../src/adapters/ai-sdk.ts"
+import { type Chats, type Runs, SharedChat, type SharedChatTransport, type Steering } from "../src/adapters/ai-sdk.ts"
 import { MainstemPubSub } from "../src/adapters/mastra.ts"
 import { createResumableStreamContext } from "../src/adapters/resumable-stream.ts"
 import { createStreams } from "../src/adapters/workflow.ts"
@@ -339,6 +339,15 @@ describe("the examples of the manual", () => {
     await until("the answer", async () => (await chats.history(id)).isAnswering)
     await Promise.all([first, ask("left")]).then(idle)
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world (left) Hello world"])
+  })
+
+  example("javascript.md: Runs that continue", async (run) => {
+    const [id, mainstem] = [unique(), connect()]
+    const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({ mainstem, model: languageModel(greeting) })
+    await (await POST(requestOf(question(id, "Hi")))).text()
+    await until("the answer", async () => !(await chats.history(id)).isAnswering)
+    await runs.handOver()
+    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
   })
 
   example("guides/sessions.md: Claude Agent SDK", testClaudeExample)

@@ -6,6 +6,7 @@ import { createServer } from "node:http"
 import { join } from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { describe, it } from "node:test"
+import { setTimeout as sleep } from "node:timers/promises"
 import { jsonSchema, streamText, type UIMessageChunk } from "ai"
 import { streamText as streamText6 } from "ai-6"
 import { createChats, createRuns, type GenerateRun } from "../src/adapters/ai-sdk.ts"
@@ -15,7 +16,7 @@ import { createToken, PermissionError } from "../src/index.ts"
 import { type Server, type Site, withSite, Worker } from "./attempts.ts"
 import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, plain, question, say, summary } from "./pages.ts"
-import { aborted, all, timeout, unique, until } from "./support.ts"
+import { aborted, all, streamOf, timeout, unique, until } from "./support.ts"
 
 const whole = ["q", "step 1 output-available step 2 output-available done"]
 const call = (toolCallId: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName: "work", input: {} })
@@ -52,6 +53,15 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       await site.ask(server)
       const { texts, attempts } = await site.ended()
       assert.deepEqual([texts, attempts, stored, server.errors], [whole, undefined, [0, 1, 2], []])
+    }))
+
+    it(`stores a call together with its request for approval, with version ${version}`, withSite(async (site) => {
+      const worker = Object.assign(new Worker(), { needsApproval: () => sleep(500, true) })
+      const [server, appends] = [site.add(worker.generateWith(stream)), [] as string[]]
+      server.freezesAt = (request) => !appends.push(request)
+      await site.ask(server)
+      await site.ended()
+      assert.match(appends.find((request) => request.includes("tool-input-available"))!, /tool-approval-request/)
     }))
 
     it(`tells the model of an interrupted call, and fences the thawed server, with version ${version}`, withSite(async (site) => {
@@ -194,7 +204,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     assert.deepEqual([Object.values((await site.ended()).outcomes!), site.attempts.length], [["failed"], 1])
   }))
 
-  const endings = {
+  const endings: Record<string, (site: Site) => Promise<unknown>> = {
     stop: (site: Site) => site.chats.stop(site.id),
     delete: (site: Site) => site.chats.delete(site.id),
     erase: (site: Site) => site.mainstem.deletePrefix(site.prefix, { erase: true }),
@@ -301,7 +311,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     })
     await site.ask(server)
     await site.ended()
-    const careless = site.add(() => ({ toUIMessageStream: () => ReadableStream.from([call("a"), result("a"), call("b"), result("b")]) }))
+    const careless = site.add(() => ({ toUIMessageStream: () => streamOf(call("a"), result("a"), call("b"), result("b")) }))
     await site.ask(careless, "q2")
     await site.ended()
     assert.deepEqual([outputs, server.errors, careless.errors.length], [[1, 2], [], 1])

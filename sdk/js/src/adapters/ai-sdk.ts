@@ -3,7 +3,7 @@
 //   handler.ts                               one handler for all routes
 //   run.ts                                   one request: its states and its model
 //   runs.ts                                  runs that outlive their server; it lists its further files
-//   steering.ts                              the messages that enter a running answer
+//   model-call.ts, steering.ts               the arguments of `generate`, and the messages that enter its answer
 //   context.ts                               the messages for the model
 //   run-streams.ts                           the stream of each run, which a stop closes
 //   chat.ts                                  the streams of one chat, the atomic change of its log, and its stop
@@ -58,13 +58,14 @@ import { type ListChatsOptions, Listing } from "./ai-sdk/list.ts"
 import type { Outcome } from "./ai-sdk/log.ts"
 import { idLengthMax } from "./ai-sdk/log.ts"
 import type { Metadata } from "./ai-sdk/metadata.ts"
+import type { Answer, ModelRun, RunningAnswer } from "./ai-sdk/model-call.ts"
 import { checkQuestion } from "./ai-sdk/page-input.ts"
 import { describe, missingText, patchChat, patchListed } from "./ai-sdk/patches.ts"
 import type { ChatRequest } from "./ai-sdk/placement.ts"
 import { forAsker } from "./ai-sdk/replay.ts"
 import { cutAt, errorTextOf, responseOf, responseOfMistake, responseOfRun, responseOfView, withAnswerId } from "./ai-sdk/responses.ts"
 import { follow, pollSecondsMax, resume } from "./ai-sdk/resume.ts"
-import { type Answer, type ModelRun, Run, type RunningAnswer, type RunOptions, runsOf, settleRuns } from "./ai-sdk/run.ts"
+import { Run, type RunOptions, runsOf, settleRuns } from "./ai-sdk/run.ts"
 import { runnerOf, type RunsControls, withRunner, type RunsOptions } from "./ai-sdk/runs.ts"
 import type { Steering } from "./ai-sdk/steering.ts"
 import { partOf } from "./ai-sdk/uploads.ts"
@@ -129,7 +130,7 @@ export type Runs<M extends UIMessage = UIMessage, D = unknown> = GenerateRun<M, 
 export interface RequestOptions<D = unknown> {
   /** Replaces the option `overlap` for this request. */
   overlap?: Overlap | undefined
-  /** With `createRuns`: the value that each attempt gets as `run.data`, such as the user. As JSON, it can have 16 KiB. */
+  /** The value of `run.data`, such as the user. With `createRuns`, it is stored as JSON of at most 16 KiB. */
   data?: D
 }
 
@@ -149,7 +150,7 @@ export interface Chats {
   handle: <M extends UIMessage = UIMessage, D = unknown>(
     request: Request,
     generate: GenerateRun<M, D>,
-    options?: HandleOptions<M, NoInfer<D>>,
+    options?: HandleOptions<M, D>,
   ) => Promise<Response>
   /**
    * Starts an answer, and returns the response for `useChat`. `chat` is the body of the request. Without the option
@@ -158,13 +159,13 @@ export interface Chats {
   answer: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
     generate: GenerateRun<M, D>,
-    options?: RequestOptions<NoInfer<D>>,
+    options?: RequestOptions<D>,
   ) => Promise<Response>
   /** Like `answer`, but returns the name of the stream of the answer, when this stream exists. */
   start: <M extends UIMessage = UIMessage, D = unknown>(
     chat: string | ChatRequest<M>,
     generate: GenerateRun<M, D>,
-    options?: RequestOptions<NoInfer<D>>,
+    options?: RequestOptions<D>,
   ) => Promise<string>
   /**
    * Returns the current answer from its start, or status 204. With `ended`, also one that has ended. With `request`, a
@@ -312,7 +313,7 @@ function answerMethods(mainstem: Mainstem, prefix: string, options: ChatsOptions
     const request = requestOf(chat, own)
     const [target, last] = [new Chat(mainstem, prefix, request.id, own), request.messages.at(-1)]
     if (last?.role === "user" && filesOf(last).length) await guarded(options, () => target.files.check([last]))()
-    const create = (attempt?: RunOptions["attempt"]) => new Run(target, request, { overlap, storedOnly, respondsEarly, attempt })
+    const create = (attempt?: RunOptions["attempt"]) => new Run(target, request, { overlap, storedOnly, respondsEarly, attempt, data })
     const run = runs ? runs.begin(data, create) : create()
     await run.start(generate as unknown as GenerateRun)
     return run

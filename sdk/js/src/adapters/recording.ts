@@ -21,6 +21,8 @@ export interface RecordingOptions<T> extends DeliveryOptions, Pick<BackgroundOpt
   labelsOfEnd?: (last: T | undefined) => Labels
   /** Replaces the function of this name, for messages that are encoded. */
   hasEffect?: (message: T) => boolean
+  /** The caller sends the messages with an effect by a call of `stored`, so that several can share an append. */
+  flushesEffects?: boolean
   /**
    * With it, the answer does not go on without the store. It gets each error of the writer, and returns `true` if it
    * has left the answer to another writer.
@@ -124,7 +126,7 @@ export class Recording<T> {
     const length = json.text.length + messageOverhead
     if (!this.#backlog) this.#progressAt = Date.now()
     this.#backlog += length
-    const collect = !this.#options.storedOnly && !(this.#options.hasEffect ?? hasEffect)(message)
+    const collect = (this.#options.hasEffect ?? hasEffect)(message) ? this.#options.flushesEffects : !this.#options.storedOnly
     this.#written = this.#write((writer) => writer.write(json, { collect })).then(() => {
       this.#backlog -= length
       this.#progressAt = Date.now()

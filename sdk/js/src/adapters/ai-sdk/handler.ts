@@ -21,7 +21,7 @@ export interface HandleOptions<M extends UIMessage = UIMessage, D = unknown> {
   checkFile?: (file: Blob, chatId: string) => Response | undefined | void | Promise<Response | undefined | void>
   /** Replaces the option `overlap` of the chats. */
   overlap?: Overlap | ((body: ChatBody<M>) => Overlap | undefined) | undefined
-  /** With `createRuns`: the value that each attempt gets as `run.data`, such as the user. As JSON, it can have 16 KiB. */
+  /** The value of `run.data`, such as the user. With `createRuns`, it is stored as JSON of at most 16 KiB. */
   data?: D | ((body: ChatBody<M>) => D | Promise<D>)
   /** The path of the routes, such as "/api/chat". It is needed only if it ends with "/stream". */
   api?: string

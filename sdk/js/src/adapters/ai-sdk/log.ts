@@ -62,8 +62,8 @@ export interface State {
    * its server keeps no history.
    */
   run?: { id: string; entry?: number | undefined; unrecorded?: true } | undefined
-  /** The messages that follow the run. `asks` is a question whose request waits to answer it. */
-  waiting?: { id: string; entry: number; asks?: "wait" | "steer" }[] | undefined
+  /** The messages that follow the run. `asks` is a question whose request waits to answer it. `run` has attempts. */
+  waiting?: { id: string; entry: number; asks?: "wait" | "steer"; run?: string }[] | undefined
   branches?: number | undefined
   deleted?: number | undefined
   messageMetadata?: number | undefined

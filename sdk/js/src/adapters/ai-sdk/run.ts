@@ -1,65 +1,25 @@
 // One request, from its arrival to the end of its answer. It enters the log, then its model starts, and then the log
 // gets its end. A stop aborts the signal of its recording, which the model has; see the top of ai-sdk.ts.
-import type { ToolSet, UIMessage, UIMessageChunk } from "ai"
+import type { UIMessageChunk } from "ai"
 import { ConflictError, InvalidRequestError, isBlocked, UnavailableError, WrongUrlError } from "../../errors.ts"
 import type { CreateOptions, Mainstem } from "../../mainstem.ts"
 import { isTooLong } from "../../names.ts"
 import { noop, sleep, unlessAborted, within } from "../../streams.ts"
 import { beatMs, momentMs, patienceMs, silenceMs } from "../../times.ts"
-import { type LeaseOptions, type Puller, pullerOf, type Source, type Writer } from "../../writer.ts"
+import { type LeaseOptions, type Puller, pullerOf, type Writer } from "../../writer.ts"
 import { Delivery } from "../delivery.ts"
 import { orderMs } from "../recording.ts"
-import { guarded, inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
+import { inBackground, lacksRoom, report, throwToHandler, ttlOf } from "../shared.ts"
 import { type Attempt, isForAnother } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
-import { Context } from "./context.ts"
 import { abortChunk, Events, will } from "./events.ts"
 import type { Outcome } from "./log.ts"
-import { denyEarlierApprovals, omitEmptySteps } from "./messages.ts"
+import { type Generate, modelCall } from "./model-call.ts"
 import { type ChatRequest, hasApproval, isQuestion } from "./placement.ts"
-import { prepare, type Prepared, type PrepareOptions } from "./prepare.ts"
-import type { InterruptedCall } from "./progress.ts"
 import { errorTextOf } from "./responses.ts"
 import { TakenError } from "./run-streams.ts"
-import { type Steering, SteeringMessages } from "./steering.ts"
+import { SteeringMessages } from "./steering.ts"
 import { type Refusal, Turn } from "./turn.ts"
-
-/** The result of `streamText`, or the chunks of a UI message. */
-export type Answer = { toUIMessageStream: () => Source<UIMessageChunk> } | Source<UIMessageChunk>
-
-/** The answer for which `generate` is called. */
-export interface RunningAnswer {
-  /** The earlier name of `answerId`. */
-  id: string
-  /** Passes the questions with `overlap: "steer"` from all servers to this object, and returns it. */
-  steer: <S extends Steering>(steering: S) => S
-}
-
-/** A `RunningAnswer` with its request and the older messages. It is the third argument of `generate`. */
-export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends RunningAnswer {
-  /** Its ID, for `stop`. */
-  answerId: string
-  /** The body of its request, with the fields that the application has added on the page. */
-  body: Record<string, unknown>
-  /** The history has messages before those that the model gets. */
-  hasOlder: boolean
-  /** Adds older questions with their answers, by default 50, and returns all messages for the model. */
-  loadOlder: (options?: { limit?: number }) => Promise<M[]>
-  /** The prefix and the escaped ID of its chat. */
-  chat: string
-  /** The number of this attempt, from 1. Only a run of `createRuns` has several. */
-  attempt: number
-  /** The option `data` of its request, as JSON has stored it. */
-  data: D
-  /** The calls that were running when the last attempt ended. In the messages, their error says that the outcome is unknown. */
-  interrupted: InterruptedCall[]
-  /** Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each step. */
-  save: () => Promise<void>
-  /** Repeats the interrupted calls of idempotent tools, and returns options for `streamText` whose tools wait for the store. */
-  prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
-}
-
-export type Generate = (signal: AbortSignal, messages: UIMessage[], run: ModelRun) => Answer | Promise<Answer>
 
 export interface RunOptions {
   overlap: Overlap
@@ -68,6 +28,7 @@ export interface RunOptions {
   respondsEarly: boolean
   /** Another server can continue the run. */
   attempt?: Attempt | undefined
+  data?: unknown
 }
 
 export type RunState =
@@ -146,7 +107,7 @@ export class Run {
     const earlier = runsOf(chat)
     const mayWait = overlap !== "replace" && isQuestion(request)
     this.#chat = chat
-    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id), attempt?.taken)
+    this.#turn = new Turn(chat, request, overlap, (id) => this.#replace(id), attempt)
     this.id = this.#turn.id
     this.#steering = new SteeringMessages(chat, this.id, attempt?.taken?.kept.events)
     this.name = chat.runs.nameOf(this.id)
@@ -164,6 +125,7 @@ export class Run {
       name: this.name,
       key: this.name,
       firstIndex: attempt ? 1 : 0,
+      flushesEffects: !!attempt,
       isUnattended: !!attempt?.taken,
       releases: attempt && ((error) => isForAnother(error) && (attempt.release(error), true)),
       open: () => this.#open(earlier),
@@ -369,10 +331,12 @@ export class Run {
     const errorText = errorTextOf(this.refusal)
     if (errorText && (this.#options.storedOnly || this.#turn.isNamed || this.attempt)) return sourceOf([{ type: "error", errorText }])
     if (!this.isCurrent) return sourceOf(this.#turn.earlierAnswer ?? [])
-    const { attempt } = this
-    const [{ options }, { signal }] = [this.#chat, this.delivery.recording]
+    const [{ attempt, data }, { options }, { recording }] = [this.#options, this.#chat, this.delivery]
+    const { signal } = recording
     if (attempt?.steps.kept.isComplete) return attempt.steps.follow(sourceOf(attempt.steps.lastEvents))
-    const [messages, run] = (await this.#modelRun().catch((error: unknown) => (signal.aborted ? undefined : throwToHandler(error)))) ?? []
+    const pass = { isLogged: () => recording.opened.catch(noop).then(() => this.#state === "running"), signal: this.#modelEnd.signal }
+    const call = modelCall({ chat: this.#chat, turn: this.#turn, steering: this.#steering, pass, recording, attempt, data })
+    const [messages, run] = await call.catch((error: unknown) => (signal.aborted ? [] : throwToHandler(error)))
     if (!messages || !run || signal.aborted) return sourceOf([])
     this.#heardAt = performance.now()
     const answer = await generate(signal, messages, run)
@@ -381,35 +345,6 @@ export class Run {
     if (!options.history) return source
     const whole = withStart(this.#turn.isNamed ? this.#withoutFiles(source) : source)
     return attempt?.steps.follow(whole) ?? whole
-  }
-
-  // Returns the arguments of `generate`.
-  async #modelRun(): Promise<[UIMessage[], ModelRun]> {
-    const { request, continues, context = new Context(this.#chat, request.messages) } = this.#turn
-    const [{ files, options, name }, { recording }, { number = 1, data, steps, taken } = {} as Partial<Attempt>] = [this.#chat, this.delivery, this.attempt]
-    const onError = (error: unknown) => report(error, options)
-    const isLogged = () => recording.opened.catch(noop).then(() => this.#state === "running")
-    const prompt = async () => {
-      const messages = (await steps?.messagesAfter(context.messages, this.id, continues)) ?? context.messages
-      return files.inline(omitEmptySteps(denyEarlierApprovals(messages)), files.room(), recording.signal)
-    }
-    // A discarded steering message can be the only thing to which the model has to respond.
-    if (taken) await this.#steering.load()
-    let messages = await prompt()
-    await steps?.begin(messages.at(-1))
-    const run: ModelRun = {
-      ...{ answerId: this.id, id: this.id, chat: name, body: { ...request }, hasOlder: context.hasOlder },
-      ...{ attempt: number, data, interrupted: steps?.interrupted ?? [] },
-      loadOlder: guarded(options, async ({ limit } = {}) => {
-        await context.loadOlder(limit)
-        run.hasOlder = context.hasOlder
-        return (messages = await prompt())
-      }),
-      steer: (steering) => (void this.#steering.pass(steering, isLogged, this.#modelEnd.signal).catch(onError), steering),
-      save: () => steps?.save() ?? recording.stored().catch(noop),
-      prepare: (more = {}) => prepare({ steps, abortSignal: recording.signal, messages, reload: prompt, onError }, more),
-    }
-    return [messages, run]
   }
 
   // Only a page that names its run knows references. Other programs expect the data URLs of their model.

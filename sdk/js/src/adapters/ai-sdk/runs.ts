@@ -13,14 +13,15 @@ import { escapeName } from "../../names.ts"
 import { childOf, noop, sleep, within } from "../../streams.ts"
 import { backoffMs, beatMs, patienceMs, silenceMs, tickMs } from "../../times.ts"
 import { WebhookError } from "../../webhooks.ts"
-import { report } from "../shared.ts"
+import { inBackground, report } from "../shared.ts"
 import { Attempt, type Job } from "./attempt.ts"
 import { type ChatsOptions, handleSilenceSeconds } from "./chat.ts"
 import { type LeaseId, Leases } from "./leases.ts"
+import type { Generate } from "./model-call.ts"
 import type { ChatRequest } from "./placement.ts"
 import type { InterruptedCall } from "./progress.ts"
 import { cutAt } from "./responses.ts"
-import { type Generate, Run } from "./run.ts"
+import { Run } from "./run.ts"
 import { type Takeover, takeOver } from "./takeover.ts"
 
 export interface RunsOptions {
@@ -90,8 +91,8 @@ class Runner implements RunsControls {
   readonly #settings: { leases: Leases; options: ChatsOptions; maxAttempts: number; deadline: number } & Pick<RunsOptions, "onAttempt">
   readonly #attempts = new Map<Attempt, Promise<void>>()
   readonly #takeovers = new Set<Promise<unknown>>()
-  // The closed lease streams of the listing by their name. One of a format that this package leaves alone stays "seen".
-  readonly #closed = new Map<string, LeaseId | "seen">()
+  // The closed lease streams of the listing by their name. One of a format that this package leaves alone is not due again.
+  readonly #closed = new Map<string, { id: LeaseId; isDue: boolean; failures: number }>()
   #takers = 0
   // Each ends a response after the hand-over. A signal would warn of so many listeners.
   readonly #responses = new Set<() => void>()
@@ -211,8 +212,11 @@ class Runner implements RunsControls {
           failures = 0
           const closed = new Set(streams.filter(({ closed }) => closed).map(({ name }) => name))
           for (const name of this.#closed.keys()) if (!closed.has(name)) this.#closed.delete(name)
-          for (const name of closed) if (!this.#closed.has(name)) this.#closed.set(name, leases.idOf(name) ?? "seen")
-          for (let i = this.#takers; i < concurrentTakeovers; i++) void this.#takeClosed()
+          for (const name of closed) {
+            const id = !this.#closed.has(name) && leases.idOf(name)
+            if (id) this.#closed.set(name, { id, isDue: true, failures: 0 })
+          }
+          for (let i = 0; i < concurrentTakeovers; i++) void this.#takeClosed()
         }
       } catch (error) {
         report(error, options)
@@ -222,17 +226,18 @@ class Runner implements RunsControls {
 
   async #takeClosed(): Promise<void> {
     const { signal } = this.#leaving
+    if (this.#takers === concurrentTakeovers) return
     this.#takers++
-    for (let failures = 0; !signal.aborted;) {
+    while (!signal.aborted) {
       // With a random order and delay, the servers share the runs, and seldom meet in an election.
-      const due = [...this.#closed].filter((entry): entry is [string, LeaseId] => entry[1] !== "seen")
-      const [name, id] = due[Math.floor(Math.random() * due.length)] ?? []
-      if (!name || !id) break
-      this.#closed.set(name, "seen")
+      const due = [...this.#closed].filter(([, { isDue }]) => isDue)
+      const [name, lease] = due[Math.floor(Math.random() * due.length)] ?? []
+      if (!name || !lease) break
+      lease.isDue = false
       await sleep((Math.random() * tickMs) / Math.ceil(due.length / concurrentTakeovers), signal)
-      if (!this.#closed.has(name) || (await this.#take(id))) continue
-      if (this.#closed.has(name)) this.#closed.set(name, id)
-      await sleep(pauseMs(failures++), signal)
+      if (!this.#closed.has(name) || (await this.#take(lease.id))) continue
+      // A run that cannot be taken must not hold up the others.
+      void sleep(pauseMs(lease.failures++), signal).then(() => ((lease.isDue = true), this.#takeClosed()))
     }
     this.#takers--
   }
@@ -262,6 +267,7 @@ class Runner implements RunsControls {
     const settings = { overlap, storedOnly: !!(options.storedOnly || options.direct), respondsEarly: true }
     const source = { data: job.data, deadline: job.deadline, taken }
     const run = this.#add(id, source, (attempt) => new Run(chat, request, { ...settings, attempt }))
+    inBackground(this.#attempts.get(run.attempt!)!, options)
     run.start(this.#generate).catch(noop) // The run has reported its error.
     const info = { chat: chat.name, answerId: runId, attempt: id.number, cause, interrupted: run.attempt!.steps.interrupted }
     new Promise((resolve) => resolve(onAttempt?.(info))).catch((error: unknown) => report(error, options))

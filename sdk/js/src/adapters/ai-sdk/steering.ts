@@ -11,13 +11,18 @@ export interface Steering {
   steer: (message: UserModelMessage, options: { id: string }) => unknown
 }
 
+export interface PassOptions {
+  /** Reports whether the log has the run, and its model is running. */
+  isLogged: () => Promise<boolean>
+  signal: AbortSignal
+}
+
 export class SteeringMessages {
   readonly #chat: Chat
   readonly #runId: string
   readonly #room: ReturnType<Chat["files"]["room"]>
-  readonly #known: Set<string>
-  // The messages that are read, and not yet passed.
-  readonly #due: [UserModelMessage, { id: string }][] = []
+  readonly #kept: Set<string>
+  readonly #loaded = new Map<string, UserModelMessage>()
   // The stored parts of the messages that have files, by their ID.
   readonly #parts = new Map<string, (TextUIPart | FileUIPart)[]>()
 
@@ -26,30 +31,32 @@ export class SteeringMessages {
     this.#chat = chat
     this.#runId = runId
     this.#room = chat.files.room()
-    this.#known = new Set(kept.flatMap((event) => (event.type === "steering-message" ? [event.id] : [])))
+    this.#kept = new Set(kept.flatMap((event) => (event.type === "steering-message" ? [event.id] : [])))
   }
 
   /** Reads the messages that wait, and returns the offset of the log. */
   load(): Promise<string | undefined> {
     return this.#chat.read(async (log) => {
       for (const { id, entry, asks } of log.state.run?.id === this.#runId ? (log.state.waiting ?? []) : []) {
-        if (asks !== "steer" || this.#known.has(id)) continue
+        if (asks !== "steer" || this.#kept.has(id) || this.#loaded.has(id)) continue
         const [stored] = await messagesOf(log, [{ entry }])
         const [message] = await convertToModelMessages(await this.#chat.files.inline(stored ? [stored] : [], this.#room))
         if (this.#room.isExceeded) break // With its own answer, the question gets all its files.
         if (stored && filesOf(stored).length) {
           this.#parts.set(id, stored.parts.filter((part) => part.type === "text" || part.type === "file"))
         }
-        this.#known.add(id)
-        if (message?.role === "user") this.#due.push([message, { id }])
+        if (message?.role === "user") this.#loaded.set(id, message)
       }
       return log.offset
     })
   }
 
-  /** Passes the loaded messages at once. If `isLogged` gives `true`, it follows the log until the abort. */
-  async pass(steering: Steering, isLogged: () => Promise<boolean>, signal: AbortSignal): Promise<void> {
-    const passDue = () => this.#due.splice(0).forEach((due) => steering.steer(...due))
+  /** Passes the loaded messages at once, and then follows the log. */
+  async pass(steering: Steering, { isLogged, signal }: PassOptions): Promise<void> {
+    const passed = new Set<string>()
+    const passDue = () => {
+      for (const [id, message] of this.#loaded) if (!passed.has(id) && passed.add(id)) steering.steer(message, { id })
+    }
     passDue()
     while ((await isLogged()) && !this.#room.isExceeded) {
       const offset = await this.load()

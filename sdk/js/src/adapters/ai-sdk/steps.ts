@@ -39,6 +39,8 @@ export class Steps {
   readonly #repeated = new Map<string, UIMessageChunk>()
   // The calls from the moment in which they pass, until the store has their result or their request for approval.
   readonly #calls = new Map<string, "passed" | "stored" | "started">()
+  // The calls whose tools wait to start.
+  readonly #wanted = new Set<string>()
   readonly #approvals = new Map<string, string>()
   readonly #waiters = new Set<() => void>()
   #hasStart: boolean
@@ -106,7 +108,10 @@ export class Steps {
 
   /** Waits until a tool may start. It throws if the attempt has ended. */
   async start(toolCallId: string): Promise<void> {
+    this.#wanted.add(toolCallId)
+    this.#wake()
     const isStored = await this.#waitFor(() => this.#calls.get(toolCallId) === "stored")
+    this.#wanted.delete(toolCallId)
     this.#throwIfEnded()
     if (isStored) return void this.#calls.set(toolCallId, "started")
     const remedy = "Return the result of streamText, or all its chunks, from the function of the run."
@@ -127,31 +132,50 @@ export class Steps {
     this.#throwIfEnded()
     this.#repeated.set(toolCallId, forModel)
     await this.#delivery.add(result)
-    await this.#store(result)
+    await this.#store([result])
   }
 
   async *#events(next: Puller<UIMessageChunk>["next"]): AsyncGenerator<UIMessageChunk, void> {
+    const source = new Lookahead(next)
     for (;;) {
       this.#pump.isBusy = false
-      const result = await next()
+      const event = await source.take()
+      const group = event ? await this.#withApproval(event, source) : []
       this.#pump.isBusy = true
       this.#pump.count++
-      const event = result.done ? undefined : result.value
-      const ended = event && endedCallOf(event)
-      // The first events can be the results of calls that the application has repeated.
-      const isRepetition = ended !== undefined && this.#unknown.delete(ended)
-      if (this.#unknown.size && !isRepetition && !/^(start$|data-|tool-output-available)/.test(event?.type ?? "")) {
-        const results = [...this.#unknown.values()].map(unknownResult)
-        this.#unknown.clear()
-        yield* results
-      }
+      yield* this.#errorsBefore(event)
       if (!event) return
-      yield* this.#pass(event)
+      yield* group.flatMap((one) => this.#pass(one))
       if (!hasEffect(event)) continue
-      const isStored = await this.#store(event).then(() => true, noop)
+      const isStored = await this.#store(group).then(() => true, noop)
       // A generator would now run the tool. A framework still has to call its callbacks.
       if (!isStored && !this.isPrepared) return
     }
+  }
+
+  // A call must be stored together with its request for approval. Alone, it would count as interrupted after a crash,
+  // and an idempotent tool would run without the approval. So a call waits for the next event, or for its tool.
+  async #withApproval(event: UIMessageChunk, source: Lookahead): Promise<UIMessageChunk[]> {
+    const group: UIMessageChunk[] = [event]
+    if (!this.isPrepared || event.type !== "tool-input-available") return group
+    while (!this.#wanted.has(event.toolCallId)) {
+      const following = await Promise.race([source.peek(), this.#change().then(() => "change" as const)])
+      if (following === "change") continue
+      if (!following?.type.startsWith("tool-approval-")) break
+      group.push((await source.take())!)
+      if (following.type !== "tool-approval-request" || !following.isAutomatic) break
+    }
+    return group
+  }
+
+  // The first events can be the results of calls that the application has repeated.
+  #errorsBefore(event: UIMessageChunk | undefined): UIMessageChunk[] {
+    if (!this.#unknown.size) return []
+    const isRepetition = event && this.#unknown.delete(endedCallOf(event) ?? "")
+    if (isRepetition || /^(start$|data-|tool-output-available)/.test(event?.type ?? "")) return []
+    const errors = [...this.#unknown.values()].map(unknownResult)
+    this.#unknown.clear()
+    return errors
   }
 
   #pass(event: UIMessageChunk): UIMessageChunk[] {
@@ -164,14 +188,16 @@ export class Steps {
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
   }
 
-  async #store(event: UIMessageChunk): Promise<void> {
+  async #store(events: UIMessageChunk[]): Promise<void> {
     await this.#flush()
-    if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "stored")
-    const asked = event.type === "tool-approval-request" && !event.isAutomatic ? event : undefined
-    if (asked) this.#approvals.set(asked.approvalId, asked.toolCallId)
-    const approved = event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
-    if (approved !== undefined) this.#calls.set(approved, "stored")
-    this.#calls.delete(asked?.toolCallId ?? endedCallOf(event)!)
+    for (const event of events) {
+      if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "stored")
+      const asked = event.type === "tool-approval-request" && !event.isAutomatic ? event : undefined
+      if (asked) this.#approvals.set(asked.approvalId, asked.toolCallId)
+      const approved = event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
+      if (approved !== undefined) this.#calls.set(approved, "stored")
+      this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
+    }
     this.#wake()
     if (!this.hasRunningCall) this.#onIdle()
     this.#throwIfEnded()
@@ -194,15 +220,44 @@ export class Steps {
     for (let beats = 0; !isMet();) {
       if (recording.hasEnded || beats * beatMs >= silenceMs) return false
       const { count } = this.#pump
-      await within(beatMs, new Promise<void>((wake) => this.#waiters.add(wake)))
+      if (await within(beatMs, this.#change())) continue
       beats = this.#pump.isBusy || this.#pump.count > count ? 0 : beats + 1
     }
     return true
   }
 
+  #change(): Promise<void> {
+    return new Promise((wake) => this.#waiters.add(wake))
+  }
+
   #wake(): void {
     for (const wake of this.#waiters) wake()
     this.#waiters.clear()
+  }
+}
+
+/** A source whose next event can be seen before it is taken. It ends with `undefined`. */
+class Lookahead {
+  readonly #next: Puller<UIMessageChunk>["next"]
+  #pulled: Promise<UIMessageChunk | undefined> | undefined
+
+  constructor(next: Puller<UIMessageChunk>["next"]) {
+    this.#next = next
+  }
+
+  /** Only `take` throws the error of the source. */
+  peek(): Promise<UIMessageChunk | undefined> {
+    return this.#pull().catch(noop)
+  }
+
+  take(): Promise<UIMessageChunk | undefined> {
+    const pulled = this.#pull()
+    this.#pulled = undefined
+    return pulled
+  }
+
+  #pull(): Promise<UIMessageChunk | undefined> {
+    return (this.#pulled ??= this.#next().then((result) => (result.done ? undefined : result.value)))
   }
 }
 

@@ -1,6 +1,6 @@
 // How a server takes a run whose lease stream is closed. docs/chat-format.md has the sequence.
 import type { UIMessageChunk } from "ai"
-import { ClosedError, ConflictError, ignore, NotFoundError } from "../../errors.ts"
+import { ClosedError, ConflictError, GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { labelHeaders } from "../../labels.ts"
 import { noop } from "../../streams.ts"
 import type { Writer } from "../../writer.ts"
@@ -10,6 +10,7 @@ import { Chat, type ChatsOptions } from "./chat.ts"
 import { controlOf } from "./events.ts"
 import { continuedBy } from "./history.ts"
 import type { LeaseId, Leases, RunName } from "./leases.ts"
+import { isDamage } from "./log.ts"
 import { Progress } from "./progress.ts"
 import { approvedCalls } from "./steps.ts"
 
@@ -43,8 +44,7 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
   let taken
   try {
     taken = lease && (await begin({ chat: chat!, id, cause: found.cause, runId: run.answerId }, settings.maxAttempts))
-    // A writer can die between its close and the end in the log, and no reader may come before the stream expires.
-    if (state === "closed" || (lease && !taken)) await chat!.change((log) => chat!.runs.end(log)).catch(unlessRefused)
+    if (state === "closed" || (lease && !taken)) await saveEnd(chat!)
   } catch (error) {
     await lease?.leave().catch(noop) // Its lease ends, which paces the next election.
     throw error
@@ -52,6 +52,11 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
   if (lease && !taken) await lease.leave().catch(noop).then(() => leases.delete(id))
   await leases.delete(closed).catch((error: unknown) => report(error, options))
   return taken && { ...taken, lease: lease! }
+}
+
+// A writer can die between its close and the end in the log, and the stream can expire before a reader comes.
+async function saveEnd(chat: Chat): Promise<void> {
+  await chat.change((log) => chat.runs.end(log)).catch((error: unknown) => isDamage(error) || unlessRefused(error))
 }
 
 function chatOf({ leases, options }: Settings, { chat, answerId }: Partial<RunName>): Chat | undefined {
@@ -69,7 +74,8 @@ async function stateOf({ mainstem, runs }: Chat, runId: string, key: string): Pr
   const name = runs.nameOf(runId)
   const info = await mainstem.info(name)
   if (!info || info.closed) return info ? "closed" : "missing"
-  const page = info.nextIndex ? await mainstem.page<{ job?: Job } | null>(name, { before: info.nextIndex > 1 ? "index:1" : "now", limit: 1 }) : undefined
+  const options = { before: info.nextIndex! > 1 ? "index:1" : "now", limit: 1 }
+  const page = await mainstem.page<{ job?: Job } | null>(name, options).catch(ignore(NotFoundError)).catch(ignore(GoneError))
   const first = page?.messages[0]
   if (first?.job?.key !== key) return "missing"
   return controlOf(first) === "job" ? "open" : "foreign"

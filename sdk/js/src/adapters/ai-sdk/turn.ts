@@ -3,7 +3,7 @@ import type { UIMessageChunk } from "ai"
 import { GoneError, ignore, NotFoundError } from "../../errors.ts"
 import { beatMs } from "../../times.ts"
 import { report } from "../shared.ts"
-import type { Taken } from "./attempt.ts"
+import type { Attempt, Taken } from "./attempt.ts"
 import type { Chat, Overlap } from "./chat.ts"
 import { Context, openingOf } from "./context.ts"
 import { abortChunk, addEnd, Events, format, will } from "./events.ts"
@@ -42,16 +42,16 @@ export class Turn {
   readonly #stop: (id: string) => Promise<unknown>
   // The log with the start of the run. The end needs no read unless another client has written since.
   #log: Log | undefined
-  readonly #taken: Taken | undefined
+  readonly #attempt: Attempt | undefined
   #hasWaited = false
   // The log can have the start, although the attempt seems to have failed.
   #hasSentStart = false
   #idleSince: number | undefined
 
-  /** `stop` ends the run that this one replaces. With `taken`, an earlier attempt has begun the turn. */
-  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>, taken?: Taken) {
-    this.#taken = taken
-    this.id = taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
+  /** `stop` ends the run that this one replaces. */
+  constructor(chat: Chat, request: ChatRequest, overlap: Overlap, stop: (id: string) => Promise<unknown>, attempt?: Attempt) {
+    this.#attempt = attempt
+    this.id = attempt?.taken?.runId ?? request.mainstem?.answerId ?? crypto.randomUUID()
     this.#stop = stop
     this.#chat = chat
     this.request = request
@@ -166,6 +166,11 @@ export class Turn {
     })
   }
 
+  // An earlier attempt has begun the turn.
+  get #taken(): Taken | undefined {
+    return this.#attempt?.taken
+  }
+
   // The request would bring the chat back, with all messages of its page.
   #isDeleted(log: Log): boolean {
     return this.offset !== undefined && log.offset === undefined
@@ -218,6 +223,7 @@ export class Turn {
       const recent = await lastNodes(log, recentMessages)
       if (recent.some((node) => isSame(node, message) || node.steered.includes(message.id))) return undefined
       addWaiting(log, message, asks)
+      if (this.#attempt) log.state.waiting!.at(-1)!.run = this.id
     }
     const index = log.state.waiting!.findIndex(({ id }) => id === message.id)
     const earlier = log.state.waiting!.slice(0, index).filter(({ asks }) => asks).length
