@@ -49,14 +49,17 @@ func (a *Authenticator) Run(ctx context.Context) error {
 	return nil
 }
 
-// Revision returns a number that changes when API keys or keys of JWTs are added, changed or
-// removed.
+// Revision returns a number that changes when API keys, keys of JWTs or secrets of signed URLs are
+// added, changed or removed.
 func (a *Authenticator) Revision() (n uint64) {
 	if a.APIKeys != nil {
 		n += a.APIKeys.revision.Load()
 	}
 	if a.JWTs != nil {
 		n += a.JWTs.keys.revision.Load()
+	}
+	if a.SignedURLs != nil {
+		n += a.SignedURLs.revision.Load()
 	}
 	return n
 }

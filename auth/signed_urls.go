@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"bytes"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -8,7 +9,9 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"mainstem/stream"
@@ -25,22 +28,38 @@ type SignedURLsConfig struct {
 // SignedURLs verifies the tokens in URLs that a Rails application has signed. The format is that of
 // ActiveSupport::MessageVerifier: base64, two hyphens, and the HMAC-SHA256 of the base64 in
 // hexadecimal.
-type SignedURLs struct{ cfg SignedURLsConfig }
+type SignedURLs struct {
+	cfg      SignedURLsConfig
+	secrets  atomic.Pointer[[][]byte] // replaces cfg.Secrets
+	revision atomic.Uint64            // incremented after the secrets have changed
+}
 
 // NewSignedURLs returns an error if there is no secret or if a secret is too short.
 func NewSignedURLs(cfg SignedURLsConfig) (*SignedURLs, error) {
-	if len(cfg.Secrets) == 0 {
-		return nil, errors.New("signed URLs need a secret")
-	}
-	for _, s := range cfg.Secrets {
-		if len(s) < signingSecretBytesMin {
-			return nil, errors.New("a secret for signed URLs is shorter than 16 bytes")
-		}
-	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &SignedURLs{cfg}, nil
+	s := &SignedURLs{cfg: cfg}
+	if err := s.Replace(cfg.Secrets); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Replace accepts only these secrets from now on, also for live reads that have begun. After an error, nothing has changed.
+func (s *SignedURLs) Replace(secrets [][]byte) error {
+	if len(secrets) == 0 {
+		return errors.New("signed URLs need a secret")
+	}
+	for _, secret := range secrets {
+		if len(secret) < signingSecretBytesMin {
+			return errors.New("a secret for signed URLs is shorter than 16 bytes")
+		}
+	}
+	if s.secrets.Swap(&secrets) != nil {
+		s.revision.Add(1)
+	}
+	return nil
 }
 
 // ParseSigningSecret returns the bytes of a secret for signed URLs. It decodes a text that begins with
@@ -92,7 +111,8 @@ func (s *SignedURLs) verify(token string) (*Principal, error) {
 	if err != nil {
 		return nil, errOtherKind
 	}
-	if !s.checkSignature(payload, digest) {
+	secret := s.secretOf(payload, digest)
+	if secret == nil {
 		return nil, errSignature
 	}
 	message, err := decodeBase64(payload)
@@ -108,20 +128,23 @@ func (s *SignedURLs) verify(token string) (*Principal, error) {
 		return nil, err
 	}
 	p.expires, p.tokenHash = expires, binary.BigEndian.Uint64(digest)
+	p.keyValid = func() bool {
+		return slices.ContainsFunc(*s.secrets.Load(), func(current []byte) bool { return bytes.Equal(current, secret) })
+	}
 	return p, nil
 }
 
-// checkSignature compares the digest with that of each secret, in constant time.
-func (s *SignedURLs) checkSignature(payload string, digest []byte) bool {
-	valid := false
-	for _, secret := range s.cfg.Secrets {
+// secretOf returns the secret that has signed the payload, or nil. It compares the digest with that of each secret, in
+// constant time.
+func (s *SignedURLs) secretOf(payload string, digest []byte) (signer []byte) {
+	for _, secret := range *s.secrets.Load() {
 		mac := hmac.New(sha256.New, secret)
 		mac.Write([]byte(payload))
 		if hmac.Equal(mac.Sum(nil), digest) {
-			valid = true
+			signer = secret
 		}
 	}
-	return valid
+	return signer
 }
 
 // parseClaims returns the claims of a message and the time when they expire. The time is zero if

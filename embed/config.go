@@ -18,8 +18,10 @@ type Config struct {
 	HTTP httpapi.Config
 	// Fatal is called when the disk or its data has failed, so that nothing can be written any more. It must not return.
 	// nil: panic.
-	Fatal   func(error)
-	Log     *slog.Logger         // nil: discarded
+	Fatal func(error)
+	// Log receives the messages of the node. The node waits for its handler, so a handler that blocks also blocks requests.
+	// nil: discarded.
+	Log     *slog.Logger
 	Metrics *prometheus.Registry // the node registers its metrics in it; nil: a new registry
 }
 

@@ -47,7 +47,7 @@ func devCommand(in cli.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runDev(cmd.Context(), cfg, in.Stdout, in.Stderr)
+			return runDev(cmd.Context(), cfg, in)
 		},
 	}
 	cli.AddSettings(cmd, settings.Dev)
@@ -70,7 +70,8 @@ func serveCommand(in cli.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return server.Run(cmd.Context(), server.Config{Settings: cfg, Version: buildVersion(), LogTo: in.Stderr})
+			return server.Run(cmd.Context(), server.Config{Settings: cfg, Version: buildVersion(), LogTo: in.Stderr,
+				Reloads: in.Reloads})
 		},
 	}
 	cli.AddSettings(cmd, settings.Serve)

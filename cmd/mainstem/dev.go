@@ -3,15 +3,18 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net"
 
+	"mainstem/cmd/mainstem/cli"
+	"mainstem/internal/logqueue"
 	"mainstem/node/server"
 	"mainstem/node/settings"
 )
 
 // runDev runs a node without configuration, and prints how to use it.
-func runDev(ctx context.Context, cfg settings.Loaded, out, logTo io.Writer) error {
+func runDev(ctx context.Context, cfg settings.Loaded, in cli.Invocation) error {
+	out := logqueue.New(in.Stdout)
+	defer out.Flush()
 	data := cfg.Storage.DataDir
 	switch {
 	case cfg.Storage.InMemory():
@@ -22,7 +25,7 @@ func runDev(ctx context.Context, cfg settings.Loaded, out, logTo io.Writer) erro
 	if cfg.Auth.JWTs.AcceptsAllTenants() && cfg.Log.Level == "error" { // The log omits warnings at this level.
 		fmt.Fprintf(out, "Warning: %s\n\n", settings.AllTenantsNote)
 	}
-	return server.Run(ctx, server.Config{Settings: cfg, Version: buildVersion(), LogTo: logTo,
+	return server.Run(ctx, server.Config{Settings: cfg, Version: buildVersion(), LogTo: in.Stderr, Reloads: in.Reloads,
 		Ready: func(addr net.Addr, adminToken string) {
 			fmt.Fprint(out, greeting(cfg.TLS.Scheme()+"://"+dialable(addr), cfg.Config, data, adminToken))
 		}})

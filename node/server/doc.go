@@ -13,5 +13,6 @@
 //	ports.go, peers.go  the listeners, their HTTP servers, and the network between nodes
 //	routes.go           the stack of handlers of each port; startup.go and gate.go refuse requests for a while
 //	credentials.go      keys and tokens; jointokens.go and certificates.go load changed files again
+//	reload.go           what SIGHUP reloads in addition
 //	log.go              the logger, and what it reports about the settings
 package server

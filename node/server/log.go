@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"log/slog"
@@ -8,6 +9,9 @@ import (
 
 	"mainstem/cluster/doctor/exposure"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/conditions"
+	"mainstem/internal/logqueue"
+	"mainstem/internal/metricset"
 	"mainstem/node/settings"
 )
 
@@ -16,13 +20,32 @@ import (
 func newLogger(cfg settings.Log, w, recent io.Writer) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(cfg.Level)) // the settings are valid
-	options := &slog.HandlerOptions{Level: level}
-	var configured slog.Handler = slog.NewTextHandler(w, options)
-	if cfg.Format == "json" {
-		configured = slog.NewJSONHandler(w, options)
-	}
-	return slog.New(slog.NewMultiHandler(configured,
+	return slog.New(slog.NewMultiHandler(newHandler(cfg, w, level),
 		slog.NewJSONHandler(recent, &slog.HandlerOptions{Level: slog.LevelInfo})))
+}
+
+func newHandler(cfg settings.Log, w io.Writer, level slog.Level) slog.Handler {
+	options := &slog.HandlerOptions{Level: level}
+	if cfg.Format == "json" {
+		return slog.NewJSONHandler(w, options)
+	}
+	return slog.NewTextHandler(w, options)
+}
+
+// watchLog reports the lines that do not reach the output: in a metric, in a condition, and in the log when it works again.
+func (s *server) watchLog(out io.Writer) {
+	dropped := func() float64 { return 0 }
+	if queue, ok := out.(*logqueue.Writer); ok {
+		s.queue, dropped = queue, func() float64 { return float64(queue.Dropped()) }
+		s.conditions.WatchError(conditions.LogOutput, queue.Problem)
+		queue.DescribeGaps(func(lines uint64) []byte {
+			var line bytes.Buffer
+			slog.New(newHandler(s.cfg.Log, &line, slog.LevelWarn)).Warn("lines of this log were dropped", "lines", lines)
+			return line.Bytes()
+		})
+	}
+	s.metrics.MustRegister(metricset.Counter("mainstem_log_lines_dropped_total",
+		"Lines of the log that were dropped because standard error was closed, full or too slow.", dropped))
 }
 
 // withoutSecrets removes secrets from the lines of a log. Errors of libraries and responses of other servers

@@ -2,17 +2,25 @@ package server
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
+	"testing/synctest"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"mainstem/auth"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
+	"mainstem/internal/logqueue"
 	"mainstem/node/settings"
 )
 
@@ -104,4 +112,35 @@ func TestTheLogNamesTheConditionForOpenAccess(t *testing.T) {
 			}
 		}
 	}
+}
+
+// disk is the output of a log that can be full.
+type disk struct {
+	isFull atomic.Bool
+	lines  chan string
+}
+
+func (d *disk) Write(line []byte) (int, error) {
+	if d.isFull.Load() {
+		return 0, syscall.ENOSPC
+	}
+	d.lines <- string(line)
+	return len(line), nil
+}
+
+func TestALogOnAFullDiskIsAConditionAndThenAGap(t *testing.T) {
+	loaded := settingsWithSecrets(t)
+	loaded.Log = settings.Log{Level: "error", Format: "json"}
+	synctest.Test(t, func(t *testing.T) {
+		out := &disk{lines: make(chan string, 10)}
+		s := &server{cfg: loaded, metrics: prometheus.NewRegistry(), conditions: conditions.New(conditions.Config{})}
+		s.watchLog(logqueue.New(out))
+		conditionstest.Cycle(t, conditions.LogOutput, conditionstest.Checked(s.conditions), func() {
+			out.isFull.Store(true)
+			newLogger(loaded.Log, s.queue, io.Discard).Error("lost")
+		}, func() { out.isFull.Store(false) })
+		if line := <-out.lines; !strings.HasSuffix(line, `"msg":"lines of this log were dropped","lines":1}`+"\n") {
+			t.Errorf("got %s", line)
+		}
+	})
 }

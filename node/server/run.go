@@ -24,6 +24,7 @@ import (
 	"mainstem/httpapi/overview"
 	"mainstem/internal/closers"
 	"mainstem/internal/conditions"
+	"mainstem/internal/logqueue"
 	"mainstem/internal/phase"
 	"mainstem/internal/resources"
 	"mainstem/internal/tracing"
@@ -40,8 +41,11 @@ const readyPollInterval = 20 * time.Millisecond
 // Config configures Run.
 type Config struct {
 	Settings settings.Loaded
-	Version  string    // of the program
-	LogTo    io.Writer // receives the log
+	Version  string // of the program
+	// LogTo receives the log. The node waits for each write, so a process passes a *logqueue.Writer and flushes it at its end.
+	LogTo io.Writer
+	// Reloads makes the node reload its credentials. It may be nil.
+	Reloads <-chan os.Signal
 	// Ready is called once, when the node can serve requests. nil: nothing is called.
 	Ready func(clients net.Addr, adminToken string)
 }
@@ -52,6 +56,7 @@ type server struct {
 	version string
 	log     *slog.Logger
 	recent  *adminapi.RecentLog // the last lines of log
+	queue   *logqueue.Writer    // of log; nil if the lines go directly to their output
 	metrics *prometheus.Registry
 	tracer  trace.Tracer // nil if requests are not traced
 
@@ -98,6 +103,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		tasks.Go(s.ports.admin.serve)
 	}
 	tasks.Go(func() error { return s.credentials.run(ctx) })
+	tasks.Go(func() error { s.reloadOn(ctx, cfg.Reloads); return nil })
 	if err = s.start(ctx); err == nil && s.node != nil {
 		s.awaitReady(ctx, cfg.Ready)
 		select {
@@ -155,6 +161,7 @@ func newServer(cfg Config) *server {
 	s.log = newLogger(s.cfg.Log, withoutSecrets{cfg.LogTo, s.cfg.Redactor()}, s.recent)
 	s.conditions = conditions.New(conditions.Config{NodeID: s.cfg.Cluster.NodeID, Log: s.log, Metrics: s.metrics,
 		Secrets: s.cfg.Redactor()})
+	s.watchLog(cfg.LogTo)
 	return s
 }
 

@@ -103,5 +103,8 @@ func (s *server) exit(err error) {
 	}
 	s.log.Error("storage failed; the process ends",
 		"err", adviseRecovery(err, s.cfg.Storage.DataDir))
+	if s.queue != nil {
+		s.queue.Flush()
+	}
 	os.Exit(1)
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/schollz/progressbar/v3"
 	"golang.org/x/term"
+
+	"mainstem/internal/logqueue"
 )
 
 const progressInterval = 100 * time.Millisecond // between two updates of the terminal
@@ -72,6 +74,9 @@ func newOutputProgress(to io.Writer, quiet bool, file string, out io.Writer) pro
 
 // isTerminal reports whether a reader or writer is a terminal.
 func isTerminal(stream any) bool {
+	if queue, ok := stream.(*logqueue.Writer); ok {
+		stream = queue.Unwrap()
+	}
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

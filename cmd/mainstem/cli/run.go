@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 
@@ -19,7 +20,8 @@ type Invocation struct {
 	Environ        []string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
-	Version        string // of this program
+	Version        string           // of this program
+	Reloads        <-chan os.Signal // requests that a node reloads its credentials; may be nil
 }
 
 // Run executes the command line in.Args with the commands below root. It prints errors to in.Stderr
