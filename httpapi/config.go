@@ -76,7 +76,7 @@ type Config struct {
 	// UserRequestsMax limits the live readers of one signed-in user, and separately the other unfinished requests. A
 	// tenth of it may follow folders. By default, users have only the limits of all clients.
 	UserRequestsMax int
-	ConnectionsMax  int // that the listener accepts, if it has a limit; no client can take all of them
+	ConnectionsMax  int // of the listener, if it has a limit; clients see it among their limits
 
 	// Rules apply to streams by their names. Only the first rule that matches a name applies.
 	Rules []StreamRule

@@ -27,6 +27,7 @@ type Config struct {
 	// MemTableBytes is a quarter of the memory for data that is not in a table on disk yet. 0: 32
 	// MiB.
 	MemTableBytes int64
+	OpenTablesMax int          // 0: as many as fit beside the default limit of connections
 	Log           *slog.Logger // nil: no messages
 	Metrics       *Metrics     // nil: not counted
 	// RaftLog has the entries that Batch.PutReferences receives. It must be on the same file system. nil:

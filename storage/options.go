@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func (e *Engine) options() *pebble.Options {
 		L0StopWritesThreshold:       l0StopWrites,
 		LBaseMaxBytes:               baseLevelBytes,
 		MaxManifestFileSize:         manifestBytesMin,
-		MaxOpenFiles:                resources.Available().TablesMax(),
+		MaxOpenFiles:                cmp.Or(e.cfg.OpenTablesMax, resources.Available().TablesMax()),
 		Logger:                      pebbleLogger{&e.cfg},
 		EventListener: &pebble.EventListener{
 			BackgroundError: e.backgroundError,

@@ -19,7 +19,7 @@ var (
 		Fix: "delete or trim streams, or raise the limit on all nodes"}
 	Streams = &Limit{Setting: "limits.max_streams", IsOfCluster: true, Refuses: "new streams",
 		Fix: "delete streams, let them expire, or raise the limit on all nodes"}
-	Connections   = &Limit{Setting: "limits.max_connections", Refuses: "new connections", Fix: spreadReaders}
+	Connections   = &Limit{Setting: "limits.max_connections", Refuses: "new live reads", Fix: spreadReaders}
 	LiveReaders   = &Limit{Setting: "limits.max_live_readers", Refuses: "new live reads", Fix: spreadReaders}
 	FolderReaders = &Limit{Setting: "limits.max_folder_readers", Refuses: "new live listings", Fix: spreadReaders}
 	RequestMemory = &Limit{Setting: "limits.max_in_flight_bytes", Refuses: "writes",

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"mainstem/httpapi/connlimit"
 )
 
 // rawConn connects to addr and sends text.
@@ -44,32 +46,66 @@ func readResponse(t *testing.T, c net.Conn) (*http.Response, string) {
 	return res, string(body)
 }
 
-// TestConnectionsAboveTheLimitAreRejected checks that a connection is rejected while all others serve
-// requests, and accepted when one of them has ended.
-func TestConnectionsAboveTheLimitAreRejected(t *testing.T) {
+// TestFullConnectionsLeaveRoom fills the limit with live readers, and then the reserve with uploads that do not end.
+func TestFullConnectionsLeaveRoom(t *testing.T) {
 	const limit = 3
-	_, base := dev(t, "--max-connections", fmt.Sprint(limit))
+	_, base := dev(t, "--max-connections", fmt.Sprint(limit), "--read-body-timeout", "10m")
 	addr, path, _ := strings.Cut(strings.TrimPrefix(base, "http://"), "/")
-	create := rawConn(t, addr, "PUT /"+path+"/s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
-	if _, err := io.Copy(io.Discard, create); err != nil { // the connection does not count after its end
-		t.Fatal(err)
+	path = "/" + path + "/s"
+	const json = "Content-Type: application/json\r\n"
+	send := func(line, headers, body string) (*http.Response, string) {
+		c := rawConn(t, addr, fmt.Sprintf("%s HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nContent-Length: %d\r\n%s\r\n%s",
+			line, len(body), headers, body))
+		res, text := readResponse(t, c)
+		_, _ = io.Copy(io.Discard, c) // The connection does not count after its end.
+		return res, text
 	}
+	expect := func(line, headers, body string, status int, text string) {
+		t.Helper()
+		if res, got := send(line, headers, body); res.StatusCode != status || !strings.Contains(got, text) {
+			t.Fatalf("%s: got %s %s, want %d with %s", line, res.Status, got, status, text)
+		}
+	}
+	diagnose := func() {
+		t.Helper()
+		expect("GET /readyz", "", "", 200, "")
+		expect("GET /ui/", "", "", 200, "")
+		expect("GET /metrics", "", "", 200, `mainstem_limit_reached{limit="limits.max_connections"} 1`)
+		expect("GET /v1/cluster/status", "", "", 200, "")
+	}
+	expect("PUT "+path, json, "", 201, "")
 	var open []net.Conn
 	for len(open) < limit {
-		open = append(open, follow(t, addr, "/"+path+"/s"))
+		open = append(open, follow(t, addr, path))
 	}
-	check := "HEAD /" + path + "/s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
-	eventually(t, "the limit to apply", func() bool {
-		res, body := readResponse(t, rawConn(t, addr, strings.Replace(check, "HEAD", "GET", 1)))
-		return res.StatusCode == 503 && res.Header.Get("Retry-After") == "1" && strings.Contains(body, "TOO_MANY_CONNECTIONS")
-	})
+	live := "GET " + path + "?offset=now&live=sse"
+	expect(live, "", "", 503, `"cause":"LIVE_READERS"`)
+	expect(live, "Accept: text/event-stream\r\nCache-Control: no-cache\r\n", "", 200, "retry: ") // An EventSource must return.
+	expect("POST "+path, json, "1", 204, "")
+	expect("GET "+path, "", "", 200, "[1]")
+	diagnose()
+
+	uploads := 0
+	for ; ; uploads++ {
+		c := rawConn(t, addr, "POST "+path+" HTTP/1.1\r\nHost: x\r\n"+json+"Expect: 100-continue\r\nContent-Length: 1\r\n\r\n")
+		open = append(open, c)
+		if res, _ := readResponse(t, c); res.StatusCode != http.StatusContinue {
+			break
+		}
+	}
+	if uploads != 32 {
+		t.Errorf("%d uploads were accepted, want 32", uploads)
+	}
+	expect("GET "+path, "", "", 503, "TOO_MANY_CONNECTIONS")
+	diagnose()
+
 	for _, c := range open {
 		c.Close()
-		eventually(t, "another connection to be accepted", func() bool {
-			res, err := http.ReadResponse(bufio.NewReader(rawConn(t, addr, check)), &http.Request{Method: http.MethodHead})
-			return err == nil && res.StatusCode == 200
-		})
 	}
+	eventually(t, "a live read to be accepted", func() bool {
+		res, err := http.ReadResponse(bufio.NewReader(rawConn(t, addr, live+" HTTP/1.1\r\nHost: x\r\n\r\n")), nil)
+		return err == nil && res.StatusCode == 200
+	})
 }
 
 // TestIdleConnectionsAreReplaced checks both ports. New connections replace those that have sent no
@@ -80,7 +116,7 @@ func TestIdleConnectionsAreReplaced(t *testing.T) {
 	_, base := dev(t, "--max-connections", "4", "--admin-addr", admin)
 	client, _, _ := strings.Cut(strings.TrimPrefix(base, "http://"), "/")
 	const request = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n"
-	for addr, limit := range map[string]int{client: 4, admin: adminConnsMax} {
+	for addr, limit := range map[string]int{client: 4 + connlimit.Reserve(4), admin: adminConnsMax} {
 		for i := range 2 * limit {
 			c := rawConn(t, addr, "")
 			if i%3 < 2 {

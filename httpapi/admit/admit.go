@@ -61,10 +61,10 @@ func New(cfg Config) *Limits {
 
 // Cost is what a request needs before its body is read.
 type Cost struct {
-	Requests      int   // 0 if another request has counted for this one
-	HasConnection bool  // false if the request shares its connection with others
-	BodyBytes     int64 // for the byte rate; 0 if the length is unknown, see Permit.CountBytes
-	Memory        int64 // of a write without its body, see WriteMemory
+	Requests   int        // 0 if another request has counted for this one
+	Connection Connection // nil if it has no limit, or if the request is a part of another one
+	BodyBytes  int64      // for the byte rate; 0 if the length is unknown, see Permit.CountBytes
+	Memory     int64      // of a write without its body, see WriteMemory
 }
 
 // Keeper looks after a request while it waits.
@@ -87,9 +87,10 @@ type Permit struct {
 	keeper Keeper       // may be nil
 	rates  *clientRates // nil if the client has none
 
-	holders       [placeKinds]*holder // of its places, until it becomes a live reader
-	hasConnection bool
-	body          body
+	holders        [placeKinds]*holder // of its places, until it becomes a live reader
+	connection     Connection          // may be nil
+	ownsConnection bool                // see Connection.Claim
+	body           body
 }
 
 // Admit fills the zero Permit p, or returns the limit that refuses the request. The caller releases p in both cases.

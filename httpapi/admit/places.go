@@ -2,6 +2,7 @@ package admit
 
 import (
 	"container/heap"
+	"errors"
 	"math"
 	"sync"
 
@@ -11,13 +12,8 @@ import (
 // A live reader keeps its place for up to a minute, so no request waits for a place. Instead, a client may take all free places.
 // When none is left, a request displaces a live reader of the client that has the most, or is refused if that is its own.
 
-const (
-	// spareFraction of the connections stays free, because a newcomer must connect before the node knows its client. Live readers
-	// leave as many again, so that their client can still write.
-	spareFraction = 64
-	// folderReaderWeight is how much smaller Config.UserRequestsMax is for readers of folders.
-	folderReaderWeight = 10
-)
+// folderReaderWeight is how much smaller Config.UserRequestsMax is for readers of folders.
+const folderReaderWeight = 10
 
 // placeKind is a limit for places.
 type placeKind int
@@ -25,15 +21,13 @@ type placeKind int
 const (
 	folderReader placeKind = iota
 	liveReader
-	connection  // of an unfinished request or a live reader
+	connection  // of an unfinished request or a live reader; only the listener can tell whether it is full
 	userRequest // only for Config.UserRequestsMax; a live reader returns it
 	placeKinds
 )
 
 // places counts what requests keep for a long time.
 type places struct {
-	spareConnections int
-
 	mu    sync.Mutex // guards the content of kinds, and the fields of each Reader that say so
 	kinds [placeKinds]placeSet
 }
@@ -69,13 +63,13 @@ type Reader struct {
 }
 
 func newPlaces(cfg Config) *places {
-	p := &places{spareConnections: cfg.ConnectionsMax / spareFraction}
+	p := &places{}
 	users := cfg.UserRequestsMax
 	p.kinds = [placeKinds]placeSet{
 		folderReader: {max: cfg.FolderReadersMax, full: problem.FolderReaders,
 			userMax: max(users/folderReaderWeight, min(users, 1)), userFull: problem.UserFolderReaders},
 		liveReader:  {max: cfg.LiveReadersMax, full: problem.LiveReaders, userMax: users, userFull: problem.UserReaders},
-		connection:  {max: cfg.ConnectionsMax - p.spareConnections, full: problem.Connections},
+		connection:  {max: cfg.ConnectionsMax, full: problem.Connections},
 		userRequest: {max: math.MaxInt, userMax: users, userFull: problem.UserRequests},
 	}
 	for kind := range p.kinds {
@@ -86,25 +80,47 @@ func newPlaces(cfg Config) *places {
 
 // takeForRequest gives a request the places that it needs from its start.
 func (p *Permit) takeForRequest(cost Cost) error {
-	places := p.limits.places
+	p.connection = cost.Connection
+	p.ownsConnection = p.connection != nil && p.connection.Claim()
 	var needs [placeKinds]bool
-	needs[connection] = cost.HasConnection && places.kinds[connection].max > 0
-	needs[userRequest] = cost.Requests > 0 && p.client.IsUser && places.kinds[userRequest].userMax > 0
-	if needs == [placeKinds]bool{} {
-		return nil
+	needs[userRequest] = cost.Requests > 0 && p.client.IsUser && p.limits.places.kinds[userRequest].userMax > 0
+	if cost.Memory > 0 {
+		return p.take(needs, writeExcessMax, nil)
 	}
-	p.hasConnection = needs[connection]
-	return places.take(p, needs, nil)
+	return p.take(needs, readExcessMax, nil)
 }
 
 // LiveReader counts the request as a live reader from now on. The caller releases the result, which can outlive the permit.
 func (p *Permit) LiveReader(ofFolder bool) (*Reader, error) {
 	r := &Reader{places: p.limits.places, displaced: make(chan struct{})}
 	p.releasePlaces()
-	if err := r.places.take(p, [placeKinds]bool{folderReader: ofFolder, liveReader: true, connection: p.hasConnection}, r); err != nil {
+	switch err := p.take([placeKinds]bool{folderReader: ofFolder, liveReader: true}, liveExcessMax, r); {
+	case errors.Is(err, problem.Connections):
+		return nil, problem.ReaderConnections
+	case err != nil:
 		return nil, err
 	}
 	return r, nil
+}
+
+// take takes the needed places, and that of the connection, which may use excessMax steps of the reserve.
+func (p *Permit) take(needs [placeKinds]bool, excessMax int, r *Reader) (err error) {
+	excess := 0
+	if p.connection != nil {
+		excess = p.connection.Excess()
+	}
+	lacksConnection := excess > excessMax
+	needs[connection] = p.ownsConnection || lacksConnection
+	switch {
+	case excess > excessMax+1:
+		err = problem.Connections
+	case needs != [placeKinds]bool{}:
+		err = p.limits.places.take(p, needs, lacksConnection, r)
+	}
+	if errors.Is(err, problem.Connections) {
+		p.connection.CountRefusal()
+	}
+	return err
 }
 
 func (p *Permit) releasePlaces() {
@@ -123,7 +139,13 @@ func (p *Permit) releasePlaces() {
 }
 
 // take gives one place of each needed kind to a reader, or to the permit if r is nil. After an error, nothing has changed.
-func (s *places) take(p *Permit, needs [placeKinds]bool, r *Reader) error {
+func (s *places) take(p *Permit, needs [placeKinds]bool, lacksConnection bool, r *Reader) error {
+	isFull := func(kind placeKind) bool {
+		if kind == connection {
+			return lacksConnection
+		}
+		return s.kinds[kind].taken >= s.kinds[kind].max
+	}
 	var wakes [placeKinds]func()
 	defer func() { // without the lock
 		for _, wake := range wakes {
@@ -136,18 +158,24 @@ func (s *places) take(p *Permit, needs [placeKinds]bool, r *Reader) error {
 	defer s.mu.Unlock()
 	for kind := range placeKinds {
 		if needs[kind] {
-			if err := s.kinds[kind].check(p, s.isFull(kind, r)); err != nil {
+			if err := s.kinds[kind].check(p, isFull(kind)); err != nil {
 				return err
 			}
 		}
 	}
+	hasFreedConnection := false
 	for kind := range placeKinds {
 		if !needs[kind] {
 			continue
 		}
 		set := &s.kinds[kind]
-		if s.isFull(kind, r) {
-			wakes[kind] = set.displace()
+		if isFull(kind) && (kind != connection || !hasFreedConnection) {
+			if displaced := set.nextDisplaced(); displaced != nil {
+				hasFreedConnection = hasFreedConnection || displaced.holders[connection] != nil
+				displaced.release()
+				close(displaced.displaced)
+				wakes[kind] = displaced.wake
+			}
 		}
 		h := set.add(p.key)
 		if r == nil {
@@ -158,14 +186,6 @@ func (s *places) take(p *Permit, needs [placeKinds]bool, r *Reader) error {
 		h.readers = append(h.readers, r)
 	}
 	return nil
-}
-
-func (s *places) isFull(kind placeKind, r *Reader) bool {
-	set := &s.kinds[kind]
-	if kind == connection && r != nil {
-		return set.taken >= set.max-s.spareConnections
-	}
-	return set.taken >= set.max
 }
 
 // check returns an error unless the client of p may have one more place.
@@ -183,17 +203,14 @@ func (s *placeSet) check(p *Permit, isFull bool) error {
 	return nil
 }
 
-// displace frees the places of one live reader of the client with the most places, and returns the function that wakes it.
-// If that client has only other requests, the newcomer uses a spare connection.
-func (s *placeSet) displace() (wake func()) {
-	readers := s.ranking[0].readers
-	if len(readers) == 0 {
+// nextDisplaced returns a live reader of the client with the most places. It returns nil if that client has only other
+// requests. The newcomer then stays in the reserve of connections.
+func (s *placeSet) nextDisplaced() *Reader {
+	if len(s.ranking) == 0 || len(s.ranking[0].readers) == 0 {
 		return nil
 	}
-	r := readers[len(readers)-1]
-	r.release()
-	close(r.displaced)
-	return r.wake
+	readers := s.ranking[0].readers
+	return readers[len(readers)-1]
 }
 
 func (s *placeSet) add(key clientKey) *holder {

@@ -8,13 +8,29 @@ import (
 	"mainstem/httpapi/problem"
 )
 
+// excess is a connection with one request.
+type excess int
+
+func (e excess) Excess() int { return int(e) }
+func (excess) Claim() bool   { return true }
+func (excess) CountRefusal() {}
+
+// nextConnection returns what a listener with steps of 10 would, if each connection has a place.
+func nextConnection(l *Limits) Connection {
+	set := &l.places.kinds[connection]
+	if set.max == 0 {
+		return nil
+	}
+	return excess(max(0, set.taken+1-set.max+9) / 10)
+}
+
 // follow starts live readers with own connections until one is refused. They last until the end of the test.
 func follow(t *testing.T, l *Limits, who Client, count int, ofFolder bool) (all []*Reader, err error) {
 	t.Helper()
 	for range count {
 		var p Permit
 		var r *Reader
-		if err = l.Admit(t.Context(), &p, who, Cost{Requests: 1, HasConnection: true}, nil); err == nil {
+		if err = l.Admit(t.Context(), &p, who, Cost{Requests: 1, Connection: nextConnection(l)}, nil); err == nil {
 			r, err = p.LiveReader(ofFolder)
 		}
 		p.Release()
@@ -47,7 +63,7 @@ func TestAClientGetsAllPlacesUntilAnotherNeedsThem(t *testing.T) {
 	}{
 		"live readers":   {Config{LiveReadersMax: 100}, false, 100, problem.LiveReaders},
 		"folder readers": {Config{LiveReadersMax: 100, FolderReadersMax: 10}, true, 10, problem.FolderReaders},
-		"connections":    {Config{LiveReadersMax: 1000, ConnectionsMax: 128}, false, 124, problem.Connections},
+		"connections":    {Config{LiveReadersMax: 1000, ConnectionsMax: 128}, false, 128, problem.ReaderConnections},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -57,7 +73,7 @@ func TestAClientGetsAllPlacesUntilAnotherNeedsThem(t *testing.T) {
 					t.Fatalf("got %d places and %v, want %d", len(first), err, c.places)
 				}
 				var write Permit
-				if err := l.Admit(t.Context(), &write, ann, Cost{Requests: 1, HasConnection: true}, nil); err != nil {
+				if err := l.Admit(t.Context(), &write, ann, Cost{Requests: 1, Connection: nextConnection(l)}, nil); err != nil {
 					t.Fatalf("the client with all places cannot write: %v", err)
 				}
 				write.Release()
@@ -88,19 +104,38 @@ func TestNoReaderIsDisplacedAmongEqualClients(t *testing.T) {
 	})
 }
 
-func TestUnfinishedRequestsOfOneClientLeaveConnectionsToOthers(t *testing.T) {
+func TestEachKindOfRequestLeavesConnectionsToTheNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLimits(t, Config{LiveReadersMax: 1000, ConnectionsMax: 128})
-		accepted := 0
-		for range 200 {
-			var p Permit
-			t.Cleanup(p.Release)
-			if l.Admit(t.Context(), &p, ann, Cost{Requests: 1, HasConnection: true}, nil) == nil {
-				accepted++
+		l := newLimits(t, Config{LiveReadersMax: 1000, ConnectionsMax: 100, InFlightBytesMax: 64 * mib})
+		fill := func(who Client, memory int64) (accepted int) {
+			for ; ; accepted++ {
+				var p Permit
+				t.Cleanup(p.Release)
+				if l.Admit(t.Context(), &p, who, Cost{Requests: 1, Connection: nextConnection(l), Memory: memory}, nil) != nil {
+					return accepted
+				}
 			}
 		}
-		if _, err := follow(t, l, bob, 1, false); accepted != 126 || err != nil {
-			t.Fatalf("one client has %d connections, and another gets %v", accepted, err)
+		reads := fill(ann, 0)
+		writes := fill(ann, WriteMemoryMin)
+		if others := fill(bob, WriteMemoryMin); reads != 110 || writes != 10 || others != 10 {
+			t.Fatalf("got %d reads, %d writes, and %d writes of another client", reads, writes, others)
+		}
+	})
+}
+
+func TestLiveReadersOfOthersDoNotTakeTheReserveForWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{LiveReadersMax: 1000, ConnectionsMax: 100})
+		for range 100 { // These requests cannot be displaced.
+			var p Permit
+			t.Cleanup(p.Release)
+			if err := l.Admit(t.Context(), &p, ann, Cost{Requests: 1, Connection: nextConnection(l)}, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if all, err := follow(t, l, bob, 100, false); len(all) != 10 || err != problem.ReaderConnections {
+			t.Fatalf("got %d readers and %v", len(all), err)
 		}
 	})
 }

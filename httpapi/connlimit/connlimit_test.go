@@ -1,13 +1,10 @@
 package connlimit
 
 import (
-	"bufio"
-	"bytes"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"slices"
 	"strings"
@@ -16,7 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"mainstem/internal/cors"
+	"mainstem/httpapi/admit"
 )
 
 // dial connects to addr and sends a GET request.
@@ -36,38 +33,40 @@ func dial(t *testing.T, addr, path string) net.Conn {
 	return c
 }
 
-// TestActiveConnectionsAreReplacedOnlyIfConfigured fills the limit with requests that do not end.
-func TestActiveConnectionsAreReplacedOnlyIfConfigured(t *testing.T) {
-	for replaceActive, want := range map[bool]int{true: http.StatusOK, false: http.StatusServiceUnavailable} {
+// TestANewConnectionIsServedAmongRequestsThatDoNotEnd also checks the excess of each, and that only the last step of the
+// reserve is replaced.
+func TestANewConnectionIsServedAmongRequestsThatDoNotEnd(t *testing.T) {
+	const limit = 3
+	for replaceActive, want := range map[bool][]int{false: {limit, stepMin, stepMin, stepMin, 2 * stepMin}, true: {4: 2 * limit}} {
 		t.Run(fmt.Sprint(replaceActive), func(t *testing.T) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
 			}
-			const limit = 3
 			limited := New(l, Config{Max: limit, ReplaceActive: replaceActive, UnackedTimeout: time.Minute,
 				Metrics: prometheus.NewRegistry(), MetricsPrefix: "conns"})
-			began := make(chan struct{})
-			server := &http.Server{ConnState: limited.Track,
+			began, ended := make(chan int), make(chan int, 100)
+			server := &http.Server{ConnState: limited.Track, ConnContext: limited.ConnContext,
 				Handler: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-					if r.URL.Path == "/long" {
-						began <- struct{}{}
-						<-r.Context().Done()
-					}
+					excess := admit.ConnectionOf(r.Context()).Excess()
+					began <- excess
+					<-r.Context().Done()
+					ended <- excess
 				})}
 			go server.Serve(limited) //nolint:errcheck // it returns when the test closes the server
 			defer server.Close()
-			for range limit {
-				dial(t, l.Addr().String(), "/long")
-				<-began
+			for excess, count := range want {
+				for i := range count {
+					dial(t, l.Addr().String(), "/")
+					if got := <-began; got != excess {
+						t.Fatalf("connection %d of step %d has the excess %d", i, excess, got)
+					}
+				}
 			}
-			res, err := http.ReadResponse(bufio.NewReader(dial(t, l.Addr().String(), "/short")), nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			res.Body.Close()
-			if res.StatusCode != want {
-				t.Fatalf("got %s, want %d", res.Status, want)
+			for range want[reserveSteps] / 2 {
+				if excess := <-ended; excess != reserveSteps {
+					t.Fatalf("a connection with the excess %d was replaced", excess)
+				}
 			}
 		})
 	}
@@ -91,29 +90,6 @@ func TestAddressWithMostConnectionsIsReplacedFirst(t *testing.T) {
 	want := []string{"10.0.0.3 2", "10.0.0.2 1", "10.0.0.3 4", "10.0.0.1 0", "10.0.0.2 3", "10.0.0.3 5"}
 	if !slices.Equal(got, want) || len(conns.addrs) > 0 {
 		t.Fatalf("got %q, want %q; %d addresses remain", got, want, len(conns.addrs))
-	}
-}
-
-func TestRejectedEventSourceReconnects(t *testing.T) {
-	r := rejector{cfg: Config{Origins: cors.New([]string{"https://a.example"})}}
-	browser := httptest.NewRequest("GET", "/s?offset=-1&live=sse", nil)
-	browser.Header = http.Header{"Accept": {"text/event-stream"}, "Cache-Control": {"no-cache"},
-		"Origin": {"https://a.example"}}
-	for request, want := range map[*http.Request]string{
-		browser: "200 text/event-stream https://a.example true retry: 1000\n",
-		nil:     `503 application/problem+json *  {"code":"UNAVAILABLE"`,
-	} {
-		res, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(r.response(request))), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, err := io.ReadAll(res.Body)
-		res.Body.Close()
-		got := fmt.Sprintf("%d %s %s %s %s", res.StatusCode, res.Header.Get("Content-Type"),
-			res.Header.Get("Access-Control-Allow-Origin"), res.Header.Get("Access-Control-Allow-Credentials"), body)
-		if err != nil || !strings.HasPrefix(got, want) {
-			t.Errorf("got %q, %v, want %q", got, err, want)
-		}
 	}
 }
 

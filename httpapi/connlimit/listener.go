@@ -15,99 +15,116 @@ import (
 	"mainstem/httpapi/admit"
 	"mainstem/httpapi/body"
 	"mainstem/httpapi/live"
-	"mainstem/internal/cors"
 	"mainstem/internal/metricset"
+)
+
+const (
+	// The reserve has one step for each excess that package admit accepts, and one for operators.
+	reserveSteps = admit.ExcessMax + 1
+	// A step is a part of the limit within two bounds.
+	stepFraction     = 64
+	stepMin, stepMax = 16, 256
+
+	// graceTime protects the first request of a connection from being replaced, so that a burst of connections waits in the
+	// kernel instead of closing requests before they were read.
+	graceTime         = 250 * time.Millisecond
+	gracePollInterval = time.Millisecond
 )
 
 // Config configures a Listener.
 type Config struct {
-	Max int // open connections
-	// ReplaceActive permits replacing connections that serve requests. No connection is rejected then.
+	Max int // connections with a request; see Reserve
+	// ReplaceActive makes all connections replaceable, also while they serve requests. There is no reserve then.
 	ReplaceActive bool
 	// UnackedTimeout is the time after which a client that acknowledges no data is disconnected.
 	UnackedTimeout time.Duration
-	TLS            bool         // clients expect TLS, so that a rejected one gets no response
-	HTTP2          bool         // clients may use HTTP/2
-	Origins        cors.Origins // their pages can read a rejection also if they send cookies
+	HTTP2          bool // clients may use HTTP/2
 	Metrics        prometheus.Registerer
 	MetricsPrefix  string // of the names of the metrics
 }
 
-// Listener is a TCP listener with a limit for open connections. When the limit is reached, a new
-// connection replaces a connection without a request, or one that waits for a body that no handler
-// reads. It replaces the oldest such connection of the address that has the most of them. If there is
-// none, the new connection is rejected.
+// Listener is a TCP listener with a limit for open connections. A connection is held while it serves a request, and
+// replaceable while it has none, or waits for a body that no handler reads. The last step of the reserve is never held, so a
+// new connection can always replace one: the oldest of the address that has the most replaceable ones.
 type Listener struct {
 	net.Listener
-	cfg      Config
-	rejector rejector
-	replaced prometheus.Counter
-	ends     earlyEnds
-	monitor  atomic.Pointer[vitals.Monitor] // nil before Watch
+	cfg               Config
+	openMax, heldMax  int
+	replaced, refused prometheus.Counter
+	ends              earlyEnds
 
-	mu      sync.Mutex // guards the rest, and the state of each connection
-	open    int
-	active  int // connections that are new or serve a request
-	waiting int // connections without a request
-	conns   replaceable
+	mu     sync.Mutex // guards the rest, and the state of each connection
+	open   int
+	active int // connections that are new or serve a request
+	held   int
+	conns  replaceable
 }
+
+// Reserve returns the number of connections that a Listener accepts in addition to its limit.
+func Reserve(limit int) int { return reserveSteps * step(limit) }
+
+func step(limit int) int { return min(max(limit/stepFraction, stepMin), stepMax) }
 
 // New returns a Listener that accepts the connections of l. The http.Server that uses it must have the
 // hooks Track and ConnContext.
 func New(l net.Listener, cfg Config) *Listener {
-	c := &Listener{Listener: l, cfg: cfg, rejector: newRejector(cfg), ends: newEarlyEnds(cfg)}
+	c := &Listener{Listener: l, cfg: cfg, openMax: cfg.Max, ends: newEarlyEnds(cfg)}
+	if !cfg.ReplaceActive {
+		c.openMax += Reserve(cfg.Max)
+		c.heldMax = c.openMax - step(cfg.Max)
+	}
 	c.replaced = prometheus.NewCounter(prometheus.CounterOpts{
 		Name: cfg.MetricsPrefix + "_replaced_total",
 		Help: "Connections that were closed for a new one because the limit was reached.",
 	})
-	cfg.Metrics.MustRegister(c.replaced,
+	c.refused = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: cfg.MetricsPrefix + "_refused_total", Help: "Connections that were refused because the limit was reached."})
+	cfg.Metrics.MustRegister(c.replaced, c.refused,
 		metricset.Gauge(cfg.MetricsPrefix, "Number of open connections.", func() float64 {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			return float64(c.open)
 		}),
-		metricset.Gauge(cfg.MetricsPrefix+"_max", "Maximum number of open connections.",
+		metricset.Gauge(cfg.MetricsPrefix+"_max", "Maximum number of open connections, without a reserve.",
 			func() float64 { return float64(cfg.Max) }))
 	return c
 }
 
-// Watch shows the use of the limit in m. Connections without a request do not count, because new ones replace them.
+// Watch shows the use of the limit in m. Only held connections count, because new ones replace the others.
 func (c *Listener) Watch(m *vitals.Monitor) {
 	m.WatchLimit(vitals.Connections, int64(c.cfg.Max), func() int64 {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return int64(c.open - c.waiting)
+		return int64(min(c.held, c.cfg.Max))
 	})
-	c.monitor.Store(m)
 }
 
 // Accept implements net.Listener.
 func (c *Listener) Accept() (net.Conn, error) {
+	accepted, err := c.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	tcp, ok := accepted.(*net.TCPConn)
+	if !ok {
+		return nil, fmt.Errorf("%T is not a TCP connection", accepted)
+	}
+	_ = setOptions(tcp, c.cfg) // an error means that the connection has failed
 	for {
-		accepted, err := c.Listener.Accept()
-		if err != nil {
-			return nil, err
-		}
-		tcp, ok := accepted.(*net.TCPConn)
-		if !ok {
-			return nil, fmt.Errorf("%T is not a TCP connection", accepted)
-		}
-		_ = setOptions(tcp, c.cfg) // an error means that the connection has failed
 		if conn := c.admit(tcp); conn != nil {
 			return conn, nil
 		}
-		c.monitor.Load().CountRefusal(vitals.Connections)
-		c.rejector.reject(tcp)
+		time.Sleep(gracePollInterval)
 	}
 }
 
-// admit counts a new connection. It returns nil if the limit is reached and no connection can be
-// replaced.
+// admit counts a new connection. It returns nil if this would replace a connection within its graceTime.
 func (c *Listener) admit(tcp *net.TCPConn) *conn {
 	c.mu.Lock()
 	var replaced *conn
-	if c.open >= c.cfg.Max {
-		if replaced = c.conns.next(); replaced == nil {
+	if c.open >= c.openMax {
+		replaced = c.conns.next()
+		if replaced.state != http.StateIdle && time.Since(replaced.accepted) < graceTime {
 			c.mu.Unlock()
 			return nil
 		}
@@ -115,7 +132,7 @@ func (c *Listener) admit(tcp *net.TCPConn) *conn {
 	}
 	c.open++
 	addr := admit.ClientAddr(tcp.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
-	admitted := &conn{TCPConn: tcp, listener: c, state: http.StateClosed, addr: c.conns.open(addr)}
+	admitted := &conn{TCPConn: tcp, listener: c, accepted: time.Now(), state: http.StateClosed, addr: c.conns.open(addr)}
 	c.setState(admitted, http.StateNew)
 	c.mu.Unlock()
 	if replaced != nil {
@@ -136,18 +153,18 @@ func (c *Listener) Track(nc net.Conn, s http.ConnState) {
 
 // ConnContext is a hook of the http.Server. It makes a connection replaceable while the
 // connection waits for a body that no handler reads, and resets it if it is closed within an SSE event.
-// It also lets package stall measure the progress of the client.
+// It also shows the connection to package admit, and lets package stall measure the progress of the client.
 func (c *Listener) ConnContext(ctx context.Context, nc net.Conn) context.Context {
 	tracked := connOf(nc)
 	if tracked == nil {
 		return ctx
 	}
-	ctx = live.WithEventFlag(withSocket(ctx, tracked), &tracked.inEvent)
+	ctx = live.WithEventFlag(withSocket(admit.WithConnection(ctx, tracked), tracked), &tracked.inEvent)
 	return body.OnUnread(ctx, func(waits bool) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if !tracked.removed {
-			c.conns.set(tracked, waits || c.cfg.ReplaceActive)
+			c.setNeeded(tracked, !waits)
 		}
 	})
 }
@@ -160,9 +177,6 @@ func (c *Listener) Active() int {
 	return c.active
 }
 
-// Wait returns when no connection is being rejected. Call it after Close.
-func (c *Listener) Wait() { c.rejector.sending.Wait() }
-
 // setState changes the state of a connection. The caller holds mu.
 func (c *Listener) setState(tracked *conn, s http.ConnState) {
 	if tracked.removed {
@@ -174,14 +188,26 @@ func (c *Listener) setState(tracked *conn, s http.ConnState) {
 	if isActive(s) {
 		c.active++
 	}
-	if isWaiting(tracked.state) {
-		c.waiting--
-	}
-	if isWaiting(s) {
-		c.waiting++
-	}
-	c.conns.set(tracked, isWaiting(s) || s == http.StateActive && c.cfg.ReplaceActive)
+	c.setNeeded(tracked, s == http.StateActive || s == http.StateHijacked)
 	tracked.state = s
+}
+
+// setNeeded holds a connection if it is needed and there is room, and otherwise makes it replaceable. The caller holds mu.
+func (c *Listener) setNeeded(tracked *conn, isNeeded bool) {
+	rank := int(tracked.rank.Load())
+	switch {
+	case rank > 0 && isNeeded:
+		rank = min(rank, c.held)
+	case rank > 0:
+		c.held--
+		rank = 0
+		tracked.isClaimed.Store(false)
+	case isNeeded && c.held < c.heldMax:
+		c.held++
+		rank = c.held
+	}
+	tracked.rank.Store(int64(rank))
+	c.conns.set(tracked, rank == 0)
 }
 
 func isActive(s http.ConnState) bool { return s == http.StateNew || s == http.StateActive }
@@ -203,9 +229,14 @@ func (c *Listener) remove(tracked *conn) {
 type conn struct {
 	*net.TCPConn
 	listener *Listener
-	inEvent  atomic.Bool                        // an SSE event is being written
-	hasInput atomic.Bool                        // since the last write
-	endedBy  atomic.Pointer[prometheus.Counter] // of the timeout that has ended the last read
+	accepted time.Time
+	// rank is the lowest number of held connections that this one has seen while it was held, and 0 while it is replaceable. At
+	// most n connections thus have a rank of up to n. Its writers hold listener.mu.
+	rank      atomic.Int64
+	isClaimed atomic.Bool                        // by a request, since it was last replaceable
+	inEvent   atomic.Bool                        // an SSE event is being written
+	hasInput  atomic.Bool                        // since the last write
+	endedBy   atomic.Pointer[prometheus.Counter] // of the timeout that has ended the last read
 
 	// guarded by listener.mu
 	state    http.ConnState
@@ -222,6 +253,30 @@ func connOf(nc net.Conn) *conn {
 	tracked, _ := nc.(*conn)
 	return tracked
 }
+
+// Excess implements admit.Connection.
+func (c *conn) Excess() int {
+	l := c.listener
+	if rank := int(c.rank.Load()); rank > 0 && rank <= l.cfg.Max {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !c.removed && !isWaiting(c.state) { // Other connections can have ended in the meantime.
+		l.setNeeded(c, true)
+	}
+	rank, step := int(c.rank.Load()), step(l.cfg.Max)
+	if rank == 0 {
+		return reserveSteps
+	}
+	return max(0, rank-l.cfg.Max+step-1) / step
+}
+
+// Claim implements admit.Connection.
+func (c *conn) Claim() bool { return !c.isClaimed.Swap(true) }
+
+// CountRefusal implements admit.Connection.
+func (c *conn) CountRefusal() { c.listener.refused.Inc() }
 
 // Close implements net.Conn. It resets the connection within an SSE event.
 func (c *conn) Close() error {

@@ -91,10 +91,15 @@ var (
 	UserRequests = perClient.add(Kind{Status: 429, Reason: "TOO_MANY_REQUESTS", Setting: "limits.max_user_requests",
 		What:   "this user has too many unfinished requests on this node",
 		Remedy: untouched + "try again when some of them have ended", Guide: "limits.md#signed-in-users"})
-	Connections = limits.add(Kind{Status: 503, Reason: "TOO_MANY_CONNECTIONS",
+	Connections = limits.add(Kind{Status: 503, Reason: "TOO_MANY_CONNECTIONS", Cause: "NODE",
 		Setting: "limits.max_connections", Metric: "mainstem_connections", Shared: vitals.Connections,
 		What:   "this node has reached its limit for connections",
 		Remedy: untouched + "try again, or use another node", Guide: "limits.md#connections"})
+	// The status is not 429, because clients and proxies move to another node only after 503.
+	ReaderConnections = limits.add(Kind{Status: 503, Reason: "TOO_MANY_CONNECTIONS", Cause: "LIVE_READERS",
+		Setting: "limits.max_connections", Metric: "mainstem_connections", Shared: vitals.Connections,
+		What:   "this node has reached its limit for connections of live readers, and keeps the rest for other requests",
+		Remedy: elsewhere, Guide: "limits.md#connections"})
 	RequestMemory = limits.add(Kind{Status: 503, Reason: "TOO_MUCH_IN_FLIGHT", Cause: "MEMORY",
 		Setting: "limits.max_in_flight_bytes", Metric: "mainstem_in_flight_bytes", Shared: vitals.RequestMemory,
 		What:   "this node has reached its limit for the memory of requests",

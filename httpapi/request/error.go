@@ -59,7 +59,7 @@ func (c *Context) writeError(err error) {
 	if refusal.Kind.Code() == problem.Revoked.Code() {
 		h[header.WWWAuthenticate] = valBearer
 	}
-	if refusal.Kind == problem.Connections {
+	if refusal.Kind.Reason == problem.Connections.Reason {
 		h[header.Connection] = header.Close
 	}
 	h[header.ContentType], h[header.CacheControl] = valProblem, header.NoStore

@@ -129,7 +129,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m.disconnectedForTime = disconnected.WithLabelValues("deadline")
 	m.disconnectedForMemory = disconnected.WithLabelValues("backlog")
 	for _, k := range problem.All() {
-		if k.IsLimit() && k.Reason != "" && k != problem.Connections {
+		if k.IsLimit() && k.Reason != "" {
 			m.errors.WithLabelValues(k.Reason) // A rate needs the value 0 before the first error.
 		}
 	}

@@ -117,7 +117,7 @@ func (c *Context) serve() error {
 		return err
 	}
 	if !c.Operation.isAuxiliary() {
-		if err := c.admit(c.cost(), c); err != nil {
+		if err := c.admitRequest(); err != nil {
 			return err
 		}
 	}
@@ -134,19 +134,19 @@ func (c *Context) serve() error {
 	}
 }
 
-// cost returns what the limits count before the body is read.
-func (c *Context) cost() admit.Cost {
+// admitRequest applies the limits to what they count before the body is read.
+func (c *Context) admitRequest() error {
 	if c.isInner {
-		return admit.Cost{}
+		return c.admit(admit.Cost{}, c)
 	}
-	cost := admit.Cost{Requests: 1, HasConnection: c.request.ProtoMajor == 1}
+	cost := admit.Cost{Requests: 1, Connection: admit.ConnectionOf(c.Ctx())}
 	if c.Operation != Shared { // The parts count their bodies.
 		cost.BodyBytes = max(c.request.ContentLength, 0)
 	}
 	if c.Operation.isWrite() {
 		cost.Memory = admit.WriteMemory(c.request.Header)
 	}
-	return cost
+	return c.admit(cost, c)
 }
 
 func (c *Context) admit(cost admit.Cost, keeper admit.Keeper) error {

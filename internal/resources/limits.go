@@ -11,6 +11,8 @@ const (
 	// filesReserve is the number of file descriptors for the database, the Raft log and other nodes. If
 	// the limit of open files is lower than twice this number, they get half of the limit.
 	filesReserve = 6 << 10
+	// An operator can give connections all files except an eighth, within these bounds.
+	filesKeptMin, filesKeptMax = 128, 1024
 	// connsDefault is the limit of connections if neither the limit of files nor the memory is known.
 	connsDefault = 100_000
 	// connBytes is the memory of a connection that serves a request, without the headers.
@@ -48,6 +50,22 @@ func (l Limits) ConnectionsMax(headerBytes int64) int {
 
 // TablesMax returns the number of tables that the database can keep open beside the connections of ConnectionsMax.
 func (l Limits) TablesMax() int { return int(l.reservedFiles() / 3 * 2) }
+
+// SocketsMax returns the highest number of client connections with which a node can still open its files.
+func (l Limits) SocketsMax() int {
+	if l.Files == 0 || l.Files > math.MaxInt32 {
+		return math.MaxInt32
+	}
+	return int(l.Files) - min(max(int(l.Files)/8, filesKeptMin), filesKeptMax)
+}
+
+// TablesBeside is TablesMax for any number of client connections.
+func (l Limits) TablesBeside(sockets int) int {
+	if l.Files == 0 || l.Files > math.MaxInt32 {
+		return l.TablesMax()
+	}
+	return min(l.TablesMax(), max(int(l.Files)-sockets, 3)/3*2)
+}
 
 func (l Limits) reservedFiles() uint64 {
 	if l.Files == 0 {

@@ -26,3 +26,12 @@ func TestTablesFitIntoTheReservedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAChosenLimitOfConnectionsLeavesFiles(t *testing.T) {
+	for files, want := range map[uint64][2]int{1024: {896, 84}, 20_000: {18_976, 682}} {
+		l := Limits{Files: files}
+		if got := [2]int{l.SocketsMax(), l.TablesBeside(l.SocketsMax())}; got != want {
+			t.Errorf("%d files: got %d sockets and tables, want %d", files, got, want)
+		}
+	}
+}

@@ -32,7 +32,7 @@ func (s *server) nodeConfig(dir datadir.Dir) node.Config {
 	}
 	c.HTTP.DeliveryErrors = func(ctx context.Context) map[uint64]string { return s.overview.DeliveryErrors(ctx) }
 	c.HTTP.ListingSecret = s.credentials.sharedSecret()
-	c.HTTP.ConnectionsMax = s.connectionsMax()
+	c.HTTP.ConnectionsMax, c.Database.OpenTablesMax = s.connectionsMax(), s.tablesMax()
 	c.HTTP.AsyncConns = s.asyncConns()
 	if s.credentials.clients.Required() {
 		c.HTTP.Authenticator = s.credentials.clients

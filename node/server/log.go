@@ -69,6 +69,10 @@ func (s *server) logSettings() {
 	case settings.ModeMemory:
 		s.log.Warn("storage.mode is memory: all streams are lost when this process ends")
 	}
+	if limit := s.connectionsMax(); limit < s.cfg.Server.ConnectionsMax {
+		s.log.Warn("the limit of open files lowers limits.max_connections", "to", limit,
+			"fix", "raise the hard limit of ulimit -n, or LimitNOFILE of the service")
+	}
 	s.logExposure()
 	for _, note := range s.cfg.Notes {
 		s.log.Warn("setting", "note", note)

@@ -132,18 +132,28 @@ func adviseOtherPort(err error, flag, addr string) error {
 		err, flag, net.JoinHostPort(host, strconv.Itoa(port%64000+1000)))
 }
 
+// connectionsMax returns the limit of the client port. A setting cannot take the files that the storage and the other nodes
+// need, because the node would end.
 func (s *server) connectionsMax() int {
-	if limit := s.cfg.Server.ConnectionsMax; limit != 0 {
-		return limit
+	available, limit := resources.Available(), s.cfg.Server.ConnectionsMax
+	usual := available.ConnectionsMax(s.cfg.Server.HeaderBytesMax)
+	if limit == 0 {
+		return usual
 	}
-	return resources.Available().ConnectionsMax(s.cfg.Server.HeaderBytesMax)
+	sockets := available.SocketsMax()
+	return min(limit, max(sockets-connlimit.Reserve(sockets), usual))
+}
+
+// tablesMax returns the number of tables that the database can keep open beside the connections.
+func (s *server) tablesMax() int {
+	limit := s.connectionsMax()
+	return resources.Available().TablesBeside(limit + connlimit.Reserve(limit))
 }
 
 func (s *server) clientConnConfig() connlimit.Config {
 	protocols := s.cfg.TLS.Protocols()
-	return connlimit.Config{Max: s.connectionsMax(), UnackedTimeout: s.cfg.Server.IdleTimeout, TLS: s.credentials.clientTLS != nil,
-		HTTP2: protocols.HTTP2() || protocols.UnencryptedHTTP2(), Origins: s.startup.origins,
-		MetricsPrefix: "mainstem_connections", Metrics: s.metrics}
+	return connlimit.Config{Max: s.connectionsMax(), UnackedTimeout: s.cfg.Server.IdleTimeout,
+		HTTP2: protocols.HTTP2() || protocols.UnencryptedHTTP2(), MetricsPrefix: "mainstem_connections", Metrics: s.metrics}
 }
 
 // adminConnConfig lets new connections replace active ones, so that a probe of a load balancer is

@@ -41,7 +41,6 @@ func (s *server) stop() {
 	}
 	if s.ports.admin != nil { // last, so that operators can examine a stop that hangs
 		_ = s.ports.admin.listener.Close()
-		s.ports.admin.listener.Wait()
 		_ = s.ports.admin.server.Close()
 	}
 }
@@ -53,7 +52,6 @@ func share(d time.Duration, part float64) time.Duration { return time.Duration(f
 func (s *server) closeClientPort(ctx context.Context) error {
 	port := s.ports.clients
 	_ = port.listener.Close() // serve returns then
-	defer port.listener.Wait()
 	for end := time.Now().Add(lingerTime); port.listener.Active() > 0 && time.Now().Before(end) && ctx.Err() == nil; {
 		time.Sleep(lingerPollInterval)
 	}

@@ -306,8 +306,8 @@ func loadLimitSettings(c *Config) []setting {
 	return []setting{
 		{key: "limits.max_connections", flag: "max-connections", def: "0",
 			value: count(&c.Server.ConnectionsMax, 0, 10_000_000),
-			usage: "Maximum number of client connections. Above it, a new connection replaces one without a request. " +
-				"If there is none, the new connection gets status 503. 0 means as many as the limit of open files and " +
+			usage: "Maximum number of client connections with a request. Further live reads get status 503, and a " +
+				"[reserve](limits.md#connections) serves other requests. 0 means as many as the limit of open files and " +
 				"half of the memory allow, with 32KiB and limits.max_header_bytes for each."},
 		{key: "limits.max_in_flight_bytes", flag: "max-in-flight-bytes", def: "64MiB",
 			value: size(&c.HTTP.InFlightBytesMax, 1<<20, 1<<40),
