@@ -17,7 +17,7 @@ function headline({ summary, members, concerns, conditions = [], failure_toleran
   const hasQuorum = voters.filter((m) => m.reachable && !m.stalled).length > voters.length / 2
   if (!summary.accepts_writes) return hasQuorum ? "Writes are refused." : "No quorum: writes are refused."
   if (concerns?.length && members.every((m) => m.reachable)) return "A limit or a task needs attention."
-  const shown = ["member_unreachable", "member_damaged", "two_nodes"] // The sentence below has these in its numbers.
+  const shown = ["member_unreachable", "member_damaged"] // The sentence below has these in its numbers.
   if (conditions.some((c) => /warning|critical/.test(c.severity) && !shown.includes(c.kind))) {
     return `Writes are accepted, but ${count(summary.problems.length, "problem needs", "problems need")} attention.`
   }
