@@ -112,9 +112,10 @@ func TestTraceOfAForwardedAppend(t *testing.T) {
 	ports := freeAddresses(t, 9)
 	clients, peers, gossip := ports[:3], ports[3:6], ports[6:]
 	for i, id := range []string{"a", "b", "c"} {
-		launch(t, "serve", "--node-id", id, "--data-dir", t.TempDir(), "--addr", clients[i], "--peer-addr", peers[i],
+		node := launch(t, "serve", "--node-id", id, "--data-dir", t.TempDir(), "--addr", clients[i], "--peer-addr", peers[i],
 			"--gossip-addr", gossip[i], "--join", strings.Join(gossip, ","), "--bootstrap-expect", "3",
 			"--otlp-endpoint", spans.URL)
+		defer node.signal() // One after the other, the second node would wait 15 s for the return of the first.
 	}
 	awaitReady(t, clients...)
 	mustDo(t, http.MethodPut, "http://"+clients[0]+"/v1/stream/s", "text/plain", "", http.StatusCreated)
