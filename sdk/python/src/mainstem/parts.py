@@ -101,6 +101,8 @@ class ToolCall:
     id: str
     name: str
     input: Any
+    provider_metadata: dict[str, dict[str, Any]] | None = None
+    """JSON values under the name of a provider or framework. The stored call has them as `callProviderMetadata`."""
 
 
 @dataclass(frozen=True)

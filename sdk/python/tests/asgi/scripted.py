@@ -88,7 +88,7 @@ def langchain_model(script: Script) -> object:
     def lines_of(message: Any) -> list[str]:
         role = {"human": "user", "ai": "assistant", "tool": "result"}[message.type]
         calls = [line_of_call(call["name"], call["args"]) for call in getattr(message, "tool_calls", ())]
-        return [f"{role}: {message.content}", *calls]
+        return [f"{role}: {message.content}", *calls] if message.content else calls
 
     class Scripted(GenericFakeChatModel):
         def bind_tools(self, *_: object, **__: object) -> "Scripted":

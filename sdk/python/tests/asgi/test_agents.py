@@ -16,14 +16,16 @@ from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, InvalidRequestError, Mainstem
+from mainstem import Chats, Mainstem
 from mainstem._chats.wire import BrokenResponseError
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT
 
 GUIDE = (ROOT / "docs" / "guides" / "frameworks.md").read_text()
-COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS = re.findall(r"^```python\n(.*?)^```", GUIDE, re.M | re.S)
+COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS, RUNS = re.findall(
+    r"^```python\n(.*?)^```", GUIDE, re.M | re.S
+)
 SETUPS = {
     "pydantic-ai": (PYDANTIC_AI, pydantic_ai_model),
     "ag-ui": (PYDANTIC_AI + AG_UI, pydantic_ai_model),
@@ -302,7 +304,7 @@ async def reserve_approved_payment(page: Page) -> str:
     return await page.chats.reserve(page.name, {"messages": [answer]}, format="parts")
 
 
-@pytest.mark.parametrize("case", ["after the graph", "subgraph", "durability"])
+@pytest.mark.parametrize("case", ["subgraph", "durability"])
 async def test_langgraph_keeps_a_result_that_its_checkpoints_lack(open_page: Open, case: str) -> None:
     outer = "StateGraph(MessagesState).add_node('inner', builder.compile()).add_edge(START, 'inner')"
     code = f"\ngraph = {outer}.compile(InMemorySaver())" if case == "subgraph" else ""
@@ -312,15 +314,29 @@ async def test_langgraph_keeps_a_result_that_its_checkpoints_lack(open_page: Ope
         options = {"durability": "exit"} if case == "durability" else {}
         async for part in page.names["langgraph"].stream(page.names["graph"], run, **options):
             yield part
-        raise ConnectionError("The usage is not saved.")
 
     id = await reserve_approved_payment(page)
     for is_last in False, True:
-        if case != "after the graph":
-            fail_once(page.script, "result: receipt")
-        with pytest.raises((ConnectionError, InvalidRequestError)):
+        fail_once(page.script, "result: receipt")
+        with pytest.raises(ConnectionError):
             await page.chats.write(page.name, id, model, is_last=is_last)
     assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available"], ["pay 90"])
+
+
+async def test_langgraph_retries_a_job_that_fails_after_the_graph(open_page: Open) -> None:
+    page = open_page("langgraph")
+
+    async def failing(run: Any) -> AsyncIterator[object]:
+        async for part in page.names["model"](run):
+            yield part
+        raise ConnectionError("The usage is not saved.")
+
+    id = await reserve_approved_payment(page)
+    with pytest.raises(ConnectionError, match="usage"):
+        await page.chats.write(page.name, id, failing)
+    assert await page.chats.write(page.name, id, page.names["model"]) == "finished"
+    assert (await page.texts(), page.script.effects) == (["use pay", "Wait. output-available It rains."], ["pay 90"])
+    assert (len(page.script.prompts), page.names["graph"].checkpointer.storage) == (2, {})
 
 
 async def test_langgraph_repeats_a_subgraph_only_from_its_interrupt(open_page: Open) -> None:

@@ -187,8 +187,9 @@ class _AgUi(Encoder):
 
 def _chunk_of(value: object) -> Json:
     match value:
-        case parts.ToolCall(id, name, input):
-            return {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
+        case parts.ToolCall(id, name, input, metadata):
+            call = {"type": "tool-input-available", "toolCallId": id, "toolName": name, "input": input}
+            return {**call, **present({"providerMetadata": metadata})}
         case parts.ApprovalRequest(id, details):
             approval = {"approvalId": secrets.token_hex(8), "approvalDescriptor": details}
             return present({"type": "tool-approval-request", "toolCallId": id, **approval})

@@ -20,7 +20,7 @@ from .._messages import is_one
 from .._sources import CLEANUP_SECONDS, close, pull, values_of
 from .._tasks import is_set_within
 from ..errors import InvalidRequestError, MainstemError
-from ..parts import Message, ToolCall
+from ..parts import Decision, Message, ToolCall, decisions_of
 from .chat import logger
 from .declared import Encoder
 from .file_parts import FILE_TYPES
@@ -130,8 +130,6 @@ class ModelCall:
     """The steps from the entry into the log to the last value. A subclass decides where the events go."""
 
     run: Run
-    has_attempts = False
-    """The stream of the run can have the events of an earlier call."""
     # These are for `ModelRun`. ../_jobs gives them other values, and gives the methods for attempts their effect.
     data: object = None
     number = 1
@@ -208,6 +206,16 @@ class ModelCall:
         for message, _ in messages:
             self._add_all(self._encoder.steer(message))
         return cast(list[Message], [whole for _, whole in messages]) if self.run.is_active else []
+
+    @property
+    def decisions(self) -> list[Decision]:
+        """The decisions of the request, also those that an earlier attempt has carried out."""
+        turn = self.run.turn
+        return decisions_of(turn.context or turn.request.messages)
+
+    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+        """Removes what only another attempt would need. A run with attempts does this after the store has its end."""
+        await clean_up()
 
     async def save(self) -> None:
         pass

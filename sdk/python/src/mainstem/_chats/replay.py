@@ -27,6 +27,8 @@ View = Callable[[Any], Any]
 # A client can have the ID of an unlogged run before the store has its stream. Its request waits this long.
 KNOWN_RUN_SECONDS = 5.0
 POLL_SECONDS = 0.1
+# The client of AG-UI ignores the name of an event, and has no event that takes back a part of a run.
+_CONTINUED = b'{"type":"RUN_ERROR","message":"The answer continues in another attempt. Reconnect.","code":"continued"}'
 _EVENTS_PER_ATTEMPT = 10**9
 
 
@@ -227,4 +229,5 @@ class Replay:
             if self._has_shown and self.format == "ai-sdk":
                 self.end = "stale"
             elif self._has_shown:
-                self._texts = [events.with_id(b"event: reset\ndata: {}", self.after.at(self._count))]
+                data = _CONTINUED if self.format == "ag-ui" else b"{}"
+                self._texts = [events.with_id(b"event: reset\ndata: " + data, self.after.at(self._count))]

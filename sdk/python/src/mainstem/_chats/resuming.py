@@ -18,6 +18,7 @@ from .formats import type_of
 from .history import before_run
 from .joining import chunks_of_message
 from .log import Json, Log
+from .messages import tools_of
 from .place import Place
 from .replay import Replay, View
 from .runs import ABORT, WILL, is_removed, stated_outcome
@@ -67,6 +68,9 @@ async def reconnect(place: Place, request: Json) -> Reply:
     own = {event.get(key) for event in stored.joined() if isinstance(event, dict) for key in _AG_UI_IDS}
     messages = [one for one in request.get("messages") or () if isinstance(one, dict)]
     earlier = list(itertools.takewhile(lambda message: str(message.get("id")) not in own, messages))
+    if stored.attempts > 1:
+        _, continued = await before_run(await place.chat.tail(_LAST_TURN_ENTRIES), replay.end_id.run)
+        earlier = _without_discarded(earlier, {call["toolCallId"] for call in tools_of(continued)})
 
     # The client would append the events to what it already has of the answer. A snapshot removes that.
     async def chunks() -> AsyncGenerator[bytes, None]:
@@ -139,6 +143,17 @@ async def _safe_start(place: Place, name: str, first: int) -> int:
 def _public(record: object) -> object:
     is_head = isinstance(record, dict) and "mainstem" in record and "job" in record
     return {field: value for field, value in cast(Json, record).items() if field != "job"} if is_head else record
+
+
+# A client of AG-UI can have messages that an attempt has discarded, or that the store never got. Those before the run
+# end with a user message, a result, or a call of the answer that the run continues.
+def _without_discarded(messages: list[Json], call_ids: set[str]) -> list[Json]:
+    def precedes_run(message: Json) -> bool:
+        calls = message["toolCalls"] if isinstance(message.get("toolCalls"), list) else []
+        has_call = any(isinstance(call, dict) and str(call.get("id")) in call_ids for call in calls)
+        return has_call or message.get("role") not in ("assistant", "reasoning", "activity")
+
+    return messages[: max((i + 1 for i, message in enumerate(messages) if precedes_run(message)), default=0)]
 
 
 def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_alive: KeepAlive) -> Reply:

@@ -44,8 +44,6 @@ class Terms:
 class Attempt(StepwiseCall):
     """After an exception of the model, the stream remains open, unless no attempt follows."""
 
-    has_attempts = True
-
     def __init__(self, stored: StoredRun, terms: Terms) -> None:
         job, self._turn = stored.job, _AttemptTurn(stored, terms)
         format, id = terms.format or job.get("format"), self._turn.message_id

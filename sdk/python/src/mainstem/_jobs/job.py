@@ -11,6 +11,7 @@ from .._chats.model import Given, Model
 from .._chats.runs import COMPLETE, FAILURE, WILL, stated_outcome
 from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
+from ..parts import decisions_of
 from .attempt import Attempt, Terms
 from .run import is_superfluous, record_end
 from .stored import RETRY_LABEL, StoredRun
@@ -112,5 +113,8 @@ class Job:
             raise InvalidRequestError(f"{self._name} is no answer of a job. Pass the result of reserve.")
         if self._continues and not (job["history"] and "format" in job):
             raise InvalidRequestError("continues needs a question and a format. Pass both to reserve.")
-        kept = progress.finished_steps() if self._continues else progress.earlier_results() if self._has_model else []
+        kept = progress.finished_steps() if self._continues else []
+        if self._has_model and not self._continues:
+            decisions = decisions_of(job["waits"]["request"].get("messages") or [] if "waits" in job else [])
+            kept = progress.earlier_results([decision.call.id for decision in decisions if decision.is_approved])
         return Terms(progress.number + 1, kept, self._continues, self._is_last, self._has_model)

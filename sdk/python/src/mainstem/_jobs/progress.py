@@ -1,7 +1,7 @@
 """What an attempt keeps of the earlier ones. sdk/attempt-cases.json has the rules as data."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any, Literal
 
 from .._chats.attempts import SAVED, Copies, is_attempt, number_of
@@ -92,10 +92,13 @@ class Progress:
         events = _without_half_inputs(events)
         return events if has_end(events) else [*events, *_ends_of_open_texts(events)]
 
-    def earlier_results(self) -> list[Json]:
+    def earlier_results(self, approved: Collection[str]) -> list[Json]:
         """Returns the events for an attempt that starts again: the results of the calls in the continued message."""
         events, seen, results = self._kept.events(), set(), []
         for event in events:
+            # Pydantic AI sends an approved call once more before it runs the tool.
+            if event["type"] == "tool-input-available" and event.get("toolCallId") in approved:
+                continue
             if is_result(event) and event.get("toolCallId") not in seen and event["type"] != "tool-input-error":
                 results.append(event)
             seen.add(event.get("toolCallId"))

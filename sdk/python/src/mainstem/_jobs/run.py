@@ -1,7 +1,7 @@
 """The part that one process takes in a run with attempts."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from .._chats.chat import Chat, logger
@@ -37,6 +37,8 @@ class JobRun(Run):
         """With `has_client`, the user gets the events directly, and the stream has no others."""
         super().__init__(turn, LocalRuns(), on_stop)
         self.failure = FAILURE
+        self.clean_ups: list[Callable[[], Awaitable[object]]] = []
+        """They are called if this attempt finishes the answer."""
         self._recording = Recording(has_history=has_client, collects=has_client)
 
     @property
@@ -100,6 +102,11 @@ class JobRun(Run):
         finally:
             if self.turn.lease:
                 await self._end_lease(self.turn.lease, is_over)
+        for clean_up in self.clean_ups if has_closed and self.outcome == "finished" else ():
+            try:
+                await asyncio.wait_for(clean_up(), _FLUSH_SECONDS)
+            except Exception:
+                logger.exception("The finished answer %s cannot delete the state of its agent.", self.turn.chat.name)
 
     # Reports whether this attempt has closed the stream.
     async def _end_stream(self) -> bool:

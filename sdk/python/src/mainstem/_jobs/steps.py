@@ -5,6 +5,7 @@ An attempt that has been replaced cannot store its next call, so it starts no fu
 
 import asyncio
 import secrets
+from collections.abc import Awaitable, Callable
 from typing import Any
 
 from .. import _connection, parts
@@ -50,6 +51,9 @@ class StepwiseCall(ModelCall):
         if run.state is State.RUNNING:
             await run._until(lambda: not run.is_active, seconds)
         run.release()
+
+    async def when_finished(self, clean_up: Callable[[], Awaitable[object]]) -> None:
+        self.run.clean_ups.append(clean_up)
 
     async def save(self) -> None:
         if self.continues and self.run.is_active:

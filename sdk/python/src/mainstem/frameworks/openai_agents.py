@@ -6,13 +6,14 @@ module builds that state from the chat instead: a model that repeats the stored 
 
 import inspect
 import json
-from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Collection, Iterator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from typing import Any
 
 from agents import (
     Agent,
+    Handoff,
     ItemHelpers,
     Model,
     RunConfig,
@@ -33,7 +34,7 @@ from .._chats.log import Json
 from .._chats.messages import OPEN_STATES
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from ..errors import InvalidRequestError
-from ._retries import earlier_results, output_of
+from ._attempts import Gate, calls_of_answer, reopen, repeated_ids
 
 __all__ = ["messages_of", "stream"]
 
@@ -48,19 +49,30 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[TResponseInputIte
 
 
 async def stream(
-    agent: Agent[Any], run: ModelRun, *, run_config: RunConfig | None = None, **options: Any
+    agent: Agent[Any],
+    run: ModelRun,
+    *,
+    idempotent: Collection[str] = (),
+    run_config: RunConfig | None = None,
+    **options: Any,
 ) -> AsyncGenerator[parts.AnswerPart, None]:
-    """Runs an agent for `format="parts"`. The options, such as `context`, go to `Runner.run_streamed`."""
-    config, decisions = run_config or RunConfig(), parts.decisions_of(run.messages)
-    messages, results = await earlier_results(run)
-    for event in results:
-        yield parts.ToolResult(event["toolCallId"], output_of(event))
-    history, hooks = _History(messages), _Hooks(options.get("hooks"))
+    """Runs an agent for `format="parts"`.
+
+    Args:
+        idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
+        options: Further arguments of `Runner.run_streamed`, such as `context`.
+    """
+    messages = await reopen(run, repeated_ids(run, idempotent))
+    config, decisions, history = run_config or RunConfig(), parts.decisions_of(messages), _History(messages)
+    calls = [part for part in messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES]
+    gate = Gate(run)
+    answer = _Answer(gate, calls)
+    hooks = options["hooks"] = _Hooks(options.get("hooks"), gate)
     input: Any = [*history.items]
-    options["hooks"] = hooks
-    answer = _Answer([part for part in messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES])
+    if run.attempt > 1:
+        agent = _agent_after(agent, [*calls_of_answer(run).values()])
     for decision in decisions:
-        agent = _agent_of(agent, decision)
+        agent = _agent_of(agent, decision.details.get("agent") if isinstance(decision.details, dict) else agent.name)
         if not decision.is_approved:
             call = answer.open.pop(decision.call.id)
             input += [call, _output_of(decision.call.id, denial_of(decision.reason))]
@@ -77,7 +89,8 @@ async def stream(
         # The state has the context, together with the approvals.
         options = {key: value for key, value in options.items() if key != "context" or isinstance(input, list)}
 
-    config = replace(config, call_model_input_filter=_Steering(run, history, config.call_model_input_filter).filter)
+    steering = _Steering(run, history, gate, config.call_model_input_filter)
+    config = replace(config, call_model_input_filter=steering.filter)
     result = hooks.result = Runner.run_streamed(agent, input, run_config=config, **options)
     async with aclosing(answer.parts_of(result)) as values:
         async for value in values:
@@ -126,15 +139,23 @@ class _History:
 
 
 class _Hooks(RunHooks[Any]):
-    """The SDK reports the results of parallel tools after the last one, so a stop would lose the others."""
+    """Keeps the agent in step with its answer, and calls the hooks of the application."""
 
-    def __init__(self, own: RunHooks[Any] | None) -> None:
+    def __init__(self, own: RunHooks[Any] | None, gate: Gate) -> None:
         self.result: RunResultStreaming | None = None
         self._own = own
+        self._gate = gate
         for name in dir(own):
-            if name.startswith("on_") and name != "on_tool_end":
+            if name.startswith("on_") and name not in ("on_llm_end", "on_tool_end"):
                 setattr(self, name, getattr(own, name))
 
+    # The SDK has sent the calls of the response, and has started no tool and no handoff.
+    async def on_llm_end(self, context: Any, agent: Any, response: Any) -> None:
+        if self._own:
+            await self._own.on_llm_end(context, agent, response)
+        await self._gate.catch_up()
+
+    # The SDK reports the results of parallel tools after the last one, so a stop or a crash would lose the others.
     async def on_tool_end(self, context: Any, agent: Any, tool: Any, result: object) -> None:
         # Only the queue of the SDK keeps a result behind its call. Without it, the result comes with the others.
         queue, call = getattr(self.result, "_event_queue", None), getattr(context, "tool_call", None)
@@ -148,15 +169,16 @@ class _Hooks(RunHooks[Any]):
 class _Answer:
     """Turns the events of the SDK into parts."""
 
-    def __init__(self, open_calls: list[Any]) -> None:
+    def __init__(self, gate: Gate, open_calls: list[Any]) -> None:
         self.open = {call["toolCallId"]: _call_of(call) for call in open_calls}
         """The calls without a result, as items."""
+        self._gate = gate
         self._has_text = False
         # A result arrives twice, and a schema of its tool can have changed the second one.
         self._outputs: dict[str, object] = {}
 
     async def parts_of(self, result: RunResultStreaming) -> AsyncGenerator[parts.AnswerPart, None]:
-        async with aclosing(result.stream_events()) as events:
+        async with aclosing(self._gate.watch(result.stream_events())) as events:
             try:
                 async for event in events:
                     for part in self._of_event(event):
@@ -217,14 +239,16 @@ class _Repetition(Model):
 class _Steering:
     """Adds the questions of a run to the input of its model. The SDK does not keep what a filter has added."""
 
-    def __init__(self, run: ModelRun, history: _History, next_filter: Any) -> None:
+    def __init__(self, run: ModelRun, history: _History, gate: Gate, next_filter: Any) -> None:
         self._run = run
         self._history = history
+        self._gate = gate
         self._next_filter = next_filter
         # Each with the number of the items before it, the last one first.
         self._taken: list[tuple[int, list[TResponseInputItem]]] = []
 
     async def filter(self, data: CallModelData[Any]) -> ModelInputData:
+        await self._gate.catch_up()
         items = self._history.for_model(data.model_data.input)
         if questions := messages_of(await self._run.steering()):
             self._taken.insert(0, (len(items), questions))
@@ -246,18 +270,35 @@ def _resumed(result: RunResultStreaming, decisions: list[parts.Decision]) -> Any
     return state
 
 
-# Returns the agent that has asked for an approval. The first one can have handed the chat off.
-def _agent_of(first: Agent[Any], decision: parts.Decision) -> Agent[Any]:
-    name = decision.details.get("agent") if isinstance(decision.details, dict) else first.name
-    agents = [first]
-    for agent in agents:
+# Returns the agent to which the last handoff among these calls has led.
+def _agent_after(first: Agent[Any], calls: list[Json]) -> Agent[Any]:
+    handoffs = set()
+    for one in (one for agent in _agents_from(first) for one in agent.handoffs):
+        is_agent = isinstance(one, Agent)
+        handoffs.add((Handoff.default_tool_name(one), one.name) if is_agent else (one.tool_name, one.agent_name))
+    for call in reversed(calls):
+        # Of several handoffs in one response, only the first has this result.
+        result = json_or_text(result_of(call) or "")
+        if isinstance(result, dict) and (name_of(call), str(result.get("assistant"))) in handoffs:
+            return _agent_of(first, result["assistant"])
+    return first
+
+
+def _agent_of(first: Agent[Any], name: object) -> Agent[Any]:
+    for agent in _agents_from(first):
         if agent.name == name:
             return agent
+    raise InvalidRequestError(f"The answer continues at the agent {name!r}. Add it to the handoffs.")
+
+
+def _agents_from(first: Agent[Any]) -> list[Agent[Any]]:
+    agents = [first]
+    for agent in agents:
         for handoff in agent.handoffs:
             reference = getattr(handoff, "_agent_ref", None)
             target = reference() if reference else handoff
             agents += [target] if isinstance(target, Agent) and all(target is not one for one in agents) else []
-    raise InvalidRequestError(f"The agent {name!r} has asked for the approval. Add it to the handoffs.")
+    return agents
 
 
 def _of_step(step: list[Json]) -> Iterator[Json]:

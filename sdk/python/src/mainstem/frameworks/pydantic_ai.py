@@ -1,24 +1,24 @@
 """Runs an agent of Pydantic AI through the framework's own adapters."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Collection, Mapping, Sequence
 from contextlib import aclosing, suppress
 from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_ai import ModelMessage, RunContext
+from pydantic_ai import DeferredToolResults, ModelMessage, RunContext, ToolCallPart
 from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.capabilities import Hooks
 from pydantic_ai.ui import UIAdapter
 from pydantic_ai.ui.vercel_ai import VercelAIAdapter
 from pydantic_ai.ui.vercel_ai.request_types import SubmitMessage, UIMessage, UIMessagePart
 
-from .. import ModelRun
+from .. import ModelRun, parts
 from .._chats import ag_ui
 from .._chats.events import is_ag_ui
 from .._chats.log import Json
 from .._chats.prompts import denial_of, prompt_of
 from ..errors import InvalidRequestError
-from ._retries import earlier_results
+from ._attempts import Gate, reopen, repeated_ids
 
 __all__ = ["messages_of", "stream", "stream_ag_ui"]
 
@@ -33,17 +33,26 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[ModelMessage]:
     return converted
 
 
-def stream(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
-    """Runs an agent for `format="ai-sdk"`. The options, such as `deps`, go to `run_stream_native` of its adapter."""
+def stream(
+    agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
+) -> AsyncGenerator[Any, None]:
+    """Runs an agent for `format="ai-sdk"`.
+
+    Args:
+        idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
+        options: Further arguments of the adapter's `run_stream_native`, such as `deps`.
+    """
 
     def adapter_of(messages: list[Any]) -> UIAdapter:
         input = SubmitMessage(id=run.name, messages=_ui_messages(messages))
         return VercelAIAdapter(agent, input, sdk_version=_SDK_VERSION)
 
-    return _events_of(adapter_of, run, options)
+    return _events_of(adapter_of, run, repeated_ids(run, idempotent), options)
 
 
-def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) -> AsyncGenerator[Any, None]:
+def stream_ag_ui(
+    agent: AbstractAgent[Any, Any], run: ModelRun, *, idempotent: Collection[str] = (), **options: Any
+) -> AsyncGenerator[Any, None]:
     """Like `stream`, for `format="ag-ui"`. The agent also gets the tools and the state of the page."""
     from ag_ui.core import RunAgentInput
     from pydantic_ai.ui.ag_ui import AGUIAdapter
@@ -53,40 +62,58 @@ def stream_ag_ui(agent: AbstractAgent[Any, Any], run: ModelRun, **options: Any) 
 
     def adapter_of(messages: list[Any]) -> UIAdapter:
         # Only a call that the log has with a decision may run.
-        decided = [part["approval"].get("id") for part in messages[-1]["parts"] if _is_decided(part)]
+        decided = [part["approval"].get("id") for one in messages[-1:] for part in one["parts"] if _is_decided(part)]
         entries = run.body["resume"] if isinstance(run.body.get("resume"), list) else []
         resume = [_with_denial(entry, "payload") for entry in entries if entry["interruptId"] in decided]
         input = {**run.body, "messages": ag_ui.messages_of(messages), "resume": resume or None}
         return AGUIAdapter(agent, RunAgentInput.model_validate(input))
 
-    return _events_of(adapter_of, run, options)
+    return _events_of(adapter_of, run, repeated_ids(run, idempotent), options)
 
 
 async def _events_of(
-    adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, options: dict[str, Any]
+    adapter_of: Callable[[list[Any]], UIAdapter], run: ModelRun, repeated: list[str], options: dict[str, Any]
 ) -> AsyncGenerator[Any, None]:
-    messages, results = await earlier_results(run)
+    messages = await reopen(run, repeated)
     adapter = adapter_of(messages)
-    hooks = Hooks()
+    if repeated and not parts.decisions_of(messages):
+        # The adapter removes open calls from its own messages. As results of the run, they would count as approved.
+        known = DeferredToolResults(approvals=dict.fromkeys(repeated, True))
+        history = adapter.sanitize_messages(adapter.messages, deferred_tool_results=known)
+        adapter = adapter_of([])
+        options = {**options, "message_history": [*(options.get("message_history") or ()), *history]}
+    gate, errors = Gate(run), list[Exception]()
+    capabilities = [*(options.get("capabilities") or ()), _hooks_of(adapter, run, gate)]
+    native = gate.watch(adapter.run_stream_native(**{**options, "capabilities": capabilities}))
+    async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
+        async for event in events:
+            id = getattr(event, "tool_call_id", "")
+            # The answer has a repeated call already. A later call can have the same ID.
+            is_known = id in repeated and event.type == "tool-input-available"
+            repeated = [one for one in repeated if one != id]
+            # The adapter turns an exception into events for the page. A job needs it for its retry.
+            if not (errors or is_known):
+                yield event
+    if errors:
+        raise errors[0]
 
-    async def steer(context: RunContext[Any], request: Any) -> Any:
+
+def _hooks_of(adapter: UIAdapter, run: ModelRun, gate: Gate) -> Hooks[Any]:
+    async def begin_step(context: RunContext[Any], request: Any) -> Any:
+        await gate.catch_up()
         for message in adapter.sanitize_messages(messages_of(await run.steering())):
             context.enqueue(*message.parts)
         return request
 
-    hooks.on.before_model_request(steer)
-    native = adapter.run_stream_native(**{**options, "capabilities": [*(options.get("capabilities") or ()), hooks]})
-    errors: list[Exception] = []
-    async with aclosing(adapter.transform_stream(_noting_errors(native, errors))) as events:
-        async for event in events:
-            # The adapter turns an exception into events for the page. A job needs it for its retry.
-            if not errors:
-                yield event
-            # A run of AG-UI must begin with RUN_STARTED.
-            while results:
-                yield results.pop(0)
-    if errors:
-        raise errors[0]
+    # This waits for no ID, because the answer lacks the calls that the agent hides and those that a tool makes.
+    async def begin_tool(_: RunContext[Any], *, call: ToolCallPart, tool_def: object, args: Any) -> Any:
+        await gate.catch_up()
+        return args
+
+    hooks: Hooks[Any] = Hooks()
+    hooks.on.before_model_request(begin_step)
+    hooks.on.before_tool_execute(begin_tool)
+    return hooks
 
 
 async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) -> AsyncGenerator[Any, None]:

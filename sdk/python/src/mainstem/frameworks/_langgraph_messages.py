@@ -1,0 +1,58 @@
+"""Turns the messages of a chat into those of LangChain."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, SystemMessage, ToolMessage
+
+from .._chats.log import Json, present
+from .._chats.prompts import arguments_of, is_call, name_of, prompt_of, result_of, steps_of
+from ._langgraph_answer import INTERRUPT_TOOL
+
+
+def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
+    """Returns messages of a chat as those of LangChain."""
+    converted: list[BaseMessage] = []
+    for message in prompt_of([dict(one) for one in messages]):
+        if message["role"] == "assistant":
+            for i, step in enumerate(steps_of(message)):
+                converted += _of_step(step, f"{message['id']}-step-{i}")
+        else:
+            kind = HumanMessage if message["role"] == "user" else SystemMessage
+            converted.append(kind(_content_of(message["parts"]), id=message["id"]))
+    return converted
+
+
+def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
+    tool_calls = [{"id": call["toolCallId"], "name": name_of(call), "args": arguments_of(call)} for call in calls]
+    return AIMessage(text, id=id, tool_calls=tool_calls)
+
+
+def result_message_of(call: Json, id: str | None = None) -> ToolMessage:
+    status = "success" if call["state"] == "output-available" else "error"
+    return ToolMessage(result_of(call), id=id, tool_call_id=call["toolCallId"], name=name_of(call), status=status)
+
+
+def _of_step(step: list[Json], id: str) -> Iterator[BaseMessage]:
+    text = "".join(part.get("text", "") for part in step if part["type"] == "text")
+    calls = [part for part in step if is_call(part) and name_of(part) != INTERRUPT_TOOL]
+    if text or calls:
+        yield response_of(text, calls, id)
+    for call in calls:
+        if result_of(call) is not None:
+            yield result_message_of(call, f"{id}-{call['toolCallId']}")
+
+
+def _content_of(all_parts: list[Json]) -> str | list[Any]:
+    blocks = []
+    for part in all_parts:
+        if part["type"] == "text":
+            blocks.append({"type": "text", "text": part.get("text", "")})
+        elif part["type"] == "file":
+            media_type, url = str(part.get("mediaType")), str(part.get("url"))
+            kind, (prefix, _, data) = media_type.partition("/")[0], url.partition(";base64,")
+            source = {"base64": data} if prefix.startswith("data:") and data else {"url": url}
+            name = present({"filename": part.get("filename")})
+            kind = kind if kind in ("image", "audio", "video") else "file"
+            blocks.append({"type": kind, **source, "mime_type": media_type, "extras": name})
+    return blocks[0]["text"] if [block["type"] for block in blocks] == ["text"] else blocks

@@ -1,0 +1,205 @@
+"""Decides where a graph starts. The chat says what has happened, and a checkpoint can be ahead of it or behind it.
+
+1. The thread has the last call of the answer: the graph resumes. The answer gets the messages that it lacks, and the
+   nodes for tools return the results that the thread lacks.
+2. Otherwise, the graph begins at START with the messages of the chat. If calls must still run, the node that has made
+   them returns them again. So they take their usual way, also through a node that asks for an approval.
+"""
+
+import secrets
+from collections.abc import Iterator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import Any
+
+from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, ToolMessage
+from langchain_core.runnables import RunnableConfig
+from langgraph.checkpoint.base import BaseCheckpointSaver
+from langgraph.pregel import Pregel
+from langgraph.types import Command, StateSnapshot
+
+from .. import ModelRun, parts
+from .._chats.log import Json
+from .._chats.prompts import result_of
+from .._jobs.steps import INTERRUPTED_TEXT
+from ..errors import InvalidRequestError
+from ._attempts import calls_of_answer, is_of_answer, stored, without
+from ._langgraph_answer import INTERRUPT_TOOL, POSTPONED_TEXT, Answer, call_of, messages_in, node_of, responses_of
+from ._langgraph_messages import messages_of, response_of, result_message_of
+from ._langgraph_nodes import Path, nodes_of, tool_nodes_of, with_response, with_results
+
+
+@dataclass
+class Start:
+    graph: Pregel
+    input: Any
+    first_parts: list[parts.AnswerPart]
+    repeated: list[Json] = field(default_factory=list)
+    """The calls that a node returns again."""
+    responses: list[AIMessage] = field(default_factory=list)
+    """It is empty once this node has returned them."""
+
+
+class Starter:
+    def __init__(
+        self, graph: Pregel, config: RunnableConfig, run: ModelRun, answer: Answer, repeated: list[str]
+    ) -> None:
+        self._graph = graph
+        self._config = config
+        self._run = run
+        self._answer = answer
+        self._repeated = repeated
+        self._calls = calls_of_answer(run)
+        self._decisions = run._call.decisions
+        # The decisions that no earlier attempt has carried out.
+        self._pending = parts.decisions_of(run.messages)
+
+    async def start(self, state: Mapping[str, Any]) -> Start:
+        run, saver = self._run, self._graph.checkpointer
+        is_later = run.continues and run.attempt > 1
+        self._answer.earlier |= {message.id for message in messages_of(run.messages)}
+        if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
+            steps = await self._steps()
+            start = steps and (await self._continue(steps) if is_later else self._resume(steps))
+            if start:
+                return start
+        start = await self._begin(state)
+        if isinstance(saver, BaseCheckpointSaver) and (self._decisions or is_later):
+            await saver.adelete_thread(self._config["configurable"]["thread_id"])
+        return start
+
+    # Returns the checkpoints of this run, the oldest first. After an approval, that one has the interrupt.
+    async def _steps(self) -> list[StateSnapshot]:
+        ids, steps = responses_of(self._decisions).keys(), []
+        async with aclosing(self._graph.aget_state_history(self._config)) as history:
+            async for step in history:
+                steps.append(step)
+                if any(interrupt.id in ids for interrupt in step.interrupts):
+                    return steps[::-1]
+        return [] if ids else steps[::-1]
+
+    def _resume(self, steps: list[StateSnapshot]) -> Start:
+        input = Command(resume=responses_of(self._decisions)) if self._decisions else None
+        first_parts = [*self._answer.begin(self._pending), *self._answer.repeat(steps, self._decisions)]
+        return Start(self._graph, input, first_parts)
+
+    async def _continue(self, steps: list[StateSnapshot]) -> Start | None:
+        levels = [*_levels_of(await self._graph.aget_state(self._config, subgraphs=True))]
+        before = {
+            one.id for one in messages_of([one for one in self._run.messages if not is_of_answer(self._run, one)])
+        }
+        messages = [one for _, level in levels for one in messages_in(level.values) if one.id not in before]
+        count = self._count_known(messages)
+        ends = self._ends(messages)
+        places = {path[:-1] for path in tool_nodes_of(self._graph)}
+        # Only a node for tools can skip a call. The innermost graph with the call is the one that runs it.
+        holders = {id: path for path, level in levels for id in _call_ids_in(level.values) if id in ends}
+        if count is None or not places >= {*holders.values()}:
+            return None
+
+        answer = self._answer
+        await self._expect([self._calls[call.id] for call in self._run.interrupted])
+        answer.call_ids |= self._calls.keys()
+        first_parts = [*self._missing_calls(messages[:count])]
+        answer.earlier |= {message.id for message in messages[:count]}
+        start = self._resume(steps)
+        start.first_parts[:0] = first_parts
+        for path, level in levels[1:]:
+            thread = {key: level.config["configurable"][key] for key in ("thread_id", "checkpoint_ns")}
+            history = [step async for step in self._graph.aget_state_history({"configurable": thread})]
+            start.first_parts += answer.of_tasks(path, [task for step in history[::-1] for task in step.tasks])
+        if ends:
+            start.graph = with_results(self._graph, lambda ids: self._results_of(ids, ends))
+        return start
+
+    async def _expect(self, calls: list[Json]) -> None:
+        expected = {call["toolCallId"]: call_of(call) for call in calls}
+        await stored(self._run, expected)
+        self._answer.open |= expected
+        self._answer.expected |= expected.keys()
+
+    # Returns the number of messages up to the last call or user message of the answer, or None if they lack it.
+    def _count_known(self, messages: list[BaseMessage]) -> int | None:
+        pieces = [i for i, one in enumerate(self._run.messages) if is_of_answer(self._run, one)]
+        own = messages_of(self._run.messages[pieces[0] :]) if pieces else []
+        last = next((one for one in reversed(own) if isinstance(one, HumanMessage) or _call_ids_in(one)), None)
+        if not last:
+            return 0
+        ids = _call_ids_in(last)[-1:]
+        found = [i for i, one in enumerate(messages) if ({*ids} & {*_call_ids_in(one)} if ids else one.id == last.id)]
+        return found[-1] + 1 if found else None
+
+    # Returns the calls that lack a result in the thread and must not run, each with its result.
+    def _ends(self, messages: list[BaseMessage]) -> dict[str, Json]:
+        finished = {message.tool_call_id for message in messages if isinstance(message, ToolMessage)}
+        ends: dict[str, Json] = {}
+        for id in ({*_call_ids_in(messages)} & self._calls.keys()) - finished - {*self._repeated}:
+            call = self._calls[id]
+            if result_of(call) == POSTPONED_TEXT:
+                # The stream does not show the start of such a call. It can follow the first decision.
+                ends |= {id: _unknown(call)} if len(self._pending) < len(self._decisions) else {}
+            elif result_of(call) is not None:
+                ends[id] = call
+        return ends
+
+    # The attempt can have ended between two calls of one response.
+    def _missing_calls(self, known: list[BaseMessage]) -> Iterator[parts.AnswerPart]:
+        for message in known[-1:]:
+            ids = [id for id in _call_ids_in(message) if id in self._calls]
+            *namespace, node = (node_of(self._calls[ids[0]]) if ids else ()) or [""]
+            if node and isinstance(message, AIMessage):
+                yield from self._answer.of_calls(message, tuple(namespace), node)
+
+    def _results_of(self, ids: list[str], ends: dict[str, Json]) -> dict[str, ToolMessage]:
+        calls = {id: ends[id] for id in ids if id in ends}
+        # The interrupts of a task get their responses by position. A call would get the one of a skipped call.
+        if any("approval" in call for call in calls.values()):
+            calls |= {id: _unknown(self._calls[id]) for id in ids if id not in calls and id in self._calls}
+        return {id: result_message_of(call) for id, call in calls.items()}
+
+    async def _begin(self, state: Mapping[str, Any]) -> Start:
+        run, nodes = self._run, nodes_of(self._graph)
+        approved = [self._calls[one.call.id] for one in self._pending if one.is_approved]
+        is_pseudo = any(one.call.name == INTERRUPT_TOOL for one in self._decisions)
+        if self._decisions and (is_pseudo or not run.continues or any(node_of(one) not in nodes for one in approved)):
+            raise InvalidRequestError("The graph lacks the interrupt. Give it a checkpointer that all servers share.")
+        calls = [*approved, *(self._calls[id] for id in self._repeated if node_of(self._calls[id]) in nodes)]
+        # One node returns one response.
+        calls = [call for call in calls if node_of(call) == node_of(calls[0])]
+        history = messages_of([_with_denials(message) for message in without(run.messages, calls)])
+        first_parts = [*self._answer.begin(self._pending)]
+        start = Start(self._graph, {**state, "messages": history}, first_parts, calls)
+        if calls:
+            self._answer.open = {}
+            await self._expect(calls)
+            has_text = isinstance(history[-1], AIMessage) and not history[-1].tool_calls
+            start.responses = [response_of(history.pop().text if has_text else "", calls, secrets.token_hex(8))]
+            start.graph = with_response(self._graph, node_of(calls[0]), start.responses)
+            self._answer.earlier.add(start.responses[0].id)
+        self._answer.earlier |= {message.id for message in history}
+        return start
+
+
+# Returns the state of the graph and of each subgraph that has begun, with the names of the nodes that lead to it.
+def _levels_of(state: StateSnapshot, path: Path = ()) -> Iterator[tuple[Path, StateSnapshot]]:
+    yield path, state
+    for task in state.tasks:
+        if isinstance(task.state, StateSnapshot) and task.state.metadata and task.result is None:
+            yield from _levels_of(task.state, (*path, task.name))
+
+
+def _call_ids_in(writes: object) -> list[str]:
+    return [str(call["id"]) for one in messages_in(writes) if isinstance(one, AIMessage) for call in one.tool_calls]
+
+
+def _unknown(call: Json) -> Json:
+    if call.get("approval", {}).get("approved") is False:
+        return {**call, "state": "output-denied"}
+    return {**call, "state": "output-error", "errorText": INTERRUPTED_TEXT}
+
+
+def _with_denials(message: Json) -> Json:
+    def settle(part: Json) -> Json:
+        return _unknown(part) if part.get("state") == "approval-responded" else part
+
+    return {**message, "parts": [*map(settle, message["parts"])]}
