@@ -43,6 +43,9 @@ type APIKeys struct {
 	keys     atomic.Pointer[map[keyHash]*apiKey]
 	revision atomic.Uint64      // incremented after keys has changed
 	file     *filewatch.Watcher // nil without a file
+
+	isEmptied     atomic.Bool               // a change has removed the last key of the file
+	expiredUsedAt atomic.Pointer[time.Time] // latest apiKey.refusedAt
 }
 
 type keyHash = [sha256.Size]byte
@@ -50,6 +53,7 @@ type keyHash = [sha256.Size]byte
 type apiKey struct {
 	principal *Principal
 	entry     keyEntry
+	refusedAt atomic.Pointer[time.Time] // last use after its expiry
 }
 
 // keyFile is the content of the file.
@@ -117,6 +121,7 @@ func (k *APIKeys) load(content []byte) error {
 		keys[hash] = key
 	}
 	k.keys.Store(&keys)
+	k.isEmptied.Store(len(keys) == 0 && (len(previous) > 0 || k.isEmptied.Load()))
 	k.revision.Add(1)
 	return nil
 }
@@ -185,6 +190,9 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 	case !ok:
 		return nil, errOtherKind
 	case !key.principal.expires.IsZero() && !k.cfg.Now().Before(key.principal.expires):
+		now := time.Now()
+		key.refusedAt.Store(&now)
+		k.expiredUsedAt.Store(&now)
 		return nil, errExpired
 	}
 	return key.principal, nil

@@ -6,7 +6,9 @@ import (
 	"crypto/subtle"
 	"errors"
 	"net/http"
+	"strings"
 	"sync"
+	"sync/atomic"
 
 	"mainstem/internal/cors"
 )
@@ -29,6 +31,9 @@ type Authenticator struct {
 	AnyOrigin bool
 
 	trustedOrigins cors.Origins
+	refused        refusedTokens
+	unknown        unknownCredentials
+	digests        atomic.Pointer[digests]
 }
 
 // Required reports whether clients must authenticate.
@@ -122,16 +127,23 @@ func (a *Authenticator) verify(ctx context.Context, token string) (*Principal, e
 	}
 	if a.APIKeys != nil {
 		if p, err := a.APIKeys.verify(token); !errors.Is(err, errOtherKind) {
+			a.unknown.keys.succeed()
 			return p, err
+		}
+		if strings.HasPrefix(token, apiKeyPrefix) {
+			a.unknown.keys.fail("they are not in auth.api_keys_path", token, 1)
 		}
 	}
 	if a.SignedURLs != nil {
 		if p, err := a.SignedURLs.verify(token); !errors.Is(err, errOtherKind) {
+			recordToken(&a.refused.urls, &a.unknown.urls, token, err)
 			return p, err
 		}
 	}
 	if a.JWTs != nil {
-		return a.JWTs.verify(ctx, token)
+		p, err := a.JWTs.verify(ctx, token)
+		recordToken(&a.refused.jwts, &a.unknown.jwts, token, err)
+		return p, err
 	}
 	return nil, errOtherKind
 }

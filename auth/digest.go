@@ -15,7 +15,24 @@ const digestBytes = 3
 
 // Digests returns a short checksum for each kind of keys that the Authenticator has from files or
 // settings, by the name of the kind. Nodes with the same keys have the same checksums, whatever the order.
+// The caller must not change the result.
 func (a *Authenticator) Digests() map[string]string {
+	revision := a.Revision()
+	if last := a.digests.Load(); last != nil && last.revision == revision {
+		return last.byKind
+	}
+	byKind := a.computeDigests()
+	a.digests.Store(&digests{revision, byKind})
+	return byKind
+}
+
+// digests is a result of Digests, which each report to another member needs.
+type digests struct {
+	revision uint64
+	byKind   map[string]string
+}
+
+func (a *Authenticator) computeDigests() map[string]string {
 	kinds := map[string][]string{}
 	if a.APIKeys != nil {
 		kinds["API keys"] = nil // An empty file has a checksum, too.
@@ -39,11 +56,11 @@ func (a *Authenticator) Digests() map[string]string {
 				fmt.Sprintf("%q %q", slices.Sorted(slices.Values(g.Streams)), slices.Sorted(slices.Values(g.Scopes))))
 		}
 	}
-	digests := map[string]string{}
+	byKind := map[string]string{}
 	for kind, keys := range kinds {
 		slices.Sort(keys)
 		sum := sha256.Sum256([]byte(strings.Join(slices.Compact(keys), "\n")))
-		digests[kind] = hex.EncodeToString(sum[:digestBytes])
+		byKind[kind] = hex.EncodeToString(sum[:digestBytes])
 	}
-	return digests
+	return byKind
 }

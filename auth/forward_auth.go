@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"mainstem/internal/lru"
+	"mainstem/internal/netfault"
 )
 
 const (
@@ -50,12 +51,13 @@ type ForwardAuthConfig struct {
 // request. The client receives any other response. If the service does not respond, the request is
 // rejected.
 type ForwardAuth struct {
-	cfg     ForwardAuthConfig
-	url     *url.URL
-	client  *http.Client
-	slots   *semaphore.Weighted
-	cache   *lru.Cache[requestHash, grantedRequest] // nil if disabled
-	failing atomic.Bool                             // the last request to the service failed
+	cfg      ForwardAuthConfig
+	url      *url.URL
+	client   *http.Client
+	slots    *semaphore.Weighted
+	cache    *lru.Cache[requestHash, grantedRequest] // nil if disabled
+	failing  atomic.Bool                             // the last request to the service failed
+	failures failures
 }
 
 // grantedRequest is the positive response of the service to a request.
@@ -123,6 +125,7 @@ func (f *ForwardAuth) authenticate(r *http.Request) (*Principal, *Rejection) {
 	if f.failing.CompareAndSwap(true, false) {
 		f.cfg.Log.Info("authorisation service responds again")
 	}
+	f.recordStatus(res.StatusCode)
 	if res.StatusCode < 200 || res.StatusCode > 299 {
 		body, err := io.ReadAll(io.LimitReader(res.Body, forwardBytesMax))
 		if err != nil {
@@ -146,6 +149,15 @@ func (f *ForwardAuth) authenticate(r *http.Request) (*Principal, *Rejection) {
 	return f.accept(r, granted), nil
 }
 
+// recordStatus counts an error of the service. The refusal of a client is a success of the service.
+func (f *ForwardAuth) recordStatus(status int) {
+	if status >= 500 {
+		f.failures.fail(fmt.Sprintf("auth.forward.url: it responds with the status %d", min(status, 599)), "", 1)
+		return
+	}
+	f.failures.succeed()
+}
+
 // principalOf returns the client that a positive response describes. No response has a header with the name "".
 func (f *ForwardAuth) principalOf(response http.Header) *Principal {
 	if slices.Equal(response.Values(f.cfg.AdminHeader), []string{"true"}) {
@@ -164,7 +176,14 @@ func (f *ForwardAuth) rejectWithoutResponse(r *http.Request, err error) *Rejecti
 	if urlErr, ok := errors.AsType[*url.Error](err); ok {
 		err = urlErr.Err // The URL contains the query of the client, which may contain a token.
 	}
-	if r.Context().Err() == nil && f.failing.CompareAndSwap(false, true) {
+	if r.Context().Err() != nil {
+		return serviceUnavailable(err)
+	}
+	// Other errors can be the result of a header of the client, and repeat it.
+	if fault, ok := netfault.Of(err); ok {
+		f.failures.fail("auth.forward.url: "+fault.Cause, "", 1)
+	}
+	if f.failing.CompareAndSwap(false, true) {
 		f.cfg.Log.Warn("authorisation service does not respond; requests are rejected", "err", err)
 	}
 	return serviceUnavailable(err)

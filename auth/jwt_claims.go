@@ -39,10 +39,10 @@ func (c jwtClaims) validate(cfg JWTsConfig) (end time.Time, err error) {
 		return end, errors.New("has no expiry; the claim exp is required")
 	}
 	if cfg.Issuer != "" && c.text("iss") != cfg.Issuer {
-		return end, errors.New("has another issuer: its claim iss differs from auth.jwt.issuer")
+		return end, errIssuer
 	}
 	if cfg.Audience != "" && !slices.Contains(c.audience(), cfg.Audience) {
-		return end, errors.New("has another audience: its claim aud does not contain auth.jwt.audience")
+		return end, errAudience
 	}
 	now := cfg.Now()
 	for _, name := range []string{"nbf", "iat"} {
@@ -51,7 +51,7 @@ func (c jwtClaims) validate(cfg JWTsConfig) (end time.Time, err error) {
 			return end, err
 		}
 		if now.Add(cfg.Leeway).Before(begin) {
-			return end, fmt.Errorf("is not valid yet: its claim %s is in the future", name)
+			return end, fmt.Errorf("%w: its claim %s is in the future", errNotYetValid, name)
 		}
 	}
 	if end, err = c.date("exp"); err != nil {

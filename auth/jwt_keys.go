@@ -16,9 +16,10 @@ import (
 
 // jwtKeys holds the keys that verify JWTs.
 type jwtKeys struct {
-	files    *filewatch.Watcher
-	fromFile atomic.Pointer[[]jwtKey]
-	fetched  *fetchedKeys // nil without a URL
+	files      *filewatch.Watcher
+	fromFile   atomic.Pointer[[]jwtKey]
+	fetched    *fetchedKeys             // nil without a URL
+	emptyFiles atomic.Pointer[[]string] // paths of the files that have lost their keys
 
 	revision atomic.Uint64 // incremented after the keys have changed
 }
@@ -45,17 +46,19 @@ func openJWTKeys(cfg JWTsConfig) (*jwtKeys, error) {
 	s.files, err = filewatch.Open(filewatch.Config{
 		Files: files,
 		Apply: func(content [][]byte) error {
-			keys := []jwtKey{}
+			keys, empty := []jwtKey{}, []string{}
 			for i, parse := range parsers {
 				more, err := parse(content[i])
 				if errors.Is(err, errNoKeys) && s.fromFile.Load() != nil { // At the start, it is a mistake.
 					cfg.Log.Warn("changed file has no JWT keys; its previous keys are withdrawn", "file", files[i].Path)
+					empty = append(empty, files[i].Path)
 				} else if err != nil {
 					return fmt.Errorf("%s: %w", files[i].Path, err)
 				}
 				keys = append(keys, more...)
 			}
 			s.fromFile.Store(&keys)
+			s.emptyFiles.Store(&empty)
 			s.revision.Add(1)
 			return nil
 		},
@@ -82,17 +85,20 @@ func (s *jwtKeys) find(
 	ctx context.Context, id string, algorithm jose.SignatureAlgorithm, verifies func(key any) bool,
 ) (key any, err error) {
 	keys := selectKeys(*s.fromFile.Load(), id, algorithm)
-	i := slices.IndexFunc(keys, verifies)
+	i, isKnown := slices.IndexFunc(keys, verifies), len(keys) > 0
 	if i < 0 && s.fetched != nil {
 		if keys, err = s.fetched.find(ctx, id, algorithm); err != nil {
 			return nil, err
 		}
 		i = slices.IndexFunc(keys, verifies)
 	}
-	if i < 0 {
-		return nil, errSignature
+	switch {
+	case i >= 0:
+		return keys[i], nil
+	case id != "" && !isKnown && len(keys) == 0:
+		return nil, errKeyID
 	}
-	return keys[i], nil
+	return nil, errSignature
 }
 
 // contains reports whether a key is still accepted. It does not wait for a fetch.

@@ -113,8 +113,8 @@ func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, e
 	signed, err := jose.ParseSignedCompact(token, j.algorithms)
 	if other, ok := errors.AsType[*jose.ErrUnexpectedSignatureAlgorithm](err); ok {
 		if name := string(algorithmNamed(string(other.Got))); slices.Contains(supportedAlgorithms, name) {
-			return nil, fmt.Errorf("is not a JWT signed with %s; it names %s, which auth.jwt.algorithms does not list",
-				strings.Join(j.cfg.Algorithms, ", "), name)
+			return nil, fmt.Errorf("is not a JWT signed with %s; it names %s, which %w",
+				strings.Join(j.cfg.Algorithms, ", "), name, errAlgorithm)
 		}
 	}
 	if err != nil {
@@ -134,6 +134,21 @@ func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, e
 	if err != nil {
 		return nil, err
 	}
+	p, err := j.principalOf(payload)
+	if err != nil {
+		return nil, signedError{err}
+	}
+	if j.cfg.AcceptsAllTenants() && !containsKey(*j.keys.fromFile.Load(), key, algorithm) {
+		for i := range p.permissions {
+			p.permissions[i].actions &^= setOf(Admin)
+		}
+	}
+	p.keyValid = func() bool { return j.keys.contains(key, algorithm) }
+	return p, nil
+}
+
+// principalOf checks the claims of a token with a valid signature.
+func (j *JWTs) principalOf(payload []byte) (*Principal, error) {
 	claims, err := parseClaims(payload)
 	if err != nil {
 		return nil, err
@@ -147,13 +162,7 @@ func (j *JWTs) verifySignature(ctx context.Context, token string) (*Principal, e
 		return nil, err
 	}
 	j.warnAboutPatterns(claims)
-	if j.cfg.AcceptsAllTenants() && !containsKey(*j.keys.fromFile.Load(), key, algorithm) {
-		for i := range p.permissions {
-			p.permissions[i].actions &^= setOf(Admin)
-		}
-	}
 	p.expires = expires
-	p.keyValid = func() bool { return j.keys.contains(key, algorithm) }
 	return p, nil
 }
 

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 )
 
@@ -35,6 +36,12 @@ var (
 	errOtherKind = errors.New("credential of another kind")
 	errExpired   = errors.New("has expired")
 	errSignature = errors.New("is not signed with a key of this server")
+	// errKeyID is errSignature for a token whose key ID no key has. The client does not learn the difference.
+	errKeyID       = fmt.Errorf("%w", errSignature)
+	errAlgorithm   = errors.New("auth.jwt.algorithms does not list")
+	errIssuer      = errors.New("has another issuer: its claim iss differs from auth.jwt.issuer")
+	errAudience    = errors.New("has another audience: its claim aud does not contain auth.jwt.audience")
+	errNotYetValid = errors.New("is not valid yet")
 )
 
 // notCheckedError means that the server could not check a credential. The credential may be valid.

@@ -115,6 +115,19 @@ func (s *SignedURLs) verify(token string) (*Principal, error) {
 	if secret == nil {
 		return nil, errSignature
 	}
+	p, err := s.principalOf(payload)
+	if err != nil {
+		return nil, signedError{err}
+	}
+	p.tokenHash = binary.BigEndian.Uint64(digest)
+	p.keyValid = func() bool {
+		return slices.ContainsFunc(*s.secrets.Load(), func(current []byte) bool { return bytes.Equal(current, secret) })
+	}
+	return p, nil
+}
+
+// principalOf checks the payload of a token with a valid signature.
+func (s *SignedURLs) principalOf(payload string) (*Principal, error) {
 	message, err := decodeBase64(payload)
 	if err != nil {
 		return nil, errors.New("has a valid signature, but is not base64")
@@ -127,10 +140,7 @@ func (s *SignedURLs) verify(token string) (*Principal, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.expires, p.tokenHash = expires, binary.BigEndian.Uint64(digest)
-	p.keyValid = func() bool {
-		return slices.ContainsFunc(*s.secrets.Load(), func(current []byte) bool { return bytes.Equal(current, secret) })
-	}
+	p.expires = expires
 	return p, nil
 }
 

@@ -39,12 +39,15 @@ type Access struct {
 	// Query finds out whether a member has access control if its reports do not say so, as those of
 	// feature level 4. describe calls Node.Describe for that member.
 	Query func(describe func(topic string) ([]byte, error)) (controlled bool, err error)
+	// KeyDigests returns a checksum for each kind of keys that must be the same on all members. It may be nil.
+	KeyDigests func() map[string]string
 }
 
 // accessReport is the part of a report about access control.
 type accessReport struct {
 	// Controlled lists the members with access control, according to the sender.
-	Controlled []string `json:"controlled"`
+	Controlled []string          `json:"controlled"`
+	KeyDigests map[string]string `json:"key_digests,omitempty"` // Access.KeyDigests
 }
 
 // accessRecord is what a node stores about access control, so that it decides correctly after a
@@ -59,6 +62,7 @@ type accessRecord struct {
 type accessDecision struct {
 	err      error
 	added    bool
+	exposes  bool            // accessWatch.exposes
 	reported map[string]bool // copy of accessWatch.reported
 }
 
@@ -126,7 +130,7 @@ func (w *accessWatch) ownReport() *accessReport {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	r := &accessReport{Controlled: slices.Clone(w.record.Controlled)}
+	r := &accessReport{Controlled: slices.Clone(w.record.Controlled), KeyDigests: w.keyDigests()}
 	if w.cfg.Controlled {
 		r.Controlled = append(r.Controlled, w.nodeID)
 	}
@@ -237,7 +241,7 @@ func (w *accessWatch) decide() {
 	}
 	w.exposes = exposes
 	w.record.Added = w.record.Added && err != nil
-	w.decision.Store(&accessDecision{err: err, added: w.record.Added, reported: maps.Clone(w.reported)})
+	w.decision.Store(&accessDecision{err: err, added: w.record.Added, exposes: exposes, reported: maps.Clone(w.reported)})
 	switch was, is := errors.Is(before, ErrAccessMissing), errors.Is(err, ErrAccessMissing); {
 	case is && !was:
 		w.log.Error("clients are refused", "err", err, "members_with_access_control", w.record.Controlled)

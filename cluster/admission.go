@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -94,6 +95,9 @@ func (a *admission) run(ctx context.Context) {
 			return
 		}
 		fix := a.advice()
+		if failures := a.discovery.SeedFailures(); len(failures) > 0 {
+			missing += " (failed join addresses: " + strings.Join(failures, "; ") + ")"
+		}
 		a.waiting.Store(&Problem{Message: a.cfg.NodeID + " waits for " + missing, Fix: fix})
 		isAlone := a.identity.clusterID() != "" && len(a.seeds) == 0 // probably a single node that has lost its data
 		switch late := isAlone || time.Since(began) >= admissionWarnTime; {

@@ -1,6 +1,10 @@
 package cluster
 
-import "mainstem/cluster/gossip"
+import (
+	"context"
+
+	"mainstem/cluster/gossip"
+)
 
 // Discovery finds other nodes and publishes this one. Open starts it, and Node.Close closes it.
 type Discovery interface {
@@ -20,5 +24,9 @@ type Discovery interface {
 	Addr() string
 	// IsSelf reports whether a gossip address is one of this node.
 	IsSelf(addr string) bool
+	// Probe returns an error unless this node can exchange gossip with a node.
+	Probe(ctx context.Context, nodeID, addr string) error
+	// SeedFailures says for each seed that this node cannot contact why.
+	SeedFailures() []string
 	Close() error
 }

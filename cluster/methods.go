@@ -14,6 +14,7 @@ const (
 	methodRemovalNotice                                                // removalNotice →
 	methodDescribe                                                     // topic → see Config.Describe
 	methodJoinAsReadReplica                                            // joinRequest → joinResponse
+	methodFarewell                                                     // farewell →
 )
 
 // admissionMethods are available to nodes that are not members.

@@ -68,7 +68,7 @@ func Open(cfg Config, machine Machine, stores Stores, network peer.Network, disc
 		cfg: cfg, log: cfg.Log, machine: machine, discovery: discovery, identity: identity,
 		closing: tasks.NewMutex(),
 		reports: &reportTable{life: reportsReachable * cfg.StatusInterval, last: map[string]memberReport{},
-			otherToken: map[string]bool{}},
+			otherToken: map[string]bool{}, failures: map[string]error{}},
 		tokens: &tokenAdopter{token: cfg.AdminToken, nodeID: cfg.NodeID, log: cfg.Log},
 	}
 	n.reports.commits.life, n.reports.commits.old = n.reports.life, machine.AppliedIndex()
@@ -98,7 +98,7 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 		reports: n.reports, log: cfg.Log, searches: &n.loops, moved: map[string]string{}, dialling: map[peer.Target]bool{},
 	}
 	n.exclusion = &exclusion{stable: stores.Stable, log: cfg.Log, identity: n.identity, group: n.group,
-		done: make(chan struct{})}
+		conditions: cfg.Conditions, done: make(chan struct{})}
 	exchange := tasks.NewTrigger()
 	n.space = &diskSpace{nodeID: cfg.NodeID, local: cfg.Local, log: cfg.Log, group: n.group, reports: n.reports,
 		exchange: exchange}
@@ -180,6 +180,10 @@ func (n *Node) runMember() {
 	}
 	n.loops.Go(func() { n.reporter.run(n.ctx) })
 	n.loops.Go(func() { n.catchUp.run(n.ctx) })
+	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports}
+	paths.watch(n.cfg.Conditions)
+	n.loops.Go(func() { paths.run(n.ctx) })
+	n.access.watch(n.cfg.Conditions, n.reports)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
 	if err := n.discovery.Publish(n.ownInfo()); err != nil {

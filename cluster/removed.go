@@ -2,27 +2,29 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 
 	"mainstem/cluster/consensus"
+	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 )
 
 // exclusion ends the membership of this node for good, because the node was removed or because a
 // recovery created a new cluster without its data.
 type exclusion struct {
-	stable   consensus.StableStore
-	log      *slog.Logger
-	identity *ownIdentity
-	group    *consensus.Group
+	conditions *conditions.List
+	stable     consensus.StableStore
+	log        *slog.Logger
+	identity   *ownIdentity
+	group      *consensus.Group
 
 	once     sync.Once
 	done     chan struct{} // closed when this node is not a member any more
 	isolated atomic.Bool   // the node does not take part in Raft any more
 
-	reported sync.Map // has the IDs of the newer clusters about which an error was logged
 }
 
 var errIsolated = errors.New("the cluster of this node was recovered without this node; " +
@@ -56,11 +58,8 @@ func (e *exclusion) observeCluster(clusterID, from string) {
 		return
 	}
 	if leader := e.group.Leader().ID; leader != "" {
-		if _, isReported := e.reported.LoadOrStore(clusterID, true); !isReported {
-			e.log.Error("a recovery has created a new cluster, but the old cluster of this node still has a leader; "+
-				"stop one of the two clusters",
-				"from", from, "its_cluster", clusterID, "cluster", own, "leader", leader)
-		}
+		e.conditions.Report(conditions.OldClusterRuns, conditions.Fault{
+			Cause: fmt.Sprintf("%s is in cluster %s, and %s leads cluster %s", from, clusterID, leader, own)})
 		return
 	}
 	e.isolated.Store(true) // first, so that no node is elected with the vote of this node

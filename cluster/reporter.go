@@ -104,6 +104,7 @@ func (r *reporter) runForMember(ctx context.Context, id string, due tasks.Trigge
 		}
 		err := r.exchangeOrSearch(ctx, id)
 		last, _ := r.reports.get(id)
+		r.reports.setFailure(id, err)
 		state.update(last, err)
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,6 +68,8 @@ type memberReport struct {
 	report
 	at            time.Time // by the monotonic clock of this process
 	caughtUpSince time.Time // zero if the member lags by more than ReadyLagMax entries
+	farewell      string    // farewell.Cause; "" unless the member has failed
+	farewellAt    time.Time
 }
 
 // reportTable holds the last report of each other member.
@@ -76,7 +79,8 @@ type reportTable struct {
 
 	mu         sync.Mutex // guards the fields below
 	last       map[string]memberReport
-	otherToken map[string]bool // members that have no join token in common with this node
+	otherToken map[string]bool  // members that have no join token in common with this node
+	failures   map[string]error // of the last exchange, by member
 }
 
 func (t *reportTable) get(id string) (memberReport, bool) {
@@ -105,6 +109,9 @@ func (t *reportTable) put(r report, caughtUp bool) {
 		return // An older report has arrived later. After some time, a corrected clock is the cause.
 	}
 	next := memberReport{report: r, at: now}
+	if now.Sub(before.farewellAt) < reportTimeout { // The report was on its way.
+		next.farewell, next.farewellAt = before.farewell, before.farewellAt
+	}
 	switch {
 	case !caughtUp:
 	case sameData && !before.caughtUpSince.IsZero() && now.Sub(before.at) <= t.life:
@@ -125,6 +132,34 @@ func (t *reportTable) keep(members []consensus.Member) {
 	}
 	maps.DeleteFunc(t.last, func(id string, _ memberReport) bool { return removed(id) })
 	maps.DeleteFunc(t.otherToken, func(id string, _ bool) bool { return removed(id) })
+	maps.DeleteFunc(t.failures, func(id string, _ error) bool { return removed(id) })
+}
+
+// allRecent returns the reports that are not outdated, in the order of the node IDs.
+func (t *reportTable) allRecent() (reports []memberReport) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range slices.Sorted(maps.Keys(t.last)) {
+		if t.isRecent(t.last[id]) {
+			reports = append(reports, t.last[id])
+		}
+	}
+	return reports
+}
+
+func (t *reportTable) setFailure(id string, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.failures[id] = err
+}
+
+func (t *reportTable) setFarewell(id, cause string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r, ok := t.last[id]; ok {
+		r.farewell, r.farewellAt = cause, time.Now()
+		t.last[id] = r
+	}
 }
 
 func (t *reportTable) setOtherJoinToken(id string, other bool) {

@@ -86,6 +86,8 @@ func (n requests) Serve(ctx context.Context, r peer.Request) ([]byte, error) {
 		return n.serveAdmin(ctx, r, func(q adminRequest) error { return n.drainer.transfer.serve(ctx, q.NodeID) })
 	case methodRemovalNotice:
 		return peer.ServeJSON(r.Body, n.serveRemovalNotice)
+	case methodFarewell:
+		return peer.ServeJSON(r.Body, n.serveFarewell)
 	case methodDescribe:
 		return n.Describe(ctx, n.cfg.NodeID, string(r.Body))
 	}

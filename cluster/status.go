@@ -66,6 +66,10 @@ type Member struct {
 	// has received no report since its start.
 	UnreachableSeconds int64 `json:"unreachable_seconds,omitempty"`
 
+	// UnreachableCause says why a member is unreachable, as far as this node can tell, and UnreachableFix what to do.
+	UnreachableCause string `json:"unreachable_cause,omitempty"`
+	UnreachableFix   string `json:"unreachable_fix,omitempty"`
+
 	// OtherJoinToken is true if this node and the member have no join token in common. Open connections
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
@@ -170,6 +174,9 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		if !m.Reachable {
 			m.UnreachableSeconds, m.Stalled = int64(time.Since(r.at).Seconds()), ""
 		}
+	}
+	if !m.Reachable {
+		m.UnreachableCause, m.UnreachableFix = n.reports.explainAbsence(m.NodeID)
 	}
 	return m
 }

@@ -1677,6 +1677,28 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         default: {$ref: '#/components/responses/Error'}
 
+  /v1/cluster/backup/failed:
+    post:
+      operationId: failBackup
+      tags: [storage]
+      summary: Record why a backup could not be stored
+      security:
+        - {adminToken: []}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                error: {type: string, description: The cause of the condition `backup_failed`.}
+      responses:
+        '200': {$ref: '#/components/responses/Done'}
+        '400': {$ref: '#/components/responses/Invalid'}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '403': {$ref: '#/components/responses/Forbidden'}
+        default: {$ref: '#/components/responses/Error'}
+
   /v1/cluster/tier:
     get:
       operationId: getTierStatus
@@ -2700,6 +2722,8 @@ components:
         stalled: {type: string, description: Why a reachable member stores no new entries. A voter then does not count for the failure tolerance.}
         read_replica: {type: boolean}
         unreachable_seconds: {type: integer, format: int64}
+        unreachable_cause: {type: string, description: "Why the member is unreachable, as far as this node can tell."}
+        unreachable_fix: {type: string}
         other_join_token: {type: boolean}
         last_backup: {type: string, format: date-time, description: The time of the last backup that was read from this member.}
     Disk:

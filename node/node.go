@@ -117,7 +117,7 @@ func (n *Node) openMachine() (err error) {
 		return nil
 	}
 	w := *n.cfg.Webhooks
-	w.Now, w.Log, w.Metrics = n.agreedNow, n.cfg.Log, n.cfg.Metrics
+	w.Now, w.Log, w.Metrics, w.Conditions = n.agreedNow, n.cfg.Log, n.cfg.Metrics, n.cfg.Conditions
 	if n.Webhooks, err = deliver.New(w, n.Machine, n.clusterRef); err != nil {
 		return err
 	}

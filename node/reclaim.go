@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/diskspace"
 	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
@@ -151,6 +152,7 @@ func (n *Node) reclaim(ctx context.Context) {
 	for pause := reclaimInterval; n.pacers.rounds.rest(ctx, pause) == nil; {
 		compacted, err := r.check(ctx)
 		pause = pauseAfter(compacted, err != nil)
+		n.cfg.Conditions.Observe(conditions.WorkFailing, "deleted data stays on the disk", err)
 		if err != nil && ctx.Err() == nil && warnings.Allow("") {
 			n.cfg.Log.Warn("removed data is still on the disk; the node tries again", "err", err)
 		}
@@ -382,7 +384,9 @@ func (n *Node) upkeep(ctx context.Context) {
 		}
 		n.protectAppends()
 		pause, wasFull = upkeepInterval, isFull
-		if _, err := n.Engine.Reclaimer().Sweep(ctx, n.snapshots.OldestIndex()); err != nil && ctx.Err() == nil {
+		_, err := n.Engine.Reclaimer().Sweep(ctx, n.snapshots.OldestIndex())
+		n.cfg.Conditions.Observe(conditions.WorkFailing, "old segments stay on the disk", err)
+		if err != nil && ctx.Err() == nil {
 			n.cfg.Log.Warn("removed data stays on the disk until the next attempt", "err", err)
 			pause = retryPause
 		}

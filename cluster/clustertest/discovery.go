@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"context"
 	"slices"
 	"sync"
 
@@ -13,13 +14,23 @@ import (
 type Gossip struct {
 	network *Network
 
-	mu     sync.Mutex // guards the fields below
-	nodes  map[string]*Discovery
-	forged map[string]string // false peer addresses, by node ID
+	mu       sync.Mutex // guards the fields below
+	nodes    map[string]*Discovery
+	forged   map[string]string // false peer addresses, by node ID
+	failures map[string]error  // of probes, by name
 }
 
 // NewGossip returns a Gossip that uses the connections of a network.
-func NewGossip(n *Network) *Gossip { return &Gossip{network: n, nodes: map[string]*Discovery{}} }
+func NewGossip(n *Network) *Gossip {
+	return &Gossip{network: n, nodes: map[string]*Discovery{}, failures: map[string]error{}}
+}
+
+// FailProbes makes the probes of a node return err, which can be nil.
+func (g *Gossip) FailProbes(name string, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.failures[name] = err
+}
 
 // Forge makes all nodes receive a false peer address of a node.
 func (g *Gossip) Forge(id, peerAddr string) {
@@ -105,6 +116,16 @@ func (d *Discovery) Nodes() []gossip.Node {
 	}
 	return out
 }
+
+// Probe implements cluster.Discovery.
+func (d *Discovery) Probe(_ context.Context, _, addr string) error {
+	d.gossip.mu.Lock()
+	defer d.gossip.mu.Unlock()
+	return d.gossip.failures[addr]
+}
+
+// SeedFailures implements cluster.Discovery.
+func (d *Discovery) SeedFailures() []string { return nil }
 
 // linked reports whether two nodes communicate directly. The caller holds mu.
 func (g *Gossip) linked(a, b *Discovery) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/diskspace"
 	"mainstem/internal/tasks"
 	"mainstem/stream"
@@ -68,6 +69,7 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 	if !requested && r.log.storedSinceMark() < t.cfg.SnapshotBytes/divisorOf(level) {
 		return
 	}
+	const noSnapshot = "no snapshot was taken"
 	err := r.snapshot(ctx)
 	if requested && errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		// After a start, Raft takes no snapshot until it has applied an entry. An idle cluster writes none.
@@ -75,8 +77,10 @@ func (t *logTruncater) check(ctx context.Context, r *instance) {
 		t.requested.Store(true)
 	}
 	if err == nil || errors.Is(err, raft.ErrNothingNewToSnapshot) || ctx.Err() != nil {
+		t.cfg.Conditions.End(conditions.WorkFailing, noSnapshot)
 		return
 	}
+	t.cfg.Conditions.Observe(conditions.WorkFailing, noSnapshot, err)
 	t.log.Warn("no snapshot was taken, so the log continues to grow", "err", err)
 	if requested {
 		t.requested.Store(true)

@@ -1,5 +1,7 @@
 package gossip
 
+import "context"
+
 // Disabled is the discovery of a node without gossip. It finds no other nodes.
 type Disabled struct{}
 
@@ -26,6 +28,12 @@ func (Disabled) Addr() string { return "" }
 
 // IsSelf returns false.
 func (Disabled) IsSelf(string) bool { return false }
+
+// Probe returns nil.
+func (Disabled) Probe(context.Context, string, string) error { return nil }
+
+// SeedFailures returns nil.
+func (Disabled) SeedFailures() []string { return nil }
 
 // Close does nothing.
 func (Disabled) Close() error { return nil }

@@ -53,13 +53,14 @@ type Discovery struct {
 	// publishes another address of this machine.
 	unresolved bool
 
-	mu    sync.Mutex // guards the fields below
-	self  Node
-	meta  []byte // self, encoded
-	seeds []string
-	nodes map[string]Node // live nodes except this one, by node ID
-	own   string          // the address that memberlist publishes
-	isNew bool            // seek has not yet sent meta to the live nodes
+	mu     sync.Mutex // guards the fields below
+	self   Node
+	meta   []byte // self, encoded
+	seeds  []string
+	failed map[string]string // why the last contact has failed, by the address of the seed
+	nodes  map[string]Node   // live nodes except this one, by node ID
+	own    string            // the address that memberlist publishes
+	isNew  bool              // seek has not yet sent meta to the live nodes
 }
 
 // Open binds the gossip port. Start begins to use it.
@@ -68,7 +69,7 @@ func Open(cfg Config) (*Discovery, error) {
 	cfg.Resolver = cmp.Or(cfg.Resolver, net.DefaultResolver)
 	d := &Discovery{
 		cfg: cfg, log: cfg.Log.With("part", "gossip"), changed: tasks.NewTrigger(),
-		nodes: map[string]Node{}, warnings: loglimit.Limiter{Interval: refusalInterval},
+		nodes: map[string]Node{}, failed: map[string]string{}, warnings: loglimit.Limiter{Interval: refusalInterval},
 	}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
 	d.loops.Go(func() {
@@ -268,6 +269,7 @@ func (d *Discovery) contact(addr string) {
 		if err != nil {
 			d.log.Debug("node not reached", "addr", addr, "err", err)
 		}
+		d.recordContact(addr, err)
 	case <-d.ctx.Done():
 	}
 }

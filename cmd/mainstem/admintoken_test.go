@@ -55,6 +55,7 @@ var guardedRequests = map[string]string{
 	wire.RotateKeyPath:      http.MethodPost,
 	wire.BackupPath:         http.MethodPost,
 	wire.TierChangePath:     http.MethodPost,
+	wire.BackupFailedPath:   http.MethodPost,
 	wire.BackupDonePath:     http.MethodPost,
 	wire.ConfigPath:         http.MethodGet,
 	wire.LogPath:            http.MethodGet,

@@ -17,6 +17,7 @@ import (
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
 	"mainstem/httpapi/stall"
+	"mainstem/internal/conditions"
 	"mainstem/internal/cors"
 )
 
@@ -37,6 +38,8 @@ type Config struct {
 	Metrics     *prometheus.Registry // MetricsPath returns its metrics; the metrics of backups are registered in it
 	Profiles    *Profiles
 	Secrets     *strings.Replacer // removes secrets from the command line among the profiles; may be nil
+
+	Conditions *conditions.List // receives failed backups; may be nil
 
 	Log *slog.Logger // of changes and backups; nil: discarded
 }

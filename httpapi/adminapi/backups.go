@@ -18,6 +18,7 @@ import (
 
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
+	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 	"mainstem/storage"
 	"mainstem/storage/backup"
@@ -53,13 +54,14 @@ type backups struct {
 	tier    TierLog // may be nil
 	version string
 	log     *slog.Logger
+	list    *conditions.List
 
 	running tasks.Mutex // held while a backup runs
 	last    prometheus.Gauge
 }
 
 func newBackups(cfg Config) (*backups, error) {
-	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log,
+	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log, list: cfg.Conditions,
 		running: tasks.NewMutex()}
 	if cfg.Diagnosis != nil {
 		b.version = cfg.Diagnosis.Config.Version
@@ -87,6 +89,7 @@ func (b *backups) routes(lifetime context.Context) []route {
 	return []route{
 		{"POST " + wire.BackupPath, admins, until(lifetime, b.create)},
 		{"POST " + wire.BackupDonePath, admins, b.complete},
+		{"POST " + wire.BackupFailedPath, admins, b.fail},
 	}
 }
 
@@ -272,6 +275,18 @@ func (b *backups) complete(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.setLast(last)
+	b.list.End(conditions.BackupFailed, "")
 	b.log.Info("backup complete", "id", last.ID, "index", last.Index)
+	writeDone(w)
+}
+
+// fail records the error of a backup. The node does not see the failures of the location itself.
+func (b *backups) fail(w http.ResponseWriter, r *http.Request) {
+	var failed wire.FailedBackup
+	if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, bodyBytesMax)).Decode(&failed); err != nil {
+		problem.BadRequest(w, r, err.Error())
+		return
+	}
+	b.list.Report(conditions.BackupFailed, conditions.Fault{Cause: failed.Error})
 	writeDone(w)
 }

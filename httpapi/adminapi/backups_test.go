@@ -17,6 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"mainstem/httpapi/adminapi/wire"
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
 	"mainstem/storage"
 	"mainstem/storage/backup"
 	"mainstem/storage/datadir"
@@ -179,5 +181,16 @@ func TestLastBackupSurvivesARestart(t *testing.T) {
 		if got, want := testutil.ToFloat64(b.last), float64(taken.UnixMilli())/1000; got != want {
 			t.Fatalf("%s: got %v, want %v", name, got, want)
 		}
+	}
+}
+
+func TestAFailedBackupIsAConditionUntilTheNextOne(t *testing.T) {
+	_, b := newBackupNode(t)
+	b.list = conditions.New(conditions.Config{})
+	c := conditionstest.Cycle(t, conditions.BackupFailed, b.list.Current,
+		func() { post(b.fail, wire.BackupFailedPath, `{"error":"no space left"}`) },
+		func() { post(b.complete, wire.BackupDonePath, `{"id":"b1","index":7}`) })
+	if !strings.HasSuffix(c.Message, "no space left") {
+		t.Fatalf("got %q", c.Message)
 	}
 }

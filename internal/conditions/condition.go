@@ -41,6 +41,9 @@ type Condition struct {
 func (k *Kind) Condition(node string, f Fault, since time.Time) Condition {
 	c := Condition{Kind: k.Name, Subject: f.Subject, Node: node, Severity: cmp.Or(f.Severity, k.Severity), Since: since.UTC(),
 		Message: k.Summary, Risk: k.Risk, Fix: cmp.Or(f.Fix, k.Fix), Check: k.Check, Runbook: k.Runbook}
+	if k.ShowsSubject {
+		c.Message += " (" + f.Subject + ")"
+	}
 	if f.Cause != "" {
 		c.Message += ": " + f.Cause
 	}
@@ -84,8 +87,8 @@ func Merge(lists ...[]Condition) (merged []Condition) {
 	return merged
 }
 
-// oneLine returns a text that is short, valid and safe for a terminal.
-func oneLine(text string) string {
+// OneLine returns a text that is short, valid and safe for a terminal.
+func OneLine(text string) string {
 	if len(text) > textBytesMax {
 		text = strings.ToValidUTF8(text[:textBytesMax], "") + "..."
 	}

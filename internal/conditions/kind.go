@@ -56,6 +56,8 @@ type Kind struct {
 
 	// HasOwnAlert is true if the alert with the name of Runbook covers the kind. The alert Condition then omits it.
 	HasOwnAlert bool
+	// ShowsSubject is true if the message names the subject, because the cause does not.
+	ShowsSubject bool
 	// CauseIsMessage is true if the cause is a whole message that also names the node.
 	CauseIsMessage bool
 	// IsOfMembers is true if each node derives the kind from the reports of all members. The status shows the view of its

@@ -231,7 +231,7 @@ func (l *List) put(k *Kind, f Fault, w *watch, now time.Time) {
 	}
 }
 
-func (l *List) clean(text string) string { return oneLine(l.cfg.Secrets.Replace(text)) }
+func (l *List) clean(text string) string { return OneLine(l.cfg.Secrets.Replace(text)) }
 
 func (l *List) isDueInLog(k *Kind, e *entry, now time.Time) bool {
 	switch {

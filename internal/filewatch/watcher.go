@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"mainstem/internal/tasks"
@@ -47,6 +48,7 @@ type Config struct {
 type Watcher struct {
 	cfg     Config
 	applied [sha256.Size]byte // digest of the content in use; only Run changes it
+	problem atomic.Pointer[error]
 }
 
 // ReadError means that the files could not be read. Apply was not called.
@@ -87,6 +89,14 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
+// Problem returns why the present content of the files is not in use, or nil. A nil Watcher has no problem.
+func (w *Watcher) Problem() error {
+	if w == nil {
+		return nil
+	}
+	return *cmp.Or(w.problem.Load(), new(error))
+}
+
 // rejection is the last reported error and the digest of the rejected content. Rejected content is not
 // applied again until it changes.
 type rejection struct {
@@ -101,12 +111,14 @@ func (w *Watcher) check(last *rejection) {
 		digest = [sha256.Size]byte{}
 	case digest == w.applied:
 		*last = rejection{}
+		w.problem.Store(nil)
 		return
 	case last.reason != "" && digest == last.digest:
 		return
 	default:
 		err = w.cfg.Apply(content)
 	}
+	w.problem.Store(&err)
 	if err == nil {
 		w.applied, *last = digest, rejection{}
 		if w.cfg.Applied != nil {

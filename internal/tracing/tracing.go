@@ -13,7 +13,9 @@ import (
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/loglimit"
 )
 
@@ -31,9 +33,10 @@ type Config struct {
 	// SampleRatio is the share of the requests that are traced, from 0 to 1.
 	SampleRatio float64
 
-	NodeID  string
-	Version string
-	Log     *slog.Logger
+	NodeID     string
+	Version    string
+	Log        *slog.Logger
+	Conditions *conditions.List
 }
 
 // Exporter creates spans and sends them in batches. It drops spans that the collector does not accept in
@@ -63,7 +66,7 @@ func Open(cfg Config) (*Exporter, error) {
 		return nil, fmt.Errorf("describe the service: %w", err)
 	}
 	return &Exporter{log: cfg.Log, client: client, provider: sdktrace.NewTracerProvider(
-		sdktrace.WithBatcher(otlptrace.NewUnstarted(client)),
+		sdktrace.WithBatcher(otlptrace.NewUnstarted(observedClient{client, cfg.Conditions})),
 		sdktrace.WithSampler(newSampler(cfg.SampleRatio)),
 		sdktrace.WithResource(service),
 	)}, nil
@@ -81,6 +84,23 @@ func (e *Exporter) Close() error {
 		e.log.Warn("remaining spans not sent", "err", err)
 	}
 	return nil
+}
+
+// observedClient reports the result of each batch.
+type observedClient struct {
+	*otlpClient
+	conditions *conditions.List
+}
+
+// UploadTraces implements otlptrace.Client.
+func (c observedClient) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpans) error {
+	err := c.otlpClient.UploadTraces(ctx, spans)
+	if errors.Is(err, errAdvice) { // The collector has accepted the spans.
+		c.conditions.End(conditions.TracesFailing, "")
+	} else {
+		c.conditions.Observe(conditions.TracesFailing, "", err)
+	}
+	return err
 }
 
 // errorLog logs errors of OpenTelemetry. Most of them have level Debug, because a collector that is away

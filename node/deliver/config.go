@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"mainstem/internal/conditions"
 )
 
 const (
@@ -42,6 +44,8 @@ type Config struct {
 	TLS      *tls.Config           // system root certificates
 	Log      *slog.Logger          // nothing is logged
 	Metrics  prometheus.Registerer // metrics are not published
+
+	Conditions *conditions.List // nothing is reported
 }
 
 // Validate returns an error that names the invalid field.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/tasks"
 	"mainstem/stream/subs"
 )
@@ -52,6 +53,7 @@ func (r *keyring) signingKey(ctx context.Context) (*signingKey, error) {
 		return r.active, nil
 	}
 	private, err := decryptKey(stored, r.cfg.KeyEncryptionKey)
+	r.cfg.Conditions.Observe(conditions.WebhooksUnsigned, "", err)
 	if err != nil {
 		return nil, err
 	}

@@ -55,6 +55,7 @@ func (s *server) accessConfig() *cluster.Access {
 	return &cluster.Access{
 		Controlled:     exposure.HasAccessControl(wire.SettingValues(s.cfg.Redacted())),
 		AllowAnonymous: s.cfg.Auth.AllowAnonymous,
+		KeyDigests:     s.credentials.clients.Digests,
 		Query: func(describe func(topic string) ([]byte, error)) (bool, error) {
 			settings, err := overview.SettingsOf(describe)
 			return exposure.HasAccessControl(wire.SettingValues(settings)), err
@@ -78,7 +79,7 @@ func (s *server) adminConfig() adminapi.Config {
 		Guard: guard, Origins: s.cfg.HTTP.CORSOrigins,
 		Health: gate{s}, Cluster: s.node.Cluster, Replica: s.node, WebhookKeys: s.node.Webhooks, Overview: s.overview,
 		Diagnosis: s.diagnosis(), Metrics: s.metrics, Log: s.log,
-		Tier: s.node.Tier, TierLog: s.node.Tier, LogTime: s.node,
+		Tier: s.node.Tier, TierLog: s.node.Tier, LogTime: s.node, Conditions: s.conditions,
 	}
 }
 

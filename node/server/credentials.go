@@ -18,6 +18,7 @@ import (
 	"mainstem/auth"
 	"mainstem/cluster/peer/peertls"
 	"mainstem/httpapi/adminapi"
+	"mainstem/internal/conditions"
 	"mainstem/internal/phase"
 	"mainstem/internal/textfile"
 	"mainstem/node/deliver"
@@ -70,6 +71,21 @@ func (c *credentials) run(ctx context.Context) error {
 	}
 	defer watchers.Wait()
 	return c.clients.Run(ctx)
+}
+
+// watch adds the files that the node has rejected, and what is wrong with its access control, to a list.
+func (c *credentials) watch(list *conditions.List) {
+	auth.Watch(list, c.clients)
+	list.WatchError(conditions.JoinTokenRejected, c.joinTokens.files.Problem)
+	if c.clientTLS != nil {
+		list.WatchError(conditions.CertificateRejected, c.clientTLS.files.Problem)
+	}
+	if c.peerTLS != nil {
+		c.peerTLS.Watch(list)
+	}
+	for _, warning := range c.joinTokens.warnings {
+		keepWarning(list, conditions.Fault{Cause: warning})
+	}
 }
 
 // configureAdminToken uses the admin token of the settings, or derives one from each join token. Without

@@ -17,6 +17,7 @@ type joinTokens struct {
 	files      *filewatch.Watcher // nil if there is no file, and so no token
 	tokens     atomic.Pointer[jointoken.Tokens]
 	gossipKeys *gossip.Keyring // nil if there is no token; gossip is then not encrypted
+	warnings   []string        // of the start
 }
 
 // openJoinTokens reads the file at path, which can be "". When the file changes, the new tokens are
@@ -52,6 +53,10 @@ func openJoinTokens(path string, log *slog.Logger, changed func()) (*joinTokens,
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o004 != 0 {
 		log.Warn("all users of this machine can read the join token", "path", path, "mode", info.Mode().Perm(),
 			"fix", "chmod 600 "+path)
+		j.warnings = append(j.warnings, "all users of this machine can read the join token in "+path)
+	}
+	if warning := j.current().Warning; warning != "" {
+		j.warnings = append(j.warnings, path+": "+warning)
 	}
 	return j, nil
 }

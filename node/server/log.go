@@ -68,14 +68,17 @@ func (s *server) logSettings() {
 			"an append is acknowledged when a quorum has stored it on disk")
 	case settings.ModeMemory:
 		s.log.Warn("storage.mode is memory: all streams are lost when this process ends")
+		keepWarning(s.conditions, conditions.Fault{Cause: "storage.mode is memory: all streams are lost when this process ends"})
 	}
 	if limit := s.connectionsMax(); limit < s.cfg.Server.ConnectionsMax {
 		s.log.Warn("the limit of open files lowers limits.max_connections", "to", limit,
 			"fix", "raise the hard limit of ulimit -n, or LimitNOFILE of the service")
+		keepWarning(s.conditions, conditions.Fault{Cause: "the limit of open files lowers limits.max_connections"})
 	}
 	s.logExposure()
 	for _, note := range s.cfg.Notes {
 		s.log.Warn("setting", "note", note)
+		keepWarning(s.conditions, conditions.Fault{Cause: note})
 	}
 	s.logPeerAccess()
 }

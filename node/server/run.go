@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"mainstem/cluster"
 	"mainstem/cluster/raftmetrics"
 	"mainstem/httpapi/adminapi"
 	"mainstem/httpapi/overview"
@@ -69,6 +70,7 @@ type server struct {
 	admin       *adminapi.API       // nil until the node is open
 	overview    *overview.Collector // nil until the node is open
 
+	member      atomic.Pointer[cluster.Node] // node.Cluster for exit, which other goroutines call
 	opened      closers.Stack
 	isAbandoned atomic.Bool // the close has not ended in time, and Run has returned
 }
@@ -84,6 +86,7 @@ func Run(ctx context.Context, cfg Config) (err error) {
 		return err
 	}
 	s.credentials.watchExpiries(s.conditions)
+	s.credentials.watch(s.conditions)
 	resources.LimitMemory(s.log)
 	defer resources.PaceGC()()
 	if err := s.openTracing(); err != nil {
@@ -183,7 +186,7 @@ func (s *server) openTracing() error {
 	if c.Endpoint == "" {
 		return nil
 	}
-	c.Version, c.Log = s.version, s.log
+	c.Version, c.Log, c.Conditions = s.version, s.log, s.conditions
 	exporter, err := tracing.Open(c)
 	if err != nil {
 		return fmt.Errorf("observability.otlp_endpoint (--otlp-endpoint): %w", err)
@@ -221,6 +224,7 @@ func (s *server) openStorage() (*node.Storage, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.watchMachine(dir)
 	cfg := s.nodeConfig(dir)
 	cfg.Tier.URL, cfg.WatchFiles = s.cfg.Tier.URL, true
 	if cfg.Tier.Store, err = s.openTierStore(); err != nil {
@@ -264,6 +268,8 @@ func (s *server) openDataDir() (datadir.Dir, error) {
 	if reason := datadir.Transient(dir); reason != "" && !s.cfg.Storage.Temporary {
 		s.log.Warn("the data is lost when this container is replaced", "data_dir", path, "reason", reason,
 			"fix", "mount a persistent volume at the data directory: docs/guides/install.md")
+		keepWarning(s.conditions, conditions.Fault{Severity: conditions.Advice,
+			Cause: "the data is lost when this container is replaced: " + reason, Fix: "mount a persistent volume at " + path})
 	}
 	s.opened.Push("data directory", lock.Close)
 	s.credentials.storeAdminToken(path)
@@ -299,6 +305,7 @@ func (s *server) openNode(data *node.Storage) (err error) {
 		return err
 	}
 	s.opened.Push("node", s.node.Close)
+	s.member.Store(s.node.Cluster)
 	s.opened.Push("release of memory", resources.ReleaseAfterLoads(s.node.ReleaseCaches))
 	return nil
 }

@@ -104,5 +104,8 @@ func (s *server) exit(err error) {
 	if s.queue != nil {
 		s.queue.Flush()
 	}
+	if member := s.member.Load(); member != nil {
+		member.AnnounceFailure(s.cfg.Redactor().Replace(err.Error()))
+	}
 	os.Exit(1)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
 	"mainstem/storage"
@@ -64,6 +65,16 @@ func (r *replica) repeat(ctx context.Context, warning string, task func(context.
 		}
 		_ = tasks.Sleep(ctx, pause)
 	}
+}
+
+// repeatWork is repeat for a task whose failures are a condition.
+func (r *replica) repeatWork(ctx context.Context, warning string, task func(context.Context) (time.Duration, error)) {
+	defer r.cfg.Conditions.End(conditions.WorkFailing, warning) // The next leader reports its own failures.
+	r.repeat(ctx, warning, func(ctx context.Context) (time.Duration, error) {
+		pause, err := task(ctx)
+		r.cfg.Conditions.Observe(conditions.WorkFailing, warning, err)
+		return pause, err
+	})
 }
 
 // now returns the log time that a command would have.

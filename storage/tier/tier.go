@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/internal/conditions"
 	"mainstem/storage"
 	"mainstem/stream"
 )
@@ -81,7 +82,7 @@ func (t *Tier) Run(ctx context.Context) {
 	case <-time.After(t.cfg.upkeepInterval()):
 	case <-ctx.Done():
 	}
-	t.repeat(ctx, "the cache of the tier was not cleaned", func(context.Context) (time.Duration, error) {
+	t.repeatWork(ctx, "the cache of the tier was not cleaned", func(context.Context) (time.Duration, error) {
 		t.reader.memory.clear()
 		return t.cfg.upkeepInterval(), t.reader.cache.sweep(t.tables)
 	})
@@ -98,7 +99,7 @@ func (t *Tier) Lead(ctx context.Context) {
 	defer t.mayDelete.Store(false)
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { t.repeat(ctx, "freed extents of the tier were not removed", t.reclaim) })
+	tasks.Go(func() { t.repeatWork(ctx, "freed extents of the tier were not removed", t.reclaim) })
 	tasks.Go(func() { t.handOverWithoutStore(ctx) })
 	if t.store == nil {
 		t.repeat(ctx, "the leader neither archives data nor deletes objects; set tier.url and restart this node",
@@ -106,17 +107,20 @@ func (t *Tier) Lead(ctx context.Context) {
 		return
 	}
 	t.waitWhileOriginalExists(ctx)
-	tasks.Go(func() { t.repeat(ctx, "the leader deletes no objects", (&copyDetector{replica: t.replica}).step) })
+	tasks.Go(func() { t.repeatWork(ctx, "the leader deletes no objects", (&copyDetector{replica: t.replica}).step) })
 	tasks.Go(func() {
-		t.repeat(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).stepAndCompletePurges)
+		t.repeatWork(ctx, "unused objects were not deleted", (&collector{replica: t.replica}).stepAndCompletePurges)
 	})
+	const rewriting = "erased data stays in the tier"
 	u := &uploader{replica: t.replica}
 	u.rewrites.warnings.Interval = time.Minute
-	t.repeat(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
+	t.repeatWork(ctx, "old data was not archived", func(ctx context.Context) (time.Duration, error) {
 		pause, err := u.step(ctx)
 		t.uploadProblem.set(errors.Join(err, u.rewrites.problem, u.unreadable.problem))
+		t.cfg.Conditions.Observe(conditions.WorkFailing, rewriting, errors.Join(u.rewrites.problem, u.unreadable.problem))
 		return pause, err
 	})
+	t.cfg.Conditions.End(conditions.WorkFailing, rewriting)
 	t.uploadProblem.set(nil)
 }
 

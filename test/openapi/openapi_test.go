@@ -240,6 +240,8 @@ func (n *node) callOperators() {
 	n.call("joinCluster", 409, `body={"address":"`+harness.FreeAddr(n.t)+`"}`)
 	n.call("changeGossipKeys", 400)
 	n.call("createBackup", 409, "base_cluster=other", "base_index=1", "local=true")
+	n.call("failBackup", 200, `body={"error":"no space left"}`)
+	n.call("failBackup", 400, "body={")
 	n.call("completeBackup", 200, `body={"id":"a","index":1,"taken_at":"2020-01-01T00:00:00Z"}`)
 	n.call("completeBackup", 400, "body={}")
 	n.call("changeTier", 200, `body={"mode":"paused"}`)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/internal/conditions"
 	"mainstem/internal/filewatch"
 	"mainstem/internal/loglimit"
 	"mainstem/internal/textfile"
@@ -84,6 +85,17 @@ func Open(cfg Config) (*Layer, error) {
 // Existing connections stay open.
 func (l *Layer) Run(ctx context.Context) { l.files.Run(ctx) }
 
+// Watch adds rejected files and a certificate that other nodes do not trust to a list.
+func (l *Layer) Watch(list *conditions.List) {
+	list.Watch(conditions.CertificateRejected, func() []conditions.Fault {
+		if err := l.files.Problem(); err != nil {
+			return []conditions.Fault{{Subject: "peers", Cause: err.Error()}}
+		}
+		return nil
+	})
+	list.WatchError(conditions.CertificateUntrusted, func() error { return l.current.Load().untrusted })
+}
+
 // load uses the content of the files for later handshakes. In mode required it rejects a
 // certificate that other nodes would refuse. In mode permissive it only logs a warning.
 func (l *Layer) load(content [][]byte) error {
@@ -100,6 +112,7 @@ func (l *Layer) load(content [][]byte) error {
 		if l.cfg.Mode == Required {
 			return fmt.Errorf("cluster.tls.cert_path %s: %w", l.cfg.CertPath, err)
 		}
+		c.untrusted = err
 		l.cfg.Log.Warn("nodes with cluster.tls.mode = required refuse the certificate of this node", "cert",
 			l.cfg.CertPath, "err", err)
 	}

@@ -13,8 +13,9 @@ import (
 
 // credentials are what one handshake uses.
 type credentials struct {
-	pair  tls.Certificate
-	roots *x509.CertPool
+	pair      tls.Certificate
+	roots     *x509.CertPool
+	untrusted error // why other nodes do not trust pair
 }
 
 var errNoCertificate = errors.New("it has shown no certificate")

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -30,6 +31,9 @@ import (
 
 // bytesPerSecondMin is the lowest rate of a backup. A node ends a backup whose reader is much slower.
 const bytesPerSecondMin = 64 << 10
+
+// failureReportTimeout is short, because the node itself can be the cause of the failure.
+const failureReportTimeout = 2 * time.Second
 
 // backupCommands holds the common flags and outputs of the backup commands.
 type backupCommands struct {
@@ -116,6 +120,27 @@ func (c *backupCreate) run(ctx context.Context, location string) error {
 	if err := checkDestination(location); err != nil {
 		return err
 	}
+	err := c.create(ctx, location)
+	if err != nil && ctx.Err() == nil {
+		c.reportFailure(ctx, err)
+	}
+	return err
+}
+
+// secretsOfURL matches the user and the query of a URL in a text.
+var secretsOfURL = regexp.MustCompile(`(://)(?:[^/\s]*@)?([^?\s"]*)(?:\?[^\s"]*)?`)
+
+func withoutSecretsOfURLs(text string) string { return secretsOfURL.ReplaceAllString(text, "$1$2") }
+
+// reportFailure lets doctor show the error of a backup that runs unattended. An older node does not know the request.
+func (c *backupCreate) reportFailure(ctx context.Context, cause error) {
+	ctx, cancel := context.WithTimeout(ctx, failureReportTimeout)
+	defer cancel()
+	failed := wire.FailedBackup{Error: withoutSecretsOfURLs(cause.Error())}
+	_, _ = c.request(ctx, http.MethodPost, wire.BackupFailedPath, failed) // The command prints the cause in any case.
+}
+
+func (c *backupCreate) create(ctx context.Context, location string) error {
 	var pipe *backup.Pipe
 	stores := c.stores
 	if location == "-" {

@@ -13,6 +13,7 @@
 //	POST    RotateKeyPath, RepairTimePath
 //	POST    BackupPath?ParamBaseCluster&ParamBaseIndex   with the record list of that backup; returns a backup
 //	POST    BackupDonePath                               with a datadir.LastBackup
+//	POST    BackupFailedPath                             with a FailedBackup
 //	GET     TierPath                                     returns a TierStatus
 //	POST    TierVerifyPath                               returns lines of TierVerified
 //	GET     TierGarbagePath                              returns a TierGarbage

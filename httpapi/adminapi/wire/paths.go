@@ -29,9 +29,11 @@ const (
 	RepairTimePath = "/v1/cluster/repair-time"
 	BackupPath     = "/v1/cluster/backup"
 	BackupDonePath = "/v1/cluster/backup/done"
-	ConfigPath     = "/v1/cluster/config"
-	LogPath        = "/v1/cluster/log"
-	ChecksumPath   = "/v1/cluster/checksum"
+	// BackupFailedPath receives a FailedBackup.
+	BackupFailedPath = "/v1/cluster/backup/failed"
+	ConfigPath       = "/v1/cluster/config"
+	LogPath          = "/v1/cluster/log"
+	ChecksumPath     = "/v1/cluster/checksum"
 )
 
 // The pages that a node gets from another member at MembersPath/ID/PAGE. They have the content of
@@ -59,3 +61,8 @@ const (
 	LogLinesMax       = 2000
 	LinesBeforeHeader = "Log-Lines-Before" // number of older lines that the response does not contain
 )
+
+// FailedBackup says why a command could not store a backup.
+type FailedBackup struct {
+	Error string `json:"error"`
+}

@@ -1,0 +1,98 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"mainstem/internal/conditions"
+)
+
+// Watch adds what is wrong with the access control of a to the list of a node. Call it once.
+func Watch(list *conditions.List, a *Authenticator) {
+	if keys := a.APIKeys; keys != nil {
+		list.Watch(conditions.KeyFileRejected, func() []conditions.Fault { return faultOf("API keys", keys.file.Problem()) })
+		list.Watch(conditions.KeysMissing, keys.missing)
+		list.Watch(conditions.APIKeyExpired, keys.expiredInUse)
+	}
+	if a.JWTs != nil {
+		keys := a.JWTs.keys
+		list.Watch(conditions.KeyFileRejected, func() []conditions.Fault { return faultOf("JWT keys", keys.files.Problem()) })
+		list.Watch(conditions.KeysMissing, keys.missing)
+		if keys.fetched != nil {
+			list.Watch(conditions.KeySetUnavailable, keys.fetched.failure)
+		}
+	}
+	if a.ForwardAuth != nil {
+		list.Watch(conditions.AuthServiceFailing, func() []conditions.Fault { return a.ForwardAuth.failures.faults("requests") })
+	}
+	list.Watch(conditions.TokensRefused, func() []conditions.Fault {
+		return slices.Concat(a.refused.jwts.faults("JWTs"), a.refused.urls.faults("signed URLs"))
+	})
+	list.Watch(conditions.CredentialsUnknown, func() []conditions.Fault {
+		return slices.Concat(a.unknown.jwts.faults("JWTs"), a.unknown.urls.faults("signed URLs"),
+			a.unknown.keys.faults("API keys"))
+	})
+}
+
+func faultOf(subject string, err error) []conditions.Fault {
+	if err == nil {
+		return nil
+	}
+	return []conditions.Fault{{Subject: subject, Cause: err.Error()}}
+}
+
+func (k *APIKeys) missing() []conditions.Fault {
+	if !k.isEmptied.Load() {
+		return nil
+	}
+	return faultOf("API keys", fmt.Errorf("%s has lost its last API key", k.cfg.Path))
+}
+
+// expiredInUse names the expired keys that clients still send. Only the file supplies the names.
+func (k *APIKeys) expiredInUse() []conditions.Fault {
+	at := k.expiredUsedAt.Load()
+	if at == nil || time.Since(*at) >= failureMemory {
+		return nil
+	}
+	var names []string
+	for _, key := range *k.keys.Load() {
+		if at := key.refusedAt.Load(); at != nil && time.Since(*at) < failureMemory {
+			names = append(names, fmt.Sprintf("%q at %s", key.entry.Name, key.entry.Expires.UTC().Format(time.RFC3339)))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	slices.Sort(names)
+	return []conditions.Fault{{Cause: strings.Join(names, ", ")}}
+}
+
+func (s *jwtKeys) missing() (faults []conditions.Fault) {
+	if paths := s.emptyFiles.Load(); paths != nil && len(*paths) > 0 {
+		faults = faultOf("JWT keys", errors.New("there is no JWT key in "+strings.Join(*paths, " and ")))
+	}
+	if s.fetched == nil {
+		return faults
+	}
+	if latest := s.fetched.latest.Load(); !latest.succeeded.IsZero() && len(latest.keys) == 0 {
+		faults = append(faults, faultOf("JWKS", errors.New("the JWKS at auth.jwt.jwks_url has no usable key"))...)
+	}
+	return faults
+}
+
+// failure is a warning for as long as the node still accepts the keys of an earlier fetch.
+func (f *fetchedKeys) failure() []conditions.Fault {
+	latest := f.latest.Load()
+	if latest.err == nil {
+		return nil
+	}
+	cause := "auth.jwt.jwks_url: " + explain(latest.err, latest.err.Error())
+	if len(latest.validKeys(f.now())) == 0 {
+		return []conditions.Fault{{Cause: cause + "; the node refuses all tokens of this issuer"}}
+	}
+	end := latest.succeeded.Add(fetchedAgeMax).UTC().Format(time.RFC3339)
+	return []conditions.Fault{{Severity: conditions.Warning, Cause: cause + "; the previous keys stay valid until " + end}}
+}

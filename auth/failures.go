@@ -1,0 +1,131 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"mainstem/internal/conditions"
+	"mainstem/internal/netfault"
+)
+
+const (
+	// failureMemory is the time for which a failure counts if nothing follows it.
+	failureMemory = 2 * time.Minute
+	// expiredTokensMin is the number of different expired tokens that point to a clock. A forgotten tab repeats one.
+	expiredTokensMin = 3
+)
+
+// failures has the reasons for which a method of authentication has failed since its last success. A method that works
+// for some clients thus has no lasting failure. The zero value is empty.
+type failures struct {
+	hasAny atomic.Bool // lets a success skip mu
+
+	mu   sync.Mutex          // guards the fields below
+	runs map[string]*failure // by reason
+	seed maphash.Seed
+}
+
+// failure is the repetition of one reason.
+type failure struct {
+	count  int
+	last   time.Time
+	tokens map[uint64]bool // hashes, until there are enough
+	needs  int             // number of different tokens
+}
+
+func (f *failures) succeed() {
+	if !f.hasAny.Load() {
+		return
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.runs)
+	f.hasAny.Store(false)
+}
+
+// fail counts a failure. The reason must be one of few texts, and contain nothing from the request. It counts only
+// after that many different tokens.
+func (f *failures) fail(reason, token string, tokens int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.runs == nil {
+		f.runs, f.seed = map[string]*failure{}, maphash.MakeSeed()
+	}
+	run := f.runs[reason]
+	if run == nil || time.Since(run.last) >= failureMemory {
+		run = &failure{tokens: map[uint64]bool{}, needs: tokens}
+		f.runs[reason] = run
+	}
+	run.count++
+	run.last = time.Now()
+	if len(run.tokens) < run.needs {
+		run.tokens[maphash.String(f.seed, token)] = true
+	}
+	f.hasAny.Store(true)
+}
+
+// faults describes the recent failures. what names the things that have failed.
+func (f *failures) faults(what string) (faults []conditions.Fault) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var cause string
+	for _, reason := range slices.Sorted(maps.Keys(f.runs)) {
+		if run := f.runs[reason]; len(run.tokens) >= run.needs && time.Since(run.last) < failureMemory {
+			cause += fmt.Sprintf("; %s (%s: %d)", reason, what, run.count)
+		}
+	}
+	if cause == "" {
+		return nil
+	}
+	return []conditions.Fault{{Subject: what, Cause: cause[len("; "):]}}
+}
+
+// refusedTokens has the failures of tokens with a valid signature. They show that the issuer and this node disagree.
+type refusedTokens struct{ jwts, urls failures }
+
+// unknownCredentials has the failures of credentials that anyone can make up.
+type unknownCredentials struct{ jwts, urls, keys failures }
+
+// signedError is the refusal of a token whose signature is valid.
+type signedError struct{ error }
+
+func (e signedError) Unwrap() error { return e.error }
+
+// recordToken records the result of the verification of a JWT or a signed URL.
+func recordToken(refused, unknown *failures, token string, err error) {
+	switch {
+	case err == nil:
+		refused.succeed()
+		unknown.succeed()
+	case errors.Is(err, errExpired):
+		refused.fail("they have expired by the clock of this node", token, expiredTokensMin)
+	case errors.Is(err, errNotYetValid):
+		refused.fail("they are not valid yet by the clock of this node", token, 1)
+	case errors.Is(err, errIssuer):
+		refused.fail("their issuer (iss) differs from auth.jwt.issuer", token, 1)
+	case errors.Is(err, errAudience):
+		refused.fail("their audience (aud) does not contain auth.jwt.audience", token, 1)
+	case errors.As(err, new(signedError)):
+		refused.fail("their claims are missing or invalid, as the response to the client explains", token, 1)
+	case errors.Is(err, errKeyID):
+		unknown.fail("they name an unknown key ID (kid)", token, 1)
+	case errors.Is(err, errSignature):
+		unknown.fail("they are signed with another key or secret", token, 1)
+	case errors.Is(err, errAlgorithm):
+		unknown.fail("they name an algorithm that auth.jwt.algorithms does not list", token, 1)
+	}
+}
+
+// explain returns the cause of a failed request to another server, or otherwise if the network does not explain it.
+func explain(err error, otherwise string) string {
+	if fault, ok := netfault.Of(err); ok {
+		return fault.Cause
+	}
+	return otherwise
+}

@@ -1,0 +1,89 @@
+package gossip
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/memberlist"
+
+	"mainstem/internal/netfault"
+)
+
+// probeTimeout limits the connection of a probe. memberlist waits half a second for the response to a datagram.
+const probeTimeout = 2 * time.Second
+
+// Probe returns an error unless the gossip port of a node responds over TCP and over UDP. memberlist hides the loss of
+// one protocol or one direction, because it falls back to the other protocol and to other nodes.
+func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	ip, port, err := d.resolve(addr)
+	if err != nil {
+		return errors.New(describe(err))
+	}
+	c, tcpErr := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(port)))
+	if tcpErr == nil {
+		c.Close()
+	}
+	_, udpErr := d.list.Load().Ping(nodeID, &net.UDPAddr{IP: net.ParseIP(ip), Port: port})
+	switch {
+	case tcpErr != nil && udpErr != nil:
+		return fmt.Errorf("TCP and UDP fail: %s", describe(tcpErr))
+	case tcpErr != nil:
+		return fmt.Errorf("UDP works, but TCP fails: %s", describe(tcpErr))
+	case errors.As(udpErr, new(memberlist.NoPingResponseError)):
+		return fmt.Errorf("TCP works, but UDP is blocked on the way there, or on the way back to %s", d.Addr())
+	case udpErr != nil:
+		return fmt.Errorf("TCP works, but UDP fails: %s", describe(udpErr))
+	}
+	return nil
+}
+
+// SeedFailures says for each seed why its last contact has failed, in the order of the addresses.
+func (d *Discovery) SeedFailures() (failures []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, addr := range slices.Sorted(maps.Keys(d.failed)) {
+		failures = append(failures, addr+": "+d.failed[addr])
+	}
+	return failures
+}
+
+// recordContact stores the result of a join. memberlist returns only the texts of its errors.
+func (d *Discovery) recordContact(addr string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if err == nil || !slices.Contains(d.seeds, addr) {
+		delete(d.failed, addr)
+		return
+	}
+	switch text := err.Error(); {
+	case unreadable(text) != "":
+		d.failed[addr] = "its join token differs, or only one of the two nodes has one"
+	case strings.Contains(text, "failed to resolve"):
+		d.failed[addr] = "its name does not resolve in DNS"
+	case strings.Contains(text, "connection refused"):
+		d.failed[addr] = "its port is closed"
+	case strings.Contains(text, "dial tcp"):
+		d.failed[addr] = "its host cannot be reached"
+	case strings.Contains(text, "belongs to cluster"):
+		d.failed[addr] = "it belongs to another cluster"
+	default:
+		d.failed[addr] = "it accepts connections, but does not respond as a gossip port"
+	}
+}
+
+// describe returns the cause of a failed contact.
+func describe(err error) string {
+	if fault, ok := netfault.Of(err); ok {
+		return fault.Cause
+	}
+	return err.Error()
+}

@@ -1,0 +1,132 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/cluster"
+	"mainstem/cluster/clustertest"
+	"mainstem/cluster/peer"
+	"mainstem/internal/conditions"
+	"mainstem/internal/conditions/conditionstest"
+)
+
+// withListOfN1 gives n1 a list of conditions in addition to the settings of configure, and returns how to read it.
+func withListOfN1(opts *clustertest.Options, configure func(string, *cluster.Config)) func() []conditions.Condition {
+	var list *conditions.List
+	opts.Config = func(id string, c *cluster.Config) {
+		if configure(id, c); id == "n1" {
+			list = conditions.New(conditions.Config{NodeID: id})
+			c.Conditions = list
+		}
+	}
+	return func() []conditions.Condition { return conditionstest.Checked(list)() }
+}
+
+func wantPart(t *testing.T, got, part string) {
+	t.Helper()
+	if !strings.Contains(got, part) {
+		t.Fatalf("got %q, want %q in it", got, part)
+	}
+}
+
+// withoutDNS fails the new connections to n2 while isBroken is true. Open connections continue.
+type withoutDNS struct {
+	peer.Network
+	isBroken *atomic.Bool
+}
+
+func (n withoutDNS) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if n.isBroken.Load() && addr == clustertest.Addr("n2") {
+		return nil, &net.DNSError{IsNotFound: true}
+	}
+	return n.Network.Dial(ctx, addr)
+}
+
+func TestBlockedPortsOfRunningMembersAreConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isBroken atomic.Bool
+		opts := options()
+		opts.Network = func(_ string, n peer.Network) peer.Network { return withoutDNS{n, &isBroken} }
+		current := withListOfN1(&opts, func(string, *cluster.Config) {})
+		c := clustertest.Of(t, 3, opts)
+		got := conditionstest.Cycle(t, conditions.PeerPortBlocked, current, func() { isBroken.Store(true) }, func() { isBroken.Store(false) })
+		wantPart(t, got.Message, "n2 at "+clustertest.Addr("n2")+": DNS does not know")
+
+		block := func() { c.Gossip.FailProbes("n3", errors.New("UDP is blocked")) }
+		got = conditionstest.Cycle(t, conditions.GossipBlocked, current, block, func() { c.Gossip.FailProbes("n3", nil) })
+		wantPart(t, got.Message, "n3 at n3: UDP is blocked")
+		conditionstest.Cycle(t, conditions.GossipBlocked, current, block, func() { c.Crash("n3") })
+	})
+}
+
+func TestTheStatusSaysWhyAMemberIsUnreachable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := clustertest.Of(t, 3, options())
+		wantCause := func(want string) {
+			t.Helper()
+			time.Sleep(10 * time.Second)
+			for _, m := range c.Node("n1").Status(t.Context()).Members {
+				if m.NodeID != "n2" {
+					continue
+				}
+				if wantPart(t, m.UnreachableCause, want); (m.UnreachableFix == "") != (want == "") {
+					t.Fatalf("got the fix %q for the cause %q", m.UnreachableFix, m.UnreachableCause)
+				}
+			}
+		}
+		wantCause("")
+		c.Node("n2").AnnounceFailure("the log\x1b is gone")
+		c.Net.Kill("n2")
+		c.Stop("n2")
+		c.Net.Revive("n2")
+		wantCause("its storage failed: the log  is gone")
+		c.Start("n2", 3)
+		wantCause("")
+		c.Crash("n2")
+		wantCause("port is closed")
+		c.Start("n2", 3)
+		wantCause("")
+		c.Node("n2").Drain(t.Context())
+		c.Stop("n2")
+		wantCause("was stopped")
+	})
+}
+
+func TestDifferencesOfAccessControlAreConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var digestOfN2 atomic.Value
+		digestOfN2.Store("a")
+		access := map[string]*cluster.Access{}
+		for _, id := range []string{"n1", "n2", "n3"} {
+			access[id] = &cluster.Access{KeyDigests: func() map[string]string {
+				return map[string]string{"API keys": map[string]string{"n1": "a", "n2": digestOfN2.Load().(string), "n3": "a"}[id]}
+			}}
+		}
+		opts := options()
+		current := withListOfN1(&opts, func(id string, c *cluster.Config) { c.Access = access[id] })
+		c := accessCluster{clustertest.Of(t, 3, opts), t, access}
+		got := conditionstest.Cycle(t, conditions.KeysDiffer, current, func() { digestOfN2.Store("b") }, func() { digestOfN2.Store("a") })
+		wantPart(t, got.Message, "the API keys of n1, n3 differ from those of n2")
+		conditionstest.Cycle(t, conditions.StreamsExposed, current,
+			func() { c.restart("n2", cluster.Access{Controlled: true}) }, func() { c.restart("n2", cluster.Access{}) })
+	})
+}
+
+func TestAnOldClusterWithALeaderIsACondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts := options()
+		current := withListOfN1(&opts, func(string, *cluster.Config) {})
+		c := clustertest.Of(t, 1, opts)
+		greet := func() {
+			_ = cluster.Greet(t.Context(), c.Net.Host("n9"), clustertest.Addr("n1"), "n9", c.Node("n1").ClusterID()+".1", nil)
+		}
+		wantPart(t, conditionstest.Cycle(t, conditions.OldClusterRuns, current, greet, func() {}).Message, "n9 is in cluster")
+	})
+}

@@ -1,0 +1,22 @@
+package conditions
+
+import "time"
+
+// The ways between members that still exchange their reports.
+var (
+	PeerPortBlocked = declare(Kind{Name: "peer_port_blocked", Check: "peer connections", Severity: Warning,
+		Summary: "new connections to a running member fail",
+		Risk:    "the node cannot replicate or forward to this member once the open connections have ended",
+		Fix:     "check the advertised address of the member, the firewall and the certificates",
+		Runbook: "Network", Ends: "with the next successful connection", After: 15 * time.Second})
+	GossipBlocked = declare(Kind{Name: "gossip_blocked", Check: "gossip", Severity: Warning,
+		Summary: "gossip with a running member fails",
+		Risk:    "new nodes cannot join, and the members do not find a node whose address has changed",
+		Fix:     "allow TCP and UDP to the gossip port of each node, and check the advertised addresses",
+		Runbook: "Network", Ends: "when the port responds over TCP and UDP", After: 15 * time.Second})
+	OldClusterRuns = declare(Kind{Name: "old_cluster_runs", Check: "leader", Severity: Critical,
+		Summary: "a recovery has created a new cluster, but the old cluster of this node still has a leader",
+		Risk:    "both clusters accept writes, so clients get different data from different nodes",
+		Fix:     "stop one of the two clusters",
+		Runbook: "Network", Ends: "two minutes after the last contact with the new cluster", Lasts: 2 * time.Minute})
+)

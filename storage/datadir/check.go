@@ -1,0 +1,28 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+)
+
+// CheckWritable returns an error if this process may not create files in the directory or in those of its stores. It
+// writes nothing. The stores themselves detect that a directory is missing.
+func (d Dir) CheckWritable() error {
+	for _, path := range []string{string(d), d.Log(), d.Stable(), d.Database(), d.Snapshots()} {
+		if err := unix.Access(path, unix.W_OK|unix.X_OK); err != nil && !errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+// Inodes returns the number of free inodes and of all inodes on the disk. Both are 0 if the file system has no such limit.
+func (d Dir) Inodes() (free, total uint64, err error) {
+	var disk unix.Statfs_t
+	if err := unix.Statfs(string(d), &disk); err != nil {
+		return 0, 0, fmt.Errorf("measure the disk of %s: %w", d, err)
+	}
+	return disk.Ffree, disk.Files, nil
+}
