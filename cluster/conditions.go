@@ -132,6 +132,8 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 	case m.isEmpty:
 		return conditions.MemberUnreachable, "runs without its data, and only a leader can add it again",
 			"start the voters that have their data; if they are no majority, " + seeLostMajority
+	case !m.Reachable && m.UnreachableCause != "":
+		return conditions.MemberUnreachable, "is unreachable", fmt.Sprintf("at %s, %s; %s", m.PeerAddr, m.UnreachableCause, m.UnreachableFix)
 	case !m.Reachable:
 		return conditions.MemberUnreachable, "is unreachable", "start the node, or check the network to " + m.PeerAddr
 	case m.Damage != "":

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 
 	"mainstem/cluster"
@@ -75,9 +76,13 @@ func checkAvailability(x Examination) (results []result) {
 			r.level = Warning
 		}
 		if i := slices.IndexFunc(view.Members, func(o cluster.Member) bool { return o.NodeID == m.ID }); i >= 0 {
+			next := "check that the process of " + m.ID + " runs, and read its log"
+			if seen := view.Members[i]; seen.UnreachableCause != "" {
+				r.message += fmt.Sprintf("; %s cannot reach it at %s either: %s", view.NodeID, seen.PeerAddr, seen.UnreachableCause)
+				next = seen.UnreachableFix
+			}
 			if fix == "" && view.Leader != "" { // a removal needs a leader
-				r = r.withFix("check that the process of %[1]s runs, and read its log; "+
-					"if the node is lost permanently, run `mainstem cluster remove %[1]s`", m.ID)
+				r = r.withFix("%s; if the node is lost permanently, run `mainstem cluster remove %s`", next, m.ID)
 			}
 			if !view.Members[i].Voter {
 				r.level = Warning

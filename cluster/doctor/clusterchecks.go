@@ -67,6 +67,9 @@ func checkPeerConnections(x Examination) (results []result) {
 		for _, other := range m.Status.Members {
 			if !other.Reachable && clusterOf[other.NodeID] == m.Status.ClusterID {
 				r := critical(m.ID, "%s cannot reach %s", m.ID, other.NodeID)
+				if other.UnreachableCause != "" {
+					r.message += " at " + other.PeerAddr + ": " + other.UnreachableCause
+				}
 				if other.ReadReplica {
 					r = r.forReadReplica()
 				}

@@ -30,7 +30,7 @@ var (
 		Summary: "all streams are served without access control, although other members have it",
 		Risk:    "each client that reaches this node can read and change all streams",
 		Fix:     "restart it with the auth settings of the other members",
-		Runbook: "AccessControl", Ends: "with this restart, or when no member has access control", After: 30 * time.Second})
+		Runbook: "AccessControl", IsLoggedByPart: true, Ends: "with this restart, or when no member has access control", After: 30 * time.Second})
 	TokensRefused = declare(Kind{Name: "tokens_refused", Check: accessControl, Severity: Warning,
 		Summary: "tokens with a valid signature are refused, and none is accepted",
 		Risk:    "the clients of this issuer get the status 401",
@@ -63,7 +63,7 @@ var (
 		Summary: "nodes with cluster.tls.mode = required refuse the certificate of this node",
 		Risk:    "the node loses its connections when another node changes to this mode",
 		Fix:     "give the node a certificate for its name from the authority in cluster.tls.ca_path",
-		Runbook: "CredentialFiles", Ends: "when the node has loaded such a certificate"})
+		Runbook: "CredentialFiles", IsLoggedByPart: true, Ends: "when the node has loaded such a certificate"})
 	JoinTokenRejected = declare(Kind{Name: "join_token_rejected", Check: "join tokens", Severity: Warning,
 		Summary: "the changed join token file is not in use",
 		Risk:    "the previous tokens stay valid, and the node cannot start again",

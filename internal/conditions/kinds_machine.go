@@ -45,5 +45,5 @@ var (
 		Summary: "the collector of traces accepts no spans",
 		Risk:    "traces are lost; requests are not affected",
 		Fix:     "start the collector, and check observability.otlp_endpoint and its headers",
-		Runbook: "WorkFailing", Ends: "with the next accepted batch, or five minutes after the last attempt", Lasts: 5 * time.Minute})
+		Runbook: "WorkFailing", IsLoggedByPart: true, Ends: "with the next accepted batch, or five minutes after the last attempt", Lasts: 5 * time.Minute})
 )

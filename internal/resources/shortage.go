@@ -13,8 +13,7 @@ import (
 // filesLow is the number of free file descriptors below which a process is short of them, unless that exceeds a tenth.
 const filesLow = 256
 
-// CheckOpenFiles returns an error if the process has nearly reached its limit of open files. A new file gets the lowest
-// free descriptor, so one open replaces a count of all.
+// CheckOpenFiles returns an error if the process has nearly reached its limit of open files.
 func CheckOpenFiles() error {
 	limit := openFilesMax()
 	file, err := os.Open(os.DevNull)
@@ -27,10 +26,25 @@ func CheckOpenFiles() error {
 		return nil
 	}
 	defer file.Close() // only opened
-	if used := uint64(file.Fd()); limit > 0 && used >= limit-min(limit/10, filesLow) {
-		return fmt.Errorf("at least %d of %d descriptors are in use", used, limit)
+	// A new file gets the lowest free descriptor, so all lower ones are in use.
+	if used := max(uint64(file.Fd()), countOpenFiles()); limit > 0 && used >= limit-min(limit/10, filesLow) {
+		return fmt.Errorf("%d of %d descriptors are in use", used, limit)
 	}
 	return nil
+}
+
+// countOpenFiles returns 0 on other systems than Linux.
+func countOpenFiles() uint64 {
+	dir, err := os.Open("/proc/self/fd")
+	if err != nil {
+		return 0
+	}
+	defer dir.Close()                                           // only read
+	if info, err := dir.Stat(); err == nil && info.Size() > 0 { // From Linux 6.2 on, the size is the count.
+		return uint64(info.Size())
+	}
+	names, _ := dir.Readdirnames(-1) // After an error, the count is too low.
+	return uint64(len(names))
 }
 
 // Memory returns the bytes that the process holds, and ContainerBytes or a lower limit that its cgroup has got since the start.

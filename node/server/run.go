@@ -268,7 +268,7 @@ func (s *server) openDataDir() (datadir.Dir, error) {
 	if reason := datadir.Transient(dir); reason != "" && !s.cfg.Storage.Temporary {
 		s.log.Warn("the data is lost when this container is replaced", "data_dir", path, "reason", reason,
 			"fix", "mount a persistent volume at the data directory: docs/guides/install.md")
-		keepWarning(s.conditions, conditions.Fault{Severity: conditions.Advice,
+		keepWarning(s.conditions, conditions.Fault{
 			Cause: "the data is lost when this container is replaced: " + reason, Fix: "mount a persistent volume at " + path})
 	}
 	s.opened.Push("data directory", lock.Close)
