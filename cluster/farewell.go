@@ -12,6 +12,9 @@ import (
 // farewellTimeout limits the time for which a failed node delays its end, and so the next election.
 const farewellTimeout = 200 * time.Millisecond
 
+// farewellLife is the time for which a report does not yet show that the member has started again.
+const farewellLife = time.Second
+
 // farewell is the last message of a node whose storage has failed. The node cannot show this condition itself.
 type farewell struct {
 	NodeID string `json:"node_id"`

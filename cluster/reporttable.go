@@ -109,7 +109,7 @@ func (t *reportTable) put(r report, caughtUp bool) {
 		return // An older report has arrived later. After some time, a corrected clock is the cause.
 	}
 	next := memberReport{report: r, at: now}
-	if now.Sub(before.farewellAt) < reportTimeout { // The report was on its way.
+	if now.Sub(before.farewellAt) < farewellLife { // The report was on its way.
 		next.farewell, next.farewellAt = before.farewell, before.farewellAt
 	}
 	switch {

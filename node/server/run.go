@@ -265,6 +265,9 @@ func (s *server) openDataDir() (datadir.Dir, error) {
 	if err != nil {
 		return "", fmt.Errorf("--data-dir: %w", err)
 	}
+	if err := datadir.MakePrivate(dir); err != nil { // LockDir has logged it.
+		keepWarning(s.conditions, conditions.Fault{Cause: "other users may be able to read the data directory: " + err.Error()})
+	}
 	if reason := datadir.Transient(dir); reason != "" && !s.cfg.Storage.Temporary {
 		s.log.Warn("the data is lost when this container is replaced", "data_dir", path, "reason", reason,
 			"fix", "mount a persistent volume at the data directory: docs/guides/install.md")
