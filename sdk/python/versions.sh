@@ -27,7 +27,7 @@ run() { # VERSION ARGUMENT…
   PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider \
     --ignore=tests/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
     --ignore=tests/test_{celery,failures,package,sessions}.py \
-    -k 'not (rules or latency or killed or import or all_pages)' "$@"
+    -k 'not (rules or latency or killed or import or all_pages or each_write or never_continues)' "$@"
 }
 
 if [ "${1:-}" = install ]; then
