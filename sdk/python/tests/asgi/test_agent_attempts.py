@@ -16,6 +16,7 @@ from workers import eventually
 
 from mainstem import InvalidRequestError, Runs
 from mainstem._chats.wire import BrokenResponseError
+from mainstem._jobs.run import JobRun
 
 __all__ = ["open_page"]
 
@@ -151,23 +152,28 @@ def slow_payment(script: Script) -> None:
     script.gate.clear()
 
 
+@pytest.fixture
+def slow_store(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Returns a list that gets "stored" for each call or result. An agent that does not wait has time to go ahead."""
+    flush, steps = JobRun.flush, []
+
+    async def slow_flush(run: JobRun) -> None:
+        await asyncio.sleep(0.1)
+        await flush(run)
+        steps.append("stored")
+
+    monkeypatch.setattr(JobRun, "flush", slow_flush)
+    return steps
+
+
 @pytest.mark.parametrize("agent", [*FRAMEWORKS, "langgraph subgraph"])
-async def test_tool_and_next_step_wait_for_the_store(deploy: Deploy, agent: str) -> None:
-    servers, seen = await deploy(agent), []
+async def test_tool_and_next_step_wait_for_the_store(deploy: Deploy, agent: str, slow_store: list[str]) -> None:
+    servers = await deploy(agent)
     search, respond = servers.script.search, servers.script.respond
-
-    async def checking_search(city: str) -> str:
-        seen.append(bool(re.search("tool-input-available|TOOL_CALL_END", await servers.stored())))
-        return await search(city)
-
-    async def checking_model(prompt: list[str]) -> Any:
-        seen.append("found" in await servers.stored())
-        async for value in respond(prompt):
-            yield value
-
-    servers.script.search, servers.script.respond = checking_search, checking_model
+    servers.script.search = lambda city: slow_store.append("tool") or search(city)
+    servers.script.respond = lambda prompt: slow_store.append("model") or respond(prompt)
     await servers.ask("use search")
-    assert seen == [False, True, True]
+    assert slow_store == ["model", "stored", "tool", "stored", "model"]
 
 
 @pytest.mark.parametrize("agent", ["pydantic-ai", "langgraph none", "openai-agents"])
@@ -464,7 +470,7 @@ async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]
     assert await page.texts() == ["use search", "Wait. output-available It rains."]
 
 
-async def test_langgraph_holds_back_a_subgraph_in_a_thread(deploy: Deploy) -> None:
+async def test_langgraph_holds_back_a_subgraph_in_a_thread(deploy: Deploy, slow_store: list[str]) -> None:
     code = """
 import asyncio
 loop = asyncio.get_running_loop()
@@ -478,13 +484,10 @@ inner = StateGraph(MessagesState).add_sequence([decide, ToolNode([blocking])]).a
 builder = StateGraph(MessagesState).add_node("work", lambda state: inner.invoke(state)).add_edge(START, "work")
 """
     servers = await deploy("langgraph none", more=code)
-
-    async def search(_: str) -> str:
-        return str("tool-input-available" in await servers.stored())
-
-    servers.script.search = search
+    search = servers.script.search
+    servers.script.search = lambda city: slow_store.append("tool") or search(city)
     await servers.ask("use search")
-    assert (await servers.page.chats.history(servers.page.name)).messages[1]["parts"][-1]["output"] == "True"
+    assert slow_store == ["stored", "tool", "stored"]
 
 
 async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None:
