@@ -3,4 +3,5 @@ export interface Session {
   user: string
   name: string
   model: string | null
+  canRestart: boolean
 }

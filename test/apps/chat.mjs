@@ -423,12 +423,25 @@ assert.equal((await fetch(`${first}/api/account`, { method: "DELETE", headers })
 if (env.SOAK === "true") { // The lease takes ten seconds.
   server.kill("SIGKILL")
   await bob.goto(bob.url().replace(second, first))
-  await lists(bob, "Secret of BobFailed")
-  await see(bob, "The answer is incomplete")
+  await see(bob, "not a language model") // The first server continues with its script.
+  await click(bob, "Stop")
 } else {
   bobsCall.finish()
   await bob.getByRole("button", { name: "Send" }).waitFor()
+  await expectAnswer([bob], "for Bob")
+  server.kill()
+  await once(server, "exit")
 }
-await expectAnswer([bob], "for Bob")
+
+// A long task outlives a restart of the only server.
+await bob.goto(first)
+await ask(bob, "Start a long task")
+await see(bob, "Step 2 of 6")
+await click(bob, "Restart the server")
+await see(bob, "Attempt 2")
+await see(bob, "The long task is finished.")
+await bob.getByRole("button", { name: "Send" }).waitFor()
+const task = await bob.locator(".answer").allTextContents()
+assert.deepEqual(task.map((text) => text.match(/Step \d|Done|Failed/g)), [[1, 2, 3, 4, 5, 6].flatMap((step) => [`Step ${step}`, "Done"])])
 assert.deepEqual(problems, [])
 console.log("all checks passed")

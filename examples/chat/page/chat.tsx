@@ -43,6 +43,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
         isRunning={isLast && isAnswering}
         approve={isLast && !isAnswering ? (approvalId, approved) => void chat.approve(approvalId, approved) : undefined}
       >
+        {chat.attempts[message.id] && <span>Attempt {chat.attempts[message.id]}</span>}
         {versions && <Versions {...versions} show={isAnswering ? undefined : (i) => void chat.showVersion(message.id, i)} />}
         {!isAnswering && (
           <>

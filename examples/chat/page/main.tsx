@@ -2,7 +2,7 @@ import { useChatList } from "@mainstem/sdk/react"
 import { useMemo, useState } from "react"
 import { createRoot } from "react-dom/client"
 import type { Session } from "../session.ts"
-import { send } from "./api.ts"
+import { api, send } from "./api.ts"
 import { DeleteChat, RenameChat } from "./chat-menu.tsx"
 import { Chat } from "./chat.tsx"
 import { useSelectedId, useSession } from "./hooks.ts"
@@ -34,6 +34,9 @@ function Home({ session }: { session: Session }) {
             <Icon name="menu" />
           </button>
           <span className={session.model ? "badge" : "badge scripted"}>{session.model ?? "Scripted model, no AI"}</span>
+          {session.canRestart && chat?.state === "running" && (
+            <button onClick={() => void api("POST", "restart").catch(() => {})}>Restart the server</button>
+          )}
           {chat && <RenameChat chat={chat} rename={list.rename} />}
           {chat && <DeleteChat id={id} remove={list.remove} />}
         </header>

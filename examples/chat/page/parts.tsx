@@ -5,7 +5,7 @@ import { Markdown } from "./markdown.tsx"
 
 type Approve = (approvalId: string, approved: boolean) => void
 
-const toolTitles: Record<string, string> = { sendEmail: "Send an email" }
+const toolTitles: Record<string, string> = { sendEmail: "Send an email", research: "Research" }
 
 const toolStates: Record<string, string> = {
   "approval-requested": "Needs approval",

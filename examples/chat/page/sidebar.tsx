@@ -22,11 +22,12 @@ export function Sidebar({ session, list: { chats, hasMore, loadMore }, selected,
         <h1><img src="/icon.svg" alt="" width="26" height="26" /> Mainstem Chat</h1>
         <a className="new" href="#" onClick={onClose}><Icon name="plus" /> New chat</a>
         <nav aria-label="Chats">
-          {chats?.map(({ id, title, time, state, needsResult }) => (
+          {chats?.map(({ id, title, time, state, needsResult, attempt }) => (
             <a key={id} href={`#${id}`} aria-current={id === selected && "page"} onClick={onClose}>
               <span>{title || "Untitled"}</span>
               <small className={state}>
                 {needsResult ? "Open it to continue" : states[state] ?? <time dateTime={time}>{times.format(new Date(time))}</time>}
+                {attempt && `, attempt ${attempt}`}
               </small>
             </a>
           ))}

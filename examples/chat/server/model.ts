@@ -9,6 +9,7 @@ const script = `I am a **script**, not a language model. Mainstem stores each wo
 2. **Press Stop** in either tab, or send another message.
 3. **Attach a picture, or edit your message.** The chat keeps each version.
 4. **Ask for an email.** My tool waits for your approval on any device.
+5. **Ask for a long task, and restart the server.** The new server continues it.
 
 For real answers, start the application with any server that has the API of OpenAI:
 
@@ -16,6 +17,8 @@ For real answers, start the application with any server that has the API of Open
 OPENAI_BASE_URL=http://127.0.0.1:11434/v1 OPENAI_MODEL=llama3.2 npm start
 \`\`\`
 That is the end of the script.`
+
+const topics = ["flights", "hotels", "weather", "museums", "restaurants", "day trips"]
 
 const usage = {
   inputTokens: { total: 0, noCache: 0, cacheRead: 0, cacheWrite: 0 },
@@ -27,17 +30,31 @@ function chunksOf<Kind extends "text" | "reasoning">(kind: Kind, text: string) {
   return [{ type: `${kind}-start` as const, id: kind }, ...deltas, { type: `${kind}-end` as const, id: kind }]
 }
 
+function callOf(toolName: string, input: object) {
+  return { type: "tool-call" as const, toolCallId: crypto.randomUUID(), toolName, input: JSON.stringify(input) }
+}
+
+// `step` is the number of tool results since the last user message.
+function replyTo(question: string, step: number) {
+  if (/long task/i.test(question)) {
+    const topic = topics[step]
+    if (!topic) return chunksOf("text", "The long task is finished.")
+    return [...chunksOf("text", `Step ${step + 1} of ${topics.length}: I am looking into ${topic}.`), callOf("research", { topic })]
+  }
+  if (step) return chunksOf("text", "That is settled.")
+  if (/e-?mail/i.test(question)) return [callOf("sendEmail", { subject: "Hello", text: "This email has waited for your approval." })]
+  return [...chunksOf("reasoning", reasoning), ...chunksOf("text", script)]
+}
+
 /** Needs no API key. It is slow enough for a reload in the middle of an answer. */
 export const scriptedModel = new MockLanguageModelV3({
   doStream: ({ prompt }) => {
-    const last = prompt.at(-1)
-    const isQuestion = last?.role === "user"
-    const wantsEmail = isQuestion && last.content.some((part) => part.type === "text" && /e-?mail/i.test(part.text))
-    const input = JSON.stringify({ subject: "Hello", text: "This email has waited for your approval." })
-    const call = { type: "tool-call" as const, toolCallId: crypto.randomUUID(), toolName: "sendEmail", input }
-    const tour = [...chunksOf("reasoning", reasoning), ...chunksOf("text", script)]
+    const index = prompt.map(({ role }) => role).lastIndexOf("user")
+    const question = prompt[index]
+    const text = question?.role === "user" ? question.content.map((part) => (part.type === "text" ? part.text : "")).join("") : ""
+    const step = prompt.slice(index + 1).filter(({ role }) => role === "tool").length
     const finish = { type: "finish" as const, finishReason: { unified: "stop" as const, raw: "stop" }, usage }
-    const chunks = [...(wantsEmail ? [call] : isQuestion ? tour : chunksOf("text", "That is settled.")), finish]
+    const chunks = [...replyTo(text, step), finish]
     return Promise.resolve({ stream: simulateReadableStream({ chunks, chunkDelayInMs: 90 }) })
   },
 })

@@ -1,7 +1,6 @@
 import { serveStatic } from "@hono/node-server/serve-static"
 import { ConflictError, InvalidRequestError, type Mainstem, UnavailableError } from "@mainstem/sdk"
-import type { Overlap } from "@mainstem/sdk/ai-sdk"
-import type { LanguageModel } from "ai"
+import type { Overlap, Runs } from "@mainstem/sdk/ai-sdk"
 import { type Context, Hono } from "hono"
 import { bodyLimit } from "hono/body-limit"
 import { deleteCookie, getCookie, setCookie } from "hono/cookie"
@@ -10,14 +9,16 @@ import { HTTPException } from "hono/http-exception"
 import { secureHeaders } from "hono/secure-headers"
 import type { Session } from "../session.ts"
 import { type Account, deleteAccount, findAccount, sessionTtlSeconds, signIn, signOut } from "./accounts.ts"
-import { chatsOf, generateWith } from "./chats.ts"
+import { chatsOf } from "./chats.ts"
 
 interface Options {
   mainstem: Mainstem
   /** A client that gives up soon, so that the page learns of an outage. */
   impatient: Mainstem
-  model: LanguageModel
+  runs: Runs
   modelName: string | null
+  /** In development, each user can restart the server. */
+  restart: (() => void) | undefined
 }
 
 interface Env {
@@ -26,7 +27,7 @@ interface Env {
 
 const cookieName = "chat_session"
 
-export function createApp({ mainstem, impatient, model, modelName }: Options) {
+export function createApp({ mainstem, impatient, runs, modelName, restart }: Options) {
   const app = new Hono<Env>()
   app.use(csrf())
   const chats = (c: Context<Env>) => chatsOf(c.req.method === "GET" ? impatient : mainstem, c.var.account.user)
@@ -49,7 +50,7 @@ export function createApp({ mainstem, impatient, model, modelName }: Options) {
 
   app.get("/api/session", (c) => {
     c.header("Cache-Control", "no-store")
-    return c.json({ ...c.var.account, model: modelName } satisfies Session)
+    return c.json({ ...c.var.account, model: modelName, canRestart: !!restart } satisfies Session)
   })
 
   app.delete("/api/chat/:id/messages/:message", async (c) => {
@@ -59,7 +60,9 @@ export function createApp({ mainstem, impatient, model, modelName }: Options) {
 
   // The page chooses what its message does during an answer, and `handle` checks the value.
   const overlap = (body: object) => (body as { overlap?: Overlap }).overlap ?? "wait"
-  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, generateWith(model), { overlap }))
+  app.all("/api/chat/*", (c) => chats(c).handle(c.req.raw, runs, { overlap }))
+
+  if (restart) app.post("/api/restart", (c) => (setImmediate(restart), c.body(null, 204)))
 
   app.delete("/api/session", async (c) => {
     await signOut(mainstem, deleteCookie(c, cookieName) ?? "")
