@@ -14,7 +14,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=off)
 
 .PHONY: help build dev cluster chat docs check test test-all test-tools promises chaos soak mutants fuzz
-.PHONY: image release bench bench-compare bench-tier bench-turns bench-python rename-module clean
+.PHONY: image release bench bench-compare bench-tier bench-turns bench-deploys bench-python rename-module clean
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -186,11 +186,14 @@ bench: build ## install other servers, measure for 45 minutes, and write docs/be
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
 	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
-	@test -n "$(ROWS)" || $(MAKE) --no-print-directory bench-turns FLAGS=$(if $(FLAGS),--print)
+	@test -n "$(ROWS)" || $(MAKE) --no-print-directory bench-turns bench-deploys FLAGS=$(if $(FLAGS),--print)
 
 bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumable-stream, and write this section of docs/benchmarks.md (six minutes); FLAGS=--print only prints it
 	test/bench/setup.sh turns
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/turns.bench.ts $(FLAGS)
+
+bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (five minutes)
+	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" test/apps/deploys/bench.mjs $(FLAGS)
 
 bench-compare: build ## compare the speed with another version (an hour): make bench-compare BASELINE=COMMIT, or the path of a program
 	@test -n "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=COMMIT|PROGRAM [ROWS=pattern] [SERVERS=pattern]"; exit 1; }

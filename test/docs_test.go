@@ -34,6 +34,7 @@ var guidesThatCannotRun = []string{
 	"attachments.md",      // needs both packages; see their tests
 	"chats.md",            // needs the AI SDK; see sdk/js/test and test/apps
 	"database.md",         // needs both packages; see their tests
+	"deploys.md",          // needs both packages; see test/apps
 	"fastapi.md",          // needs the Python package; see test/apps
 	"frameworks.md",       // needs the Python package; see sdk/python/tests
 	"jobs.md",             // needs the Python package; see sdk/python/tests

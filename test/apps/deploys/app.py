@@ -1,0 +1,25 @@
+"""What docs/guides/deploys.md leaves to the application. The model and the tools are those of world.mjs."""
+
+import os
+
+import httpx
+from pydantic_ai import Agent, RunContext
+from pydantic_ai.models.openai import OpenAIChatModel
+from pydantic_ai.providers.openai import OpenAIProvider
+
+WORLD = os.environ["WORLD"]
+client = httpx.AsyncClient(timeout=None, trust_env=False, limits=httpx.Limits(max_keepalive_connections=0))
+
+
+async def call(ctx: RunContext[str], chat: str, step: int) -> str:
+    body = {"chat": chat, "step": step, "name": ctx.tool_name, "user": ctx.deps, "key": ctx.tool_call_id}
+    return (await client.post(f"{WORLD}/tool", json=body)).text
+
+
+agent = Agent(OpenAIChatModel("script", provider=OpenAIProvider(base_url=WORLD, api_key="dummy")), deps_type=str)
+for name in "search", "pay":
+    agent.tool(name=name)(call)
+
+
+def current_user() -> str:
+    return "ada"

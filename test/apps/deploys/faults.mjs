@@ -1,0 +1,154 @@
+// Runs with six tools each pass through deploys, kills, a frozen server and a killed leader. Usage:
+//   node faults.mjs KIND,KIND RUNS DEPLOYS KILLS SEED PORT,PORT…
+import assert from "node:assert/strict"
+import { once } from "node:events"
+import { Mainstem } from "@mainstem/sdk"
+import { createChats } from "@mainstem/sdk/ai-sdk"
+import { openPage } from "../chromium.mjs"
+import { sleep, until } from "../expect.mjs"
+import { buildGuide, Fleet, tabScript } from "./fleet.mjs"
+import { steps, textOf, toolOf, World } from "./world.mjs"
+
+const [kinds, [runs], [deploys], [kills], [seed], ports] = process.argv.slice(2).map((argument) => argument.split(","))
+const { STREAMS_URL, STREAMS_KEY } = process.env
+let state = Number(seed)
+const random = () => (state = (state * 48271) % 2147483647) / 2147483647
+const pick = (list) => list[Math.floor(random() * list.length)]
+
+const mainstem = new Mainstem({ url: STREAMS_URL.split(","), token: STREAMS_KEY })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
+const world = await new World().listen()
+const fleet = await new Fleet(await buildGuide(), world, { STREAMS_URL, STREAMS_KEY }, ports).listen()
+await Promise.all(kinds.map((kind) => fleet.start(kind)))
+
+// Each model pauses within a step, so that no run ends before the last fault.
+const ids = Array.from({ length: Number(runs) }, (_, i) => `chat${i}`)
+for (const id of ids) world.limits.set(id, 1)
+world.toolMs = () => 100 + 600 * random()
+const advance = (id) => world.limits.set(id, Math.min(world.limits.get(id) + 1, steps))
+const advanceSome = () => ids.filter(() => random() < 0.4).forEach(advance)
+const isPaused = (id) => world.lastCall(id)?.step === world.limits.get(id)
+const hasServer = (id) => fleet.servers.some(({ name }) => name === world.lastCall(id)?.server)
+const settle = () => until("a server for each run", () => ids.every((id) => isPaused(id) && hasServer(id)))
+
+// The first tab asks, and the second one only watches. The other chats have no tab.
+const script = await tabScript()
+const tabs = []
+for (const id of ids.slice(0, 2)) {
+  const page = await openPage(fleet.url)
+  await page.addScriptTag({ content: script })
+  await page.evaluate((id) => openTab(id), id)
+  tabs.push({ id, page })
+}
+assert.ok(await tabs[0].page.evaluate(() => tab.send()))
+for (const id of ids.slice(1)) {
+  const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
+  const response = await fetch(`${fleet.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+  assert.equal(response.status, 200)
+  await response.body.cancel()
+}
+await settle()
+
+// A tool is running at the first signal. The servers of both languages swap their places.
+for (let i = 0; i < Number(deploys); i++) {
+  const old = [...fleet.servers]
+  await Promise.all(old.toReversed().map(({ kind }) => fleet.start(kind)))
+  advance(ids[i])
+  const [call] = await once(world, "tool")
+  advanceSome()
+  for (const server of old.toSorted((a) => (a.name === call.server ? -1 : 1))) {
+    const [code, signal] = await fleet.signal(server, "SIGTERM")
+    assert.ok(code === 0 || signal === "SIGTERM", `${server.name} has ended with ${code} and ${signal}`)
+  }
+  await settle()
+}
+const afterDeploys = world.toolCalls.map(({ chat, step }) => `${chat} ${step}`)
+assert.equal(new Set(afterDeploys).size, afterDeploys.length, "a deploy has repeated a tool")
+assert.deepEqual(world.modelCalls.flatMap(({ results }) => results).filter((result) => !result.includes("result ")), [])
+console.log("the deploys have interrupted no tool")
+
+// Returns a running call of each tool on one server. They go on when the test releases them.
+async function holdTools() {
+  await settle()
+  const own = ({ name }) => ids.filter((id) => world.lastCall(id).server === name && world.limits.get(id) < steps - 1)
+  const server = fleet.servers.toSorted((a, b) => own(b).length - own(a).length)[0]
+  const wanted = own(server).slice(0, 2)
+  assert.equal(wanted.length, 2, "too few runs have two steps left")
+  const held = []
+  const hold = (call) => call.chat === wanted[call.step % 2] && (call.isHeld = !!held.push(call))
+  world.on("tool", hold)
+  for (const [parity, id] of wanted.entries()) {
+    if (world.limits.get(id) % 2 !== parity) advance(id)
+    advance(id)
+  }
+  await until("both tools", () => held.length === 2)
+  world.off("tool", hold)
+  return { server, held }
+}
+
+// The frozen server gets the results of its tools, and wakes up when other servers have its runs.
+const { server: frozen, held } = await holdTools()
+void fleet.signal(frozen, "SIGSTOP")
+for (const call of held) call.isHeld = false
+await settle()
+frozen.child.kill("SIGCONT")
+fleet.servers.push(frozen)
+
+for (let i = 0; i < Number(kills); i++) {
+  advanceSome()
+  await sleep(1000 * random())
+  const server = pick(fleet.servers.filter(({ name }) => ids.some((id) => world.lastCall(id).server === name)))
+  await fleet.signal(server, "SIGKILL")
+  // The last failover falls into the time in which the runs have no server.
+  if (i === Number(kills) - 1) {
+    console.log("the test can kill the leader")
+    const isDead = (url) => fetch(`${url}/readyz`).then((response) => !response.text(), () => true)
+    await until("the end of a node", async () => (await Promise.all(STREAMS_URL.split(",").map(isDead))).includes(true))
+  }
+  await fleet.start(server.kind)
+  await settle()
+}
+world.limits.clear()
+await until("the end of all runs", async () => (await chats.list({ limit: 100 })).chats.every(({ state }) => state !== "running"))
+
+const wholeText = Array.from({ length: steps + 1 }, (_, step) => textOf(step)).join("")
+const counts = { unknown: 0, repeated: 0, attempts: 0 }
+const histories = new Map()
+for (const id of ids) {
+  const { messages, outcomes = {}, attempts = {} } = await chats.history(id)
+  histories.set(id, { messages, attempts })
+  assert.deepEqual([messages.map(({ role }) => role), outcomes], [["user", "assistant"], {}], id)
+  const { parts, id: messageId } = messages[1]
+  assert.equal(parts.map((part) => part.text ?? "").join(""), wholeText, id)
+  assert.ok(attempts[messageId] > Number(deploys), `${id} has ${attempts[messageId]} attempts`)
+  assert.ok(fleet.attempts.some((line) => line.startsWith(`users/ada/chats/${id} ${attempts[messageId]} `)), `onAttempt of ${id}`)
+  counts.attempts += attempts[messageId]
+  const tools = parts.filter((part) => part.toolCallId)
+  assert.equal(tools.length, steps, id)
+  for (const [step, part] of tools.entries()) {
+    const what = `step ${step} of ${id}`
+    const calls = world.toolCalls.filter((call) => call.chat === id && call.step === step)
+    for (const { name, user, key } of calls) assert.deepEqual([name, user, key], [toolOf(step), "ada", part.toolCallId], what)
+    if (toolOf(step) === "pay") assert.ok(calls.length <= 1, `${what} has paid ${calls.length} times`)
+    const isUnknown = toolOf(step) === "pay" && part.state === "output-error"
+    if (isUnknown) assert.match(part.errorText, /unknown whether/, what)
+    else assert.equal(part.output, calls.at(-1).result, what)
+    counts.unknown += isUnknown
+    counts.repeated += calls.length > 1
+    // If a finished tool had run again, an earlier call of the model would have had another result.
+    const seen = world.modelCalls.filter((call) => call.chat === id && call.step > step && call.server !== frozen.name)
+    for (const { results } of seen) assert.ok(results[step].includes(isUnknown ? part.errorText : part.output), `${what}: ${results}`)
+  }
+  for (const call of held.filter(({ chat }) => chat === id)) assert.notEqual(tools[call.step].output, call.result, "the frozen server has written")
+}
+assert.ok(counts.unknown && counts.repeated, "no tool was interrupted")
+
+for (const { id, page } of tabs) {
+  const view = async () => JSON.parse(await page.evaluate(() => tab.view()))
+  await until(`the end in the tab of ${id}`, async () => ["ready", "error"].includes((await view()).status))
+  const { messages, attempts, texts, statuses } = await view()
+  assert.deepEqual({ messages, attempts }, JSON.parse(JSON.stringify(histories.get(id))))
+  assert.deepEqual([texts.filter((text) => !wholeText.startsWith(text)), statuses.includes("error")], [[], false], id)
+}
+await until("the deletion of all leases", async () => (await mainstem.list("runs/").next()).done)
+console.log("all checks passed:", JSON.stringify(counts))

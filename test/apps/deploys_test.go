@@ -1,0 +1,80 @@
+package apps
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"mainstem/test/harness"
+)
+
+// TestRunsSurviveDeploysAndCrashes runs the servers of docs/guides/deploys.md. With -soak, it has more runs and faults at
+// other times, and also tries each language alone.
+func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
+	fleets, runs, deploys, kills, seed := []string{"javascript,python"}, "8", "1", "1", int64(1)
+	if harness.Soak() {
+		fleets = append(fleets, "javascript,javascript", "python,python")
+		runs, deploys, kills, seed = "20", "3", "5", time.Now().Unix()
+	}
+	harness.Parallel(t, harness.Busy)
+	harness.Need(t, "sdk/python/.venv/bin/python")
+	harness.Need(t, "examples/chat/node_modules")
+	for _, kinds := range fleets {
+		t.Run(kinds, func(t *testing.T) {
+			c := harness.StartCluster(t, 3)
+			env := []string{"STREAMS_URL=" + strings.Join(c.URLs(), ",")}
+			p := startWithChromium(t, env, "deploys/faults.mjs", kinds, runs, deploys, kills, fmt.Sprint(seed), freePorts(t, 13))
+			p.waitOutput(t, "the deploys have interrupted no tool")
+			p.waitOutput(t, "the test can kill the leader")
+			c.Leader().Kill()
+			p.waitOutput(t, "all checks passed")
+			t.Logf("seed %d: %s", seed, harness.LogTail(p.logPath, 1))
+		})
+	}
+}
+
+// TestRunsContinueInFunctions also uses the key and the subscription of the guide.
+func TestRunsContinueInFunctions(t *testing.T) {
+	harness.Parallel(t, harness.Waiting)
+	harness.Need(t, "examples/chat/node_modules")
+	guide := fileText(t, filepath.Join(harness.Root(t), "docs", "guides", "deploys.md"))
+	dir, webhook := t.TempDir(), harness.FreeAddr(t)
+	run := func(command string, env ...string) string {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+command, harness.Binary(t))
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v: %s", command, err, out)
+		}
+		return string(out)
+	}
+	secret := regexp.MustCompile(`ms_\S+`)
+	backend := secret.FindString(run(submatch(t, guide, `\$ mainstem (auth new-key .*)`)))
+	subscriber := secret.FindString(run("auth new-key --name setup --scopes subscribe --streams 'runs/**' >> keys.toml"))
+
+	node := harness.NewNode(t, harness.Dir(t), "n1")
+	node.Args = append(node.Args, "--auth-keys", filepath.Join(dir, "keys.toml"), "--webhooks-allow", webhook)
+	node.Start()
+	node.WaitReady()
+	subscribe := strings.Replace(submatch(t, guide, `\$ mainstem (subscription create .*)`), "https://app.example.com", "http://"+webhook, 1)
+	run(subscribe+" --url "+node.URL(), "DS_TOKEN="+subscriber)
+
+	env := []string{"STREAMS_URL=" + node.URL(), "STREAMS_KEY=" + backend}
+	p := startProgram(t, env, "node", "deploys/functions.mjs", strings.TrimPrefix(webhook, "127.0.0.1:"), freePorts(t, 2))
+	p.waitOutput(t, "all checks passed")
+}
+
+// freePorts returns a list with commas.
+func freePorts(t *testing.T, count int) string {
+	t.Helper()
+	ports := make([]string, count)
+	for i := range ports {
+		_, ports[i], _ = strings.Cut(harness.FreeAddr(t), ":")
+	}
+	return strings.Join(ports, ",")
+}
