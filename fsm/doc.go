@@ -10,5 +10,18 @@
 //
 // Only the goroutine of Raft writes. Readers use any goroutine and see committed data only.
 //
+// The main files:
+//
+//	machine.go              Machine: applies entries; start here
+//	transaction.go          executes commands, and collects their changes
+//	view.go                 what the rules of package stream see
+//	commit.go               stores the changes, and publishes them
+//	sessions.go             recognises a batch that was applied before
+//	read.go                 Info, Read and Watch
+//	search.go               finds the offset of a position
+//	stream_cache.go         what readers see; watch.go wakes them
+//	subscription_state.go   the subscriptions
+//	snapshot.go             creates and restores snapshots
+//
 // The package does not depend on who the leader is, how entries are committed, or HTTP.
 package fsm
