@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-15]
-        target: [check, test, test-python]
+        target: [check, test, test-sdk, test-python]
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     steps:
@@ -37,4 +37,6 @@ jobs:
         with: {init-shell: none}
       - if: matrix.target == 'test-python'
         run: sdk/python/versions.sh install
+      - if: matrix.target == 'test-sdk'
+        run: sdk/js/setup.sh runtimes
       - run: make ${{ matrix.target }}
