@@ -140,6 +140,28 @@ await page.getByLabel("Key").fill("title")
 await enter("Value", "A & B=C")
 await see("A & B=C", ".title")
 
+// Lists hide the inner streams, but show the attempt of a run.
+const key = "0123456789abcdef".repeat(2), innerStreams = ["moved/answers/r", `moved/files/${key}${key}`, `runs/${key}.3`, "s/subagents%2Fa"]
+await putLog("app/moved", [{ type: "message", message: question("q") }, { type: "run", parent: 0, id: "first", format: "ai-sdk" },
+  { type: "end", parent: 1, outcome: "finished", events: said("Done"), attempts: 2 }, { type: "run", parent: 2, id: "r", format: "ai-sdk" }],
+{ head: 3, run: { id: "r", entry: 3 } }, labelled({ title: "Moved", state: "running", run: "r" }))
+for (const [i, headers] of [labelled({ attempt: 3 }), closed, { "Stream-Lease": "600" }, labelled({ transcript: "claude" })].entries()) {
+  await send("PUT", `app/${innerStreams[i]}`, said("Again"), headers)
+}
+await send("PUT", "app/answers/own", said("No package has written this."))
+const listed = async () => (await texts("[aria-label='Recently written'] td:first-child")).filter((name) => name.startsWith("app/")).sort()
+await expectStream("app/moved/log", ["q", "Done|Finished|Attempt 2", "Again|Running|Attempt 3"])
+await open("streams/app/", "attempt=3")
+await open("streams/app/moved/", "Show inner streams")
+assert.deepEqual(await texts("td:first-child"), ["log"])
+await open("home", "app/answers/own")
+await seeRow(/^app\/moved\/log Moved .*Attempt 3$/)
+assert.deepEqual(await listed(), ["app/answers/own", "app/moved/log"])
+await page.getByLabel("Show inner streams").check()
+assert.deepEqual(await listed(), ["answers/own", "moved/log", ...innerStreams].map((name) => `app/${name}`).sort())
+await open("streams/app/moved/", "Show inner streams")
+assert.deepEqual(await texts("td:first-child"), ["answers/", "files/", "log"])
+
 // Other streams get no card.
 await send("PUT", "server/log", [{ type: "start" }, { type: "error", text: "disk" }])
 await open("stream/server/log", "2 messages received")

@@ -43,6 +43,7 @@ export class Turn {
   isRecognised = false // an event was that of an answer
   isRunning = false
   /** @type {string | undefined} the stream with its events */ stream
+  /** @type {unknown} the number of the last attempt of its run, if that is not the first */ attempt
   #needsEnd = false // The Python package ends each whole answer with a message.
   /** @type {unknown} */ #format
   #characters = 0

@@ -46,6 +46,7 @@ class Run {
       this.offset = page.offset
       isEnd = skips || page.isEnd
     }
+    turn.attempt = stream?.labels?.attempt
     if (stream?.closed) turn.close(stream)
     if (!stream) turn.outcome ??= "missing"
     this.hasEnded = !stream || Boolean(stream.closed)
@@ -209,7 +210,7 @@ function build(steps) {
     let last = turns.at(-1)
     if (step.type === "message") {
       const replaced = (step.replaces || steps[i - 1]?.type === "run") && turns.pop()
-      const ending = replaced && { outcome: replaced.outcome, reason: replaced.reason }
+      const ending = replaced && { outcome: replaced.outcome, reason: replaced.reason, attempt: replaced.attempt }
       turns.push(Object.assign(new Turn(step.message ?? null), ending))
     }
     if (step.type === "run") {
@@ -219,7 +220,7 @@ function build(steps) {
     if (step.type === "results") for (const result of listOf(step.results)) last?.addResult(result)
     if (step.type !== "end" || !last) continue
     for (const event of listOf(step.events)) last.add(event)
-    Object.assign(last, { id: step.messageId, outcome: typeof step.outcome === "string" ? step.outcome : undefined })
+    Object.assign(last, { id: step.messageId, attempt: step.attempts, outcome: typeof step.outcome === "string" ? step.outcome : undefined })
   }
   return turns
 }

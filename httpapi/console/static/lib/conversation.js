@@ -82,12 +82,12 @@ function drawable(turns) {
 }
 
 /** @param {import("./answer.js").Turn} turn @param {boolean} isChat */
-function drawTurn({ role, parts, outcome, isRunning, reason, isCut, stream }, isChat) {
+function drawTurn({ role, parts, outcome, isRunning, reason, isCut, stream, attempt }, isChat) {
   const [ending, tone, cause] = ENDINGS.get(outcome ?? (isRunning ? "running" : "")) ?? []
   return h(role === "user" ? "article.turn.question" : "article.turn",
     isChat && h("h3", userText(role || "unknown")), parts.map(drawPart),
     isCut && h("small", "The message is too long to show all of it."),
-    ending && h("p.row.ending", badge(ending, tone), h("small", userText(cause ?? reason)),
+    ending && h("p.row.ending", badge(ending, tone), attemptBadge(attempt), h("small", userText(cause ?? reason)),
       isChat && stream && outcome !== "missing" && h("small", streamLink(stream, "Events"))))
 }
 
@@ -99,6 +99,10 @@ function drawPart({ kind, text, name = "", state, output }) {
     h("p.row", h("small", kind === "tool" ? "Tool" : "Data"), h("code", userText(name)), state && badge(state, TOOL_TONES.get(state))),
     text && h("pre", limitMarks(text)), output !== undefined && [h("small", "Result"), h("pre", limitMarks(output))])
 }
+
+/** attemptBadge shows that a run has continued in another process. @param {unknown} number */
+export const attemptBadge = (number) =>
+  typeof number !== "object" && /^\d{1,9}$/.test(`${number}`) && badge(`Attempt ${number}`, "warning")
 
 /** userText keeps the direction of a text from changing that of its neighbours. @param {string} text */
 export const userText = (text) => h("bdi", limitMarks(text))

@@ -36,6 +36,7 @@ export async function findChats(prefix, after, folders, signal) {
   for (const { name, labels = {} } of running.slice(0, CHECKED_RUNS_MAX)) {
     const run = await findStream(runName(name, labels.run), signal)
     if (!run || run.close_reason === "lease_expired") labels.state = "failed"
+    else if (run.labels?.attempt) labels.attempt = run.labels.attempt
   }
   return chats
 }

@@ -3,11 +3,14 @@ import {
   readablePrefix, session, streamPath, write,
 } from "../lib/api.js"
 import { chart } from "../lib/chart.js"
+import { runName } from "../lib/chat.js"
+import { attemptBadge } from "../lib/conversation.js"
 import {
   body, button, card, choice, empty, fill, go, h, heading, refill, sleep, snippet, streamLink, table, toast,
 } from "../lib/dom.js"
 import { followFolder, writtenAt } from "../lib/folder.js"
 import { bytes, count, curl, duration, number, quote, relative } from "../lib/format.js"
+import { findInner, inner, innerSwitch } from "../lib/inner.js"
 import { titleLink } from "../lib/labels.js"
 import { since, summary } from "./cluster.js"
 import { createStream, stateBadge } from "./streams.js"
@@ -80,13 +83,18 @@ const visible = (name) => name.replace(/[\p{C}\p{DI}]/gu, (c) => `\\u{${c.codePo
 // The server has no index by time, so recentStreams sorts one large listing, and then follows all changes.
 function recentStreams(signal) {
   const list = h("div"), prefix = readablePrefix(), query = { prefix, limit: 10_000 }
-  let recent = [], isLive, isLoading, isPartial, timer
+  let recent = [], isLive, isLoading, isPartial, timer, innerNames = new Set()
+  const attemptOf = ({ name, labels }) => attemptBadge(
+    (labels?.state === "running" ? recent.find((s) => s.name === runName(name, labels.run))?.labels : labels)?.attempt)
   const draw = () => {
     timer = clearTimeout(timer)
-    refill(list, recent.length ? table("Recently written", recent.slice(0, RECENT_SHOWN), { Stream: (s) => streamLink(s.name),
-      Title: recent.slice(0, RECENT_SHOWN).some((s) => s.labels?.title) && titleLink,
-      "Last write": (s) => relative(s.last_write_at), Size: (s) => bytes(s.size_bytes), State: stateBadge })
+    const shown = recent.filter((s) => inner.isShown || !innerNames.has(s.name)).slice(0, RECENT_SHOWN)
+    refill(list, shown.length ? table("Recently written", shown, { Stream: (s) => streamLink(s.name),
+      Title: shown.some((s) => s.labels?.title) && titleLink,
+      "Last write": (s) => relative(s.last_write_at), Size: (s) => bytes(s.size_bytes),
+      State: (s) => [stateBadge(s), attemptOf(s)] })
       : empty("No streams", "New streams appear here."),
+    innerNames.size > 0 && innerSwitch(draw),
     isPartial && h("p.bar.muted", "There are many streams, so the list can lack writes from before you opened this page."))
   }
   const receive = ({ kind, data }) => {
@@ -95,7 +103,13 @@ function recentStreams(signal) {
       const last = data.streams.at(-1)?.name ?? ""
       recent = [...data.streams, ...recent.filter((s) => data.next && s.name > last)]
     } else recent = [...recent.filter((s) => s.name !== data.name), ...(kind === "stream" ? [data] : [])]
-    recent = recent.map((s) => [writtenAt(s), s]).sort(([a], [b]) => b - a).slice(0, RECENT_KEPT).map(([, s]) => s)
+    recent = recent.map((s) => [writtenAt(s), s]).sort(([a], [b]) => b - a).map(([, s]) => s)
+    // An answer stays inner after its log has left the list. Inner streams do not displace the others.
+    const found = findInner(recent), isInner = (s) => found.has(s.name) || innerNames.has(s.name)
+    const inside = recent.filter(isInner).slice(0, RECENT_KEPT)
+    const kept = new Set([...inside, ...recent.filter((s) => !isInner(s)).slice(0, RECENT_KEPT)])
+    recent = recent.filter((s) => kept.has(s))
+    innerNames = new Set(inside.map((s) => s.name))
     timer ??= setTimeout(draw, kind === "listing" ? 0 : 500)
   }
   followFolder(query, signal, (event) => {

@@ -6,6 +6,7 @@ import {
 } from "../lib/dom.js"
 import { Listing, measure } from "../lib/folder.js"
 import { bytes, count, duration, expiry, relative } from "../lib/format.js"
+import { findInner, inner, innerSwitch } from "../lib/inner.js"
 import { findChats, labelList, otherLabels, titleLink } from "../lib/labels.js"
 
 const folderOf = (name) => name.slice(0, name.lastIndexOf("/") + 1)
@@ -71,8 +72,11 @@ export default async function streams({ argument: prefix, poll, signal }) {
       folder && folder === prefix && mayDeleteFolder(folder) && button("Delete folder", () => deleteFolder(prefix), "danger"),
       may("create") && button("Create stream", () => createStream(folderOf(prefix) || creatablePrefix()), "primary")))
     refill(state, listing.isLive ? badge("Live", "ok") : badge("Connecting"))
-    refill(list, listing.query.label && !listing.entries.size ? empty("No streams", "No stream has this label.")
-      : entries([...listing.entries.values()], prefix, usage, chats), (listing.next || starts.length > 1) &&
+    const all = [...listing.entries.values()], innerNames = findInner(listing.query.label ? [] : all)
+    const shown = all.filter((s) => inner.isShown || !innerNames.has(s.name))
+    refill(list, listing.query.label && !all.length ? empty("No streams", "No stream has this label.")
+      : all.length && !shown.length ? empty("Only inner streams", "They belong to the packages.")
+      : entries(shown, prefix, usage, chats), innerNames.size > 0 && innerSwitch(draw), (listing.next || starts.length > 1) &&
       h("div.bar.row", h("small.grow", `Page ${starts.length}`),
         starts.length > 1 && turn("Previous", () => starts.slice(0, -1)),
         listing.next && turn("Next", () => listing.next ? [...starts, listing.next] : starts)))
