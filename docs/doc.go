@@ -5,7 +5,7 @@ package docs
 
 import "embed"
 
-// files also has ARCHITECTURE.md, which a pattern cannot omit. Read hides it. Screenshots would add 2 MB.
+// files also has ARCHITECTURE.md, which a pattern cannot omit. Read hides it.
 //
 //go:embed *.md openapi.yaml guides runbooks
 var files embed.FS

@@ -15,8 +15,8 @@ type Section struct {
 // Entry is a page in the index. Topics can be empty.
 type Entry struct{ Path, Title, Topics string }
 
-// unlisted names the section of the pages to which README.md has no link. Tools that read llms.txt can skip it.
-const unlisted = "Optional"
+// Unlisted names the section of the pages to which README.md has no link. Tools that read llms.txt can skip it.
+const Unlisted = "Optional"
 
 const llmsIntro = `# Mainstem
 
@@ -24,6 +24,7 @@ const llmsIntro = `# Mainstem
 > Its packages for JavaScript and Python make the answers and chats of AI applications resumable.
 
 These pages describe the version of this node. ` + "`mainstem docs PAGE`" + ` prints them too.
+[llms-full.txt](llms-full.txt) has all pages in one file.
 `
 
 var (
@@ -56,7 +57,7 @@ func Index() []Section {
 			add(m[2], "")
 		}
 	}
-	sections = append(sections, Section{Name: unlisted})
+	sections = append(sections, Section{Name: Unlisted})
 	for _, page := range Pages() {
 		add(page, "")
 	}
@@ -70,12 +71,35 @@ func LLMsText() string {
 	for _, section := range Index() {
 		fmt.Fprintf(&b, "\n## %s\n\n", section.Name)
 		for _, e := range section.Entries {
-			fmt.Fprintf(&b, "- [%s](docs/%s)", e.Title, e.Path)
-			if e.Topics != "" {
-				b.WriteString(": " + e.Topics)
-			}
-			b.WriteString("\n")
+			fmt.Fprintf(&b, "- [%s](docs/%s): %s\n", e.Title, e.Path, e.Description())
 		}
 	}
 	return b.String()
+}
+
+// Description says in one line what a page is about. It has the topics or else the first sentence, and the sections.
+func (e Entry) Description() string {
+	text, _ := Read(e.Path)
+	summary := e.Topics
+	if paragraphs := strings.SplitN(text, "\n\n", 3); summary == "" && len(paragraphs) > 1 {
+		first := paragraphs[1]
+		sentence, _, _ := strings.Cut(plain(first), ". ")
+		// A page can also begin with a heading, or with a note on the command that generates it.
+		if !strings.HasPrefix(first, "#") && !strings.Contains(sentence, "generate") {
+			summary = strings.TrimRight(sentence, ".:")
+		}
+	}
+	var sentences, sections []string
+	if summary != "" {
+		sentences = append(sentences, summary+".")
+	}
+	for _, h := range headings(text) {
+		if h.level == 2 {
+			sections = append(sections, plain(h.text))
+		}
+	}
+	if len(sections) > 2 || summary == "" && len(sections) > 0 { // Each runbook has the same two.
+		sentences = append(sentences, "Sections: "+strings.Join(sections, "; ")+".")
+	}
+	return strings.Join(sentences, " ")
 }

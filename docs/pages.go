@@ -2,6 +2,7 @@ package docs
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -10,6 +11,9 @@ import (
 	"slices"
 	"strings"
 )
+
+// ErrNoPage means that no page has the name that Find got.
+var ErrNoPage = errors.New("the manual has no page")
 
 // Contents is the path of the table of contents.
 const Contents = "README.md"
@@ -102,9 +106,9 @@ func resolve(name string) (string, error) {
 		}
 	}
 	if len(similar) > 0 {
-		return "", fmt.Errorf("the manual has no page %q; did you mean %s?", name, strings.Join(similar[:min(5, len(similar))], " or "))
+		return "", fmt.Errorf("%w %q; did you mean %s?", ErrNoPage, name, strings.Join(similar[:min(5, len(similar))], " or "))
 	}
-	return "", fmt.Errorf("the manual has no page %q; `mainstem docs` lists the pages", name)
+	return "", fmt.Errorf("%w %q; `mainstem docs` lists the pages", ErrNoPage, name)
 }
 
 // anchorOf returns the fragment that links use for a heading. The rule is that of GitHub.
@@ -114,7 +118,7 @@ func anchorOf(heading string) string {
 
 type heading struct {
 	level, start int
-	anchor       string
+	anchor, text string
 }
 
 func headings(text string) (all []heading) {
@@ -124,7 +128,7 @@ func headings(text string) (all []heading) {
 			inCode = !inCode
 		}
 		if m := headingForm.FindStringSubmatch(line); m != nil && !inCode {
-			h := heading{level: len(m[1]), start: start, anchor: anchorOf(m[2])}
+			h := heading{level: len(m[1]), start: start, anchor: anchorOf(m[2]), text: m[2]}
 			seen[h.anchor]++
 			if n := seen[h.anchor]; n > 1 {
 				h.anchor = fmt.Sprint(h.anchor, "-", n-1)

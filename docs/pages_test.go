@@ -109,6 +109,9 @@ func TestLLMsTextListsEachPageOnce(t *testing.T) {
 			t.Errorf("%s: got %d links, want %d", page, got, want)
 		}
 	}
+	if strings.Contains(index, "): \n") {
+		t.Errorf("a page has no description: %s", index)
+	}
 	sections := Index()
 	for _, e := range sections[len(sections)-1].Entries {
 		if path.Dir(e.Path) != "runbooks" {

@@ -13,6 +13,9 @@ import (
 	"mainstem/test/harness"
 )
 
+// topFolder stands for the package at the top of the repository.
+const topFolder = "."
+
 // floors has the folders of the picture in docs/ARCHITECTURE.md. A folder imports only itself and lower floors.
 var floors = map[string]int{
 	"deploy": 6, "test": 6,
@@ -21,6 +24,7 @@ var floors = map[string]int{
 	"httpapi": 3, "fsm": 3,
 	"cluster": 2, "storage": 2, "auth": 2, "client": 2,
 	"stream": 1, "internal": 1, "docs": 1,
+	topFolder: 1,
 }
 
 // httpLayers has the packages of the protocol over HTTP, as in httpapi/doc.go. Each imports only lower layers.
@@ -64,7 +68,7 @@ func TestArchitecture(t *testing.T) {
 	folders, missing := map[string]bool{}, maps.Clone(httpLayers)
 	for line := range strings.Lines(listed) {
 		fields := strings.Split(strings.TrimSpace(line), ";")
-		pkg := strings.TrimPrefix(fields[0], module+"/")
+		pkg, _ := packageOf(module, fields[0])
 		folders[folderOf(pkg)] = true
 		if floors[folderOf(pkg)] == 0 {
 			t.Errorf("%s is in no folder of the architecture", pkg)
@@ -103,12 +107,20 @@ func TestArchitectureForbidsImports(t *testing.T) {
 	}
 }
 
+// packageOf returns the directory of a package, and whether it belongs to the module.
+func packageOf(module, path string) (string, bool) {
+	if path == module {
+		return topFolder, true
+	}
+	return strings.CutPrefix(path, module+"/")
+}
+
 func folderOf(pkg string) string { return strings.Split(pkg, "/")[0] }
 
 // forbiddenImport returns why a package must not have an import, or "".
 func forbiddenImport(module, pkg, imported string) string {
 	from := folderOf(pkg)
-	if own, ok := strings.CutPrefix(imported, module+"/"); ok {
+	if own, ok := packageOf(module, imported); ok {
 		if to := folderOf(own); to != from && floors[to] >= floors[from] {
 			return "a folder imports only itself and lower floors"
 		}

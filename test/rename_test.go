@@ -57,7 +57,7 @@ func TestRenameModule(t *testing.T) {
 func copySources(t *testing.T, dir string) {
 	t.Helper()
 	out, err := exec.Command("git", "-C", "..", "ls-files", "-co", "--exclude-standard", "--", "*.go", "*go.mod", "*go.sum",
-		"Makefile", "httpapi/console", "docs/*.md", "docs/openapi.yaml").Output()
+		"Makefile", "httpapi/console", "httpapi/manual", "docs", "CHANGELOG.md", "deploy", "examples").Output()
 	if err != nil {
 		harness.Skip(t, "the source is not in a git repository: %v", err)
 	}

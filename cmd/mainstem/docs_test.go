@@ -53,6 +53,23 @@ func TestDocsListsAndPrintsPages(t *testing.T) {
 	}
 }
 
+func TestDocsSearchesUnlessAPageHasTheName(t *testing.T) {
+	for args, want := range map[string]string{
+		"pagination": "guides/long-streams.md", "restore a backup": "guides/backup.md", "--search tls": "\nguides/tls.md#", "tls": "\n## ",
+	} {
+		if out, errOut, code := runWith(t, nil, strings.Fields("docs "+args)...); code != 0 || !strings.Contains(out, want) {
+			t.Errorf("%s: got exit code %d, %.100q and %q, want %q", args, code, out, errOut, want)
+		}
+	}
+	for args, want := range map[string]string{
+		"Leader.md": "did you mean", "tls#nothing": "no section", "--site=": "needs a directory", "--site a b": "nothing else",
+	} {
+		if out, errOut, code := runWith(t, nil, strings.Fields("docs "+args)...); code != 1 || out != "" || !strings.Contains(errOut, want) {
+			t.Errorf("%s: got exit code %d, %.100q and %q, want the error %q", args, code, out, errOut, want)
+		}
+	}
+}
+
 func TestAnErrorSaysHowToReadItsPage(t *testing.T) {
 	_, errOut, _ := runWith(t, nil, "docs/runbooks/NoLeader.md")
 	if !strings.HasSuffix(errOut, ": mainstem docs runbooks/NoLeader.md\n") {

@@ -87,7 +87,7 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rejectOrigin(w, r)
 	case name == "session":
 		c.serveSession(w, r)
-	case strings.HasPrefix(name, "runbooks/"): // A proxy for the console need not forward ManualPath.
+	case strings.HasPrefix(name, "runbooks/"): // A proxy for the console need not forward the manual.
 		page, exists := docs.Read(name)
 		serveFile(w, r, name, []byte(page), exists)
 	default:
@@ -111,15 +111,25 @@ func serveFile(w http.ResponseWriter, r *http.Request, name string, content []by
 	}
 	w.Header().Set("Content-Type", contentTypes[path.Ext(name)]+"; charset=utf-8")
 	w.Header().Add("Vary", "Accept-Encoding")
-	if compressed, ok := compressedFiles()[name]; ok && acceptsGzip.MatchString(r.Header.Get("Accept-Encoding")) {
+	if compressed, ok := compressedFiles()[name]; ok && AcceptsGzip(r) {
 		w.Header().Set("Content-Encoding", "gzip")
 		content = compressed
 	}
 	_, _ = w.Write(content) // an error means that the client has disconnected
 }
 
-// acceptsGzip matches the header of browsers. A client that gives gzip a weight gets the plain file.
-var acceptsGzip = regexp.MustCompile(`(^|,) *gzip *(,|$)`)
+// AcceptsGzip recognises the header of browsers. A client that gives gzip a weight gets the plain file.
+func AcceptsGzip(r *http.Request) bool { return gzipForm.MatchString(r.Header.Get("Accept-Encoding")) }
+
+var gzipForm = regexp.MustCompile(`(^|,) *gzip *(,|$)`)
+
+// Look returns the style sheet and the logo of the console, which the manual shares.
+func Look() (style, logo string) {
+	// Embedded files do not fail.
+	css, _ := static.ReadFile("static/style.css")
+	svg, _ := static.ReadFile("static/logo.svg")
+	return string(css), string(svg)
+}
 
 // compressedFiles returns the static files with gzip, which have a third of the size.
 var compressedFiles = sync.OnceValue(func() map[string][]byte {

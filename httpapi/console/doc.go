@@ -1,10 +1,9 @@
-// Package console serves the web console and the manual. The console runs in the browser and uses the public HTTP API.
+// Package console serves the web console. It runs in the browser and uses the public HTTP API.
 //
-//	manual.go          the pages of package docs, and llms.txt
 //	index.html         the frame of all pages
 //	static/app.js      the list of pages, and the navigation
 //	static/pages       one file per page
-//	static/lib         requests, elements, formats, charts, the live tail, the live listing and conversations
+//	static/lib         requests, elements, formats, charts, the live tail, the live listing, inner streams and conversations
 //	static/style.css   all styles
 //	types.d.ts         types for the files that begin with @ts-check; make check runs tsc
 //

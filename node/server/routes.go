@@ -15,6 +15,7 @@ import (
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/console"
 	"mainstem/httpapi/forwarded"
+	"mainstem/httpapi/manual"
 	"mainstem/httpapi/problem"
 )
 
@@ -105,13 +106,13 @@ func (s *server) checkHost(next http.Handler) http.Handler {
 
 // withManual serves the manual in front of next, also during the start. Streams have priority if their path overlaps it.
 func (s *server) withManual(next http.Handler) http.Handler {
-	overlaps := console.ServesManual(s.cfg.HTTP.BasePath) || slices.ContainsFunc(s.cfg.HTTP.Aliases, console.ServesManual)
+	overlaps := manual.Serves(s.cfg.HTTP.BasePath) || slices.ContainsFunc(s.cfg.HTTP.Aliases, manual.Serves)
 	if !s.cfg.Server.Console || overlaps {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if console.ServesManual(r.URL.Path) {
-			console.ServeManual(w, r)
+		if manual.Serves(r.URL.Path) {
+			manual.Serve(w, r)
 		} else {
 			next.ServeHTTP(w, r)
 		}
