@@ -58,7 +58,7 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
       await asker.rests("q", "kept new")
       const { messages, attempts } = await site.ended()
       assert.deepEqual(plain([asker.state.messages, asker.state.attempts]), plain([messages, attempts]))
-      assert.ok(!network.received.includes("ann"))
+      assert.ok(!network.received.includes('"ann"'))
     } finally {
       unsubscribe()
       asker.close()

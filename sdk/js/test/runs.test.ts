@@ -178,7 +178,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     let server = site.add(generate)
     const runId = await site.ask(server)
     for (const attempt of [1, 2, 3, 4]) {
-      await site.stores(`r${attempt}`)
+      await site.stores(`"r${attempt}"`)
       await (attempt <= 2 ? server.runs.handOver() : site.crash(server))
       server = await site.start(generate, {}, { maxAttempts: 2 })
     }
@@ -291,7 +291,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     await site.ask(first)
     for (const text of ["s1", "s2"]) await site.ask(first, text, "steer")
     await site.ask(first, "later", "wait")
-    await site.stores("s2")
+    await site.stores('"s2"')
     await site.crash(first)
     await site.start(generate)
     assert.deepEqual((await site.ended()).texts, ["q", "(s1) (s2)", "later", "q,(s1) (s2),later"])

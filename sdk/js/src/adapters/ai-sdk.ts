@@ -230,7 +230,7 @@ export function createRuns<M extends UIMessage = UIMessage, D = unknown>(
   const settings = settingsOfChats.get(chats)
   if (!settings || typeof generate !== "function") throw new InvalidRequestError("Pass the result of createChats, and a function.")
   needHistory(settings[1])
-  return withRunner(...settings, generate as unknown as GenerateRun, options) as unknown as Runs<M, D>
+  return withRunner(...settings, generate as unknown as GenerateRun, options)
 }
 
 /** Stores the answers of the Vercel AI SDK, and with the option `history` whole chats. */

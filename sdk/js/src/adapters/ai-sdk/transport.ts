@@ -117,7 +117,7 @@ export class SharedChatTransport<M extends UIMessage = UIMessage> implements Cha
 
   // `useChat` cannot follow an attempt, so the mirror shows the rest. `useChat` still waits for the end, because it could
   // otherwise send the half answer back.
-  async *#leave(own: OwnRequest, records: AsyncIterable<UIMessageChunk>): AsyncGenerator<UIMessageChunk, void> {
+  async *#leave(own: OwnRequest, records: AsyncIterable<UIMessageChunk>): AsyncGenerator<UIMessageChunk, void, void> {
     if (!this.#mirrorOf(own)) return yield restartChunk
     this.#moveTo(own, "left")
     for await (const record of records) if (record.type === "error") return yield record
