@@ -1687,11 +1687,7 @@ paths:
       requestBody:
         required: true
         content:
-          application/json:
-            schema:
-              type: object
-              properties:
-                error: {type: string, description: The cause of the condition `backup_failed`.}
+          application/json: {schema: {$ref: '#/components/schemas/FailedBackup'}}
       responses:
         '200': {$ref: '#/components/responses/Done'}
         '400': {$ref: '#/components/responses/Invalid'}
@@ -2893,6 +2889,11 @@ components:
       properties:
         done: {type: boolean}
         set_back_seconds: {type: number}
+    FailedBackup:
+      type: object
+      required: [error]
+      properties:
+        error: {type: string, description: The cause of the condition `backup_failed`.}
     CompletedBackup:
       type: object
       required: [id, index, taken_at]

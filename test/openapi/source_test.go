@@ -43,7 +43,8 @@ var schemaOfType = map[string]map[string]string{
 		"wakeRequest": "AckRequest", "claimBody": "Claim", "ackBody": "AckResult",
 	},
 	"httpapi/adminapi/wire": {
-		"Change": "", "Config": "NodeConfig", "Setting": "Setting", "RepairedTime": "RepairedTime", "Overview": "Overview",
+		"FailedBackup": "FailedBackup",
+		"Change":       "", "Config": "NodeConfig", "Setting": "Setting", "RepairedTime": "RepairedTime", "Overview": "Overview",
 		"Point": "Point", "Event": "MemberEvent", "Backup": "Backup", "TierSummary": "TierSummary", "TierStatus": "TierStatus",
 		"TierHold": "TierHold", "TierVerified": "TierVerified", "TierGarbage": "TierGarbage", "TierObjects": "TierObjects",
 		"TierChange": "TierChange",
