@@ -25,16 +25,19 @@ func Watch(list *conditions.List, a *Authenticator) {
 			list.Watch(conditions.KeySetUnavailable, keys.fetched.failure)
 		}
 	}
-	if a.ForwardAuth != nil {
-		list.Watch(conditions.AuthServiceFailing, func() []conditions.Fault { return a.ForwardAuth.failures.faults("requests") })
+	watch := func(k *conditions.Kind, f *failures, what string, brief, lasting conditions.Severity) {
+		list.Watch(k, func() []conditions.Fault { return f.faults(what, brief, lasting) })
 	}
-	list.Watch(conditions.TokensRefused, func() []conditions.Fault {
-		return slices.Concat(a.refused.jwts.faults("JWTs"), a.refused.urls.faults("signed URLs"))
-	})
-	list.Watch(conditions.CredentialsUnknown, func() []conditions.Fault {
-		return slices.Concat(a.unknown.jwts.faults("JWTs"), a.unknown.urls.faults("signed URLs"),
-			a.unknown.keys.faults("API keys"))
-	})
+	watch(conditions.TokensRefused, &a.refused.jwts, "JWTs", conditions.Advice, conditions.Warning)
+	watch(conditions.TokensRefused, &a.refused.urls, "signed URLs", conditions.Advice, conditions.Warning)
+	// What a stranger can cause is at most an advice, which fires no alert.
+	watch(conditions.CredentialsUnknown, &a.unknown.jwts, "JWTs", conditions.Notice, conditions.Advice)
+	watch(conditions.CredentialsUnknown, &a.unknown.urls, "signed URLs", conditions.Notice, conditions.Advice)
+	watch(conditions.CredentialsUnknown, &a.unknown.keys, "API keys", conditions.Notice, conditions.Advice)
+	if f := a.ForwardAuth; f != nil {
+		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Advice, conditions.Critical)
+		watch(conditions.AuthServiceFailing, &f.misdirected, "refusals", conditions.Notice, conditions.Advice)
+	}
 }
 
 func faultOf(subject string, err error) []conditions.Fault {

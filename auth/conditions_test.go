@@ -61,7 +61,10 @@ func TestConditionsOfTheFileOfAPIKeys(t *testing.T) {
 		if got := current(); len(got) > 0 {
 			t.Fatalf("got %v for an expired key that nobody uses", got)
 		}
-		wantMessage(t, conditionstest.Cycle(t, conditions.APIKeyExpired, current, send(key), func() {}), `"app" at 2000-01-01T01:00`)
+		c := conditionstest.Cycle(t, conditions.APIKeyExpired, current, send(key), func() {})
+		if wantMessage(t, c, `"app" at 2000-01-01T01:00`); c.Severity.IsProblem() {
+			t.Fatalf("got %s, which a former holder of the key could keep up", c.Severity)
+		}
 	})
 }
 
@@ -133,7 +136,7 @@ func TestTokensWithAValidSignatureShowWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestAStrangerCausesAtMostANoticeWithoutItsText(t *testing.T) {
+func TestAStrangerCausesAtMostAnAdviceWithoutItsText(t *testing.T) {
 	v := readVectors(t)
 	synctest.Test(t, func(t *testing.T) {
 		a := (&issuer{}).authenticator(t, v)
@@ -154,11 +157,11 @@ func TestAStrangerCausesAtMostANoticeWithoutItsText(t *testing.T) {
 		}
 		got := current()
 		if len(got) != 2 {
-			t.Fatalf("got %v, want a notice for JWTs and one for signed URLs", got)
+			t.Fatalf("got %v, want an advice for JWTs and one for signed URLs", got)
 		}
 		wantMessage(t, got[0], "unknown key ID")
 		for _, c := range got {
-			if c.Severity != conditions.Notice || strings.Contains(c.Message, "FOREIGN") {
+			if c.Severity != conditions.Advice || strings.Contains(c.Message, "FOREIGN") {
 				t.Fatalf("got %+v", c)
 			}
 		}
@@ -186,5 +189,36 @@ func TestAFailingAuthorisationServiceIsACondition(t *testing.T) {
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(502, nil), denied), "502")
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(0, syscall.ECONNREFUSED), denied),
 			"port is closed")
+		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(404, nil), respond(200, nil)), "404")
+		wantEscalation(t, current, respond(500, nil), denied, conditions.Advice, conditions.Critical)
+		wantEscalation(t, current, respond(404, nil), denied, conditions.Notice, conditions.Advice)
 	})
+}
+
+func TestOnlyRepeatedRefusalsOfTokensReachTheirSeverity(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := openForClaims(t, "EdDSA", JWTsConfig{Audience: "app"})
+		current := watched(t, a)
+		send := func(token string) func() { return func() { admits(t.Context(), a, token) } }
+		valid, foreign := signClaims("EdDSA", `"aud":"app","server":true`), signClaims("EdDSA", `"aud":"other","server":true`)
+		forged := valid[:strings.LastIndex(valid, ".")] + foreign[strings.LastIndex(foreign, "."):]
+		wantEscalation(t, current, send(foreign), send(valid), conditions.Advice, conditions.Warning)
+		wantEscalation(t, current, send(forged), send(valid), conditions.Notice, conditions.Advice)
+	})
+}
+
+// wantEscalation checks the severity a minute after one failure, after a second one, and after a success and a third one.
+func wantEscalation(t *testing.T, current func() []conditions.Condition, fail, succeed func(), brief, lasting conditions.Severity) {
+	t.Helper()
+	for i, want := range []conditions.Severity{brief, lasting, brief} {
+		fail()
+		current()
+		time.Sleep(time.Minute)
+		if got := current(); len(got) != 1 || got[0].Severity != want {
+			t.Fatalf("after failure %d: got %+v, want one condition with the severity %s", i+1, got, want)
+		}
+		if i > 0 {
+			succeed()
+		}
+	}
 }

@@ -17,6 +17,8 @@ import (
 const (
 	// failureMemory is the time for which a failure counts if nothing follows it.
 	failureMemory = 2 * time.Minute
+	// lastingTime is the time between the first and the last failure from which they are more than one event.
+	lastingTime = 10 * time.Second
 	// expiredTokensMin is the number of different expired tokens that point to a clock. A forgotten tab repeats one.
 	expiredTokensMin = 3
 )
@@ -33,10 +35,10 @@ type failures struct {
 
 // failure is the repetition of one reason.
 type failure struct {
-	count  int
-	last   time.Time
-	tokens map[uint64]bool // hashes, until there are enough
-	needs  int             // number of different tokens
+	count       int
+	first, last time.Time
+	tokens      map[uint64]bool // hashes, until there are enough
+	needs       int             // number of different tokens
 }
 
 func (f *failures) succeed() {
@@ -59,7 +61,7 @@ func (f *failures) fail(reason, token string, tokens int) {
 	}
 	run := f.runs[reason]
 	if run == nil || time.Since(run.last) >= failureMemory {
-		run = &failure{tokens: map[uint64]bool{}, needs: tokens}
+		run = &failure{first: time.Now(), tokens: map[uint64]bool{}, needs: tokens}
 		f.runs[reason] = run
 	}
 	run.count++
@@ -70,20 +72,24 @@ func (f *failures) fail(reason, token string, tokens int) {
 	f.hasAny.Store(true)
 }
 
-// faults describes the recent failures. what names the things that have failed.
-func (f *failures) faults(what string) (faults []conditions.Fault) {
+// faults describes the recent failures. what names the things that have failed. The severity is brief until one reason
+// has been repeated for lastingTime, because on a quiet node no success follows a single failure.
+func (f *failures) faults(what string, brief, lasting conditions.Severity) []conditions.Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var cause string
+	cause, severity := "", brief
 	for _, reason := range slices.Sorted(maps.Keys(f.runs)) {
 		if run := f.runs[reason]; len(run.tokens) >= run.needs && time.Since(run.last) < failureMemory {
 			cause += fmt.Sprintf("; %s (%s: %d)", reason, what, run.count)
+			if run.last.Sub(run.first) >= lastingTime {
+				severity = lasting
+			}
 		}
 	}
 	if cause == "" {
 		return nil
 	}
-	return []conditions.Fault{{Subject: what, Cause: cause[len("; "):]}}
+	return []conditions.Fault{{Subject: what, Cause: cause[len("; "):], Severity: severity}}
 }
 
 // refusedTokens has the failures of tokens with a valid signature. They show that the issuer and this node disagree.

@@ -58,6 +58,8 @@ type ForwardAuth struct {
 	cache    *lru.Cache[requestHash, grantedRequest] // nil if disabled
 	failing  atomic.Bool                             // the last request to the service failed
 	failures failures
+	// misdirected has the responses that are typical of a wrong URL. A service can also refuse a stranger with them.
+	misdirected failures
 }
 
 // grantedRequest is the positive response of the service to a request.
@@ -156,6 +158,12 @@ func (f *ForwardAuth) recordStatus(status int) {
 		return
 	}
 	f.failures.succeed()
+	switch status {
+	case http.StatusMovedPermanently, http.StatusPermanentRedirect, http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed:
+		f.misdirected.fail(fmt.Sprintf("auth.forward.url: it responds with the status %d, so its path or its scheme may be wrong", status), "", 1)
+	default:
+		f.misdirected.succeed()
+	}
 }
 
 // principalOf returns the client that a positive response describes. No response has a header with the name "".

@@ -37,12 +37,12 @@ var (
 		Fix:     "compare the claims of a token with the auth.jwt settings, and the clock of the issuer with that of the node",
 		Runbook: "AccessControl", Ends: "when the node accepts such a token, or two minutes after the last refusal",
 		After: 10 * time.Second})
-	CredentialsUnknown = declare(Kind{Name: "credentials_unknown", Check: accessControl, Severity: Notice,
+	CredentialsUnknown = declare(Kind{Name: "credentials_unknown", Check: accessControl, Severity: Advice,
 		Summary: "unknown credentials are refused, and none of their kind is accepted",
 		Risk:    "anyone can send such credentials; if they come from your clients, these get the status 401",
 		Fix:     "if your clients fail, give the node their keys or secrets",
 		Runbook: "AccessControl", Ends: "when the node accepts such a credential, or two minutes after the last refusal"})
-	APIKeyExpired = declare(Kind{Name: "api_key_expired", Check: accessControl, Severity: Warning,
+	APIKeyExpired = declare(Kind{Name: "api_key_expired", Check: accessControl, Severity: Advice,
 		Summary: "clients use API keys that have expired",
 		Risk:    "these clients get the status 401",
 		Fix:     "give the clients new keys, and remove the old ones from the file",

@@ -183,7 +183,7 @@ func (l *List) all() (all []Condition) {
 	return Merge(all)
 }
 
-// stands needs a second sight of the fault after Kind.After, so that a single failure never counts.
+// stands needs a second sight of the fault after Kind.After, so that a single Report never counts.
 func (e *entry) stands(k *Kind) bool { return e.last.Sub(e.first) >= k.After }
 
 func (e *entry) hasExpired(k *Kind, now time.Time) bool {
