@@ -29,10 +29,12 @@ type fakeNode struct {
 	checks       []cluster.Check
 	clusterCheck error
 	tier         fakeTier
+	others       []cluster.Member
 }
 
 func (f *fakeNode) Status(context.Context) cluster.Status {
-	return cluster.Status{NodeID: "n1", ClusterID: "c1", Members: []cluster.Member{{NodeID: "n1", Leader: true, Voter: true}}}
+	return cluster.Status{NodeID: "n1", ClusterID: "c1",
+		Members: append([]cluster.Member{{NodeID: "n1", Leader: true, Voter: true}}, f.others...)}
 }
 func (f *fakeNode) record(change string) error {
 	f.changes = append(f.changes, change)

@@ -11,11 +11,14 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/httpapi/problem"
 	"mainstem/internal/conditions"
@@ -33,6 +36,8 @@ const (
 	backupChunkBytes   = 64 << 10
 	// readIndexTimeout limits the wait for the data that was acknowledged before the backup.
 	readIndexTimeout = 10 * time.Second
+	// failedBackupLife is the time for which a failed backup is a condition if no complete one follows.
+	failedBackupLife = 24 * time.Hour
 )
 
 // Replica is the local replica of the streams. *node.Node implements it.
@@ -54,15 +59,23 @@ type backups struct {
 	tier    TierLog // may be nil
 	version string
 	log     *slog.Logger
-	list    *conditions.List
 
 	running tasks.Mutex // held while a backup runs
 	last    prometheus.Gauge
+
+	failed      atomic.Pointer[failedBackup] // nil if a complete backup has followed
+	checkFailed func()                       // updates the condition at once
+}
+
+// failedBackup is what a command has reported.
+type failedBackup struct {
+	cause string
+	at    time.Time
 }
 
 func newBackups(cfg Config) (*backups, error) {
-	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log, list: cfg.Conditions,
-		running: tasks.NewMutex()}
+	b := &backups{replica: cfg.Replica, cluster: cfg.Cluster, tier: cfg.TierLog, log: cfg.Log, running: tasks.NewMutex()}
+	b.checkFailed = cfg.Conditions.Watch(conditions.BackupFailed, b.faults)
 	if cfg.Diagnosis != nil {
 		b.version = cfg.Diagnosis.Config.Version
 	}
@@ -275,7 +288,8 @@ func (b *backups) complete(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	b.setLast(last)
-	b.list.End(conditions.BackupFailed, "")
+	b.failed.Store(nil)
+	b.checkFailed()
 	b.log.Info("backup complete", "id", last.ID, "index", last.Index)
 	writeDone(w)
 }
@@ -287,6 +301,21 @@ func (b *backups) fail(w http.ResponseWriter, r *http.Request) {
 		problem.BadRequest(w, r, err.Error())
 		return
 	}
-	b.list.Report(conditions.BackupFailed, conditions.Fault{Cause: failed.Error})
+	b.failed.Store(&failedBackup{cause: failed.Error, at: time.Now()})
+	b.checkFailed()
 	writeDone(w)
+}
+
+// faults finds conditions.BackupFailed. Behind a load balancer, the next backup can come from another member.
+func (b *backups) faults() []conditions.Fault {
+	failed := b.failed.Load()
+	if failed == nil {
+		return nil
+	}
+	hasNewer := func(m cluster.Member) bool { return m.LastBackup.After(failed.at) }
+	if time.Since(failed.at) >= failedBackupLife || slices.ContainsFunc(b.cluster.Status(context.Background()).Members, hasNewer) {
+		b.failed.CompareAndSwap(failed, nil)
+		return nil
+	}
+	return []conditions.Fault{{Cause: failed.cause}}
 }

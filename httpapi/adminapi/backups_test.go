@@ -10,12 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"mainstem/cluster"
 	"mainstem/httpapi/adminapi/wire"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
@@ -185,12 +187,24 @@ func TestLastBackupSurvivesARestart(t *testing.T) {
 }
 
 func TestAFailedBackupIsAConditionUntilTheNextOne(t *testing.T) {
-	_, b := newBackupNode(t)
-	b.list = conditions.New(conditions.Config{})
-	c := conditionstest.Cycle(t, conditions.BackupFailed, b.list.Current,
-		func() { post(b.fail, wire.BackupFailedPath, `{"error":"no space left"}`) },
-		func() { post(b.complete, wire.BackupDonePath, `{"id":"b1","index":7}`) })
-	if !strings.HasSuffix(c.Message, "no space left") {
-		t.Fatalf("got %q", c.Message)
-	}
+	n, _ := newBackupNode(t)
+	synctest.Test(t, func(t *testing.T) {
+		list := conditions.New(conditions.Config{})
+		b, err := newBackups(Config{Replica: n, Cluster: n, Conditions: list, Log: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		fail := func() { post(b.fail, wire.BackupFailedPath, `{"error":"no space left"}`) }
+		for name, end := range map[string]func(){
+			"this node":      func() { post(b.complete, wire.BackupDonePath, `{"id":"b1","index":7}`) },
+			"another member": func() { time.Sleep(time.Second); n.others[0].LastBackup = time.Now() },
+			"a day":          func() { time.Sleep(failedBackupLife) },
+		} {
+			n.others = []cluster.Member{{NodeID: "n2", LastBackup: time.Now().Add(-time.Second)}}
+			c := conditionstest.Cycle(t, conditions.BackupFailed, conditionstest.Checked(list), fail, end)
+			if !strings.HasSuffix(c.Message, "no space left") {
+				t.Fatalf("%s: got %q", name, c.Message)
+			}
+		}
+	})
 }

@@ -40,7 +40,7 @@ var (
 		Summary: "the last backup has failed",
 		Risk:    "the newest backup is older than planned",
 		Fix:     "check the location of the backup, its free space and its credentials, and run `mainstem backup create` again",
-		Runbook: "WorkFailing", Ends: "with the next complete backup from this node, or after a day", Lasts: 24 * time.Hour})
+		Runbook: "WorkFailing", Ends: "with the next complete backup from any node, or after a day"})
 	TracesFailing = declare(Kind{Name: "traces_failing", Check: "traces", Severity: Advice,
 		Summary: "the collector of traces accepts no spans",
 		Risk:    "traces are lost; requests are not affected",
