@@ -275,7 +275,7 @@ func TestASlowDiskIsACondition(t *testing.T) {
 		}
 		got := conditionstest.Cycle(t, conditions.SlowDisk, afterAWrite,
 			func() { c.throttle(250*time.Millisecond, id) }, func() { c.throttle(0, id) })
-		if !got.Severity.IsProblem() || !strings.Contains(got.Message, "250ms") {
+		if !got.Severity.IsProblem() || !strings.Contains(got.Message, "250ms") || conditions.KindOf(got).Alert() != "MainstemFsyncSlow" {
 			t.Fatalf("got %+v", got)
 		}
 	})

@@ -598,6 +598,22 @@ tests:
       - expr: 'ALERTS{alertname="MainstemLimitUsage",alertstate="firing"}'
         eval_time: 12m
         exp_samples: []
+  - name: "ApplyLag: a stalled member of a quiet cluster, and only one alert for a large lag"
+    interval: 1m
+    input_series:
+      - {series: 'mainstem_condition{job="quiet",instance="n1",kind="member_behind"}', values: '1x7 0x5'}
+      - {series: 'mainstem_condition{job="quiet",instance="n2",kind="member_behind"}', values: '1x7 0x5'}
+      - {series: 'mainstem_condition{job="busy",instance="n1",kind="member_behind"}', values: '1x7 0x5'}
+      - {series: 'mainstem_member_lag_entries{job="busy",instance="n1",member="n3"}', values: '2000x7 0x5'}
+    promql_expr_test:
+      - expr: 'ALERTS{alertname="MainstemApplyLag",alertstate="firing"}'
+        eval_time: 6m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="MainstemApplyLag",alertstate="firing",job="quiet",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="MainstemApplyLag",alertstate="firing",job="busy",member="n3",severity="warning"}', value: 1}
+      - expr: 'ALERTS{alertname="MainstemApplyLag",alertstate="firing"}'
+        eval_time: 10m
+        exp_samples: []
   - name: "Condition: a warning and a critical one start and end, and one has its own alert"
     interval: 1m
     input_series:

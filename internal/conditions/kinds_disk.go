@@ -9,4 +9,5 @@ var SlowDisk = declare(Kind{
 	Fix: "use a local SSD or a volume with more operations per second, and run no other programs on this disk; " +
 		"if only the leader is slow, run `mainstem cluster transfer-leader`",
 	Runbook: "FsyncSlow", Ends: "when the recent writes were fast, or five minutes after the last write", After: 3 * time.Second,
+	HasOwnAlert: true,
 })

@@ -108,11 +108,14 @@ groups:
       - alert: MainstemApplyLag
         expr: >-
           max by (namespace, job, member) (mainstem_member_lag_entries) > 1000 unless max by (namespace, job, member) (mainstem_member_reachable) == 0
+          or on (namespace, job) max by (namespace, job) (mainstem_condition{kind="member_behind"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.job }} is behind"
-          description: "It is {{ $value | humanize }} log entries behind the other members. It is not ready, so clients use the other nodes."
+          summary: "{{ with $labels.member }}Member {{ . }}{{ else }}A member{{ end }} of {{ $labels.job }} is behind"
+          description: >-
+            {{ if $labels.member }}It is {{ $value | humanize }} log entries behind the other members. It is not ready, so clients use
+            the other nodes.{{ else }}It stores no new entries, or is not a voter yet. mainstem cluster status names it.{{ end }}
           runbook_url: "{{ $externalURL }}/user/runbooks/ApplyLag.md"
       - alert: MainstemDiskWillFill
         expr: >-
