@@ -25,6 +25,7 @@ type exclusion struct {
 	done     chan struct{} // closed when this node is not a member any more
 	isolated atomic.Bool   // the node does not take part in Raft any more
 
+	reported sync.Map // has the IDs of the newer clusters about which an error was logged
 }
 
 var errIsolated = errors.New("the cluster of this node was recovered without this node; " +
@@ -58,6 +59,11 @@ func (e *exclusion) observeCluster(clusterID, from string) {
 		return
 	}
 	if leader := e.group.Leader().ID; leader != "" {
+		if _, isReported := e.reported.LoadOrStore(clusterID, true); !isReported {
+			e.log.Error("a recovery has created a new cluster, but the old cluster of this node still has a leader; "+
+				"stop one of the two clusters",
+				"from", from, "its_cluster", clusterID, "cluster", own, "leader", leader, "condition", conditions.OldClusterRuns.Name)
+		}
 		e.conditions.Report(conditions.OldClusterRuns, conditions.Fault{
 			Cause: fmt.Sprintf("%s is in cluster %s, and %s leads cluster %s", from, clusterID, leader, own)})
 		return

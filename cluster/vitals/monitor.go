@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"mainstem/internal/conditions"
+	"mainstem/internal/loglimit"
 	"mainstem/internal/tasks"
 )
 
@@ -18,6 +19,8 @@ const (
 	checkInterval = time.Second
 	// taskChecks is the number of intervals between two checks of the tasks, which read the database.
 	taskChecks = 10
+	// reminderInterval is the time between two warnings about the same concern.
+	reminderInterval = 10 * time.Minute
 )
 
 // State rates a limit or a task.
@@ -87,11 +90,15 @@ type Monitor struct {
 	mu     sync.Mutex // guards the slices, which only grow
 	limits []*watchedLimit
 	tasks  []*watchedTask
+
+	// Only Run uses the following fields.
+	warnings loglimit.Limiter
+	warned   map[string]bool // by the name of the concern
 }
 
 // New returns a Monitor that watches nothing yet.
 func New(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg}
+	m := &Monitor{cfg: cfg, warnings: loglimit.Limiter{Interval: reminderInterval}, warned: map[string]bool{}}
 	cfg.Metrics.MustRegister(newMetrics(m))
 	for state, kind := range kinds {
 		cfg.Conditions.Watch(kind, func() (faults []conditions.Fault) {
@@ -129,7 +136,7 @@ func (m *Monitor) Concerns() (concerns []Concern) {
 	return concerns
 }
 
-// Run checks the tasks and forgets old refusals until ctx ends.
+// Run checks the tasks, logs the concerns, and forgets old refusals until ctx ends.
 func (m *Monitor) Run(ctx context.Context) {
 	for round := 1; ; round++ {
 		select {
@@ -141,5 +148,32 @@ func (m *Monitor) Run(ctx context.Context) {
 			m.checkTasks(ctx)
 		}
 		m.refused.expire()
+		m.logConcerns()
+	}
+}
+
+// logConcerns logs the end of a concern only after a warning, so that a limit that comes and goes fills no log.
+func (m *Monitor) logConcerns() {
+	concerns := m.Concerns()
+	for _, c := range concerns {
+		if !m.warnings.Allow(c.Name + " " + string(c.State)) {
+			continue
+		}
+		m.warned[c.Name] = true
+		attrs := []any{"name", c.Name, "problem", c.Message, "fix", c.Fix, "condition", kinds[c.State].Name}
+		switch c.State {
+		case Near:
+			m.cfg.Log.Warn("a limit is nearly reached", attrs...)
+		case Reached:
+			m.cfg.Log.Error("a limit is reached", attrs...)
+		case Stuck:
+			m.cfg.Log.Warn("a task is stuck", attrs...)
+		}
+	}
+	for name := range m.warned {
+		if !slices.ContainsFunc(concerns, func(c Concern) bool { return c.Name == name }) {
+			delete(m.warned, name)
+			m.cfg.Log.Info("this node no longer reports a limit or a task", "name", name)
+		}
 	}
 }

@@ -92,8 +92,8 @@ func TestAStoreFillsAndGetsRoom(t *testing.T) {
 		used.Store(0)
 		pass(time.Second)
 		w.want(t, "")
-		if w.lines("level=WARN") != 2 || w.lines("level=ERROR") != 2 || w.lines("level=INFO") != 4 {
-			t.Fatalf("got %s, want the start and the end of both times in each state", w.String())
+		if w.lines("level=WARN") != 1 || w.lines("level=ERROR") != 1 || w.lines("level=INFO") != 1 {
+			t.Fatalf("got %s, want one line of each level", w.String())
 		}
 	})
 }
@@ -170,8 +170,9 @@ func TestATaskIsStuckAfterItsPatience(t *testing.T) {
 		pass(taskChecks * checkInterval)
 		w.want(t, "")
 		w.wantMetric(t, "mainstem_task_wait_seconds", 0)
-		if w.lines("a task is stuck") != 1 {
-			t.Fatalf("got %s, want one warning", w.String())
+		if w.lines("a task is stuck") != 1 || w.lines(`stuck" name=expiry problem=`) != 1 ||
+			w.lines(`"this node no longer reports a limit or a task" name=expiry`) != 1 {
+			t.Fatalf("got %s, want one warning and its end, with the fields of 0.2.0", w.String())
 		}
 	})
 }

@@ -63,7 +63,8 @@ type Kind struct {
 	// IsOfMembers is true if each node derives the kind from the reports of all members. The status shows the view of its
 	// own node without the delay of After, and doctor compares the views.
 	IsOfMembers bool
-	// IsLoggedByPart is true if the part logs the events itself with more details, such as each damaged file.
+	// IsLoggedByPart is true if the part logs the events itself with more details, such as each damaged file,
+	// or in a line whose fields a release has fixed.
 	IsLoggedByPart bool
 }
 

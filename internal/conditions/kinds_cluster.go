@@ -75,15 +75,15 @@ var (
 	LimitNear = declare(Kind{Name: "limit_near", Check: "limit usage", Severity: Warning,
 		Summary: "a limit is nearly reached", Risk: "a limit that is reached refuses the requests of all clients",
 		Fix: "reduce the use, or raise the limit", Runbook: "LimitUsage", Ends: "when less than 80 % of the limit is in use",
-		HasOwnAlert: true, CauseIsMessage: true})
+		HasOwnAlert: true, CauseIsMessage: true, IsLoggedByPart: true})
 	LimitReached = declare(Kind{Name: "limit_reached", Check: "limit usage", Severity: Critical,
 		Summary: "a limit is reached", Risk: "a limit that is reached refuses the requests of all clients",
 		Fix: "reduce the use, or raise the limit", Runbook: "LimitUsage", Ends: "when the limit has room for requests again",
-		HasOwnAlert: true, CauseIsMessage: true})
+		HasOwnAlert: true, CauseIsMessage: true, IsLoggedByPart: true})
 	TaskStuck = declare(Kind{Name: "task_stuck", Check: "tasks", Severity: Warning,
 		Summary: "a task is stuck", Risk: "data that should be removed stays, or clients wait for work that the cluster has promised",
 		Fix: "remove what the task waits for", Runbook: "TaskStuck", Ends: "when the task has done its overdue work",
-		HasOwnAlert: true, CauseIsMessage: true})
+		HasOwnAlert: true, CauseIsMessage: true, IsLoggedByPart: true})
 )
 
 // The conditions of subscriptions. The leader finds them.
