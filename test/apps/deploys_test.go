@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +42,7 @@ func TestRunsContinueInFunctions(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	harness.Need(t, "examples/chat/node_modules")
 	guide := fileText(t, filepath.Join(harness.Root(t), "docs", "guides", "deploys.md"))
+	guide = strings.ReplaceAll(guide, "\\\n", "")
 	dir, webhook := t.TempDir(), harness.FreeAddr(t)
 	run := func(command string, env ...string) string {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+command, harness.Binary(t))
@@ -53,18 +53,16 @@ func TestRunsContinueInFunctions(t *testing.T) {
 		}
 		return string(out)
 	}
-	secret := regexp.MustCompile(`ms_\S+`)
-	backend := secret.FindString(run(submatch(t, guide, `\$ mainstem (auth new-key .*)`)))
-	subscriber := secret.FindString(run("auth new-key --name setup --scopes subscribe --streams 'runs/**' >> keys.toml"))
+	key := submatch(t, run(submatch(t, guide, `\$ mainstem (auth new-key .*)`)), `(ms_\S+)`)
 
 	node := harness.NewNode(t, harness.Dir(t), "n1")
 	node.Args = append(node.Args, "--auth-keys", filepath.Join(dir, "keys.toml"), "--webhooks-allow", webhook)
 	node.Start()
 	node.WaitReady()
 	subscribe := strings.Replace(submatch(t, guide, `\$ mainstem (subscription create .*)`), "https://app.example.com", "http://"+webhook, 1)
-	run(subscribe+" --url "+node.URL(), "DS_TOKEN="+subscriber)
+	run(subscribe+" --url "+node.URL(), "DS_TOKEN="+key)
 
-	env := []string{"STREAMS_URL=" + node.URL(), "STREAMS_KEY=" + backend}
+	env := []string{"STREAMS_URL=" + node.URL(), "STREAMS_KEY=" + key}
 	p := startProgram(t, env, "node", "deploys/functions.mjs", strings.TrimPrefix(webhook, "127.0.0.1:"), freePorts(t, 2))
 	p.waitOutput(t, "all checks passed")
 }

@@ -67,9 +67,8 @@ assert.equal(new Set(afterDeploys).size, afterDeploys.length, "a deploy has repe
 assert.deepEqual(world.modelCalls.flatMap(({ results }) => results).filter((result) => !result.includes("result ")), [])
 console.log("the deploys have interrupted no tool")
 
-// Returns a running call of each tool on one server. They go on when the test releases them.
+// Returns a running call of each tool on the server with the most runs. They go on when the test releases them.
 async function holdTools() {
-  await settle()
   const own = ({ name }) => ids.filter((id) => world.lastCall(id).server === name && world.limits.get(id) < steps - 1)
   const server = fleet.servers.toSorted((a, b) => own(b).length - own(a).length)[0]
   const wanted = own(server).slice(0, 2)
