@@ -74,6 +74,8 @@ class Producer:
         """The monotonic time at which the last stored append was first sent."""
         self.collects = False
         """No user waits for the messages. An append waits for the next tick, unless a caller awaits it."""
+        self.collects_from = 0
+        """The value of `seq` for the first append that collects."""
         self._connection = connection
         self._path = path
         self._headers = headers
@@ -173,7 +175,7 @@ class Producer:
         while self._appends:
             append = self._appends[0]
             if self.collects and self._lane and len(self._appends) == 1 and not append.is_awaited:
-                await self._wait(self._lane.sharing.next_tick(is_first=not self.seq))
+                await self._wait(self._lane.sharing.next_tick(is_first=self.seq == self.collects_from))
             seconds = self._connection.next_turn(self._is_part(append)) if self._can_wait(append) else 0
             if seconds:
                 await self._wait(seconds)

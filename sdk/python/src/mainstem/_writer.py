@@ -188,7 +188,7 @@ class Writer:
 
     def _collect(self) -> None:
         """Lets the messages wait for further ones, because the user gets them in another way. `flush` sends them."""
-        self._producer.collects = True
+        self._producer.collects, self._producer.collects_from = True, self._producer.seq
 
     def _watch(self) -> None:
         """Lets a stop abort the writer at once while nothing is written, instead of at the next heartbeat."""
