@@ -18,16 +18,17 @@ install() { # VERSION
 }
 
 # Tests that start further programs or import agent frameworks take most of the time, and run with one version only.
-# So do the repetitions with rules and latency.
+# So do the repetitions with rules and latency, and the rules for attempts. A few runs show that their tasks and threads work.
 run() { # VERSION ARGUMENT…
   local dir=$cache/python-$1
+  local runs='not test_runs.py or without_a_failure or three_servers or hand_over or blocking_server or job_continues'
   shift
   .venv/bin/uv --quiet pip install --python "$dir" --constraint requirements.txt --requirement pyproject.toml \
     fastapi gevent openai pytest pytest-asyncio pytest-timeout uvicorn
   PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider \
     --ignore=tests/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
-    --ignore=tests/test_{celery,failures,package,sessions}.py \
-    -k 'not (rules or latency or killed or import or all_pages or each_write or never_continues)' "$@"
+    --ignore=tests/test_{celery,failures,package,progress,sessions}.py \
+    -k "not (rules or latency or killed or import or all_pages) and ($runs)" "$@"
 }
 
 if [ "${1:-}" = install ]; then
