@@ -122,7 +122,8 @@ class Chats:
                 task passes them to `write`.
             format: What the model yields. Default: the format of `Runs`, or else "text".
             overlap: The question stops the running answer of the chat, waits for its end, or enters it.
-            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No page can read or set it.
+            data: A JSON value of at most 16 KiB, which each attempt gets as `run.data`. No page can set it.
+                Put no secret into it: a token that can read the streams of the chat can read it.
         """
         framework = _frameworks.calling_framework()
         await _frameworks.prepare(framework)

@@ -11,6 +11,7 @@ __all__ = [
     "Data",
     "Decision",
     "File",
+    "InterruptedCall",
     "Message",
     "Part",
     "Reasoning",
@@ -103,6 +104,14 @@ class ToolCall:
     input: Any
     provider_metadata: dict[str, dict[str, Any]] | None = None
     """JSON values under the name of a provider or framework. The stored call has them as `callProviderMetadata`."""
+
+
+@dataclass(frozen=True)
+class InterruptedCall(ToolCall):
+    """A call that an earlier attempt has left without a result. Its tool can have run."""
+
+    is_approved: bool = False
+    """The user has approved it. Otherwise the attempt can also have ended just before an `ApprovalRequest`."""
 
 
 @dataclass(frozen=True)

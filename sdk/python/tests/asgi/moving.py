@@ -69,3 +69,26 @@ def flask() -> Any:
     app.post("/", endpoint="ask")(lambda: chats.answer(NAME, "q", runs))
     app.get("/", endpoint="serve")(lambda: chats.serve(NAME, request))
     return app
+
+
+def django(*, is_async: bool = False) -> Any:
+    from django import urls
+    from django.conf import settings
+    from django.core import asgi, wsgi
+
+    def view(request: Any) -> Any:
+        return chats.answer(NAME, "q", runs) if request.method == "POST" else chats.serve(NAME, request)
+
+    settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"])
+    urlpatterns.append(urls.path("", view))
+    application = asgi.get_asgi_application() if is_async else wsgi.get_wsgi_application()
+    chats, runs = runs_of(blocking, blocking_model)
+    runs.start()
+    return application
+
+
+def django_with_asgi() -> Any:
+    return django(is_async=True)
+
+
+urlpatterns: list[Any] = []

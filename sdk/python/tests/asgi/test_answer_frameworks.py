@@ -18,11 +18,12 @@ from django.conf import settings
 from django.core.handlers.asgi import ASGIHandler
 from django.core.handlers.wsgi import WSGIHandler
 from django.test import Client, override_settings
+from django.utils.asyncio import async_unsafe
 from fastapi import Body, FastAPI, Request
 from werkzeug.serving import make_server
 from workers import Reading, Worker, eventually
 
-from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, blocking
+from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, Runs, blocking
 
 from cluster import Cluster
 
@@ -197,3 +198,44 @@ def test_model_has_the_application_of_flask(cluster: Cluster, name: str) -> None
         with app.test_request_context():
             response = chats.answer(name, "q", lambda _: [flask.current_app.name])
         assert b'"delta":"shop"' in response.get_data()
+
+
+@pytest.mark.usefixtures("errors", "django_settings")
+@pytest.mark.parametrize("is_async", [True, False])
+async def test_later_attempt_returns_its_connections_to_django(
+    cluster: Cluster, client: Mainstem, name: str, monkeypatch: pytest.MonkeyPatch, is_async: bool
+) -> None:
+    queried, closed = [], []
+    connection = SimpleNamespace(in_atomic_block=False, close=lambda: closed.append(threading.current_thread()))
+    monkeypatch.setattr(db.connections, "all", lambda **_: [connection])
+    monkeypatch.setattr("mainstem._chats.shutdown._Process.has_runs", False)
+    monkeypatch.setattr("mainstem._chats.shutdown._Handler.called_at", -float("inf"))
+
+    @async_unsafe
+    def query() -> str:
+        queried.append(threading.current_thread())
+        return "a"
+
+    def model(_: blocking.ModelRun) -> Iterator[str]:
+        yield query()
+
+    async def async_model(_: ModelRun) -> AsyncIterator[str]:
+        yield await sync_to_async(query)()
+
+    chats = Chats(client, lease_seconds=3600)
+    options: dict[str, Any] = {"folder": f"{name}-runs/", "format": "text", "deadline_seconds": 7200}
+    await (old := Runs(chats, async_model, **options)).hand_over()
+    await chats.answer(name, "q", old)
+    await old.idle()
+    if is_async:
+        async with Runs(chats, async_model, **options) as runs:
+            await eventually(lambda: closed)
+            await runs.idle()
+    else:
+        other = blocking.Mainstem(cluster.urls, token=cluster.api_key, retry_seconds=120)
+        blocking_runs = blocking.Runs(blocking.Chats(other, lease_seconds=3600), model, **options)
+        await asyncio.to_thread(blocking_runs.start)
+        await eventually(lambda: closed)
+        for end in blocking_runs.idle, blocking_runs.hand_over, other.close:
+            await asyncio.to_thread(end)
+    assert (summary((await chats.history(name)).messages), closed[:1]) == (["q", "a"], queried)

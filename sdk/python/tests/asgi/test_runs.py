@@ -3,6 +3,7 @@
 import asyncio
 import json
 import logging
+import re
 import threading
 import uuid
 from collections.abc import AsyncIterator, Iterator
@@ -25,7 +26,7 @@ from mainstem import AttemptStart, Chats, InvalidRequestError, Mainstem, ModelRu
 from mainstem._connection import Request as StoreRequest
 from mainstem._jobs.steps import INTERRUPTED_TEXT
 
-from cluster import Cluster
+from cluster import ROOT, Cluster
 from support import Connect, Proxy, collect
 
 NEVER = 3600
@@ -208,6 +209,15 @@ async def test_run_without_a_failure(site: Site) -> None:
     assert [one.method for one in site.proxy.requests if site.folder in one.path] == ["PUT", "DELETE"]
 
 
+async def test_short_answer_travels_with_its_close(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 900)
+    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
+    await site.ask(site.fragile_server(saying("a", "b")))
+    assert await site.settled() == (["q", "ab"], [])
+    appends = [one for one in site.proxy.requests if "/answers/" in one.path and one.method == "POST"]
+    assert ["Stream-Closed" in one.headers for one in appends] == [False, True]
+
+
 # The writes: two streams, the description, the log, the calls and results with texts between them, the close, the end.
 @pytest.mark.parametrize("writes", range(1, 11))
 async def test_freeze_at_each_write_repeats_no_tool(site: Site, writes: int) -> None:
@@ -241,7 +251,7 @@ async def test_one_of_three_servers_continues_after_a_crash_in_a_tool(site: Site
     await site.crash()
     await site.agent.reaches("before end")
     id = asked.headers["mainstem-answer"]
-    assert site.starts == [AttemptStart(site.name, id, 2, "lost", [parts.ToolCall("b", "b", {})])]
+    assert site.starts == [AttemptStart(site.name, id, 2, "lost", [parts.InterruptedCall("b", "b", {})])]
     run, state = site.agent.runs[1], DONE if is_idempotent else "output-error"
     assert (run.attempt, run.data, run.message_id, summary(run.messages)) == (
         2,
@@ -452,6 +462,42 @@ async def test_approval_is_used_once(site: Site, has_result: bool) -> None:
     assert (await site.settled(), model.count) == ((["q", f"{DONE if has_result else 'output-error'} paid"], []), 1)
 
 
+async def test_loop_of_the_manual_repeats_a_call_only_with_its_approval(site: Site) -> None:
+    paid, reached = [], asyncio.Event()
+
+    async def pay(input: object, key: str) -> str:
+        paid.append(key)
+        await asyncio.sleep(NEVER if len(paid) == 1 else 0)
+        return "receipt"
+
+    async def agent_loop(messages: list[Any]) -> AsyncIterator[Any]:
+        if messages[-1]["role"] == "user":
+            yield parts.ToolCall("c", "pay", 5)
+            reached.set()
+            await asyncio.sleep(NEVER)
+        for decision in parts.decisions_of(messages):
+            yield parts.ToolResult(decision.call.id, await pay(decision.call.input, decision.call.id))
+        yield "paid"
+
+    samples = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "python.md").read_text(), re.DOTALL)
+    names: dict[str, Any] = {"parts": parts, "agent_loop": agent_loop, "pay": pay, "search": None}
+    exec(next(sample for sample in samples if "run.interrupted" in sample), names)
+
+    # The first server ends between the call and the request for its approval.
+    site.ask(first := site.server(names["model"]))
+    await reached.wait()
+    await first.hand_over(grace_seconds=0)
+    await (second := site.server(names["model"])).start()
+    assert (await site.settled(), paid) == ((["q", "approval-requested"], []), [])
+
+    site.ask(second, approving((await site.chats.history(site.name)).messages[-1]))
+    await eventually(lambda: paid)
+    await second.hand_over(grace_seconds=0)
+    await site.server(names["model"]).start()
+    assert (await site.settled(), paid) == ((["q", f"{DONE} paid"], []), ["c", "c"])
+    assert [call.is_approved for start in site.starts for call in start.interrupted] == [False, True]
+
+
 async def test_approval_that_waits_is_not_interrupted(site: Site) -> None:
     model = Payment()
     model.in_tool.set()
@@ -619,6 +665,30 @@ async def test_missing_right_is_an_error_at_the_start(site: Site, cluster: Clust
     client = site.connect(token=create_token(private_key=cluster.private_key, streams="**", scopes=scopes))
     with pytest.raises(mainstem.PermissionError, match=f"cannot {lacking} in its folder"):
         await site.server(client=client).start()
+
+
+@pytest.mark.parametrize("scopes", [["append", "create", "delete"], ["read", "create", "delete"]])
+async def test_server_without_a_right_for_the_chat_reports_it(
+    site: Site, errors: list[logging.LogRecord], scopes: list[str]
+) -> None:
+    async def handle(request: web.BaseRequest) -> web.StreamResponse:
+        if site.prefix in request.path and ("read" if request.method in ("GET", "HEAD") else "append") not in scopes:
+            return web.json_response({"reason": "SCOPE_MISSING"}, status=403)
+        return await site.proxy.forward(request)
+
+    site.agent.pause_at("before b")
+    site.ask(old := site.server())
+    await site.agent.reaches("before b")
+    await old.hand_over()
+    site.proxy.handle = handle
+    await (denied := site.fragile_server()).start()
+    await eventually(lambda: errors)
+    await denied.hand_over()
+    assert f"Give the key the scopes read, append, create and delete for the chat {site.name}" in errors[0].getMessage()
+    errors.clear()
+    await site.expire()
+    await site.server().start()
+    assert (await site.settled(), site.agent.effects) == (WHOLE, ["a", "b"])
 
 
 async def test_question_without_the_right_starts_no_model(site: Site, cluster: Cluster, errors: list[Any]) -> None:

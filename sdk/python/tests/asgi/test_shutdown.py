@@ -31,6 +31,8 @@ COMMANDS_WITH_RUNS = {
     "async": f"{UVICORN} moving:starlette",
     "blocking": f"{UVICORN} moving:with_blocking_model",
     "wsgi": "gunicorn moving:flask() -b {address} --threads 4 --timeout 0 --graceful-timeout 3600",
+    "django-wsgi": "gunicorn moving:django() -b {address} --threads 4 --timeout 0 --graceful-timeout 3600",
+    "django-asgi": f"{UVICORN} moving:django_with_asgi --lifespan off",
 }
 
 

@@ -20,7 +20,7 @@ from .._messages import is_one
 from .._sources import CLEANUP_SECONDS, close, pull, values_of
 from .._tasks import is_set_within
 from ..errors import InvalidRequestError, MainstemError
-from ..parts import Decision, Message, ToolCall, decisions_of
+from ..parts import Decision, InterruptedCall, Message, decisions_of
 from .chat import logger
 from .declared import Encoder
 from .file_parts import FILE_TYPES
@@ -81,6 +81,7 @@ class ModelRun:
         """The calls that an earlier attempt has left without a result. In `messages`, each has an error that says so.
 
         To repeat an idempotent one, yield its result before any other value. `messages` then has this result.
+        If its tool needs an approval and the call lacks `is_approved`, yield an `ApprovalRequest` instead.
         """
         self._call = call
 
@@ -134,7 +135,7 @@ class ModelCall:
     data: object = None
     number = 1
     continues = False
-    interrupted: Sequence[ToolCall] = ()
+    interrupted: Sequence[InterruptedCall] = ()
 
     def __init__(self, encoder: Encoder, body: Json, *, extracts_files: bool) -> None:
         """Only a page that names its run knows references. Other programs expect the data URLs of their model."""

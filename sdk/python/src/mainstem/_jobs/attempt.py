@@ -10,7 +10,7 @@ from .._chats.chat import Chat
 from .._chats.declared import DeclaredFormat, Encoder, encoder_of
 from .._chats.interrupts import Resume
 from .._chats.log import Json, Log
-from .._chats.messages import build, tools_of, with_results
+from .._chats.messages import approved_of, build, tools_of, with_results
 from .._chats.placement import ChatRequest
 from .._chats.prompts import name_of, prompt_of
 from .._chats.run import Refusal
@@ -154,13 +154,16 @@ class _AttemptTurn(JobTurn):
             return super().stored_prompt
         return prompt_of([*(self.context[:-1] if self._continued else self.context), answer])
 
-    def interrupt(self) -> list[parts.ToolCall]:
+    def interrupt(self) -> list[parts.InterruptedCall]:
         """Returns the calls whose outcome is unknown, and gives them an error in the messages for the model."""
         decisions = parts.decisions_of([self._continued] if self._continued else [])
         ids = interrupted_ids(self.events, [one.call.id for one in decisions if one.is_approved])
         calls = {call["toolCallId"]: call for call in tools_of(self._answer())}
         self._interrupted = [id for id in ids if id in calls]
-        return [parts.ToolCall(id, name_of(calls[id]), calls[id].get("input")) for id in self._interrupted]
+        return [
+            parts.InterruptedCall(id, name_of(call), call.get("input"), is_approved=approved_of(call) is True)
+            for id, call in ((id, calls[id]) for id in self._interrupted)
+        ]
 
     async def create_stream(self) -> Writer | None:
         return self._writer

@@ -19,7 +19,7 @@ from .._connection import impatiently
 from .._names import escape_name
 from .._tasks import keep
 from ..errors import InvalidRequestError, MainstemError, WebhookError
-from ..parts import ToolCall
+from ..parts import InterruptedCall
 from .attempt import Attempt
 from .first import FirstAttempt
 from .leases import LeaseFolder
@@ -44,7 +44,7 @@ class AttemptStart:
     """The number of the attempt that begins. It is at least 2."""
     cause: str
     """Is "handover" if the last server has left the run, and "lost" if it has died or lost the store."""
-    interrupted: list[ToolCall]
+    interrupted: list[InterruptedCall]
     """The calls whose outcome is unknown."""
 
 

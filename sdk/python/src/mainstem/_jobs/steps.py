@@ -109,6 +109,8 @@ class StepwiseCall(ModelCall):
         if is_result(event) and any(call.id == id for call in self.interrupted):
             self._unknown = [other for other in self._unknown if other != id]
             self._on_repeated(event)
+        elif kind == "tool-approval-request" and id in self._unknown:
+            self._unknown.remove(id)
         elif self._unknown and kind not in STARTS and id not in self._unknown:
             errors = [self._error_of(other) for other in self._unknown]
             self._unknown = []

@@ -3,8 +3,8 @@
 import asyncio
 import random
 import threading
-from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import aclosing
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from contextlib import aclosing, contextmanager
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -21,6 +21,7 @@ from .._connection import impatiently
 from .._tasks import is_set_within
 from .._writer import Writer
 from ..errors import GoneError, InvalidRequestError, MainstemError
+from ..errors import PermissionError as DeniedError
 from .attempt import Attempt, Terms
 from .leases import LeaseFolder, Ticket
 from .progress import Cause, is_complete
@@ -162,11 +163,14 @@ class Taker:
                 return
             ticket, cause = found
             stored = StoredRun(self._settings.chat_of(ticket.chat), ticket.answer_id)
-            if await impatiently(self._is_open(stored, ticket)) and stored.progress.number <= ticket.number:
+            with _naming_rights(ticket.chat):
+                is_open = await impatiently(self._is_open(stored, ticket))
+            if is_open and stored.progress.number <= ticket.number:
                 if self.leaving.is_set():
                     return
                 if lease := await leases.hold(ticket.next, stored.job["deadline"]):
-                    await self._continue(stored, ticket.next, cause, lease)
+                    with _naming_rights(ticket.chat):
+                        await self._continue(stored, ticket.next, cause, lease)
             await impatiently(leases.delete(ticket))
 
     # Reports whether the run of a ticket goes on. One that has ended gets its end in the log.
@@ -229,6 +233,16 @@ class Taker:
             # Only this server can have appended its own number. The response was lost then.
             if not await self._is_open(stored, ticket) or stored.progress.number > ticket.number:
                 return None
+
+
+# `Runs.start` cannot check these rights, because only a request names its chat.
+@contextmanager
+def _naming_rights(chat: str) -> Iterator[None]:
+    try:
+        yield
+    except DeniedError as error:
+        text = f"Give the key the scopes read, append, create and delete for the chat {chat} and its streams. {error}"
+        raise DeniedError(text, status=error.status, reason=error.reason) from error
 
 
 # A server can die between the stream and the log. An approval waits without an entry.
