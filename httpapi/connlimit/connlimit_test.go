@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,6 +71,37 @@ func TestANewConnectionIsServedAmongRequestsThatDoNotEnd(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSilentConnectionsDelayTheQueueOnlyOnce(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	synctest.Test(t, func(t *testing.T) {
+		limited := New(l, Config{Max: 2, ReplaceActive: true, UnackedTimeout: time.Minute,
+			Metrics: prometheus.NewRegistry(), MetricsPrefix: "conns"})
+		for round := range 2 { // The grace applies again after the pause.
+			began := time.Now()
+			for range 20 {
+				silent, err := net.Dial("tcp", l.Addr().String())
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer silent.Close()
+				accepted, err := limited.Accept()
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer accepted.Close()
+			}
+			if waited := time.Since(began); waited != graceTime {
+				t.Fatalf("round %d: the listener has waited for %v, want %v", round, waited, graceTime)
+			}
+			time.Sleep(gracePause)
+		}
+	})
 }
 
 // TestAddressWithMostConnectionsIsReplacedFirst checks that one client cannot displace the older

@@ -29,6 +29,9 @@ const (
 	// kernel instead of closing requests before they were read.
 	graceTime         = 250 * time.Millisecond
 	gracePollInterval = time.Millisecond
+	// gracePause is the time without any grace after the listener has waited in vain. All new connections wait in one queue,
+	// so a grace for each silent one would delay probes and appends by seconds.
+	gracePause = 2 * time.Second
 )
 
 // Config configures a Listener.
@@ -58,6 +61,9 @@ type Listener struct {
 	active int // connections that are new or serve a request
 	held   int
 	conns  replaceable
+
+	awaited   *conn     // whose grace delays the next connection, or nil
+	graceFrom time.Time // the end of the last gracePause
 }
 
 // Reserve returns the number of connections that a Listener accepts in addition to its limit.
@@ -124,12 +130,13 @@ func (c *Listener) admit(tcp *net.TCPConn) *conn {
 	var replaced *conn
 	if c.open >= c.openMax {
 		replaced = c.conns.next()
-		if replaced.state != http.StateIdle && time.Since(replaced.accepted) < graceTime {
+		if c.awaits(replaced) {
 			c.mu.Unlock()
 			return nil
 		}
 		c.remove(replaced)
 	}
+	c.awaited = nil
 	c.open++
 	addr := admit.ClientAddr(tcp.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
 	admitted := &conn{TCPConn: tcp, listener: c, accepted: time.Now(), state: http.StateClosed, addr: c.conns.open(addr)}
@@ -140,6 +147,21 @@ func (c *Listener) admit(tcp *net.TCPConn) *conn {
 		_ = replaced.TCPConn.Close() // net/http closes it again
 	}
 	return admitted
+}
+
+// awaits reports whether a new connection must wait for the first request of a replaceable one. The caller holds mu.
+func (c *Listener) awaits(oldest *conn) bool {
+	now := time.Now()
+	switch {
+	case oldest.state == http.StateIdle || now.Before(c.graceFrom):
+		return false
+	case now.Sub(oldest.accepted) < graceTime:
+		c.awaited = oldest
+		return true
+	case oldest == c.awaited:
+		c.graceFrom = now.Add(gracePause)
+	}
+	return false
 }
 
 // Track is the ConnState hook of the http.Server.

@@ -13,6 +13,8 @@ const (
 	filesReserve = 6 << 10
 	// An operator can give connections all files except an eighth, within these bounds.
 	filesKeptMin, filesKeptMax = 128, 1024
+	// filesNeeded is the least that a node needs besides its client connections.
+	filesNeeded = 48
 	// connsDefault is the limit of connections if neither the limit of files nor the memory is known.
 	connsDefault = 100_000
 	// connBytes is the memory of a connection that serves a request, without the headers.
@@ -46,6 +48,15 @@ func (l Limits) ConnectionsMax(headerBytes int64) int {
 		conns = min(conns, uint64(connMemoryShare*float64(l.Memory))/uint64(connBytes+headerBytes))
 	}
 	return int(max(conns, 1))
+}
+
+// ConnectionsBeside lowers a limit of connections until it leaves files for a reserve of further ones, and for the node
+// to work at all. This affects only a limit of open files below 224.
+func (l Limits) ConnectionsBeside(limit, reserve int) int {
+	if l.Files == 0 || l.Files > math.MaxInt32 {
+		return limit
+	}
+	return max(min(limit, int(l.Files)-reserve-filesNeeded), 1)
 }
 
 // TablesMax returns the number of tables that the database can keep open beside the connections of ConnectionsMax.

@@ -35,3 +35,12 @@ func TestAChosenLimitOfConnectionsLeavesFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReserveLeavesFilesForTheNode(t *testing.T) {
+	for files, want := range map[uint64]int{0: connsDefault, 64: 1, 128: 16, 256: 128, 1024: 512} {
+		l := Limits{Files: files}
+		if got := l.ConnectionsBeside(l.ConnectionsMax(64<<10), 64); got != want {
+			t.Errorf("%d files: got %d connections, want %d", files, got, want)
+		}
+	}
+}

@@ -137,6 +137,7 @@ func adviseOtherPort(err error, flag, addr string) error {
 func (s *server) connectionsMax() int {
 	available, limit := resources.Available(), s.cfg.Server.ConnectionsMax
 	usual := available.ConnectionsMax(s.cfg.Server.HeaderBytesMax)
+	usual = available.ConnectionsBeside(usual, connlimit.Reserve(usual))
 	if limit == 0 {
 		return usual
 	}
