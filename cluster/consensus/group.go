@@ -161,6 +161,9 @@ func (g *Group) Start() error {
 	g.raftUsers.Go(func() { g.runLeaderTasks(g.ctx, r) })
 	g.raftUsers.Go(func() { g.candidacy.run(g.ctx) })
 	g.raftUsers.Go(func() { g.truncater.run(g.ctx) })
+	if disk, ok := g.stores.Stable.(DiskProber); ok {
+		g.loops.Go(func() { g.node.timeouts.own.probe(g.ctx, disk) })
+	}
 	return nil
 }
 

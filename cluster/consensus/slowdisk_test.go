@@ -25,6 +25,7 @@ type throttledDisk struct {
 	stable tasks.Mutex
 	sync   atomic.Int64 // time.Duration
 	votes  atomic.Int64 // writes of a term or a vote
+	probes atomic.Int64
 
 	conditions *conditions.List // of the node
 }
@@ -40,6 +41,12 @@ func (d *throttledDisk) StoreLog(entry *raft.Log) error { return d.StoreLogs([]*
 func (d *throttledDisk) StoreLogs(entries []*raft.Log) error {
 	d.wait(1)
 	return d.InmemStore.StoreLogs(entries)
+}
+
+func (d *throttledDisk) ProbeDisk() error {
+	d.probes.Add(1)
+	d.wait(1)
+	return nil
 }
 
 func (d *throttledDisk) writeStable() {
@@ -277,6 +284,37 @@ func TestASlowDiskIsACondition(t *testing.T) {
 			func() { c.throttle(250*time.Millisecond, id) }, func() { c.throttle(0, id) })
 		if !got.Severity.IsProblem() || !strings.Contains(got.Message, "250ms") || conditions.KindOf(got).Alert() != "MainstemFsyncSlow" {
 			t.Fatalf("got %+v", got)
+		}
+	})
+}
+
+func TestAnIdleNodeFindsThatItsDiskHasRecovered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newThrottledCluster(t, 1, 0)
+		id := c.WaitLeader().ID
+		disk := c.disks[id]
+		isCriticalAfter := func(idle time.Duration) bool {
+			for range idle / time.Second {
+				time.Sleep(time.Second)
+				disk.conditions.Check()
+			}
+			return slices.ContainsFunc(disk.conditions.Current(), func(c conditions.Condition) bool {
+				return c.Kind == conditions.SlowDisk.Name && c.Severity.IsProblem()
+			})
+		}
+		c.throttle(150*time.Millisecond, id)
+		for range 10 {
+			c.write(id)
+		}
+		if !isCriticalAfter(6 * time.Minute) {
+			t.Fatal("the condition has ended, although the disk is still slow")
+		}
+		c.throttle(0, id)
+		if isCriticalAfter(10 * time.Second) {
+			t.Fatal("the condition stands 10 s after the recovery")
+		}
+		if before := disk.probes.Load(); isCriticalAfter(time.Minute) || disk.probes.Load() != before {
+			t.Fatal("a fast disk is still probed")
 		}
 	})
 }

@@ -1,12 +1,14 @@
 package consensus
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"mainstem/internal/conditions"
+	"mainstem/internal/tasks"
 )
 
 const (
@@ -21,13 +23,23 @@ const (
 	// Above these times of an fsync, a disk is slow and too slow.
 	slowSync    = 10 * time.Millisecond
 	tooSlowSync = 100 * time.Millisecond
+	// probeInterval is the time without a write after which a disk that is too slow is measured again.
+	probeInterval = time.Second
 )
 
-// writeTimes measures how long the disk of this node needs for one fsync. It uses the writes of Raft, and makes none itself.
+// DiskProber is a StableStore that can make one fsync on its disk without a change of its values.
+type DiskProber interface {
+	ProbeDisk() error
+}
+
+// writeTimes measures how long the disk of this node needs for one fsync. It uses the writes of Raft, and makes its own
+// only while the disk is too slow.
 type writeTimes struct {
 	mu    sync.Mutex // guards the fields below
 	ring  [writesKept]timedWrite
 	count int // of all writes
+
+	ofRaft, slowOfRaft int // writes since the start, without probes
 }
 
 type timedWrite struct {
@@ -35,12 +47,37 @@ type timedWrite struct {
 	ended time.Time
 }
 
-// add records a write that has ended now. Its duration is divided by syncs.
+// add records a write of Raft that has ended now. Its duration is divided by syncs.
 func (w *writeTimes) add(took time.Duration, syncs int) {
+	took /= time.Duration(syncs)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.ring[w.count%writesKept] = timedWrite{took / time.Duration(syncs), time.Now()}
+	w.push(took)
+	w.ofRaft++
+	if took > slowSync {
+		w.slowOfRaft++
+	}
+}
+
+// push adds an fsync to the ring. The caller holds mu.
+func (w *writeTimes) push(took time.Duration) {
+	w.ring[w.count%writesKept] = timedWrite{took, time.Now()}
 	w.count++
+}
+
+// probe measures an idle disk while it is too slow, until ctx ends. Otherwise only clients could show that it has recovered.
+func (w *writeTimes) probe(ctx context.Context, disk DiskProber) {
+	for tasks.Sleep(ctx, probeInterval) == nil {
+		if !isTooSlow(w.newest(usualWrites, writeLife)) || len(w.newest(1, probeInterval)) > 0 {
+			continue
+		}
+		began := time.Now()
+		if disk.ProbeDisk() == nil { // A full or damaged disk has its own condition.
+			w.mu.Lock()
+			w.push(time.Since(began))
+			w.mu.Unlock()
+		}
+	}
 }
 
 // expected returns the time that the next fsync may need. One slow write raises it, because a vote can be the first write
@@ -60,16 +97,31 @@ func (w *writeTimes) faults() []conditions.Fault {
 	}
 	fault := conditions.Fault{Cause: fmt.Sprintf("an fsync usually takes %v", usual.Round(time.Millisecond))}
 	switch {
-	case usual > tooSlowSync && len(last) > usualWrites/2:
+	case isTooSlow(last):
+		return []conditions.Fault{fault}
 	case usual > slowSync && len(last) == usualWrites:
-		fault.Severity = conditions.Advice
 	case len(all) == writesKept && slow > writesKept/100:
-		fault.Severity = conditions.Advice
 		fault.Cause = fmt.Sprintf("%d of the last %d writes took longer than %v", slow, len(all), slowSync)
 	default:
 		return nil
 	}
+	fault.Severity = conditions.Notice
+	if w.isOftenSlow() {
+		fault.Severity = conditions.Advice
+	}
 	return []conditions.Fault{fault}
+}
+
+func isTooSlow(last []time.Duration) bool {
+	return len(last) > usualWrites/2 && median(last) > tooSlowSync
+}
+
+// isOftenSlow reports whether the 99th percentile since the start is known and slow. An advice changes the exit code of
+// doctor, which the first appends after an installation, or one busy moment, must not do.
+func (w *writeTimes) isOftenSlow() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.ofRaft >= writesKept && w.slowOfRaft > w.ofRaft/100
 }
 
 // newest returns the times of up to n writes that are younger than life.

@@ -8,6 +8,6 @@ var SlowDisk = declare(Kind{
 	Risk: "appends and elections wait for this disk if the node is the leader, or if the quorum needs it",
 	Fix: "use a local SSD or a volume with more operations per second, and run no other programs on this disk; " +
 		"if only the leader is slow, run `mainstem cluster transfer-leader`",
-	Runbook: "FsyncSlow", Ends: "when the recent writes were fast, or five minutes after the last write", After: 3 * time.Second,
-	HasOwnAlert: true,
+	Runbook: "FsyncSlow", HasOwnAlert: true, After: 3 * time.Second,
+	Ends: "when the recent writes were fast. An idle node measures a disk that is critically slow by itself",
 })

@@ -73,6 +73,7 @@ var _ raft.StableStore = (*Stable)(nil)
 const (
 	boltFileName     = "raft.db"
 	sequenceFileName = "sequence"
+	probeFileName    = "probe"
 	stateKey         = "state"
 )
 
@@ -172,6 +173,18 @@ func (s *Stable) open(mode openMode) (err error) {
 
 // CheckFiles returns an error that wraps durable.ErrGone if a file is not in its place any more. Each write calls it.
 func (s *Stable) CheckFiles() error { return cmp.Or(s.files[0].Check(), s.files[1].Check()) }
+
+// ProbeDisk writes one block to a file without a name and syncs it, so that the caller can measure the disk. It does not
+// wait for a vote, and no vote waits for it.
+func (s *Stable) ProbeDisk() error {
+	f, err := os.OpenFile(filepath.Join(s.cfg.Dir, probeFileName), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	removed := os.Remove(f.Name())
+	_, written := f.Write(make([]byte, 4096))
+	return errors.Join(removed, written, f.Sync(), f.Close())
+}
 
 func (s *Stable) closeFiles() (err error) {
 	if s.db != nil {

@@ -226,3 +226,18 @@ func TestStableRejectsWritesAfterFailedWrite(t *testing.T) {
 		t.Fatalf("got fatal errors %v", fatal)
 	}
 }
+
+func TestAProbeLeavesNoFileAndNoWrite(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "stable")
+	s, err := OpenStable(StableConfig{Dir: dir})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(s.ProbeDisk(), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	files, _ := os.ReadDir(dir)
+	if writes, err := CountWrites(dir); err != nil || writes != 0 || len(files) != 2 {
+		t.Fatalf("got %d writes, the files %v and %v", writes, files, err)
+	}
+}
