@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -51,9 +52,10 @@ type APIKeys struct {
 type keyHash = [sha256.Size]byte
 
 type apiKey struct {
-	principal *Principal
-	entry     keyEntry
-	refusedAt atomic.Pointer[time.Time] // last use after its expiry
+	principal    *Principal
+	entry        keyEntry
+	refusedAt    atomic.Pointer[time.Time] // last use after its expiry
+	refusedSince atomic.Pointer[time.Time] // first of the recent uses; set before refusedAt
 }
 
 // keyFile is the content of the file.
@@ -83,13 +85,24 @@ func OpenAPIKeys(cfg APIKeysConfig) (*APIKeys, error) {
 	var err error
 	k.file, err = filewatch.Open(filewatch.Config{
 		Files:   []filewatch.File{{Path: cfg.Path, BytesMax: keyFileBytesMax}},
-		Apply:   func(content [][]byte) error { return k.load(content[0]) },
+		Apply:   func(content [][]byte) error { return withoutKeys(k.load(content[0])) },
 		Applied: func() { cfg.Log.Info("API keys reloaded", "keys", len(*k.keys.Load())) },
 		Rejected: func(err error) {
 			cfg.Log.Error("changed API key file is invalid; the previous keys stay valid", "err", err)
 		},
 	})
 	return k, err
+}
+
+// keyInText matches an API key, or a long part of its beginning.
+var keyInText = regexp.MustCompile(apiKeyPrefix + `[A-Z2-7]{16,}`)
+
+// withoutKeys hides a key that was pasted into the file, because the status and the log show the error.
+func withoutKeys(err error) error {
+	if err == nil || !keyInText.MatchString(err.Error()) {
+		return err
+	}
+	return errors.New(keyInText.ReplaceAllString(err.Error(), "(an API key)"))
 }
 
 // load replaces all keys by those in the content of a file. If an entry is invalid, no key changes.
@@ -191,6 +204,9 @@ func (k *APIKeys) verify(token string) (*Principal, error) {
 		return nil, errOtherKind
 	case !key.principal.expires.IsZero() && !k.cfg.Now().Before(key.principal.expires):
 		now := time.Now()
+		if last := key.refusedAt.Load(); last == nil || now.Sub(*last) >= failureMemory {
+			key.refusedSince.Store(&now)
+		}
 		key.refusedAt.Store(&now)
 		k.expiredUsedAt.Store(&now)
 		return nil, errExpired

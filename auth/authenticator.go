@@ -31,8 +31,9 @@ type Authenticator struct {
 	AnyOrigin bool
 
 	trustedOrigins cors.Origins
-	refused        refusedTokens
-	unknown        unknownCredentials
+	jwts, urls     tokenFailures
+	unknownKeys    failures
+	forbidden      failures // requests of users with a valid token
 	digests        atomic.Pointer[digests]
 }
 
@@ -127,22 +128,22 @@ func (a *Authenticator) verify(ctx context.Context, token string) (*Principal, e
 	}
 	if a.APIKeys != nil {
 		if p, err := a.APIKeys.verify(token); !errors.Is(err, errOtherKind) {
-			a.unknown.keys.succeed()
+			a.unknownKeys.succeed()
 			return p, err
 		}
 		if strings.HasPrefix(token, apiKeyPrefix) {
-			a.unknown.keys.fail("they are not in auth.api_keys_path", token, 1)
+			a.unknownKeys.fail("they are not in auth.api_keys_path", token, 1)
 		}
 	}
 	if a.SignedURLs != nil {
 		if p, err := a.SignedURLs.verify(token); !errors.Is(err, errOtherKind) {
-			recordToken(&a.refused.urls, &a.unknown.urls, token, err)
+			a.urls.record(token, err)
 			return p, err
 		}
 	}
 	if a.JWTs != nil {
 		p, err := a.JWTs.verify(ctx, token)
-		recordToken(&a.refused.jwts, &a.unknown.jwts, token, err)
+		a.jwts.record(token, err)
 		return p, err
 	}
 	return nil, errOtherKind

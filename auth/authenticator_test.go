@@ -163,6 +163,7 @@ func TestKeyFileErrorsNameTheProblem(t *testing.T) {
 	for name, c := range map[string]struct{ file, want string }{
 		"no TOML":     {"[[key]\n", "keys.toml:1:"},
 		"unknown":     {good + "scope = 1\n", "scope"},
+		"pasted key":  {apiKeyPrefix + strings.Repeat("A7", 26) + " = 1\n", "[(an API key)] is unknown"},
 		"no name":     {strings.Replace(good, `"a"`, `""`, 1), "no name"},
 		"no hash":     {strings.Replace(good, hash, "abc", 1), "64 hexadecimal"},
 		"scope":       {strings.Replace(good, "read", "write", 1), `"write" is unknown`},

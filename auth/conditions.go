@@ -25,18 +25,32 @@ func Watch(list *conditions.List, a *Authenticator) {
 			list.Watch(conditions.KeySetUnavailable, keys.fetched.failure)
 		}
 	}
-	watch := func(k *conditions.Kind, f *failures, what string, brief, lasting conditions.Severity) {
-		list.Watch(k, func() []conditions.Fault { return f.faults(what, brief, lasting) })
+	watch := func(k *conditions.Kind, f *failures, what string, lasting conditions.Severity) {
+		list.Watch(k, func() []conditions.Fault { return f.faults(what, lasting) })
 	}
-	watch(conditions.TokensRefused, &a.refused.jwts, "JWTs", conditions.Advice, conditions.Warning)
-	watch(conditions.TokensRefused, &a.refused.urls, "signed URLs", conditions.Advice, conditions.Warning)
-	// What a stranger can cause is at most an advice, which fires no alert.
-	watch(conditions.CredentialsUnknown, &a.unknown.jwts, "JWTs", conditions.Notice, conditions.Advice)
-	watch(conditions.CredentialsUnknown, &a.unknown.urls, "signed URLs", conditions.Notice, conditions.Advice)
-	watch(conditions.CredentialsUnknown, &a.unknown.keys, "API keys", conditions.Notice, conditions.Advice)
+	// What a stranger or an ordinary client can cause is at most an advice, which fires no alert.
+	for what, tokens := range map[string]*tokenFailures{"JWTs": &a.jwts, "signed URLs": &a.urls} {
+		watch(conditions.TokensRefused, &tokens.refused, what, conditions.Warning)
+		watch(conditions.TokensRefused, &tokens.expired, what, conditions.Advice)
+		watch(conditions.CredentialsUnknown, &tokens.unknown, what, conditions.Advice)
+	}
+	watch(conditions.CredentialsUnknown, &a.unknownKeys, "API keys", conditions.Advice)
+	watch(conditions.UsersForbidden, &a.forbidden, "requests", conditions.Advice)
 	if f := a.ForwardAuth; f != nil {
-		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Advice, conditions.Critical)
-		watch(conditions.AuthServiceFailing, &f.misdirected, "refusals", conditions.Notice, conditions.Advice)
+		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Critical)
+		watch(conditions.AuthServiceFailing, &f.misdirected, "refusals", conditions.Advice)
+	}
+}
+
+// RecordDecision passes the result of a check of permissions to the conditions of Watch. Only the JWTs of users count, so
+// that a backend with its own rights does not hide a wrong grant.
+func RecordDecision(a *Authenticator, p *Principal, isPermitted bool) {
+	switch {
+	case !p.isUser || p.requestOnly:
+	case isPermitted:
+		a.forbidden.succeed()
+	default:
+		a.forbidden.fail("neither auth.jwt.grants nor their claims cover the stream and the scope", "", 1)
 	}
 }
 
@@ -61,16 +75,20 @@ func (k *APIKeys) expiredInUse() []conditions.Fault {
 		return nil
 	}
 	var names []string
+	severity := conditions.Notice
 	for _, key := range *k.keys.Load() {
 		if at := key.refusedAt.Load(); at != nil && time.Since(*at) < failureMemory {
 			names = append(names, fmt.Sprintf("%q at %s", key.entry.Name, key.entry.Expires.UTC().Format(time.RFC3339)))
+			if at.Sub(*key.refusedSince.Load()) >= lastingTime {
+				severity = conditions.Advice
+			}
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
 	slices.Sort(names)
-	return []conditions.Fault{{Cause: strings.Join(names, ", ")}}
+	return []conditions.Fault{{Cause: strings.Join(names, ", "), Severity: severity}}
 }
 
 func (s *jwtKeys) missing() (faults []conditions.Fault) {

@@ -62,8 +62,12 @@ func TestConditionsOfTheFileOfAPIKeys(t *testing.T) {
 			t.Fatalf("got %v for an expired key that nobody uses", got)
 		}
 		c := conditionstest.Cycle(t, conditions.APIKeyExpired, current, send(key), func() {})
-		if wantMessage(t, c, `"app" at 2000-01-01T01:00`); c.Severity.IsProblem() {
-			t.Fatalf("got %s, which a former holder of the key could keep up", c.Severity)
+		if wantMessage(t, c, `"app" at 2000-01-01T01:00`); c.Severity != conditions.Notice {
+			t.Fatalf("got %s for one request", c.Severity)
+		}
+		twice := func() { send(key)(); time.Sleep(lastingTime); send(key)() }
+		if c := conditionstest.Cycle(t, conditions.APIKeyExpired, current, twice, func() {}); c.Severity != conditions.Advice {
+			t.Fatalf("got %s, want what a former holder of the key may cause", c.Severity)
 		}
 	})
 }
@@ -190,8 +194,8 @@ func TestAFailingAuthorisationServiceIsACondition(t *testing.T) {
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(0, syscall.ECONNREFUSED), denied),
 			"port is closed")
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(404, nil), respond(200, nil)), "404")
-		wantEscalation(t, current, respond(500, nil), denied, conditions.Advice, conditions.Critical)
-		wantEscalation(t, current, respond(404, nil), denied, conditions.Notice, conditions.Advice)
+		wantEscalation(t, current, respond(500, nil), denied, conditions.Critical)
+		wantEscalation(t, current, respond(404, nil), denied, conditions.Advice)
 	})
 }
 
@@ -202,16 +206,25 @@ func TestOnlyRepeatedRefusalsOfTokensReachTheirSeverity(t *testing.T) {
 		send := func(token string) func() { return func() { admits(t.Context(), a, token) } }
 		valid, foreign := signClaims("EdDSA", `"aud":"app","server":true`), signClaims("EdDSA", `"aud":"other","server":true`)
 		forged := valid[:strings.LastIndex(valid, ".")] + foreign[strings.LastIndex(foreign, "."):]
-		wantEscalation(t, current, send(foreign), send(valid), conditions.Advice, conditions.Warning)
-		wantEscalation(t, current, send(forged), send(valid), conditions.Notice, conditions.Advice)
+		wantEscalation(t, current, send(foreign), send(valid), conditions.Warning)
+		wantEscalation(t, current, send(forged), send(valid), conditions.Advice)
+		wakeTabs := func() {
+			for i := range expiredTokensMin {
+				send(signClaims("EdDSA", fmt.Sprintf(`"aud":"app","server":true,"exp":%d`, i+1)))()
+			}
+		}
+		wantEscalation(t, current, wakeTabs, send(valid), conditions.Advice)
 	})
 }
 
-// wantEscalation checks the severity a minute after one failure, after a second one, and after a success and a third one.
-func wantEscalation(t *testing.T, current func() []conditions.Condition, fail, succeed func(), brief, lasting conditions.Severity) {
+// wantEscalation checks the severity a minute after one failure, after a second one, and after a success and then
+// one failure or a burst.
+func wantEscalation(t *testing.T, current func() []conditions.Condition, fail, succeed func(), lasting conditions.Severity) {
 	t.Helper()
-	for i, want := range []conditions.Severity{brief, lasting, brief} {
-		fail()
+	for i, want := range []conditions.Severity{conditions.Notice, lasting, conditions.Notice, conditions.Advice} {
+		for range max(1, i/3*burstFailures) {
+			fail()
+		}
 		current()
 		time.Sleep(time.Minute)
 		if got := current(); len(got) != 1 || got[0].Severity != want {

@@ -19,6 +19,8 @@ const (
 	failureMemory = 2 * time.Minute
 	// lastingTime is the time between the first and the last failure from which they are more than one event.
 	lastingTime = 10 * time.Second
+	// burstFailures is the number of failures that deserve an advice even if they came within a moment.
+	burstFailures = 10
 	// expiredTokensMin is the number of different expired tokens that point to a clock. A forgotten tab repeats one.
 	expiredTokensMin = 3
 )
@@ -72,17 +74,20 @@ func (f *failures) fail(reason, token string, tokens int) {
 	f.hasAny.Store(true)
 }
 
-// faults describes the recent failures. what names the things that have failed. The severity is brief until one reason
-// has been repeated for lastingTime, because on a quiet node no success follows a single failure.
-func (f *failures) faults(what string, brief, lasting conditions.Severity) []conditions.Fault {
+// faults describes the recent failures. what names the things that have failed. They have the severity lasting once a
+// reason has been repeated for lastingTime. Few failures are a notice, because on a quiet node no success follows them.
+func (f *failures) faults(what string, lasting conditions.Severity) []conditions.Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	cause, severity := "", brief
+	cause, severity := "", conditions.Notice
 	for _, reason := range slices.Sorted(maps.Keys(f.runs)) {
 		if run := f.runs[reason]; len(run.tokens) >= run.needs && time.Since(run.last) < failureMemory {
 			cause += fmt.Sprintf("; %s (%s: %d)", reason, what, run.count)
-			if run.last.Sub(run.first) >= lastingTime {
+			switch {
+			case run.last.Sub(run.first) >= lastingTime:
 				severity = lasting
+			case severity == conditions.Notice && run.count >= burstFailures && time.Since(run.first) >= lastingTime:
+				severity = conditions.Advice
 			}
 		}
 	}
@@ -92,25 +97,28 @@ func (f *failures) faults(what string, brief, lasting conditions.Severity) []con
 	return []conditions.Fault{{Subject: what, Cause: cause[len("; "):], Severity: severity}}
 }
 
-// refusedTokens has the failures of tokens with a valid signature. They show that the issuer and this node disagree.
-type refusedTokens struct{ jwts, urls failures }
-
-// unknownCredentials has the failures of credentials that anyone can make up.
-type unknownCredentials struct{ jwts, urls, keys failures }
+// tokenFailures has the failures of JWTs or of signed URLs.
+type tokenFailures struct {
+	refused failures // with a valid signature; they show that the issuer and this node disagree
+	expired failures // the same, but tabs that wake up also send these
+	unknown failures // anyone can make them up
+}
 
 // signedError is the refusal of a token whose signature is valid.
 type signedError struct{ error }
 
 func (e signedError) Unwrap() error { return e.error }
 
-// recordToken records the result of the verification of a JWT or a signed URL.
-func recordToken(refused, unknown *failures, token string, err error) {
+// record records the result of the verification of a JWT or a signed URL.
+func (f *tokenFailures) record(token string, err error) {
+	refused, unknown := &f.refused, &f.unknown
 	switch {
 	case err == nil:
 		refused.succeed()
+		f.expired.succeed()
 		unknown.succeed()
 	case errors.Is(err, errExpired):
-		refused.fail("they have expired by the clock of this node", token, expiredTokensMin)
+		f.expired.fail("they have expired by the clock of this node", token, expiredTokensMin)
 	case errors.Is(err, errNotYetValid):
 		refused.fail("they are not valid yet by the clock of this node", token, 1)
 	case errors.Is(err, errIssuer):

@@ -42,6 +42,12 @@ var (
 		Risk:    "anyone can send such credentials; if they come from your clients, these get the status 401",
 		Fix:     "if your clients fail, give the node their keys or secrets",
 		Runbook: "AccessControl", Ends: "when the node accepts such a credential, or two minutes after the last refusal"})
+	UsersForbidden = declare(Kind{Name: "users_forbidden", Check: accessControl, Severity: Advice,
+		Summary: "users with a valid token lack a permission, and no user is permitted anything",
+		Risk:    "these users get the status 403",
+		Fix:     "compare the patterns and the scopes of auth.jwt.grants with the requests of your application",
+		Runbook: "AccessControl", Ends: "when the node permits a request of a user, or two minutes after the last refusal",
+		After: 10 * time.Second})
 	APIKeyExpired = declare(Kind{Name: "api_key_expired", Check: accessControl, Severity: Advice,
 		Summary: "clients use API keys that have expired",
 		Risk:    "these clients get the status 401",
