@@ -68,3 +68,19 @@ func TestTheStatusTakesOnlyTheStartOfDerivedConditionsFromTheLists(t *testing.T)
 		t.Fatalf("got %+v and %+v", st.Conditions, p)
 	}
 }
+
+// Scripts for a rolling restart wait for a status without problems.
+func TestAClusterThatServesWellHasNoProblem(t *testing.T) {
+	st, now := healthyStatus(), time.Now()
+	st.Members[0].LastBackup = now.Add(-48 * time.Hour)
+	reported := []conditions.Condition{
+		conditions.CertificateExpiry.Condition("a", conditions.Fault{Severity: conditions.Critical}, now),
+		conditions.SubscriptionLag.Condition("a", conditions.Fault{}, now),
+		conditions.ClockSkew.Condition("a", clockFaults(st, map[string]time.Duration{"b": 2 * time.Second})[0], now),
+		conditions.CertificateExpired.Condition("b", conditions.Fault{Cause: "expired"}, now),
+	}
+	st.Conditions = conditionsOf(st, reported, now)
+	if p := problemsOf(st); len(st.Conditions) != 5 || len(p) != 1 || p[0].Message != "expired" {
+		t.Fatalf("got %+v and %+v, want only the expired certificate as a problem", st.Conditions, p)
+	}
+}

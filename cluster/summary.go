@@ -120,7 +120,7 @@ func describeWrites(st Status, noCommit error) (text string, accepted bool) {
 func problemsOf(st Status) []Problem {
 	problems := []Problem{}
 	for _, c := range st.Conditions {
-		if !c.Severity.IsProblem() {
+		if !c.Severity.IsProblem() || c.Kind == conditions.CertificateExpiry.Name {
 			continue
 		}
 		p := Problem{Message: c.Message, Fix: c.Fix, Since: c.Since}

@@ -13,7 +13,7 @@ type Severity string
 const (
 	// Notice is a hint that a stranger can cause. Doctor shows it at the level ok, and the log at the level debug.
 	Notice Severity = "notice"
-	// Advice is a weakness of a node that works. Doctor shows it as a warning. The node is healthy, and no alert fires.
+	// Advice is a weakness of a node that works. Doctor shows it as a warning. The node is healthy, and the alert Condition omits it.
 	Advice   Severity = "advice"
 	Warning  Severity = "warning"  // It needs attention.
 	Critical Severity = "critical" // Clients fail, or data or access control is at risk. It needs immediate action.

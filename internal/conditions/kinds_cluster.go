@@ -40,7 +40,7 @@ var (
 		Fix: "start all nodes of a new cluster with the same --bootstrap-expect and --join", Runbook: "Membership",
 		Ends:           "when the node has joined or created a cluster",
 		CauseIsMessage: true, IsOfMembers: true, IsLoggedByPart: true})
-	BackupStale = declare(Kind{Name: "backup_stale", Check: "backup", Severity: Warning,
+	BackupStale = declare(Kind{Name: "backup_stale", Check: "backup", Severity: Advice,
 		Summary: "the last backup is more than 26 hours old", Risk: "only a backup can restore a stream that was deleted by mistake",
 		Fix: "create a backup every day with `mainstem backup create --url URL LOCATION`: docs/guides/backup.md", Runbook: "BackupStale",
 		Ends: "with the next backup", HasOwnAlert: true, CauseIsMessage: true, IsOfMembers: true})
@@ -54,7 +54,7 @@ var ClientsRefused = declare(Kind{Name: "clients_refused", Check: "access settin
 
 // The conditions of time.
 var (
-	ClockSkew = declare(Kind{Name: "clock_skew", Check: "clocks", Severity: Warning,
+	ClockSkew = declare(Kind{Name: "clock_skew", Check: "clocks", Severity: Advice,
 		Summary: "the clocks of two members differ by more than a second",
 		Risk:    "streams, leases and tokens expire too early or too late if most clocks are wrong",
 		Fix:     "synchronise the clocks of the machines with NTP, for example with chrony", Runbook: "ClockSkew",
@@ -94,14 +94,22 @@ var (
 		Risk:    "nobody processes the streams of such a subscription, and their data can expire before that",
 		Fix:     "repair the receiver or the wake stream, or run `mainstem subscription delete`; the leader continues to retry",
 		Runbook: "DeliveryLag", Ends: "when the wakes are delivered, or the subscriptions are deleted", HasOwnAlert: true, CauseIsMessage: true})
-	SubscriptionLag = declare(Kind{Name: "subscription_lag", Check: "subscription workers", Severity: Warning,
+	SubscriptionLag = declare(Kind{Name: "subscription_lag", Check: "subscription workers", Severity: Advice,
 		Summary: "a subscription has had unprocessed data for more than an hour", Risk: "the data can expire before a worker processes it",
 		Fix: "run `mainstem subscription list`, and check that the workers run and acknowledge", Runbook: "DeliveryLag",
 		Ends: "when a worker acknowledges the data, or the subscription is deleted", HasOwnAlert: true, CauseIsMessage: true})
 )
 
-// CertificateExpiry has the use of the certificate as its subject.
-var CertificateExpiry = declare(Kind{Name: "certificate_expiry", Check: "certificates", Severity: Warning,
-	Summary: "a certificate expires within 14 days", Risk: "when the certificate has expired, new connections fail",
-	Fix: "renew the certificate and replace its files; the node reads changed files without a restart", Runbook: "CertificateExpiry",
-	Ends: "when the node has loaded a renewed certificate", HasOwnAlert: true, CauseIsMessage: true})
+// The conditions of certificates have the use of the certificate as their subject.
+var (
+	// CertificateExpiry is no problem of the status, because it always stands for a certificate with a short life.
+	CertificateExpiry = declare(Kind{Name: "certificate_expiry", Check: "certificates", Severity: Warning,
+		Summary: "a certificate expires within 14 days", Risk: "when the certificate has expired, new connections fail",
+		Fix: renewCertificate, Runbook: "CertificateExpiry",
+		Ends: "when the node has loaded a certificate that is valid for longer", HasOwnAlert: true, CauseIsMessage: true})
+	CertificateExpired = declare(Kind{Name: "certificate_expired", Check: "certificates", Severity: Critical,
+		Summary: "a certificate has expired", Risk: "new connections fail", Fix: renewCertificate, Runbook: "CertificateExpiry",
+		Ends: "when the node has loaded a renewed certificate", HasOwnAlert: true, CauseIsMessage: true})
+)
+
+const renewCertificate = "renew the certificate and replace its files; the node reads changed files without a restart"

@@ -43,7 +43,7 @@ func describe(k *Kind) string {
 		text += fmt.Sprintf("- It starts after %.0f seconds.\n", k.After.Seconds())
 	}
 	text += fmt.Sprintf("- It ends %s.\n- Usual severity: %s. Check of doctor: %s.", k.Ends, k.Severity, k.Check)
-	if k.Severity.IsProblem() {
+	if k.Severity.IsProblem() || k.HasOwnAlert {
 		text += " Alert: " + k.Alert() + "."
 	}
 	return text + "\n"

@@ -23,23 +23,22 @@ func (c *credentials) watchExpiries(list *conditions.List) {
 	}
 }
 
-// watchExpiry reports a certificate that expires soon. expiry has the Unix time of the one in use.
+// watchExpiry reports a certificate that expires soon or has expired. expiry has the Unix time of the one in use.
 func watchExpiry(list *conditions.List, use string, expiry *atomic.Int64) {
-	check := list.Watch(conditions.CertificateExpiry, func() []conditions.Fault {
-		at := time.Unix(expiry.Load(), 0).UTC()
-		left, verb := time.Until(at), "expires"
-		if left > certificateWarning {
-			return nil
-		}
-		if left <= 0 {
-			verb = "expired"
-		}
-		f := conditions.Fault{Subject: use,
-			Cause: fmt.Sprintf("the certificate of %s for %s %s at %s", list.NodeID(), use, verb, at.Format(time.RFC3339))}
-		if left <= certificateCritical {
-			f.Severity = conditions.Critical
-		}
-		return []conditions.Fault{f}
-	})
-	check()
+	for kind, verb := range map[*conditions.Kind]string{conditions.CertificateExpiry: "expires", conditions.CertificateExpired: "expired"} {
+		check := list.Watch(kind, func() []conditions.Fault {
+			at := time.Unix(expiry.Load(), 0).UTC()
+			left := time.Until(at)
+			if left > certificateWarning || (left <= 0) != (kind == conditions.CertificateExpired) {
+				return nil
+			}
+			f := conditions.Fault{Subject: use,
+				Cause: fmt.Sprintf("the certificate of %s for %s %s at %s", list.NodeID(), use, verb, at.Format(time.RFC3339))}
+			if left <= certificateCritical {
+				f.Severity = conditions.Critical
+			}
+			return []conditions.Fault{f}
+		})
+		check()
+	}
 }

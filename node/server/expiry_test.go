@@ -22,7 +22,11 @@ func TestACertificateThatExpiresIsAConditionUntilItsRenewal(t *testing.T) {
 		day:     "critical: the certificate of b for clients expires at",
 		-day:    "critical: the certificate of b for clients expired at",
 	} {
-		c := conditionstest.Cycle(t, conditions.CertificateExpiry, conditionstest.Checked(list), expiresIn(left), expiresIn(15*day))
+		kind := conditions.CertificateExpiry
+		if left < 0 {
+			kind = conditions.CertificateExpired
+		}
+		c := conditionstest.Cycle(t, kind, conditionstest.Checked(list), expiresIn(left), expiresIn(15*day))
 		if got := string(c.Severity) + ": " + c.Message; !strings.HasPrefix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
