@@ -16,7 +16,8 @@ func (r *Replica) ReadChunk(
 	ctx context.Context, name stream.Name, from stream.From, limit int, permit *admit.Permit, memory *admit.Memory,
 ) (stream.Chunk, error) {
 	return r.readWithTier(ctx, name, permit, memory, func() (stream.Chunk, error) {
-		return r.ReadStored(name, from, limit, memory)
+		chunk, err := r.cfg.Database.ReadWithin(name, from, limit, memory) // ReadStored would add a frame; see complete.
+		return chunk, r.checked(err)
 	})
 }
 
@@ -37,18 +38,31 @@ func (r *Replica) readWithTier(
 		if !ok {
 			return chunk, err
 		}
-		first := archived.Missing[0].From
-		chunk, err = archived.Complete(func(span stream.Span) ([]byte, error) {
-			return admit.Load(ctx, permit, int64(span.To-span.From), func() ([]byte, error) { return r.loadWithin(ctx, span, memory) })
-		})
-		if err != nil || !slices.ContainsFunc(chunk.Body, func(b []byte) bool { return bytes.IndexByte(b, 0) >= 0 }) {
-			return chunk, err
-		}
-		now, exists, err := r.Info(name)
-		if err != nil || exists && !now.SoftDeleted && now.Incarnation == chunk.Incarnation && now.RecordsStart <= first {
+		if isValid, err := r.complete(ctx, name, permit, memory, archived, &chunk); isValid || err != nil {
 			return chunk, err
 		}
 	}
+}
+
+// complete sets chunk to archived with its missing data, and reports whether no purge can have cleared this data.
+//
+// It is a function of its own, so that other reads do not need its frame. A frame with copies of a chunk takes about 1 KiB, and
+// an idle part of a shared read must stay within a stack of 16 KiB.
+func (r *Replica) complete(
+	ctx context.Context, name stream.Name, permit *admit.Permit, memory *admit.Memory, archived *stream.ArchivedChunk, chunk *stream.Chunk,
+) (isValid bool, err error) {
+	first := archived.Missing[0].From
+	*chunk, err = archived.Complete(func(span stream.Span) ([]byte, error) {
+		return admit.Load(ctx, permit, int64(span.To-span.From), func() ([]byte, error) { return r.loadWithin(ctx, span, memory) })
+	})
+	if err != nil {
+		return false, err
+	}
+	if !slices.ContainsFunc(chunk.Body, func(b []byte) bool { return bytes.IndexByte(b, 0) >= 0 }) {
+		return true, nil
+	}
+	now, exists, err := r.Info(name)
+	return exists && !now.SoftDeleted && now.Incarnation == chunk.Incarnation && now.RecordsStart <= first, err
 }
 
 // loadWithin loads a span and reserves its memory. The tier limits the memory of running loads, so a
