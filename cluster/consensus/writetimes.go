@@ -86,7 +86,8 @@ func (w *writeTimes) expected() time.Duration {
 	return max(median(w.newest(usualWrites, writeLife)), median(w.newest(1, newestWriteLife)))
 }
 
-// faults finds conditions.SlowDisk. A few long writes are no fault, because they also occur on a busy machine.
+// faults finds conditions.SlowDisk. Some long writes are no fault: the time includes the wait for a processor, which
+// delays up to a tenth of the writes on an overloaded machine.
 func (w *writeTimes) faults() []conditions.Fault {
 	last, all := w.newest(usualWrites, writeLife), w.newest(writesKept, writeLife)
 	usual, slow := median(last), 0
@@ -100,7 +101,7 @@ func (w *writeTimes) faults() []conditions.Fault {
 	case isTooSlow(last):
 		return []conditions.Fault{fault}
 	case usual > slowSync && len(last) == usualWrites:
-	case len(all) == writesKept && slow > writesKept/100:
+	case len(all) == writesKept && slow > writesKept/4:
 		fault.Cause = fmt.Sprintf("%d of the last %d writes took longer than %v", slow, len(all), slowSync)
 	default:
 		return nil

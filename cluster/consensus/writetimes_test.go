@@ -27,7 +27,8 @@ func TestWriteTimes(t *testing.T) {
 		"slow":                 {writes(130, slow), 0, slow, conditions.Advice},
 		"slow, few writes":     {writes(99, slow), 0, slow, conditions.Notice},
 		"one busy moment":      {append(writes(2000, fast), writes(9, slow)...), 0, slow, conditions.Notice},
-		"often slow":           {slices.Repeat(append(writes(1, tooSlow), writes(30, fast)...), 5), 0, fast, conditions.Advice},
+		"often slow":           {slices.Repeat(append(writes(1, tooSlow), writes(2, fast)...), 50), 0, fast, conditions.Advice},
+		"a starved machine":    {slices.Repeat(append(writes(1, tooSlow), writes(9, fast)...), 15), 0, fast, ""},
 		"recovered":            {append(writes(20, tooSlow), writes(5, fast)...), 0, fast, ""},
 		"no write for a while": {writes(200, tooSlow), 6 * time.Minute, 0, ""},
 	}
