@@ -23,6 +23,8 @@ export interface LeaseOptions {
   leaseSeconds?: number | undefined
   /** The last message of the stream if the writer dies or fails. Use an error message of your readers. */
   will?: unknown
+  /** @internal No user waits for a stop of this stream, so it gets only the heartbeats that its lease needs. */
+  isQuiet?: boolean
   /** @internal The writer is one of the attempts of a run. A higher epoch fences it, and `explain` replaces its errors. */
   attempt?: { epoch: number; explain: (error: Error) => Promise<Error> }
 }
@@ -101,7 +103,7 @@ export class Writer<T = unknown> {
       onIdle: (error) => (error ? this.#abort(error) : this.#readAfterPause()),
     })
     this.#lease = leaseHeaders(options)
-    if (this.#lease["Stream-Lease"]) this.#renewing = this.#renew(options.ttlSeconds, put.status === 201)
+    if (this.#lease["Stream-Lease"]) this.#renewing = this.#renew(options, put.status === 201)
   }
 
   /**
@@ -275,9 +277,10 @@ export class Writer<T = unknown> {
     return this.#connection.stream(this.name, { ...init, keepsToken: true }, query)
   }
 
-  async #renew(ttlSeconds: number | undefined, isNew: boolean): Promise<void> {
+  async #renew({ ttlSeconds, isQuiet }: CreateOptions & LeaseOptions, isNew: boolean): Promise<void> {
     const { signal } = this.#heartbeats
-    const intervalMs = heartbeatIntervalMs(Number(this.#lease["Stream-Lease"]) * 1000, ttlSeconds)
+    const leaseMs = Number(this.#lease["Stream-Lease"]) * 1000
+    const intervalMs = isQuiet ? leaseMs / 3 : heartbeatIntervalMs(leaseMs, ttlSeconds)
     // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
     await sleep(isNew ? intervalMs : 0, signal)
     if (!isNew) await this.#claiming?.catch(noop)

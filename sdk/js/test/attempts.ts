@@ -161,6 +161,10 @@ export class Worker {
   readonly gates = new Map<string, { reached: ReturnType<typeof deferred<void>>; open: ReturnType<typeof deferred<void>> }>()
   idempotent: "work"[] = []
   needsApproval: boolean | (() => Promise<boolean>) = false
+  inputSchema: ToolSet[string]["inputSchema"] = jsonSchema({ type: "object" })
+  /** The model sends this input, and the tool has got these. */
+  input = {}
+  readonly inputs: unknown[] = []
   onStep: ((step: number) => Promise<void>) | undefined
 
   /** Returns a gate at a point. */
@@ -174,12 +178,13 @@ export class Worker {
 
   generateWith(stream: typeof streamText): GenerateRun {
     return async (signal, _, run) => {
-      const execute = async (_: unknown, { toolCallId }: { toolCallId: string }) => {
+      const execute = async (input: unknown, { toolCallId }: { toolCallId: string }) => {
+        this.inputs.push(input)
         this.calls.push(toolCallId)
         await this.#pass(`tool ${toolCallId.slice(1)}`, signal)
         return `did ${toolCallId}`
       }
-      const tools = { work: { inputSchema: jsonSchema({ type: "object" }), execute, needsApproval: this.needsApproval } } satisfies ToolSet
+      const tools = { work: { inputSchema: this.inputSchema, execute, needsApproval: this.needsApproval } } satisfies ToolSet
       const model = new MockLanguageModelV3({
         doStream: ({ prompt }) => Promise.resolve({ stream: readableOf(() => this.#parts(prompt, signal)) }),
       })
@@ -207,7 +212,7 @@ export class Worker {
     await this.#pass(`text ${step}`, signal)
     yield { type: "text-delta", id: "t", delta: isLast ? "ne" : `${step}` } as const
     yield { type: "text-end", id: "t" } as const
-    if (!isLast) yield { type: "tool-call", toolCallId: `c${step}`, toolName: "work", input: "{}" } as const
+    if (!isLast) yield { type: "tool-call", toolCallId: `c${step}`, toolName: "work", input: JSON.stringify(this.input) } as const
     const tokens = { total: 1, noCache: 1, cacheRead: 0, cacheWrite: 0, text: 1, reasoning: 0 }
     const finishReason = { unified: isLast ? "stop" : "tool-calls", raw: "stop" } as const
     yield { type: "finish", finishReason, usage: { inputTokens: tokens, outputTokens: tokens } } as const

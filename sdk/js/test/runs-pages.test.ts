@@ -153,9 +153,10 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
     }
   }))
 
-  for (const moment of ["before its request is finished", "before it starts", "while it runs"]) {
+  for (const moment of ["before its request is finished", "before it starts", "while it runs", "while it runs, and repeats an idempotent call"]) {
+    const [isRunning, isRepeated] = [moment.startsWith("while"), moment.includes("repeats")]
     it(`uses an approval once if the server ends ${moment}`, withSite(async (site) => {
-      const worker = Object.assign(new Worker(), { needsApproval: true })
+      const worker = Object.assign(new Worker(), { needsApproval: true, idempotent: isRepeated ? ["work"] : [] })
       const [first, gate] = [site.add(worker.generate), worker.at("tool 1")]
       const device = new Device(site.fetch, { id: site.id })
       try {
@@ -167,12 +168,12 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
         await site.ended()
         assert.equal(worker.prompts.length, 1)
         if (moment === "before it starts") await first.runs.handOver()
-        if (moment !== "while it runs") gate.open()
+        if (!isRunning) gate.open()
         const part = device.state.messages[1]!.parts.find((part) => "approval" in part)!
         await device.chat.approve((part as { approval: { id: string } }).approval.id, true)
-        if (moment === "while it runs") await gate.reached.then(() => site.crash(first))
-        await device.rests("q", `step 1 ${moment === "while it runs" ? "output-error" : "output-available"} done`)
-        assert.deepEqual([plain(device.state.messages), worker.calls], [plain((await site.ended()).messages), ["c1"]])
+        if (isRunning) await gate.reached.then(() => site.crash(first))
+        await device.rests("q", `step 1 ${isRunning && !isRepeated ? "output-error" : "output-available"} done`)
+        assert.deepEqual([plain(device.state.messages), worker.calls], [plain((await site.ended()).messages), isRepeated ? ["c1", "c1"] : ["c1"]])
       } finally {
         device.close()
       }

@@ -6,9 +6,10 @@ import { createServer } from "node:http"
 import { join } from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { describe, it } from "node:test"
-import { setTimeout as sleep } from "node:timers/promises"
-import { jsonSchema, streamText, type UIMessageChunk } from "ai"
+import { jsonSchema, streamText, ToolLoopAgent, type UIMessageChunk } from "ai"
+import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
+import { z } from "zod"
 import { createChats, createRuns, type GenerateRun } from "../src/adapters/ai-sdk.ts"
 import { Progress } from "../src/adapters/ai-sdk/progress.ts"
 import { unknownText } from "../src/adapters/ai-sdk/steps.ts"
@@ -55,13 +56,16 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       assert.deepEqual([texts, attempts, stored, server.errors], [whole, undefined, [0, 1, 2], []])
     }))
 
-    it(`stores a call together with its request for approval, with version ${version}`, withSite(async (site) => {
-      const worker = Object.assign(new Worker(), { needsApproval: () => sleep(500, true) })
-      const [server, appends] = [site.add(worker.generateWith(stream)), [] as string[]]
-      server.freezesAt = (request) => !appends.push(request)
-      await site.ask(server)
-      await site.ended()
-      assert.match(appends.find((request) => request.includes("tool-input-available"))!, /tool-approval-request/)
+    it(`repeats an idempotent call with its parsed input, with version ${version}`, withSite(async (site) => {
+      const worker = Object.assign(new Worker(), { input: { day: "2027-01-01" }, idempotent: ["work"] })
+      worker.inputSchema = z.object({ day: z.string().transform((text) => new Date(text)) })
+      const { first } = await inTool(site, worker)
+      const second = await site.start(worker.generateWith(stream))
+      await site.crash(first)
+      const { texts, messages } = await site.ended()
+      assert.deepEqual([texts, worker.prompts.slice(2), second.errors], [whole, [["did c1", "did c2"]], []])
+      assert.deepEqual(worker.inputs, Array(3).fill({ day: new Date("2027-01-01") }))
+      assert.equal(messages[1]!.parts.filter(({ type }) => type === "step-start").length, 3)
     }))
 
     it(`tells the model of an interrupted call, and fences the thawed server, with version ${version}`, withSite(async (site) => {
@@ -87,6 +91,82 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       assert.deepEqual(site.attempts, [{ chat, answerId, attempt: 2, cause: "lost", interrupted }])
     }))
   }
+
+  const withOptions = (more: object, stream = streamText) => ((options: object) => stream({ ...options, ...more } as never)) as typeof streamText
+  const rules = {
+    needsApproval: [true, streamText, "approval-requested"],
+    "needsApproval of version 6": [true, streamText6 as unknown as typeof streamText, "approval-requested"],
+    toolApproval: [false, withOptions({ toolApproval: { work: "user-approval" } }), "approval-requested"],
+    "a denial": [false, withOptions({ toolApproval: () => "denied" }), "output-denied"],
+    "a prepareStep that replaces that of prepare": [true, withOptions({ prepareStep: undefined }), "output-error"],
+  } as const
+  for (const [rule, [needsApproval, stream, state]] of Object.entries(rules)) {
+    it(`does not run an idempotent call that was stored without its approval, with ${rule}`, withSite(async (site) => {
+      const first = site.add(async function* (signal) {
+        yield* [{ type: "start-step" } as const, call("c1")]
+        await aborted(signal)
+      })
+      await site.ask(first)
+      await site.stores("c1")
+      await site.crash(first)
+      const worker = Object.assign(new Worker(), { needsApproval, idempotent: ["work"] })
+      await site.start(worker.generateWith(stream))
+      assert.deepEqual([(await site.ended()).texts[1]!.split(" ")[0], worker.calls], [state, []])
+    }))
+  }
+
+  const agent = (({ messages, abortSignal, ...rest }: { messages: []; abortSignal: AbortSignal }) =>
+    new ToolLoopAgent(rest as never).stream({ messages, abortSignal })) as unknown as typeof streamText
+  for (const [name, stream] of Object.entries({ "a ToolLoopAgent": agent, "an automatic approval": withOptions({ toolApproval: () => "approved" }) })) {
+    it(`repeats an idempotent call with ${name}`, withSite(async (site) => {
+      const worker = Object.assign(new Worker(), { idempotent: ["work"] })
+      const [first, gate] = [site.add(worker.generateWith(stream)), worker.at("tool 1")]
+      await site.ask(first)
+      await gate.reached
+      if (stream !== agent) await site.stores("tool-approval-response")
+      await site.crash(first)
+      await site.start(worker.generateWith(stream))
+      assert.deepEqual([(await site.ended()).texts, worker.calls], [whole, ["c1", "c1", "c2"]])
+      assert.deepEqual(worker.prompts, [[], ["did c1"], ["did c1", "did c2"]])
+    }))
+  }
+
+  it("repeats two of three open calls of a step, and gives the model each call once", withSite(async (site) => {
+    for (const [specificationVersion, stream] of [["v3", streamText], ["v2", streamText5 as unknown as typeof streamText]] as const) {
+      const first = site.add(async function* (signal) {
+        yield* [{ type: "start-step" } as const, call("a"), result("a"), call("b"), { ...call("c"), toolName: "pay" }, call("d")]
+        await aborted(signal)
+      })
+      await site.ask(first)
+      await site.stores('"toolCallId":"d"')
+      await site.crash(first)
+      let seen: unknown
+      const doStream = ({ prompt }: { prompt: { content: { toolCallId?: string; output?: { value: string } }[] }[] }) => {
+        seen = prompt.slice(1).map(({ content }) => content.map(({ toolCallId, output }) => output?.value ?? toolCallId))
+        return Promise.reject(new Error("enough"))
+      }
+      const model = { specificationVersion, provider: "test", modelId: "test", supportedUrls: {}, doStream } as never
+      const work = { inputSchema: z.object({}), execute: (_: unknown, { toolCallId }: { toolCallId: string }) => `did ${toolCallId}` }
+      const second = await site.start(async (_, __, run) => {
+        const options = await run.prepare({ tools: { work, pay: work }, idempotent: ["work"] })
+        return stream({ model, stopWhen: () => false, onError() {}, ...options })
+      })
+      await site.ended()
+      assert.deepEqual(seen, [["a", "b", "c", "d"], ["ok", "did b", unknownText, "did d"]])
+      await Promise.all([first.close(), second.close()])
+      await site.chats.delete(site.id)
+    }
+  }))
+
+  it("does not repeat a call whose input the schema would change again", withSite(async (site) => {
+    const worker = Object.assign(new Worker(), { input: { price: 1 }, idempotent: ["work"] })
+    worker.inputSchema = z.object({ price: z.number().transform((dollars) => dollars * 100) })
+    const { first } = await inTool(site, worker)
+    const second = await site.start(worker.generate)
+    await site.crash(first)
+    assert.deepEqual([(await site.ended()).texts[1], worker.calls], ["step 1 output-available step 2 output-error done", ["c1", "c2"]])
+    assert.match(String(second.errors), /is not repeated/)
+  }))
 
   // The server freezes before the request that has this text.
   const points = {
@@ -168,6 +248,21 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
     await site.start(worker.generate)
     await site.crash(first)
     assert.deepEqual([(await site.ended()).texts[1], isLost], ["step 1 output-available step 2 output-error done", true])
+  }))
+
+  it("knows its own lease stream if the response to the election is lost", withSite(async (site) => {
+    const { worker, first } = await inTool(site)
+    await first.runs.handOver({ graceSeconds: 0 })
+    let isLost = false
+    site.connection.fetch = async (url, init) => {
+      const response = await fetch(url, init)
+      if (isLost || init?.method !== "PUT" || !(url as string).endsWith(".2")) return response
+      isLost = true
+      throw new TypeError("fetch failed")
+    }
+    await site.start(worker.generate)
+    await site.ended()
+    assert.deepEqual([isLost, site.attempts.map(({ attempt, cause }) => [attempt, cause])], [true, [[2, "handover"]]])
   }))
 
   it("fails at the limit of attempts, which a hand-over after a step does not use", withSite(async (site) => {
@@ -394,11 +489,27 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
     }
   })
 
+  it("names a missing right for the chats at the start, or else at a takeover", withSite(async (site) => {
+    const token = await createToken({ privateKey, streams: ["runs/**"], scopes: ["read", "append", "create", "delete"] })
+    const errors: unknown[] = []
+    const create = (options: object) => {
+      const chats = createChats(connect({ token }), { history: true, onError: (error) => errors.push(error), ...options })
+      return createRuns(chats, answer("a"), { folder: site.folder })
+    }
+    await assert.rejects(create({ prefix: site.prefix }).start(), /Runs need the scopes .* for sites\//)
+    const runs = create({})
+    await runs.start()
+    await site.crash((await inTool(site)).first)
+    await until("the error", () => errors.length).finally(() => runs.handOver())
+    assert.match(String(errors[0]), /cannot continue a run/)
+  }))
+
   it("refuses wrong options, and too much data", withSite(async (site) => {
     const create = (options: object, history = true) => () => createRuns(createChats(site.mainstem, { history }), answer("a"), { folder: "r/", ...options })
     assert.throws(create({ folder: "r" }), /folder/)
     assert.throws(create({ maxAttempts: 0 }), /maxAttempts/)
     assert.throws(create({ deadlineSeconds: 5 }), /deadlineSeconds/)
+    assert.throws(() => createRuns(createChats(site.mainstem, { history: true, ttlSeconds: 60 }), answer("a"), { folder: "r/" }), /ttlSeconds/)
     assert.throws(create({}, false), /history/)
     const { chats, runs } = site.add(answer("a"))
     await assert.rejects(chats.answer(question("c", "q"), runs, { data: "x".repeat(17_000) }), /data has more than/)

@@ -1,5 +1,6 @@
 // The folder with the lease streams. Each attempt holds one, so a closed stream is a run that needs a server.
 import { errorOf, ignore, NotFoundError } from "../../errors.ts"
+import { labelHeaders } from "../../labels.ts"
 import type { Mainstem } from "../../mainstem.ts"
 import { canonicalName } from "../../names.ts"
 import { noRules } from "../../reader.ts"
@@ -35,19 +36,19 @@ export class Leases {
     return folder && key && canonicalName(folder) === canonicalName(this.folder) ? { key, number: Number(number) } : undefined
   }
 
-  /**
-   * Creates a lease stream, unless it exists. If `isElection`, an existing one has no result. After a lost response,
-   * this can be the stream of the caller. Its lease then ends, and the next election follows.
-   */
+  /** Creates a lease stream, unless it exists. If `isElection`, the stream of another server has no result. */
   async create(id: LeaseId, run: RunName, leaseSeconds: number | undefined, isElection: boolean): Promise<Writer | undefined> {
-    const [name, options] = [this.#nameOf(id), { leaseSeconds, ttlSeconds: this.#ttlSeconds }]
-    const condition = isElection && { "If-None-Match": "*" }
+    const [name, options, request] = [this.#nameOf(id), { leaseSeconds, ttlSeconds: this.#ttlSeconds, isQuiet: true }, crypto.randomUUID()]
+    const condition = isElection && { "If-None-Match": "*", ...labelHeaders({ request }) }
     const settings = { "Stream-TTL": `${this.#ttlSeconds}`, ...leaseHeaders(options), ...noRules, ...condition }
     const init = { method: "PUT", headers: { "Content-Type": "application/json", ...settings }, body: JSON.stringify([run]) }
     const response = await this.mainstem.fetch(this.mainstem.url(name), init)
     if (response.ok) return this.mainstem.writerAfter(response, name, options)
     const error = await errorOf(response, `PUT ${name}`)
-    if (response.status !== 412) throw error
+    if (response.status !== 412 || !isElection) throw error
+    // The label tells a repetition after a lost response from another server.
+    const info = await this.mainstem.info(name)
+    return info?.labels.request === request && !info.closed ? this.create(id, run, leaseSeconds, false) : undefined
   }
 
   /** Returns the run of a closed lease stream, and why it needs a server. An open or missing stream has no result. */

@@ -44,7 +44,7 @@ export interface ModelRun<M extends UIMessage = UIMessage, D = unknown> extends 
   interrupted: InterruptedCall[]
   /** Waits until the events so far are stored. The next attempt keeps them. A loop without tools needs it after each step. */
   save: () => Promise<void>
-  /** Repeats the interrupted calls of idempotent tools, and returns options for `streamText` whose tools wait for the store. */
+  /** Returns options for `streamText` whose tools wait for the store. With them, it repeats the interrupted calls of idempotent tools. */
   prepare: <T extends ToolSet = Record<never, never>>(options?: PrepareOptions<T>) => Promise<Prepared<T>>
 }
 

@@ -1,7 +1,7 @@
 // `run.prepare`: the options with which `streamText` keeps the order of steps.ts.
-import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage, type UIMessageChunk } from "ai"
+import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
-import type { Call } from "./progress.ts"
+import { Repetition } from "./repetition.ts"
 import type { Steps } from "./steps.ts"
 
 export interface PrepareOptions<T extends ToolSet> {
@@ -13,8 +13,6 @@ export interface PrepareOptions<T extends ToolSet> {
   idempotent?: readonly (keyof T & string)[]
   /** Your own function of this name. The result has one that first waits until the store has the last step. */
   prepareStep?: PrepareStepFunction<NoInfer<T>>
-  /** The `context` of each tool for a repetition. Pass the value that `streamText` gets. */
-  toolsContext?: Record<string, unknown>
 }
 
 /** Options for `streamText`. */
@@ -30,7 +28,7 @@ interface Preparation {
   steps: Steps | undefined
   abortSignal: AbortSignal
   messages: UIMessage[]
-  /** Returns the messages with the results of the repeated calls. */
+  /** Returns the messages with the results of the calls that were repeated so far. */
   reload: () => Promise<UIMessage[]>
   onError: (error: unknown) => void
 }
@@ -38,27 +36,28 @@ interface Preparation {
 type Execute = (input: unknown, options: { toolCallId: string }) => unknown
 
 export async function prepare<T extends ToolSet>(run: Preparation, options: PrepareOptions<T>): Promise<Prepared<T>> {
-  const { tools = {} as T, idempotent = [], prepareStep, toolsContext } = options
+  const { tools = {} as T, idempotent = [], prepareStep } = options
   const { steps, abortSignal } = run
   const unknown = idempotent.find((name) => !tools[name]?.execute)
   if (unknown !== undefined) throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
-  let messages = await convertToModelMessages(run.messages, { tools })
+  const messages = await convertToModelMessages(steps?.kept.interrupted.length ? await run.reload() : run.messages, { tools })
   if (!steps) return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
 
   steps.isPrepared = true
-  const repeated = steps.kept.interrupted.filter(({ toolName }) => idempotent.includes(toolName))
-  const repeat = (call: Call) => {
-    const { toolCallId, toolName, input } = call
-    const more = { toolCallId, messages, abortSignal, context: toolsContext?.[toolName] }
-    return steps.repeat(call, () => resultsOf(call, () => (tools[toolName]!.execute as Execute)(input, more), run))
+  const repetition = new Repetition(steps, messages)
+  for (const call of steps.kept.interrupted) {
+    if (idempotent.includes(call.toolName)) await repetition.add(call, tools[call.toolName]!).catch(run.onError)
   }
-  await Promise.all(repeated.map(repeat))
-  if (repeated.length) messages = await convertToModelMessages(await run.reload(), { tools })
   return {
     tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(tool, steps)])) as T,
     messages,
     abortSignal,
-    prepareStep: async (step) => (await steps.settle(), prepareStep?.(step)),
+    prepareStep: async (step) => {
+      await steps.settle()
+      const merged = repetition.merge(step.messages)
+      const own = await prepareStep?.(merged ? { ...step, messages: merged } : step)
+      return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repetition.takeStep(step.model) }
+    },
   }
 }
 
@@ -84,18 +83,4 @@ async function outputOf(result: unknown): Promise<unknown> {
   let last
   for await (last of result as AsyncIterable<unknown>);
   return last
-}
-
-// As with the AI SDK, only the model gets the text of an error.
-async function resultsOf({ toolCallId, dynamic }: Call, execute: () => unknown, run: Preparation) {
-  let results: [UIMessageChunk, UIMessageChunk]
-  try {
-    const result = { type: "tool-output-available", toolCallId, dynamic, output: (await outputOf(execute())) ?? null } as const
-    results = [result, result]
-  } catch (error) {
-    if (!run.abortSignal.aborted) run.onError(error)
-    const result = { type: "tool-output-error", toolCallId, dynamic, errorText: "An error occurred." } as const
-    results = [result, { ...result, errorText: error instanceof Error ? error.message : String(error) }]
-  }
-  return results
 }

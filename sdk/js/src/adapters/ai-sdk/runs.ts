@@ -6,6 +6,7 @@
 //   progress.ts             what this attempt keeps
 //   attempt.ts              one attempt, from its start to its end or release
 //   steps.ts, prepare.ts    the order of tools and storage
+//   repetition.ts           how an idempotent call runs again
 //   copies.ts, rewinder.ts  what a reader does at an attempt
 import { AuthenticationError, InvalidRequestError, PermissionError } from "../../errors.ts"
 import type { Mainstem } from "../../mainstem.ts"
@@ -15,7 +16,7 @@ import { backoffMs, beatMs, patienceMs, silenceMs, tickMs } from "../../times.ts
 import { WebhookError } from "../../webhooks.ts"
 import { inBackground, report } from "../shared.ts"
 import { Attempt, type Job } from "./attempt.ts"
-import { type ChatsOptions, handleSilenceSeconds } from "./chat.ts"
+import { Chat, type ChatsOptions, handleSilenceSeconds } from "./chat.ts"
 import { type LeaseId, Leases } from "./leases.ts"
 import type { Generate } from "./model-call.ts"
 import type { ChatRequest } from "./placement.ts"
@@ -112,20 +113,24 @@ class Runner implements RunsControls {
     if (!(leaseSeconds > 0 && Number.isInteger(deadline) && deadline > leaseSeconds && deadline <= deadlineSecondsMax)) {
       throw new InvalidRequestError(`Runs need 0 < leaseSeconds < deadlineSeconds <= ${deadlineSecondsMax}, in whole seconds.`)
     }
+    if (deadline > (options.ttlSeconds || Infinity)) {
+      throw new InvalidRequestError("A run would expire before its deadline. Pass a deadlineSeconds of at most ttlSeconds.")
+    }
     this.#generate = generate
     this.#settings = { leases: new Leases(mainstem, folder, deadline), options, maxAttempts, deadline, onAttempt }
   }
 
   start(): Promise<void> {
-    const { leases } = this.#settings
+    const { leases, options } = this.#settings
     const start = async () => {
       try {
-        await leases.check()
+        await leases.check().catch((error: unknown) => throwWithRights(error, `${leases.folder}**`))
+        // Without a prefix, the requests can have their own ones.
+        const chat = options.prefix === undefined ? undefined : new Chat(leases.mainstem, options.prefix, crypto.randomUUID(), options)
+        if (chat) await leases.mainstem.info(chat.logName).catch((error: unknown) => throwWithRights(error, `${options.prefix}**`))
       } catch (error) {
         this.#started = undefined
-        if (!(error instanceof PermissionError || error instanceof AuthenticationError)) throw error
-        const text = `Runs need the scopes read, append, create and delete for ${leases.folder}**. ${error.message}`
-        throw new (error.constructor as typeof PermissionError)(text, { status: error.status, reason: error.reason, cause: error })
+        throw error
       }
       void this.#follow()
     }
@@ -248,7 +253,8 @@ class Runner implements RunsControls {
     const work = takeOver(this.#settings, id).then((taken) => taken && this.#continue(taken))
     this.#takeovers.add(work)
     try {
-      return await work.then(() => true)
+      const streams = `${this.#settings.leases.folder}** and for all chats. Without them, this server cannot continue a run`
+      return await work.then(() => true, (error: unknown) => throwWithRights(error, streams))
     } catch (error) {
       report(error, this.#settings.options)
       return false
@@ -272,6 +278,12 @@ class Runner implements RunsControls {
     const info = { chat: chat.name, answerId: runId, attempt: id.number, cause, interrupted: run.attempt!.steps.interrupted }
     new Promise((resolve) => resolve(onAttempt?.(info))).catch((error: unknown) => report(error, options))
   }
+}
+
+function throwWithRights(error: unknown, streams: string): never {
+  if (!(error instanceof PermissionError || error instanceof AuthenticationError)) throw error
+  const text = `Runs need the scopes read, append, create and delete for ${streams}. ${error.message}`
+  throw new (error.constructor as typeof PermissionError)(text, { status: error.status, reason: error.reason, cause: error })
 }
 
 // Python stores `null` for a missing field.

@@ -35,15 +35,17 @@ export class Steps {
   readonly #onIdle: () => void
   // The interrupted calls for which the stream has no result yet.
   readonly #unknown: Map<string, Call>
-  // The results of the repeated calls, as the model gets them.
+  // Those of them that the AI SDK gets again, until it has decided.
+  readonly #reopened = new Map<string, Call>()
+  // The results of the repeated calls.
   readonly #repeated = new Map<string, UIMessageChunk>()
   // The calls from the moment in which they pass, until the store has their result or their request for approval.
   readonly #calls = new Map<string, "passed" | "stored" | "started">()
-  // The calls whose tools wait to start.
-  readonly #wanted = new Set<string>()
   readonly #approvals = new Map<string, string>()
   readonly #waiters = new Set<() => void>()
   #hasStart: boolean
+  // The step that repeats calls is going on. It continues the last kept step.
+  #isRepeating = false
   // The number of events so far, and whether the last one is on its way to the store.
   readonly #pump = { count: 0, isBusy: false }
 
@@ -108,10 +110,7 @@ export class Steps {
 
   /** Waits until a tool may start. It throws if the attempt has ended. */
   async start(toolCallId: string): Promise<void> {
-    this.#wanted.add(toolCallId)
-    this.#wake()
     const isStored = await this.#waitFor(() => this.#calls.get(toolCallId) === "stored")
-    this.#wanted.delete(toolCallId)
     this.#throwIfEnded()
     if (isStored) return void this.#calls.set(toolCallId, "started")
     const remedy = "Return the result of streamText, or all its chunks, from the function of the run."
@@ -123,49 +122,50 @@ export class Steps {
     await this.#waitFor(() => ![...this.#calls.values()].includes("started"))
   }
 
-  /** Runs an interrupted call again, unless it has a result. `run` returns the result for the stream, and for the model. */
-  async repeat({ toolCallId }: Call, run: () => Promise<[UIMessageChunk, UIMessageChunk]>): Promise<void> {
-    this.#throwIfEnded()
-    if (!this.#unknown.delete(toolCallId)) return
-    this.#calls.set(toolCallId, "started")
-    const [result, forModel] = await run()
-    this.#throwIfEnded()
-    this.#repeated.set(toolCallId, forModel)
-    await this.#delivery.add(result)
-    await this.#store([result])
+  /** Lets the tool of an interrupted call start again, unless the call has a result. */
+  reopen(call: Call): boolean {
+    if (!this.#unknown.delete(call.toolCallId)) return this.#reopened.has(call.toolCallId)
+    this.#reopened.set(call.toolCallId, call)
+    this.#calls.set(call.toolCallId, "stored")
+    return true
+  }
+
+  /** Takes note that the next step is that of repetition.ts. */
+  onRepetition(): void {
+    this.#isRepeating = true
   }
 
   async *#events(next: Puller<UIMessageChunk>["next"]): AsyncGenerator<UIMessageChunk, void> {
-    const source = new Lookahead(next)
     for (;;) {
       this.#pump.isBusy = false
-      const event = await source.take()
-      const group = event ? await this.#withApproval(event, source) : []
+      const pulled = await next()
+      const event = pulled.done ? undefined : pulled.value
       this.#pump.isBusy = true
       this.#pump.count++
+      if (this.#isRepeating && (event?.type === "start-step" || event?.type === "tool-input-available")) continue
+      this.#followRepetition(event)
       yield* this.#errorsBefore(event)
       if (!event) return
-      yield* group.flatMap((one) => this.#pass(one))
+      yield* this.#pass(event)
       if (!hasEffect(event)) continue
-      const isStored = await this.#store(group).then(() => true, noop)
+      const isStored = await this.#store(event).then(() => true, noop)
       // A generator would now run the tool. A framework still has to call its callbacks.
       if (!isStored && !this.isPrepared) return
     }
   }
 
-  // A call must be stored together with its request for approval. Alone, it would count as interrupted after a crash,
-  // and an idempotent tool would run without the approval. So a call waits for the next event, or for its tool.
-  async #withApproval(event: UIMessageChunk, source: Lookahead): Promise<UIMessageChunk[]> {
-    const group: UIMessageChunk[] = [event]
-    if (!this.isPrepared || event.type !== "tool-input-available") return group
-    while (!this.#wanted.has(event.toolCallId)) {
-      const following = await Promise.race([source.peek(), this.#change().then(() => "change" as const)])
-      if (following === "change") continue
-      if (!following?.type.startsWith("tool-approval-")) break
-      group.push((await source.take())!)
-      if (following.type !== "tool-approval-request" || !following.isAutomatic) break
+  // The outcome of a reopened call is unknown again if the answer goes on without it.
+  #followRepetition(event: UIMessageChunk | undefined): void {
+    const ended = event && endedCallOf(event)
+    if (ended !== undefined && this.#reopened.delete(ended)) this.#repeated.set(ended, event!)
+    if (event?.type === "tool-approval-request" && !event.isAutomatic) this.#reopened.delete(event.toolCallId)
+    if (event && !["start-step", "finish-step", "finish"].includes(event.type)) return
+    if (event?.type === "finish-step") this.#isRepeating = false
+    for (const [id, call] of this.#reopened) {
+      this.#unknown.set(id, call)
+      this.#calls.delete(id)
     }
-    return group
+    this.#reopened.clear()
   }
 
   // The first events can be the results of calls that the application has repeated.
@@ -188,16 +188,14 @@ export class Steps {
     return isFirst ? [event] : messageMetadata == null ? [] : [{ type: "message-metadata", messageMetadata }]
   }
 
-  async #store(events: UIMessageChunk[]): Promise<void> {
+  async #store(event: UIMessageChunk): Promise<void> {
     await this.#flush()
-    for (const event of events) {
-      if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "stored")
-      const asked = event.type === "tool-approval-request" && !event.isAutomatic ? event : undefined
-      if (asked) this.#approvals.set(asked.approvalId, asked.toolCallId)
-      const approved = event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
-      if (approved !== undefined) this.#calls.set(approved, "stored")
-      this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
-    }
+    if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "stored")
+    const asked = event.type === "tool-approval-request" && !event.isAutomatic ? event : undefined
+    if (asked) this.#approvals.set(asked.approvalId, asked.toolCallId)
+    const approved = event.type === "tool-approval-response" && event.approved ? this.#approvals.get(event.approvalId) : undefined
+    if (approved !== undefined) this.#calls.set(approved, "stored")
+    this.#calls.delete(asked?.toolCallId ?? endedCallOf(event) ?? "")
     this.#wake()
     if (!this.hasRunningCall) this.#onIdle()
     this.#throwIfEnded()
@@ -233,31 +231,6 @@ export class Steps {
   #wake(): void {
     for (const wake of this.#waiters) wake()
     this.#waiters.clear()
-  }
-}
-
-/** A source whose next event can be seen before it is taken. It ends with `undefined`. */
-class Lookahead {
-  readonly #next: Puller<UIMessageChunk>["next"]
-  #pulled: Promise<UIMessageChunk | undefined> | undefined
-
-  constructor(next: Puller<UIMessageChunk>["next"]) {
-    this.#next = next
-  }
-
-  /** Only `take` throws the error of the source. */
-  peek(): Promise<UIMessageChunk | undefined> {
-    return this.#pull().catch(noop)
-  }
-
-  take(): Promise<UIMessageChunk | undefined> {
-    const pulled = this.#pull()
-    this.#pulled = undefined
-    return pulled
-  }
-
-  #pull(): Promise<UIMessageChunk | undefined> {
-    return (this.#pulled ??= this.#next().then((result) => (result.done ? undefined : result.value)))
   }
 }
 

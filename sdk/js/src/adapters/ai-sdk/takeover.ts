@@ -37,7 +37,7 @@ export async function takeOver(settings: Settings, closed: LeaseId): Promise<Tak
   const found = await leases.read(closed)
   if (!found) return undefined
   const [run, chat] = [found.run as RunName, chatOf(settings, found.run)]
-  const state = chat ? await stateOf(chat, run.answerId, closed.key) : "missing"
+  const state = chat ? await stateOf(chat, run.answerId, closed) : "missing"
   if (state === "foreign") return undefined
   const id = { key: closed.key, number: closed.number + 1 }
   const lease = state === "open" ? await leases.create(id, run, options.leaseSeconds, true) : undefined
@@ -69,11 +69,12 @@ function chatOf({ leases, options }: Settings, { chat, answerId }: Partial<RunNa
   }
 }
 
-// "foreign": only the Python package continues this format.
-async function stateOf({ mainstem, runs }: Chat, runId: string, key: string): Promise<"open" | "closed" | "missing" | "foreign"> {
+// "missing": also if the run has a later attempt. "foreign": only the Python package continues this format.
+async function stateOf({ mainstem, runs }: Chat, runId: string, { key, number }: LeaseId): Promise<"open" | "closed" | "missing" | "foreign"> {
   const name = runs.nameOf(runId)
   const info = await mainstem.info(name)
   if (!info || info.closed) return info ? "closed" : "missing"
+  if (Number(info.labels.attempt) > number) return "missing"
   const options = { before: info.nextIndex! > 1 ? "index:1" : "now", limit: 1 }
   const page = await mainstem.page<{ job?: Job } | null>(name, options).catch(ignore(NotFoundError)).catch(ignore(GoneError))
   const first = page?.messages[0]
