@@ -279,8 +279,7 @@ export class Writer<T = unknown> {
 
   async #renew({ ttlSeconds, isQuiet }: CreateOptions & LeaseOptions, isNew: boolean): Promise<void> {
     const { signal } = this.#heartbeats
-    const leaseMs = Number(this.#lease["Stream-Lease"]) * 1000
-    const intervalMs = isQuiet ? leaseMs / 3 : heartbeatIntervalMs(leaseMs, ttlSeconds)
+    const intervalMs = heartbeatIntervalMs(Number(this.#lease["Stream-Lease"]) * 1000, ttlSeconds, isQuiet)
     // A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
     await sleep(isNew ? intervalMs : 0, signal)
     if (!isNew) await this.#claiming?.catch(noop)
@@ -333,9 +332,9 @@ export function leaseHeaders({ leaseSeconds = 10, will }: LeaseOptions): Record<
 }
 
 // A heartbeat renews the lease and the TTL, and either can be the shorter one. It also finds out that another client
-// has closed the stream, so it is more frequent than they need.
-export function heartbeatIntervalMs(leaseMs: number, ttlSeconds: number | undefined): number {
-  return Math.min(beatMs, leaseMs / 4, ttlSeconds ? ttlSeconds * 250 : Infinity)
+// has closed the stream, so it is more frequent than they need, unless the writer is quiet.
+export function heartbeatIntervalMs(leaseMs: number, ttlSeconds: number | undefined, isQuiet = false): number {
+  return Math.min(isQuiet ? leaseMs / 3 : Math.min(beatMs, leaseMs / 4), ttlSeconds ? ttlSeconds * 250 : Infinity)
 }
 
 // The iterator of a ReadableStream cannot cancel it while a read waits, so a stream is read with its reader.

@@ -7,6 +7,7 @@ import { join } from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { describe, it } from "node:test"
 import { jsonSchema, streamText, ToolLoopAgent, type UIMessageChunk } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
 import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
 import { z } from "zod"
@@ -14,6 +15,7 @@ import { createChats, createRuns, type GenerateRun } from "../src/adapters/ai-sd
 import { Progress } from "../src/adapters/ai-sdk/progress.ts"
 import { unknownText } from "../src/adapters/ai-sdk/steps.ts"
 import { createToken, PermissionError } from "../src/index.ts"
+import { heartbeatIntervalMs } from "../src/writer.ts"
 import { type Server, type Site, withSite, Worker } from "./attempts.ts"
 import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, plain, question, say, summary } from "./pages.ts"
@@ -156,6 +158,27 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
       await Promise.all([first.close(), second.close()])
       await site.chats.delete(site.id)
     }
+  }))
+
+  it("leaves the call of a browser's tool open, and passes a malformed input as an object", withSite(async (site) => {
+    const first = site.add(async function* (signal) {
+      yield { type: "start-step" }
+      yield { type: "tool-input-error", toolCallId: "bad", toolName: "work", input: '{"k": oops', errorText: "no JSON" }
+      yield* [call("server"), { ...call("browser"), toolName: "locate" }]
+      await aborted(signal)
+    })
+    await site.ask(first)
+    await site.stores("locate")
+    await site.crash(first)
+    let inputs: unknown
+    const second = await site.start(async (_, __, run) => {
+      const inputSchema = z.object({})
+      const options = await run.prepare({ tools: { work: { inputSchema, execute: () => "ran" }, locate: { inputSchema } } })
+      inputs = (options.messages[1]!.content as { input: unknown }[]).map(({ input }) => input)
+      return streamText({ model: new MockLanguageModelV3(), stopWhen: () => false, ...options })
+    })
+    const { texts, outcomes } = await site.ended()
+    assert.deepEqual([texts[1], outcomes ?? {}, inputs, second.errors], ["output-error output-error input-available", {}, [{}, {}, {}], []])
   }))
 
   it("does not repeat a call whose input the schema would change again", withSite(async (site) => {
@@ -503,6 +526,8 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
     await until("the error", () => errors.length).finally(() => runs.handOver())
     assert.match(String(errors[0]), /cannot continue a run/)
   }))
+
+  it("renews a lease stream three times in its lease", () => assert.equal(heartbeatIntervalMs(9000, 86_400, true), 3000))
 
   it("refuses wrong options, and too much data", withSite(async (site) => {
     const create = (options: object, history = true) => () => createRuns(createChats(site.mainstem, { history }), answer("a"), { folder: "r/", ...options })

@@ -1,7 +1,9 @@
 // `run.prepare`: the options with which `streamText` keeps the order of steps.ts.
 import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
+import type { ToolPart } from "./messages.ts"
 import { Repetition } from "./repetition.ts"
+import { nameOf } from "./results.ts"
 import type { Steps } from "./steps.ts"
 
 export interface PrepareOptions<T extends ToolSet> {
@@ -40,13 +42,16 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
   const { steps, abortSignal } = run
   const unknown = idempotent.find((name) => !tools[name]?.execute)
   if (unknown !== undefined) throw new InvalidRequestError(`idempotent names ${unknown}, but no such tool has execute. Check the name.`)
-  const messages = await convertToModelMessages(steps?.kept.interrupted.length ? await run.reload() : run.messages, { tools })
+  const stored = steps?.kept.interrupted.length ? await run.reload() : run.messages
+  const messages = await convertToModelMessages(stored.map((message) => withoutMalformedInput(message, tools)), { tools })
   if (!steps) return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
 
   steps.isPrepared = true
   const repetition = new Repetition(steps, messages)
   for (const call of steps.kept.interrupted) {
-    if (idempotent.includes(call.toolName)) await repetition.add(call, tools[call.toolName]!).catch(run.onError)
+    const tool = Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
+    // A tool without execute runs in the browser, so the end of a server has not interrupted it.
+    if (tool && (!tool.execute || idempotent.includes(call.toolName))) await repetition.add(call, tool).catch(run.onError)
   }
   return {
     tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(tool, steps)])) as T,
@@ -59,6 +64,16 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
       return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repetition.takeStep(step.model) }
     },
   }
+}
+
+// Within one call of `streamText`, the provider gets an empty object for an input that is no JSON. Some refuse a text.
+// Only the provider's own tools can have a text as their input.
+function withoutMalformedInput(message: UIMessage, tools: ToolSet): UIMessage {
+  const isMalformed = (part: ToolPart) => {
+    const input = part.input ?? (part as { rawInput?: unknown }).rawInput
+    return part.state === "output-error" && typeof input === "string" && tools[nameOf(part)]?.type !== "provider"
+  }
+  return { ...message, parts: message.parts.map((part) => ("toolCallId" in part && isMalformed(part) ? { ...part, input: {} } : part)) }
 }
 
 // The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function decides.

@@ -24,7 +24,7 @@ export class Repetition {
   /** It throws if the tool would get another input. The call then keeps its error. */
   async add(call: Call, tool: ToolSet[string]): Promise<void> {
     const last = this.#messages.at(-1)
-    if (last?.role === "tool" && isApproved(call, this.#messages)) {
+    if (tool.execute && last?.role === "tool" && isApproved(call, this.#messages)) {
       if (this.#steps.reopen(call)) last.content = last.content.filter((part) => !isErrorOf(call, part))
     } else if (!(await keepsInput(call, tool))) {
       const text = `The call ${call.toolCallId} of ${call.toolName} is not repeated, because the schema changes or refuses its stored input.`

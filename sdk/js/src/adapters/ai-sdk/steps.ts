@@ -160,12 +160,13 @@ export class Steps {
     if (ended !== undefined && this.#reopened.delete(ended)) this.#repeated.set(ended, event!)
     if (event?.type === "tool-approval-request" && !event.isAutomatic) this.#reopened.delete(event.toolCallId)
     if (event && !["start-step", "finish-step", "finish"].includes(event.type)) return
-    if (event?.type === "finish-step") this.#isRepeating = false
     for (const [id, call] of this.#reopened) {
-      this.#unknown.set(id, call)
+      // A whole step leaves only the calls of a browser's tools without a result.
+      if (!(this.#isRepeating && event?.type === "finish-step")) this.#unknown.set(id, call)
       this.#calls.delete(id)
     }
     this.#reopened.clear()
+    this.#isRepeating = false
   }
 
   // The first events can be the results of calls that the application has repeated.
