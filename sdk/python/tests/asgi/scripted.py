@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from typing import Any
 
+SIGNATURES = "__gemini_function_call_thought_signatures__"
 ARGUMENTS = {"search": {"city": "Oslo"}, "pay": {"euros": 90}}
 
 
@@ -23,6 +24,10 @@ class Script:
     def __init__(self) -> None:
         self.prompts: list[list[str]] = []
         """What each request of the model had: "user: …", "assistant: …", "call: …" and "result: …"."""
+        self.signatures: list[str] = []
+        """The thought signatures in all requests."""
+        self.signs = False
+        """The models of LangGraph and the OpenAI Agents SDK give each call a signature, as Gemini does."""
         self.effects: list[str] = []
         self.gate = asyncio.Event()
         """A search waits for it."""
@@ -88,6 +93,7 @@ def langchain_model(script: Script) -> object:
     def lines_of(message: Any) -> list[str]:
         role = {"human": "user", "ai": "assistant", "tool": "result"}[message.type]
         calls = [line_of_call(call["name"], call["args"]) for call in getattr(message, "tool_calls", ())]
+        script.signatures += message.additional_kwargs.get(SIGNATURES, {}).values()
         return [f"{role}: {message.content}", *calls] if message.content else calls
 
     class Scripted(GenericFakeChatModel):
@@ -100,7 +106,9 @@ def langchain_model(script: Script) -> object:
                     yield ChatGenerationChunk(message=AIMessageChunk(value))
                 else:
                     call = {"id": value.id, "name": value.name, "args": value.arguments}
-                    yield ChatGenerationChunk(message=AIMessageChunk("", tool_call_chunks=[call]))
+                    signed = {SIGNATURES: {value.id: value.name}} if script.signs else {}
+                    chunk = AIMessageChunk("", tool_call_chunks=[call], additional_kwargs=signed)
+                    yield ChatGenerationChunk(message=chunk)
 
     return Scripted(messages=iter([]))
 
@@ -112,6 +120,7 @@ def openai_model(script: Script) -> object:
 
     def line_of(item: dict[str, Any]) -> str:
         if item.get("type") == "function_call":
+            script.signatures += item.get("provider_data", {}).values()
             return line_of_call(item["name"], json.loads(item["arguments"]))
         if item.get("type") == "function_call_output":
             return f"result: {item['output']}"
@@ -126,6 +135,8 @@ def openai_model(script: Script) -> object:
                 yield responses.ResponseTextDeltaEvent.model_construct(type="response.output_text.delta", delta=value)
             else:
                 calls.append(function_call(value.name, value.arguments, call_id=value.id))
+                if script.signs:
+                    calls[-1].provider_data = {"thought_signature": value.name}
                 kind = "response.function_call_arguments.delta"
                 yield responses.ResponseFunctionCallArgumentsDeltaEvent.model_construct(
                     type=kind, delta=value.arguments

@@ -5,6 +5,7 @@ import itertools
 import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -307,6 +308,43 @@ async def test_idempotent_tool_still_needs_its_approval(deploy: Deploy, agent: s
     await servers.decide(True)
     await servers.requests[-1]
     assert (servers.effects[2:], servers.script.prompts[-1][-1]) == (["pay 90"], "result: receipt")
+
+
+async def test_openai_agents_asks_for_a_call_beside_an_interrupted_one(deploy: Deploy) -> None:
+    servers = await deploy("openai-agents")
+    servers.script.gate.clear()
+    servers.ask("use search pay")
+    await servers.until("search Oslo")
+    await servers.kill()
+    await servers.start()
+    assert (await servers.page.texts())[1] == "Wait. output-error approval-requested"
+    await servers.decide(True)
+    await servers.requests[-1]
+    assert (servers.effects, servers.script.prompts[-1][-1]) == (["search Oslo", "pay 90"], "result: receipt")
+
+
+@pytest.mark.parametrize("agent", ["langgraph", "openai-agents"])
+async def test_call_keeps_its_thought_signature(deploy: Deploy, agent: str) -> None:
+    servers = await deploy(agent, ["search"])
+    servers.script.signs = True
+    servers.script.gate.clear()
+    servers.ask("use search")
+    await servers.until("search Oslo")
+    await servers.kill()
+    await servers.finish()
+    assert servers.script.signatures == ["search"] * 2
+
+
+@pytest.mark.parametrize("agent", ["langgraph", "langgraph subgraph"])
+async def test_langgraph_runs_no_call_with_a_used_id(
+    deploy: Deploy, agent: str, monkeypatch: pytest.MonkeyPatch, errors: list[Any]
+) -> None:
+    monkeypatch.setattr("scripted.uuid", SimpleNamespace(uuid4=lambda: SimpleNamespace(hex="call_0")))
+    servers = await deploy(agent)
+    then(servers.script, "result: found", "use search")
+    await servers.ask("use search")
+    await servers.all[-1].idle()
+    assert (servers.effects, "for two calls" in str(errors.pop().exc_info[1])) == (["search Oslo"], True)
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,13 @@ from .._chats.prompts import denial_of, is_call, name_of, result_of
 from .._messages import encode
 from ..errors import InvalidRequestError
 from ._langgraph_nodes import TOOLS_NODE, Path
+from ._signatures import signed
 
 # The page sees an interrupt without a tool call as a call of this name. No model gets it.
 INTERRUPT_TOOL = "interrupt"
 POSTPONED_TEXT = "The call waits for the approval of another one."
+# Under this key of `additional_kwargs`, LangChain's model for Gemini has the thought signature of each call.
+SIGNATURES = "__gemini_function_call_thought_signatures__"
 
 
 class Answer:
@@ -34,7 +37,9 @@ class Answer:
         self.expected: set[str] = set()
         """The calls of an earlier attempt or run for which the graph is to return a result."""
         self._nodes = nodes
-        self._names_nodes = run.continues
+        self._continues = run.continues
+        # For each response of a model, whether its calls are still to come.
+        self._is_new: dict[str | None, bool] = {None: False}
         self._early: dict[str, parts.AnswerPart] = {}
 
     def begin(self, decisions: list[parts.Decision]) -> Iterator[parts.AnswerPart]:
@@ -70,6 +75,7 @@ class Answer:
 
     def of_message(self, namespace: Path, message: object, metadata: Json) -> Iterator[parts.AnswerPart]:
         if isinstance(message, AIMessage) and message.id not in self.earlier:
+            self._is_new.setdefault(message.id, True)
             for block in message.content_blocks if self._is_shown(namespace, metadata.get("langgraph_node")) else ():
                 if block["type"] == "text":
                     yield block["text"]
@@ -113,12 +119,19 @@ class Answer:
 
     def of_calls(self, message: AIMessage, namespace: Path, node: str) -> Iterator[parts.AnswerPart]:
         # A later attempt can then give the call to the graph in the place of this node.
-        metadata = {"langgraph": {"node": _path_of(namespace, node)}} if self._names_nodes else None
+        place = {"langgraph": {"node": _path_of(namespace, node)}} if self._continues else {}
+        is_new, was_open = self._is_new.get(message.id), {*self.open}
+        self._is_new[message.id] = False
         for call in message.tool_calls if self._is_shown(namespace, node) else ():
-            if call["id"] and call["id"] not in self.call_ids:
-                self.call_ids.add(call["id"])
-                self.open[call["id"]] = parts.ToolCall(call["id"], call["name"], call["args"], metadata)
-                yield self.open[call["id"]]
+            if (id := call["id"]) and id not in self.call_ids:
+                self.call_ids.add(id)
+                metadata = place | signed(message.additional_kwargs.get(SIGNATURES, {}).get(id))
+                self.open[id] = parts.ToolCall(id, call["name"], call["args"], metadata or None)
+                yield self.open[id]
+            elif id and self._continues and is_new and id not in was_open:
+                # The stream would lack this call, so a later attempt could run it again.
+                remedy = "Let the node of the model give each call an ID of its own."
+                raise InvalidRequestError(f"The model has used the ID {id!r} for two calls of one answer. {remedy}")
 
     def _is_shown(self, namespace: Path, node: object) -> bool:
         return TOOLS_NODE not in _path_of(namespace, node) if self._nodes is None else node in self._nodes

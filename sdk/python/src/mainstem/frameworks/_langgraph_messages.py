@@ -7,7 +7,8 @@ from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, System
 
 from .._chats.log import Json, present
 from .._chats.prompts import arguments_of, is_call, name_of, prompt_of, result_of, steps_of
-from ._langgraph_answer import INTERRUPT_TOOL
+from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES
+from ._signatures import signature_of
 
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
@@ -25,7 +26,8 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
 
 def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
     tool_calls = [{"id": call["toolCallId"], "name": name_of(call), "args": arguments_of(call)} for call in calls]
-    return AIMessage(text, id=id, tool_calls=tool_calls)
+    signatures = present({call["toolCallId"]: signature_of(call) for call in calls})
+    return AIMessage(text, id=id, tool_calls=tool_calls, additional_kwargs=present({SIGNATURES: signatures or None}))
 
 
 def result_message_of(call: Json, id: str | None = None) -> ToolMessage:

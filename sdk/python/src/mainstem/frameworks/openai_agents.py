@@ -35,6 +35,7 @@ from .._chats.messages import OPEN_STATES
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from ..errors import InvalidRequestError
 from ._attempts import Gate, calls_of_answer, reopen, repeated_ids
+from ._signatures import signature_of, signed
 
 __all__ = ["messages_of", "stream"]
 
@@ -62,15 +63,15 @@ async def stream(
         idempotent: The names of the tools whose interrupted calls run again, with the same `tool_call_id`.
         options: Further arguments of `Runner.run_streamed`, such as `context`.
     """
-    messages = await reopen(run, repeated_ids(run, idempotent))
+    if run.attempt > 1:
+        agent = _agent_after(agent, [*calls_of_answer(run).values()])
+    messages = await reopen(run, [*dict.fromkeys([*repeated_ids(run, idempotent), *_unasked_ids(agent, run)])])
     config, decisions, history = run_config or RunConfig(), parts.decisions_of(messages), _History(messages)
     calls = [part for part in messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES]
     gate = Gate(run)
     answer = _Answer(gate, calls)
     hooks = options["hooks"] = _Hooks(options.get("hooks"), gate)
     input: Any = [*history.items]
-    if run.attempt > 1:
-        agent = _agent_after(agent, [*calls_of_answer(run).values()])
     for decision in decisions:
         agent = _agent_of(agent, decision.details.get("agent") if isinstance(decision.details, dict) else agent.name)
         if not decision.is_approved:
@@ -197,7 +198,8 @@ class _Answer:
             id = item.get("call_id", "")
             if item.get("type") == "function_call" and id not in self.open:
                 self.open[id] = item
-                yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"))
+                metadata = signed((item.get("provider_data") or {}).get("thought_signature"))
+                yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"), metadata or None)
             elif item.get("type") == "function_call_output":
                 output = item["output"]
                 if self.open.pop(id, None) or self._outputs.get(id, output) != output:
@@ -270,6 +272,12 @@ def _resumed(result: RunResultStreaming, decisions: list[parts.Decision]) -> Any
     return state
 
 
+# The SDK asks for an approval only after the other tools of a step. Such a call cannot have run, so it asks again.
+def _unasked_ids(agent: Agent[Any], run: ModelRun) -> list[str]:
+    names = [tool.name for tool in agent.tools if getattr(tool, "needs_approval", None) is True]
+    return [call.id for call in run.interrupted if call.name in names and not call.is_approved]
+
+
 # Returns the agent to which the last handoff among these calls has led.
 def _agent_after(first: Agent[Any], calls: list[Json]) -> Agent[Any]:
     handoffs = set()
@@ -311,7 +319,8 @@ def _of_step(step: list[Json]) -> Iterator[Json]:
 
 def _call_of(call: Json) -> Json:
     arguments = json.dumps(arguments_of(call), ensure_ascii=False)
-    return {"type": "function_call", "call_id": call["toolCallId"], "name": name_of(call), "arguments": arguments}
+    item = {"type": "function_call", "call_id": call["toolCallId"], "name": name_of(call), "arguments": arguments}
+    return {**item, "provider_data": {"thought_signature": signature}} if (signature := signature_of(call)) else item
 
 
 def _output_of(id: str, output: str) -> Json:
