@@ -56,6 +56,13 @@ func watchConditions(list *conditions.List, status func() Status, now func() tim
 // lastStatus returns the status that watchSummary has seen last.
 func (n *Node) lastStatus() Status { return *cmp.Or(n.summary.last.Load(), &Status{}) }
 
+// measuredOffsets omits the clocks of members that do not respond to this node. Their reading can have any delay.
+func (n *Node) measuredOffsets() map[string]time.Duration {
+	offsets := n.group.ClockOffsets()
+	maps.DeleteFunc(offsets, func(id string, _ time.Duration) bool { return n.reports.hasFailed(id) })
+	return offsets
+}
+
 // reportedConditions returns the lists of this node and of the reachable members.
 func (n *Node) reportedConditions(members []Member) []conditions.Condition {
 	all := n.cfg.Conditions.Current()
@@ -139,7 +146,7 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 	case m.Damage != "":
 		return conditions.MemberDamaged, "has a damaged database", ""
 	case m.Stalled != "" && (m.Voter || m.Stalled != stalledBehind):
-		return conditions.MemberBehind, m.Stalled, "wait, or check its disk and its log: docs/runbooks/ApplyLag.md"
+		return conditions.MemberBehind, m.Stalled, "wait, or check its disk, its log, and the MTU of its network: docs/runbooks/ApplyLag.md"
 	case m.Disk.Level == diskspace.Full, m.Disk.Level == diskspace.Low:
 		return conditions.MemberDiskSpace, fmt.Sprintf("needs disk space (%v)", m.Disk), ""
 	case !m.Voter && !m.ReadReplica:

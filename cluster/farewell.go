@@ -7,6 +7,7 @@ import (
 
 	"mainstem/cluster/peer"
 	"mainstem/internal/conditions"
+	"mainstem/internal/netfault"
 )
 
 // farewellTimeout limits the time for which a failed node delays its end, and so the next election.
@@ -54,7 +55,7 @@ func (t *reportTable) explainAbsence(id string) (cause, fix string) {
 	t.mu.Lock()
 	last, err := t.last[id], t.failures[id]
 	t.mu.Unlock()
-	isRunning := errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err)
+	isRunning := errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err) || netfault.IsOfTLS(err)
 	switch {
 	case last.farewell != "" && !isRunning:
 		return "its process has ended because its storage failed: " + last.farewell,

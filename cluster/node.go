@@ -10,6 +10,7 @@ import (
 
 	"mainstem/cluster/consensus"
 	"mainstem/cluster/peer"
+	"mainstem/internal/conditions"
 	"mainstem/internal/metricset"
 	"mainstem/internal/tasks"
 	"mainstem/stream"
@@ -68,7 +69,7 @@ func Open(cfg Config, machine Machine, stores Stores, network peer.Network, disc
 		cfg: cfg, log: cfg.Log, machine: machine, discovery: discovery, identity: identity,
 		closing: tasks.NewMutex(),
 		reports: &reportTable{life: reportsReachable * cfg.StatusInterval, last: map[string]memberReport{},
-			otherToken: map[string]bool{}, failures: map[string]error{}},
+			otherToken: map[string]bool{}, failures: map[string]error{}, started: time.Now()},
 		tokens: &tokenAdopter{token: cfg.AdminToken, nodeID: cfg.NodeID, log: cfg.Log},
 	}
 	n.reports.commits.life, n.reports.commits.old = n.reports.life, machine.AppliedIndex()
@@ -130,7 +131,9 @@ func (n *Node) open(stores Stores, network peer.Network, hasState bool) (err err
 	if n.metrics, err = metricset.Register(cfg.Metrics, nodeMetrics(n)...); err != nil {
 		return err
 	}
-	watchConditions(cfg.Conditions, n.lastStatus, cfg.Now, n.group.ClockOffsets)
+	watchConditions(cfg.Conditions, n.lastStatus, cfg.Now, n.measuredOffsets)
+	n.reports.strain.watch(cfg.Conditions)
+	cfg.Conditions.Watch(conditions.VotersDisconnected, func() []conditions.Fault { return cutLinks(n.lastStatus(), n.reports.allRecent()) })
 	return n.start(hasState)
 }
 
@@ -180,8 +183,9 @@ func (n *Node) runMember() {
 	}
 	n.loops.Go(func() { n.reporter.run(n.ctx) })
 	n.loops.Go(func() { n.catchUp.run(n.ctx) })
-	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports}
-	paths.watch(n.cfg.Conditions)
+	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports, list: n.cfg.Conditions,
+		leader: func() string { return n.group.Leader().ID }}
+	paths.watch()
 	n.loops.Go(func() { paths.run(n.ctx) })
 	n.access.watch(n.cfg.Conditions, n.reports)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })

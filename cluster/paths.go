@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
 
+	"mainstem/cluster/gossip"
 	"mainstem/cluster/peer"
 	"mainstem/internal/conditions"
 	"mainstem/internal/netfault"
@@ -18,6 +20,13 @@ import (
 // probeInterval is the time between two probes of the ports of a member.
 const probeInterval = 5 * time.Second
 
+const (
+	// gossipAttempts must all fail before a port counts as blocked. A lost datagram or a busy process fails only some.
+	gossipAttempts = 4
+	// repeatsNotice of the last 16 probes must have needed a further attempt for a notice about lost packets.
+	repeatsNotice = 3
+)
+
 // pathProbe opens new connections to each member that sends reports. The reports do not show a blocked port: they use
 // open connections, and one direction is enough for them.
 type pathProbe struct {
@@ -25,26 +34,49 @@ type pathProbe struct {
 	discovery Discovery
 	addresses *addressBook
 	reports   *reportTable
+	list      *conditions.List
+	leader    func() string
 
 	mu     sync.Mutex            // guards faults
 	faults map[string]pathFaults // of the last probe, by member
 }
 
 // pathFaults has a fault for each port of a member that this node cannot use.
-type pathFaults struct{ peer, gossip []conditions.Fault }
-
-func (p *pathProbe) watch(list *conditions.List) {
-	list.Watch(conditions.PeerPortBlocked, func() []conditions.Fault { return p.current().peer })
-	list.Watch(conditions.GossipBlocked, func() []conditions.Fault { return p.current().gossip })
+type pathFaults struct {
+	peer, gossip, loss []conditions.Fault
+	repeats            uint16 // a bit for each of the last probes, which is set if only a further attempt has succeeded
 }
 
-// current omits the members that have become unreachable, because the status explains these.
+func (p *pathProbe) watch() {
+	p.list.Watch(conditions.PeerPortBlocked, func() []conditions.Fault { return p.current().peer })
+	p.list.Watch(conditions.PacketsLost, func() []conditions.Fault { return p.current().loss })
+	p.list.Watch(conditions.GossipBlocked, func() []conditions.Fault { return p.current().gossip })
+}
+
+// current omits the members that have become unreachable, because the status explains these. It also omits what the
+// machine of one of the two nodes explains.
 func (p *pathProbe) current() (all pathFaults) {
+	own, leader := p.list.Current(), p.leader()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, id := range slices.Sorted(maps.Keys(p.faults)) {
-		if _, ok := p.reports.recent(id); ok {
-			all.peer, all.gossip = append(all.peer, p.faults[id].peer...), append(all.gossip, p.faults[id].gossip...)
+		r, ok := p.reports.recent(id)
+		stands := func(k *conditions.Kind) bool {
+			return slices.ContainsFunc(slices.Concat(own, r.Conditions), func(c conditions.Condition) bool { return c.Kind == k.Name })
+		}
+		if !ok || stands(conditions.OpenFilesLow) {
+			continue
+		}
+		for _, f := range p.faults[id].peer {
+			if id == leader && p.reports.hasFailed(id) { // No open connection is left either.
+				f.Severity, f.Cause = conditions.Critical, f.Cause+"; "+id+" is the leader, so all writes through this node fail"
+			}
+			all.peer = append(all.peer, f)
+		}
+		all.gossip = append(all.gossip, p.faults[id].gossip...)
+		if n := bits.OnesCount16(p.faults[id].repeats); n >= repeatsNotice && !stands(conditions.ProcessStarved) {
+			cause := fmt.Sprintf("%d of the last 16 probes of %s had to be repeated", n, id)
+			all.loss = append(all.loss, conditions.Fault{Subject: id, Cause: cause})
 		}
 	}
 	return all
@@ -61,8 +93,10 @@ func (p *pathProbe) run(ctx context.Context) {
 		}
 		probes.Wait()
 		p.mu.Lock()
+		before := p.faults
 		p.faults = map[string]pathFaults{}
 		for i, r := range reports {
+			results[i].repeats |= before[r.NodeID].repeats << 1
 			p.faults[r.NodeID] = results[i]
 		}
 		p.mu.Unlock()
@@ -83,7 +117,13 @@ func (p *pathProbe) probe(ctx context.Context, r report) (faults pathFaults) {
 	if r.GossipAddr == "" || ctx.Err() != nil {
 		return faults
 	}
-	if err := p.discovery.Probe(ctx, id, r.GossipAddr); err != nil {
+	err := p.discovery.Probe(ctx, id, r.GossipAddr)
+	for attempt := 1; errors.Is(err, gossip.ErrNoDatagram) && attempt < gossipAttempts && ctx.Err() == nil; attempt++ {
+		if err = p.discovery.Probe(ctx, id, r.GossipAddr); err == nil {
+			faults.repeats = 1
+		}
+	}
+	if err != nil {
 		faults.gossip = []conditions.Fault{{Subject: id, Cause: fmt.Sprintf("%s at %s: %v", id, r.GossipAddr, err)}}
 	}
 	return faults

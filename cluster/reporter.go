@@ -152,7 +152,9 @@ func (r *reporter) exchangeWith(ctx context.Context, id string) (report, error) 
 	if theirs.Removed {
 		r.exclusion.leaveRemoved()
 	}
-	r.group.ObserveClock(id, theirs.Clock.Add(time.Since(start)/2))
+	if took := time.Since(start); took <= r.cfg.networkTimeout() { // Otherwise this process has paused, and the reading is old.
+		r.group.ObserveClock(id, theirs.Clock.Add(took/2))
+	}
 	return r.applyReport(theirs), nil
 }
 
@@ -230,7 +232,7 @@ func (r *reporter) ownReport() report {
 		JoinTokens: fingerprintsOf(r.cfg.JoinKeys), Note: r.cfg.Local.Note(), NotReady: notReady,
 		Purged: r.cfg.Local.Purged(), Conflicts: r.conflicts(), Access: r.access.ownReport(), ReachesTier: r.cfg.Local.ReachesTier(),
 		Concerns: r.cfg.Local.Concerns(), HasQuarantine: r.cfg.Local.HasQuarantine(),
-		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()),
+		Conditions: r.cfg.Conditions.Current(), LastBackup: new(r.cfg.Local.LastBackupTime()), Started: r.reports.started,
 	}
 }
 

@@ -44,6 +44,7 @@ type report struct {
 	Damage      string    `json:"damage,omitempty"`    // of the database
 	NotReady    string    `json:"not_ready,omitempty"` // error of Node.Ready
 
+	Started  time.Time     `json:"started,omitzero"`    // tells the processes of a member apart; zero in 0.2.0
 	SyncTime time.Duration `json:"sync_time,omitempty"` // consensus.Report.SyncTime
 
 	HasQuarantine bool             `json:"has_quarantine,omitempty"` // Local.HasQuarantine
@@ -74,8 +75,10 @@ type memberReport struct {
 
 // reportTable holds the last report of each other member.
 type reportTable struct {
+	started time.Time     // of this node
 	life    time.Duration // after which a report is outdated
 	commits commitHistory
+	strain  strain
 
 	mu         sync.Mutex // guards the fields below
 	last       map[string]memberReport
@@ -108,6 +111,7 @@ func (t *reportTable) put(r report, caughtUp bool) {
 	if sameData && before.leaving() && r.Clock.Before(before.Clock) && t.isRecent(before) {
 		return // An older report has arrived later. After some time, a corrected clock is the cause.
 	}
+	t.strain.observeReport(before.report, r)
 	next := memberReport{report: r, at: now}
 	if now.Sub(before.farewellAt) < farewellLife { // The report was on its way.
 		next.farewell, next.farewellAt = before.farewell, before.farewellAt
@@ -151,6 +155,13 @@ func (t *reportTable) setFailure(id string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failures[id] = err
+}
+
+// hasFailed reports whether the last exchange that this node has begun with a member has failed.
+func (t *reportTable) hasFailed(id string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.failures[id] != nil
 }
 
 func (t *reportTable) setFarewell(id, cause string) {

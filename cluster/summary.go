@@ -101,6 +101,8 @@ func describeWrites(st Status, noCommit error) (text string, accepted bool) {
 		return fmt.Sprintf("Node %s accepts no writes, because it has no leader", st.NodeID), false
 	case slices.ContainsFunc(st.Members, func(m Member) bool { return m.Leader && m.Damage != "" }):
 		return "The cluster accepts no writes, because the database of the leader is damaged", false
+	case cannotForward(st):
+		return fmt.Sprintf("Node %s accepts no writes, because it cannot connect to the leader %s", st.NodeID, st.Leader), false
 	case noCommit != nil:
 		return "The cluster accepts no writes, because " + noCommit.Error(), false
 	case len(st.OutOfSpace) > 0:
@@ -148,10 +150,13 @@ func FormatAge(d time.Duration) string {
 func (n *Node) watchSummary() {
 	for {
 		leader := n.group.Leader()
-		n.summary.last.Store(new(n.Status(n.ctx)))
+		st := n.Status(n.ctx)
+		n.summary.last.Store(&st)
+		n.reports.strain.observeLeader(st.Leader, st.Term)
 		select {
 		case <-leader.Changed:
-		case <-tasks.NextTick(n.cfg.StatusInterval):
+		case due := <-tasks.NextTick(n.cfg.StatusInterval):
+			n.reports.strain.observeTimer(time.Since(due))
 		case <-n.ctx.Done():
 			return
 		}

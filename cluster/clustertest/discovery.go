@@ -18,18 +18,23 @@ type Gossip struct {
 	nodes    map[string]*Discovery
 	forged   map[string]string // false peer addresses, by node ID
 	failures map[string]error  // of probes, by name
+	passEach map[string]int    // by name: each nth probe succeeds in spite of failures
+	probes   int
 }
 
 // NewGossip returns a Gossip that uses the connections of a network.
 func NewGossip(n *Network) *Gossip {
-	return &Gossip{network: n, nodes: map[string]*Discovery{}, failures: map[string]error{}}
+	return &Gossip{network: n, nodes: map[string]*Discovery{}, failures: map[string]error{}, passEach: map[string]int{}}
 }
 
 // FailProbes makes the probes of a node return err, which can be nil.
-func (g *Gossip) FailProbes(name string, err error) {
+func (g *Gossip) FailProbes(name string, err error) { g.LoseProbes(name, 0, err) }
+
+// LoseProbes is FailProbes, but each nth probe succeeds. With 0, none does.
+func (g *Gossip) LoseProbes(name string, nth int, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.failures[name] = err
+	g.failures[name], g.passEach[name] = err, nth
 }
 
 // Forge makes all nodes receive a false peer address of a node.
@@ -121,6 +126,12 @@ func (d *Discovery) Nodes() []gossip.Node {
 func (d *Discovery) Probe(_ context.Context, _, addr string) error {
 	d.gossip.mu.Lock()
 	defer d.gossip.mu.Unlock()
+	if nth := d.gossip.passEach[addr]; nth > 0 {
+		d.gossip.probes++
+		if d.gossip.probes%nth == 0 {
+			return nil
+		}
+	}
 	return d.gossip.failures[addr]
 }
 

@@ -21,11 +21,12 @@ const (
 	TLSFails
 	Disconnected // The server has accepted the connection, and closed it without a response.
 	OtherServer  // Another program or another node has responded.
+	CutOff       // The node runs, but the command has no token for it, and no other member gets its status.
 )
 
 // showsLife reports whether the node itself has probably answered.
 func (o Obstacle) showsLife() bool {
-	return o == Denied || o == Throttled || o == Unavailable || o == TLSFails
+	return o == Denied || o == Throttled || o == Unavailable || o == TLSFails || o == CutOff
 }
 
 // explain returns what a member without a status does, and the remedy. The remedy is "" if the node may be stopped.
@@ -35,6 +36,9 @@ func (x Examination) explain(m Member) (does, fix string) {
 		return "denied access to its status", "do what the response says; set " + x.TokenVariable + " to the admin token; " +
 			"if the nodes have admin ports (server.admin_address), use those for --url; " +
 			"the command sends the token only to the nodes in --url"
+	case CutOff:
+		return "runs, but is cut off", "check the certificates and the network (firewall, lost packets, MTU) between the peer " +
+			"ports, and the CPU time of the node; add the node to --url to see its own view"
 	case Throttled:
 		return "limits the requests of this command", "run this command again later, or use the admin port (server.admin_address)"
 	case Unavailable:
@@ -72,7 +76,7 @@ func checkAvailability(x Examination) (results []result) {
 		does, fix := x.explain(m)
 		r := critical(m.Name(), "%s %s: %v", m.Name(), does, m.Err)
 		r.fix = fix
-		if m.Obstacle == Denied || m.Obstacle == Throttled {
+		if m.Obstacle == Denied || m.Obstacle == Throttled || m.Obstacle == CutOff {
 			r.level = Warning
 		}
 		if i := slices.IndexFunc(view.Members, func(o cluster.Member) bool { return o.NodeID == m.ID }); i >= 0 {

@@ -19,6 +19,9 @@ import (
 // probeTimeout limits the connection of a probe. memberlist waits half a second for the response to a datagram.
 const probeTimeout = 2 * time.Second
 
+// ErrNoDatagram means that one datagram got no response in time. A lost packet or a busy process can also cause it.
+var ErrNoDatagram = errors.New("TCP works, but UDP is blocked")
+
 // Probe returns an error unless the gossip port of a node responds over TCP and over UDP. memberlist hides the loss of
 // one protocol or one direction, because it falls back to the other protocol and to other nodes.
 func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
@@ -39,7 +42,7 @@ func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
 	case tcpErr != nil:
 		return fmt.Errorf("UDP works, but TCP fails: %s", describe(tcpErr))
 	case errors.As(udpErr, new(memberlist.NoPingResponseError)):
-		return fmt.Errorf("TCP works, but UDP is blocked on the way there, or on the way back to %s", d.Addr())
+		return fmt.Errorf("%w on the way there, or on the way back to %s", ErrNoDatagram, d.Addr())
 	case udpErr != nil:
 		return fmt.Errorf("TCP works, but UDP fails: %s", describe(udpErr))
 	}

@@ -14,6 +14,16 @@ var (
 		Risk:    "new nodes cannot join, and the members do not find a node whose address has changed",
 		Fix:     "allow TCP and UDP to the gossip port of each node, and check the advertised addresses",
 		Runbook: "Network", Ends: "when the port responds over TCP and UDP", After: 15 * time.Second})
+	PacketsLost = declare(Kind{Name: "packets_lost", Check: "gossip", Severity: Notice,
+		Summary: "the network seems to lose packets",
+		Risk:    "appends are slow or time out, and the cluster can elect new leaders",
+		Fix:     "measure the loss between the two machines with ping or mtr, and check their interfaces for errors",
+		Runbook: "Network", Ends: "when fewer than three of the last 16 probes had to be repeated"})
+	VotersDisconnected = declare(Kind{Name: "voters_disconnected", Check: "peer connections", Severity: Warning,
+		Summary: "two running voters cannot reach each other",
+		Risk:    "they cannot vote for each other, so the cluster may be unable to replace its leader",
+		Fix:     "check the network, the firewall and the certificates between their peer ports",
+		Runbook: "Network", Ends: "when they exchange reports again, or one of them stops", After: 15 * time.Second})
 	OldClusterRuns = declare(Kind{Name: "old_cluster_runs", Check: "leader", Severity: Critical,
 		Summary: "a recovery has created a new cluster, but the old cluster of this node still has a leader",
 		Risk:    "both clusters accept writes, so clients get different data from different nodes",

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"mainstem/internal/tasks"
@@ -107,6 +108,8 @@ type rejection struct {
 func (w *Watcher) check(last *rejection) {
 	content, digest, err := w.read()
 	switch {
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
+		return // This says nothing about the files.
 	case err != nil:
 		digest = [sha256.Size]byte{}
 	case digest == w.applied:

@@ -44,12 +44,20 @@ func Of(err error) (f Fault, ok bool) {
 		return Fault{"its host does not respond to connections (timeout)", checkNetwork}, true
 	case timedOut:
 		return Fault{"it does not respond in time",
-			"check whether the process is frozen or lacks CPU time or memory, and whether the network loses packets"}, true
+			"check whether the process is frozen or lacks CPU time or memory, " +
+				"and whether the network loses packets or drops large ones (MTU)"}, true
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return Fault{"it closes the connection without a response",
 			"read its log, and check that the address is right and that both ends agree on TLS"}, true
 	}
 	return Fault{}, false
+}
+
+// IsOfTLS reports whether one end has refused the TLS of the other, which shows that both run.
+func IsOfTLS(err error) bool {
+	operation, _ := errors.AsType[*net.OpError](err)
+	_, isOfCertificate := ofCertificate(err)
+	return isOfCertificate || operation != nil && operation.Op == "remote error"
 }
 
 const checkNetwork = "check that the machine runs, that the address is right, and that no firewall blocks the port"

@@ -32,6 +32,9 @@ var relayedPages = map[string]string{
 	wire.LogPath: wire.PageLog,
 }
 
+// errCutOff means that a member responds to the command, but not to the node that should get its page.
+var errCutOff = errors.New("its pages cannot be read through another member")
+
 // memberCollector collects the state of all members of a cluster.
 type memberCollector struct {
 	*adminClient
@@ -246,14 +249,19 @@ func (c *memberCollector) get(ctx context.Context, timeout time.Duration, m doct
 	if !isRejection(err) || slices.Contains(c.urls, m.URL) {
 		return body, err
 	}
+	cutOff := errors.New("no node in --url reaches it")
 	if relay != "" && page != "" && settings.NodeIDForm.MatchString(m.ID) {
 		relayed, relayErr := c.fetch(ctx, timeout, http.MethodGet, relay, wire.MembersPath+"/"+m.ID+"/"+page, nil)
 		if relayErr == nil {
 			return relayed, nil
 		}
+		cutOff = relayErr
 	}
 	if obstacleOf(err) != doctor.Denied {
 		return body, err
+	}
+	if page != "" && obstacleOf(cutOff) != doctor.Denied { // The request without a token had to fail, so its error says nothing.
+		return body, fmt.Errorf("%w: %w", errCutOff, cutOff)
 	}
 	return body, fmt.Errorf("%w; the token is only sent to the nodes in --url, so add this node there", err)
 }

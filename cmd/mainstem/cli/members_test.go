@@ -3,6 +3,8 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -65,5 +67,23 @@ func TestIdentifyFindsTheMemberOfAURL(t *testing.T) {
 				t.Fatalf("got %s, want %s", text, c.want)
 			}
 		})
+	}
+}
+
+func TestAMemberThatTheOthersDoNotReachIsNoProblemOfTheToken(t *testing.T) {
+	respond := func(status int) string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	member := respond(http.StatusUnauthorized)
+	for relay, want := range map[string]doctor.Obstacle{
+		"": doctor.CutOff, respond(http.StatusBadGateway): doctor.CutOff, respond(http.StatusForbidden): doctor.Denied,
+	} {
+		c := &memberCollector{adminClient: newAdminClient(nil), relays: map[string]string{"n2": relay}}
+		got := c.requestMember(t.Context(), member, "n2")
+		if got.Obstacle != want || strings.Contains(got.Err.Error(), "401") != (want == doctor.Denied) {
+			t.Errorf("relay %q: got %d and %v, want %d", relay, got.Obstacle, got.Err, want)
+		}
 	}
 }

@@ -14,6 +14,9 @@ import (
 
 // obstacleOf classifies the error of a request for the status of a node.
 func obstacleOf(err error) doctor.Obstacle {
+	if errors.Is(err, errCutOff) {
+		return doctor.CutOff
+	}
 	if response, ok := errors.AsType[*statusError](err); ok {
 		switch response.status {
 		case http.StatusBadRequest: // net/http answers so to a request without TLS
