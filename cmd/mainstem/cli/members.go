@@ -90,7 +90,8 @@ func (c *memberCollector) examination(ctx context.Context) doctor.Examination {
 // isRejection reports whether a node has responded, but has refused to return its state.
 func isRejection(err error) bool {
 	var response *statusError
-	return errors.As(err, &response) && response.status != http.StatusBadRequest
+	return errors.As(err, &response) && response.status != http.StatusBadRequest &&
+		response.status < http.StatusInternalServerError
 }
 
 // otherMembers returns the members that the responses in all mention, and that have not responded.
@@ -246,7 +247,9 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 func (c *memberCollector) get(ctx context.Context, timeout time.Duration, m doctor.Member, path string) ([]byte, error) {
 	body, err := c.fetch(ctx, timeout, http.MethodGet, m.URL, path, nil)
 	relay, page := c.relays[m.ID], relayedPages[path]
-	if !isRejection(err) || slices.Contains(c.urls, m.URL) {
+	obstacle := obstacleOf(err)
+	hasResponded := isRejection(err) || obstacle == doctor.Unavailable || obstacle == doctor.ServerError
+	if !hasResponded || slices.Contains(c.urls, m.URL) {
 		return body, err
 	}
 	cutOff := errors.New("no node in --url reaches it")
@@ -257,7 +260,7 @@ func (c *memberCollector) get(ctx context.Context, timeout time.Duration, m doct
 		}
 		cutOff = relayErr
 	}
-	if obstacleOf(err) != doctor.Denied {
+	if obstacle != doctor.Denied {
 		return body, err
 	}
 	if page != "" && obstacleOf(cutOff) != doctor.Denied { // The request without a token had to fail, so its error says nothing.
