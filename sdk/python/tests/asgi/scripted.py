@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 SIGNATURES = "__gemini_function_call_thought_signatures__"
+THINKING = {"type": "thinking", "thinking": "Hm.", "signature": "thought"}
 ARGUMENTS = {"search": {"city": "Oslo"}, "pay": {"euros": 90}}
 
 
@@ -25,9 +26,9 @@ class Script:
         self.prompts: list[list[str]] = []
         """What each request of the model had: "user: …", "assistant: …", "call: …" and "result: …"."""
         self.signatures: list[str] = []
-        """The thought signatures in all requests."""
+        """The thought signatures and the signatures of reasoning in all requests."""
         self.signs = False
-        """The models of LangGraph and the OpenAI Agents SDK give each call a signature, as Gemini does."""
+        """The models of LangGraph and the OpenAI Agents SDK sign each call like Gemini, and reasoning like Claude."""
         self.effects: list[str] = []
         self.gate = asyncio.Event()
         """A search waits for it."""
@@ -94,7 +95,11 @@ def langchain_model(script: Script) -> object:
         role = {"human": "user", "ai": "assistant", "tool": "result"}[message.type]
         calls = [line_of_call(call["name"], call["args"]) for call in getattr(message, "tool_calls", ())]
         script.signatures += message.additional_kwargs.get(SIGNATURES, {}).values()
-        return [f"{role}: {message.content}", *calls] if message.content else calls
+        script.signatures += [
+            one["extras"]["signature"] for one in message.content_blocks if one["type"] == "reasoning"
+        ]
+        content = message.text if role == "assistant" else message.content
+        return [f"{role}: {content}", *calls] if content else calls
 
     class Scripted(GenericFakeChatModel):
         def bind_tools(self, *_: object, **__: object) -> "Scripted":
@@ -108,6 +113,9 @@ def langchain_model(script: Script) -> object:
                     call = {"id": value.id, "name": value.name, "args": value.arguments}
                     signed = {SIGNATURES: {value.id: value.name}} if script.signs else {}
                     chunk = AIMessageChunk("", tool_call_chunks=[call], additional_kwargs=signed)
+                    if script.signs:
+                        chunk.content = [THINKING]
+                        chunk.response_metadata = {"model_provider": "anthropic"}
                     yield ChatGenerationChunk(message=chunk)
 
     return Scripted(messages=iter([]))
@@ -115,6 +123,7 @@ def langchain_model(script: Script) -> object:
 
 def openai_model(script: Script) -> object:
     from agents import set_tracing_disabled
+    from agents.models.chatcmpl_converter import Converter
     from agents.testing import ModelStep, ScriptedModel, assistant_message, function_call
     from openai.types import responses
 
@@ -129,7 +138,10 @@ def openai_model(script: Script) -> object:
 
     async def stream(request: Any) -> AsyncIterator[object]:
         text, calls = "", []
-        async for value in script.respond([*map(line_of, request.input)]):
+        if script.signs:
+            for message in Converter.items_to_messages(request.input, "claude", preserve_thinking_blocks=True):
+                script.signatures += [block["signature"] for block in message.get("thinking_blocks", ())]
+        async for value in script.respond([line_of(one) for one in request.input if one.get("type") != "reasoning"]):
             if isinstance(value, str):
                 text += value
                 yield responses.ResponseTextDeltaEvent.model_construct(type="response.output_text.delta", delta=value)
@@ -142,6 +154,9 @@ def openai_model(script: Script) -> object:
                     type=kind, delta=value.arguments
                 )
         output = [assistant_message(text, item_id=uuid.uuid4().hex), *calls]
+        if script.signs and calls:
+            data = {"model": "claude", "thinking_blocks": [THINKING]}
+            output.insert(0, responses.ResponseReasoningItem(id="r", type="reasoning", summary=[], provider_data=data))
         response = responses.Response.model_construct(id="r", output=output, usage=None)
         yield responses.ResponseCompletedEvent.model_construct(type="response.completed", response=response)
 

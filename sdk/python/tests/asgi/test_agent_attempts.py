@@ -310,11 +310,13 @@ async def test_idempotent_tool_still_needs_its_approval(deploy: Deploy, agent: s
     assert (servers.effects[2:], servers.script.prompts[-1][-1]) == (["pay 90"], "result: receipt")
 
 
-async def test_openai_agents_asks_for_a_call_beside_an_interrupted_one(deploy: Deploy) -> None:
-    servers = await deploy("openai-agents")
+@pytest.mark.parametrize("agent", ["openai-agents", "langgraph", "langgraph shared", "langgraph subgraph"])
+async def test_call_that_only_waited_asks_for_its_approval(deploy: Deploy, agent: str) -> None:
+    servers = await deploy(agent)
     servers.script.gate.clear()
     servers.ask("use search pay")
     await servers.until("search Oslo")
+    await servers.until_stored("pay" if agent == "openai-agents" else "saved")
     await servers.kill()
     await servers.start()
     assert (await servers.page.texts())[1] == "Wait. output-error approval-requested"
@@ -324,7 +326,7 @@ async def test_openai_agents_asks_for_a_call_beside_an_interrupted_one(deploy: D
 
 
 @pytest.mark.parametrize("agent", ["langgraph", "openai-agents"])
-async def test_call_keeps_its_thought_signature(deploy: Deploy, agent: str) -> None:
+async def test_call_keeps_its_signature_and_reasoning(deploy: Deploy, agent: str) -> None:
     servers = await deploy(agent, ["search"])
     servers.script.signs = True
     servers.script.gate.clear()
@@ -332,19 +334,61 @@ async def test_call_keeps_its_thought_signature(deploy: Deploy, agent: str) -> N
     await servers.until("search Oslo")
     await servers.kill()
     await servers.finish()
-    assert servers.script.signatures == ["search"] * 2
+    assert sorted(servers.script.signatures) == ["search", "search", "thought", "thought"]
 
 
-@pytest.mark.parametrize("agent", ["langgraph", "langgraph subgraph"])
-async def test_langgraph_runs_no_call_with_a_used_id(
-    deploy: Deploy, agent: str, monkeypatch: pytest.MonkeyPatch, errors: list[Any]
-) -> None:
+async def test_openai_agents_keeps_a_repeated_call_in_its_response(deploy: Deploy) -> None:
+    servers = await deploy("openai-agents", ["search"], "agent.tools[1].needs_approval = False")
+    servers.script.gate.clear()
+    servers.ask("use search pay")
+    await servers.until_stored("receipt")
+    await servers.kill()
+    assert (await servers.finish())[1:] == [*SEARCH[1:], PAY[-1], "result: found", "result: receipt"]
+
+
+@pytest.fixture
+def same_ids(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("scripted.uuid", SimpleNamespace(uuid4=lambda: SimpleNamespace(hex="call_0")))
+
+
+@pytest.mark.usefixtures("same_ids")
+@pytest.mark.parametrize("agent", ["langgraph", "langgraph shared", "langgraph subgraph"])
+async def test_call_with_a_used_id_runs_once(deploy: Deploy, agent: str) -> None:
     servers = await deploy(agent)
+    search = servers.script.search
+
+    async def second_is_slow(city: str) -> str:
+        if servers.effects:
+            servers.script.gate.clear()
+        return await search(city)
+
+    servers.script.search = second_is_slow
     then(servers.script, "result: found", "use search")
+    servers.ask("use search")
+    await servers.until("search Oslo", 2)
+    await servers.kill()
+    assert await servers.finish() == [*SEARCH, "result: found", *SEARCH[1:], UNKNOWN]
+    assert servers.effects == ["search Oslo"] * 2
+
+
+@pytest.mark.usefixtures("same_ids")
+@pytest.mark.parametrize("agent", ["pydantic-ai", "langgraph", "langgraph subgraph"])
+async def test_approved_call_with_a_used_id_runs(deploy: Deploy, agent: str) -> None:
+    servers = await deploy(agent)
+    then(servers.script, "result: found", "use pay")
     await servers.ask("use search")
+    await servers.decide(True)
+    await servers.requests[-1]
+    assert servers.effects == ["search Oslo", "pay 90"]
+    assert (await servers.page.texts())[1] == "Wait. output-available Wait. output-available It rains."
+
+
+@pytest.mark.usefixtures("same_ids")
+async def test_langgraph_refuses_one_id_for_parallel_calls(deploy: Deploy, errors: list[Any]) -> None:
+    servers = await deploy("langgraph")
+    await servers.ask("use search search")
     await servers.all[-1].idle()
-    assert (servers.effects, "for two calls" in str(errors.pop().exc_info[1])) == (["search Oslo"], True)
+    assert (servers.effects, "for two calls" in str(errors.pop().exc_info[1])) == ([], True)
 
 
 @pytest.mark.parametrize(

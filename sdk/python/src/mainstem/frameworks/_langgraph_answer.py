@@ -21,6 +21,8 @@ INTERRUPT_TOOL = "interrupt"
 POSTPONED_TEXT = "The call waits for the approval of another one."
 # Under this key of `additional_kwargs`, LangChain's model for Gemini has the thought signature of each call.
 SIGNATURES = "__gemini_function_call_thought_signatures__"
+# The name of the data part for a call whose tool has reached its interrupt.
+_WAITING = "langgraph-waiting"
 
 
 class Answer:
@@ -36,6 +38,7 @@ class Answer:
         """The calls without a result."""
         self.expected: set[str] = set()
         """The calls of an earlier attempt or run for which the graph is to return a result."""
+        self._run = run
         self._nodes = nodes
         self._continues = run.continues
         # For each response of a model, whether its calls are still to come.
@@ -85,10 +88,13 @@ class Answer:
     # A model can also call a tool to give a node structured output. So a call counts only if it enters the state.
     def of_update(self, namespace: Path, update: Json) -> Iterator[parts.AnswerPart]:
         self.interrupts |= {interrupt.id: interrupt for interrupt in update.get("__interrupt__", ())}
+        yield from self._note_waiting(update.get("__interrupt__", ()))
         for node, writes in update.items():
             for message in messages_in(writes):
                 if isinstance(message, ToolMessage) and message.id not in self.earlier:
                     yield from self._of_result(message)
+                    # A subgraph returns it again, and then another call can have the ID.
+                    self.earlier |= {message.id} - {None}
                 elif isinstance(message, AIMessage) and message.id not in self.earlier:
                     yield from self.of_calls(message, namespace, node)
 
@@ -119,19 +125,33 @@ class Answer:
 
     def of_calls(self, message: AIMessage, namespace: Path, node: str) -> Iterator[parts.AnswerPart]:
         # A later attempt can then give the call to the graph in the place of this node.
-        place = {"langgraph": {"node": _path_of(namespace, node)}} if self._continues else {}
-        is_new, was_open = self._is_new.get(message.id), {*self.open}
+        own: Json = {"node": _path_of(namespace, node)} if self._continues else {}
+        # Some providers use the same IDs in each response.
+        if self._is_new.get(message.id):
+            self.call_ids -= {call["id"] for call in message.tool_calls} - self.open.keys()
         self._is_new[message.id] = False
-        for call in message.tool_calls if self._is_shown(namespace, node) else ():
+        calls = message.tool_calls if self._is_shown(namespace, node) else []
+        ids = [call["id"] for call in calls if call["id"]]
+        # The stream would lack one of the calls, so a later attempt could run it again.
+        if self._continues and len({*ids}) < len(ids):
+            remedy = "Let the node of the model give each call an ID of its own."
+            raise InvalidRequestError(f"The model has used one ID for two calls of one response. {remedy}")
+        for call in calls:
             if (id := call["id"]) and id not in self.call_ids:
                 self.call_ids.add(id)
-                metadata = place | signed(message.additional_kwargs.get(SIGNATURES, {}).get(id))
+                fields = own | present({"reasoning": _reasoning_in(message) if id == ids[0] else None})
+                signature = message.additional_kwargs.get(SIGNATURES, {}).get(id)
+                metadata = present({"langgraph": fields or None}) | signed(signature)
                 self.open[id] = parts.ToolCall(id, call["name"], call["args"], metadata or None)
                 yield self.open[id]
-            elif id and self._continues and is_new and id not in was_open:
-                # The stream would lack this call, so a later attempt could run it again.
-                remedy = "Let the node of the model give each call an ID of its own."
-                raise InvalidRequestError(f"The model has used the ID {id!r} for two calls of one answer. {remedy}")
+
+    # The requests for approvals follow the other tools of the step. If the attempt ends before, the next one asks.
+    def _note_waiting(self, interrupts: Sequence[Interrupt]) -> Iterator[parts.AnswerPart]:
+        ids = [one.value.get("tool_call_id") for one in interrupts if isinstance(one.value, dict)]
+        decided = [decision.call.id for decision in self._run._call.decisions]
+        for id in self.open if self._continues and len(self.open) > len(self.interrupts) else ():
+            if id in ids and id not in decided:
+                yield parts.Data(_WAITING, [self._run.answer_id, self._run.attempt], id)
 
     def _is_shown(self, namespace: Path, node: object) -> bool:
         return TOOLS_NODE not in _path_of(namespace, node) if self._nodes is None else node in self._nodes
@@ -150,6 +170,24 @@ class Answer:
         if len(ids) < len(value["action_requests"]):
             raise InvalidRequestError("An interrupt concerns a call that the answer lacks. Add its node to nodes.")
         return ids
+
+
+def waiting_ids(run: ModelRun) -> list[str]:
+    """Returns the interrupted calls that only waited for their approval in the previous attempt."""
+    notes = [part for message in run.messages for part in message["parts"] if part["type"] == f"data-{_WAITING}"]
+    ids = [note.get("id") for note in notes if note.get("data") == [run.answer_id, run.attempt - 1]]
+    return [call.id for call in run.interrupted if call.id in ids]
+
+
+# Returns the signed and the redacted reasoning as standard blocks. Only their provider gets them back.
+def _reasoning_in(message: AIMessage) -> object:
+    def is_signed(block: Any) -> bool:
+        if block["type"] == "non_standard":
+            return bool(block["value"].get("type") == "redacted_thinking")
+        return block["type"] == "reasoning" and "signature" in block.get("extras", {})
+
+    blocks = [*filter(is_signed, message.content_blocks)]
+    return _json_of({"provider": message.response_metadata.get("model_provider"), "blocks": blocks}) if blocks else None
 
 
 def call_of(part: Json) -> parts.ToolCall:

@@ -8,7 +8,7 @@ from langchain_core.messages import AIMessage, BaseMessage, HumanMessage, System
 from .._chats.log import Json, present
 from .._chats.prompts import arguments_of, is_call, name_of, prompt_of, result_of, steps_of
 from ._langgraph_answer import INTERRUPT_TOOL, SIGNATURES
-from ._signatures import signature_of
+from ._signatures import reasoning_of, signature_of
 
 
 def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
@@ -27,7 +27,12 @@ def messages_of(messages: Sequence[Mapping[str, Any]]) -> list[BaseMessage]:
 def response_of(text: str, calls: list[Json], id: str) -> AIMessage:
     tool_calls = [{"id": call["toolCallId"], "name": name_of(call), "args": arguments_of(call)} for call in calls]
     signatures = present({call["toolCallId"]: signature_of(call) for call in calls})
-    return AIMessage(text, id=id, tool_calls=tool_calls, additional_kwargs=present({SIGNATURES: signatures or None}))
+    fields = {"id": id, "tool_calls": tool_calls, "additional_kwargs": present({SIGNATURES: signatures or None})}
+    if not (reasoning := reasoning_of(calls, "langgraph")):
+        return AIMessage(text, **fields)
+    blocks = [*reasoning["blocks"], *([{"type": "text", "text": text}] if text else [])]
+    origin = present({"output_version": "v1", "model_provider": reasoning["provider"]})
+    return AIMessage(blocks, response_metadata=origin, **fields)
 
 
 def result_message_of(call: Json, id: str | None = None) -> ToolMessage:

@@ -94,7 +94,7 @@ class Starter:
         places = {path[:-1] for path in tool_nodes_of(self._graph)}
         # Only a node for tools can skip a call. The innermost graph with the call is the one that runs it.
         holders = {id: path for path, level in levels for id in _call_ids_in(level.values) if id in ends}
-        if count is None or not places >= {*holders.values()}:
+        if count is None or not places >= {*holders.values()} or self._has_repeated_ids(messages):
             return None
 
         answer = self._answer
@@ -111,6 +111,12 @@ class Starter:
         if ends:
             start.graph = with_results(self._graph, lambda ids: self._results_of(ids, ends))
         return start
+
+    # Then an ID does not tell how far the thread has come. A subgraph also has the messages of its parent.
+    def _has_repeated_ids(self, messages: list[BaseMessage]) -> bool:
+        of_thread = _call_ids_in([*{one.id or id(one): one for one in messages}.values()])
+        of_chat = _call_ids_in(messages_of([one for one in self._run.messages if is_of_answer(self._run, one)]))
+        return any(len({*ids}) < len(ids) for ids in (of_thread, of_chat))
 
     async def _expect(self, calls: list[Json]) -> None:
         expected = {call["toolCallId"]: call_of(call) for call in calls}

@@ -1,4 +1,10 @@
-"""Gemini refuses a call of the current answer without its thought signature. The AI SDK stores it in the same form."""
+"""What a provider must get back with a call: a thought signature for Gemini, and the signed reasoning for Claude.
+
+A signature has the form of the AI SDK. The first call of a response has the reasoning, in the form of its framework.
+"""
+
+from contextlib import suppress
+from typing import Any
 
 from .._chats.log import Json
 
@@ -13,3 +19,11 @@ def signature_of(call: Json) -> str | None:
         return str(call["callProviderMetadata"]["google"]["thoughtSignature"])
     except (LookupError, TypeError):
         return None
+
+
+def reasoning_of(calls: list[Json], framework: str) -> Any:
+    """Returns the reasoning that a framework has stored with the calls of a response, if any."""
+    for call in calls:
+        with suppress(LookupError, TypeError):
+            return call["callProviderMetadata"][framework]["reasoning"]
+    return None

@@ -21,7 +21,7 @@ from .. import ModelRun, parts
 from .._jobs.steps import INTERRUPTED_TEXT
 from ..errors import InvalidRequestError
 from ._attempts import repeated_ids
-from ._langgraph_answer import Answer, call_of, details_of, responses_of
+from ._langgraph_answer import Answer, call_of, details_of, responses_of, waiting_ids
 from ._langgraph_messages import messages_of
 from ._langgraph_order import EarlyResult, EarlyResults, Permit, SubgraphGate
 from ._langgraph_start import Start, Starter
@@ -70,7 +70,8 @@ async def stream(
         # A tool must not start before the thread has the step in front of it.
         options["durability"] = "sync"
 
-    start: Start | None = await Starter(graph, config, run, answer, repeated_ids(run, idempotent)).start(state or {})
+    repeated = [*dict.fromkeys([*repeated_ids(run, idempotent), *waiting_ids(run)])]
+    start: Start | None = await Starter(graph, config, run, answer, repeated).start(state or {})
     while start:
         async with aclosing(_parts_of(start, config, run, answer, options)) as values:
             async for value in values:
@@ -108,6 +109,9 @@ async def _parts_of(
                     values = answer.of_early_result(data.output if isinstance(data, EarlyResult) else None)
                 for part in values:
                     yield part
+                    # The next attempt needs the note that a call only waits.
+                    if isinstance(part, parts.Data):
+                        await run.save()
                 # The run has stored each earlier call and result before it has asked for the next part.
                 if isinstance(data, Permit) and data.set_running_or_notify_cancel():
                     data.set_result(None)

@@ -30,15 +30,16 @@ from openai.types.responses import Response, ResponseCompletedEvent, ResponseFun
 
 from .. import ModelRun, parts
 from .._chats.formats import json_or_text
-from .._chats.log import Json
+from .._chats.log import Json, present
 from .._chats.messages import OPEN_STATES
 from .._chats.prompts import arguments_of, denial_of, is_call, name_of, prompt_of, result_of, steps_of
 from ..errors import InvalidRequestError
 from ._attempts import Gate, calls_of_answer, reopen, repeated_ids
-from ._signatures import signature_of, signed
+from ._signatures import reasoning_of, signature_of, signed
 
 __all__ = ["messages_of", "stream"]
 
+_FRAMEWORK = "openai-agents"
 _TEXT_EVENTS = ("response.output_text.delta", "response.refusal.delta")
 _REASONING_EVENTS = ("response.reasoning_summary_text.delta", "response.reasoning_text.delta")
 
@@ -65,8 +66,10 @@ async def stream(
     """
     if run.attempt > 1:
         agent = _agent_after(agent, [*calls_of_answer(run).values()])
-    messages = await reopen(run, [*dict.fromkeys([*repeated_ids(run, idempotent), *_unasked_ids(agent, run)])])
-    config, decisions, history = run_config or RunConfig(), parts.decisions_of(messages), _History(messages)
+    ids = [*dict.fromkeys([*repeated_ids(run, idempotent), *_unasked_ids(agent, run)])]
+    history = _History(_without_results(run.messages, [*map(calls_of_answer(run).__getitem__, ids)]))
+    messages = await reopen(run, ids)
+    config, decisions = run_config or RunConfig(), parts.decisions_of(messages)
     calls = [part for part in messages[-1]["parts"] if is_call(part) and part.get("state") in OPEN_STATES]
     gate = Gate(run)
     answer = _Answer(gate, calls)
@@ -115,13 +118,18 @@ class _History:
         self.items: list[Any] = []
         # The original ID for each alias.
         self._ids: dict[str, str] = {}
+        # The calls of the last response that has any.
+        self._last: list[str] = []
         for message in prompt_of([dict(one) for one in messages]):
             if message["role"] == "assistant":
-                self.items += [item for step in steps_of(message) for item in _of_step([*map(self._aliased, step)])]
+                for step in ([*map(self._aliased, step)] for step in steps_of(message)):
+                    self.items += _of_step(step)
+                    self._last = [part["toolCallId"] for part in step if is_call(part)] or self._last
             else:
                 self.items.append({"role": message["role"], "content": _content_of(message["parts"])})
 
     def for_model(self, items: list[Any]) -> list[Any]:
+        items = self._joined(items)
         used, restored = {item.get("call_id") for item in items}, {}
         for alias, id in reversed(self._ids.items()):
             if id not in used:
@@ -130,6 +138,15 @@ class _History:
         return [
             {**one, "call_id": restored[one["call_id"]]} if one.get("call_id") in restored else one for one in items
         ]
+
+    # The SDK has added the open calls of a response after the results of the others.
+    def _joined(self, items: list[Any]) -> list[Any]:
+        start = next((i for i, item in enumerate(items) if item.get("call_id") in self._last), 0)
+        end = start + 2 * len(self._last)
+        if not all(item.get("call_id") in self._last for item in items[start:end]):
+            return items
+        step = sorted(items[start:end], key=lambda item: ("output" in item, self._last.index(item["call_id"])))
+        return [*items[:start], *step, *items[end:]]
 
     def _aliased(self, part: Json) -> Json:
         if not is_call(part) or result_of(part) is None:
@@ -175,6 +192,8 @@ class _Answer:
         """The calls without a result, as items."""
         self._gate = gate
         self._has_text = False
+        # The items of the last response that no call has yet.
+        self._reasoning: list[Json] = []
         # A result arrives twice, and a schema of its tool can have changed the second one.
         self._outputs: dict[str, object] = {}
 
@@ -196,9 +215,14 @@ class _Answer:
             raw = event.item.raw_item
             item = raw if isinstance(raw, dict) else raw.model_dump()
             id = item.get("call_id", "")
-            if item.get("type") == "function_call" and id not in self.open:
+            # OpenAI's own reasoning has no such data. Its API would refuse it without the item ID of its call.
+            if item.get("type") == "reasoning" and item.get("provider_data"):
+                self._reasoning.append(present(item))
+            elif item.get("type") == "function_call" and id not in self.open:
                 self.open[id] = item
                 metadata = signed((item.get("provider_data") or {}).get("thought_signature"))
+                if self._reasoning:
+                    metadata[_FRAMEWORK], self._reasoning = {"reasoning": self._reasoning}, []
                 yield parts.ToolCall(id, item["name"], json_or_text(item["arguments"] or "{}"), metadata or None)
             elif item.get("type") == "function_call_output":
                 output = item["output"]
@@ -214,6 +238,7 @@ class _Answer:
             yield parts.Reasoning(event.delta)
         elif event.type == "response.completed":
             had_text, self._has_text = self._has_text, False
+            self._reasoning = []
             # Some models send only their whole response.
             for item in () if had_text else event.response.output:
                 yield from (
@@ -309,8 +334,21 @@ def _agents_from(first: Agent[Any]) -> list[Agent[Any]]:
     return agents
 
 
+def _without_results(messages: list[Any], calls: list[Json]) -> list[Json]:
+    def opened(part: Json) -> Json:
+        return {**part, "state": "input-available"} if any(part is call for call in calls) else part
+
+    return [{**message, "parts": [*map(opened, message["parts"])]} for message in messages]
+
+
 def _of_step(step: list[Json]) -> Iterator[Json]:
-    if text := "".join(part.get("text", "") for part in step if part["type"] == "text"):
+    yield from (reasoning := reasoning_of(step, _FRAMEWORK) or [])
+    text = "".join(part.get("text", "") for part in step if part["type"] == "text")
+    # At the short form of a message, the SDK drops the reasoning before it.
+    if text and reasoning:
+        content = [{"type": "output_text", "text": text, "annotations": []}]
+        yield {"type": "message", "role": "assistant", "status": "completed", "content": content}
+    elif text:
         yield {"role": "assistant", "content": text}
     results = [(part, result) for part in step if is_call(part) and (result := result_of(part)) is not None]
     yield from (_call_of(call) for call, _ in results)

@@ -129,7 +129,7 @@ async def _noting_errors(events: AsyncIterator[Any], errors: list[Exception]) ->
 # Pydantic AI rejects the fields and parts that it does not know, such as those of a later version of the AI SDK.
 def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
     converted = []
-    for message in prompt_of([dict(one) for one in messages]):
+    for message in _with_decisions_apart(prompt_of([dict(one) for one in messages])):
         parts = []
         for part in message["parts"]:
             with suppress(ValidationError):
@@ -138,6 +138,18 @@ def _ui_messages(messages: Sequence[Mapping[str, Any]]) -> list[UIMessage]:
             UIMessage(id=message["id"], role=message["role"], metadata=message.get("metadata"), parts=parts)
         )
     return converted
+
+
+# Pydantic AI ignores a decision if its message has a result with the same ID, even that of an earlier step.
+def _with_decisions_apart(messages: list[Json]) -> list[Json]:
+    all_parts = messages[-1]["parts"] if messages else []
+    decided = [part.get("toolCallId") for part in all_parts if _is_decided(part)]
+    same = [i for i, part in enumerate(all_parts) if part.get("toolCallId") in decided and not _is_decided(part)]
+    starts = [i for i, part in enumerate(all_parts) if same and i > same[-1] and part["type"] == "step-start"]
+    if not starts:
+        return messages
+    earlier = {"id": f"{messages[-1]['id']}-earlier", "role": "assistant", "parts": all_parts[: starts[0]]}
+    return [*messages[:-1], earlier, {**messages[-1], "parts": all_parts[starts[0] :]}]
 
 
 # Pydantic AI gives a model only the reason, which would read like the result of the tool.
