@@ -71,8 +71,9 @@ func (n *Node) ClusterChecks() []Check {
 			notReady = append(notReady, fmt.Sprintf("%s (%s)", m.NodeID, r.NotReady))
 		}
 	}
+	st.FailureTolerance = failureTolerance(st.Members)
 	tolerant := error(nil)
-	if failureTolerance(st.Members) < 1 {
+	if toleranceWithCuts(st) < 1 {
 		tolerant = errors.New("the failure tolerance is 0")
 	}
 	return []Check{

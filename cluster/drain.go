@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -103,7 +104,8 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 		return dispensability{canStop: true, reason: fmt.Sprintf("a quorum of %d voters needs all of them", len(voters))}
 	}
 	reports := d.reporter.reportsOfVoters(ctx)
-	applied, staying, leaving, missing := d.machine.AppliedIndex(), 0, 0, []string(nil)
+	applied, leaving := d.machine.AppliedIndex(), 0
+	var staying, missing []string
 	for _, v := range voters {
 		if v.ID == d.cfg.NodeID {
 			continue
@@ -114,7 +116,7 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 		case responded && r.Stays && r.Stalled != "":
 			missing = append(missing, fmt.Sprintf("%s (%s)", v.ID, r.Stalled))
 		case responded && r.Stays && r.Applied+d.cfg.ReadyLagMax >= applied:
-			staying++
+			staying = append(staying, v.ID)
 		case responded && r.Stays:
 			missing = append(missing, fmt.Sprintf("%s (%d entries behind)", v.ID, applied-r.Applied))
 		case responded:
@@ -126,12 +128,16 @@ func (d *drainer) checkDispensable(ctx context.Context, since time.Time) dispens
 			leaving++
 		}
 	}
+	cuts := cutsOf(d.cfg.Conditions.Current())
+	for _, pair := range slices.Sorted(maps.Keys(cuts)) {
+		missing = append(missing, pair+" (cannot reach each other)")
+	}
 	switch {
 	case leaving == len(voters)-1:
 		return dispensability{canStop: true, reason: "all voters are stopping"}
-	case staying >= quorum:
+	case canElect(staying, cuts, quorum):
 		return dispensability{canStop: true, others: true,
-			reason: fmt.Sprintf("%d of %d voters stay", staying, len(voters))}
+			reason: fmt.Sprintf("%d of %d voters stay", len(staying), len(voters))}
 	case d.group.LeaderlessFor() >= max(noQuorumTime, noQuorumElections*d.group.ElectionTimeout()):
 		return dispensability{canStop: true, reason: "there is no leader"}
 	}

@@ -28,16 +28,29 @@ func cutLinks(st Status, reports []memberReport) (faults []conditions.Fault) {
 
 func pairOf(a, b string) string { return min(a, b) + " and " + max(a, b) }
 
-// toleranceWithCuts lowers the failure tolerance of a status if voters cannot reach each other. After the failures, one of
-// the remaining voters must reach a majority.
-func toleranceWithCuts(st Status) int {
+// cutsOf returns the pairs of voters that cannot reach each other.
+func cutsOf(all []conditions.Condition) map[string]bool {
 	cuts := map[string]bool{}
-	for _, c := range st.Conditions {
+	for _, c := range all {
 		if c.Kind == conditions.VotersDisconnected.Name {
 			cuts[c.Subject] = true
 		}
 	}
-	tolerance := st.FailureTolerance
+	return cuts
+}
+
+// canElect reports whether one of the voters reaches a quorum of them, including itself.
+func canElect(voters []string, cuts map[string]bool, quorum int) bool {
+	return slices.ContainsFunc(voters, func(a string) bool {
+		reached := slices.DeleteFunc(slices.Clone(voters), func(b string) bool { return cuts[pairOf(a, b)] })
+		return len(reached) >= quorum
+	})
+}
+
+// toleranceWithCuts lowers the failure tolerance of a status if voters cannot reach each other. After the failures, one of
+// the remaining voters must reach a majority.
+func toleranceWithCuts(st Status) int {
+	cuts, tolerance := cutsOf(st.Conditions), st.FailureTolerance
 	if len(cuts) == 0 || countCommitters(st.Members) > linkVotersMax {
 		return tolerance
 	}

@@ -49,6 +49,24 @@ func TestTheLeaderKnowsThatItsFollowersAreApart(t *testing.T) {
 	})
 }
 
+func TestTheLeaderDoesNotStopWhileItsFollowersAreApart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opts, _ := withLists(t, options())
+		c := clustertest.Of(t, 3, opts)
+		leader := c.WaitLeader()
+		others := slices.DeleteFunc(c.IDs(), func(id string) bool { return id == leader.ID })
+		c.Net.Cut(others[0], others[1])
+		time.Sleep(30 * time.Second)
+		if passesClusterChecks(leader) {
+			t.Error("the checks for a restart pass")
+		}
+		time.AfterFunc(10*time.Second, c.Net.Heal)
+		if _, took := drain(c, time.Minute, leader.ID); took[leader.ID] < 10*time.Second || took[leader.ID] >= time.Minute {
+			t.Errorf("it could stop after %v, want soon after the repair", took[leader.ID])
+		}
+	})
+}
+
 // withoutOutgoing refuses the new connections of the node in blocked.
 type withoutOutgoing struct {
 	peer.Network
