@@ -156,7 +156,9 @@ func (n *Node) watchSummary() {
 		select {
 		case <-leader.Changed:
 		case due := <-tasks.NextTick(n.cfg.StatusInterval):
-			n.reports.strain.observeTimer(time.Since(due))
+			delay := time.Since(due)
+			n.reports.strain.observeTimer(delay)
+			n.group.ObservePause(delay)
 		case <-n.ctx.Done():
 			return
 		}

@@ -23,6 +23,9 @@ const (
 	// Above these times of an fsync, a disk is slow and too slow.
 	slowSync    = 10 * time.Millisecond
 	tooSlowSync = 100 * time.Millisecond
+	// A disk stalls if stallsMin separate writes take longer than stallSync, and than twice the longest pause of the process.
+	stallSync = 250 * time.Millisecond
+	stallsMin = 3
 	// probeInterval is the time without a write after which a disk that is too slow is measured again.
 	probeInterval = time.Second
 )
@@ -38,6 +41,8 @@ type writeTimes struct {
 	mu    sync.Mutex // guards the fields below
 	ring  [writesKept]timedWrite
 	count int // of all writes
+
+	pauses []timedWrite // of the process; only those that raise the limit for a stall
 
 	ofRaft, slowOfRaft int // writes since the start, without probes
 }
@@ -65,6 +70,37 @@ func (w *writeTimes) push(took time.Duration) {
 	w.count++
 }
 
+// ObservePause records by how much a timer of this process was late. The disk is not blamed for writes of a similar duration.
+func (g *Group) ObservePause(delay time.Duration) { g.node.timeouts.own.addPause(delay) }
+
+func (w *writeTimes) addPause(delay time.Duration) {
+	if 2*delay <= stallSync {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.pauses = slices.DeleteFunc(w.pauses, func(p timedWrite) bool { return p.sync <= delay || time.Since(p.ended) >= writeLife })
+	w.pauses = append(w.pauses, timedWrite{delay, time.Now()})
+}
+
+// countStalls counts the writes that no pause of the process explains. Consecutive ones are one stall.
+func (w *writeTimes) countStalls(times []time.Duration) (stalls int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	limit := stallSync
+	for _, p := range w.pauses {
+		if time.Since(p.ended) < writeLife {
+			limit = max(limit, 2*p.sync)
+		}
+	}
+	for i, took := range times {
+		if took > limit && (i == 0 || times[i-1] <= limit) {
+			stalls++
+		}
+	}
+	return stalls
+}
+
 // probe measures an idle disk while it is too slow, until ctx ends. Otherwise only clients could show that it has recovered.
 func (w *writeTimes) probe(ctx context.Context, disk DiskProber) {
 	for tasks.Sleep(ctx, probeInterval) == nil {
@@ -90,7 +126,7 @@ func (w *writeTimes) expected() time.Duration {
 // delays up to a tenth of the writes on an overloaded machine.
 func (w *writeTimes) faults() []conditions.Fault {
 	last, all := w.newest(usualWrites, writeLife), w.newest(writesKept, writeLife)
-	usual, slow := median(last), 0
+	usual, stalls, slow := median(last), w.countStalls(all), 0
 	for _, took := range all {
 		if took > slowSync {
 			slow++
@@ -103,6 +139,9 @@ func (w *writeTimes) faults() []conditions.Fault {
 	case usual > slowSync && len(last) == usualWrites:
 	case len(all) == writesKept && slow > writesKept/4:
 		fault.Cause = fmt.Sprintf("%d of the last %d writes took longer than %v", slow, len(all), slowSync)
+	case stalls >= stallsMin:
+		fault.Cause = fmt.Sprintf("it has stalled %d times in the last %d writes, for up to %v",
+			stalls, len(all), slices.Max(all).Round(time.Millisecond))
 	default:
 		return nil
 	}

@@ -27,8 +27,10 @@ func TestWriteTimes(t *testing.T) {
 		"slow":                 {writes(130, slow), 0, slow, conditions.Advice},
 		"slow, few writes":     {writes(99, slow), 0, slow, conditions.Notice},
 		"one busy moment":      {append(writes(2000, fast), writes(9, slow)...), 0, slow, conditions.Notice},
-		"often slow":           {slices.Repeat(append(writes(1, tooSlow), writes(2, fast)...), 50), 0, fast, conditions.Advice},
-		"a starved machine":    {slices.Repeat(append(writes(1, tooSlow), writes(9, fast)...), 15), 0, fast, ""},
+		"often slow":           {slices.Repeat(append(writes(1, tooSlow), writes(30, fast)...), 5), 0, fast, conditions.Advice},
+		"a third is slow":      {slices.Repeat(append(writes(1, slow), writes(2, fast)...), 50), 0, fast, conditions.Advice},
+		"stalls, few writes":   {slices.Repeat(append(writes(1, tooSlow), writes(4, fast)...), 5), 0, fast, conditions.Notice},
+		"a starved machine":    {slices.Repeat(append(writes(1, 5*slow), writes(9, fast)...), 15), 0, fast, ""},
 		"recovered":            {append(writes(20, tooSlow), writes(5, fast)...), 0, fast, ""},
 		"no write for a while": {writes(200, tooSlow), 6 * time.Minute, 0, ""},
 	}
@@ -52,4 +54,31 @@ func TestWriteTimes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestPausesOfTheProcessAreNoStallsOfTheDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var w writeTimes
+		stallsWith := func(took time.Duration) bool {
+			for range writesKept / 4 {
+				w.add(took, 1)
+				for range 4 {
+					w.add(time.Millisecond, 1)
+				}
+			}
+			return len(w.faults()) > 0
+		}
+		w.addPause(400 * time.Millisecond)
+		w.addPause(200 * time.Millisecond)
+		if stallsWith(500 * time.Millisecond) {
+			t.Error("the disk is blamed for writes as long as a pause")
+		}
+		if !stallsWith(2 * time.Second) {
+			t.Error("a short pause hides long stalls")
+		}
+		time.Sleep(writeLife)
+		if !stallsWith(500 * time.Millisecond) {
+			t.Error("an old pause hides stalls")
+		}
+	})
 }
