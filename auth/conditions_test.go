@@ -194,6 +194,15 @@ func TestAFailingAuthorisationServiceIsACondition(t *testing.T) {
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(0, syscall.ECONNREFUSED), denied),
 			"port is closed")
 		wantMessage(t, conditionstest.Cycle(t, conditions.AuthServiceFailing, current, respond(404, nil), respond(200, nil)), "404")
+		for range lastingFailures - 1 {
+			respond(502, nil)()
+			current()
+			time.Sleep(time.Minute)
+			if got := current(); len(got) != 1 || got[0].Severity != conditions.Notice {
+				t.Fatalf("got %+v, want a notice for a few failures on a quiet node", got)
+			}
+		}
+		denied()
 		wantEscalation(t, current, respond(500, nil), denied, conditions.Critical)
 		wantEscalation(t, current, respond(404, nil), denied, conditions.Advice)
 	})
@@ -217,12 +226,12 @@ func TestOnlyRepeatedRefusalsOfTokensReachTheirSeverity(t *testing.T) {
 	})
 }
 
-// wantEscalation checks the severity a minute after one failure, after a second one, and after a success and then
-// one failure or a burst.
+// wantEscalation checks the severity a minute after one failure, after enough further ones, and after a success and
+// then one failure or a burst.
 func wantEscalation(t *testing.T, current func() []conditions.Condition, fail, succeed func(), lasting conditions.Severity) {
 	t.Helper()
 	for i, want := range []conditions.Severity{conditions.Notice, lasting, conditions.Notice, conditions.Advice} {
-		for range max(1, i/3*burstFailures) {
+		for range []int{1, lastingFailures - 1, 1, burstFailures}[i] {
 			fail()
 		}
 		current()

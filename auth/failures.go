@@ -19,6 +19,8 @@ const (
 	failureMemory = 2 * time.Minute
 	// lastingTime is the time between the first and the last failure from which they are more than one event.
 	lastingTime = 10 * time.Second
+	// lastingFailures is the number of failures that this also needs. A quiet node can have two in a row by chance.
+	lastingFailures = 5
 	// burstFailures is the number of failures that deserve an advice even if they came within a moment.
 	burstFailures = 10
 	// expiredTokensMin is the number of different expired tokens that point to a clock. A forgotten tab repeats one.
@@ -84,7 +86,7 @@ func (f *failures) faults(what string, lasting conditions.Severity) []conditions
 		if run := f.runs[reason]; len(run.tokens) >= run.needs && time.Since(run.last) < failureMemory {
 			cause += fmt.Sprintf("; %s (%s: %d)", reason, what, run.count)
 			switch {
-			case run.last.Sub(run.first) >= lastingTime:
+			case run.count >= lastingFailures && run.last.Sub(run.first) >= lastingTime:
 				severity = lasting
 			case severity == conditions.Notice && run.count >= burstFailures && time.Since(run.first) >= lastingTime:
 				severity = conditions.Advice
