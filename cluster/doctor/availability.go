@@ -22,11 +22,12 @@ const (
 	Disconnected // The server has accepted the connection, and closed it without a response.
 	OtherServer  // Another program or another node has responded.
 	CutOff       // The node runs, but the command has no token for it, and no other member gets its status.
+	RelayBusy    // The node runs, but the member that should get its status refuses the request for now.
 )
 
 // showsLife reports whether the node itself has probably answered.
 func (o Obstacle) showsLife() bool {
-	return o == Denied || o == Throttled || o == Unavailable || o == TLSFails || o == CutOff
+	return o == Denied || o == Throttled || o == Unavailable || o == TLSFails || o == CutOff || o == RelayBusy
 }
 
 // explain returns what a member without a status does, and the remedy. The remedy is "" if the node may be stopped.
@@ -39,6 +40,8 @@ func (x Examination) explain(m Member) (does, fix string) {
 	case CutOff:
 		return "runs, but is cut off", "check the certificates and the network (firewall, lost packets, MTU) between the peer " +
 			"ports, and the CPU time of the node; add the node to --url to see its own view"
+	case RelayBusy:
+		return "runs, but was not examined", "run this command again later, or add the node to --url"
 	case Throttled:
 		return "limits the requests of this command", "run this command again later, or use the admin port (server.admin_address)"
 	case Unavailable:
@@ -76,7 +79,7 @@ func checkAvailability(x Examination) (results []result) {
 		does, fix := x.explain(m)
 		r := critical(m.Name(), "%s %s: %v", m.Name(), does, m.Err)
 		r.fix = fix
-		if m.Obstacle == Denied || m.Obstacle == Throttled || m.Obstacle == CutOff {
+		if m.Obstacle == Denied || m.Obstacle == Throttled || m.Obstacle == CutOff || m.Obstacle == RelayBusy {
 			r.level = Warning
 		}
 		if i := slices.IndexFunc(view.Members, func(o cluster.Member) bool { return o.NodeID == m.ID }); i >= 0 {

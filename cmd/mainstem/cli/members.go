@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -34,6 +35,9 @@ var relayedPages = map[string]string{
 
 // errCutOff means that a member responds to the command, but not to the node that should get its page.
 var errCutOff = errors.New("its pages cannot be read through another member")
+
+// errRelayBusy means that the node that should get the page of a member has not tried to.
+var errRelayBusy = errors.New("the node in --url that should get its pages is busy or unavailable")
 
 // memberCollector collects the state of all members of a cluster.
 type memberCollector struct {
@@ -263,10 +267,22 @@ func (c *memberCollector) get(ctx context.Context, timeout time.Duration, m doct
 	if obstacle != doctor.Denied {
 		return body, err
 	}
+	if isRelayBusy(cutOff) {
+		return body, fmt.Errorf("%w: %w", errRelayBusy, cutOff)
+	}
 	if page != "" && obstacleOf(cutOff) != doctor.Denied { // The request without a token had to fail, so its error says nothing.
 		return body, fmt.Errorf("%w: %w", errCutOff, cutOff)
 	}
 	return body, fmt.Errorf("%w; the token is only sent to the nodes in --url, so add this node there", err)
+}
+
+// isRelayBusy reports whether a node has refused to get the page of a member. A failed attempt also has the status 503.
+func isRelayBusy(err error) bool {
+	response, ok := errors.AsType[*statusError](err)
+	if !ok || bytes.Contains(response.body, []byte(`"MEMBER_UNREACHABLE"`)) {
+		return false
+	}
+	return response.status == http.StatusTooManyRequests || response.status == http.StatusServiceUnavailable
 }
 
 func (c *memberCollector) getJSON(ctx context.Context, m doctor.Member, path string, into any) error {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"mainstem/cluster/doctor"
+	"mainstem/httpapi/problem"
 )
 
 func TestIsRejection(t *testing.T) {
@@ -77,8 +78,14 @@ func TestAMemberThatTheOthersDoNotReachIsNoProblemOfTheToken(t *testing.T) {
 		return server.URL
 	}
 	member := respond(http.StatusUnauthorized)
+	failing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		problem.Write(w, r, problem.MemberUnreachable.Text("no response"))
+	}))
+	defer failing.Close()
 	for relay, want := range map[string]doctor.Obstacle{
 		"": doctor.CutOff, respond(http.StatusBadGateway): doctor.CutOff, respond(http.StatusForbidden): doctor.Denied,
+		respond(http.StatusTooManyRequests): doctor.RelayBusy, respond(http.StatusServiceUnavailable): doctor.RelayBusy,
+		failing.URL: doctor.CutOff,
 	} {
 		c := &memberCollector{adminClient: newAdminClient(nil), relays: map[string]string{"n2": relay}}
 		got := c.requestMember(t.Context(), member, "n2")

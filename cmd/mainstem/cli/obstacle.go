@@ -17,6 +17,9 @@ func obstacleOf(err error) doctor.Obstacle {
 	if errors.Is(err, errCutOff) {
 		return doctor.CutOff
 	}
+	if errors.Is(err, errRelayBusy) {
+		return doctor.RelayBusy
+	}
 	if response, ok := errors.AsType[*statusError](err); ok {
 		switch response.status {
 		case http.StatusBadRequest: // net/http answers so to a request without TLS
