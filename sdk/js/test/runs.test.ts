@@ -6,7 +6,16 @@ import { createServer } from "node:http"
 import { join } from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { describe, it } from "node:test"
-import { jsonSchema, streamText, ToolLoopAgent, type UIMessageChunk } from "ai"
+import {
+  createUIMessageStream,
+  experimental_createSteering,
+  jsonSchema,
+  type ModelMessage,
+  simulateReadableStream,
+  streamText,
+  ToolLoopAgent,
+  type UIMessageChunk,
+} from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
@@ -437,6 +446,105 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
   }))
 })
 
+describe("a repetition", { concurrency: 4, timeout }, () => {
+  const step: UIMessageChunk = { type: "start-step" }
+  const inputSchema = z.looseObject({})
+  const approval = (toolCallId: string): UIMessageChunk[] => [
+    { type: "tool-approval-request", approvalId: "a", toolCallId },
+    { type: "tool-approval-response", approvalId: "a", approved: true },
+  ]
+
+  interface Case {
+    kept?: UIMessageChunk[]
+    /** The number of steps in which the model calls work, always with the ID c. */
+    calls?: number
+    needsApproval?: boolean
+    steers?: boolean
+    stream?: unknown
+    options?: object
+    prepareStep?: (step: { messages: ModelMessage[]; stepNumber: number }) => object
+    /** The application writes an empty step after `prepare`, and waits until it is stored or not. */
+    ownStep?: "stored" | "written"
+  }
+
+  /** Continues a run after the kept events. It returns the inputs of work, and the texts and results of the prompts and the answer. */
+  async function resume(site: Site, { kept = [call("c")], calls = 0, needsApproval = false, steers, stream = streamText, ...more }: Case) {
+    const first = site.add(async function* (signal, _, run) {
+      yield* [step, ...kept]
+      await run.save()
+      await aborted(signal)
+    })
+    await site.ask(first)
+    await site.stores('"saved"')
+    if (steers) await site.ask(first, "s", "steer")
+    await site.crash(first)
+    const [inputs, prompts] = [[] as unknown[], [] as string[]]
+    const short = (text: string) => (text.endsWith(unknownText) ? "unknown" : text)
+    const doStream = ({ prompt }: { prompt: { content: { text?: string; output?: { value: string } }[] }[] }) => {
+      prompts.push(prompt.flatMap(({ content }) => content.flatMap(({ text, output }) => text ?? output?.value ?? [])).map(short).join())
+      const parts = prompts.length > calls ? [] : [{ type: "tool-call", toolCallId: "c", toolName: "work", input: "{}" }]
+      const end = { type: "finish", finishReason: stream === streamText5 ? "stop" : { unified: "stop" }, usage: { inputTokens: {}, outputTokens: {} } }
+      return Promise.resolve({ stream: simulateReadableStream({ chunks: [...parts, end] }) })
+    }
+    const model = { specificationVersion: stream === streamText5 ? "v2" : "v3", provider: "test", modelId: "test", supportedUrls: {}, doStream } as never
+    const tools = {
+      work: { inputSchema, needsApproval, execute: (input: unknown) => `did ${inputs.push(input)}` },
+      pay: { inputSchema, execute: () => "paid" },
+      locate: { inputSchema, needsApproval: true },
+    }
+    const second = await site.start((_, __, run) => createUIMessageStream({
+      async execute({ writer }) {
+        const steering = steers ? { experimental_steering: run.steer(experimental_createSteering()) } : {}
+        const prepared = await run.prepare({ tools, idempotent: ["work"], prepareStep: (step) => more.prepareStep?.(step) })
+        if (more.ownStep) for (const event of [step, { type: "finish-step" } as const]) writer.write(event)
+        if (more.ownStep === "stored") await site.stores("finish-step")
+        const options = { model, stopWhen: () => false, onError() {}, ...steering, ...more.options, ...prepared }
+        writer.merge((stream as typeof streamText)(options).toUIMessageStream())
+      },
+    }))
+    const parts = (await site.ended()).messages[1]!.parts as { state?: string; output?: string; errorText?: string }[]
+    const stored = parts.flatMap(({ state, output, errorText }) => output ?? errorText ?? state ?? []).map(short).join()
+    return { inputs, prompts, stored, errors: second.errors.length }
+  }
+
+  const notRepeated = { inputs: [], prompts: ["q,unknown"], stored: "unknown", errors: 0 }
+  const cases: Record<string, [Case, Partial<Awaited<ReturnType<typeof resume>>>?]> = {
+    "a callback changes its input": [{ options: { experimental_refineToolInput: { work: () => ({ km: 1000 }) } } }, { errors: 1 }],
+    "its tool is not active": [{ options: { activeTools: ["pay"] } }],
+    "prepareStep disables its tool": [{ prepareStep: () => ({ activeTools: ["pay"] }) }],
+    "a steering message waits": [{ steers: true, needsApproval: true }, { prompts: ["q,unknown,s"] }],
+    "the application has stored a step": [{ ownStep: "stored" }],
+    "it is approved, and the application has stored a step": [{ kept: [call("c"), ...approval("c")], needsApproval: true, ownStep: "stored" }],
+    "it is an approved call of the browser": [{ kept: [{ ...call("c"), toolName: "locate" } as UIMessageChunk, ...approval("c")] }],
+  }
+  for (const [name, [setup, want]] of Object.entries(cases)) {
+    it(`keeps the error of a call if ${name}`, withSite(async (site) => assert.deepEqual(await resume(site, setup), { ...notRepeated, ...want })))
+  }
+
+  it("has one outcome if a step of the application is on its way", withSite(async (site) => {
+    const { inputs, prompts, stored } = await resume(site, { ownStep: "written" })
+    const outcome = inputs.length ? "did 1" : "unknown"
+    assert.deepEqual([prompts, stored], [[`q,${outcome}`], outcome])
+  }))
+
+  for (const [version, stream] of [[7, streamText], [6, streamText6], [5, streamText5]] as const) {
+    it(`keeps an earlier error with the same ID in each prompt, with version ${version}`, withSite(async (site) => {
+      const error = { type: "tool-output-error", toolCallId: "c", errorText: unknownText } as const
+      const kept = [{ ...call("c"), toolName: "pay" }, error, { type: "finish-step" }, step, call("c")] as UIMessageChunk[]
+      const { prompts } = await resume(site, { kept, calls: 2, stream })
+      assert.deepEqual(prompts, ["q,unknown,did 1", "q,unknown,did 1,did 2", "q,unknown,did 1,did 2,did 3"])
+    }))
+  }
+
+  it("applies the messages of prepareStep for the first step to the model, and not to the repetition", withSite(async (site) => {
+    const prepareStep: Case["prepareStep"] = ({ messages, stepNumber }) => {
+      const content = JSON.stringify(messages).includes("did 1") ? "summary" : "early summary"
+      return stepNumber ? {} : { messages: [{ role: "user", content }] }
+    }
+    assert.deepEqual((await resume(site, { prepareStep, calls: 1 })).prompts, ["summary", "summary,did 2"])
+  }))
+})
+
 describe("the hand-over", { concurrency: 4, timeout }, () => {
   it("leaves a run without a running tool at once, without an abort in its stream", withSite(async (site) => {
     const worker = new Worker()
@@ -511,6 +619,18 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
       assert.equal(error instanceof PermissionError && /^Runs need the scopes/.test(error.message), !!missing, missing)
     }
   })
+
+  it("names a missing right for the folder at the first message, without a start", withSite(async (site) => {
+    const token = await createToken({ privateKey, streams: ["sites/**"], scopes: ["read", "append", "create", "delete"] })
+    const errors: unknown[] = []
+    const chats = createChats(connect({ token }), { history: true, prefix: site.prefix, onError: (error) => errors.push(error) })
+    const runs = createRuns(chats, answer("a"), { folder: site.folder })
+    const body = JSON.stringify({ id: site.id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: "q" }] }] })
+    const response = await chats.handle(new Request("http://localhost/api/chat", { method: "POST", body }), runs)
+    await response.body!.cancel()
+    await until("the error", () => errors.length).finally(() => runs.idle())
+    assert.match(String(errors[0]), /^PermissionError: PUT runs\/.* permission create/)
+  }))
 
   it("names a missing right for the chats at the start, or else at a takeover", withSite(async (site) => {
     const token = await createToken({ privateKey, streams: ["runs/**"], scopes: ["read", "append", "create", "delete"] })

@@ -2,6 +2,7 @@
 import { convertToModelMessages, type ModelMessage, type PrepareStepFunction, type ToolSet, type UIMessage } from "ai"
 import { InvalidRequestError } from "../../errors.ts"
 import type { ToolPart } from "./messages.ts"
+import type { Call } from "./progress.ts"
 import { Repetition } from "./repetition.ts"
 import { nameOf } from "./results.ts"
 import type { Steps } from "./steps.ts"
@@ -47,21 +48,30 @@ export async function prepare<T extends ToolSet>(run: Preparation, options: Prep
   if (!steps) return { tools, messages, abortSignal, prepareStep: prepareStep ?? (() => undefined) }
 
   steps.isPrepared = true
-  const repetition = new Repetition(steps, messages)
+  const repetition = new Repetition(steps, messages, run.onError)
   for (const call of steps.kept.interrupted) {
     const tool = Object.hasOwn(tools, call.toolName) && !call.providerExecuted ? tools[call.toolName] : undefined
     // A tool without execute runs in the browser, so the end of a server has not interrupted it.
     if (tool && (!tool.execute || idempotent.includes(call.toolName))) await repetition.add(call, tool).catch(run.onError)
   }
+  const start = async (call: Call) => {
+    repetition.check(call)
+    await steps.start(call.toolCallId)
+  }
+  // The own function does not count the step of the repetition, so its settings for the first step reach the model.
+  let hidden = 0
   return {
-    tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(tool, steps)])) as T,
+    tools: Object.fromEntries(Object.entries(tools).map(([name, tool]) => [name, waiting(name, tool, start)])) as T,
     messages,
     abortSignal,
     prepareStep: async (step) => {
       await steps.settle()
       const merged = repetition.merge(step.messages)
-      const own = await prepareStep?.(merged ? { ...step, messages: merged } : step)
-      return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repetition.takeStep(step.model) }
+      const counted = { steps: step.steps.slice(hidden), stepNumber: step.stepNumber - hidden }
+      const own = await prepareStep?.({ ...step, ...(hidden > 0 && counted), messages: merged ?? step.messages })
+      const repeating = repetition.takeStep(step)
+      if (repeating) hidden = 1
+      return { ...own, ...(merged && { messages: own?.messages ?? merged }), ...repeating }
     },
   }
 }
@@ -77,15 +87,15 @@ function withoutMalformedInput(message: UIMessage, tools: ToolSet): UIMessage {
 }
 
 // The AI SDK tells a streaming tool from another by its result, which must not wait. So the kind of the function decides.
-function waiting(tool: ToolSet[string], steps: Steps): ToolSet[string] {
+function waiting(toolName: string, tool: ToolSet[string], start: (call: Call) => Promise<void>): ToolSet[string] {
   const execute = tool.execute?.bind(tool) as Execute | undefined
   if (!execute) return tool
   async function* streaming(...[input, options]: Parameters<Execute>) {
-    await steps.start(options.toolCallId)
+    await start({ toolCallId: options.toolCallId, toolName, input })
     yield* execute!(input, options) as AsyncIterable<unknown>
   }
   const plain: Execute = async (input, options) => {
-    await steps.start(options.toolCallId)
+    await start({ toolCallId: options.toolCallId, toolName, input })
     return outputOf(execute(input, options))
   }
   const value = Object.prototype.toString.call(tool.execute) === "[object AsyncGeneratorFunction]" ? streaming : plain

@@ -3,56 +3,96 @@
 //
 // - A call with a stored approval loses its error in the messages. The SDK runs such a call before its first step.
 // - The other calls come from a model of this file, in a step of their own.
+//
+// A call whose tool does not start again keeps its error, unless it is denied or waits for the user or the browser.
 import { asSchema, isDeepEqualData, type LanguageModel, type ModelMessage, type ToolSet } from "ai"
 import type { Call } from "./progress.ts"
 import { type Steps, unknownText } from "./steps.ts"
 
 type Part = Exclude<ModelMessage["content"], string>[number]
 
+interface Step {
+  model: LanguageModel
+  messages: ModelMessage[]
+  experimental_steeringMessages?: unknown[]
+}
+
 export class Repetition {
   readonly #steps: Steps
   readonly #messages: ModelMessage[]
-  readonly #calls: Call[] = []
-  #isTaken = false
+  readonly #onError: (error: unknown) => void
+  // The calls for the step of this file.
+  #calls: Call[] = []
+  // The calls that the AI SDK has got again, until its next step. A later call can have the same ID.
+  #due: Call[] = []
+  readonly #started = new Set<Call>()
+  // The number of messages before the step of this file, and the message with its results.
+  #position: number | undefined
+  #results: ModelMessage | undefined
 
   /** `messages` have the errors of the interrupted calls. `add` changes them. */
-  constructor(steps: Steps, messages: ModelMessage[]) {
+  constructor(steps: Steps, messages: ModelMessage[], onError: (error: unknown) => void) {
     this.#steps = steps
     this.#messages = messages
+    this.#onError = onError
   }
 
-  /** It throws if the tool would get another input. The call then keeps its error. */
   async add(call: Call, tool: ToolSet[string]): Promise<void> {
     const last = this.#messages.at(-1)
-    if (tool.execute && last?.role === "tool" && isApproved(call, this.#messages)) {
-      if (this.#steps.reopen(call)) last.content = last.content.filter((part) => !isErrorOf(call, part))
-    } else if (!(await keepsInput(call, tool))) {
-      const text = `The call ${call.toolCallId} of ${call.toolName} is not repeated, because the schema changes or refuses its stored input.`
-      throw new Error(`${text} Convert the input in execute instead.`)
-    } else if (this.#steps.reopen(call)) this.#calls.push(call)
+    if (last?.role === "tool" && isApproved(call, this.#messages)) {
+      // A browser's call could stay open only with a second request for its approval.
+      if (!tool.execute || !this.#steps.reopen(call)) return
+      last.content = last.content.filter((part) => !isErrorOf(call, part))
+      this.#due.push(call)
+    } else if (!(await keepsInput(call, tool))) this.#onError(changedInput(call))
+    else if (this.#steps.reopen(call)) this.#calls.push(call)
   }
 
-  /** Returns the settings of the step that repeats the calls, but only once. */
-  takeStep(model: LanguageModel): { model: LanguageModel; activeTools: string[]; toolChoice: "auto" } | undefined {
-    if (this.#isTaken || !this.#calls.length) return undefined
-    this.#isTaken = true
+  /** Is called before each tool starts. It throws if the call is a repetition that has changed or comes too late. */
+  check({ toolCallId, toolName, input }: Call): void {
+    const call = this.#due.find((call) => call.toolCallId === toolCallId)
+    if (!call) return
+    this.#due = this.#due.filter((other) => other !== call)
+    const isSame = toolName === call.toolName && hasInput(call, input)
+    if (!isSame) this.#onError(changedInput(call))
+    if (!isSame || !this.#steps.isReopened(call)) throw new Error(unknownText)
+    this.#started.add(call)
+  }
+
+  /** Is called before each step. It returns the settings of the step that repeats the calls, but only once. */
+  takeStep({ model, messages, experimental_steeringMessages: steering }: Step): (Step & { toolChoice: "auto" }) | undefined {
+    this.#due = []
+    if (this.#position !== undefined) return undefined
+    // The step could end the answer with an open call, and then no model would respond to the steering message.
+    if (steering?.length) for (const call of this.#calls) this.#steps.giveUp(call)
+    this.#calls = this.#calls.filter((call) => this.#steps.isReopened(call))
+    if (!this.#calls.length) return undefined
+    this.#due = this.#calls
+    this.#position = messages.length
     this.#steps.onRepetition()
     const isOld = typeof model === "object" && model.specificationVersion === "v2"
-    return { model: modelOf(this.#calls, isOld), activeTools: this.#calls.map(({ toolName }) => toolName), toolChoice: "auto" }
+    return { model: modelOf(this.#calls, isOld), messages, toolChoice: "auto" }
   }
 
   /** Returns the messages without that step, and with its results in place of the errors. Providers refuse a call twice. */
   merge(messages: ModelMessage[]): ModelMessage[] | undefined {
+    const step = messages.findIndex(({ role }, i) => i >= (this.#position ?? Infinity) && role === "assistant")
+    if (step < 0) return undefined
     const callOf = (part: Part) => this.#calls.find((call) => isErrorOf(call, part))
-    const isCall = (part: Part) => part.type === "tool-call" && part.toolCallId === this.#calls[0]!.toolCallId
-    const errors = messages.findLastIndex((message) => partsOf(message).some(callOf))
-    const step = errors < 0 ? -1 : messages.findIndex((message, i) => i > errors && partsOf(message).some(isCall))
-    const [before, after] = [messages[errors], messages[step + 1]]
-    if (step < 0 || before?.role !== "tool" || after?.role !== "tool") return undefined
-    const resultOf = (call: Call | undefined) => after.content.find((part) => part.type === "tool-result" && part.toolCallId === call?.toolCallId)
-    const content = before.content.map((part) => resultOf(callOf(part)) ?? part)
+    const [before, after] = [messages.slice(0, step).findLast((message) => partsOf(message).some(callOf)), messages[step + 1]]
+    // Version 7 of the AI SDK goes on with the merged messages, in which a later step has this position.
+    this.#results ??= after
+    if (after !== this.#results || before?.role !== "tool" || after?.role !== "tool") return undefined
+    const isResultOf = (call: Call | undefined, part: Part) =>
+      part.type === "tool-result" && part.toolCallId === call?.toolCallId && (this.#started.has(call) || part.output.type === "execution-denied")
+    const content = before.content.map((error) => after.content.find((part) => isResultOf(callOf(error), part)) ?? error)
     return messages.map((message) => (message === before ? { ...before, content } : message)).filter((_, i) => i !== step && i !== step + 1)
   }
+}
+
+function changedInput({ toolCallId, toolName }: Call): Error {
+  const text = `The call ${toolCallId} of ${toolName} is not repeated, because the schema or a callback changes or refuses its stored input.`
+  return new Error(`${text} Convert the input in execute instead.`)
 }
 
 function partsOf(message: ModelMessage | undefined): Part[] {
@@ -69,9 +109,13 @@ function isApproved({ toolCallId }: Call, messages: ModelMessage[]): boolean {
 }
 
 // The stream has the JSON of what the schema has returned. A date survives a second pass, but a multiplication does not.
-async function keepsInput({ input }: Call, { inputSchema }: ToolSet[string]): Promise<boolean> {
-  const result = await asSchema<unknown>(inputSchema).validate?.(structuredClone(input))
-  return !result || (result.success && isDeepEqualData(JSON.parse(JSON.stringify(result.value)), input))
+async function keepsInput(call: Call, { inputSchema }: ToolSet[string]): Promise<boolean> {
+  const result = await asSchema<unknown>(inputSchema).validate?.(structuredClone(call.input))
+  return !result || (result.success && hasInput(call, result.value))
+}
+
+function hasInput({ input }: Call, value: unknown): boolean {
+  return isDeepEqualData(JSON.parse(JSON.stringify({ input: value })), { input })
 }
 
 // Version 5 of the AI SDK takes only the old specification, and the later ones warn of it.

@@ -37,6 +37,8 @@ export class Steps {
   readonly #unknown: Map<string, Call>
   // Those of them that the AI SDK gets again, until it has decided.
   readonly #reopened = new Map<string, Call>()
+  // The calls that were reopened, and whose tool has not started again. No other error replaces theirs.
+  readonly #unstarted = new Map<string, Call>()
   // The results of the repeated calls.
   readonly #repeated = new Map<string, UIMessageChunk>()
   // The calls from the moment in which they pass, until the store has their result or their request for approval.
@@ -44,8 +46,8 @@ export class Steps {
   readonly #approvals = new Map<string, string>()
   readonly #waiters = new Set<() => void>()
   #hasStart: boolean
-  // The step that repeats calls is going on. It continues the last kept step.
-  #isRepeating = false
+  // The step that repeats calls, which continues the last kept step. It is due until its first call arrives.
+  #repetition: "due" | "running" | undefined
   // The number of events so far, and whether the last one is on its way to the store.
   readonly #pump = { count: 0, isBusy: false }
 
@@ -110,6 +112,7 @@ export class Steps {
 
   /** Waits until a tool may start. It throws if the attempt has ended. */
   async start(toolCallId: string): Promise<void> {
+    this.#unstarted.delete(toolCallId)
     const isStored = await this.#waitFor(() => this.#calls.get(toolCallId) === "stored")
     this.#throwIfEnded()
     if (isStored) return void this.#calls.set(toolCallId, "started")
@@ -117,32 +120,44 @@ export class Steps {
     throw new InvalidRequestError(`The answer has no event for the tool call ${toolCallId}, so the tool has not run. ${remedy}`)
   }
 
-  /** Waits until the store has the result of each tool that has started. */
+  /** Waits until the store has the result of each tool that has started, and of each call of the repetition. */
   async settle(): Promise<void> {
-    await this.#waitFor(() => ![...this.#calls.values()].includes("started"))
+    await this.#waitFor(() => (this.#repetition ? !this.#calls.size : ![...this.#calls.values()].includes("started")))
   }
 
   /** Lets the tool of an interrupted call start again, unless the call has a result. */
   reopen(call: Call): boolean {
     if (!this.#unknown.delete(call.toolCallId)) return this.#reopened.has(call.toolCallId)
     this.#reopened.set(call.toolCallId, call)
+    this.#unstarted.set(call.toolCallId, call)
     this.#calls.set(call.toolCallId, "stored")
     return true
   }
 
+  isReopened({ toolCallId }: Call): boolean {
+    return this.#reopened.has(toolCallId)
+  }
+
+  /** Lets a reopened call keep its error. */
+  giveUp(call: Call): void {
+    if (!this.#reopened.delete(call.toolCallId)) return
+    this.#unknown.set(call.toolCallId, call)
+    this.#calls.delete(call.toolCallId)
+  }
+
   /** Takes note that the next step is that of repetition.ts. */
   onRepetition(): void {
-    this.#isRepeating = true
+    this.#repetition = "due"
   }
 
   async *#events(next: Puller<UIMessageChunk>["next"]): AsyncGenerator<UIMessageChunk, void> {
     for (;;) {
       this.#pump.isBusy = false
       const pulled = await next()
-      const event = pulled.done ? undefined : pulled.value
       this.#pump.isBusy = true
       this.#pump.count++
-      if (this.#isRepeating && (event?.type === "start-step" || event?.type === "tool-input-available")) continue
+      if (!pulled.done && this.#skips(pulled.value)) continue
+      const event = pulled.done ? undefined : this.#withKeptError(pulled.value)
       this.#followRepetition(event)
       yield* this.#errorsBefore(event)
       if (!event) return
@@ -154,6 +169,19 @@ export class Steps {
     }
   }
 
+  #withKeptError(event: UIMessageChunk): UIMessageChunk {
+    const isError = event.type === "tool-output-error" || (event.type === "tool-input-error" && this.#repetition !== undefined)
+    const call = isError && this.#unstarted.get(event.toolCallId)
+    return call ? unknownResult(call) : event
+  }
+
+  // The stream already has the step and the calls of the repetition. A step that ends before them is the application's.
+  #skips({ type }: UIMessageChunk): boolean {
+    if (!this.#repetition) return false
+    if (type === "tool-input-available" || type === "tool-input-error") this.#repetition = "running"
+    return type === "tool-input-available" || type === "start-step" || (type === "finish-step" && this.#repetition === "due")
+  }
+
   // The outcome of a reopened call is unknown again if the answer goes on without it.
   #followRepetition(event: UIMessageChunk | undefined): void {
     const ended = event && endedCallOf(event)
@@ -162,11 +190,11 @@ export class Steps {
     if (event && !["start-step", "finish-step", "finish"].includes(event.type)) return
     for (const [id, call] of this.#reopened) {
       // A whole step leaves only the calls of a browser's tools without a result.
-      if (!(this.#isRepeating && event?.type === "finish-step")) this.#unknown.set(id, call)
+      if (!(this.#repetition && event?.type === "finish-step")) this.#unknown.set(id, call)
       this.#calls.delete(id)
     }
     this.#reopened.clear()
-    this.#isRepeating = false
+    this.#repetition = undefined
   }
 
   // The first events can be the results of calls that the application has repeated.
@@ -180,6 +208,7 @@ export class Steps {
   }
 
   #pass(event: UIMessageChunk): UIMessageChunk[] {
+    if (event.type === "tool-input-available" || event.type === "tool-input-error") this.#unstarted.delete(event.toolCallId)
     if (event.type === "tool-input-available") this.#calls.set(event.toolCallId, "passed")
     if (event.type === "tool-output-available" && !event.providerExecuted && !this.isPrepared) this.onUnprepared?.()
     if (event.type === "reset-step") for (const [id, state] of this.#calls) if (state !== "started") this.#calls.delete(id)
