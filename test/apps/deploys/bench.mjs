@@ -1,5 +1,6 @@
 // Measures how soon a run continues, and what this ability costs. `make bench-deploys` runs it. It writes its section of
-// docs/benchmarks.md; with the argument --print, it only prints the section. The exit code is 1 if a delay misses its target.
+// docs/benchmarks.md; with the argument --print, it only prints the section. The exit code is 1 if a delay misses its target,
+// or if a turn needs more further requests than the fixed ones and one for each tool.
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -12,6 +13,8 @@ import { steps, World } from "./world.mjs"
 
 const rounds = Number(process.env.ROUNDS || 3)
 const [runs, leaseMs, marginMs, idleSeconds] = [10, 10_000, 2000, 20]
+// Each run creates its lease stream, stores the data for later attempts, and deletes this stream.
+const fixedRequests = 3
 const title = "## Runs that continue"
 const loadAtStart = loadavg()[0]
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1))
@@ -101,7 +104,9 @@ for (const [kind, language] of [["javascript", "JavaScript"], ["python", "Python
     for (let round = 0; round < rounds; round++) {
       for (const [i, fleet] of fleets.entries()) counts[i].push(await requestsOf(async () => (await ask(fleet, crypto.randomUUID())).text()))
     }
-    cells.push(counts.map(median).join(" / "))
+    const [own, without] = counts.map(median)
+    cells.push(`${own} / ${without}`)
+    if (own - without > fixedRequests + world.stepCount) process.exitCode = 1
     world.toolMs = () => 0
   }
   costs.push(`| ${language} | ${cells.join(" | ")} | ${idle} |`)

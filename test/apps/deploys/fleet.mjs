@@ -6,6 +6,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync
 import { createServer, request } from "node:http"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
+import { createInterface } from "node:readline"
 import { build } from "esbuild"
 import { until } from "../expect.mjs"
 
@@ -86,7 +87,7 @@ export class Fleet {
     const env = { ...this.env, PORT: port, WORLD: `${this.world.url}/${name}` }
     const child = spawn(program, args, { cwd: this.dir, env, stdio: ["ignore", "pipe", "inherit"] })
     children.add(child)
-    child.stdout.on("data", (text) => this.attempts.push(...(`${text}`.match(/^users\/.*/gm) ?? [])))
+    createInterface(child.stdout).on("line", (line) => line.startsWith("users/") && this.attempts.push(line))
     const server = { name, kind, port, child, exited: once(child, "exit") }
     await until(`the server ${name}`, () => {
       assert.equal(child.exitCode, null, `${name} has ended`)
