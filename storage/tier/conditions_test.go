@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"mainstem/internal/conditions"
@@ -54,6 +55,7 @@ func TestConditionsOfTheTierStartAndEnd(t *testing.T) {
 		conditionstest.Cycle(t, conditions.TierDamaged, problems, func() {
 			clear(a.objects[ObjectName("c", a.extents[0].Object)])
 			a.wantLoads(t, 0, 1, ErrDamaged)
+			synctest.Wait() // The reads ahead find more damage, and the hour begins with the last find.
 		}, func() { time.Sleep(time.Hour) })
 	})
 }
