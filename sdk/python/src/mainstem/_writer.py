@@ -63,7 +63,9 @@ class Lease:
 class Writer:
     """Writes one answer. `Mainstem.writer` creates it. It belongs to the event loop that has created it."""
 
-    def __init__(self, sharing: Sharing, name: str, lease: Lease, put: Response) -> None:
+    def __init__(
+        self, sharing: Sharing, name: str, lease: Lease, put: Response, producer: dict[str, str] | None = None
+    ) -> None:
         connection = sharing.connection
         self.name = name
         self.aborted = asyncio.Event()
@@ -82,7 +84,7 @@ class Writer:
         self._producer = Producer(
             connection,
             self._path,
-            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0"},
+            headers={**self._binding, "Producer-Id": str(uuid.uuid4()), "Producer-Epoch": "0", **(producer or {})},
             on_idle=self._on_idle,
             explain=self._explain,
             lane=Lane(sharing, self._path),

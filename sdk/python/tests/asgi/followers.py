@@ -61,7 +61,7 @@ class Followers:
             view = await poll(worker, page["position"])
             shown = applied(page, view)
             # A run of the scenario can change the chat between two requests.
-            assert shown == whole or shown["position"] != whole["position"]
+            assert shown == whole or shown["position"] != whole["position"], (shown, whole)
             if "changes" in step and page is self.pages[-1]:
                 fields = view and {**view, "messages": self._summary(view["messages"])}
                 assert (fields and {key: fields.get(key) for key in step["changes"] or ()}) == step["changes"]
