@@ -9,7 +9,7 @@ import "embed"
 // Linked has the files by their paths in the repository. A test of httpapi/manual names each file that is missing.
 // .dockerignore must not exclude them.
 //
-//go:embed CHANGELOG.md docs/chat/*.webp docs/console/*.webp
+//go:embed CHANGELOG.md docs/chat/*.webp docs/console/stream-light.webp
 //go:embed deploy/grafana/mainstem.json deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md
 //go:embed examples/*.md examples/*.mjs examples/*.py examples/*/*.md examples/*/*.mjs examples/*/*.py examples/*/*.html
 //go:embed examples/load-balancer/*.cfg examples/load-balancer/*.conf examples/load-balancer/*.yml
