@@ -44,16 +44,15 @@ func TestRunsContinueInFunctions(t *testing.T) {
 	guide := fileText(t, filepath.Join(harness.Root(t), "docs", "guides", "deploys.md"))
 	guide = strings.ReplaceAll(guide, "\\\n", "")
 	dir, webhook := t.TempDir(), harness.FreeAddr(t)
-	run := func(command string, env ...string) string {
+	run := func(command string, env ...string) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", `"$0" `+command, harness.Binary(t))
 		cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-		out, err := cmd.CombinedOutput()
-		if err != nil {
+		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", command, err, out)
 		}
-		return string(out)
 	}
-	key := submatch(t, run(submatch(t, guide, `\$ mainstem (auth new-key .*)`)), `(ms_\S+)`)
+	run(submatch(t, guide, `\$ mainstem (auth new-key .*)`))
+	key := submatch(t, fileText(t, filepath.Join(dir, "backend.key")), `(ms_\S+)`)
 
 	node := harness.NewNode(t, harness.Dir(t), "n1")
 	node.Args = append(node.Args, "--auth-keys", filepath.Join(dir, "keys.toml"), "--webhooks-allow", webhook)

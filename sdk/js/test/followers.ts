@@ -24,7 +24,7 @@ export interface RouteStep {
   messageMetadata?: unknown
 }
 
-const maps = ["outcomes", "times", "versions", "messageMetadata"]
+const maps = ["outcomes", "times", "attempts", "versions", "messageMetadata"]
 
 export function requestOf(query: Record<string, string>, body?: unknown): Request {
   const init = body === undefined ? {} : { method: "PATCH", body: JSON.stringify(body) }

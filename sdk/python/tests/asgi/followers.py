@@ -30,7 +30,7 @@ def applied(page: View, view: View | None) -> View:
     kept = [one for one in page["messages"][:end] if one["id"] not in view.get("deleted", ())]
     result["messages"] = kept + view["messages"]
     shown = {one["id"] for one in result["messages"] + view.get("waiting", [])}
-    for name in "outcomes", "times", "versions", "messageMetadata":
+    for name in "outcomes", "times", "attempts", "versions", "messageMetadata":
         old = {id: one for id, one in page.get(name, {}).items() if name == "messageMetadata" or id not in ids[end:]}
         result[name] = {id: one for id, one in (old | view.get(name, {})).items() if id in shown and one}
         if not result[name]:
@@ -61,7 +61,7 @@ class Followers:
             view = await poll(worker, page["position"])
             shown = applied(page, view)
             # A run of the scenario can change the chat between two requests.
-            assert shown == whole or shown["position"] != whole["position"], (shown, whole)
+            assert shown == whole or shown["position"] != whole["position"]
             if "changes" in step and page is self.pages[-1]:
                 fields = view and {**view, "messages": self._summary(view["messages"])}
                 assert (fields and {key: fields.get(key) for key in step["changes"] or ()}) == step["changes"]
