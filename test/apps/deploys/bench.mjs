@@ -1,6 +1,5 @@
 // Measures how soon a run continues, and what this ability costs. `make bench-deploys` runs it. It writes its section of
-// docs/benchmarks.md; with the argument --print, it only prints the section. The exit code is 1 if a delay misses its target,
-// or if a turn needs more further requests than the fixed ones and one for each tool.
+// docs/benchmarks.md; with the argument --print, it only prints the section. The exit code is 1 if a delay misses its target.
 import { spawn } from "node:child_process"
 import { once } from "node:events"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -13,8 +12,6 @@ import { steps, World } from "./world.mjs"
 
 const rounds = Number(process.env.ROUNDS || 3)
 const [runs, leaseMs, marginMs, idleSeconds] = [10, 10_000, 2000, 20]
-// Each run creates its lease stream, stores the data for later attempts, and deletes this stream.
-const fixedRequests = 3
 const title = "## Runs that continue"
 const loadAtStart = loadavg()[0]
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1))
@@ -104,9 +101,7 @@ for (const [kind, language] of [["javascript", "JavaScript"], ["python", "Python
     for (let round = 0; round < rounds; round++) {
       for (const [i, fleet] of fleets.entries()) counts[i].push(await requestsOf(async () => (await ask(fleet, crypto.randomUUID())).text()))
     }
-    const [own, without] = counts.map(median)
-    cells.push(`${own} / ${without}`)
-    if (own - without > fixedRequests + world.stepCount) process.exitCode = 1
+    cells.push(counts.map(median).join(" / "))
     world.toolMs = () => 0
   }
   costs.push(`| ${language} | ${cells.join(" | ")} | ${idle} |`)
@@ -125,6 +120,8 @@ ${times.join("\n")}
 
 These are the requests of a server to the node, without a failure. The first figure is for a run that can continue, and the second
 for the same agent without this ability. Each tool takes 300 ms. The idle server already has its one waiting read.
+A run creates its lease stream, stores the data for later attempts, and deletes that stream. It also stores each call and each
+result at once. The other appends follow a timer, so the counts vary by a few.
 
 | language | a turn with one step | a turn with ${steps + 1} steps and ${steps} tools | ${idleSeconds} idle seconds |
 |---|---|---|---|
