@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"mainstem/internal/conditions"
+	"mainstem/internal/netfault"
 )
 
 // Watch adds what is wrong with the access control of a to the list of a node. Call it once.
@@ -110,7 +111,7 @@ func (f *fetchedKeys) failure() []conditions.Fault {
 	if latest.err == nil {
 		return nil
 	}
-	cause := "auth.jwt.jwks_url: " + explain(latest.err, latest.err.Error())
+	cause := "auth.jwt.jwks_url: " + netfault.Describe(latest.err)
 	if len(latest.validKeys(f.now())) == 0 {
 		return []conditions.Fault{{Cause: cause + "; the node refuses all tokens of this issuer"}}
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"mainstem/internal/conditions"
-	"mainstem/internal/netfault"
 )
 
 const (
@@ -136,12 +135,4 @@ func (f *tokenFailures) record(token string, err error) {
 	case errors.Is(err, errAlgorithm):
 		unknown.fail("they name an algorithm that auth.jwt.algorithms does not list", token, 1)
 	}
-}
-
-// explain returns the cause of a failed request to another server, or otherwise if the network does not explain it.
-func explain(err error, otherwise string) string {
-	if fault, ok := netfault.Of(err); ok {
-		return fault.Cause
-	}
-	return otherwise
 }

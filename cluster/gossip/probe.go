@@ -29,7 +29,7 @@ func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
 	defer cancel()
 	ip, port, err := d.resolve(addr)
 	if err != nil {
-		return errors.New(describe(err))
+		return errors.New(netfault.Describe(err))
 	}
 	c, tcpErr := new(net.Dialer).DialContext(ctx, "tcp", net.JoinHostPort(ip, strconv.Itoa(port)))
 	if tcpErr == nil {
@@ -38,13 +38,13 @@ func (d *Discovery) Probe(ctx context.Context, nodeID, addr string) error {
 	_, udpErr := d.list.Load().Ping(nodeID, &net.UDPAddr{IP: net.ParseIP(ip), Port: port})
 	switch {
 	case tcpErr != nil && udpErr != nil:
-		return fmt.Errorf("TCP and UDP fail: %s", describe(tcpErr))
+		return fmt.Errorf("TCP and UDP fail: %s", netfault.Describe(tcpErr))
 	case tcpErr != nil:
-		return fmt.Errorf("UDP works, but TCP fails: %s", describe(tcpErr))
+		return fmt.Errorf("UDP works, but TCP fails: %s", netfault.Describe(tcpErr))
 	case errors.As(udpErr, new(memberlist.NoPingResponseError)):
 		return fmt.Errorf("%w on the way there, or on the way back to %s", ErrNoDatagram, d.Addr())
 	case udpErr != nil:
-		return fmt.Errorf("TCP works, but UDP fails: %s", describe(udpErr))
+		return fmt.Errorf("TCP works, but UDP fails: %s", netfault.Describe(udpErr))
 	}
 	return nil
 }
@@ -81,12 +81,4 @@ func (d *Discovery) recordContact(addr string, err error) {
 	default:
 		d.failed[addr] = "it accepts connections, but does not respond as a gossip port"
 	}
-}
-
-// describe returns the cause of a failed contact.
-func describe(err error) string {
-	if fault, ok := netfault.Of(err); ok {
-		return fault.Cause
-	}
-	return err.Error()
 }

@@ -19,6 +19,14 @@ type Fault struct {
 	Remedy string
 }
 
+// Describe returns the cause of a failed contact, or the text of the error if the network does not explain it.
+func Describe(err error) string {
+	if fault, ok := Of(err); ok {
+		return fault.Cause
+	}
+	return err.Error()
+}
+
 // Of returns the fault that an error shows. ok is false if the network and TLS do not explain the error.
 func Of(err error) (f Fault, ok bool) {
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
