@@ -53,16 +53,11 @@ const world = await new World().listen()
 const fleets = await Promise.all([undefined, withoutRuns].map(async (edit) => new Fleet(await buildGuide(edit), world, env, ports).listen()))
 const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
 
-function ask(fleet, id) {
-  const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
-  return fetch(`${fleet.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
-}
-
 // Returns the time from the signal to the next call of the model, for each run. One server runs before and after.
 async function delays(kind, signal) {
   const [fleet, ids] = [fleets[0], Array.from({ length: runs }, () => crypto.randomUUID())]
   for (const id of ids) world.limits.set(id, 2)
-  const responses = await Promise.all(ids.map((id) => ask(fleet, id)))
+  const responses = await Promise.all(ids.map((id) => fleet.ask(id)))
   await until("the third steps", () => ids.every((id) => world.lastCall(id)?.step === 2))
   const [old, { name }] = [fleet.servers[0], await fleet.start(kind)]
   const start = performance.now()
@@ -99,7 +94,7 @@ for (const [kind, language] of [["javascript", "JavaScript"], ["python", "Python
     world.toolMs = () => 300
     const counts = [[], []]
     for (let round = 0; round < rounds; round++) {
-      for (const [i, fleet] of fleets.entries()) counts[i].push(await requestsOf(async () => (await ask(fleet, crypto.randomUUID())).text()))
+      for (const [i, fleet] of fleets.entries()) counts[i].push(await requestsOf(async () => (await fleet.ask(crypto.randomUUID())).text()))
     }
     cells.push(counts.map(median).join(" / "))
     world.toolMs = () => 0

@@ -42,8 +42,7 @@ for (const id of ids.slice(0, 2)) {
 }
 assert.ok(await tabs[0].page.evaluate(() => tab.send()))
 for (const id of ids.slice(1)) {
-  const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
-  const response = await fetch(`${fleet.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+  const response = await fleet.ask(id)
   assert.equal(response.status, 200)
   await response.body.cancel()
 }

@@ -97,6 +97,12 @@ export class Fleet {
     return server
   }
 
+  // Sends the first message of a chat. Its text is the ID of the chat.
+  ask(id) {
+    const body = JSON.stringify({ id, messages: [{ id: "q", role: "user", parts: [{ type: "text", text: id }] }] })
+    return fetch(`${this.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+  }
+
   // Takes a server out of the load balancer, and sends it a signal.
   signal(server, signal) {
     this.servers = this.servers.filter((other) => other !== server)

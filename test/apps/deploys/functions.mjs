@@ -21,8 +21,7 @@ const callsOf = (step) => world.modelCalls.filter((call) => call.step === step).
 
 const first = await fleet.start("function")
 world.limits.set("chat", 2)
-const body = JSON.stringify({ id: "chat", messages: [{ id: "q", role: "user", parts: [{ type: "text", text: "chat" }] }] })
-const response = await fetch(`${fleet.url}/api/chat`, { method: "POST", headers: { "Content-Type": "application/json" }, body })
+const response = await fleet.ask("chat")
 await until("the third step", () => callsOf(2))
 first.child.kill("SIGUSR2")
 await response.text()
