@@ -16,7 +16,7 @@ from django.views.decorators.csrf import ensure_csrf_cookie
 from mainstem import InvalidRequestError, parts, path
 from mainstem.blocking import Chats, Mainstem, ModelRun
 
-mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ.get("STREAMS_KEY"))
+mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
 chats = Chats(mainstem, deadline_seconds=120)
 
 # This broker is a directory, so it needs no server. Use your own in production.

@@ -1,4 +1,4 @@
-"""Starts the chat with gunicorn and a Celery worker, and a temporary node unless STREAMS_URL names one."""
+"""Starts the chat with gunicorn and a Celery worker, and a temporary node unless DS_URL names one."""
 
 import os
 import secrets
@@ -13,10 +13,10 @@ from pathlib import Path
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with ExitStack() as stack, suppress(KeyboardInterrupt):
-        if "STREAMS_URL" not in os.environ:
+        if "DS_URL" not in os.environ:
             from mainstem_server import start_node
 
-            os.environ["STREAMS_URL"] = stack.enter_context(start_node()).url
+            os.environ["DS_URL"] = stack.enter_context(start_node()).url
         os.environ.setdefault("BROKER_DIR", stack.enter_context(tempfile.TemporaryDirectory()))
         os.environ.setdefault("SECRET_KEY", secrets.token_hex(32))
         address = f"127.0.0.1:{os.environ.get('PORT', '8000')}"

@@ -49,7 +49,7 @@ const server = spawn(process.execPath, ["dist/server.js"], {
   cwd: new URL("../../examples/chat", import.meta.url),
   stdio: ["ignore", "pipe", "inherit"],
   env: {
-    PORT: new URL(second).port, STREAMS_URL: `http://127.0.0.1:${relay.address().port}`, STREAMS_PRIVATE_KEY: privateKey,
+    PORT: new URL(second).port, DS_URL: `http://127.0.0.1:${relay.address().port}`, STREAMS_PRIVATE_KEY: privateKey,
     OPENAI_BASE_URL: `http://127.0.0.1:${mock.address().port}/v1/`, OPENAI_MODEL: "mock-1", OPENAI_API_KEY: "dummy",
   },
 })

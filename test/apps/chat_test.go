@@ -24,7 +24,7 @@ func TestChat(t *testing.T) {
 	variables := func(data, application, node string) []string {
 		return []string{
 			"PATH=" + bin + ":" + os.Getenv("PATH"), "DATA_DIR=" + data, "HOST=127.0.0.1", portVariable(application),
-			"STREAMS_URL=", "OPENAI_MODEL=", "npm_config_update_notifier=false",
+			"DS_URL=", "OPENAI_MODEL=", "npm_config_update_notifier=false",
 			"DS_SERVER__BIND_ADDRESS=" + node,
 			"DS_CLUSTER__PEER_ADDRESS=" + harness.FreeAddr(t), "DS_CLUSTER__GOSSIP_ADDRESS=" + harness.FreeAddr(t),
 		}

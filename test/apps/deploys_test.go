@@ -26,7 +26,7 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 	for _, kinds := range fleets {
 		t.Run(kinds, func(t *testing.T) {
 			c := harness.StartCluster(t, 3)
-			env := []string{"STREAMS_URL=" + strings.Join(c.URLs(), ",")}
+			env := []string{"DS_URL=" + strings.Join(c.URLs(), ",")}
 			p := startWithChromium(t, env, "deploys/faults.mjs", kinds, runs, deploys, kills, fmt.Sprint(seed), freePorts(t, 13))
 			p.waitOutput(t, "the deploys have interrupted no tool")
 			p.waitOutput(t, "the test can kill the leader")
@@ -61,7 +61,7 @@ func TestRunsContinueInFunctions(t *testing.T) {
 	subscribe := strings.Replace(submatch(t, guide, `\$ mainstem (subscription create .*)`), "https://app.example.com", "http://"+webhook, 1)
 	run(subscribe+" --url "+node.URL(), "DS_TOKEN="+key)
 
-	env := []string{"STREAMS_URL=" + node.URL(), "STREAMS_KEY=" + key}
+	env := []string{"DS_URL=" + node.URL(), "DS_TOKEN=" + key}
 	p := startProgram(t, env, "node", "deploys/functions.mjs", strings.TrimPrefix(webhook, "127.0.0.1:"), freePorts(t, 2))
 	p.waitOutput(t, "all checks passed")
 }

@@ -14,7 +14,7 @@ func TestFastAPI(t *testing.T) {
 	python := harness.Need(t, "sdk/python/.venv/bin/python")
 	harness.NeedChromium(t)
 	node, addr := harness.StartCluster(t, 1).Leader(), harness.FreeAddr(t)
-	env := []string{"STREAMS_URL=http://" + node.Addr, portVariable(addr)}
+	env := []string{"DS_URL=http://" + node.Addr, portVariable(addr)}
 	script := filepath.Join(harness.Root(t), "examples", "fastapi", "run.py")
 	startProgram(t, env, python, script).waitOutput(t, "Application startup complete")
 

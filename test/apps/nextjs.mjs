@@ -15,7 +15,7 @@ const servers = addresses.map((address) => {
   const child = spawn(process.execPath, ["node_modules/next/dist/bin/next", "start", "--hostname=127.0.0.1", `--port=${port}`], {
     cwd: new URL("../../examples/nextjs", import.meta.url),
     stdio: ["ignore", "pipe", "inherit"],
-    env: { STREAMS_URL: nodes, NEXT_TELEMETRY_DISABLED: "1" },
+    env: { DS_URL: nodes, NEXT_TELEMETRY_DISABLED: "1" },
   })
   const server = { port, child, isReady: false }
   child.stdout.on("data", (output) => {

@@ -1,4 +1,4 @@
-// Starts a node for development. With STREAMS_URL, the application does not need this file.
+// Starts a node for development. With DS_URL, the application does not need this file.
 import { spawn } from "node:child_process"
 import { generateKeyPairSync } from "node:crypto"
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
@@ -21,7 +21,7 @@ export async function startNode(): Promise<{ url: string; privateKey: string }> 
     stdio: ["ignore", "pipe", "inherit"],
   })
   node.on("error", (error) => {
-    console.error(`Cannot start the node: ${error.message}. Install mainstem in your PATH, or set STREAMS_URL.`)
+    console.error(`Cannot start the node: ${error.message}. Install mainstem in your PATH, or set DS_URL.`)
     process.exit(1)
   })
   // The input of this shell ends with this process, even after SIGKILL, which no handler can catch.

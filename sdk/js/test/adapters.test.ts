@@ -164,7 +164,7 @@ describe("the interfaces of the frameworks", { concurrency: true, timeout }, () 
   })
 
   it("assistant-ui: the tests of assistant-stream pass with this store", async () => {
-    const env = { ...process.env, STREAMS_URL: urls.join(), STREAMS_KEY: apiKey, NO_COLOR: "1" }
+    const env = { ...process.env, DS_URL: urls.join(), DS_TOKEN: apiKey, NO_COLOR: "1" }
     const args = ["node_modules/vitest/vitest.mjs", "run", "--config", "test/assistant-stream/vitest.config.ts"]
     const { stdout } = await promisify(execFile)(process.execPath, args, {
       cwd: `${import.meta.dirname}/..`,

@@ -78,7 +78,7 @@ function forEachAdapter(scenario: string, test: (subject: Subject, ended: AbortS
 
 describe("adapters", () => {
   const events = new Set<unknown>()
-  const env = { ...process.env, STREAMS_URL: urls.join(), STREAMS_KEY: apiKey }
+  const env = { ...process.env, DS_URL: urls.join(), DS_TOKEN: apiKey }
   let server: ChildProcess
   before(() => {
     server = fork(`${import.meta.dirname}/server.ts`, { env, execArgv: [] })

@@ -11,7 +11,7 @@ import { apiKey, directory, urls } from "./cluster.ts"
 
 const root = join(import.meta.dirname, "..")
 const project = join(directory, "project")
-const env = { ...process.env, STREAMS_URL: urls[0], STREAMS_KEY: apiKey }
+const env = { ...process.env, DS_URL: urls[0], DS_TOKEN: apiKey }
 
 async function run(program: string, args: string[], cwd = project): Promise<string> {
   try {
@@ -84,7 +84,7 @@ describe("the packed file", { timeout: 600_000 }, () => {
   })
 
   it("compiles and runs the five lines of the README of the project", async () => {
-    const node = "process.env.STREAMS_URL!, token: process.env.STREAMS_KEY"
+    const node = "process.env.DS_URL!, token: process.env.DS_TOKEN"
     const lines = firstBlock("../../README.md", "ts").replace('"http://127.0.0.1:4437"', node)
     write("five.ts", `${lines}async function* model() { yield* ["Hello", "world"] }`)
     await compile("five.ts")

@@ -10,7 +10,7 @@ export interface Answer extends Settings {
   latencyMs: number
 }
 
-const options = { url: process.env.STREAMS_URL!.split(","), token: process.env.STREAMS_KEY }
+const options = { url: process.env.DS_URL!.split(","), token: process.env.DS_TOKEN }
 
 process.on("message", (answer: Answer) => {
   async function* model(signal: AbortSignal) {

@@ -68,7 +68,7 @@ async function startStores() {
   await until("Redis", () => succeeds(start("redis-cli", ["-p", redisPort, "ping"])))
   await until("the node", async () => (await fetch(`${url}/readyz`).catch(() => undefined))?.ok)
   const env = {
-    STREAMS_URL: url,
+    DS_URL: url,
     REDIS_URL: `redis://127.0.0.1:${redisPort}`,
     ...{ PGHOST: "127.0.0.1", PGPORT: postgresPort, PGUSER: "bench", PGDATABASE: "postgres" },
   }

@@ -60,7 +60,7 @@ databases: list[Any] = []
 settings.DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": Path.home() / "database"}}
 app.model, app.folder_of = model, folder_from_database
 # These limits outlast each stall of a busy machine.
-app.mainstem = Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=120)
+app.mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120)
 app.chats = Chats(app.mainstem, deadline_seconds=3600)
 serving._wait_of = lambda *_: 3600
 app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]

@@ -32,7 +32,7 @@ def start(cluster: Cluster, tmp_path: Path) -> Iterator[Start]:
     (tmp_path / "broker").mkdir()
 
     def start(*arguments: object, **variables: str) -> subprocess.Popen[bytes]:
-        variables |= {"STREAMS_URL": " ".join(cluster.urls), "STREAMS_KEY": cluster.api_key, "SECRET_KEY": "test"}
+        variables |= {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "SECRET_KEY": "test"}
         variables |= {"BROKER_DIR": str(tmp_path / "broker"), "PYTHONPATH": str(EXAMPLE), "HOME": str(tmp_path)}
         command, folder = [sys.executable, *map(str, arguments)], Path(__file__).parent
         processes.append(subprocess.Popen(command, cwd=folder, env=os.environ | variables, start_new_session=True))

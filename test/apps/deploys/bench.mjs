@@ -38,7 +38,7 @@ const counter = createServer((incoming, response) => {
   incoming.pipe(outgoing.on("error", () => response.destroy()))
 })
 counter.keepAliveTimeout = 0
-const env = { STREAMS_URL: `http://127.0.0.1:${await listen(counter)}` }
+const env = { DS_URL: `http://127.0.0.1:${await listen(counter)}` }
 
 // The same servers, with the function in place of the runs.
 const withoutRuns = (code) =>

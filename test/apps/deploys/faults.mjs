@@ -10,15 +10,15 @@ import { buildGuide, Fleet, tabScript } from "./fleet.mjs"
 import { steps, textOf, toolOf, World } from "./world.mjs"
 
 const [kinds, [runs], [deploys], [kills], [seed], ports] = process.argv.slice(2).map((argument) => argument.split(","))
-const { STREAMS_URL, STREAMS_KEY } = process.env
+const { DS_URL, DS_TOKEN } = process.env
 let state = Number(seed)
 const random = () => (state = (state * 48271) % 2147483647) / 2147483647
 const pick = (list) => list[Math.floor(random() * list.length)]
 
-const mainstem = new Mainstem({ url: STREAMS_URL.split(","), token: STREAMS_KEY })
+const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
 const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
 const world = await new World().listen()
-const fleet = await new Fleet(await buildGuide(), world, { STREAMS_URL, STREAMS_KEY }, ports).listen()
+const fleet = await new Fleet(await buildGuide(), world, { DS_URL, DS_TOKEN }, ports).listen()
 await Promise.all(kinds.map((kind) => fleet.start(kind)))
 
 // Each model pauses within a step, so that no run ends before the last fault.
@@ -101,7 +101,7 @@ for (let i = 0; i < Number(kills); i++) {
   if (i === Number(kills) - 1) {
     console.log("the test can kill the leader")
     const isDead = (url) => fetch(`${url}/readyz`).then((response) => !response.text(), () => true)
-    await until("the end of a node", async () => (await Promise.all(STREAMS_URL.split(",").map(isDead))).includes(true))
+    await until("the end of a node", async () => (await Promise.all(DS_URL.split(",").map(isDead))).includes(true))
   }
   await fleet.start(server.kind)
   await settle()

@@ -8,14 +8,14 @@ import { buildGuide, Fleet } from "./fleet.mjs"
 import { steps, World } from "./world.mjs"
 
 process.on("SIGTERM", () => process.exit(1))
-const { STREAMS_URL, STREAMS_KEY } = process.env
-const chats = createChats(new Mainstem({ url: STREAMS_URL, token: STREAMS_KEY }), { prefix: "users/ada/chats/", history: true })
+const { DS_URL, DS_TOKEN } = process.env
+const chats = createChats(new Mainstem({ url: DS_URL, token: DS_TOKEN }), { prefix: "users/ada/chats/", history: true })
 const world = await new World().listen()
 
 // The time limit comes when the test sends a signal.
 const timer = /setTimeout\((.*), 270_000\)/
 const dir = await buildGuide((code) => code.replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
-const fleet = await new Fleet(dir, world, { STREAMS_URL, STREAMS_KEY }, process.argv[3].split(",")).listen(process.argv[2])
+const fleet = await new Fleet(dir, world, { DS_URL, DS_TOKEN }, process.argv[3].split(",")).listen(process.argv[2])
 const invocations = async ({ port }) => (await fetch(`http://127.0.0.1:${port}/`)).json()
 const callsOf = (step) => world.modelCalls.filter((call) => call.step === step).length
 

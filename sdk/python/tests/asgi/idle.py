@@ -29,7 +29,7 @@ def model(_: object) -> Iterator[str]:
 @functools.cache
 def chats_of(kind: Any, client: Any) -> Any:
     """The first request creates the object, as in the views of Django."""
-    mainstem = client(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=90)
+    mainstem = client(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90)
     return kind(mainstem, lease_seconds=3600)
 
 

@@ -4,7 +4,7 @@ import { HttpAgent } from "@ag-ui/client"
 import { AbstractChat, DefaultChatTransport } from "ai"
 import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
 
-const connection = { url: process.env.STREAMS_URL.split(" "), token: process.env.STREAMS_KEY }
+const connection = { url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN }
 const mainstem = new Mainstem(connection)
 const work = []
 const chatsIn = (prefix, options) =>

@@ -35,7 +35,7 @@ async def async_model(run: mainstem.ModelRun) -> AsyncIterator[Any]:
 
 
 def runs_of(package: Any, model: Any) -> tuple[Any, Any]:
-    client = package.Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=90)
+    client = package.Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90)
     chats, limits = package.Chats(client, lease_seconds=3600), {"grace_seconds": 3600, "deadline_seconds": 7200}
     return chats, package.Runs(chats, model, folder=f"{NAME}-runs/", format="parts", **limits)
 

@@ -193,7 +193,7 @@ def build(is_wrapped: Any) -> Any:
     if is_wrapped:
         app.add_middleware(
             Resumable,
-            mainstem=Mainstem(os.environ["STREAMS_URL"].split(), token=os.environ["STREAMS_KEY"], retry_seconds=120),
+            mainstem=Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120),
             paths=["/starlette", "/fastapi", "/sse-starlette", "/wsgi/chat", "/django/chat"],
             owner=lambda scope: current_user(Request(scope)),
             prefix=os.environ["PREFIX"],

@@ -39,7 +39,7 @@ class Server:
         """`variant` replaces the model or the route for a new message."""
         self.names: dict[str, Any] = {"__file__": str(ROOT / "examples" / "fastapi" / "app.py"), **names}
         with pytest.MonkeyPatch.context() as patch:
-            patch.setenv("STREAMS_URL", "http://127.0.0.1:1")
+            patch.setenv("DS_URL", "http://127.0.0.1:1")
             exec(block_with("def current_user"), self.names)
         # These limits outlast each stall of a busy machine.
         self.chats = self.names["chats"] = Chats(client, lease_seconds=3600, deadline_seconds=3600)

@@ -43,8 +43,8 @@ def node(cluster: Cluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     ]
     variables = os.environ | {
         "NODE_PATH": str(modules),
-        "STREAMS_URL": " ".join(cluster.urls),
-        "STREAMS_KEY": cluster.api_key,
+        "DS_URL": ",".join(cluster.urls),
+        "DS_TOKEN": cluster.api_key,
     }
     subprocess.run(
         [modules / ".bin" / "esbuild", Path(__file__).with_name("javascript.mjs"), *flags], check=True, env=variables

@@ -229,7 +229,7 @@ async def test_killed_worker_ends_the_answer(
         apps = [
             json.dumps([fd, where.prefix, where.urls]) for fd, where in zip(fds, environments.values(), strict=True)
         ]
-        variables = {**os.environ, "STREAMS_KEY": cluster.api_key}
+        variables = {**os.environ, "DS_TOKEN": cluster.api_key}
         command = [sys.executable, workers.__file__, owner, *apps]
         process = await asyncio.create_subprocess_exec(*command, pass_fds=fds, env=variables)
     kill = barrier(len(environments), process.kill)

@@ -105,7 +105,7 @@ async def server(request: pytest.FixtureRequest, cluster: Cluster, tmp_path: Pat
     address, prefix, file = free_address(), f"{uuid.uuid4().hex}/", tmp_path / "notes"
     host, port = address.split(":")
     flags = SERVERS[request.param].format(host=host, port=port).split()
-    variables = {"STREAMS_URL": " ".join(cluster.urls), "STREAMS_KEY": cluster.api_key, "PREFIX": prefix, "NOTES": file}
+    variables = {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "PREFIX": prefix, "NOTES": file}
     process = subprocess.Popen(  # noqa: ASYNC220
         [sys.executable, "-m", request.param, *flags, "observed:app"],
         cwd=Path(__file__).parent,

@@ -40,7 +40,7 @@ COMMANDS_WITH_RUNS = {
 async def server(line: str, cluster: Cluster, name: str, tmp_path: Path) -> AsyncIterator[Any]:
     address = free_address()
     command = [word.format(address=address, port=address.split(":")[1], folder=tmp_path) for word in line.split()]
-    variables = {"STREAMS_URL": " ".join(cluster.urls), "STREAMS_KEY": cluster.api_key, "CHAT": name, "NOTES": tmp_path}
+    variables = {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "CHAT": name, "NOTES": tmp_path}
     process = subprocess.Popen(  # noqa: ASYNC220
         [sys.executable, "-m", *command],
         cwd=Path(__file__).parent,

@@ -196,7 +196,7 @@ if __name__ == "__main__":
         sockets.append(socket.socket(fileno=descriptor))
         apps[sockets[-1].getsockname()] = Resumable(
             chat_app(Model(allowed=3)),
-            mainstem=Mainstem(urls, token=os.environ["STREAMS_KEY"], retry_seconds=90),
+            mainstem=Mainstem(urls, token=os.environ["DS_TOKEN"], retry_seconds=90),
             paths=["/chat"],
             owner=lambda _: sys.argv[1],
             prefix=prefix,

@@ -4,8 +4,8 @@ import { convertToModelMessages, stepCountIs, streamText } from "ai"
 import { after, type NextRequest } from "next/server"
 import { model, tools } from "../../../model"
 
-const { STREAMS_URL = "http://127.0.0.1:4437", STREAMS_KEY } = process.env
-const mainstem = new Mainstem({ url: STREAMS_URL.split(","), token: STREAMS_KEY })
+const { DS_URL = "http://127.0.0.1:4437", DS_TOKEN } = process.env
+const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
 
 async function handle(request: NextRequest) {
   const user = request.cookies.get("user")?.value // Take it from your login provider.
