@@ -27,7 +27,7 @@ func httpSettings(c *Config) []setting {
 		{key: "http.cors_origins", flag: "cors-origins", def: "*",
 			value: origins(&c.HTTP.CORSOrigins),
 			usage: "Origins whose web pages may send requests, separated by commas. `https://*.example.com` stands for " +
-				"all hosts below a domain. Writes from other pages get status 403. `*` permits all pages, but no cookies."},
+				"all hosts below a domain. Writes from other origins get status 403. `*` permits all origins, but no cookies."},
 		{key: "http.allow_wildcard_cors", flag: "allow-wildcard-cors", def: "false",
 			value: boolean(&c.allowWildcardCORS),
 			usage: "Permits http.cors_origins = \"*\" in the profiles for production."},
@@ -213,7 +213,7 @@ func authSettings(c *Config) []setting {
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
 			value: text(&c.Auth.JWTs.Cookie),
 			usage: "Name of a cookie that can contain a JWT. The node uses it if a request has no other credentials. " +
-				"Only pages of the server's own origin and of those listed in http.cors_origins can write with it."},
+				"Only web pages of the server's own origin and of those listed in http.cors_origins can write with it."},
 	}
 }
 

@@ -33,7 +33,8 @@ func newJWTCommand() *cobra.Command {
 			"With --streams, the token names its permissions. Without it, the token is like one of a login provider, " +
 			"and gets the permissions of auth.jwt.grants. The command uses no server.",
 		Example: "  mainstem auth token --key private.pem --sub alice\n" +
-			"  mainstem auth token --key private.pem --streams 'chat/**' --scopes read,append --expires 15m",
+			"  mainstem auth token --key private.pem --streams 'chat/**' \\\n" +
+			"    --scopes read,append --expires 15m",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return t.run(cmd) },
 	}

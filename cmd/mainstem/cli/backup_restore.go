@@ -55,8 +55,10 @@ func (b *backupCommands) restoreCommand(environ []string) *cobra.Command {
 			"backup. Without --into or --context, the URL variables or the current " +
 			"context select the server. " + migrate.NotCopied + "\n\n" +
 			objectstore.LocationHelp,
-		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem --node-id a --peer-addr 10.0.0.1:4438\n" +
-			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ --into " + defaultStreamURL,
+		Example: "  mainstem backup restore /backups/main --data-dir /var/lib/mainstem \\\n" +
+			"    --node-id a --peer-addr 10.0.0.1:4438\n" +
+			"  mainstem backup restore /backups/main --streams 'chat/**' --prefix restored/ \\\n" +
+			"    --into " + defaultStreamURL,
 		Args: argCount(1, 1),
 		RunE: func(cmd *cobra.Command, args []string) error { return r.run(cmd.Context(), args[0]) },
 	}

@@ -46,7 +46,7 @@ func (n *nodeClient) scaleDownCommand() *cobra.Command {
 			"members remains. The highest number is removed first. Run this command before you stop the nodes: a " +
 			"member that is only stopped still counts for the quorum. You can repeat the command; it does nothing " +
 			"if no such member exists.",
-		Example: "  mainstem cluster scale-down --prefix mainstem- --to 3   # removes mainstem-4 and mainstem-3",
+		Example: "  # Removes mainstem-4 and mainstem-3:\n  mainstem cluster scale-down --prefix mainstem- --to 3",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			none := s.size == 0 && s.readReplicas && cmd.Flags().Changed("to")

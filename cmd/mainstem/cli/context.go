@@ -30,7 +30,8 @@ func newContextCommand(in Invocation) *cobra.Command {
 			"used for other URLs.\n\n" +
 			"The file mainstem/contexts.json in XDG_CONFIG_HOME or ~/.config holds the contexts. Only its owner " +
 			"can read it.",
-		Example: "  mainstem context set prod --url https://a.example:4437,https://b.example:4437 --token - < key\n" +
+		Example: "  mainstem context set prod --url https://a.example:4437,https://b.example:4437 \\\n" +
+			"    --token - < key\n" +
 			"  mainstem stream list --context prod\n" +
 			"  mainstem context use prod",
 	}

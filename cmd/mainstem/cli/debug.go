@@ -88,9 +88,10 @@ func newDebugCommand(in Invocation) *cobra.Command {
 			"file manifest.json lists what is missing.\n\n" +
 			"A node returns profiles only at its port for operators (server.admin_address).\n\n" +
 			adminTokenHelp,
-		Example: "  mainstem debug bundle --url http://10.0.0.1:9437,http://10.0.0.2:9437,http://10.0.0.3:9437 -o bundle.tar.gz",
-		Args:    noArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
+		Example: "  mainstem debug bundle -o bundle.tar.gz \\\n" +
+			"    --url http://10.0.0.1:9437,http://10.0.0.2:9437,http://10.0.0.3:9437",
+		Args: noArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return b.run(cmd.Context()) },
 	}
 	b.addTargetFlags(bundle)
 	b.addDataDirFlag(bundle.Flags())

@@ -46,7 +46,8 @@ func newDoctorCommand(in Invocation) *cobra.Command {
 			"warning and critical. Unknown means that a node did not return the data for a check; if no node " +
 			"returned it, the exit code is 1, too.",
 		Example: "  mainstem doctor --url http://10.0.0.1:4437\n" +
-			"  mainstem doctor --url http://10.0.0.1:9437,http://10.0.0.2:9437 --data-dir /var/lib/mainstem --json",
+			"  mainstem doctor --url http://10.0.0.1:9437,http://10.0.0.2:9437 \\\n" +
+			"    --data-dir /var/lib/mainstem --json",
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return d.run(cmd.Context()) },
 	}

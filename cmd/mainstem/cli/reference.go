@@ -9,9 +9,9 @@ import (
 
 const referenceIntro = `# Command line
 
-This page is generated from the help texts of the commands. Run ` + "`make docs`" + ` after you change them.
+This reference is generated from the help texts of the commands. Run ` + "`make docs`" + ` after you change them.
 
-Each command prints its part of this page with ` + "`--help`" + `. The output of
+Each command prints its part of this reference with ` + "`--help`" + `. The output of
 ` + "`mainstem completion bash|zsh|fish|powershell`" + ` makes a shell complete commands, flags and the names
 of streams.
 

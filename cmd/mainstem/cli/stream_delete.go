@@ -52,7 +52,7 @@ func (s *streamCommands) deleteCommand() *cobra.Command {
 		"also remove the data from forks, from the disks and from the tier; see mainstem stream erase-status")
 	f.DurationVar(&d.options.Block, "block", 0, "refuse new streams in the folder for this `DURATION`, at most 7 days")
 	f.BoolVar(&d.options.DryRun, "dry-run", false, "list the streams of the folder, and change nothing")
-	f.BoolVar(&d.yes, "yes", false, "delete the folder without a question")
+	f.BoolVar(&d.yes, "yes", false, "delete the folder without asking for confirmation")
 	return cmd
 }
 

@@ -105,10 +105,12 @@ func (s *streamCommands) trimCommand() *cobra.Command {
 
 func (s *streamCommands) eraseCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "erase NAME", Short: "Erase the data of a deleted stream that its forks still use (Mainstem only)",
+		Use: "erase NAME", Short: "Remove a deleted stream's data from its forks (Mainstem only)",
 		Args: argCount(1, 1),
-		Long: "Erase the data of a deleted stream that its forks still use. The forks keep the data that was appended " +
-			"to them. Reads of the erased data return the status 410. This cannot be undone.",
+		Long: "Remove a deleted stream's data from its forks. The forks keep the data that was appended " +
+			"to them. Reads of the removed data return the status 410. This cannot be undone.\n\n" +
+			"To remove the bytes from all disks and from the tier too, erase the folder with " +
+			"`mainstem stream delete --prefix FOLDER --erase`.",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			err := c.Erase(ctx, args[0])
 			if rejectionOf(err).Status == http.StatusNotFound {

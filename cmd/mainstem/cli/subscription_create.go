@@ -25,8 +25,10 @@ func (s *subscriptionCommands) createCommand() *cobra.Command {
 		Long: "Create a subscription that calls a webhook, or that appends events for workers to a wake stream. " +
 			"It reports later changes of its streams. The command also succeeds if the subscription exists with the " +
 			"same configuration.",
-		Example: "  mainstem subscription create answers --pattern 'runs/**' --wake-on close --webhook https://example.com/hook\n" +
-			"  mainstem subscription create jobs --pattern 'jobs/*' --wake-stream wake/jobs --min-interval 5s",
+		Example: "  mainstem subscription create answers --pattern 'runs/**' --wake-on close \\\n" +
+			"    --webhook https://example.com/hook\n" +
+			"  mainstem subscription create jobs --pattern 'jobs/*' --wake-stream wake/jobs \\\n" +
+			"    --min-interval 5s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			body, err := c.body()
 			if err != nil {

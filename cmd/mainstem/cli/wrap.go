@@ -2,7 +2,7 @@ package cli
 
 import "strings"
 
-const usageColumns = 100 // width of help texts
+const usageColumns = 90 // width of help texts
 
 // wrapText joins the lines of each paragraph and wraps it. It does not change lines that begin with
 // a space.
