@@ -18,6 +18,9 @@ export GOFLAGS := $(sort $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath -vet=o
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@echo
+	@echo "The durations are for two cores, after the first run."
+	@echo ".ci/run runs make test-tools, make test and make test-all (about 40 minutes)."
 
 # go build -v prints each package that it compiles. All other lines are downloads or errors.
 build: ## build the program bin/mainstem
@@ -49,7 +52,7 @@ docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.m
 
 VULNERABILITIES := https://vuln.go.dev
 GOLANGCI_LINT   := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
-check: ## check the format and the types of the code, run the linters, and search for known vulnerabilities
+check: ## check the format and the types of the code, run the linters, and search for known vulnerabilities (two minutes)
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
 	$(GO) run $(GOLANGCI_LINT) run --timeout 40m ./...
@@ -93,7 +96,7 @@ test-tools: ## install the programs that the other suites need; uses apt-get, an
 
 .PHONY: npm-packages test-e2e test-sim test-race test-apps test-sdk test-python test-s3 test-attack test-chaos
 .PHONY: test-previous test-chart test-monitor test-release
-test-all: build npm-packages ## run make check and the following suites, which make test omits; some need root
+test-all: build npm-packages ## run make check and the following suites, which make test omits (most of the time of .ci/run); some need root
 	@test/all.sh
 
 npm-packages:
@@ -159,7 +162,7 @@ chaos: build ## run the fault tests (25 minutes); FLAGS=-seed=NUMBER repeats a r
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
 SEEDS ?= 1000
-soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations of 10 s of CPU time, and a tier of 10 GiB
+soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/chat-model.test.ts
 	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/shared-chat-model.test.ts
@@ -171,7 +174,7 @@ soak: build npm-packages ## check time limits; run attacks, a million expiring r
 	CGO_ENABLED=1 $(GO) test -count=1 -timeout 2h -race -short ./...
 	$(GO) test -count=1 -timeout 3h -parallel 8 -v ./test/s3 -e2e -soak
 
-mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md
+mutants: build npm-packages ## check that the tests detect deliberate bugs, and write the table in docs/design/testing.md (9 to 19 minutes)
 	@$(call suite,test/mutants,$(OWN_MOUNTS) -timeout 60m -tags mutants -v -run '^TestMutants$$')
 
 image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=host downloads no base image
@@ -180,9 +183,9 @@ image: ## build the image mainstem:dev with docker, podman or buildah; PARTS=hos
 release: ## build programs, packages, image, chart, wheels and npm packages in dist; docs/releases.md explains PLATFORMS, REGISTRY and PUSH
 	@deploy/release.sh
 
-# ROUNDS replaces the number of rounds. Each round of make bench takes about twelve minutes.
+# ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure for 45 minutes, and write docs/benchmarks.md; ROUNDS=7 is more exact; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 40 minutes with bench-turns and bench-deploys); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
 	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
@@ -195,7 +198,7 @@ bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumabl
 bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (five minutes)
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" test/apps/deploys/bench.mjs $(FLAGS)
 
-bench-compare: build ## compare the speed with another version (an hour): make bench-compare BASELINE=COMMIT, or the path of a program
+bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=COMMIT, or the path of a program
 	@test -n "$(BASELINE)" || { echo "usage: make bench-compare BASELINE=COMMIT|PROGRAM [ROWS=pattern] [SERVERS=pattern]"; exit 1; }
 	@$(call benchmark,-run '^TestCompareWithBaseline$$/($(ROWS))/($(SERVERS))' -baseline "$(or $(realpath $(BASELINE)),$(BASELINE))")
 
