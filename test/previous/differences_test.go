@@ -129,7 +129,7 @@ func TestNotesOfTheReleaseHaveTheDifferences(t *testing.T) {
 		before, rest, _ := strings.Cut(want, begin)
 		_, after, found := strings.Cut(rest, end)
 		if !found {
-			t.Fatalf("add a section \"From %s\" to docs/releases.md, with these lines:\n%s%s", commit, begin, end)
+			t.Fatalf("add a section for the upgrade from %s to docs/releases.md, with these lines:\n%s%s", commit, begin, end)
 		}
 		want = before + begin + markdownOf(notes) + end + after
 	}
