@@ -41,9 +41,16 @@ func TestChat(t *testing.T) {
 		p.waitOutput(t, step)
 	}
 
+	// make cluster tells users to export DS_URL with several addresses, and without a key.
+	server, nodes := filepath.Join(dir, "dist", "server.js"), "DS_URL=http://"+node+",http://"+node
+	for key, output := range map[string]string{"": "unset DS_URL", fileText(t, filepath.Join(data, "private.pem")): "Open http://"} {
+		env := append(variables(data, harness.FreeAddr(t), node), nodes, "STREAMS_PRIVATE_KEY="+key)
+		startProgram(t, env, "node", server).waitOutput(t, output)
+	}
+
 	// The signal reaches only the application, and its node must end too.
 	node = harness.FreeAddr(t)
-	p = startProgram(t, variables(t.TempDir(), harness.FreeAddr(t), node), "node", filepath.Join(dir, "dist", "server.js"))
+	p = startProgram(t, variables(t.TempDir(), harness.FreeAddr(t), node), "node", server)
 	p.waitOutput(t, "Open http://")
 	if err := syscall.Kill(p.Pid(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)

@@ -3,4 +3,12 @@ import { startServer } from "./server.ts"
 
 // STREAMS_URL is the name in Mainstem 0.2. Without it, such a deployment would start an empty node.
 const { DS_URL = process.env.STREAMS_URL, STREAMS_PRIVATE_KEY = "" } = process.env
-await (DS_URL ? startServer(DS_URL, STREAMS_PRIVATE_KEY) : develop())
+if (DS_URL && !STREAMS_PRIVATE_KEY) {
+  console.error(
+    "DS_URL is set, but STREAMS_PRIVATE_KEY is not.\n" +
+      'To let the chat start its own node, run "unset DS_URL STREAMS_URL", and stop any node on port 4437.\n' +
+      'To use your nodes, set STREAMS_PRIVATE_KEY as in "Use your own nodes" of examples/chat/README.md.',
+  )
+  process.exit(1)
+}
+await (DS_URL ? startServer(DS_URL.split(","), STREAMS_PRIVATE_KEY) : develop())

@@ -8,7 +8,7 @@ import { createApp } from "./routes.ts"
 const { HOST = "127.0.0.1", PORT = "3000", IS_SUPERVISED } = process.env
 const { OPENAI_MODEL, OPENAI_API_KEY, OPENAI_BASE_URL = "https://api.openai.com/v1" } = process.env
 
-export async function startServer(url: string, privateKey: string): Promise<void> {
+export async function startServer(url: string[], privateKey: string): Promise<void> {
   if (IS_SUPERVISED) process.on("disconnect", () => process.exit()) // It ends with the process of develop.ts.
   const provider = createOpenAICompatible({ name: "openai", baseURL: OPENAI_BASE_URL, apiKey: OPENAI_API_KEY })
   const model = OPENAI_MODEL ? provider(OPENAI_MODEL) : scriptedModel
