@@ -1,6 +1,6 @@
-// All waits of the package follow from these rules. None of them decides an order or whether a message is stored; they
-// only limit how long something waits. The times of protocols, such as the validity of a ticket, and the few
-// milliseconds in which a shared request gathers its parts are with their code.
+// All waits of the package follow from these rules. Most only limit how long something waits. Some also end the
+// priority of a slow writer, and can thus decide an order; docs/design/javascript.md lists them. The times of protocols,
+// such as the validity of a ticket, and the few milliseconds in which appends are batched are with their code.
 
 /**
  * Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and
