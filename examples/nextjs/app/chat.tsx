@@ -5,7 +5,9 @@ import { isToolUIPart, type UIMessage } from "ai"
 export function Chat({ id, user }: { id: string; user: string }) {
   const chat = useSharedChat({ id, user })
   function show(part: UIMessage["parts"][number], key: number) {
-    if (part.type === "file") return <a key={key} href={part.url} download={part.filename}>{part.filename} </a>
+    if (part.type === "file") {
+      return <a key={key} href={part.url} download={part.filename}>{part.filename} </a>
+    }
     if (!isToolUIPart(part)) return part.type === "text" && part.text
     const isLast = chat.messages.at(-1)?.parts.includes(part)
     if (part.state !== "approval-requested" || !isLast) return `[${part.state}] `

@@ -53,7 +53,7 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   await once(server.listen(0, "127.0.0.1"), "listening")
   t.after(() => server.close().closeAllConnections())
   const hook = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  for (const [, line] of read("guides/database.md").matchAll(/^\$ mainstem (.*)/gm)) {
+  for (const [, line] of read("guides/database.md").replace(/\\\n */g, "").matchAll(/^\$ mainstem (.*)/gm)) {
     const args = line!.replace("https://app.example.com", hook).replaceAll("'", "").split(" ")
     await promisify(execFile)(join(root, "../../bin/mainstem"), [...args, "--url", connection.url])
   }

@@ -27,7 +27,7 @@ import { aborted, all, collect, deferred, range, streamOf, timeout, unique, unti
 // React components need a browser, so only their types are checked.
 const components = [
   "javascript.md: With useChat",
-  "guides/chats.md: Follow the chat on each page",
+  "guides/chats.md: Show the chat in the browser",
   "guides/chats.md: List and rename chats",
   "guides/chats.md: Edit a message, and switch between versions",
   "guides/chats.md: Ask before a tool runs",

@@ -336,7 +336,7 @@ async def test_each_finished_turn_reaches_the_database_once(
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", int(address.partition(":")[2])).start()
     try:
-        for line in re.findall(r"^\$ mainstem (.*)", guide, re.M):
+        for line in re.findall(r"^\$ mainstem (.*)", guide.replace("\\\n", ""), re.M):
             own = line.replace("https://app.example.com", f"http://{address}").replace("'users", users)
             await run(*own.replace("'", "").split())
         name = path("{}/{}/chats/{}", users, "a/ä", "b/ü")
@@ -363,7 +363,7 @@ async def test_each_finished_turn_reaches_the_database_once(
             await run("subscription", "delete", id)
         await runner.cleanup()
     with closing(db):
-        rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT question, answer FROM turns")]
+        rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT user_message, answer FROM turns")]
     turns = [["one", "first"], ["edit", "second"], ["q", "a"], ["last", "word"]]
     assert sorted(rows) == sorted(turns + [[f"q{i}", f"a{i}"] for i in range(30)])
 
