@@ -42,7 +42,8 @@ type Config struct {
 	// before the first request and whenever the server rejects the last result, and then repeats the request. It
 	// makes one call at a time. After the first success, it repeats a call for up to RetryTimeout if the call fails or
 	// returns an expired token. After two new tokens that were also forbidden (403), it asks for the next one of this
-	// kind at most every 5 s.
+	// kind at most every 5 s. A Writer cannot renew its lease while it waits for a token, so choose a
+	// WriterOptions.Lease that is longer than this wait.
 	Token func(ctx context.Context) (string, error)
 	// RetryTimeout limits the time without progress in which a request is repeated. It begins with the first
 	// failure. The default is 30 s. If it is negative, the client sends each request once.
@@ -55,7 +56,7 @@ type Config struct {
 	LabelsIgnored func(err error)
 	// HTTPClient sends the requests. Its timeouts must be longer than a long-poll of the server. The
 	// default is a new client that waits up to 90 s for the header of a response. Leave Timeout at 0, because it
-	// also ends a transfer that makes progress.
+	// also ends a transfer that makes progress. Use the ResponseHeaderTimeout of its transport instead.
 	// With OtherURLs, it must not limit the number of connections, because probes need their own.
 	HTTPClient *http.Client
 	// StrictRedirects makes the default HTTPClient use CheckRedirect. Otherwise, a redirect keeps the credential

@@ -37,7 +37,8 @@
 // delay between two attempts grows from 100 ms to 5 s, and is at least the Retry-After of the server.
 //
 // All timers count time without progress. The retry timeout begins with the first failure, and does not run while an
-// upload moves or a live read waits for data. An attempt fails if it moves no byte for 90 s.
+// upload moves or a live read waits for data. An attempt fails if it moves no byte for 90 s. This includes the time
+// for which a busy node lets an upload wait for memory. If the body has not left completely, the client repeats the append.
 //
 // With several nodes, the client probes a node every 2 s while a request waits. If a probe has no response for
 // 3 s and another node responds, the request fails and the client changes the node. The first node may still

@@ -17,7 +17,7 @@ import (
 // Last returns the position of the last n messages of a stream.
 func Last(n uint64) string { return "tail:" + strconv.FormatUint(n, 10) }
 
-// AtIndex returns the position of the message with a number. Messages count from 0.
+// AtIndex returns the position of the message with an index. The first message has the index 0.
 func AtIndex(n uint64) string { return "index:" + strconv.FormatUint(n, 10) }
 
 // Since returns the position of the first append at or after a time of the server.

@@ -43,6 +43,9 @@ type WriterOptions struct {
 // Writer appends JSON messages to one stream, each exactly once and in order. It joins the messages that arrive
 // during a request into one append, and renews a lease while no append does. It is safe for concurrent use.
 //
+// While a writer with a lease is idle, or its upload is slow, it sends at least one heartbeat per second. Heartbeats
+// count towards the node's limit for the requests of a client. A second writer of the same stream does not stop the first.
+//
 // End it with Close, Fail or Release. Only the first of these calls has an effect, so a caller can defer Fail.
 type Writer struct {
 	ctx    context.Context // of the writer's goroutine, which outlives the calls of its methods
@@ -73,8 +76,9 @@ const (
 )
 
 // NewWriter creates a JSON stream unless it exists with the same properties, and starts a lease. If ctx ends before
-// the writer, it drops the waiting messages and closes a stream with a lease with the will. In an HTTP handler,
-// use context.WithoutCancel for an answer that must continue without its user.
+// the writer, it drops the waiting messages and closes the stream with the will and the reason ClosedByLease. With
+// NoLease, it leaves the stream open. In an HTTP handler, use context.WithoutCancel for an answer that must continue
+// without its user.
 func (c *Client) NewWriter(ctx context.Context, name string, options WriterOptions) (*Writer, error) {
 	s, err := c.openSender(ctx, name, options)
 	if err != nil {

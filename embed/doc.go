@@ -1,7 +1,23 @@
 // Package embed runs a node inside another Go program. The node is an http.Handler that serves streams from
-// a directory or from memory. It also serves the probes, such as /readyz. Without HTTP.Authenticator, it
-// serves /metrics and /v1/cluster/status too. Mount it below its base path to hide these pages.
+// a directory or from memory.
 //
-// The node is alone: it opens no port and has no other nodes. It has no subscriptions, does not verify its
-// files in the background, and does not monitor the free disk space. Use the command mainstem for these.
+// # Paths
+//
+// Mount the node on each path that your clients use:
+//
+//	/v1/stream/   single streams; Config.HTTP.BasePath changes this path
+//	/v1/streams   listings and folders, such as List and DeleteFolder of package client
+//	/v1/appends   batched appends of the packages for JavaScript and Python
+//	/v1/reads     multiplexed reads of the package for JavaScript
+//
+// The node also serves the probes, such as /readyz. Without HTTP.Authenticator, it serves /metrics and
+// /v1/cluster/status too. Mount it only on the paths above to hide these endpoints.
+//
+// # Differences from the command mainstem
+//
+// The node is alone: it opens no port and has no other nodes. It has no subscriptions, backups, tier or console.
+// It does not verify its files in the background, and does not monitor the free disk space.
+//
+// The node cannot reset the connections of your HTTP server. If it disconnects a slow SSE reader in the middle of an
+// event, the official JavaScript client can receive this event twice.
 package embed
