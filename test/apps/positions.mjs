@@ -1,6 +1,6 @@
 // @ts-check
-// A page follows each position with the official client and with a plain EventSource, and the page of the guide
-// scrolls backwards. The node has another origin and needs a token. Usage:
+// A tab follows each position with the official client and with a plain EventSource, and the module of the guide
+// loads older pages. The node has another origin and needs a token. Usage:
 //   node positions.mjs NODE_ORIGIN TOKEN
 import assert from "node:assert/strict"
 import { once } from "node:events"
@@ -26,6 +26,15 @@ const client = await build({
   bundle: true, globalName: "official", write: false,
 })
 const guide = readFileSync(new URL("../../docs/guides/long-streams.md", import.meta.url), "utf8")
+const history = await build({
+  stdin: {
+    contents: guide.split("```js file=history.js")[1].split("```")[0]
+      .replace(`"http://127.0.0.1:4437"`, `"${origin}", token: "${token}"`).replaceAll(`"chat"`, `"long"`),
+    resolveDir: process.cwd(),
+  },
+  alias: { "@mainstem/sdk/browser": "../../sdk/js/src/browser.ts" },
+  nodePaths: ["node_modules"], bundle: true, format: "esm", write: false,
+})
 /** @type {Record<string, string>} */
 const pages = {
   "/": `<script>${client.outputFiles[0].text}
@@ -41,8 +50,8 @@ const pages = {
         response.subscribeJson((batch) => void messages.push(...batch.items))
       }
     }</script>`,
-  "/guide": guide.split("```html file=history.html")[1].split("```")[0]
-    .replace("http://127.0.0.1:4437/v1/stream/chat", `${origin}/v1/stream/long?token=${token}`),
+  "/guide": `<button id="older">Older</button><div id="messages"></div>
+    <script type="module">${history.outputFiles[0].text}</script>`,
 }
 const server = createServer((request, response) => response.writeHead(200, { "Content-Type": "text/html" }).end(pages[request.url ?? ""]))
 await once(server.listen(0, "127.0.0.1"), "listening")
@@ -74,6 +83,11 @@ const chat = await openPage(`${site}/guide`), items = chat.locator("#messages p"
 await items.last().waitFor()
 assert.deepEqual(await items.allTextContents(), texts.slice(100))
 await send("POST", { text: "live" }, {}, long)
-await chat.waitForFunction(`(chat.scrollTop = 0, document.querySelectorAll("#messages p").length > 160)`, null, { polling: 20 })
+await items.nth(60).waitFor()
+for (const count of [121, 161]) {
+  await chat.locator("#older").click()
+  await items.nth(count - 1).waitFor()
+}
+assert.ok(await chat.locator("#older").isHidden())
 assert.deepEqual(await items.allTextContents(), [...texts, "live"])
 console.log("all checks passed")
