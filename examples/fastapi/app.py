@@ -27,7 +27,7 @@ def current_user(request: Request) -> str:
 User = Annotated[str, Depends(current_user)]
 
 
-class Question(BaseModel, extra="allow"):
+class ChatRequest(BaseModel, extra="allow"):
     # The ID of the chat. Mainstem checks the other fields.
     id: str = Field(min_length=1)
 
@@ -41,7 +41,7 @@ async def model(run: ModelRun) -> AsyncIterator[str]:
 
 
 @app.post("/api/chat")
-async def ask(body: Question, user: User) -> Response:
+async def ask(body: ChatRequest, user: User) -> Response:
     return await chats.answer(path("users/{}/chats/{}", user, body.id), body, model)
 
 

@@ -27,7 +27,7 @@ run() { # VERSION ARGUMENT…
     fastapi gevent openai pytest pytest-asyncio pytest-timeout uvicorn
   PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider \
     --ignore=tests/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
-    --ignore=tests/test_{celery,failures,package,progress,sessions}.py \
+    --ignore=tests/test_{celery,failures,package,progress,reference,sessions}.py \
     -k "not (rules or latency or killed or import or all_pages) and ($runs)" "$@"
 }
 

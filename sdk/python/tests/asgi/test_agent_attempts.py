@@ -2,7 +2,6 @@
 
 import asyncio
 import itertools
-import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import suppress
 from types import SimpleNamespace
@@ -113,9 +112,7 @@ async def deploy(open_page: Callable[..., Page]) -> AsyncIterator[Deploy]:
 
     async def deploy(agent: str, idempotent: list[str] | None = None, more: str = "") -> Servers:
         def change(code: str) -> str:
-            return (
-                re.sub(r"body, (model|lambda.*\)), format", "body, runs, format", code) + GRAPHS.get(agent, "") + more
-            )
+            return code.replace("body, model, format", "body, runs, format") + GRAPHS.get(agent, "") + more
 
         made.append(Servers(open_page(agent.split()[0], change), idempotent or []))
         await made[-1].start()

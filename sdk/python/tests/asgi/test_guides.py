@@ -18,7 +18,7 @@ from openai import AsyncOpenAI
 from test_protocol import SSE, Call, streaming
 from workers import eventually
 
-from mainstem import Chats, Mainstem, blocking, parts
+from mainstem import Chats, Mainstem, blocking, parts, path
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT, Cluster
@@ -72,7 +72,7 @@ def text_of(call: Call) -> str:
 async def test_each_route_checks_the_login_and_is_in_openapi(client: Mainstem) -> None:
     server = Server(client)
     paths = server.app.openapi()["paths"]
-    routes = [f"{method.upper()} {path.format(id='c')}" for path in paths if path != "/" for method in paths[path]]
+    routes = [f"{method.upper()} {one.format(id='c')}" for one in paths if one != "/" for method in paths[one]]
     assert [(await Call(server.app, line, body={"id": "c"})).status for line in routes] == [401] * 9
     bodies = {}, {"id": ""}, {"id": "c"}
     assert [(await server.call("POST /api/chat", body)).status for body in bodies] == [422, 422, 400]
@@ -159,6 +159,15 @@ async def test_route_of_the_readme(client: Mainstem) -> None:
     assert text_of(await Call(names["app"], "POST /api/chat", body=body)) == "You wrote: Hi"
 
 
+async def test_erase_of_the_guide_removes_the_chats_of_a_user(client: Mainstem) -> None:
+    server = Server(client)
+    await server.chats.add_messages(f"users/{server.user}/chats/c", ["Hi"])
+    names = {"mainstem": client, "path": path, "user": server.user}
+    await eval(block_with("delete_prefix").removeprefix("await "), names)
+    assert (await server.chats.list(f"users/{server.user}/chats/")).chats == []
+    assert (await server.ask("Hi")).status == 409
+
+
 def test_guide_for_jobs_shows_the_example() -> None:
     example = (ROOT / "examples" / "django" / "app.py").read_text()
     assert [block for block in blocks_of(JOBS) if block not in example] == [block_with("@app.post", JOBS)]
@@ -191,7 +200,7 @@ async def test_route_of_the_reference_takes_a_question_during_its_answer(client:
         yield f"about {summary(messages)[-1]}"
         await gate.wait()
 
-    first, owner, route = blocks_of("docs/resumable.md")
+    first, owner, route = blocks_of("docs/resumable.md")[:3]
     exec(first, {"app": FastAPI()})
     given = [current_user, model, Request, Resumable, EventSourceResponse, answer_of]
     names = {"app": app, "mainstem": client, **{one.__name__: one for one in given}}

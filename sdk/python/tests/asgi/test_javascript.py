@@ -382,7 +382,7 @@ class Tabs:
         self._worker = Chats(client)
         route = """
 @app.post("/api/chat")
-async def ask(body: Question, user: User):
+async def ask(body: ChatRequest, user: User):
     name, overlap = path("users/{}/chats/{}", user, body.id), getattr(body, "overlap", "replace")
     return await chats.answer(name, body, format="parts", overlap=overlap, **source)
 """

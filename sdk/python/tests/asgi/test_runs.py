@@ -3,7 +3,6 @@
 import asyncio
 import json
 import logging
-import re
 import threading
 import uuid
 from collections.abc import AsyncIterator, Iterator
@@ -26,7 +25,8 @@ from mainstem import AttemptStart, Chats, InvalidRequestError, Mainstem, ModelRu
 from mainstem._connection import Request as StoreRequest
 from mainstem._jobs.steps import INTERRUPTED_TEXT
 
-from cluster import ROOT, Cluster
+from cluster import Cluster
+from manual import blocks_of
 from support import Connect, Proxy, collect
 
 NEVER = 3600
@@ -479,7 +479,7 @@ async def test_loop_of_the_manual_repeats_a_call_only_with_its_approval(site: Si
             yield parts.ToolResult(decision.call.id, await pay(decision.call.input, decision.call.id))
         yield "paid"
 
-    samples = re.findall(r"```python\n(.*?)```", (ROOT / "docs" / "python.md").read_text(), re.DOTALL)
+    samples = blocks_of("docs/python-chats.md")
     names: dict[str, Any] = {"parts": parts, "agent_loop": agent_loop, "pay": pay, "search": None}
     exec(next(sample for sample in samples if "run.interrupted" in sample), names)
 
