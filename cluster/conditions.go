@@ -120,7 +120,7 @@ func memberFaults(st Status, now time.Time) (faults []memberFault) {
 		}
 	}
 	for _, c := range st.Conflicts {
-		add(conditions.NodeRefused, c.NodeID+" at "+c.PeerAddr, c.String(), c.Fix())
+		add(conditions.NodeRefused, c.Subject(), c.String(), c.Fix())
 	}
 	if len(withoutReadReplicas(st.Members)) == 2 {
 		add(conditions.TwoVoters, "", "two nodes tolerate no failure", "")

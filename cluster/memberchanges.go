@@ -97,7 +97,7 @@ func (c *memberChanges) admit(clusterID string, q joinRequest) (joinResponse, er
 
 // checkReplacement returns an error if the old member is alive. Then two nodes have the same node ID.
 func (c *memberChanges) checkReplacement(old consensus.Member, q joinRequest) error {
-	conflict := Conflict{Kind: DuplicateNodeID, NodeID: q.NodeID, PeerAddr: q.PeerAddr}
+	conflict := Conflict{Kind: DuplicateNodeID, NodeID: q.NodeID, PeerAddr: q.PeerAddr, OtherAddr: old.Address}
 	if q.NodeID == c.cfg.NodeID {
 		c.conflicts.Observe(conflict)
 		return peer.Refuse("%q is the node ID of the leader; use another node ID for the new node", q.NodeID)

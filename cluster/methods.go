@@ -15,6 +15,7 @@ const (
 	methodDescribe                                                     // topic → see Config.Describe
 	methodJoinAsReadReplica                                            // joinRequest → joinResponse
 	methodFarewell                                                     // farewell →
+	methodEcho                                                         // bytes → the same bytes
 )
 
 // admissionMethods are available to nodes that are not members.

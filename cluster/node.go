@@ -168,6 +168,10 @@ func (n *Node) start(hasState bool) error {
 	if err := n.discovery.Start(n.ownInfo(), a.seeds); err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
+	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports, list: n.cfg.Conditions,
+		group: n.group}
+	paths.watch()
+	n.loops.Go(func() { paths.run(n.ctx) })
 	if !hasState {
 		n.loops.Go(func() { a.run(n.ctx) })
 	}
@@ -183,10 +187,6 @@ func (n *Node) runMember() {
 	}
 	n.loops.Go(func() { n.reporter.run(n.ctx) })
 	n.loops.Go(func() { n.catchUp.run(n.ctx) })
-	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports, list: n.cfg.Conditions,
-		leader: func() string { return n.group.Leader().ID }}
-	paths.watch()
-	n.loops.Go(func() { paths.run(n.ctx) })
 	n.access.watch(n.cfg.Conditions, n.reports)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })

@@ -176,7 +176,7 @@ func TestAllMembersReportADuplicateNodeID(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		c.Stop("copy")
 		for _, id := range c.IDs() {
-			wantSummary(t, c.Node(id), cluster.SeverityWarning, clustertest.Addr("copy")+` uses the node ID "n2"`)
+			wantSummary(t, c.Node(id), cluster.SeverityWarning, clustertest.Addr("copy")+` uses the node ID "n2", and so does the node at `+clustertest.Addr("n2"))
 		}
 		time.Sleep(35 * time.Second)
 		wantSummary(t, c.Node("n3"), cluster.SeverityOK, "accepts writes")

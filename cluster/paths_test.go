@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -63,6 +64,120 @@ func TestBlockedPortsOfRunningMembersAreConditions(t *testing.T) {
 		got = conditionstest.Cycle(t, conditions.GossipBlocked, current, block, func() { c.Gossip.FailProbes("n3", nil) })
 		wantPart(t, got.Message, "n3 at n3: UDP is blocked")
 		conditionstest.Cycle(t, conditions.GossipBlocked, current, block, func() { c.Crash("n3") })
+	})
+}
+
+// rerouted lets a test change the connections that a node opens.
+type rerouted struct {
+	peer.Network
+	change func(addr string, c net.Conn) (net.Conn, error)
+}
+
+func (n rerouted) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	changed, err := n.change(addr, c)
+	if err != nil {
+		c.Close()
+	}
+	return changed, err
+}
+
+// narrowConn loses the first write of more than limit bytes, and all that follow it, as TCP does with a wrong MTU.
+type narrowConn struct {
+	net.Conn
+	limit   *atomic.Int64 // 0: none
+	isStuck atomic.Bool
+}
+
+func (c *narrowConn) Write(p []byte) (int, error) {
+	if limit := c.limit.Load(); c.isStuck.Load() || limit > 0 && int64(len(p)) > limit {
+		c.isStuck.Store(true)
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
+}
+
+func TestLostLargePacketsAreACondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var limit atomic.Int64
+		var tlsTimesOut atomic.Bool
+		opts := options()
+		opts.Network = func(id string, n peer.Network) peer.Network {
+			return rerouted{n, func(addr string, c net.Conn) (net.Conn, error) {
+				switch {
+				case id != "n1" || addr != clustertest.Addr("n2"):
+					return c, nil
+				case tlsTimesOut.Load():
+					return nil, peer.ErrTLSTimeout
+				}
+				return &narrowConn{Conn: c, limit: &limit}, nil
+			}}
+		}
+		current := withListOfN1(&opts, func(string, *cluster.Config) {})
+		c := clustertest.Of(t, 3, opts)
+		narrow := func() {
+			limit.Store(1400)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, _ = c.Node("n1").Describe(ctx, "n2", strings.Repeat("x", 2000))
+		}
+		got := conditionstest.Cycle(t, conditions.LargePacketsLost, current, narrow, func() { limit.Store(0) })
+		wantPart(t, got.Message, "between n1 and n2, but one of 10 kB")
+
+		got = conditionstest.Cycle(t, conditions.LargePacketsLost, current, func() { tlsTimesOut.Store(true) }, func() { tlsTimesOut.Store(false) })
+		wantPart(t, got.Message, "TLS handshake")
+
+		tlsTimesOut.Store(true) // A frozen process does not respond to datagrams either.
+		c.Gossip.FailProbes("n2", errors.New("no response"))
+		wantNever(t, conditions.LargePacketsLost, current)
+	})
+}
+
+func wantNever(t *testing.T, k *conditions.Kind, current func() []conditions.Condition) {
+	t.Helper()
+	for range 40 {
+		time.Sleep(time.Second)
+		if all := current(); slices.ContainsFunc(all, func(c conditions.Condition) bool { return c.Kind == k.Name }) {
+			t.Fatalf("got %+v, want no %s", all, k.Name)
+		}
+	}
+}
+
+func TestAnAdvertisedAddressThatLeadsElsewhereIsACondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ip atomic.Value
+		ip.Store("192.0.2.99")
+		opts := options()
+		opts.Network = func(id string, n peer.Network) peer.Network {
+			return rerouted{n, func(addr string, c net.Conn) (net.Conn, error) {
+				if id == "n1" && addr == clustertest.Addr("n1") {
+					return nil, &net.OpError{Op: "dial", Addr: &net.TCPAddr{IP: net.ParseIP(ip.Load().(string))}, Err: errors.New("no route")}
+				}
+				return c, nil
+			}}
+		}
+		lists := map[string]*conditions.List{}
+		opts.Config = func(id string, c *cluster.Config) {
+			lists[id] = conditions.New(conditions.Config{NodeID: id})
+			c.Conditions = lists[id]
+		}
+		c := clustertest.Of(t, 3, opts)
+		current := func() []conditions.Condition {
+			lists["n2"].Check()
+			return conditionstest.Checked(lists["n1"])()
+		}
+		wantNever(t, conditions.AddressWrong, current) // Behind NAT, only the node itself fails.
+
+		block := func() { c.Gossip.FailProbes("n1", errors.New("no route")) }
+		got := conditionstest.Cycle(t, conditions.AddressWrong, current, block, func() { c.Gossip.FailProbes("n1", nil) })
+		wantPart(t, got.Message, "no interface of its machine has the address 192.0.2.99")
+
+		ip.Store("127.0.0.1") // A firewall blocks an address of this machine.
+		block()
+		wantNever(t, conditions.AddressWrong, current)
 	})
 }
 

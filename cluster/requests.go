@@ -88,6 +88,8 @@ func (n requests) Serve(ctx context.Context, r peer.Request) ([]byte, error) {
 		return peer.ServeJSON(r.Body, n.serveRemovalNotice)
 	case methodFarewell:
 		return peer.ServeJSON(r.Body, n.serveFarewell)
+	case methodEcho:
+		return r.Body, nil
 	case methodDescribe:
 		return n.Describe(ctx, n.cfg.NodeID, string(r.Body))
 	}

@@ -2740,6 +2740,7 @@ components:
         node_id: {type: string}
         peer_addr: {type: string}
         cluster_id: {type: string}
+        other_addr: {type: string, description: The peer address of the other node with this node ID.}
     Overview:
       type: object
       required: [streams, stored_bytes, step_seconds, history, events, backups, clock_offsets_seconds, missing, failing_subscriptions,

@@ -63,6 +63,17 @@ func checkAccessSettings(x Examination) (results []result) {
 	return results
 }
 
+// seesDifferentKeys reports whether checkAccessSettings finds a difference in one kind of keys.
+func (x Examination) seesDifferentKeys(kind string) bool {
+	digests := map[string]bool{}
+	for _, m := range x.responding() {
+		if digest, ok := m.KeyDigests[kind]; ok && m.Settings != nil && exposure.HasAccessControl(m.Settings) {
+			digests[digest] = true
+		}
+	}
+	return len(digests) > 1
+}
+
 func withoutAccessControl(m Member, controlled []string) result {
 	others := strings.Join(controlled, ", ")
 	if m.Settings["auth.allow_anonymous"] == "true" {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"mainstem/cluster"
+	"mainstem/internal/conditions"
 )
 
 // Obstacle says why the status of a node could not be read.
@@ -70,6 +71,16 @@ func (x Examination) explain(m Member) (does, fix string) {
 	return "does not respond", ""
 }
 
+// causeOfSilence returns a condition that a member has reported to the others, and that keeps commands from reaching it.
+func (x Examination) causeOfSilence(id string) (conditions.Condition, bool) {
+	for _, c := range x.conditions() {
+		if k := conditions.KindOf(c); c.Node == id && (k == conditions.AddressWrong || k == conditions.OpenFilesLow) {
+			return c, true
+		}
+	}
+	return conditions.Condition{}, false
+}
+
 func checkAvailability(x Examination) (results []result) {
 	view := x.view()
 	for _, m := range x.Members {
@@ -78,6 +89,10 @@ func checkAvailability(x Examination) (results []result) {
 		}
 		does, fix := x.explain(m)
 		r := critical(m.Name(), "%s %s: %v", m.Name(), does, m.Err)
+		if c, ok := x.causeOfSilence(m.ID); ok && !m.Obstacle.showsLife() {
+			r.message = fmt.Sprintf("%s %s, and %s: %v", m.Name(), does, conditions.KindOf(c).Summary, m.Err)
+			fix = c.Remedy()
+		}
 		r.fix = fix
 		if m.Obstacle == Denied || m.Obstacle == Throttled || m.Obstacle == CutOff || m.Obstacle == RelayBusy {
 			r.level = Warning

@@ -95,13 +95,17 @@ func checkFailureTolerance(x Examination) []result {
 	if len(status.Members) == 0 {
 		return []result{noCluster()}
 	}
-	voters := 0
+	voters, allRun := 0, true
 	for _, m := range status.Members {
 		if m.Voter {
-			voters++
+			voters, allRun = voters+1, allRun && m.Reachable
 		}
 	}
 	tolerated := fmt.Sprintf("%d more of %d voters can fail", status.FailureTolerance, voters)
+	fix := ""
+	if allRun {
+		fix = "all voters run, so see the other findings for those that are behind or cannot reach each other"
+	}
 	switch {
 	case status.Leader == "":
 		return []result{critical("", "the cluster has no leader, so it tolerates no failure").
@@ -109,9 +113,9 @@ func checkFailureTolerance(x Examination) []result {
 	case voters == 1:
 		return []result{okay("the cluster has one voter; if this node fails, the cluster serves no requests")}
 	case status.FailureTolerance == 0 && voters > 2:
-		return []result{critical("", "%s", tolerated)}
+		return []result{critical("", "%s", tolerated).withFix("%s", fix)}
 	case status.FailureTolerance < (voters-1)/2:
-		return []result{warning("", "%s", tolerated)}
+		return []result{warning("", "%s", tolerated).withFix("%s", fix)}
 	case voters%2 == 0:
 		return []result{warning("", "%d voters tolerate no more failures than %d", voters, voters-1)}
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"mainstem/cluster"
 	"mainstem/internal/conditions"
 )
 
@@ -27,6 +28,16 @@ func conditionProblems() map[string]problem {
 			f.report("b", later, conditions.Fault{})
 			*f.member("b") = Member{ID: "b", Err: errNoResponse, Obstacle: Throttled}
 		}, []string{"warning availability: b limits the requests", "warning new check: on b"}},
+		"keys that differ": {func(f *fixture) {
+			f.member("a").KeyDigests, f.member("b").KeyDigests = map[string]string{"API keys": "01"}, map[string]string{"API keys": "02"}
+			for _, kind := range []string{"API keys", "secrets"} {
+				f.report("a", conditions.KeysDiffer, conditions.Fault{Subject: kind, Cause: kind, IsOfCluster: true})
+			}
+		}, []string{"warning access settings: their API keys: checksum", "warning access settings: different keys: secrets"}},
+		"a cloned machine": {func(f *fixture) {
+			f.member("a").Status.Conflicts = []cluster.Conflict{{Kind: cluster.DuplicateNodeID, NodeID: "b", PeerAddr: "x", OtherAddr: "y"},
+				{Kind: cluster.DuplicateNodeID, NodeID: "b", PeerAddr: "y", OtherAddr: "x"}}
+		}, []string{`warning membership: at x uses the node ID "b", and so does the node at y`}},
 		"a condition of the cluster": {func(f *fixture) {
 			f.report("a", conditions.ClockSkew, conditions.Fault{Cause: "2s", IsOfCluster: true})
 			f.report("b", conditions.ClockSkew, conditions.Fault{Cause: "40s", IsOfCluster: true, Severity: conditions.Critical})
@@ -49,6 +60,26 @@ func TestEachConditionReplacesTheOKOfItsCheck(t *testing.T) {
 		got := slices.DeleteFunc(findingsOf(f.examination(), k.Check), func(f Finding) bool { return f.Level == OK && f.Node != "" })
 		if len(got) != 1 || !got[0].Level.AtLeast(Warning) || got[0].Condition != k.Name || got[0].Runbook != k.Runbook ||
 			!got[0].Since.Equal(f.at) || !strings.Contains(got[0].Message, "the cause") {
+			t.Errorf("%s: got %+v", k.Name, got)
+		}
+	}
+}
+
+func TestANoticeHasItsRemedyAndKeepsTheLevel(t *testing.T) {
+	f := newFixture()
+	f.report("b", conditions.ProcessStarved, conditions.Fault{})
+	got := f.examination().Findings()
+	if first := got[0]; MaxLevel(got) != OK || !first.IsNotice() || first.Risk == "" || !strings.Contains(first.Fix, "CPU limit") {
+		t.Fatalf("got %+v", got)
+	}
+}
+
+func TestTheKnownCauseOfASilentNodeReplacesTheFirewall(t *testing.T) {
+	for _, k := range []*conditions.Kind{conditions.AddressWrong, conditions.OpenFilesLow} {
+		f := newFixture()
+		f.report("c", k, conditions.Fault{})
+		*f.member("c") = Member{ID: "c", URL: "http://c", Err: errNoResponse}
+		if got := f.examination().Findings()[0]; !strings.Contains(got.Message, k.Summary) || !strings.HasPrefix(got.Fix, k.Fix) {
 			t.Errorf("%s: got %+v", k.Name, got)
 		}
 	}

@@ -15,8 +15,8 @@ type Finding struct {
 	Check   string `json:"check"`
 	Node    string `json:"node,omitempty"` // empty if the finding is about the cluster
 	Message string `json:"message"`
-	Risk    string `json:"risk,omitempty"`    // what can happen; empty at the level OK
-	Fix     string `json:"fix,omitempty"`     // what the operator should do; empty at the level OK
+	Risk    string `json:"risk,omitempty"`    // what can happen; empty at the level OK, except in a notice
+	Fix     string `json:"fix,omitempty"`     // what the operator should do; empty like Risk
 	Runbook string `json:"runbook,omitempty"` // name of a page in docs/runbooks
 
 	Condition string    `json:"condition,omitempty"` // its kind, if a node has reported the finding
@@ -56,6 +56,17 @@ func (l Level) rank() int { return slices.Index([]Level{OK, Unknown, Warning, Cr
 
 // WithoutInput reports whether the check had no input from any node.
 func (f Finding) WithoutInput() bool { return f.Level == Unknown && f.Node == "" }
+
+// IsNotice reports whether the finding is a condition that is no problem itself, but can explain one.
+func (f Finding) IsNotice() bool { return f.Level == OK && f.Condition != "" }
+
+// rank puts a notice before the other findings of its level.
+func (f Finding) rank() int {
+	if f.IsNotice() {
+		return 1
+	}
+	return 2 * f.Level.rank()
+}
 
 // MaxLevel returns the highest level of the findings.
 func MaxLevel(findings []Finding) Level {
@@ -115,17 +126,17 @@ func (x Examination) Findings() []Finding {
 	for _, c := range withOtherConditions(checks, standing) {
 		for _, r := range x.results(c, x.resultsOf(c.name, standing)) {
 			f := Finding{Level: r.level, Check: c.name, Node: r.node, Message: r.message, Condition: r.condition.Kind, Since: r.condition.Since}
-			if r.level != OK {
+			if r.level != OK || f.IsNotice() {
 				f.Risk, f.Fix = cmp.Or(r.risk, c.risk), cmp.Or(r.fix, c.fix)
 			}
-			if r.level.AtLeast(Warning) {
+			if r.level.AtLeast(Warning) || f.IsNotice() {
 				f.Runbook = cmp.Or(r.condition.Runbook, runbooks[c.name])
 			}
 			findings = append(findings, f)
 		}
 	}
 	findings = withEarlier(findings, x.Earlier)
-	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.Level.rank(), a.Level.rank()) })
+	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(b.rank(), a.rank()) })
 	return findings
 }
 

@@ -83,7 +83,7 @@ func checkMembership(x Examination) (results []result) {
 			r := warning("", "%v", c).withFix("%s", c.Fix())
 			r.risk = "a new node with these join addresses can join the wrong cluster"
 			if c.Kind == cluster.DuplicateNodeID {
-				r.risk = "when the member with this node ID stops, the second node replaces it"
+				r.risk = "the two nodes can replace each other as the member, and an old copy of its data can lose acknowledged writes"
 			}
 			results = append(results, r)
 		}

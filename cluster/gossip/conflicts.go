@@ -34,6 +34,7 @@ type Conflict struct {
 	NodeID    string       `json:"node_id"`
 	PeerAddr  string       `json:"peer_addr"`
 	ClusterID string       `json:"cluster_id,omitempty"` // only for OtherCluster
+	OtherAddr string       `json:"other_addr,omitempty"` // only for DuplicateNodeID: the other node with this ID; "" in 0.2.0
 }
 
 // String describes the conflict for operators.
@@ -42,7 +43,22 @@ func (c Conflict) String() string {
 		return fmt.Sprintf("a join address connects this cluster with another cluster, %s (node %q at %s)",
 			c.ClusterID, c.NodeID, c.PeerAddr)
 	}
-	return fmt.Sprintf("a second node at %s uses the node ID %q", c.PeerAddr, c.NodeID)
+	return fmt.Sprintf("the node at %s uses the node ID %q, and so does %s", c.PeerAddr, c.NodeID, c.other())
+}
+
+func (c Conflict) other() string {
+	if c.OtherAddr == "" {
+		return "another node"
+	}
+	return "the node at " + c.OtherAddr
+}
+
+// Subject names the nodes. It is the same whichever of the two has seen the other.
+func (c Conflict) Subject() string {
+	if c.OtherAddr == "" {
+		return c.NodeID + " at " + c.PeerAddr
+	}
+	return c.NodeID + " at " + min(c.PeerAddr, c.OtherAddr) + " and " + max(c.PeerAddr, c.OtherAddr)
 }
 
 // Fix says how an operator solves the conflict.
@@ -50,7 +66,8 @@ func (c Conflict) Fix() string {
 	if c.Kind == OtherCluster {
 		return "correct --join on the nodes of both clusters; the clusters refuse each other, so no data was mixed"
 	}
-	return "stop the node that was added last, and start it with its own --node-id and a new data directory"
+	return "stop the node that was added last, and start it with its own --node-id and a new data directory; " +
+		"a cloned machine has logged at its start that its data directory was last used at another address"
 }
 
 // Key is equal for conflicts with the same cause, such as all nodes of one other cluster.
@@ -58,7 +75,7 @@ func (c Conflict) Key() string {
 	if c.Kind == OtherCluster {
 		return string(c.Kind) + " " + c.ClusterID
 	}
-	return string(c.Kind) + " " + c.NodeID + " " + c.PeerAddr
+	return string(c.Kind) + " " + c.Subject()
 }
 
 // Conflicts holds the recent conflicts. The zero value is empty.

@@ -64,7 +64,10 @@ func (d events) NotifyMerge(nodes []*memberlist.Node) error {
 func (d events) NotifyConflict(existing, other *memberlist.Node) {
 	// Only a conflict with this node is certain. Another node may have moved to a new address.
 	if n, err := decodeNode(other); err == nil && n.NodeID == d.cfg.NodeID {
-		d.conflicts.Observe(Conflict{Kind: DuplicateNodeID, NodeID: n.NodeID, PeerAddr: n.PeerAddr})
+		d.mu.Lock()
+		own := d.self.PeerAddr
+		d.mu.Unlock()
+		d.conflicts.Observe(Conflict{Kind: DuplicateNodeID, NodeID: n.NodeID, PeerAddr: n.PeerAddr, OtherAddr: own})
 	}
 	if !d.warnings.Allow("duplicate " + existing.Name) {
 		return

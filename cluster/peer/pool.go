@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"mainstem/internal/tasks"
 )
@@ -40,6 +41,8 @@ type pool struct {
 
 // poolSlot holds one connection.
 type poolSlot struct {
+	unanswered atomic.Bool // see Endpoint.TakeUnanswered
+
 	lock tasks.Mutex // guards the fields below; held while dialling, so that concurrent callers dial once
 	conn *clientConn
 	addr string
@@ -53,23 +56,26 @@ var errPoolClosed = errors.New("this node has closed its connections to other no
 
 // call sends one request and returns the response.
 func (p *pool) call(ctx context.Context, to Target, lane Lane, method byte, body []byte) (frame, error) {
-	c, err := p.get(ctx, to, lane)
+	s, err := p.slot(to.ID, lane)
+	if err != nil {
+		return frame{}, NoEffect(err)
+	}
+	c, err := p.get(ctx, to, s)
 	if err != nil {
 		return frame{}, NoEffect(err)
 	}
 	f, err := c.call(ctx, method, body)
-	if err != nil && errors.Is(err, context.DeadlineExceeded) {
+	if err != nil {
+		s.unanswered.Store(true)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
 		p.discard(to.ID)
 	}
 	return f, err
 }
 
 // get returns the connection to a node. It dials if there is none, or if the address has changed.
-func (p *pool) get(ctx context.Context, to Target, lane Lane) (*clientConn, error) {
-	s, err := p.slot(to.ID, lane)
-	if err != nil {
-		return nil, err
-	}
+func (p *pool) get(ctx context.Context, to Target, s *poolSlot) (*clientConn, error) {
 	if err := s.lock.LockContext(ctx); err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ type Severity string
 
 // The values of Severity.
 const (
-	// Notice is a hint that a stranger can cause. Doctor shows it at the level ok, and the log at the level debug.
+	// Notice is a hint that a stranger or a busy machine can cause. It has the level ok in doctor, and debug in the log.
 	Notice Severity = "notice"
 	// Advice is a weakness of a node that works. Doctor shows it as a warning. The node is healthy, and the alert Condition omits it.
 	Advice   Severity = "advice"

@@ -19,6 +19,17 @@ var (
 		Risk:    "appends are slow or time out, and the cluster can elect new leaders",
 		Fix:     "measure the loss between the two machines with ping or mtr, and check their interfaces for errors",
 		Runbook: "Network", Ends: "when fewer than three of the last 16 probes had to be repeated"})
+	LargePacketsLost = declare(Kind{Name: "large_packets_lost", Check: "peer connections", Severity: Warning,
+		Summary: "the network drops large packets",
+		Risk:    "appends time out, and members fall behind or seem unreachable",
+		Fix:     "lower the MTU of the interfaces to that of the path, which `ping -M do -s 1472 HOST` tests for 1500, and allow ICMP",
+		Runbook: "Network", Ends: "when a large message passes", After: 15 * time.Second})
+	AddressWrong = declare(Kind{Name: "advertised_address_wrong", Check: "availability", Severity: Warning,
+		Summary: "the advertised address seems to be wrong",
+		Risk:    "other nodes and commands cannot connect to the node",
+		Fix:     "set --advertise-host to an address of this machine, and restart the node; behind NAT, check the forwarding of the ports",
+		Runbook: "Network", After: 10 * time.Second,
+		Ends: "when the node reaches itself there, or when it has a leader and the members reach it"})
 	VotersDisconnected = declare(Kind{Name: "voters_disconnected", Check: "peer connections", Severity: Warning,
 		Summary: "two running voters cannot reach each other",
 		Risk:    "they cannot vote for each other, so the cluster may be unable to replace its leader",

@@ -115,6 +115,10 @@ func (e *handshakeError) Error() string {
 }
 func (e *handshakeError) Unwrap() error { return e.cause }
 
+func (e *handshakeError) Is(target error) bool {
+	return target == peer.ErrTLSTimeout && errors.Is(e.cause, context.DeadlineExceeded)
+}
+
 // conn is a connection to another node. Close closes the TCP connection without a TLS close
 // message, which would block if the other end does not read. Frames contain their length, so the
 // other end detects a truncated one anyway.

@@ -133,8 +133,12 @@ func (d *doctorCommand) print(findings []doctor.Finding) error {
 	}
 	var fixes []string
 	for _, f := range joinUnknown(findings) {
-		fmt.Fprintf(d.out, "%-8s  %s: %s\n", f.Level, f.Check, f.Message)
-		if !f.Since.IsZero() && f.Level != doctor.OK {
+		label := string(f.Level)
+		if f.IsNotice() {
+			label = "notice"
+		}
+		fmt.Fprintf(d.out, "%-8s  %s: %s\n", label, f.Check, f.Message)
+		if !f.Since.IsZero() {
 			fmt.Fprintf(d.out, "          since %s\n", formatSince(f.Since))
 		}
 		if f.Risk != "" {
