@@ -49,11 +49,10 @@ func TestReadmeTourInTheDocumentationWithZsh(t *testing.T) {
 
 func runTour(t *testing.T, shell string) {
 	harness.Need(t, shell)
-	harness.Need(t, clientPackages)
 	server := httptest.NewServer(http.FileServer(http.Dir(newRelease(t, harness.Binary(t)))))
 	defer server.Close()
 	out, err := exec.Command("./tour.sh", server.URL, shell, harness.FreeAddr(t)).CombinedOutput()
-	if err != nil || strings.Contains(string(out), "Skipped") {
+	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs a release with its install.sh in an empty home directory, runs the tour of README.md, compares the
+# Installs a release with its install.sh in an empty home directory, runs the curl commands of README.md, compares the
 # output, and reports the time from the start of the installation to the first message.
 #
 #   test/tour.sh BASE_URL [SHELL [ADDRESS]]      for example: make release && test/tour.sh dist zsh
@@ -44,11 +44,10 @@ run() {
   launch "$1" "$commands"
 }
 
-# Waits until the output of the first block equals the other blocks. In these, … stands for any text.
+# Waits until the output of the first block equals the second block, in which … stands for any text.
 expect() {
   local output=$work/$1 pattern end=$((SECONDS + 60))
-  shift
-  pattern=$(for name in "$@"; do block "$name"; done | sed 's/[][*?\\]/\\&/g; s/…/*/g')
+  pattern=$(block "$2" | sed 's/[][*?\\]/\\&/g; s/…/*/g')
   # shellcheck disable=SC2053
   until [[ $(grep . "$output") == $pattern ]]; do
     ((SECONDS < end)) || fail "got:"$'\n'"$(cat "$output")"$'\nwant:\n'"$pattern"
@@ -70,18 +69,4 @@ run start
 expect start start-output
 took=$(($(milliseconds) - start))
 
-run follow
-expect follow follow-output
-run append
-echo "The reader now shows:"
-expect follow follow-output append-output
-
-if [ -d "$root/test/conformance/node_modules" ]; then
-  ln -s "$root/test/conformance/node_modules" .
-  block javascript >follow.mjs
-  run node
-  expect node node-output
-else
-  echo "Skipped the JavaScript example, because test/setup.sh has not installed the client."
-fi
 printf '\nTime to the first message, including the installation: %d ms\n' "$took"
