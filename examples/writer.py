@@ -14,7 +14,7 @@ def model() -> Iterator[str]:
         time.sleep(0.1)
 
 
-mainstem = Mainstem(os.environ.get("MAINSTEM_ORIGIN", "http://127.0.0.1:4437"))
+mainstem = Mainstem(os.environ.get("DS_URL", "http://127.0.0.1:4437").split(","))
 with mainstem.writer(f"chat/{uuid.uuid4()}", will="[incomplete]", ttl_seconds=3600) as writer:
     print(f"curl -N '{mainstem.url(writer.name)}?offset=-1&live=sse'", flush=True)
     writer.pipe(model())

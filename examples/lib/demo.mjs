@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises"
 
 // origin is the address of a node or of a load balancer.
-export const origin = process.env.MAINSTEM_ORIGIN ?? "http://127.0.0.1:4437"
+export const origin = process.env.DS_URL?.split(",")[0] ?? "http://127.0.0.1:4437"
 
 export const words = Array.from({ length: 50 }, (_, i) => `w${i + 1} `)
 

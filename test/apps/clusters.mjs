@@ -14,7 +14,7 @@ globalThis.fetch = async (url, init) => {
   }
   return response
 }
-const mainstem = new Mainstem({ url: process.env.MAINSTEM_ORIGIN, retrySeconds: 240 })
+const mainstem = new Mainstem({ url: process.env.DS_URL, retrySeconds: 240 })
 const users = ["u1", "u2", "u3", "u4", "u5", "auth0|ä +/x"]
 async function all(iterable) {
   const values = []

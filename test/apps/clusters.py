@@ -52,7 +52,7 @@ async def write(mainstem: Mainstem) -> None:
 
 
 async def main(step: str) -> None:
-    async with Mainstem(os.environ["MAINSTEM_ORIGIN"]) as mainstem:
+    async with Mainstem(os.environ["DS_URL"]) as mainstem:
         app = Resumable(route, mainstem=mainstem, paths=["/chat"], owner=owner, prefix="users/")
         client = httpx.AsyncClient(transport=httpx.ASGITransport(app), base_url="http://app")
         if step == "write":

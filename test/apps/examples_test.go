@@ -116,17 +116,6 @@ func TestLostResponsesDuplicateNoTokens(t *testing.T) {
 	}
 }
 
-func TestDocumentedServerIsTheExample(t *testing.T) {
-	root := harness.Root(t)
-	server := fileText(t, filepath.Join(root, "examples", "ai-sdk", "server.mjs"))
-	if !strings.Contains(fileText(t, filepath.Join(root, "docs", "guides", "ai.md")), "```js\n"+server+"```") {
-		t.Fatal("docs/guides/ai.md differs from examples/ai-sdk/server.mjs; copy the file into the page")
-	}
-	if lines := strings.Count(server, "\n"); lines > 20 {
-		t.Fatalf("the server has %d lines, want at most 20", lines)
-	}
-}
-
 // startLossyProxy returns the URL of a proxy that ends some connections after the node has responded.
 // It loses the first response and then every fifth, separately for PUT, append, heartbeat and close.
 // The test fails unless the node recognises a repeated append.
@@ -179,7 +168,7 @@ func startScript(t *testing.T, origin, command string, env ...string) program {
 		interpreter = python
 	}
 	args[0] = filepath.Join(harness.Root(t), args[0])
-	return startProgram(t, append(env, "MAINSTEM_ORIGIN="+origin), interpreter, args...)
+	return startProgram(t, append(env, "DS_URL="+origin), interpreter, args...)
 }
 
 // outputAfterSuccess waits until the program ends with exit code 0, and returns its output.

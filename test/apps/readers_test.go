@@ -118,7 +118,7 @@ func TestWebExampleSurvivesReloadAndKill(t *testing.T) {
 	harness.Parallel(t, harness.Busy)
 	s, addr := startBehindHAProxy(t, keepConnections), harness.FreeAddr(t)
 	_, port, _ := net.SplitHostPort(addr)
-	env := []string{"MAINSTEM_ORIGIN=" + s.origin, "PORT=" + port}
+	env := []string{"DS_URL=" + s.origin, "PORT=" + port}
 	startProgram(t, env, "node", "../../examples/web/server.mjs").waitOutput(t, addr)
 	client := harness.NewClient(s.origin)
 	a, err := client.Create("answer", harness.Headers("Content-Type", "application/json"), `"before "`)

@@ -33,7 +33,7 @@ const components = [
   "guides/chats.md: Ask before a tool runs",
   "guides/chats.md: Run a tool in the browser",
   "guides/chats.md: What happens after a failure",
-  "guides/ai.md: Show a stream in a page",
+  "guides/ai.md: Show a stream in the browser",
 ]
 
 type Run = <T>(given: Record<string, unknown>) => Promise<T>
@@ -352,6 +352,20 @@ describe("the examples of the manual", () => {
 
   example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
   example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)
+
+  example("guides/ai.md: Resume and stop an answer", async (run) => {
+    const [id, model] = [unique(), languageModel(pausing())]
+    const [routes, url] = [fetchOf(await run({ model })), `/api/chat/${id}/stream`]
+    const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(question(id, "Hi")) })
+    let resumed = new Response()
+    await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)
+    const events = resumed.body!.pipeThrough(new TextDecoderStream()).getReader()
+    for (let text = ""; !text.includes("Hello"); ) text += (await events.read()).value ?? assert.fail(text)
+    await routes(url, { method: "DELETE" })
+    while (!(await events.read()).done);
+    assert.match(await asked.text(), /"Hello".*"type":"abort"/s)
+    await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
+  })
 
   example("guides/ai.md: HTTP/2 and broken responses", async (run) => {
     const [mainstem, streamName] = [connect(), unique()]

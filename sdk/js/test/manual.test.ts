@@ -31,8 +31,8 @@ export declare function userOf(request: Request): Promise<string | undefined>`
 it("the examples of the manual have no type errors", () => {
   const files = new Map([[join(root, "test/context.ts"), context]])
   for (const page of pages) {
-    // Other tests run the examples that name a file, and the server of examples/ai-sdk.
-    assert.doesNotMatch(read(page), /^```jsx?\n(?![^`]*^serve\()/m, `${page} has an example that no test checks`)
+    // Other tests run the examples that name a file.
+    assert.doesNotMatch(read(page), /^```jsx?\n/m, `${page} has an example that no test checks`)
   }
   for (const { file, code } of examples.values()) files.set(join(root, "test", file), `${code}export {}`)
   assert.ok(files.size > 10, `${files.size} examples`)
