@@ -10,9 +10,9 @@ const mainstem = new Mainstem({ url: DS_URL.split(","), token: DS_TOKEN })
 async function handle(request: NextRequest) {
   const user = request.cookies.get("user")?.value // Take it from your login provider.
   if (!user) return new Response("Sign in first.", { status: 401 })
-  const prefix = path`users/${user}/chats/`
   const chats = createChats(mainstem, {
-    prefix, history: true, context: "store", waitUntil: after,
+    prefix: path`users/${user}/chats/`,
+    history: true, context: "store", waitUntil: after,
   })
   return chats.handle(request, async (abortSignal, messages) => streamText({
     model, tools, abortSignal,
