@@ -18,7 +18,7 @@ import { valuesOf } from "../src/streams.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
 import { handlerOf } from "./devices.ts"
-import { examples, runExample } from "./examples.ts"
+import { examples, isSnippet, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
@@ -26,7 +26,7 @@ import { aborted, all, collect, deferred, range, streamOf, timeout, unique, unti
 
 // React components need a browser, so only their types are checked.
 const components = [
-  "javascript.md: With useChat",
+  "javascript-chats.md: With useChat",
   "guides/chats.md: Show the chat in the browser",
   "guides/chats.md: List and rename chats",
   "guides/chats.md: Edit a message, and switch between versions",
@@ -77,8 +77,9 @@ const stored = (name: string) => all(connect().messages(name, { live: false }))
 const historyOf = async (chats: Chats, id: string) => summary((await chats.history(id)).messages)
 
 describe("the examples of the manual", () => {
-  it("each has a test, or is listed as a component", () => {
-    assert.deepEqual([...examples.keys()].sort(), [...tested, ...components].sort())
+  it("each has a test, or is a component or a snippet", () => {
+    const whole = [...examples.keys()].filter((name) => tested.includes(name) || !isSnippet(name))
+    assert.deepEqual(whole.sort(), [...tested, ...components].sort())
   })
 
   example("guides/attachments.md: Use files on the server", async (run) => {
@@ -97,7 +98,7 @@ describe("the examples of the manual", () => {
 
   example("guides/database.md: 2. Receive the wakes", testReceiver)
 
-  example("javascript.md: useSharedChat", async (run, t) => {
+  example("javascript-chats.md: `SharedChat`", async (run, t) => {
     const { chats, idle } = openServer()
     const [toNodes, routes] = [fetch, handlerOf(chats, new Agent().generate)]
     t.mock.method(globalThis, "fetch", ((url, init) => ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
@@ -144,7 +145,7 @@ describe("the examples of the manual", () => {
     for (const name of [complete, failed]) assert.equal((await mainstem.info(name))?.closed, true)
   })
 
-  example("javascript.md: Tokens for pages", async (run) => {
+  example("javascript.md: Tokens for browsers", async (run) => {
     const user = unique()
     const [own, other] = [`users/${user}/notes/1`, `users/${user}2/notes/1`]
     for (const name of [own, other]) await connect().append(name, "note", { create: true })
@@ -155,7 +156,7 @@ describe("the examples of the manual", () => {
     await assert.rejects(page.append(own, "change"), PermissionError)
   })
 
-  example("javascript.md: Tokens for pages (2)", async (run) => {
+  example("javascript.md: Renew a token", async (run) => {
     const name = unique()
     await connect().append(name, "note", { create: true })
     const text = await createToken({ privateKey, streams: name })
@@ -234,7 +235,7 @@ describe("the examples of the manual", () => {
     assert.equal((await (await routesFor())("/api/chat", { method: "GET" })).status, 401)
   })
 
-  example("javascript.md: One handler", async (run) => {
+  example("javascript-chats.md: `chats.handle`", async (run) => {
     const [id, { chats, idle }] = [unique(), openServer()]
     const handlers = await run<Handlers>({ chats, model: languageModel(greeting) })
     assert.equal((await handlers.POST!(requestOf({ ...question(id, "Free"), plan: "free" }))).status, 402)
@@ -242,7 +243,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
   })
 
-  example("javascript.md: Metadata of an answer", async (run) => {
+  example("javascript-chats.md: Metadata of an answer", async (run) => {
     const [id, logged, { chats, idle }] = [unique(), [] as string[], openServer()]
     const console = { log: logged.push.bind(logged) }
     const given = { chats, body: question(id, "Hi"), model: languageModel(greeting), console }
@@ -285,7 +286,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(model.doStreamCalls[0]!.prompt.map(({ role }) => role), ["user", "assistant", "user"])
   })
 
-  example("javascript.md: With useChat (2)", async (run, t) => {
+  example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
     const [id, agent, sent, { chats, idle }] = [unique(), new Agent(), [] as string[][], openServer({ context: "store" })]
     const [routes, toNodes] = [routesOf(chats, agent.generate), fetch]
     t.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
@@ -308,7 +309,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["a", "c"])
   })
 
-  example("javascript.md: With useChat (3)", async (run) => {
+  example("javascript-chats.md: `chats.branches`", async (run) => {
     const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
     const page = agent.open(id, routesOf(chats, agent.generate))
     await page.sendMessage({ text: "one" }).then(idle)
@@ -341,7 +342,7 @@ describe("the examples of the manual", () => {
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world (left) Hello world"])
   })
 
-  example("javascript.md: Runs that continue", async (run) => {
+  example("javascript-chats.md: Runs that continue", async (run) => {
     const [id, mainstem] = [unique(), connect()]
     const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({ mainstem, model: languageModel(greeting) })
     await (await POST(requestOf(question(id, "Hi")))).text()

@@ -7,7 +7,8 @@ import manifest from "../package.json" with { type: "json" }
 import { apiKey, urls } from "./cluster.ts"
 
 export const root = join(import.meta.dirname, "..")
-export const pages = ["javascript.md", "guides/chats.md", "guides/ai.md", "guides/attachments.md", "guides/database.md", "guides/sessions.md"]
+export const references = ["javascript.md", "javascript-chats.md"]
+export const pages = [...references, "guides/chats.md", "guides/ai.md", "guides/attachments.md", "guides/database.md", "guides/sessions.md"]
 export const read = (page: string) => readFileSync(join(root, "../../docs", page), "utf8")
 
 /** The source file of each entry point. */
@@ -29,6 +30,14 @@ for (const page of pages) {
     for (let i = 2; examples.has(name); i++) name = `${section} (${i})`
     examples.set(name, { file: `${page.replace("/", "-")}-${lines.length}.${extension}`, code: code! })
   }
+}
+
+/**
+ * Reports whether an example of a reference only shows one name or option. It then has no imports, and stands below a
+ * heading with code. The compiler checks all such snippets, but they need no test.
+ */
+export function isSnippet(name: string): boolean {
+  return references.includes(name.split(": ")[0]!) && name.includes("`") && !/^import /m.test(examples.get(name)!.code)
 }
 
 /**

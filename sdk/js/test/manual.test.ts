@@ -1,9 +1,10 @@
-// Checks the types of each example in TypeScript on the pages of the package. examples.test.ts runs them.
+// Checks the types of each example in TypeScript on the pages of the package, and that the references have each option.
+// examples.test.ts runs the examples.
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { it } from "node:test"
 import ts from "typescript"
-import { examples, pages, read, root, sources } from "./examples.ts"
+import { examples, isSnippet, pages, read, references, root, sources } from "./examples.ts"
 
 // The names that an example can use without a declaration.
 const context = `
@@ -24,17 +25,43 @@ declare global {
   const researcher: import("@mastra/core/agent").Agent, world: import("@workflow/world").World
 }`
 
+// The further names that a snippet of a reference can use.
+const snippetContext = `
+import { createToken, Mainstem, MainstemError, Reader, type Writer } from "@mainstem/sdk"
+import { ChatList, createRuns, directFetch } from "@mainstem/sdk/ai-sdk"
+import type { FollowOptions, GenerateRun, ModelRun, Runs, SharedChatTransport } from "@mainstem/sdk/ai-sdk"
+import { createResumableStreamStore, type MainstemStreamStore } from "@mainstem/sdk/assistant-ui"
+import { ClaudeSessionStore } from "@mainstem/sdk/claude-agent-sdk"
+import { MainstemPubSub } from "@mainstem/sdk/mastra"
+import { OpenAISession } from "@mainstem/sdk/openai-agents"
+import { useChatList, useSharedChat } from "@mainstem/sdk/react"
+import { createResumableStreamContext, type MakeStream, newId, type ResumableStreamContext } from "@mainstem/sdk/resumable-stream"
+import { mainstemStream } from "@mainstem/sdk/tanstack-ai"
+import { createStreams } from "@mainstem/sdk/workflow"
+import { useChat } from "@ai-sdk/react"
+import { convertToModelMessages, DefaultChatTransport, experimental_createSteering, stepCountIs, streamText, type Tool } from "ai"
+declare const writer: Writer, fetchToken: () => Promise<string>, redisPubSub: import("@mastra/core/events").PubSub
+declare const context: ResumableStreamContext, makeStream: MakeStream, store: MainstemStreamStore
+declare const run: ModelRun, runs: Runs, tools: { search: Tool }, list: ReturnType<typeof useChatList>
+declare const transport: SharedChatTransport, setMessages: FollowOptions["setMessages"], onToolCall: FollowOptions["onToolCall"]
+declare const files: FileList, approvalId: string, toolCallId: string`
+
 const application = `
 export declare const model: import("ai").LanguageModel
 export declare function userOf(request: Request): Promise<string | undefined>`
 
-it("the examples of the manual have no type errors", () => {
+it("the manual agrees with the types of the package", async (t) => {
   const files = new Map([[join(root, "test/context.ts"), context]])
   for (const page of pages) {
     // Other tests run the examples that name a file.
     assert.doesNotMatch(read(page), /^```jsx?\n/m, `${page} has an example that no test checks`)
   }
-  for (const { file, code } of examples.values()) files.set(join(root, "test", file), `${code}export {}`)
+  const snippets = [snippetContext]
+  for (const [name, { file, code }] of examples) {
+    if (isSnippet(name)) snippets.push(`void async function () { // ${file}\n${code}}`)
+    else files.set(join(root, "test", file), `${code}export {}`)
+  }
+  files.set(join(root, "test/snippets.ts"), snippets.join("\n"))
   assert.ok(files.size > 10, `${files.size} examples`)
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
   const queries = "hasAny(chat: string, ids: string[]): Promise<boolean>; insertUnlessPresent(...row: string[]): Promise<void>"
@@ -63,9 +90,58 @@ it("the examples of the manual have no type errors", () => {
   host.fileExists = (name) => files.has(name) || ts.sys.fileExists(name)
   host.readFile = (name) => files.get(name) ?? ts.sys.readFile(name)
   const program = ts.createProgram([...files.keys()], options, host)
-  const errors = [...files.keys()].flatMap((name) => {
-    const file = program.getSourceFile(name)
-    return [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)]
+
+  await t.test("the examples have no type errors", () => {
+    const errors = [...files.keys()].flatMap((name) => {
+      const file = program.getSourceFile(name)
+      return [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)]
+    })
+    assert.equal(ts.formatDiagnostics(errors, host), "")
   })
-  assert.equal(ts.formatDiagnostics(errors, host), "")
+
+  await t.test("each option has a heading, a type, a default and an example", () => {
+    const sections = references.flatMap((page) => read(page).split(/^#+ /m))
+    const form = /^`(\w+)`.*\n\nType: .*(?:Default: .*|Required\.)\n[^]*```ts\n/
+    const described = new Set(sections.map((section) => form.exec(section)?.[1]))
+    const names = optionsOf(program)
+    for (const name of ["basePath", "will", "graceSeconds", "idempotent", "skipCharacters"]) assert.ok(names.has(name), name)
+    // Only Mastra and the Claude Agent SDK pass these, to the methods of their own interfaces.
+    const ofFrameworks = ["localOnly", "projectKey", "sessionId"]
+    assert.deepEqual([...names].filter((name) => !described.has(name) && !ofFrameworks.includes(name)), [])
+  })
 })
+
+/** Returns the names of the options of all exported functions and classes, and of the methods that they lead to. */
+function optionsOf(program: ts.Program): Set<string> {
+  const checker = program.getTypeChecker()
+  const [names, seen] = [new Set<string>(), new Set<ts.Declaration>()]
+  const isPublic = (symbol: ts.Symbol) =>
+    symbol.valueDeclaration?.getSourceFile().fileName.startsWith(join(root, "src")) &&
+    !(ts.getCombinedModifierFlags(symbol.valueDeclaration) & ts.ModifierFlags.NonPublicAccessibilityModifier) &&
+    !symbol.name.startsWith("#") &&
+    !symbol.getJsDocTags().some(({ name }) => name === "internal")
+  const membersOf = (type: ts.Type) => type.getNonNullableType().getProperties().filter(isPublic)
+
+  function visit(type: ts.Type): void {
+    for (const signature of [...type.getCallSignatures(), ...type.getConstructSignatures()]) {
+      for (const parameter of signature.parameters) {
+        const accepted = checker.getTypeOfSymbol(parameter).getNonNullableType()
+        // The compiler calls a destructured parameter __0, __1 and so on.
+        if (!/^(options|__\d)$/.test(parameter.name)) visit(accepted)
+        else for (const part of accepted.isUnion() ? accepted.types : [accepted]) membersOf(part).forEach(({ name }) => names.add(name))
+      }
+      visit(checker.getAwaitedType(signature.getReturnType()) ?? signature.getReturnType())
+    }
+    for (const member of membersOf(type)) {
+      if (seen.has(member.valueDeclaration!)) continue
+      seen.add(member.valueDeclaration!)
+      visit(checker.getTypeOfSymbol(member))
+    }
+  }
+
+  for (const file of sources.values()) {
+    const module = file.endsWith(".ts") && checker.getSymbolAtLocation(program.getSourceFile(file)!)
+    if (module) for (const value of checker.getTypeOfSymbol(module).getProperties()) visit(checker.getTypeOfSymbol(value))
+  }
+  return names
+}

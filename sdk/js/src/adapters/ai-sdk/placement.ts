@@ -1,4 +1,4 @@
-// Decides where the messages of a request belong. docs/chat-format.md has the rules as a table.
+// Decides where the messages of a request belong. docs/chat-format.md has the rules.
 import type { UIMessage } from "ai"
 import { noop } from "../../streams.ts"
 import type { ChatsOptions } from "./chat.ts"

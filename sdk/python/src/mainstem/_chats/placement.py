@@ -1,4 +1,4 @@
-"""Decides where the messages of a request belong. docs/chat-format.md has the rules as a table."""
+"""Decides where the messages of a request belong. docs/chat-format.md has the rules."""
 
 import re
 import uuid
