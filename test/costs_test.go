@@ -23,7 +23,7 @@ import (
 // The costs of a small append of a single writer on a single node. They do not depend on the machine.
 const (
 	switchesMax    = 6 // to the connection, to the batch, to Raft, to the state machine, and back through the batch
-	allocationsMax = 75
+	allocationsMax = 70
 )
 
 func TestCostsOfAnAppend(t *testing.T) {
@@ -54,12 +54,16 @@ func TestCostsOfAnAppend(t *testing.T) {
 		}
 		return count
 	}
-	// The periodic tasks of the node add allocations to a slow round, so the cheapest round counts.
+	// The periodic tasks of the node allocate as much in a second as 30 appends, and a round can take ten seconds. So
+	// each round subtracts what the idle node allocates in the same time.
 	perAppend := math.MaxInt
-	for end := time.Now().Add(harness.Limit(10 * time.Minute)); perAppend > allocationsMax && time.Now().Before(end); {
-		before := allocations()
+	for round := 0; round < 5 && perAppend > allocationsMax; round++ {
+		before, start := allocations(), time.Now()
 		c.append(appends)
-		perAppend = min(perAppend, (allocations()-before)/appends)
+		took, busy := time.Since(start), allocations()
+		time.Sleep(took)
+		idle := allocations() - busy
+		perAppend = (busy - before - idle) / appends
 	}
 
 	var switches []int
