@@ -55,7 +55,7 @@ GOLANGCI_LINT   := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.
 check: ## check the format and the types of the code, run the linters, and search for known vulnerabilities (two minutes)
 	@unformatted=$$(find . -name '*.go' -not -path '*/node_modules/*' -not -path './.*' -print0 | xargs -0 gofmt -l); \
 	if [ -n "$$unformatted" ]; then echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; fi
-	$(GO) run $(GOLANGCI_LINT) run --timeout 40m ./...
+	$(GO) run $(GOLANGCI_LINT) run --timeout 70m ./...
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	sdk/js/check.sh
 	sdk/python/run.sh ./check.sh
@@ -106,7 +106,7 @@ test-e2e: build npm-packages ##   the program with kills, full disks and upgrade
 	@$(call suite,test,-e2e=rest -timeout 40m)
 
 test-sim: ##   the whole simulation
-	@$(PACKAGE_TEST) -timeout 40m ./test/sim $(FLAGS)
+	@$(PACKAGE_TEST) -timeout 70m ./test/sim $(FLAGS)
 
 # The packages that start goroutines or synchronise them.
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' --exclude='*_test.go' \

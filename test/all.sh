@@ -11,8 +11,9 @@ mkdir "$logs/open"
 # make help indents the suites.
 for target in check $(sed -n 's/^\(test-[a-z0-9]*\):.*##   .*/\1/p' Makefile); do touch "$logs/open/$target"; done
 
-# macOS has no timeout. Each suite also has limits of its own.
-limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 45m)
+# macOS has no timeout. Each suite also has limits of its own. A suite with the lowest priority can end only after
+# all others, so its limit covers the whole run.
+limit=$(command -v timeout >/dev/null && echo timeout --foreground --verbose 75m)
 
 # Runs targets one after another. The last line of each has its elapsed time and its CPU time.
 lane() { # NICENESS TARGET…
