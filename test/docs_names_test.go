@@ -34,6 +34,7 @@ var (
 		"STREAMS_URL", "STREAMS_KEY", // of the examples of 0.2.0, which releases.md names
 		"server.ts", "server.py", // of the examples
 		"mainstem_server", "mainstem_node", // of the wheel
+		"transport.follow", "transport.stop", // of the JavaScript package
 		"no space left on device", "input/output error", "freeze of the leader"}
 )
 
