@@ -84,3 +84,14 @@ func TestAClusterThatServesWellHasNoProblem(t *testing.T) {
 		t.Fatalf("got %+v and %+v, want only the expired certificate as a problem", st.Conditions, p)
 	}
 }
+
+func TestTheReportsOfACloneAreNoCrashes(t *testing.T) {
+	for addr, want := range map[string]int{"original": 1, "clone": 0} {
+		var s strain
+		s.observeReport(report{NodeID: "b", PeerAddr: "original", Started: time.Unix(1, 0)},
+			report{NodeID: "b", PeerAddr: addr, Started: time.Unix(2, 0)})
+		if got := len(s.crashes["b"]); got != want {
+			t.Errorf("a new process at %s: got %d crashes, want %d", addr, got, want)
+		}
+	}
+}

@@ -80,8 +80,10 @@ func (s *strain) observeLeader(leader string, term uint64) {
 }
 
 // observeReport records a crash if a member has a new process, and the previous one had not announced its stop.
+// A process at another address can be a clone, whose reports alternate with those of the original.
 func (s *strain) observeReport(before, next report) {
-	if before.Started.IsZero() || next.Started.IsZero() || next.Started.Equal(before.Started) || before.leaving() {
+	if before.Started.IsZero() || next.Started.IsZero() || next.Started.Equal(before.Started) || before.leaving() ||
+		next.PeerAddr != before.PeerAddr {
 		return
 	}
 	s.mu.Lock()
