@@ -109,8 +109,8 @@ func (s *streamCommands) eraseCommand() *cobra.Command {
 		Args: argCount(1, 1),
 		Long: "Remove a deleted stream's data from its forks. The forks keep the data that was appended " +
 			"to them. Reads of the removed data return the status 410. This cannot be undone.\n\n" +
-			"To remove the bytes from all disks and from the tier too, erase the folder with " +
-			"`mainstem stream delete --prefix FOLDER --erase`.",
+			"The command works only for one deleted stream that has forks. To erase a folder, with a status to wait for, " +
+			"use `mainstem stream delete --prefix FOLDER --erase`.",
 		RunE: s.withClient(func(ctx context.Context, c *client.Client, args []string) error {
 			err := c.Erase(ctx, args[0])
 			if rejectionOf(err).Status == http.StatusNotFound {
