@@ -13,13 +13,14 @@ import (
 const (
 	withLogins       = "Mainstem, three nodes with logins"
 	withLoginsFar    = "Mainstem, three nodes with logins, 30 ms apart"
-	withoutShares    = "release " + heavy.Release
+	withoutShares    = "version 0.1.0"
 	withoutSharesFar = withoutShares + ", 30 ms apart"
 )
 
 func heavySection() section {
 	s := section{title: "Heavy users", text: "Each program sends all its requests to a follower, with one login token, while " +
-		"another user reads.\nThe release " + heavy.Release + " has no limits for users. A program should take at most 1.2 times as long as there."}
+		"another user reads.\nVersion 0.1.0 (commit " + heavy.Release + ") has no limits for users. A program should take at most " +
+		"1.2 times as long as with that version."}
 	for _, p := range heavy.Programs() {
 		run := func(t *testing.T, r running, _ bench.Config) (*bench.Result, error) {
 			took, err := r.app.Run(t, p)
