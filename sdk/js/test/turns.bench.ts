@@ -131,7 +131,7 @@ const { stopWhileWriting, stopWhileSilent } = (await measure("mainstem", "stops"
 
 const section = `${title}
 
-One Node.js process serves 20 chats at the same time with the AI SDK. A turn loads the history and asks a question. The model
+One Node.js process serves 20 chats at the same time with the AI SDK. A turn loads the history and sends a user message. The model
 thinks for 200 ms, and then sends 100 tokens in five seconds. A second reader joins the answer after a second.
 \`make bench-turns\` measures only this section. It ran on ${new Date().toISOString().slice(0, 10)} with ${rounds} ${rounds === 1 ? "round" : "rounds"}, on ${availableParallelism()} processors with a load average of ${loadAtStart.toFixed(1)}.
 
