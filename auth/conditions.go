@@ -30,12 +30,12 @@ func Watch(list *conditions.List, a *Authenticator) {
 		list.Watch(k, func() []conditions.Fault { return f.faults(what, lasting) })
 	}
 	// What a stranger or an ordinary client can cause is at most an advice, which fires no alert.
-	for what, tokens := range map[string]*tokenFailures{"JWTs": &a.jwts, "signed URLs": &a.urls} {
+	for what, tokens := range map[string]*tokenFailures{"requests with JWTs": &a.jwts, "requests with signed URLs": &a.urls} {
 		watch(conditions.TokensRefused, &tokens.refused, what, conditions.Warning)
 		watch(conditions.TokensRefused, &tokens.expired, what, conditions.Advice)
 		watch(conditions.CredentialsUnknown, &tokens.unknown, what, conditions.Advice)
 	}
-	watch(conditions.CredentialsUnknown, &a.unknownKeys, "API keys", conditions.Advice)
+	watch(conditions.CredentialsUnknown, &a.unknownKeys, "requests with API keys", conditions.Advice)
 	watch(conditions.UsersForbidden, &a.forbidden, "requests", conditions.Advice)
 	if f := a.ForwardAuth; f != nil {
 		watch(conditions.AuthServiceFailing, &f.failures, "requests", conditions.Critical)

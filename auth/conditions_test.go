@@ -56,7 +56,7 @@ func TestConditionsOfTheFileOfAPIKeys(t *testing.T) {
 		wantMessage(t, conditionstest.Cycle(t, conditions.KeysMissing, current, rewrite(t, path, ""), repair), "last API key")
 
 		send := func(token string) func() { return func() { admits(t.Context(), a, token) } }
-		wantMessage(t, conditionstest.Cycle(t, conditions.CredentialsUnknown, current, send("ms_other"), send(key)), "API keys: 1")
+		wantMessage(t, conditionstest.Cycle(t, conditions.CredentialsUnknown, current, send("ms_other"), send(key)), "requests with API keys: 1")
 		time.Sleep(time.Hour)
 		if got := current(); len(got) > 0 {
 			t.Fatalf("got %v for an expired key that nobody uses", got)

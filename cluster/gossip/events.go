@@ -72,8 +72,8 @@ func (d events) NotifyConflict(existing, other *memberlist.Node) {
 	if !d.warnings.Allow("duplicate " + existing.Name) {
 		return
 	}
-	d.log.Error("two nodes use the same node ID; give each node its own", "id", existing.Name, "one",
-		existing.Address(), "other", other.Address())
+	d.log.Warn("gossip has two addresses for one node ID", "id", existing.Name, "one", existing.Address(), "other", other.Address(),
+		"fix", "none if the node has moved; if two nodes use the same node ID, give each node its own")
 }
 
 // check returns an error if m is a node of another cluster or has a version before 0.1.0.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,4 +47,13 @@ func TestConflictsAreConfirmedLimitedAndForgotten(t *testing.T) {
 			t.Fatalf("got %v, want none", got)
 		}
 	})
+}
+
+func TestANodeThatMayHaveMovedIsNoError(t *testing.T) {
+	var log strings.Builder
+	d := events{&Discovery{cfg: Config{NodeID: "a"}, log: slog.New(slog.NewTextHandler(&log, nil))}}
+	d.NotifyConflict(&memberlist.Node{Name: "b", Port: 1}, &memberlist.Node{Name: "b", Port: 2})
+	if got := log.String(); !strings.Contains(got, "level=WARN") || !strings.Contains(got, "none if the node has moved") {
+		t.Errorf("got %s, want a warning that allows for a move", got)
+	}
 }
