@@ -146,14 +146,15 @@ func problemOf(m Member) (kind *conditions.Kind, message, fix string) {
 	case m.Damage != "":
 		return conditions.MemberDamaged, "has a damaged database", ""
 	case m.Stalled != "" && (m.Voter || m.Stalled != stalledBehind):
-		return conditions.MemberBehind, m.Stalled, "wait, or check its disk, its log, and the MTU of its network: docs/runbooks/ApplyLag.md"
+		return conditions.MemberBehind, m.Stalled,
+			"wait, or check its disk, its log, and the bandwidth, latency and MTU of its network: docs/runbooks/ApplyLag.md"
 	case m.Disk.Level == diskspace.Full, m.Disk.Level == diskspace.Low:
 		return conditions.MemberDiskSpace, fmt.Sprintf("needs disk space (%v)", m.Disk), ""
 	case !m.Voter && !m.ReadReplica:
 		return conditions.MemberBehind, "is not a voter yet", "wait until it has caught up"
 	case m.behind:
 		return conditions.MemberBehind, fmt.Sprintf("is %d log entries behind", m.Lag),
-			"wait, or check its disk and its load: docs/runbooks/ApplyLag.md"
+			"wait, or check its disk, its load, and the bandwidth and latency of its network: docs/runbooks/ApplyLag.md"
 	}
 	return nil, "", ""
 }

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"errors"
+	"net"
+	"syscall"
 	"time"
 
 	"mainstem/cluster/peer"
@@ -50,22 +52,43 @@ func (n requests) serveFarewell(f farewell) (struct{}, error) {
 	return struct{}{}, nil
 }
 
-// explainAbsence says why a member is unreachable, and what to do. Both texts are "" before the first attempt.
-func (t *reportTable) explainAbsence(id string) (cause, fix string) {
+// readItsLog is the remedy for a node that cannot tell the members why it does not start.
+const readItsLog = "if it ends again, the last lines of its log name the cause (`journalctl -u mainstem -n 20`, `docker logs` or " +
+	"`kubectl logs --previous`), and `mainstem config check` tests its settings and certificates"
+
+// isRefusal reports whether the error of a contact shows that a process runs at the address of a member, and refuses this node.
+func isRefusal(err error) bool {
+	return failedStartOf(err) == "" && (errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err) ||
+		netfault.IsOfTLS(err) || errors.Is(err, peer.ErrNoTLS))
+}
+
+// explainAbsence says why a member is unreachable, and what to do. Both texts are "" before the first attempt. mayRun is true if
+// the cause is no sign that the member has stopped.
+func (t *reportTable) explainAbsence(id string) (cause, fix string, mayRun bool) {
 	t.mu.Lock()
 	last, err := t.last[id], t.failures[id]
 	t.mu.Unlock()
-	isRunning := errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err) || netfault.IsOfTLS(err)
 	switch {
-	case last.farewell != "" && !isRunning:
+	case failedStartOf(err) != "":
+		return conditions.OneLine(failedStartOf(err)),
+			"remove this cause, and start the node; its log has the whole message: docs/runbooks/MemberDown.md", false
+	case last.farewell != "" && !isRefusal(err):
 		return "its process has ended because its storage failed: " + last.farewell,
-			"repair its disk or its data directory, and start it: docs/runbooks/Machine.md"
+			"repair its disk or its data directory, and start it; if files are lost or damaged, first run " +
+				"`mainstem recover resync` on its data directory: docs/runbooks/Machine.md", false
 	case err == nil:
-		return "", ""
+		return "", "", false
 	}
 	why := explainContact(err)
-	if last.Draining && !isRunning {
-		return "it was stopped, and " + why.Cause, "start the node; if it runs, check its addresses and the network"
+	lookup, isOfLookup := errors.AsType[*net.DNSError](err)
+	switch {
+	case isRefusal(err), isOfLookup && !lookup.IsNotFound: // The name of a stopped container can vanish.
+		return why.Cause, why.Remedy, true
+	case last.Draining:
+		return "it was stopped, and " + why.Cause,
+			"start the node; " + readItsLog + "; if it runs, check its addresses and the network", false
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return why.Cause, "start the process; " + readItsLog + "; if it runs, check its address and the firewall", false
 	}
-	return why.Cause, why.Remedy
+	return why.Cause, why.Remedy, false
 }

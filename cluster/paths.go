@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"math/bits"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -166,6 +167,8 @@ func (p *pathProbe) probe(ctx context.Context, id string, before pathFaults) (fa
 		faults.peer = []conditions.Fault{{Subject: id, Cause: fmt.Sprintf("%s at %s: %s", id, to.Addr, explainContact(err).Cause)}}
 		if faults.large != nil {
 			faults.peer[0].Fix = conditions.LargePacketsLost.Fix
+		} else if isRefusal(err) || errors.As(err, new(*net.DNSError)) {
+			faults.peer[0].Fix = explainContact(err).Remedy
 		}
 	}
 	faults.gossip, faults.repeats = p.probeGossip(ctx, r.report)
@@ -198,6 +201,10 @@ func (p *pathProbe) probeGossip(ctx context.Context, r report) (faults []conditi
 
 // explainContact says why a connection or a request to a member has failed.
 func explainContact(err error) netfault.Fault {
+	if errors.Is(err, peer.ErrNoTLS) {
+		return netfault.Fault{Cause: "it closes the TLS handshake, as a node without TLS does, and the connecting node requires TLS",
+			Remedy: "set cluster.tls.mode to permissive on all nodes before one of them gets required: docs/guides/tls.md"}
+	}
 	if _, ok := errors.AsType[*peer.HandshakeError](err); !ok {
 		if fault, ok := netfault.Of(err); ok {
 			return fault

@@ -211,6 +211,14 @@ func TestTheStatusSaysWhyAMemberIsUnreachable(t *testing.T) {
 		c.Node("n2").Drain(t.Context())
 		c.Stop("n2")
 		wantCause("was stopped")
+		var failed cluster.Config
+		failed.NodeID = "n2"
+		cluster.AnnounceFailedStart(t.Context(), failed, c.Net.Host("n2"), "its port\x1b is in use")
+		wantCause("its last start failed: its port  is in use")
+		c.Start("n2", 3)
+		wantCause("")
+		c.Crash("n2")
+		wantCause("port is closed")
 	})
 }
 

@@ -111,6 +111,9 @@ func (t *reportTable) put(r report, caughtUp bool) {
 	if sameData && before.leaving() && r.Clock.Before(before.Clock) && t.isRecent(before) {
 		return // An older report has arrived later. After some time, a corrected clock is the cause.
 	}
+	if failedStartOf(t.failures[r.NodeID]) != "" { // It has started, even if this node cannot connect to it.
+		delete(t.failures, r.NodeID)
+	}
 	t.strain.observeReport(before.report, r)
 	next := memberReport{report: r, at: now}
 	if now.Sub(before.farewellAt) < farewellLife { // The report was on its way.
@@ -151,9 +154,13 @@ func (t *reportTable) allRecent() (reports []memberReport) {
 	return reports
 }
 
+// setFailure stores the result of an exchange. The cause of a failed start stays until a process of the member responds.
 func (t *reportTable) setFailure(id string, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if failedStartOf(t.failures[id]) != "" && err != nil && failedStartOf(err) == "" && !isRefusal(err) {
+		return
+	}
 	t.failures[id] = err
 }
 

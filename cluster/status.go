@@ -70,6 +70,9 @@ type Member struct {
 	UnreachableCause string `json:"unreachable_cause,omitempty"`
 	UnreachableFix   string `json:"unreachable_fix,omitempty"`
 
+	// MayRun is true if UnreachableCause is no sign that the member has stopped: it refuses this node, or the DNS of this node fails.
+	MayRun bool `json:"may_run,omitempty"`
+
 	// OtherJoinToken is true if this node and the member have no join token in common. Open connections
 	// between them continue, but they cannot connect again.
 	OtherJoinToken bool `json:"other_join_token,omitempty"`
@@ -177,7 +180,7 @@ func (n *Node) statusOf(member consensus.Member) Member {
 		}
 	}
 	if !m.Reachable {
-		m.UnreachableCause, m.UnreachableFix = n.reports.explainAbsence(m.NodeID)
+		m.UnreachableCause, m.UnreachableFix, m.MayRun = n.reports.explainAbsence(m.NodeID)
 	}
 	return m
 }

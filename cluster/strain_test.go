@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"crypto/x509"
+	"net"
+	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"mainstem/cluster/peer"
 	"mainstem/internal/conditions"
 	"mainstem/internal/conditions/conditionstest"
 )
@@ -75,8 +78,28 @@ func TestAMemberWithAWrongCertificateIsNotCalledStopped(t *testing.T) {
 	table := &reportTable{last: map[string]memberReport{"b": {report: report{Draining: true}}}, failures: map[string]error{}}
 	for err, isStopped := range map[error]bool{x509.UnknownAuthorityError{}: false, syscall.ECONNREFUSED: true} {
 		table.setFailure("b", err)
-		if cause, fix := table.explainAbsence("b"); strings.Contains(cause, "was stopped") != isStopped {
+		if cause, fix, _ := table.explainAbsence("b"); strings.Contains(cause, "was stopped") != isStopped {
 			t.Errorf("%v: got %q and %q", err, cause, fix)
+		}
+	}
+}
+
+func TestTheRemedyForAnUnreachableMemberFollowsTheError(t *testing.T) {
+	for _, c := range []struct {
+		err    error
+		fix    string
+		mayRun bool
+	}{
+		{syscall.ECONNREFUSED, "mainstem config check", false},
+		{peer.ErrNoTLS, "cluster.tls.mode", true},
+		{&net.DNSError{}, "DNS servers", true},
+		{&net.DNSError{IsNotFound: true}, "DNS record", false},
+		{os.ErrDeadlineExceeded, "bandwidth, latency", false},
+		{&peer.HandshakeError{Reason: failedStartPrefix + "no"}, "remove this cause", false},
+	} {
+		table := &reportTable{failures: map[string]error{"b": c.err}}
+		if _, fix, mayRun := table.explainAbsence("b"); !strings.Contains(fix, c.fix) || mayRun != c.mayRun {
+			t.Errorf("%v: got %q and %v, want %q and %v", c.err, fix, mayRun, c.fix, c.mayRun)
 		}
 	}
 }

@@ -2720,6 +2720,7 @@ components:
         unreachable_seconds: {type: integer, format: int64}
         unreachable_cause: {type: string, description: "Why the member is unreachable, as far as this node can tell."}
         unreachable_fix: {type: string}
+        may_run: {type: boolean, description: "The unreachable member refuses this node, or the DNS of this node fails."}
         other_join_token: {type: boolean}
         last_backup: {type: string, format: date-time, description: The time of the last backup that was read from this member.}
     Disk:

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"slices"
 
 	"mainstem/cluster"
 	"mainstem/internal/conditions"
@@ -39,8 +38,8 @@ func (x Examination) explain(m Member) (does, fix string) {
 			"if the nodes have admin ports (server.admin_address), use those for --url; " +
 			"the command sends the token only to the nodes in --url"
 	case CutOff:
-		return "runs, but is cut off", "check the certificates and the network (firewall, lost packets, MTU) between the peer " +
-			"ports, and the CPU time of the node; add the node to --url to see its own view"
+		does, fix = x.explainCutOff(m.ID)
+		return does, fix + "; add the node to --url to see its own view"
 	case RelayBusy:
 		return "runs, but was not examined", "run this command again later, or add the node to --url"
 	case Throttled:
@@ -56,9 +55,15 @@ func (x Examination) explain(m Member) (does, fix string) {
 	case Disconnected:
 		return "closes the connection", "check that --url has the port for clients or operators, and read the log of the node or its proxy"
 	case OtherServer:
-		return "is not at its address", "correct --url, or the address that the node advertises"
+		return "is not at its address", "if another program has the port, the node cannot run until you stop that program; " +
+			"otherwise correct --url, or the address that the node advertises; if a proxy has responded, name the node itself with --url"
 	case Silent:
-		runs := slices.ContainsFunc(x.view().Members, func(o cluster.Member) bool { return o.NodeID == m.ID && o.Reachable })
+		seen, _ := x.seen(m.ID)
+		if seen.MayRun && m.URL == "" {
+			return "may run, but was not examined", seen.UnreachableFix + "; this is only the view of " + x.view().NodeID +
+				", so add the other nodes to --url"
+		}
+		runs := seen.Reachable
 		if runs && m.URL == "" { // A member has asked over the connection between the nodes.
 			return "does not respond", "the node has just sent a report, so run this command again, and read its log"
 		}
@@ -69,6 +74,40 @@ func (x Examination) explain(m Member) (does, fix string) {
 	case NotListening:
 	}
 	return "does not respond", ""
+}
+
+// seen returns what the best status has about a member.
+func (x Examination) seen(id string) (cluster.Member, bool) {
+	for _, m := range x.view().Members {
+		if m.NodeID == id {
+			return m, true
+		}
+	}
+	return cluster.Member{}, false
+}
+
+// explainCutOff explains a member that runs, and whose status no other member has got.
+func (x Examination) explainCutOff(id string) (does, fix string) {
+	view := x.view()
+	for _, c := range x.conditions() {
+		if c.Kind == conditions.PeerPortBlocked.Name && c.Node == view.NodeID && c.Subject == id {
+			return "runs, but " + c.Node + " cannot connect to it", c.Remedy()
+		}
+	}
+	seen, _ := x.seen(id)
+	does = "runs, but is cut off"
+	if view.Leader == "" { // The node that was asked may be the one that is cut off.
+		does = "runs, but " + view.NodeID + " does not reach it"
+	}
+	switch {
+	case seen.Reachable:
+		return "runs and reaches " + view.NodeID + ", but its status did not arrive", "the link between the nodes may be slow or " +
+			"full: check its bandwidth, latency and lost packets, and the CPU time of the node"
+	case seen.MayRun:
+		return does, seen.UnreachableFix
+	}
+	return does, "check the certificates and the network (firewall, bandwidth, latency, lost packets, MTU) between the peer ports, " +
+		"and the CPU time of the node"
 }
 
 // causeOfSilence returns a condition that a member has reported to the others, and that keeps commands from reaching it.
@@ -97,16 +136,19 @@ func checkAvailability(x Examination) (results []result) {
 		if m.Obstacle == Denied || m.Obstacle == Throttled || m.Obstacle == CutOff || m.Obstacle == RelayBusy {
 			r.level = Warning
 		}
-		if i := slices.IndexFunc(view.Members, func(o cluster.Member) bool { return o.NodeID == m.ID }); i >= 0 {
+		if seen, ok := x.seen(m.ID); ok {
 			next := "check that the process of " + m.ID + " runs, and read its log"
-			if seen := view.Members[i]; seen.UnreachableCause != "" {
+			if seen.UnreachableCause != "" {
 				r.message += fmt.Sprintf("; %s cannot reach it at %s either: %s", view.NodeID, seen.PeerAddr, seen.UnreachableCause)
 				next = seen.UnreachableFix
 			}
 			if fix == "" && view.Leader != "" { // a removal needs a leader
 				r = r.withFix("%s; if the node is lost permanently, run `mainstem cluster remove %s`", next, m.ID)
 			}
-			if !view.Members[i].Voter {
+			if fix == "" && view.Leader == "" && seen.UnreachableFix != "" {
+				r.fix = next + "; this is only the view of " + view.NodeID + ", so add the other nodes to --url"
+			}
+			if !seen.Voter {
 				r.level = Warning
 			}
 		}

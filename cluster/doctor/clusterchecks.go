@@ -51,7 +51,7 @@ func clusterChecks() []check {
 			fix:  "upgrade the other nodes, one at a time: docs/upgrading.md"},
 		{name: "lag", needs: everyReport, ok: "all members are up to date", run: ofVoters(checkLag),
 			risk: "reads on this node wait or return old data, and the node cannot replace the leader quickly",
-			fix:  "check the disk and the load of the machine, and the MTU of its network: docs/runbooks/ApplyLag.md"},
+			fix:  "check the disk and the load of the machine, and the bandwidth, latency and MTU of its network: docs/runbooks/ApplyLag.md"},
 		{name: "backup", needs: everyConditions, run: checkBackup,
 			risk: "only a backup can restore a stream that was deleted by mistake",
 			fix:  "create a backup every day with `mainstem backup create --url URL LOCATION`: docs/guides/backup.md"},

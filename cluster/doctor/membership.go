@@ -30,8 +30,12 @@ func checkLeader(x Examination) (results []result) {
 			r.fix = "other nodes have a leader; check the connections of this node to them"
 		case slices.ContainsFunc(m.Status.Members, func(o cluster.Member) bool { return o.OtherJoinToken }):
 			r.fix = "give all nodes the same join token"
+		case x.majorityRuns(m.Status) && slices.ContainsFunc(m.Status.Members, func(o cluster.Member) bool { return o.MayRun }):
+			r.fix = "this is the view of " + m.ID + ": the voters that it cannot reach may run, and may have a leader; " +
+				"see the other findings for the cause, and add all nodes to --url"
 		case !x.majorityRuns(m.Status):
-			r.fix = "start the missing voters with their data; only if the data of a majority is lost permanently, " +
+			r.fix = "start the missing voters with their data; if they run, add them to --url; " +
+				"only if the data of a majority is lost permanently, " +
 				"create a new cluster from the others with `mainstem recover`: docs/guides/troubleshooting.md"
 		}
 		results = append(results, r)
@@ -48,7 +52,7 @@ func (x Examination) clusters() map[string][]string {
 	return clusters
 }
 
-// majorityRuns reports whether most voters in a status respond to that node or to this examination.
+// majorityRuns reports whether most voters in a status respond to that node or to this examination, or may do so.
 func (x Examination) majorityRuns(status cluster.Status) bool {
 	voters, running := 0, 0
 	for _, v := range status.Members {
@@ -57,7 +61,7 @@ func (x Examination) majorityRuns(status cluster.Status) bool {
 		}
 		voters++
 		runs := func(m Member) bool { return m.ID == v.NodeID && (m.Obstacle.showsLife() || m.isAdmitted()) }
-		if v.Reachable || slices.ContainsFunc(x.Members, runs) {
+		if v.Reachable || v.MayRun || slices.ContainsFunc(x.Members, runs) {
 			running++
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"mainstem/cluster"
+	"mainstem/internal/conditions"
 )
 
 func (f *fixture) neverFormed() {
@@ -33,6 +34,12 @@ func TestRecoveryIsRecommendedOnlyForALostMajority(t *testing.T) {
 			f.stop("c")
 			f.member("b").Obstacle = Unavailable
 		}, "an election"},
+		"majority that refuses this node": {func(f *fixture) {
+			for _, id := range []string{"b", "c"} {
+				f.stop(id)
+				f.member(id).URL, f.memberIn("a", id).MayRun = "", true
+			}
+		}, "this is the view of a"},
 		"election":      {func(f *fixture) { f.stop("c") }, "an election"},
 		"isolated node": {func(f *fixture) { f.member("a").Status.Leader = "a" }, "other nodes have a leader"},
 		"never formed":  {(*fixture).neverFormed, "advice of the node"},
@@ -74,6 +81,37 @@ func TestChecksWithoutCurrentValuesAreUnknown(t *testing.T) {
 			if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Check == check && f.Level == Unknown }) {
 				t.Errorf("%s: the check %s is not unknown: %+v", name, check, findings)
 			}
+		}
+	}
+}
+
+func TestAMemberWithoutAStatusIsExplainedByWhatTheOthersSee(t *testing.T) {
+	refuses := func(f *fixture) {
+		for _, id := range []string{"a", "b"} {
+			seen := f.memberIn(id, "c")
+			seen.Reachable, seen.MayRun, seen.UnreachableFix = false, true, "use TLS"
+		}
+	}
+	for name, c := range map[string]struct {
+		change    func(*fixture)
+		does, fix string
+	}{
+		"slow link": {func(*fixture) {}, "runs and reaches a", "bandwidth, latency"},
+		"refusal":   {refuses, "is cut off", "use TLS"},
+		"refusal, and no address": {func(f *fixture) {
+			refuses(f)
+			f.member("c").URL, f.member("c").Obstacle = "", Silent
+		}, "may run", "use TLS; this is only the view of a"},
+		"resolver of the node that was asked": {func(f *fixture) {
+			f.report("a", conditions.PeerPortBlocked, conditions.Fault{Subject: "c", Cause: "lookup", Fix: "check DNS"})
+		}, "a cannot connect to it", "check DNS"},
+	} {
+		f := newFixture()
+		m := f.member("c")
+		m.Status, m.Err, m.Obstacle = cluster.Status{}, errNoResponse, CutOff
+		c.change(f)
+		if does, fix := f.examination().explain(*m); !strings.Contains(does, c.does) || !strings.Contains(fix, c.fix) {
+			t.Errorf("%s: got %q and %q, want %q and %q", name, does, fix, c.does, c.fix)
 		}
 	}
 }

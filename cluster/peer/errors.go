@@ -11,6 +11,9 @@ import (
 // has processed it.
 var ErrOutcomeUnknown = stream.ErrOutcomeUnknown
 
+// ErrNoTLS means that a node has closed the connection during the TLS handshake, as a node without TLS does.
+var ErrNoTLS = errors.New("the other node does not use TLS")
+
 // noEffectError marks the error of a request that certainly had no effect.
 type noEffectError struct{ cause error }
 

@@ -12,7 +12,7 @@ var (
 	GossipBlocked = declare(Kind{Name: "gossip_blocked", Check: "gossip", Severity: Warning,
 		Summary: "gossip with a running member fails",
 		Risk:    "new nodes cannot join, and the members do not find a node whose address has changed",
-		Fix:     "allow TCP and UDP to the gossip port of each node, and check the advertised addresses",
+		Fix:     "allow TCP and UDP to the gossip port of each node, and check the advertised addresses and that their names resolve",
 		Runbook: "Network", Ends: "when the port responds over TCP and UDP", After: 15 * time.Second})
 	PacketsLost = declare(Kind{Name: "packets_lost", Check: "gossip", Severity: Notice,
 		Summary: "the network seems to lose packets",

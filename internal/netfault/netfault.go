@@ -53,7 +53,7 @@ func Of(err error) (f Fault, ok bool) {
 	case timedOut:
 		return Fault{"it does not respond in time",
 			"check whether the process is frozen or lacks CPU time or memory, " +
-				"and whether the network loses packets or drops large ones (MTU)"}, true
+				"and whether the network is slow (bandwidth, latency), loses packets or drops large ones (MTU)"}, true
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET):
 		return Fault{"it closes the connection without a response",
 			"read its log, and check that the address is right and that both ends agree on TLS"}, true

@@ -41,6 +41,7 @@ type credentials struct {
 }
 
 // openCredentials reads all credentials from their files. It writes nothing. Its error names each invalid file.
+// With an error, it still returns the credentials for other nodes if these are valid, and otherwise nil.
 func openCredentials(cfg settings.Config, log *slog.Logger, metrics *prometheus.Registry) (*credentials, error) {
 	c := &credentials{log: log, adminConfigured: cfg.Auth.AdminToken}
 	var clientErr, peerErr, joinErr, webhookErr, authErr error
@@ -50,8 +51,11 @@ func openCredentials(cfg settings.Config, log *slog.Logger, metrics *prometheus.
 	c.webhookKey, webhookErr = readWebhookKey(cfg.Webhooks)
 	c.clients, authErr = openAuthenticator(cfg, &c.adminToken, log)
 	err := errors.Join(clientErr, peerErr, phase.Load.In(joinErr), phase.Load.In(webhookErr), phase.Load.In(authErr))
-	if err != nil {
+	if peerErr != nil || joinErr != nil {
 		return nil, err
+	}
+	if err != nil {
+		return c, err
 	}
 	c.configureAdminToken()
 	return c, nil

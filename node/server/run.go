@@ -81,7 +81,13 @@ func Run(ctx context.Context, cfg Config) (err error) {
 	s := newServer(cfg)
 	s.stopping = ctx.Done()
 	var deadline time.Time // end of the shutdown timeout
-	defer func() { err = errors.Join(err, s.close(deadline)) }()
+	defer func(ctx context.Context) {
+		failure := err
+		err = errors.Join(err, s.close(deadline))
+		if failure != nil && s.node == nil {
+			s.announceFailedStart(ctx, failure)
+		}
+	}(ctx)
 	if s.credentials, err = openCredentials(s.cfg.Config, s.log, s.metrics); err != nil {
 		return err
 	}

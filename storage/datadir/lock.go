@@ -14,6 +14,9 @@ import (
 	"mainstem/internal/durable"
 )
 
+// ErrInUse means that another process has locked the data directory.
+var ErrInUse = errors.New("in use by another mainstem")
+
 // LockDir locks a data directory for this process, and creates it if it is missing. Close releases
 // the lock. The end of the process releases it too. If a version before 0.1.0 has created the
 // directory, LockDir changes nothing, and the error wraps durable.ErrOlderFormat.
@@ -80,6 +83,5 @@ func inUseError(dir Dir, f *os.File) error {
 	var b [32]byte
 	n, _ := f.ReadAt(b[:], 0)
 	pid := cmp.Or(strings.TrimSpace(string(b[:n])), "unknown")
-	return fmt.Errorf("the data directory %s is in use by another mainstem (process %s); stop it, or use another "+
-		"--data-dir", dir, pid)
+	return fmt.Errorf("the data directory %s is %w (process %s); stop it, or use another --data-dir", dir, ErrInUse, pid)
 }

@@ -11,6 +11,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 
 	"mainstem/cluster/peer"
 )
@@ -116,6 +117,9 @@ func (e *handshakeError) Error() string {
 func (e *handshakeError) Unwrap() error { return e.cause }
 
 func (e *handshakeError) Is(target error) bool {
+	if target == peer.ErrNoTLS {
+		return errors.Is(e.cause, io.EOF) || errors.Is(e.cause, syscall.ECONNRESET)
+	}
 	return target == peer.ErrTLSTimeout && errors.Is(e.cause, context.DeadlineExceeded)
 }
 

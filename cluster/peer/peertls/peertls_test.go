@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -223,6 +224,9 @@ func TestNodesWithAdjacentModesConnect(t *testing.T) {
 			m := meet(t, a, b, "a")
 			if (m.dialler != nil) != c.refused || (m.listener != nil) != c.refused {
 				t.Errorf("got %v at the dialler and %v at the listener, want refused %v", m.dialler, m.listener, c.refused)
+			}
+			if errors.Is(m.dialler, peer.ErrNoTLS) != (name == "required to off") {
+				t.Errorf("got %v, want ErrNoTLS only from a node without TLS", m.dialler)
 			}
 			if got := counted(t, a, b); got != c.want {
 				t.Errorf("counted %q, want %q", got, c.want)

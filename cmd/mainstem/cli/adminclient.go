@@ -149,14 +149,20 @@ type statusError struct {
 
 func (e *statusError) Error() string { return e.message }
 
-// problemDetail returns the detail of a problem document, or the beginning of another body.
+// plainToTLS is in the response of package net/http to a request without TLS.
+const plainToTLS = "HTTP request to an HTTPS server"
+
+// problemDetail returns the detail of a problem document, or the beginning of another body that is no web page.
 func problemDetail(body []byte) string {
 	var p struct{ Detail string }
 	if json.Unmarshal(body, &p) == nil && p.Detail != "" {
 		return p.Detail
 	}
-	if bytes.Contains(body, []byte("HTTP request to an HTTPS server")) { // the response of package net/http
+	if bytes.Contains(body, []byte(plainToTLS)) {
 		return "the node uses TLS; use https:// in --url"
+	}
+	if bytes.HasPrefix(bytes.TrimSpace(body), []byte("<")) {
+		return "a web page of another program or of a proxy"
 	}
 	return fmt.Sprintf("%.300s", bytes.TrimSpace(body))
 }

@@ -227,6 +227,13 @@ func (c *memberCollector) requestMember(ctx context.Context, address, id string)
 		if refused, ok := errors.AsType[*refusedError](m.Err); ok { // The finding about this member contains the solution.
 			m.Err = errors.New(refused.withoutSolution())
 		}
+		if m.Obstacle == doctor.OtherServer {
+			with := "something that is no status"
+			if response, ok := errors.AsType[*statusError](m.Err); ok {
+				with = fmt.Sprint("status ", response.status)
+			}
+			m.Err = fmt.Errorf("another program responds at %s, with %s", withoutPassword(address), with)
+		}
 		return m
 	}
 	switch {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
@@ -21,6 +22,9 @@ func obstacleOf(err error) doctor.Obstacle {
 		return doctor.RelayBusy
 	}
 	if response, ok := errors.AsType[*statusError](err); ok {
+		if response.isOfOtherProgram() {
+			return doctor.OtherServer
+		}
 		switch response.status {
 		case http.StatusBadRequest: // net/http answers so to a request without TLS
 			return doctor.TLSFails
@@ -47,4 +51,15 @@ func obstacleOf(err error) doctor.Obstacle {
 		return doctor.Disconnected
 	}
 	return doctor.Silent
+}
+
+// isOfOtherProgram reports whether no node can have sent this refusal, because a node sends problem documents. A proxy in front
+// of a node that runs can respond with 429 or 5xx, and an empty body shows nothing.
+func (e *statusError) isOfOtherProgram() bool {
+	if e.status == http.StatusTooManyRequests || e.status >= http.StatusInternalServerError || len(e.body) == 0 ||
+		bytes.Contains(e.body, []byte(plainToTLS)) {
+		return false
+	}
+	var p struct{ Detail string }
+	return json.Unmarshal(e.body, &p) != nil || p.Detail == ""
 }
