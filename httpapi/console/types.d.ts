@@ -4,6 +4,7 @@
 interface Entry {
   name: string
   folder?: boolean
+  content_type?: string
   closed?: boolean
   close_reason?: "request" | "lease_expired"
   labels?: Record<string, string>

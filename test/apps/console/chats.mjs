@@ -162,6 +162,15 @@ assert.deepEqual(await listed(), ["answers/own", "moved/log", ...innerStreams].m
 await open("streams/app/moved/", "Show inner streams")
 assert.deepEqual(await texts("td:first-child"), ["answers/", "files/", "log"])
 
+// The log of a chat without a history has no labels.
+const bare = createChats(new Mainstem({ url: nodes[0] }), { prefix: "bare/" })
+await (await bare.answer({ id: "c", messages: [question("q")] }, () => ReadableStream.from([...said("Hi"), { type: "finish" }]))).text()
+await page.getByLabel("Show inner streams").uncheck()
+await open("streams/bare/c/", "Show inner streams")
+assert.deepEqual(await texts("td:first-child"), ["log"])
+await open("home", "bare/c/log")
+assert.deepEqual((await texts("td:first-child")).filter((name) => name.startsWith("bare/")), ["bare/c/log"])
+
 // Other streams get no card.
 await send("PUT", "server/log", [{ type: "start" }, { type: "error", text: "disk" }])
 await open("stream/server/log", "2 messages received")

@@ -3,16 +3,20 @@
 import { h } from "./dom.js"
 
 const PART_OF_CHAT = /^(.*\/)(?:answers|files|claims)\/[^/]*$/, LEASE = /\/[0-9a-f]{32}\.\d+$/, SUBAGENT = /\/subagents%2F[^/]*$/
+const ANSWER = /\/answers\/[^/]*$/
 
 export const inner = { isShown: false }
 
 /**
  * findInner returns the names of the inner streams and folders in a list. An application can also have a folder
- * `answers`, so such a folder is inner only beside the log of a chat.
+ * `answers`, so such a folder is inner only beside the log of a chat. Without a history, that log has no labels. It is
+ * then a JSON stream `log` with `answers` beside it.
  * @param {Entry[]} entries
  */
 export function findInner(entries) {
-  const logs = new Set(entries.filter((s) => s.labels?.state && (s.labels.run || s.labels.title)).map((s) => s.name))
+  const answered = new Set(entries.filter((s) => ANSWER.test(s.name)).map((s) => s.name.replace(ANSWER, "/log")))
+  const logs = new Set(entries.filter((s) => (s.labels?.state && (s.labels.run || s.labels.title))
+    || (answered.has(s.name) && s.content_type === "application/json")).map((s) => s.name))
   return new Set(entries.filter((s) => logs.has(`${PART_OF_CHAT.exec(s.name)?.[1]}log`)
     || (LEASE.test(s.name) && (s.lease_seconds || s.closed))
     || (SUBAGENT.test(s.name) && s.labels?.transcript)).map((s) => s.name))
