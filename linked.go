@@ -10,6 +10,7 @@ import "embed"
 // .dockerignore must not exclude them.
 //
 //go:embed CHANGELOG.md docs/chat/*.webp docs/console/stream-light.webp
+//go:embed deploy/compose/compose.yaml
 //go:embed deploy/grafana/mainstem.json deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md
 //go:embed examples/*.md examples/*.mjs examples/*.py examples/*/*.md examples/*/*.mjs examples/*/*.py examples/*/*.html
 //go:embed examples/load-balancer/*.cfg examples/load-balancer/*.conf examples/load-balancer/*.yml

@@ -14,5 +14,6 @@ package=sdk/js/package.json
 tar -C "$root" -cf - --exclude node_modules --exclude '*.go' --exclude __pycache__ \
   --exclude docs/ARCHITECTURE.md --exclude docs/design \
   --exclude examples/setup.sh --exclude examples/chat/dist --exclude .data --exclude .next --exclude next-env.d.ts \
-  CHANGELOG.md docs examples $package deploy/grafana deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md |
+  CHANGELOG.md docs examples $package deploy/compose/compose.yaml \
+  deploy/grafana deploy/prometheus/mainstem.rules.yml deploy/helm/mainstem/README.md |
   tar -C "$target" -xf -
