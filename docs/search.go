@@ -2,6 +2,7 @@ package docs
 
 import (
 	"cmp"
+	"math/bits"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,6 +24,9 @@ const (
 
 // notText matches the comments, the fences of code, and the lines below the heads of tables.
 var notText = regexp.MustCompile("(?m)<!--.*?-->|^ *```.*|^[-|: ]+$")
+
+// boldMarks matches the marks of bold text. Its group is code, in which two stars are no mark.
+var boldMarks = regexp.MustCompile("(?s)(```.*?```|`[^`]*`)|\\*\\*")
 
 // Passage is the plain text between two headings of a page.
 type Passage struct {
@@ -60,58 +64,100 @@ func Passages() (all []Passage) {
 	return all
 }
 
-// Search returns the best passages that have all words of a query, each with an excerpt as its text. A word also
-// matches the beginning of a longer one. No character has a special meaning.
+// Search returns the best passages for a query, each with an excerpt as its text. A passage needs only one of the
+// words, and rare words count more than common ones. A word also matches the beginning of a longer one.
 func Search(passages []Passage, query string) []Passage {
 	type result struct {
 		Passage
 		points int
+		rarest string // of the words that it has
 	}
-	words := strings.Fields(strings.ToLower(query))
-	words = words[:min(len(words), wordsMax)]
+	words := wordsOf(query)
+	phrase := strings.Join(words, " ")
+	points, hasPhrase := make([][]int, len(passages)), make([]bool, len(passages))
+	counts := make([]int, len(words)) // of the passages with each word
+	for i, p := range passages {
+		p.Topics, p.Heading, p.Text = fold(p.Topics), fold(p.Heading), fold(p.Text)
+		points[i], hasPhrase[i] = p.points(words), len(words) > 1 && strings.Contains(p.Heading+" "+p.Text, phrase)
+		for w, n := range points[i] {
+			counts[w] += min(n, 1)
+		}
+	}
 	var results []result
-	for _, p := range passages {
-		if points := p.points(words); points > 0 {
-			results = append(results, result{p, points})
+	for i, p := range passages {
+		sum, weights, heaviest, rarest := 0, 0, 0, ""
+		for w, n := range points[i] {
+			if n == 0 {
+				continue
+			}
+			weight := bits.Len(uint(len(passages) / counts[w]))
+			sum, weights = sum+n*weight, weights+weight
+			if weight > heaviest {
+				heaviest, rarest = weight, singular(words[w])
+			}
+		}
+		if hasPhrase[i] {
+			sum += pointsForPhrase * weights
+		}
+		if sum > 0 { // The factor prefers many of the words to many occurrences of one.
+			results = append(results, result{p, sum * weights * weights, rarest})
 		}
 	}
 	slices.SortStableFunc(results, func(a, b result) int { return cmp.Compare(b.points, a.points) })
 	var best []Passage
 	for _, r := range results[:min(len(results), resultsMax)] {
-		r.Text = excerpt(r.Text, singular(words[0]))
+		r.Text = excerpt(r.Text, r.rarest)
 		best = append(best, r.Passage)
 	}
 	return best
 }
 
-func (p Passage) points(words []string) (sum int) {
-	topics, heading, text := strings.ToLower(p.Topics), strings.ToLower(p.Heading), strings.ToLower(p.Text)
-	isAbout := false // A word in the topics alone does not select each passage of the page.
-	for _, word := range words {
-		word = singular(word)
-		points := min(len(occurrences(text, word)), pointsInTextMax)
-		if len(occurrences(heading, word)) > 0 {
-			points += pointsInHeading
+// fold returns a text of the same length in lower case, with spaces in place of all but ASCII letters and digits.
+func fold(text string) string {
+	folded := []byte(text)
+	for i, c := range folded {
+		switch {
+		case 'A' <= c && c <= 'Z':
+			folded[i] = c - 'A' + 'a'
+		case (c < 'a' || c > 'z') && (c < '0' || c > '9'):
+			folded[i] = ' '
 		}
-		isAbout = isAbout || points > 0 || p.Anchor == ""
-		if len(occurrences(topics, word)) > 0 {
-			points++
+	}
+	return string(folded)
+}
+
+// wordsOf returns the folded words of a query. "rate-limit" stays one word, which also finds "rate limit".
+func wordsOf(query string) (words []string) {
+	for field := range strings.FieldsSeq(query) {
+		if word := strings.TrimSpace(fold(field)); word != "" && len(words) < wordsMax {
+			words = append(words, word)
+		}
+	}
+	return words
+}
+
+// points returns the points of a folded passage for each word.
+func (p Passage) points(words []string) []int {
+	points := make([]int, len(words))
+	isAbout := false // A word in the topics alone does not select each passage of the page.
+	for w, word := range words {
+		word = singular(word)
+		points[w] = min(len(occurrences(p.Text, word)), pointsInTextMax)
+		if len(occurrences(p.Heading, word)) > 0 {
+			points[w] += pointsInHeading
+		}
+		isAbout = isAbout || points[w] > 0 || p.Anchor == ""
+		if len(occurrences(p.Topics, word)) > 0 {
+			points[w]++
 			if p.Anchor == "" {
-				points += pointsInTopics
+				points[w] += pointsInTopics
 			}
 		}
-		if points == 0 {
-			return 0
-		}
-		sum += points
 	}
 	if !isAbout {
-		return 0
+		return nil
 	}
-	if len(words) > 1 && strings.Contains(heading+" "+text, strings.Join(words, " ")) {
-		sum += pointsForPhrase
-	}
-	return sum
+	return points
 }
 
 // singular lets "backups" find "backup". Short words such as "cors" and "tls" are no plurals.
@@ -122,16 +168,15 @@ func singular(word string) string {
 	return word
 }
 
-// occurrences returns the positions at which a word begins in a text of lower case.
+// occurrences returns the positions at which a word begins in a folded text.
 func occurrences(text, word string) (positions []int) {
-	isInWord := func(c byte) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
 	for at := 0; ; at += len(word) {
 		next := strings.Index(text[at:], word)
 		if next < 0 {
 			return positions
 		}
 		at += next
-		if at == 0 || !isInWord(text[at-1]) || !isInWord(word[0]) {
+		if at == 0 || text[at-1] == ' ' {
 			positions = append(positions, at)
 		}
 	}
@@ -140,8 +185,8 @@ func occurrences(text, word string) (positions []int) {
 // excerpt returns the whole words around the first occurrence of a word, or the beginning of the text.
 func excerpt(text, word string) string {
 	at := 0
-	if positions := occurrences(strings.ToLower(text), word); len(positions) > 0 {
-		at = min(positions[0], len(text)) // Lower case changes the size of a few letters.
+	if positions := occurrences(fold(text), word); len(positions) > 0 {
+		at = positions[0]
 	}
 	start := strings.LastIndexByte(text[:max(0, at-excerptBefore)], ' ') + 1
 	end := min(len(text), at+excerptAfter)
@@ -160,6 +205,6 @@ func excerpt(text, word string) string {
 
 // plain returns Markdown as one line without its marks.
 func plain(markdown string) string {
-	text := linkForm.ReplaceAllString(notText.ReplaceAllString(markdown, ""), "$1")
-	return strings.Join(strings.Fields(strings.NewReplacer("`", "", " **", " ", "** ", " ", "|", " ").Replace(" "+text+" ")), " ")
+	text := linkForm.ReplaceAllString(notText.ReplaceAllString(boldMarks.ReplaceAllString(markdown, "$1"), ""), "$1")
+	return strings.Join(strings.Fields(strings.NewReplacer("`", "", "|", " ").Replace(text)), " ")
 }

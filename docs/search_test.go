@@ -13,6 +13,7 @@ func TestSearchFindsThePageOfATopic(t *testing.T) {
 	for query, want := range map[string]string{
 		"pagination": "guides/long-streams.md", "GDPR": "guides/retention.md", "cors": "http-api.md", "429": "errors.md",
 		"settings": "configuration.md", "NoLeader": "runbooks/NoLeader.md", "full disks": "guides/troubleshooting.md",
+		"gdpr nothing-like-it": "guides/retention.md", "how do I delete a user?": "guides/users.md",
 	} {
 		found := Search(passages(), query)
 		at := slices.IndexFunc(found, func(p Passage) bool { return p.Page == want })
@@ -24,8 +25,24 @@ func TestSearchFindsThePageOfATopic(t *testing.T) {
 	}
 }
 
+func TestPunctuationDoesNotChangeTheResults(t *testing.T) {
+	for query, bare := range map[string]string{
+		"createChats()": "createChats", "cors?": "cors", `"rate limit"`: "rate limit", "“gdpr” ?": "gdpr", "rate-limit": "rate_limit",
+	} {
+		if got, want := Search(passages(), query), Search(passages(), bare); len(got) == 0 || !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", query, got, want)
+		}
+	}
+}
+
+func TestPlainTextKeepsOnlyTheStarsOfCode(t *testing.T) {
+	if got, want := plain("(**One**): **`a/**`**.\n```py\nf(**b)\n```\n|**c**|"), "(One): a/**. f(**b) c"; got != want {
+		t.Fatalf("got %q, want %q", got, want)
+	}
+}
+
 func TestAQueryIsOnlyText(t *testing.T) {
-	for _, query := range []string{"", " ", "str.*m", "\xff", "gdpr nothing-like-it", strings.Repeat("a", 1<<20)} {
+	for _, query := range []string{"", " ", "str.*m", "\xff", "nothing-like-it", "?", strings.Repeat("a", 1<<20)} {
 		if got := Search(passages(), query); len(got) > 0 {
 			t.Errorf("%.20q: got %v, want nothing", query, got)
 		}
@@ -33,7 +50,7 @@ func TestAQueryIsOnlyText(t *testing.T) {
 }
 
 func TestAWordMatchesOnlyAtTheBeginningOfAWord(t *testing.T) {
-	if got, want := occurrences("429 14290 (429) a_429s", "429"), []int{0, 11, 18}; !slices.Equal(got, want) {
+	if got, want := occurrences(fold("429 14290 (429) a_429s"), "429"), []int{0, 11, 18}; !slices.Equal(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 }

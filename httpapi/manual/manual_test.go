@@ -116,6 +116,50 @@ func TestEachLinkOfTheStaticSiteHasATarget(t *testing.T) {
 	}
 }
 
+func TestASiteReplacesOnlyAnEarlierSite(t *testing.T) {
+	for _, name := range []string{"index.html", contents} {
+		dir := t.TempDir()
+		if err := writeFile(filepath.Join(dir, name), "mine"); err != nil {
+			t.Fatal(err)
+		}
+		err := WriteSite(dir)
+		got, _ := os.ReadFile(filepath.Join(dir, name))
+		if entries, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), "empty directory") || string(got) != "mine" || len(entries) != 1 {
+			t.Errorf("%s: got %v, %.20q and %d entries, want an error and no change", name, err, got, len(entries))
+		}
+	}
+	dir := filepath.Join(t.TempDir(), "new")
+	for range 2 {
+		if err := claim(dir); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestRedirectsKeepThePrefixOfAProxy(t *testing.T) {
+	for path, want := range map[string]string{
+		"/docs": "README.md", "/docs/": "README.md", "/docs/tutorial": "tutorial.md", "/docs/guides/tls/": "guides/tls.md",
+		"/docs/runbooks": "runbooks/README.md", "/docs/runbooks/": "runbooks/README.md",
+		"/docs/guides/full-disk.md": "guides/troubleshooting.md#a-disk-is-full",
+	} {
+		got, err := (&url.URL{Path: "/prefix" + path}).Parse(get("GET", path, "text/html").Header().Get("Location"))
+		if err != nil || got.String() != "/prefix/docs/"+want {
+			t.Errorf("%s: got %v, %v, want %s", path, got, err, want)
+		}
+	}
+}
+
+func TestOnlyABrowserGetsAPageForAMissingOne(t *testing.T) {
+	for accept, want := range map[string]string{"text/html": `href="../tutorial.md"`, "*/*": "lists the pages"} {
+		if w := get("GET", "/docs/guides/", accept); w.Code != 404 || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: got %d and %.100q, want 404 and %s", accept, w.Code, w.Body, want)
+		}
+	}
+	if got := get("GET", "/docs/"+strings.Repeat("a/", 10_000), "text/html").Body.Len(); got > 100_000 {
+		t.Errorf("got %d bytes for a deep path", got)
+	}
+}
+
 func TestNoHeadingGetsTheStyleOfTheFrame(t *testing.T) {
 	page := newRenderer().render(contents, "# Sidebar\n## Console\n## Node\n", false)
 	for _, id := range []string{"sidebar", "console", "node"} {

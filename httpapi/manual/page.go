@@ -42,7 +42,7 @@ type renderer struct {
 	index         []docs.Section
 	highlighter   highlighter
 	// These match the HTML of goldmark, which has escaped all text.
-	codeBlock, table, longWord, pageLink *regexp.Regexp
+	codeBlock, heading, table, longWord, pageLink *regexp.Regexp
 }
 
 func newRenderer() *renderer {
@@ -57,6 +57,7 @@ func newRenderer() *renderer {
 	return &renderer{
 		style: style, policy: fmt.Sprintf(policy, hash(script), hash(style)), index: docs.Index(), highlighter: newHighlighter(),
 		codeBlock: regexp.MustCompile(`<pre><code(?: class="language-([^"]*)")?>([^<]*)</code></pre>`),
+		heading:   regexp.MustCompile(`(<h[2-6] id="([^"]*)">.*)(</h[2-6]>)`),
 		table:     regexp.MustCompile(`(?s)<table.*?</table>`),
 		longWord:  regexp.MustCompile(`<[^>]*>|[^\s<]{14,}`),
 		pageLink:  regexp.MustCompile(`(<a href="[^":#]*)\.md([#"])`),
@@ -108,12 +109,13 @@ func (r *renderer) convert(source string) (body, sections string) {
 		}
 		return "<pre><code>" + r.highlighter.html(m[1], html.UnescapeString(m[2])) + "</code></pre>"
 	})
+	body = r.heading.ReplaceAllString(body, `$1<a class="permalink" href="#$2" aria-label="Link to this section"></a>$3`)
 	return r.table.ReplaceAllStringFunc(body, r.fitTable), sections
 }
 
 // labelCells gives each cell the title of its column. A narrow window shows the cells of a row below each other.
 func labelCells(table *tables.Table, source []byte) {
-	table.SetAttributeString("class", fmt.Appendf(nil, "columns-%d", min(len(table.Alignments), 6)))
+	table.SetAttributeString("class", fmt.Appendf(nil, "columns-%d", min(len(table.Alignments), 5)))
 	for row := table.FirstChild().NextSibling(); row != nil; row = row.NextSibling() {
 		title := table.FirstChild().FirstChild()
 		for cell := row.FirstChild(); cell != nil && title != nil; cell, title = cell.NextSibling(), title.NextSibling() {

@@ -8,29 +8,46 @@ const find = (selector) => document.querySelector(selector)
 const input = find("input"), phone = matchMedia("(max-width: 720px)")
 let passages
 
+const fold = (text) => text.replace(/[^a-zA-Z0-9]/g, " ").toLowerCase()
+const wordsOf = (query) => query.split(/\s+/).map((field) => fold(field).trim()).filter(Boolean).slice(0, WORDS_MAX)
 const singular = (word) => word.length > 4 ? word.replace(/s$/, "") : word
 
 function occurrences(text, word) {
-  const positions = [], inWord = /[a-z0-9]/
+  const positions = []
   for (let at = text.indexOf(word); at >= 0; at = text.indexOf(word, at + word.length)) {
-    if (at === 0 || !inWord.test(text[at - 1]) || !inWord.test(word[0])) positions.push(at)
+    if (at === 0 || text[at - 1] === " ") positions.push(at)
   }
   return positions
 }
 
-function pointsOf(passage, words) {
-  const [topics, heading, text] = [passage.topics, passage.heading, passage.text].map((part) => part.toLowerCase())
-  let sum = 0, isAbout = false
-  for (const word of words.map(singular)) {
+function pointsOf({ anchor, folded: [topics, heading, text] }, words) {
+  let isAbout = false
+  const all = words.map(singular).map((word) => {
     let points = Math.min(occurrences(text, word).length, POINTS_IN_TEXT_MAX)
     if (occurrences(heading, word).length) points += POINTS_IN_HEADING
-    isAbout ||= points > 0 || !passage.anchor
-    if (occurrences(topics, word).length) points += passage.anchor ? 1 : 1 + POINTS_IN_TOPICS
-    if (!points) return 0
-    sum += points
-  }
-  if (!isAbout) return 0
-  return words.length > 1 && `${heading} ${text}`.includes(words.join(" ")) ? sum + POINTS_FOR_PHRASE : sum
+    isAbout ||= points > 0 || !anchor
+    if (occurrences(topics, word).length) points += anchor ? 1 : 1 + POINTS_IN_TOPICS
+    return points
+  })
+  return isAbout ? all : []
+}
+
+function best(all, words) {
+  const points = all.map((passage) => pointsOf(passage, words))
+  const counts = words.map((_, w) => points.filter((row) => row[w]).length)
+  return all.map((passage, i) => {
+    let sum = 0, weights = 0, heaviest = 0, rarest
+    for (const [w, n] of points[i].entries()) {
+      if (!n) continue
+      const weight = 32 - Math.clz32(all.length / counts[w])
+      sum += n * weight
+      weights += weight
+      if (weight > heaviest) [heaviest, rarest] = [weight, singular(words[w])]
+    }
+    const [, heading, text] = passage.folded
+    if (words.length > 1 && `${heading} ${text}`.includes(words.join(" "))) sum += POINTS_FOR_PHRASE * weights
+    return { passage, points: sum * weights * weights, rarest }
+  }).filter(({ points }) => points).sort((a, b) => b.points - a.points).slice(0, RESULTS_MAX)
 }
 
 // Strings become text nodes, so a query cannot become markup.
@@ -41,7 +58,7 @@ function element(tag, properties, ...children) {
 }
 
 function excerpt(text, word) {
-  const [found] = occurrences(text.toLowerCase(), word), at = found ?? 0, after = found === undefined ? 0 : at + word.length
+  const [found] = occurrences(fold(text), word), at = found ?? 0, after = found === undefined ? 0 : at + word.length
   const start = text.slice(0, Math.max(0, at - EXCERPT_BEFORE)).lastIndexOf(" ") + 1
   const end = `${text} `.indexOf(" ", Math.min(text.length, after + EXCERPT_AFTER))
   return element("span", {}, start ? "… " : "", text.slice(start, at), element("mark", {}, text.slice(at, after)),
@@ -49,7 +66,8 @@ function excerpt(text, word) {
 }
 
 function link({ page, anchor, title, heading, text }, word) {
-  return element("a", { className: "card", href: `${docs}${page.replace(/\.md$/, suffix)}${anchor && `#${anchor}`}` },
+  const href = `${docs}${page.replace(/\.md$/, suffix)}?${new URLSearchParams({ word })}${anchor && `#${anchor}`}`
+  return element("a", { className: "card", href },
     element("strong", {}, heading ? `${title} › ${heading}` : title), excerpt(text, word))
 }
 
@@ -60,24 +78,53 @@ function show(status, links = []) {
   find("article").hidden = Boolean(status)
 }
 
+async function loadPassages() {
+  const all = await (await fetch(`${docs}search.json`)).json()
+  return all.map((passage) => ({ ...passage, folded: [passage.topics, passage.heading, passage.text].map(fold) }))
+}
+
+// The entry of the browser's history keeps the query and the reader's place in the article, for Back and for Escape.
 async function search() {
-  const query = input.value, words = query.toLowerCase().split(/\s+/).filter(Boolean).slice(0, WORDS_MAX)
-  if (!words.length) return show("")
-  passages ??= fetch(`${docs}search.json`).then((response) => response.ok ? response.json() : undefined).catch(() => {})
-  const all = await passages
+  const query = input.value
+  if (!query.trim()) return showArticle()
+  history.replaceState({ query, place: history.state?.place ?? scrollY }, "")
+  if (location.protocol === "file:") return show("The search needs a web server. Without one, run: mainstem docs WORD")
+  const all = await (passages ??= loadPassages().catch(() => {}))
   if (!all) passages = undefined
   if (input.value !== query) return
   if (!all) return show("The search cannot load its index. Check the connection to the server, and type again.")
-  const best = all.map((passage) => ({ passage, points: pointsOf(passage, words) })).filter(({ points }) => points)
-    .sort((a, b) => b.points - a.points).slice(0, RESULTS_MAX)
-  show(best.length ? `The best results for “${query}”` : `No page has “${query}”. Try fewer or shorter words.`,
-    best.map(({ passage }) => link(passage, singular(words[0]))))
+  const links = best(all, wordsOf(query)).map(({ passage, rarest }) => link(passage, rarest))
+  show(links.length ? `The best results for “${query}”` : `No page has “${query}”. Try other or shorter words.`, links)
   scrollTo(0, 0)
+}
+
+function showArticle() {
+  show("")
+  if (!history.state) return
+  scrollTo(0, history.state.place)
+  history.replaceState(null, "")
 }
 
 function endSearch() {
   input.value = ""
-  show("")
+  showArticle()
+}
+
+function resumeSearch() {
+  input.value = history.state?.query ?? ""
+  search()
+}
+
+// The link of a result names a word. In a long section, its paragraph or row can be far below the heading.
+function showWord() {
+  const word = new URLSearchParams(location.search).get("word")
+  if (!word) return
+  history.replaceState(history.state, "", location.pathname + location.hash)
+  const blocks = [...document.querySelectorAll("article :is([id], p, li, tr, pre)")], start = find("article :target") ?? blocks[0]
+  const found = blocks.slice(blocks.indexOf(start)).find((block) => block.id && block !== start || occurrences(fold(block.textContent), word).length)
+  if (!found || found.id) return // It is a heading: the one of the link, or the next.
+  found.classList.add("found")
+  if (found.getBoundingClientRect().bottom > innerHeight) found.scrollIntoView({ block: found.offsetHeight < innerHeight ? "center" : "start" })
 }
 
 addEventListener("keydown", (event) => {
@@ -95,8 +142,11 @@ addEventListener("keydown", (event) => {
 // A link to a section of this page needs the article again.
 addEventListener("click", ({ target, ctrlKey, metaKey }) => {
   const followed = target.closest("a")
-  if (!ctrlKey && !metaKey && followed?.pathname === location.pathname && followed.id !== "_skip") endSearch()
+  if (!ctrlKey && !metaKey && followed?.pathname === location.pathname && !followed.matches("#_skip, #_results a")) endSearch()
 })
+addEventListener("DOMContentLoaded", () => history.state && resumeSearch())
+addEventListener("popstate", () => location.hash === "#_content" || resumeSearch())
+addEventListener("load", showWord)
 input.addEventListener("input", search)
 input.hidden = false
 phone.onchange = () => (find("#_pages").open = !phone.matches)

@@ -21,6 +21,12 @@ import (
 // contentTypes has the files that are not plain text. The HTML of an example is text, so that it does not run.
 var contentTypes = map[string]string{".svg": "image/svg+xml", ".json": "application/json"}
 
+const (
+	missingPage = "# No such page\n\nThe manual has no page at this address. Use the search or the list of pages.\n"
+	// missingNameMax limits the size of that page, each of whose links grows with the depth of its path.
+	missingNameMax = 200
+)
+
 // Serves reports whether a path belongs to the manual.
 func Serves(path string) bool {
 	return path == "/"+llmsIndex || path == "/"+llmsFull || strings.HasPrefix(path+"/", "/"+folder)
@@ -35,21 +41,25 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 	h.Set("Vary", "Accept")
 	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 	name, site := strings.TrimPrefix(r.URL.Path, "/"), servedSite()
-	moved := docs.MovedTo(strings.TrimPrefix(name, folder))
+	place, wantsHTML := site.placeOf(name), strings.Contains(r.Header.Get("Accept"), "text/html")
 	switch {
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		h.Set("Allow", "GET, HEAD")
 		problem.Write(w, r, problem.Method.Text("the manual accepts only GET and HEAD"))
-	case name == folder || name+"/" == folder:
-		http.Redirect(w, r, "/"+contents, http.StatusFound)
-	case moved != "":
-		http.Redirect(w, r, "/"+folder+moved, http.StatusFound)
+	case place != "": // http.Redirect would make the path absolute, and so lose the prefix of a proxy.
+		h.Set("Location", relative(name, place))
+		w.WriteHeader(http.StatusFound)
+	case site.files[name] == nil && wantsHTML && len(name) <= missingNameMax:
+		h.Set("Content-Security-Policy", site.policy+"; frame-ancestors 'none'")
+		h.Set("Content-Type", "text/html; charset=utf-8")
+		w.WriteHeader(http.StatusNotFound)
+		_, _ = io.WriteString(w, site.render(name, missingPage, false)) // It fails if the client has disconnected.
 	case site.files[name] == nil:
 		problem.Write(w, r, problem.NoRoute.Text("the manual has no such page; /"+llmsIndex+" lists the pages"))
 	case path.Ext(name) == ".webp": // It is compressed already, and needs no copy in memory.
 		h.Set("Content-Type", "image/webp")
 		http.ServeFileFS(w, r, mainstem.Linked, name)
-	case isPage(name) && strings.Contains(r.Header.Get("Accept"), "text/html"):
+	case isPage(name) && wantsHTML:
 		h.Set("Content-Security-Policy", site.policy+"; frame-ancestors 'none'")
 		site.pages[name]().send(w, r, "text/html")
 	default:
@@ -61,7 +71,24 @@ func Serve(w http.ResponseWriter, r *http.Request) {
 // number of files, and a node whose manual nobody reads has none of them in memory.
 type responses struct {
 	files, pages map[string]func() response // pages are HTML
-	policy       string
+	*renderer
+}
+
+// placeOf returns the page to which a name leads, or "". The name can be a folder, lack .md, or be that of a release.
+func (site responses) placeOf(name string) string {
+	if site.files[name] != nil {
+		return ""
+	}
+	short := strings.TrimSuffix(strings.TrimSuffix(name, "/"), ".md")
+	for _, page := range []string{short + ".md", short + "/" + docs.Contents} {
+		if site.files[page] != nil {
+			return page
+		}
+		if moved := docs.MovedTo(strings.TrimPrefix(page, folder)); moved != "" {
+			return folder + moved
+		}
+	}
+	return ""
 }
 
 var servedSite = sync.OnceValue(func() responses {
@@ -74,7 +101,7 @@ var servedSite = sync.OnceValue(func() responses {
 		})
 	}
 	pages := newRenderer()
-	site := responses{files: map[string]func() response{}, pages: map[string]func() response{}, policy: pages.policy}
+	site := responses{files: map[string]func() response{}, pages: map[string]func() response{}, renderer: pages}
 	for name, content := range files() {
 		site.files[name] = once(content)
 		if isPage(name) {

@@ -2,6 +2,7 @@ package manual
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -26,6 +27,9 @@ const (
 	llmsIndex   = "llms.txt"
 	llmsFull    = "llms-full.txt"
 )
+
+// generator marks the index.html of a static site.
+const generator = `<meta name="generator" content="mainstem docs --site">`
 
 // linkForm matches code, which has no links, or the target of a link.
 var linkForm = regexp.MustCompile("(?ms)^ *```.*?^ *```|`[^`\n]*`|\\]\\([^)\\s]+\\)")
@@ -62,8 +66,12 @@ func files() map[string]func() string {
 }
 
 // WriteSite writes the manual to a directory, for any web server. Each page exists as HTML and as Markdown.
+// The directory must be new, empty or an earlier site, so that no file of the user is replaced.
 func WriteSite(dir string) error {
-	site := map[string]string{"index.html": redirection(contents), folder + "index.html": redirection(docs.Contents)}
+	if err := claim(dir); err != nil {
+		return fmt.Errorf("write the site: %w", err)
+	}
+	site := map[string]string{folder + "index.html": redirection(docs.Contents)}
 	pages := newRenderer()
 	for name, content := range files() {
 		site[name] = content()
@@ -72,19 +80,35 @@ func WriteSite(dir string) error {
 		}
 	}
 	for name, content := range site {
-		file := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			return fmt.Errorf("write the site: %w", err)
-		}
-		if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+		if err := writeFile(filepath.Join(dir, name), content); err != nil {
 			return fmt.Errorf("write the site: %w", err)
 		}
 	}
 	return nil
 }
 
+// claim writes index.html, by which a later call knows the directory as a site, also after an interruption.
+func claim(dir string) error {
+	entries, err := os.ReadDir(filepath.Clean(dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	file := filepath.Join(dir, "index.html")
+	if index, _ := os.ReadFile(file); len(entries) > 0 && !strings.Contains(string(index), generator) {
+		return fmt.Errorf("%s contains %s and is no earlier site of the manual; name a new or empty directory", dir, entries[0].Name())
+	}
+	return writeFile(file, redirection(contents))
+}
+
+func writeFile(file, content string) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(content), 0o644)
+}
+
 func redirection(page string) string {
-	return fmt.Sprintf(`<!doctype html><html lang="en"><meta charset="utf-8"><title>Mainstem</title>`+
+	return fmt.Sprintf(`<!doctype html><html lang="en"><meta charset="utf-8"><title>Mainstem</title>`+generator+
 		`<meta http-equiv="refresh" content="0; url=%[1]s"><a href="%[1]s">The manual of Mainstem</a></html>`, htmlName(page))
 }
 

@@ -11,14 +11,15 @@ await see("Documentation", "h1")
 async function search(query) {
   await input.fill(query)
   await see(`“${query}”`, "#_status")
-  return (await page.$$eval("#_results a", (links) => links.map((a) => a.href))).map((href) => decodeURI(href.slice(manual.length)))
+  return (await page.$$eval("#_results a", (links) => links.map((a) => a.href))).map((href) => decodeURI(href.slice(manual.length).replace(/\?[^#]*/, "")))
 }
 
-for (const query of ["pagination", "GDPR", "429", "restore backups", "Stream-Next-Offset", "(", "/v1/streams"]) {
+for (const query of ["pagination", "GDPR", "429", "restore backups", "Stream-Next-Offset", "createChats()", "how do I delete a user?"]) {
   const printed = execFileSync(env.MAINSTEM, ["docs", "--search", query], { encoding: "utf8" })
   assert.deepEqual(await search(query), printed.match(/^\S+\.md\S*$/gm), query)
 }
-assert.deepEqual(await search("<img src=x onerror=alert(1)> .*"), [])
+assert.deepEqual(await search("xyzzy .*"), [])
+await search("<img src=x onerror=alert(1)>")
 assert.equal(await page.locator("main img").count(), 0)
 await page.keyboard.press("Escape")
 await see("Documentation", "h1")
@@ -29,7 +30,29 @@ await see("“cors”", "#_status")
 await page.keyboard.press("ArrowDown")
 const first = await page.evaluate(() => document.activeElement.href)
 await page.keyboard.press("Enter")
-await page.waitForURL(first)
+await page.waitForURL(first.replace(/\?[^#]*/, ""))
+
+// Escape and Back return to the reader's place, and a result shows its row.
+await page.goto(`${manual}guides/chats.md`)
+await page.evaluate(() => scrollTo(0, 2000))
+await search("max_client_requests")
+await page.locator("#_results a[href*='configuration.md']").first().click()
+await see("max_client_requests", "tr.found")
+assert(await page.$eval(".found", (row) => row.getBoundingClientRect().top >= 0 && row.getBoundingClientRect().bottom <= innerHeight))
+await page.goBack()
+await see("“max_client_requests”", "#_status")
+await page.keyboard.press("Escape")
+assert.equal(await page.evaluate(() => scrollY), 2000)
+
+const fontSize = (selector) => page.$eval(selector, (e) => parseFloat(getComputedStyle(e).fontSize))
+await page.goto(`${manual}javascript-chats.md`)
+assert(await fontSize("h3 code") > await fontSize("h4 code") && await fontSize("h4 code") > await fontSize("article p"))
+assert.equal(await page.locator("#createchats .permalink").getAttribute("href"), "#createchats")
+await page.goto(`${manual}benchmarks.md`)
+assert(await page.$$eval("thead", (heads) => heads.every((head) => head.offsetHeight)), "a table has become a list")
+await page.setViewportSize({ width: 375, height: 800 })
+await page.goto(`${manual}concepts.md`)
+assert(await fontSize(".drawing") >= 11)
 
 for (const [name, colorScheme] of [["errors.md", "light"], ["configuration.md"], ["guides/nextjs.md", "dark"]]) {
   await page.goto(manual + name)
