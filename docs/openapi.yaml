@@ -442,7 +442,7 @@ paths:
     patch:
       operationId: updateStream
       tags: [streams]
-      summary: Change the labels, the lifetime or the retention, trim, or erase
+      summary: Change the labels, the lifetime or the retention, trim, or remove deleted data from forks
       description: A request makes one of the four changes. The value `none` removes a limit. Labels need the scope
         `append`. The others need `delete`, and for a lifetime or a retention also `create`.
       parameters:
@@ -497,7 +497,7 @@ paths:
         '403': {$ref: '#/components/responses/Forbidden'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
-          description: Only a deleted stream can be erased (NOT_DELETED), or Stream-Expected-Offset is false.
+          description: Stream-Erase needs a deleted stream (NOT_DELETED), or Stream-Expected-Offset is false.
           headers:
             Stream-Next-Offset: {$ref: '#/components/headers/Stream-Next-Offset'}
             Cache-Control: {$ref: '#/components/headers/Cache-Control'}
@@ -1932,10 +1932,10 @@ components:
       description: The offset after the response or the append. With SSE, the offset before the first event.
       schema: {$ref: '#/components/schemas/Offset'}
     Stream-Next-Index:
-      description: The number of the message at Stream-Next-Offset.
+      description: The index of the message at Stream-Next-Offset.
       schema: {type: integer, format: int64}
     Stream-Index:
-      description: The number of the first message of the response.
+      description: The index of the first message of the response.
       schema: {type: integer, format: int64}
     Stream-Start-Offset:
       description: The `before` of the next page.
@@ -2237,7 +2237,7 @@ components:
       required: [streamNextOffset]
       properties:
         streamNextOffset: {$ref: '#/components/schemas/Offset'}
-        streamNextIndex: {type: integer, format: int64, description: The number of the message at streamNextOffset.}
+        streamNextIndex: {type: integer, format: int64, description: The index of the message at streamNextOffset.}
         streamCursor: {type: string}
         upToDate: {type: boolean}
         streamClosed: {type: boolean}
@@ -2248,7 +2248,7 @@ components:
       properties:
         offset: {$ref: '#/components/schemas/Offset'}
         nextOffset: {$ref: '#/components/schemas/Offset'}
-        index: {type: integer, format: int64, description: The number of the first message.}
+        index: {type: integer, format: int64, description: The index of the first message.}
         messages: {type: integer, format: int64}
         bytes: {type: integer, format: int64}
         time: {type: string, format: date-time}

@@ -227,7 +227,7 @@ var (
 	_ = streams.add(Kind{Status: 400, Reason: "PRODUCER_EPOCH_NOT_AT_ZERO", rejection: stream.EpochNotAtZero,
 		What: "a new epoch does not begin with sequence 0", Remedy: "send Producer-Seq: 0"})
 	_ = streams.add(Kind{Status: 400, Reason: "NO_NUMBERS", rejection: stream.NoNumbers,
-		What: "the messages of a compacted stream and its forks have no numbers", Remedy: "read from an offset, a time or a checkpoint"})
+		What: "the messages of a compacted stream and its forks have no indexes", Remedy: "read from an offset, a time or a checkpoint"})
 	_ = streams.add(Kind{Status: 400, Reason: "NOT_STATE_CHANGE", rejection: stream.NotStateChange,
 		What: "the stream is compacted", Remedy: "send only changes of the State Protocol", Guide: "guides/long-streams.md#compaction"})
 	_ = streams.add(Kind{Status: 403, Reason: "PRODUCER_FENCED", rejection: stream.ProducerFenced,
@@ -270,14 +270,15 @@ var (
 	_ = streams.add(Kind{Status: 409, Reason: "PRODUCER_GAP", rejection: stream.ProducerGap,
 		What: "appends of this producer are missing", Remedy: "continue with the number in Producer-Expected-Seq"})
 	_ = streams.add(Kind{Status: 409, Reason: "PATH_SOFT_DELETED", rejection: stream.PathSoftDeleted,
-		What: "the stream was deleted, but forks need its data", Remedy: "use another path, or erase the stream"})
+		What:   "the stream was deleted, but forks need its data",
+		Remedy: "use another path, or remove its data from the forks", Guide: "http-api.md#remove-deleted-data-from-forks"})
 	FolderBlocked = streams.add(Kind{Status: 409, Reason: "FOLDER_BLOCKED", rejection: stream.FolderBlocked,
 		What: "a deletion has blocked the folder for new streams", Guide: "http-api.md#block-a-folder",
 		Remedy: unwritten + "give up, or lift a mistaken block with `mainstem stream unblock`"})
 	_ = streams.add(Kind{Status: 409, Reason: "FORK_SOURCE_DELETED", rejection: stream.ForkSourceDeleted,
 		What: "the source was deleted", Remedy: "fork one of its forks"})
 	_ = streams.add(Kind{Status: 409, Reason: "NOT_DELETED", rejection: stream.NotDeleted,
-		What: "only deleted streams can be erased", Remedy: "delete the stream first"})
+		What: "only a deleted stream's data can be removed from its forks", Remedy: "delete the stream first"})
 	_ = streams.add(Kind{Status: 410, Reason: "STREAM_GONE", rejection: stream.Gone,
 		What: "the stream was deleted", Remedy: "stop using it"})
 	ForeignOffset = streams.add(Kind{Status: 410, Reason: "FOREIGN_OFFSET",
@@ -289,7 +290,7 @@ var (
 	_ = streams.add(Kind{Status: 410, Reason: "TRIMMED", rejection: stream.Trimmed,
 		What: "retention or a trim has removed the data at this offset", Remedy: "read from Stream-Earliest-Offset"})
 	_ = streams.add(Kind{Status: 410, Reason: "ERASED", rejection: stream.Erased,
-		What: "the data at this offset was erased from the source of this fork", Remedy: "read from Stream-Earliest-Offset"})
+		What: "the source of this fork was deleted, and its data at this offset was removed", Remedy: "read from Stream-Earliest-Offset"})
 	_ = streams.add(Kind{Status: 412, Reason: "TAIL_MOVED", rejection: stream.TailMoved,
 		What:   "the stream does not end at the offset of If-Match, or has changed since its tag",
 		Remedy: "read up to Stream-Next-Offset, then decide"})
@@ -355,7 +356,7 @@ var (
 		What:   "a node of the cluster has an older version that does not support this request",
 		Remedy: unwritten + "try again after the upgrade of all nodes; " + wire.StatusPath + " shows the feature level of each node"})
 	AwaitsNumbers = availability.add(Kind{Status: 503, Reason: "UPGRADE_UNFINISHED", Cause: "NUMBERS",
-		What:   "the messages of this stream have no numbers yet; the cluster counts them after all nodes were upgraded",
+		What:   "the messages of this stream have no indexes yet; the cluster counts the messages after all nodes were upgraded",
 		Remedy: "try again later, or read from an offset or a time"})
 	TierUnavailable = availability.add(Kind{Status: 503, Reason: "TIER_UNAVAILABLE",
 		What: "this node cannot use the object store now", Remedy: "try again"})
@@ -368,7 +369,7 @@ var (
 	DeleteUnfinished = availability.add(Kind{Status: 503, Reason: "DELETE_UNFINISHED",
 		What: "the cluster has stopped responding, and only some of the streams may be deleted", Remedy: "repeat the request"})
 	_ = availability.add(Kind{Status: 503, Reason: "ERASE_UNFINISHED", rejection: stream.EraseUnfinished,
-		What:   "the stream is erased, but the cluster still removes the copies of forks with a sub-offset",
+		What:   "the data of the deleted stream was removed, but the cluster still removes its copies in forks with a sub-offset",
 		Remedy: "repeat the request to wait for the end"})
 	_ = availability.add(Kind{Status: 503, Reason: "NEEDS_BYTES", rejection: stream.NeedsBytes,
 		What: "the source of a fork with a sub-offset was replaced several times during the request", Remedy: "try again"})
