@@ -40,7 +40,7 @@ cluster: build ## run three nodes on http://127.0.0.1:4437, :4447 and :4457 with
 
 chat: build ## run the chat of examples/chat on http://127.0.0.1:3000, with a node; installs its npm packages
 	@examples/setup.sh chat
-	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec npm start --silent
+	@cd examples/chat && PATH="$(CURDIR)/bin:$$PATH" exec env -u DS_URL -u STREAMS_URL npm start --silent
 
 docs: ## generate docs/command-line.md, docs/configuration.md, docs/conditions.md, the tables of docs/errors.md, the differences in docs/releases.md and the pages of the Helm chart
 	@for page in command-line configuration errors; do \
