@@ -14,6 +14,7 @@ func TestSearchFindsThePageOfATopic(t *testing.T) {
 		"pagination": "guides/long-streams.md", "GDPR": "guides/retention.md", "cors": "http-api.md", "429": "errors.md",
 		"settings": "configuration.md", "NoLeader": "runbooks/NoLeader.md", "full disks": "guides/troubleshooting.md",
 		"gdpr nothing-like-it": "guides/retention.md", "how do I delete a user?": "guides/users.md",
+		"websocket": "concepts.md", "kafka": "concepts.md", "ECONNREFUSED": "guides/troubleshooting.md",
 	} {
 		found := Search(passages(), query)
 		at := slices.IndexFunc(found, func(p Passage) bool { return p.Page == want })

@@ -31,7 +31,7 @@ var (
 	otherNames       = []string{"AWS_ROLE_ARN", "AWS_ENDPOINT_URL_STS", "http.request.method", "http.response.status_code",
 		"HTTP_PROXY", "NO_PROXY", "OTEL_SERVICE_NAME", "OTEL_RESOURCE_ATTRIBUTES", "OTEL_TRACES_SAMPLER", "ATOMIC_REQUESTS", // of libraries
 		"RUN_STARTED", "RUN_FINISHED", "RUN_ERROR", "TOOL_CALL_END", "TOOL_CALL_RESULT", // of AG-UI
-		"STREAMS_URL", "STREAMS_KEY", // of the examples of 0.2.0, which releases.md names
+		"STREAMS_URL", "STREAMS_KEY", "MAINSTEM_ORIGIN", // of the examples of 0.2.0, which releases.md names
 		"server.ts", "server.py", // of the examples
 		"mainstem_server", "mainstem_node", // of the wheel
 		"transport.follow", "transport.stop", // of the JavaScript package

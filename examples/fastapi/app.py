@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 
 from mainstem import Chats, Mainstem, ModelRun, parts, path
 
-mainstem = Mainstem(os.environ["DS_URL"], token=os.environ.get("DS_TOKEN"))
+mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ.get("DS_TOKEN"))
 chats = Chats(mainstem)
 app = FastAPI()
 

@@ -88,7 +88,7 @@ async function signIn(page, name, password) {
 }
 
 async function ask(page, text, overlap) {
-  await page.getByLabel("Question").fill(text)
+  await page.getByLabel("Message", { exact: true }).fill(text)
   if (overlap) await page.getByLabel("During an answer").selectOption(overlap)
   await click(page, "Send")
 }

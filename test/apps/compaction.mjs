@@ -35,7 +35,7 @@ const sleepingFetch = async (target, init) => {
 
 const offset = await send("PUT", url, [change("insert", "a"), change("insert", "b")])
 const guide = readFileSync(new URL("../../docs/guides/long-streams.md", import.meta.url), "utf8")
-const code = guide.match(/```js\n(.*?)```/s)[1] + "return () => db"
+const code = guide.match(/^(function open\(.*?)```/ms)[1] + "return () => db"
 const current = new Function("createStreamDB", "state", "url", "fetch", code)(createStreamDB, state, url, sleepingFetch)
 const plain = createStreamDB({ state, streamOptions: { url, fetch: sleepingFetch } })
 await Promise.all([plain.preload(), current().preload()])

@@ -15,7 +15,7 @@ async function open(context, address = origin) {
 }
 
 async function ask(text) {
-  await page.getByLabel("Question").fill(text)
+  await page.getByLabel("Message", { exact: true }).fill(text)
   await button(page, "Send").click()
 }
 
@@ -89,5 +89,5 @@ console.log("the test can kill the node")
 while (await page.evaluate(async (url) => (await fetch(`${url}?after=`)).ok, url));
 await ask("Count to 4")
 await page.getByRole("status").filter({ hasText: "The message was not sent." }).waitFor()
-assert.equal(await page.getByLabel("Question").inputValue(), "Count to 4")
+assert.equal(await page.getByLabel("Message", { exact: true }).inputValue(), "Count to 4")
 console.log("all checks passed")

@@ -62,7 +62,7 @@ async function open(name, url) {
 
 async function ask(page, text) {
   await idle(page)
-  await page.getByLabel("Question").fill(text)
+  await page.getByLabel("Message", { exact: true }).fill(text)
   await button(page, "Send").click()
 }
 

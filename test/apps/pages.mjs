@@ -95,6 +95,11 @@ for (const [name, body] of Object.entries(bodies("two"))) {
 }
 await expectText(["one", "two"])
 
+// Without the proxy, the URL has no valid credential, like one that has expired.
+pages["/refused"] = pages["/rails"].replace(rails, origin)
+assert.ok(await tabs[Object.keys(pages).indexOf("/rails")].locator("#refused").isHidden())
+await (await openPage(`http://${address}/refused`)).getByRole("alert").waitFor()
+
 // * is in the list too. It permits a page of another origin to send requests, but not with a cookie.
 const other = await openPage(`http://${address.replace("127.0.0.1", "localhost")}/`)
 const read = (credentials) => other.evaluate(([url, credentials]) => fetch(url, { credentials })

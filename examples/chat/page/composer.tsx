@@ -58,7 +58,7 @@ export function Composer({ editing, onAsk, onCancel, onStop }: Props) {
         </button>
       )}
       <textarea
-        aria-label="Question"
+        aria-label="Message"
         placeholder="Ask anything"
         rows={1}
         autoFocus

@@ -33,7 +33,7 @@ export function Chat({ id, user }: { id: string; user: string }) {
     {chat.error && <div role="alert">{chat.error.message}</div>}
     {chat.failed[0] && button("Try again", chat.failed[0].retry)}
     <form action={send}>
-      <input name="text" aria-label="Question" required />
+      <input name="text" aria-label="Message" required />
       <input name="files" aria-label="Files" type="file" multiple />
       <button>Send</button> {button("Stop", chat.stop)}
     </form>

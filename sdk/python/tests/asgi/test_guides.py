@@ -12,7 +12,7 @@ import pytest
 from celery import Celery
 from chats import summary
 from fastapi import FastAPI, Request
-from fastapi.responses import PlainTextResponse, StreamingResponse
+from fastapi.responses import StreamingResponse
 from fastapi.sse import EventSourceResponse
 from openai import AsyncOpenAI
 from test_protocol import SSE, Call, streaming
@@ -110,7 +110,7 @@ async def test_refused_message_changes_nothing(client: Mainstem) -> None:
     async def has_credit(_: str) -> bool:
         return bool(credit and credit.pop())
 
-    server = Server(client, block_with("has_credit"), has_credit=has_credit, PlainTextResponse=PlainTextResponse)
+    server = Server(client, block_with("has_credit"), has_credit=has_credit)
     asked = server.ask("Count to 9999")
     await eventually(lambda: text_of(asked))
     assert (await server.ask("More")).status == 402
