@@ -22,13 +22,21 @@ class Table {
   readonly rows = new Map<string, string>()
   crashes = false
 
-  hasAny(chat: string, ids: string[]): boolean {
-    return ids.some((id) => this.rows.has(`${chat} ${id}`))
+  /** Runs before each insert. */
+  onInsert: (chat: string) => Promise<void> | undefined = () => undefined
+
+  hasAny(user: string, chat: string, ids: string[]): boolean {
+    return ids.some((id) => this.rows.has(`${user} ${chat} ${id}`))
   }
 
-  insertUnlessPresent(chat: string, id: string, ...messages: string[]): void {
-    if (this.hasAny(chat, [id])) return
-    this.rows.set(`${chat} ${id}`, summary(messages.map((text) => JSON.parse(text) as UIMessage)).join(": "))
+  deleteChat(user: string, chat: string): void {
+    for (const key of this.rows.keys()) if (key.startsWith(`${user} ${chat} `)) this.rows.delete(key)
+  }
+
+  async insertUnlessPresent(user: string, chat: string, id: string, ...messages: string[]): Promise<void> {
+    await this.onInsert(chat)
+    if (this.hasAny(user, chat, [id])) return
+    this.rows.set(`${user} ${chat} ${id}`, summary(messages.map((text) => JSON.parse(text) as UIMessage)).join(": "))
     if (!this.crashes) return
     this.crashes = false
     throw new Error("crash")
@@ -38,17 +46,18 @@ class Table {
 export async function testReceiver(run: <T>(given: Record<string, unknown>) => Promise<T>, t: TestContext): Promise<void> {
   const connection = { url: await startNode({ DS_WEBHOOKS__ALLOW_INSECURE: "true" }), token: undefined }
   const [db, mainstem] = [new Table(), connect(connection)]
-  const { POST } = await run<Receiver>({ db, mainstem })
+  const { POST } = await run<Receiver>({ db, process: { env: { DS_URL: connection.url } } })
   assert.equal((await POST(new Request("http://localhost", { method: "POST", body: "{}" }))).status, 401)
 
   let outage = Promise.resolve()
+  const wakes: Promise<unknown>[] = []
   const server = createServer((request, response) => {
     const receive = async () => {
       const [body, headers] = [await buffer(request), request.headers as Record<string, string>]
       await outage
       response.end(await (await POST(new Request("http://localhost", { method: "POST", headers, body }))).text())
     }
-    receive().catch(() => response.destroy())
+    wakes.push(receive().catch(() => response.destroy()))
   })
   await once(server.listen(0, "127.0.0.1"), "listening")
   t.after(() => server.close().closeAllConnections())
@@ -59,7 +68,8 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   }
   const copied = (count: number) => until(`${count} rows`, () => db.rows.size >= count)
 
-  const [prefix, id, agent] = [path`users/${"a/ä"}/chats/`, "b/ü", new Agent()]
+  const [user, id, agent] = ["a/ä:@%41", "b/ü+=", new Agent()]
+  const prefix = path`users/${user}/chats/`
   const { chats, idle } = openServer({ prefix }, connection)
   const page = agent.open(id, routesOf(chats, agent.generate))
   await page.sendMessage({ text: "fail" }).then(idle)
@@ -73,6 +83,7 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   const back = deferred()
   outage = back.promise
   await chats.addMessages(id, range(0, 30).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]))
+  await chats.addMessages(id, [message("note", "assistant")])
   page.messages = (await chats.history(id)).messages
   await page.sendMessage({ text: "one" }).then(idle)
   await page.sendMessage({ text: "edit", messageId: page.messages.at(-2)!.id }).then(idle)
@@ -97,6 +108,20 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   await copied(36)
   await Promise.all([idle(), dying.idle()])
 
+  // The user is erased between the read of the history and the insert.
+  const [folder, erased] = [path`users/${"user:42"}/`, deferred()]
+  const erase = async () => {
+    await mainstem.deletePrefix(folder, { erase: true })
+    db.deleteChat("user:42", "secret")
+    erased.resolve()
+  }
+  db.onInsert = (chat) => (chat === "secret" ? erase() : undefined)
+  await openServer({ prefix: `${folder}chats/` }, connection).chats.addMessages("secret", [message("q"), message("secret", "assistant")])
+  await erased.promise
+  await Promise.all(wakes)
+
   const turns = ["q: a", "pay: output-available re done", "one: re one", "edit: re edit", "q: b", "last: word"]
   assert.deepEqual([...db.rows.values()].sort(), [...turns, ...range(0, 30).map((i) => `q${i}: a${i}`)].sort())
+  db.deleteChat(user, id)
+  assert.deepEqual([...db.rows.values()].sort(), ["q: a", "q: b"])
 }

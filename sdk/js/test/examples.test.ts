@@ -98,6 +98,20 @@ describe("the examples of the manual", () => {
 
   example("guides/database.md: 2. Receive the wakes", testReceiver)
 
+  example("guides/database.md: When a chat is deleted", async (run) => {
+    const [id, deleted, { chats }] = [`${unique()}:/+`, [] as string[][], openServer()]
+    const db = { deleteChat: (...ids: string[]) => deleted.push(ids) }
+    const send = (method: string, route: string) =>
+      run({ chats, db, user: "user:42", generate: () => assert.fail(), request: new Request(`http://localhost/api/chat${route}`, { method }) })
+    await chats.addMessages(id, [message("q")])
+    const escaped = encodeURIComponent(id)
+    await send("DELETE", `/${escaped}/stream?id=${escaped}`)
+    await send("DELETE", "")
+    assert.deepEqual(deleted, [])
+    await send("DELETE", `?id=${escaped}`)
+    assert.deepEqual([deleted, await historyOf(chats, id)], [[["user:42", id]], []])
+  })
+
   example("javascript-chats.md: `SharedChat`", async (run, t) => {
     const { chats, idle } = openServer()
     const [toNodes, routes] = [fetch, handlerOf(chats, new Agent().generate)]
@@ -248,9 +262,9 @@ describe("the examples of the manual", () => {
     const console = { log: logged.push.bind(logged) }
     const given = { chats, body: question(id, "Hi"), model: languageModel(greeting), console }
     await (await run<{ response: Response }>(given)).response.text().then(idle)
-    const { messages } = await chats.history<UIMessage<{ totalTokens: number }>>(id)
+    const { messages } = await chats.history<UIMessage<{ tokens: Record<string, number> }>>(id)
     assert.deepEqual(summary(messages), ["Hi", "Hello world"])
-    assert.deepEqual([messages[1]!.metadata?.totalTokens, logged], [2, [messages[1]!.id]])
+    assert.deepEqual([Object.values(messages[1]!.metadata!.tokens), logged], [[2], [messages[1]!.id]])
   })
 
   example("guides/chats.md: Store a pin or a vote", async (run) => {
@@ -268,14 +282,23 @@ describe("the examples of the manual", () => {
   })
 
   example("guides/chats.md: Refuse a message", async (run) => {
-    const [id, { chats, idle }] = [unique(), openServer()]
-    const ask = async (text: string, credit: boolean) => {
-      const given = { chats, request: requestOf(question(id, text)), generate: new Agent().generate, user: "ada" }
-      const { response } = await run<{ response: Response }>({ ...given, hasCredit: () => credit })
+    const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
+    const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
+    const takeCredit = () => count.credits > 0 && count.credits-- > 0
+    const ask = async (body: object, hasCredit = () => count.credits > 0) => {
+      const { response } = await run<{ response: Response }>({ chats, request: requestOf(body), generate, user: "ada", hasCredit, takeCredit })
       await response.text().then(idle)
       return response.status
     }
-    assert.deepEqual([await ask("one", true), await ask("two", false)], [200, 429])
+    const [id, mainstem] = [unique(), { answerId: "the-same-id-for-all" }]
+    const repeated = { ...question(id, "one"), mainstem }
+    assert.deepEqual([await ask(repeated), await ask(repeated), count], [200, 200, { credits: 2, models: 1 }])
+    await ask({ ...question(unique(), "two"), mainstem })
+    await ask(question(unique(), "three"))
+    assert.deepEqual(count, { credits: 0, models: 3 })
+    // This request has passed the check before another one took the last credit.
+    await ask(question(unique(), "four"), () => true)
+    assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
     assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
   })
 

@@ -54,7 +54,7 @@ export async function runExample<T>(name: string, given: Record<string, unknown>
   // As CommonJS, the example can be the body of a function whose parameters are the given names.
   const script = ts.transpile(source, { module: ts.ModuleKind.CommonJS, target: ts.ScriptTarget.ES2022 })
   const process = { env: { DS_URL: `${urls[0]},${urls[0]}`, DS_TOKEN: apiKey }, once() {} }
-  const scope = { ...given, process, exports: {}, require: (name: string) => modules.get(name) }
+  const scope = { process, ...given, exports: {}, require: (name: string) => modules.get(name) }
   const main = compileFunction(`return (async () => { ${script} })()`, Object.keys(scope), { filename: file })
   await Reflect.apply(main, undefined, Object.values(scope))
   return scope.exports as T

@@ -48,6 +48,7 @@ declare const files: FileList, approvalId: string, toolCallId: string`
 
 const application = `
 export declare const model: import("ai").LanguageModel
+export declare const hasCredit: (user: string) => Promise<boolean>, takeCredit: typeof hasCredit
 export declare function userOf(request: Request): Promise<string | undefined>`
 
 it("the manual agrees with the types of the package", async (t) => {
@@ -64,7 +65,8 @@ it("the manual agrees with the types of the package", async (t) => {
   files.set(join(root, "test/snippets.ts"), snippets.join("\n"))
   assert.ok(files.size > 10, `${files.size} examples`)
   files.set(join(root, "test/follow.js"), /^```js file=follow.js\n(.*?)^```/ms.exec(read("guides/ai.md"))![1]!)
-  const queries = "hasAny(chat: string, ids: string[]): Promise<boolean>; insertUnlessPresent(...row: string[]): Promise<void>"
+  const queries = `hasAny(user: string, chat: string, ids: string[]): Promise<boolean>
+    insertUnlessPresent(...row: string[]): Promise<void>; deleteChat(user: string, chat: string): Promise<void>`
   files.set(join(root, "test/db.ts"), `export declare const db: { ${queries} }`)
   files.set(join(root, "test/app.ts"), application)
   // package.test.ts runs the other samples of these two pages.

@@ -1,20 +1,40 @@
-// A run outlasts the time limit of its function and the death of its host. Usage:
+// A run outlasts the time limit of its function and the death of its host, and docs/guides/users.md bills all its
+// steps. Usage:
 //   node functions.mjs PORT_OF_THE_WEBHOOK PORT,PORT
 import assert from "node:assert/strict"
+import { readFileSync } from "node:fs"
+import { join } from "node:path"
 import { Mainstem } from "@mainstem/sdk"
 import { createChats } from "@mainstem/sdk/ai-sdk"
 import { until } from "../expect.mjs"
-import { buildGuide, Fleet } from "./fleet.mjs"
+import { buildGuide, Fleet, root } from "./fleet.mjs"
 import { steps, World } from "./world.mjs"
 
 process.on("SIGTERM", () => process.exit(1))
 const { DS_URL, DS_TOKEN } = process.env
-const chats = createChats(new Mainstem({ url: DS_URL, token: DS_TOKEN }), { prefix: "users/ada/chats/", history: true })
+const mainstem = new Mainstem({ url: DS_URL, token: DS_TOKEN })
+const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true })
 const world = await new World().listen()
+world.usage = { prompt_tokens: 90, completion_tokens: 10, total_tokens: 100 }
+
+const [deploys, users] = ["deploys", "users"].map((name) => readFileSync(join(root, `docs/guides/${name}.md`), "utf8"))
+const [usage] = /^export function streamWithUsage.*?^}/ms.exec(users)
+const [billedCall] = /^return streamWithUsage.*/m.exec(deploys)
+const withUsage = (code) =>
+  code.replace(/return streamText.*\n}/, () => `${billedCall}\n}\nimport { createUIMessageStream, wrapLanguageModel } from "ai"\n${usage}`)
+
+// Returns the charges of the receiver for a chat, after each wake has arrived twice.
+async function chargesOf(chat) {
+  const [code] = /^const charged.*?^}/ms.exec(users)
+  const lines = []
+  const bill = new Function("mainstem", "console", `${code}\nreturn bill`)(mainstem, { log: (line) => lines.push(line) })
+  for await (const { name } of mainstem.list(`users/ada/chats/${chat}/answers/`)) await bill(name).then(() => bill(name))
+  return lines
+}
 
 // The time limit comes when the test sends a signal.
 const timer = /setTimeout\((.*), 270_000\)/
-const dir = await buildGuide((code) => code.replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
+const dir = await buildGuide((code) => withUsage(code).replace(timer, '(process.setMaxListeners(0).once("SIGUSR2", $1), undefined)'))
 const fleet = await new Fleet(dir, world, { DS_URL, DS_TOKEN }, process.argv[3].split(",")).listen(process.argv[2])
 const invocations = async ({ port }) => (await fetch(`http://127.0.0.1:${port}/`)).json()
 const callsOf = (step) => world.modelCalls.filter((call) => call.step === step).length
@@ -38,5 +58,21 @@ const { messages, outcomes = {} } = await chats.history("chat")
 const results = Array.from({ length: steps }, (_, i) => `result ${i}`)
 assert.deepEqual([messages[1].parts.flatMap(({ output }) => output ?? []), world.toolCalls.length, outcomes], [results, steps, {}])
 assert.deepEqual(fleet.attempts, ["users/ada/chats/chat 2 handover", "users/ada/chats/chat 3 lost"])
+const charges = Array(steps + 1).fill("ada pays for 100 tokens")
+assert.deepEqual(await chargesOf("chat"), charges)
+
+// This time limit comes while a tool runs, so the invocation ends before its step does.
+world.stepCount = 1
+world.once("tool", (call) => (call.isHeld = true))
+const held = await fleet.ask("held")
+await until("the tool", () => world.toolCalls.length > steps)
+second.child.kill("SIGUSR2")
+await invocations(second)
+world.toolCalls.at(-1).isHeld = false
+await held.text()
+await until("the end of the answer", async () => !(await chats.history("held")).isAnswering && (await invocations(second)) === 0)
+assert.deepEqual(await chargesOf("held"), charges.slice(0, 2))
+const { tokens } = (await chats.history("held")).messages[1].metadata
+assert.deepEqual(Object.values(tokens), [100, 100])
 console.log("all checks passed")
 process.exit()

@@ -18,6 +18,8 @@ export class World extends EventEmitter {
   limits = new Map()
   toolMs = () => 0
   stepCount = steps
+  // What the model reports at the end of each call.
+  usage = undefined
 
   async listen() {
     const server = createServer(async (request, response) => {
@@ -41,8 +43,8 @@ export class World extends EventEmitter {
     const [chat, step] = [content[0].text ?? content, results.length]
     this.modelCalls.push({ server, chat, step, results, at: performance.now() })
     response.writeHead(200, { "Content-Type": "text/event-stream" })
-    const send = (delta, finish_reason = null) => {
-      const chunk = { id: "c", object: "chat.completion.chunk", created: 1, model: "script" }
+    const send = (delta, finish_reason = null, usage) => {
+      const chunk = { id: "c", object: "chat.completion.chunk", created: 1, model: "script", usage }
       response.write(`data: ${JSON.stringify({ ...chunk, choices: [{ index: 0, delta, finish_reason }] })}\n\n`)
     }
     const [first, ...rest] = textOf(step).split(/(?= )/)
@@ -52,7 +54,7 @@ export class World extends EventEmitter {
     const call = { name: toolOf(step), arguments: JSON.stringify({ chat, step }) }
     const isLast = step >= this.stepCount
     if (!isLast) send({ tool_calls: [{ index: 0, id: `call_${crypto.randomUUID()}`, type: "function", function: call }] })
-    send({}, isLast ? "stop" : "tool_calls")
+    send({}, isLast ? "stop" : "tool_calls", this.usage)
     response.end("data: [DONE]\n\n")
   }
 

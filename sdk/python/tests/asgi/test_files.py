@@ -9,13 +9,13 @@ import sqlite3
 import uuid
 from collections.abc import AsyncIterator, Iterator
 from contextlib import closing
-from typing import Any
+from typing import Annotated, Any
 
 import aiohttp
 import pytest
 from aiohttp import web
 from chats import Application, message, say, summary
-from fastapi import FastAPI, Request
+from fastapi import Depends, FastAPI, Request
 from test_protocol import Call
 from workers import eventually
 
@@ -306,8 +306,13 @@ async def test_each_finished_turn_reaches_the_database_once(
 ) -> None:
     guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
     db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
-    db.execute(re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)[0])
-    exec(blocks_of("docs/guides/database.md")[0], {"app": app, "mainstem": client, "chats": chats, "db": db})
+    table, deletes = re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)
+    db.execute(table)
+    user = "a/ä:@%41"
+    names: dict[str, Any] = {"app": app, "mainstem": client, "chats": chats, "db": db}
+    names["User"] = Annotated[str, Depends(lambda: user)]
+    names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
+    exec("".join(blocks_of("docs/guides/database.md")), names)
     assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
     is_up, address = asyncio.Event(), free_address()
 
@@ -339,9 +344,10 @@ async def test_each_finished_turn_reaches_the_database_once(
         for line in re.findall(r"^\$ mainstem (.*)", guide.replace("\\\n", ""), re.M):
             own = line.replace("https://app.example.com", f"http://{address}").replace("'users", users)
             await run(*own.replace("'", "").split())
-        name = path("{}/{}/chats/{}", users, "a/ä", "b/ü")
+        name = path("{}/{}/chats/{}", users, user, "b/ü")
         await ask(name, "zero", "fails")
         await chats.add_messages(name, [message(f"{kind}{i}") for i in range(30) for kind in "qa"])
+        await chats.add_messages(name, [{**message("note"), "role": "assistant"}])
         await ask(name, message("q=one"), "first")
         await ask(name, {"id": "c", "messages": [message("q=edit")], "messageId": "q"}, "second")
         db.crashes = True
@@ -362,8 +368,25 @@ async def test_each_finished_turn_reaches_the_database_once(
         for id in "turns", "answers":
             await run("subscription", "delete", id)
         await runner.cleanup()
+
+    # The user is erased between the read of the history and the insert.
+    folder, history = path("{}/{}/", users, "user:42"), chats.history
+
+    async def read_and_erase(*args: Any, **options: Any) -> Any:
+        page = await history(*args, **options)
+        await client.delete_prefix(folder)
+        db.execute(deletes.splitlines()[1], ["user:42"])
+        return page
+
+    await chats.add_messages(f"{folder}chats/c", [message("q"), message("a=secret")])
+    monkeypatch.setattr(chats, "history", read_and_erase)
+    await names["copy_chat"](f"{folder}chats/c")
+
     with closing(db):
         rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT user_message, answer FROM turns")]
+        assert (await send(app, "DELETE /api/chat?id=b%2F%C3%BC", b"", {})).status == 204
+        assert db.execute("SELECT user_id, chat_id FROM turns").fetchall() == [(user, "b/ü2")]
+        assert db.execute(deletes.splitlines()[0], [user, "b/ü2"]).rowcount == 1
     turns = [["one", "first"], ["edit", "second"], ["q", "a"], ["last", "word"]]
     assert sorted(rows) == sorted(turns + [[f"q{i}", f"a{i}"] for i in range(30)])
 
