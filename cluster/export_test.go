@@ -60,3 +60,6 @@ func (n *Node) BeginDeparture() { n.drainer.departure.begin() }
 
 // Polls returns how often ClusterChecks has requested reports.
 func (n *Node) Polls() uint64 { return n.poll.count.Load() }
+
+// MemberOf returns the membership of a caller in a cluster.
+func MemberOf(clusterID string) peer.Membership { return memberOf(clusterID) }

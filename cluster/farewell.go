@@ -58,8 +58,7 @@ const readItsLog = "if it ends again, the last lines of its log name the cause (
 
 // isRefusal reports whether the error of a contact shows that a process runs at the address of a member, and refuses this node.
 func isRefusal(err error) bool {
-	return failedStartOf(err) == "" && (errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err) ||
-		netfault.IsOfTLS(err) || errors.Is(err, peer.ErrNoTLS))
+	return failedStartOf(err) == "" && (errors.As(err, new(*peer.HandshakeError)) || peer.IsTokenRefusal(err) || netfault.IsOfTLS(err))
 }
 
 // explainAbsence says why a member is unreachable, and what to do. Both texts are "" before the first attempt. mayRun is true if
@@ -81,8 +80,10 @@ func (t *reportTable) explainAbsence(id string) (cause, fix string, mayRun bool)
 	}
 	why := explainContact(err)
 	lookup, isOfLookup := errors.AsType[*net.DNSError](err)
+	// A stopped container can have these errors too: its name fails, or a proxy closes its connections.
+	isAmbiguous := isOfLookup && !lookup.IsNotFound || errors.Is(err, peer.ErrNoTLS)
 	switch {
-	case isRefusal(err), isOfLookup && !lookup.IsNotFound: // The name of a stopped container can vanish.
+	case isRefusal(err), isAmbiguous && !last.Draining:
 		return why.Cause, why.Remedy, true
 	case last.Draining:
 		return "it was stopped, and " + why.Cause,

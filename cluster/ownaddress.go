@@ -12,16 +12,18 @@ import (
 )
 
 // probeOwnAddress returns a fault if the advertised address of this node leads elsewhere. Behind NAT, a right address can
-// do so too. The node therefore tries it only while it has no leader, or while a member fails to reach it.
+// do so too. The node therefore tries it only while a member fails to reach its peer port, or while it has neither a leader
+// nor a report.
 func (p *pathProbe) probeOwnAddress(ctx context.Context) []conditions.Fault {
 	id, addr := p.addresses.nodeID, p.addresses.own
 	complains := func(r memberReport) bool {
 		return slices.ContainsFunc(r.Conditions, func(c conditions.Condition) bool {
 			k := conditions.KindOf(c)
-			return c.Subject == id && (k == conditions.PeerPortBlocked || k == conditions.GossipBlocked || k == conditions.MemberUnreachable)
+			return c.Subject == id && (k == conditions.PeerPortBlocked || k == conditions.MemberUnreachable)
 		})
 	}
-	if p.group.Leader().ID != "" && !slices.ContainsFunc(p.reports.allRecent(), complains) {
+	reports := p.reports.allRecent()
+	if isAlone := p.group.Leader().ID == "" && len(reports) == 0; !isAlone && !slices.ContainsFunc(reports, complains) {
 		return nil
 	}
 	c, err := p.peers.Dial(ctx, peer.KindAdmission, peer.Target{ID: id, Addr: addr})

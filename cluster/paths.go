@@ -167,7 +167,7 @@ func (p *pathProbe) probe(ctx context.Context, id string, before pathFaults) (fa
 		faults.peer = []conditions.Fault{{Subject: id, Cause: fmt.Sprintf("%s at %s: %s", id, to.Addr, explainContact(err).Cause)}}
 		if faults.large != nil {
 			faults.peer[0].Fix = conditions.LargePacketsLost.Fix
-		} else if isRefusal(err) || errors.As(err, new(*net.DNSError)) {
+		} else if isRefusal(err) || errors.Is(err, peer.ErrNoTLS) || errors.As(err, new(*net.DNSError)) {
 			faults.peer[0].Fix = explainContact(err).Remedy
 		}
 	}
@@ -175,10 +175,13 @@ func (p *pathProbe) probe(ctx context.Context, id string, before pathFaults) (fa
 	return faults
 }
 
-// respondsAtOnce reports whether a member responds to one datagram, and both nodes have the descriptors for a connection.
+// respondsAtOnce reports whether a member responds to one datagram, and both nodes have the descriptors and the CPU time for
+// a connection.
 func (p *pathProbe) respondsAtOnce(ctx context.Context, r report) bool {
-	_, lacksFiles := onEither(conditions.OpenFilesLow, p.list.Current(), r)
-	return !lacksFiles && r.GossipAddr != "" && p.discovery.Probe(ctx, r.NodeID, r.GossipAddr) == nil
+	own := p.list.Current()
+	_, lacksFiles := onEither(conditions.OpenFilesLow, own, r)
+	_, isStarved := onEither(conditions.ProcessStarved, own, r)
+	return !lacksFiles && !isStarved && r.GossipAddr != "" && p.discovery.Probe(ctx, r.NodeID, r.GossipAddr) == nil
 }
 
 // probeGossip returns the fault of the gossip port, and the lowest bit of pathFaults.repeats.
@@ -202,8 +205,9 @@ func (p *pathProbe) probeGossip(ctx context.Context, r report) (faults []conditi
 // explainContact says why a connection or a request to a member has failed.
 func explainContact(err error) netfault.Fault {
 	if errors.Is(err, peer.ErrNoTLS) {
-		return netfault.Fault{Cause: "it closes the TLS handshake, as a node without TLS does, and the connecting node requires TLS",
-			Remedy: "set cluster.tls.mode to permissive on all nodes before one of them gets required: docs/guides/tls.md"}
+		return netfault.Fault{Cause: "it closes the TLS handshake, as a node without TLS does, or a proxy in front of a stopped node",
+			Remedy: "if the node runs, set cluster.tls.mode to permissive on all nodes before one of them gets required " +
+				"(docs/guides/tls.md); otherwise start it"}
 	}
 	if _, ok := errors.AsType[*peer.HandshakeError](err); !ok {
 		if fault, ok := netfault.Of(err); ok {

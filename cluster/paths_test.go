@@ -149,11 +149,12 @@ func wantNever(t *testing.T, k *conditions.Kind, current func() []conditions.Con
 func TestAnAdvertisedAddressThatLeadsElsewhereIsACondition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ip atomic.Value
+		var isBlocked atomic.Bool
 		ip.Store("192.0.2.99")
 		opts := options()
 		opts.Network = func(id string, n peer.Network) peer.Network {
 			return rerouted{n, func(addr string, c net.Conn) (net.Conn, error) {
-				if id == "n1" && addr == clustertest.Addr("n1") {
+				if (id == "n1" || isBlocked.Load()) && addr == clustertest.Addr("n1") {
 					return nil, &net.OpError{Op: "dial", Addr: &net.TCPAddr{IP: net.ParseIP(ip.Load().(string))}, Err: errors.New("no route")}
 				}
 				return c, nil
@@ -170,9 +171,12 @@ func TestAnAdvertisedAddressThatLeadsElsewhereIsACondition(t *testing.T) {
 			return conditionstest.Checked(lists["n1"])()
 		}
 		wantNever(t, conditions.AddressWrong, current) // Behind NAT, only the node itself fails.
+		c.Gossip.FailProbes("n1", errors.New("no route"))
+		wantNever(t, conditions.AddressWrong, current) // The members still reach its peer port.
+		c.Gossip.FailProbes("n1", nil)
 
-		block := func() { c.Gossip.FailProbes("n1", errors.New("no route")) }
-		got := conditionstest.Cycle(t, conditions.AddressWrong, current, block, func() { c.Gossip.FailProbes("n1", nil) })
+		block := func() { isBlocked.Store(true) }
+		got := conditionstest.Cycle(t, conditions.AddressWrong, current, block, func() { isBlocked.Store(false) })
 		wantPart(t, got.Message, "no interface of its machine has the address 192.0.2.99")
 
 		ip.Store("127.0.0.1") // A firewall blocks an address of this machine.

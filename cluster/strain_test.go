@@ -76,7 +76,8 @@ func TestToleranceCountsOnlyVotersThatReachAMajority(t *testing.T) {
 
 func TestAMemberWithAWrongCertificateIsNotCalledStopped(t *testing.T) {
 	table := &reportTable{last: map[string]memberReport{"b": {report: report{Draining: true}}}, failures: map[string]error{}}
-	for err, isStopped := range map[error]bool{x509.UnknownAuthorityError{}: false, syscall.ECONNREFUSED: true} {
+	for err, isStopped := range map[error]bool{x509.UnknownAuthorityError{}: false, syscall.ECONNREFUSED: true,
+		peer.ErrNoTLS: true, &net.DNSError{}: true} {
 		table.setFailure("b", err)
 		if cause, fix, _ := table.explainAbsence("b"); strings.Contains(cause, "was stopped") != isStopped {
 			t.Errorf("%v: got %q and %q", err, cause, fix)

@@ -148,7 +148,7 @@ func checkAvailability(x Examination) (results []result) {
 			if fix == "" && view.Leader == "" && seen.UnreachableFix != "" {
 				r.fix = next + "; this is only the view of " + view.NodeID + ", so add the other nodes to --url"
 			}
-			if !seen.Voter {
+			if !seen.Voter || m.Obstacle == OtherServer && seen.Reachable { // A proxy can hide the status of a node that works.
 				r.level = Warning
 			}
 		}

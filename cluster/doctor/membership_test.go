@@ -115,3 +115,17 @@ func TestAMemberWithoutAStatusIsExplainedByWhatTheOthersSee(t *testing.T) {
 		}
 	}
 }
+
+func TestAnotherProgramAtAnAddressIsCriticalOnlyIfTheMemberIsDown(t *testing.T) {
+	for isDown, want := range map[bool]Level{false: Warning, true: Critical} {
+		f := newFixture()
+		if isDown {
+			f.stop("c")
+		}
+		m := f.member("c")
+		m.Status, m.Err, m.Obstacle = cluster.Status{}, errNoResponse, OtherServer
+		if got := checkAvailability(f.examination())[0]; got.level != want {
+			t.Errorf("down %v: got %+v, want %v", isDown, got, want)
+		}
+	}
+}

@@ -53,7 +53,7 @@ func TestDoctorDoesNotRecommendToStartANodeThatRefusesIt(t *testing.T) {
 		serve(plain, responds(500, "")):                                                        "responds with an error",
 		serve(plain, responds(200, "<html>")):                                                  "is not at its address",
 		serve(plain, responds(404, "<html>")):                                                  "another program responds",
-		serve(plain, responds(403, "<html>")):                                                  "another program responds",
+		serve(plain, responds(403, "<html>")):                                                  "denied access",
 		serve(plain, responds(404, `{"detail":"only on the admin port"}`)):                     "denied access",
 		serve(plain, responds(502, "<html>")):                                                  "a web page of another program",
 		serve(plain, responds(200, "{}")):                                                      "is not a Mainstem node",

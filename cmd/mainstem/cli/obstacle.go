@@ -54,10 +54,13 @@ func obstacleOf(err error) doctor.Obstacle {
 }
 
 // isOfOtherProgram reports whether no node can have sent this refusal, because a node sends problem documents. A proxy in front
-// of a node that runs can respond with 429 or 5xx, and an empty body shows nothing.
+// of a node that runs can demand a login, limit requests or respond with 5xx, and an empty body shows nothing.
 func (e *statusError) isOfOtherProgram() bool {
-	if e.status == http.StatusTooManyRequests || e.status >= http.StatusInternalServerError || len(e.body) == 0 ||
-		bytes.Contains(e.body, []byte(plainToTLS)) {
+	switch e.status {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired, http.StatusTooManyRequests:
+		return false
+	}
+	if e.status >= http.StatusInternalServerError || len(e.body) == 0 || bytes.Contains(e.body, []byte(plainToTLS)) {
 		return false
 	}
 	var p struct{ Detail string }
