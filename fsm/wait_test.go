@@ -143,7 +143,8 @@ func TestNoNotificationIsLost(t *testing.T) {
 		n := openNode(t, vfs.NewMem(), fsm.Config{CachedStreams: cached})
 		const rounds, readers = 10_000, 2
 		start := n.must(create("a", "")).Next
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		stuck := time.AfterFunc(time.Minute, cancel) // A lost notification stops all progress.
 		seen := make(chan int, readers)
 		var wg sync.WaitGroup
 		for range readers {
@@ -166,6 +167,7 @@ func TestNoNotificationIsLost(t *testing.T) {
 			})
 		}
 		for round := 0; round < rounds && ctx.Err() == nil; round++ {
+			stuck.Reset(time.Minute)
 			n.must(add("a", "x"))
 			for range readers {
 				select {
@@ -175,6 +177,7 @@ func TestNoNotificationIsLost(t *testing.T) {
 			}
 		}
 		wg.Wait()
+		stuck.Stop()
 		cancel()
 	}
 }
