@@ -185,7 +185,7 @@ release: ## build programs, packages, image, chart, wheels and npm packages in d
 
 # ROUNDS replaces the number of rounds.
 benchmark = $(call suite,test/bench,-v -timeout 3h $(addprefix -rounds=,$(ROUNDS)) $(1))
-bench: build ## install other servers, measure, and write docs/benchmarks.md (about 40 minutes with bench-turns and bench-deploys); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
+bench: build ## install other servers, measure, and write docs/benchmarks.md (about 50 minutes with bench-turns and bench-deploys); ROUNDS=7 is more exact; ROWS=pattern only prints these loads
 	test/bench/setup.sh
 	@$(call benchmark,-e2e -run '^TestBenchmarks$$/($(ROWS))/($(SERVERS))')
 	@test -n "$(ROWS)" || { node=$$(sdk/js/setup.sh node) && ROUNDS= "$$node" sdk/js/test/first-token.bench.ts; }
@@ -195,7 +195,7 @@ bench-turns: build ## compare a turn of a chat with Postgres, Redis and resumabl
 	test/bench/setup.sh turns
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" sdk/js/test/turns.bench.ts $(FLAGS)
 
-bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (five minutes)
+bench-deploys: build npm-packages ## measure how soon a run continues after a hand-over and a kill, and write this section of docs/benchmarks.md (three minutes)
 	@node=$$(sdk/js/setup.sh node) && ROUNDS=$(ROUNDS) "$$node" test/apps/deploys/bench.mjs $(FLAGS)
 
 bench-compare: build ## compare the speed with another version (45 minutes): make bench-compare BASELINE=COMMIT, or the path of a program

@@ -21,7 +21,7 @@ const answersOfAPage = 10
 func pagesRow() row {
 	const cpuRatio, longerP50 = "CPU time", "longer p50"
 	return row{
-		name: "20 pages with 10 paced answers each, against 200 SSE connections", servers: []string{oneNode}, ownBaseline: true,
+		name: "20 tabs with 10 paced answers each, against 200 SSE connections", servers: []string{oneNode}, ownBaseline: true,
 		config: bench.Config{Streams: 20 * answersOfAPage, Warmup: requestsWarmup, Duration: *pacedDuration},
 		values: []value{figure(cpuRatio, "times"), figure(longerP50, "ms"), latency("delivery", 50)},
 		run: func(t *testing.T, s running, c bench.Config) (*bench.Result, error) {
