@@ -10,6 +10,11 @@ import (
 
 // Greet opens a connection as a member of a cluster and returns the error of the handshake.
 func Greet(ctx context.Context, network peer.Network, addr, from, clusterID string, keys peer.JoinKeys) error {
+	return GreetNode(ctx, network, peer.Target{Addr: addr}, from, clusterID, keys)
+}
+
+// GreetNode is Greet for a caller that also names the node that it expects.
+func GreetNode(ctx context.Context, network peer.Network, to peer.Target, from, clusterID string, keys peer.JoinKeys) error {
 	e, err := peer.Listen(peer.Config{
 		NodeID: from, Network: dialOnly{network}, JoinKeys: keys, Membership: memberOf(clusterID), Log: slog.New(slog.DiscardHandler),
 	})
@@ -17,7 +22,7 @@ func Greet(ctx context.Context, network peer.Network, addr, from, clusterID stri
 		return err
 	}
 	defer e.Close()
-	c, err := e.Dial(ctx, peer.KindRPC, peer.Target{Addr: addr})
+	c, err := e.Dial(ctx, peer.KindRPC, to)
 	if err != nil {
 		return err
 	}
@@ -60,6 +65,3 @@ func (n *Node) BeginDeparture() { n.drainer.departure.begin() }
 
 // Polls returns how often ClusterChecks has requested reports.
 func (n *Node) Polls() uint64 { return n.poll.count.Load() }
-
-// MemberOf returns the membership of a caller in a cluster.
-func MemberOf(clusterID string) peer.Membership { return memberOf(clusterID) }

@@ -152,11 +152,19 @@ func (e *statusError) Error() string { return e.message }
 // plainToTLS is in the response of package net/http to a request without TLS.
 const plainToTLS = "HTTP request to an HTTPS server"
 
+// detailOf returns the detail of a problem document, or "" for another body.
+func detailOf(body []byte) string {
+	var p struct{ Detail string }
+	if json.Unmarshal(body, &p) != nil {
+		return ""
+	}
+	return p.Detail
+}
+
 // problemDetail returns the detail of a problem document, or the beginning of another body that is no web page.
 func problemDetail(body []byte) string {
-	var p struct{ Detail string }
-	if json.Unmarshal(body, &p) == nil && p.Detail != "" {
-		return p.Detail
+	if detail := detailOf(body); detail != "" {
+		return detail
 	}
 	if bytes.Contains(body, []byte(plainToTLS)) {
 		return "the node uses TLS; use https:// in --url"

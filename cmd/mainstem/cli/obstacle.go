@@ -63,6 +63,5 @@ func (e *statusError) isOfOtherProgram() bool {
 	if e.status >= http.StatusInternalServerError || len(e.body) == 0 || bytes.Contains(e.body, []byte(plainToTLS)) {
 		return false
 	}
-	var p struct{ Detail string }
-	return json.Unmarshal(e.body, &p) != nil || p.Detail == ""
+	return detailOf(e.body) == ""
 }
