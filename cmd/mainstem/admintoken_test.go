@@ -99,6 +99,7 @@ func TestProbesMetricsAndStatusNeedNoToken(t *testing.T) {
 }
 
 func TestCommandsFindTheTokenOfALocalNode(t *testing.T) {
+	const refused = "401 Unauthorized"
 	t.Chdir(t.TempDir())
 	for name, args := range map[string][]string{
 		"with a directory": {"--data-dir", t.TempDir()},
@@ -112,13 +113,14 @@ func TestCommandsFindTheTokenOfALocalNode(t *testing.T) {
 			url := "DS_URL=" + strings.TrimSuffix(base, "/v1/stream")
 			for _, words := range [][]string{{"cluster", "status"}, {"cluster", "transfer-leader", "dev"},
 				{"subscription", "rotate-key"}, {"backup", "create", filepath.Join(t.TempDir(), "b")}} {
-				if _, errs, code := runWith(t, []string{url}, words...); strings.Contains(errs, "401") {
+				if _, errs, code := runWith(t, []string{url}, words...); strings.Contains(errs, refused) {
 					t.Errorf("mainstem %q: got exit code %d and %s", words, code, errs)
 				}
 			}
 			_, errs, code := runWith(t, []string{url, wire.TokenVariable + "=wrong"}, "subscription", "rotate-key")
-			if code != 1 || !strings.Contains(errs, wire.TokenFile) || !strings.Contains(errs, wire.TokenVariable) {
-				t.Errorf("with a wrong token: got exit code %d and %q, want the file and the variable", code, errs)
+			if code != 1 || !strings.Contains(errs, refused) ||
+				!strings.Contains(errs, wire.TokenFile) || !strings.Contains(errs, wire.TokenVariable) {
+				t.Errorf("with a wrong token: got exit code %d and %q, want the status, the file and the variable", code, errs)
 			}
 			if strings.Contains(p.stderr.String(), tokenOfDev(t, p)) {
 				t.Error("the log contains the admin token")

@@ -167,7 +167,7 @@ func TestWatchContinuesAfterAnError(t *testing.T) {
 	code := run(ctx, cli.Invocation{Args: strings.Fields("cluster status --watch --interval 100ms"),
 		Environ: []string{"TERM=xterm", "DS_URL=" + broken.URL + "," + node.URL}, Stdout: tty, Stderr: tty})
 	screens := strings.Split(written(), "\x1b[H\x1b[J")[1:]
-	if code != 0 || len(screens) != 3 || !strings.Contains(screens[0], "404") || !strings.Contains(screens[2], "NODE") {
+	if code != 0 || len(screens) != 3 || !strings.Contains(screens[0], "404 Not Found") || !strings.Contains(screens[2], "NODE") {
 		t.Errorf("got code %d, %q", code, screens)
 	}
 }

@@ -61,7 +61,7 @@ func TestClusterStatusPrintsTheErrorOfTheNode(t *testing.T) {
 		http.Error(w, "still starting", http.StatusServiceUnavailable)
 	}))
 	_, errOut, code := runCommand(t, nil, "cluster", "status", "--url", server.URL)
-	if code != 1 || !strings.Contains(errOut, "503") || !strings.Contains(errOut, "still starting") {
+	if code != 1 || !strings.Contains(errOut, "503 Service Unavailable") || !strings.Contains(errOut, "still starting") {
 		t.Fatalf("got exit code %d and %q", code, errOut)
 	}
 	server.Close()

@@ -89,7 +89,7 @@ func TestAMemberThatTheOthersDoNotReachIsNoProblemOfTheToken(t *testing.T) {
 	} {
 		c := &memberCollector{adminClient: newAdminClient(nil), relays: map[string]string{"n2": relay}}
 		got := c.requestMember(t.Context(), member, "n2")
-		if got.Obstacle != want || strings.Contains(got.Err.Error(), "401") != (want == doctor.Denied) {
+		if got.Obstacle != want || strings.Contains(got.Err.Error(), "401 Unauthorized") != (want == doctor.Denied) {
 			t.Errorf("relay %q: got %d and %v, want %d", relay, got.Obstacle, got.Err, want)
 		}
 	}
