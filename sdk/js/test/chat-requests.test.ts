@@ -71,7 +71,13 @@ describe("a request with answerId", { concurrency: true, timeout }, () => {
   })
 
   it("replaces the answer of its own server, which keeps all its text", async () => {
-    const [id, model, { chats, idle }] = [unique(), paused("a1"), openServer()]
+    // The server waits only a moment for the close with the text. Its next write must not overtake a slow one.
+    let last = Promise.resolve(new Response())
+    const inOrder: typeof fetch = (url, init) => {
+      const send = () => fetch(url, init)
+      return init?.method === "POST" ? (last = last.then(send, send)) : send()
+    }
+    const [id, model, { chats, idle }] = [unique(), paused("a1"), openServer({}, { fetch: inOrder })]
     const first = await chats.answer(named(id, "q1"), model.generate)
     await chats.start(named(id, "q2"), answer("a2")).then(idle)
     assert.deepEqual([await heard(first), await texts(chats, id)], [["a1", "abort"], ["q1", "a1", "q2", "a2"]])

@@ -118,7 +118,7 @@ describe("a run that can continue", { concurrency: 4, timeout }, () => {
         await aborted(signal)
       })
       await site.ask(first)
-      await site.stores("c1")
+      await site.stores('"toolCallId":"c1"')
       await site.crash(first)
       const worker = Object.assign(new Worker(), { needsApproval, idempotent: ["work"] })
       await site.start(worker.generateWith(stream))
@@ -663,7 +663,9 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
   it("lets prepare and save work in an ordinary run", withSite(async (site) => {
     const worker = new Worker()
     const generate: GenerateRun = async (...args) => (await args[2].save(), worker.generate(...args))
-    await (await site.add(generate).chats.answer(question(site.id, "q"), generate)).text()
+    const server = site.add(generate)
+    await (await server.chats.answer(question(site.id, "q"), generate)).text()
+    await server.close() // The response can end before the store has the answer, and this run has no lease stream.
     assert.deepEqual((await site.ended()).texts, whole)
     assert.ok((await site.records()).every(({ mainstem }) => !mainstem))
   }))
