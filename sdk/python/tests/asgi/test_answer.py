@@ -247,7 +247,17 @@ async def test_failure_of_the_model_reaches_the_page_without_its_text(
 
 
 @pytest.mark.parametrize("has_jobs", [False, True])
-async def test_silent_model_fails(connect: Connect, errors: list[logging.LogRecord], has_jobs: bool) -> None:
+async def test_silent_model_fails(
+    connect: Connect, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch, has_jobs: bool
+) -> None:
+    info = Mainstem.info
+
+    # The time in which a route reserves a job is no silence.
+    async def slow_info(client: Mainstem, name: str) -> Any:
+        await asyncio.sleep(0.06)
+        return await info(client, name)
+
+    monkeypatch.setattr(Mainstem, "info", slow_info)
     site = Site(connect(), has_jobs, silence_seconds=0.05)
     asked = await site.ask("q", saying(asyncio.Event()))
     assert chunks_in(asked.body)[-1]["errorText"] == "The model has sent nothing for 0.05 seconds. Ask again."

@@ -2,6 +2,7 @@
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 
 from .._chats import answering
 from .._chats.answering import Asked
@@ -21,6 +22,8 @@ class Reservation(JobRun):
     """A question that has to wait stays in the log, and its job waits for its turn."""
 
     def __init__(self, chat: Chat, asked: Asked, plan: Plan) -> None:
+        # No model runs here, so a slow store is no silence.
+        chat = Chat(chat.mainstem, chat.name, replace(chat.options, silence_seconds=0))
         super().__init__(StartingTurn(chat, asked, plan), lambda: None)
 
     @property
