@@ -62,7 +62,12 @@ async def test_an_event_with_an_effect_precedes_the_tick(
     await recording.close("finished")
 
 
-async def test_two_answers_share_one_request(connect: Connect, proxy: Proxy, name: str) -> None:
+async def test_two_answers_share_one_request(
+    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # An append that lasts longer than a tick would be a pause, after which the writers get different ticks.
+    monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda: 1000.0))
+    monkeypatch.setattr(_sharing, "_COLLECT_SECONDS", 0.5)
     client, count = connect(proxy.url), 0
     writers = [await client.writer(f"{name}/{i}", **LEASE) for i in range(2)]
     for writer in writers:

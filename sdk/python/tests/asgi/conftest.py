@@ -17,6 +17,18 @@ from mainstem.asgi import Resumable
 from cluster import Cluster
 
 
+@pytest.fixture(autouse=True)
+def log_first(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A response begins only when the log has its run, so that the next request finds it on a slow machine too."""
+    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 900)
+
+
+@pytest.fixture
+def unlogged(log_first: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A model starts without the log, for a test that holds back the store."""
+    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 1.0)
+
+
 @pytest.fixture
 def model() -> Model:
     return Model()

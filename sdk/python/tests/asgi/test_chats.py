@@ -42,8 +42,7 @@ def unfinished(text: str, *rest: object) -> list[object]:
 
 
 @pytest.mark.parametrize("title", SCENARIOS)
-async def test_scenario(client: Mainstem, monkeypatch: pytest.MonkeyPatch, title: str) -> None:
-    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 900)
+async def test_scenario(client: Mainstem, title: str) -> None:
     scenario = SCENARIOS[title]
     app = Application(client, **scenario.get("options", {}))
     await app.load(scenario)

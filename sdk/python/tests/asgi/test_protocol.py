@@ -197,7 +197,6 @@ async def test_keep_alives_wait_for_an_event_after_plain_text(
     client: Mainstem, monkeypatch: pytest.MonkeyPatch, part: bytes
 ) -> None:
     monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
-    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 900)
     steps = asyncio.Semaphore(0)
 
     async def body() -> AsyncIterator[bytes]:
@@ -398,6 +397,7 @@ async def test_stop_ends_a_generator_that_never_waits(client: Mainstem, monkeypa
 
 
 @pytest.mark.parametrize("last", ["background task", "store"])
+@pytest.mark.usefixtures("unlogged")
 async def test_stopped_request_lasts_until_its_work_is_done(
     cluster: Cluster, client: Mainstem, monkeypatch: pytest.MonkeyPatch, last: str
 ) -> None:
@@ -453,6 +453,7 @@ async def test_client_that_does_not_read_blocks_nobody(client: Mainstem, monkeyp
     assert ((await asked).body, asked.is_complete) == (tab.body, True)
 
 
+@pytest.mark.usefixtures("unlogged")
 async def test_stalled_store_and_client_bound_the_buffers(
     cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
 ) -> None:

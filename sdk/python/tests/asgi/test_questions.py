@@ -353,6 +353,7 @@ async def test_answer_that_nobody_reads_is_stopped(client: Mainstem, monkeypatch
 
 
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
+@pytest.mark.usefixtures("unlogged")
 async def test_store_that_is_down_holds_no_request_and_no_shutdown(
     proxy: Proxy, cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch, fault: str
 ) -> None:

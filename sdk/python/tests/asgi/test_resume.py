@@ -155,6 +155,7 @@ async def test_stop_reaches_a_silent_model(two: tuple[str, str], model: Model, u
 
 
 @everywhere
+@pytest.mark.usefixtures("unlogged")
 async def test_stop_reaches_an_unlogged_run(start: Start, environment: Environment, model: Model, user: User) -> None:
     other = start(chat_app(model))
     body = {"id": "chat", "messages": [{"id": "q", "role": "user", "parts": [{"type": "text", "text": "Hi"}]}]}
@@ -305,6 +306,7 @@ async def test_asking_user_needs_no_store(start: Start, model: Model, user: User
 
 
 @everywhere
+@pytest.mark.usefixtures("unlogged")
 async def test_asking_user_does_not_wait_for_the_store(
     start: Start, environment: Environment, model: Model, user: User
 ) -> None:
@@ -414,6 +416,7 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
         assert (await second.to_end()).tokens == ALL
 
 
+@pytest.mark.usefixtures("unlogged")
 async def test_question_replaces_the_run_of_its_worker_without_the_store(
     start: Start, environment: Environment, model: Model, user: User
 ) -> None:

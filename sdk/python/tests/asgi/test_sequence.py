@@ -33,7 +33,6 @@ def calm(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
         monkeypatch.setattr(f"mainstem._writer.{name}", 900)
     monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 900)
     monkeypatch.setattr(_answer, "QUESTION_SECONDS", 900)
-    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 900)
     monkeypatch.setattr(chat, "_RESCUE_SECONDS", 900)
 
 
