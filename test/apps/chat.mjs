@@ -37,12 +37,13 @@ const mock = createServer(async (incoming, response) => {
 await once(mock, "listening")
 // The second server reaches the node through a relay, which can fail.
 const sockets = new Set()
-let isDown = false
+let isDown = false, onRelayed = () => {}
 const relay = createRelay((near) => {
   if (isDown) return near.destroy()
   const far = connect(new URL(url).port, "127.0.0.1")
   sockets.add(near)
   for (const [from, to] of [[near, far], [far, near]]) from.on("error", () => {}).on("close", () => to.destroy()).pipe(to)
+  far.on("data", (data) => onRelayed(data))
 }).listen(0, "127.0.0.1")
 await once(relay, "listening")
 const server = spawn(process.execPath, ["dist/server.js"], {
@@ -410,9 +411,13 @@ const headers = { Cookie: await cookieOf("Eve", "password of Eve"), "Content-Typ
 const eve = await (await fetch(`${first}/api/session`, { headers })).json()
 const evesSession = (await names(admin, `accounts/${headers.Cookie.slice(-128, -64)}/sessions/`))[0]
 const body = JSON.stringify({ id: "late", messages: messages.slice(0, 1) })
-const late = request(`${first}/api/chat`, { method: "POST", headers: { ...headers, "Content-Length": body.length } })
+// The late request has passed the login when the second server has read the account.
+let hasPassed = false
+onRelayed = (data) => (hasPassed ||= data.includes('"name":"Eve","salt"'))
+const late = request(`${second}/api/chat`, { method: "POST", headers: { ...headers, "Content-Length": body.length } })
 const lateResponse = once(late, "response")
-await new Promise((resolve) => late.write(body[0], resolve))
+late.write(body[0])
+await until("the login of the late request", () => hasPassed)
 await fetch(`${first}/api/account`, { method: "DELETE", headers })
 late.end(body.slice(1))
 assert.deepEqual([(await lateResponse)[0].resume().statusCode, await names(admin, `users/${eve.user}/`)], [409, []])
