@@ -15,7 +15,7 @@ import { read, root } from "./examples.ts"
 import { Agent, answer, approve, message, openServer, routesOf, summary } from "./pages.ts"
 import { deferred, range, until } from "./support.ts"
 
-type Receiver = { POST: (request: Request) => Promise<Response> }
+type Receiver = { POST: (request: Request) => Promise<Response>; copyChat: (name: string) => Promise<void> }
 
 /** A table with a primary key. `crashes` lets each new row end its receiver. */
 class Table {
@@ -46,8 +46,20 @@ class Table {
 export async function testReceiver(run: <T>(given: Record<string, unknown>) => Promise<T>, t: TestContext): Promise<void> {
   const connection = { url: await startNode({ DS_WEBHOOKS__ALLOW_INSECURE: "true" }), token: undefined }
   const [db, mainstem] = [new Table(), connect(connection)]
-  const { POST } = await run<Receiver>({ db, process: { env: { DS_URL: connection.url } } })
+  const { POST, copyChat } = await run<Receiver>({ db, process: { env: { DS_URL: connection.url } } })
   assert.equal((await POST(new Request("http://localhost", { method: "POST", body: "{}" }))).status, 401)
+
+  // A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
+  const odd = openServer({ prefix: "users/odd/chats/" }, connection).chats
+  for (const id of ["c", "\0"]) {
+    await odd.addMessages(id, [message("q"), message("a", "assistant")])
+    await copyChat(path`users/odd/chats/${id}`)
+  }
+  await odd.addMessages("c", range(0, 60).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]))
+  await odd.addMessages("c", [message("a"), message("z", "assistant")])
+  await copyChat("users/odd/chats/c")
+  assert.deepEqual([db.rows.size, db.rows.get("odd c z")], [62, "a: z"])
+  db.rows.clear()
 
   let outage = Promise.resolve()
   const wakes: Promise<unknown>[] = []

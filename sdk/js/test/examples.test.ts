@@ -23,6 +23,7 @@ import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } fr
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
+import { testUsage } from "./usage-recipe.ts"
 
 // React components need a browser, so only their types are checked.
 const components = [
@@ -96,6 +97,8 @@ describe("the examples of the manual", () => {
     assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
   })
 
+  it("guides/users.md: reports each call of a model, also of one that prepareStep chooses", { timeout }, testUsage)
+
   example("guides/database.md: 2. Receive the wakes", testReceiver)
 
   example("guides/database.md: When a chat is deleted", async (run) => {
@@ -106,10 +109,15 @@ describe("the examples of the manual", () => {
     await chats.addMessages(id, [message("q")])
     const escaped = encodeURIComponent(id)
     await send("DELETE", `/${escaped}/stream?id=${escaped}`)
+    await send("DELETE", `/${escaped}/stream/?id=${escaped}`)
     await send("DELETE", "")
     assert.deepEqual(deleted, [])
     await send("DELETE", `?id=${escaped}`)
     assert.deepEqual([deleted, await historyOf(chats, id)], [[["user:42", id]], []])
+    assert.equal((await chats.answer(question(id, "stale"), () => assert.fail())).status, 409)
+    await chats.addMessages(`${id}2`, [message("q")])
+    await send("DELETE", `/?id=${escaped}2`)
+    assert.deepEqual(deleted[1], ["user:42", `${id}2`])
   })
 
   example("javascript-chats.md: `SharedChat`", async (run, t) => {

@@ -19,9 +19,13 @@ world.usage = { prompt_tokens: 90, completion_tokens: 10, total_tokens: 100 }
 
 const [deploys, users] = ["deploys", "users"].map((name) => readFileSync(join(root, `docs/guides/${name}.md`), "utf8"))
 const [usage] = /^export function streamWithUsage.*?^}/ms.exec(users)
-const [billedCall] = /^return streamWithUsage.*/m.exec(deploys)
-const withUsage = (code) =>
-  code.replace(/return streamText.*\n}/, () => `${billedCall}\n}\nimport { createUIMessageStream, wrapLanguageModel } from "ai"\n${usage}`)
+const [billedCall] = /^return streamWithUsage.*\n.*/m.exec(deploys)
+const billing = `
+import { appendFile } from "node:fs/promises"
+import { createUIMessageStream, wrapLanguageModel } from "ai"
+const charge = (user, _chargeId, tokens) => appendFile(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")
+${usage}`
+const withUsage = (code) => code.replace(/return streamText.*\n}/, () => `${billedCall}\n}${billing}`)
 
 // Returns the charges of the receiver for a chat, after each wake has arrived twice.
 async function chargesOf(chat) {
@@ -60,6 +64,7 @@ assert.deepEqual([messages[1].parts.flatMap(({ output }) => output ?? []), world
 assert.deepEqual(fleet.attempts, ["users/ada/chats/chat 2 handover", "users/ada/chats/chat 3 lost"])
 const charges = Array(steps + 1).fill("ada pays for 100 tokens")
 assert.deepEqual(await chargesOf("chat"), charges)
+assert.equal(readFileSync(join(dir, "charges"), "utf8"), `${charges.join()},`)
 
 // This time limit comes while a tool runs, so the invocation ends before its step does.
 world.stepCount = 1

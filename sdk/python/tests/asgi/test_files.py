@@ -314,6 +314,17 @@ async def test_each_finished_turn_reaches_the_database_once(
     names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
     exec("".join(blocks_of("docs/guides/database.md")), names)
     assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
+
+    # A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
+    odd = f"{users}/odd/chats/c"
+    for name in odd, f"{odd}%00":
+        await chats.add_messages(name, [message("q"), message("a")])
+        await names["copy_chat"](name)
+    await chats.add_messages(odd, [message(f"{kind}{i}") for i in range(60) for kind in "qa"])
+    await chats.add_messages(odd, [{**message("a"), "role": "user"}, message("z")])
+    await names["copy_chat"](odd)
+    assert db.execute("DELETE FROM turns").rowcount == 62
+    earlier_changes = db.total_changes
     is_up, address = asyncio.Event(), free_address()
 
     async def receive(request: web.BaseRequest) -> web.Response:
@@ -335,7 +346,7 @@ async def test_each_finished_turn_reaches_the_database_once(
         await Call(await chats.answer(chat, question, model), "POST /chat")
 
     async def copied(count: int) -> None:
-        await eventually(lambda: db.total_changes >= count)
+        await eventually(lambda: db.total_changes - earlier_changes >= count)
 
     runner = web.ServerRunner(web.Server(receive))
     await runner.setup()
@@ -385,6 +396,7 @@ async def test_each_finished_turn_reaches_the_database_once(
     with closing(db):
         rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT user_message, answer FROM turns")]
         assert (await send(app, "DELETE /api/chat?id=b%2F%C3%BC", b"", {})).status == 204
+        assert (await chats.answer(name, "stale", lambda _: pytest.fail())).status_code == 409
         assert db.execute("SELECT user_id, chat_id FROM turns").fetchall() == [(user, "b/ü2")]
         assert db.execute(deletes.splitlines()[0], [user, "b/ü2"]).rowcount == 1
     turns = [["one", "first"], ["edit", "second"], ["q", "a"], ["last", "word"]]
