@@ -126,6 +126,7 @@ func TestTheMembersCountTheCrashesOfANode(t *testing.T) {
 		c := clustertest.Of(t, 3, opts)
 		for range 3 {
 			time.Sleep(5 * time.Second)
+			synctest.Wait() // A restart takes no time here, so a report of the new process could overtake one of the old.
 			c.Net.Kill("n2")
 			c.Stop("n2")
 			c.Net.Revive("n2")

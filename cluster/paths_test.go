@@ -212,6 +212,7 @@ func TestTheStatusSaysWhyAMemberIsUnreachable(t *testing.T) {
 		wantCause("port is closed")
 		c.Start("n2", 3)
 		wantCause("")
+		synctest.Wait() // A report in flight has the same clock as those of the drain, and could replace them.
 		c.Node("n2").Drain(t.Context())
 		c.Stop("n2")
 		wantCause("was stopped")
