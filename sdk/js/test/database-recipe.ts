@@ -26,6 +26,7 @@ class Table {
   onInsert: (chat: string) => Promise<void> | undefined = () => undefined
 
   hasAny(user: string, chat: string, ids: string[]): boolean {
+    assert.ok(ids.length > 0, "SQL has no empty list")
     return ids.some((id) => this.rows.has(`${user} ${chat} ${id}`))
   }
 
@@ -57,6 +58,7 @@ export async function testReceiver(run: <T>(given: Record<string, unknown>) => P
   }
   await odd.addMessages("c", range(0, 60).flatMap((i) => [message(`q${i}`), message(`a${i}`, "assistant")]))
   await odd.addMessages("c", [message("a"), message("z", "assistant")])
+  await odd.addMessages("c", [message("unanswered"), message("unanswered too")])
   await copyChat("users/odd/chats/c")
   assert.deepEqual([db.rows.size, db.rows.get("odd c z")], [62, "a: z"])
   db.rows.clear()

@@ -7,7 +7,7 @@ import { read } from "./examples.ts"
 import { languageModel } from "./frameworks.ts"
 import { all, streamOf } from "./support.ts"
 
-type OnUsage = (chargeId: string, tokens: number) => Promise<void>
+type OnUsage = (chargeId: string, tokens: number) => unknown
 type StreamWithUsage = (messages: ai.UIMessage[], options: object, onUsage: OnUsage) => ReadableStream<ai.UIMessageChunk>
 
 export async function testUsage(): Promise<void> {
@@ -17,10 +17,14 @@ export async function testUsage(): Promise<void> {
   const streamWithUsage = (compileFunction(`return ${code}`, [], { contextExtensions }) as () => StreamWithUsage)()
   const saying = (text: string) => languageModel(() => valuesOf(streamOf(text)))
 
-  for (const [text, prepareStep] of [["usual"], ["chosen", () => ({ model: saying("chosen") })]] as const) {
+  // A database that hangs or fails must not affect the answer.
+  const cases = [
+    { text: "usual", insert: () => new Promise(() => {}), errorCount: 0 },
+    { text: "chosen", prepareStep: () => ({ model: saying("chosen") }), insert: () => assert.fail(), errorCount: 1 },
+  ]
+  for (const { text, prepareStep, insert, errorCount } of cases) {
     const charges: Record<string, number> = {}
-    // The database is down, which must not fail the answer.
-    const onUsage: OnUsage = (chargeId, tokens) => ((charges[chargeId] = tokens), Promise.reject(new Error("down")))
+    const onUsage: OnUsage = (chargeId, tokens) => ((charges[chargeId] = tokens), insert())
     const options = { model: saying("usual"), prompt: "Hi", prepareStep, abortSignal: new AbortController().signal }
     const chunks = await all(valuesOf(streamWithUsage([], options, onUsage)))
     const found = chunks.flatMap((chunk): unknown => {
@@ -28,6 +32,6 @@ export async function testUsage(): Promise<void> {
       return chunk.type === "message-metadata" ? chunk.messageMetadata : []
     })
     assert.deepEqual(new Set(found), new Set([text, { tokens: charges }]))
-    assert.deepEqual([Object.values(charges), chunks.at(-1)?.type, errors.splice(0).length], [[2], "finish", 1])
+    assert.deepEqual([Object.values(charges), chunks.at(-1)?.type, errors.splice(0).length], [[2], "finish", errorCount])
   }
 }

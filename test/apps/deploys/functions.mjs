@@ -21,9 +21,9 @@ const [deploys, users] = ["deploys", "users"].map((name) => readFileSync(join(ro
 const [usage] = /^export function streamWithUsage.*?^}/ms.exec(users)
 const [billedCall] = /^return streamWithUsage.*\n.*/m.exec(deploys)
 const billing = `
-import { appendFile } from "node:fs/promises"
+import { appendFileSync } from "node:fs"
 import { createUIMessageStream, wrapLanguageModel } from "ai"
-const charge = (user, _chargeId, tokens) => appendFile(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")
+const charge = (user, _chargeId, tokens) => appendFileSync(new URL("charges", import.meta.url), user + " pays for " + tokens + " tokens,")
 ${usage}`
 const withUsage = (code) => code.replace(/return streamText.*\n}/, () => `${billedCall}\n}${billing}`)
 
