@@ -56,7 +56,8 @@ func goTests(t *testing.T, p pair) attempt {
 			})
 			subject := filepath.Base(pkg.subject)
 			for _, r := range runGoTests(command(dir, filepath.Join(dir, pkg.name)), tests) {
-				results = append(results, result{pkg.name + "." + r.Name, r.Outcome, r.Text, subject})
+				r.Name, r.Package = pkg.name+"."+r.Name, subject
+				results = append(results, r)
 			}
 			for _, test := range pkg.excluded {
 				results = append(results, result{Name: pkg.name + "." + test, Outcome: "excluded", Package: subject})

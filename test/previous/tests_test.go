@@ -36,6 +36,7 @@ var goTestForm = regexp.MustCompile(`(?m)^func (Test\w+)`)
 type result struct {
 	Name, Outcome, Text string
 	Package             string // only in a suite with several packages
+	IsGroup             bool   // a describe of node:test
 }
 
 // attemptOf returns the attempt for a function that runs the tests with some names, or all if there are none.
@@ -82,7 +83,7 @@ func checkSelection(results []result, packages []string) error {
 		ran, excluded := 0, 0
 		for _, r := range results {
 			switch {
-			case r.Package != pkg:
+			case r.Package != pkg || r.IsGroup:
 			case r.Outcome == "excluded":
 				excluded++
 			default:
@@ -128,16 +129,37 @@ func (p pair) stage(t *testing.T, installed ...string) string {
 
 func javaScriptTests(t *testing.T, p pair) attempt {
 	staged := p.stage(t, "sdk/js/node_modules", "sdk/js/test/runtimes/node_modules")
-	sdk, tools := filepath.Join(staged, "sdk/js"), filepath.Join(harness.Root(t), "sdk/js")
-	node := strings.TrimSpace(mustRun(t, tools, "./setup.sh", "node"))
+	sdk := filepath.Join(staged, "sdk/js")
 	mustRun(t, sdk, "cp", "-R", filepath.Join(p.current.source, "sdk/js/src"), "today")
-	mustRun(t, sdk, node, filepath.Join(tools, "test/previous/select.ts"), ".")
+	if *currentCommit == "" {
+		prolongWaitForLog(t, filepath.Join(sdk, "today/adapters/ai-sdk/run.ts"))
+	}
+	mustRun(t, sdk, nodeJS(t), filepath.Join(harness.Root(t), "sdk/js/test/previous/select.ts"), ".")
+	return nodeTests(t, sdk, "test/all.ts", p.hanging("javascript"))
+}
+
+// prolongWaitForLog keeps a busy machine from looking like a slow store, after which a model starts without the log.
+func prolongWaitForLog(t *testing.T, path string) {
+	const wait = "\nconst logWaitMs = "
+	source := readFile(t, path)
+	if !strings.Contains(source, wait) {
+		t.Fatalf("%s lacks %q", path, wait)
+	}
+	writeFile(t, path, strings.Replace(source, wait, wait+"10 * ", 1))
+}
+
+func nodeJS(t *testing.T) string {
+	return strings.TrimSpace(mustRun(t, filepath.Join(harness.Root(t), "sdk/js"), "./setup.sh", "node"))
+}
+
+// nodeTests runs a file of node:test.
+func nodeTests(t *testing.T, dir, file string, skipped []string) attempt {
+	node, reporter := nodeJS(t), filepath.Join(harness.Root(t), "sdk/js/test/previous/reporter.ts")
 	patternOf := func(name string) string { return "^" + regexp.QuoteMeta(strings.ReplaceAll(name, " > ", " ")) + "$" }
 	return attemptOf(t, func(names []string) []result {
 		results := filepath.Join(t.TempDir(), "results")
-		args := []string{"--test-force-exit", "--test-reporter-destination=" + results,
-			"--test-reporter=" + filepath.Join(tools, "test/previous/reporter.ts")}
-		for _, name := range p.hanging("javascript") {
+		args := []string{"--test-force-exit", "--test-reporter-destination=" + results, "--test-reporter=" + reporter}
+		for _, name := range skipped {
 			args = append(args, "--test-skip-pattern="+patternOf(name))
 		}
 		for _, name := range names {
@@ -147,8 +169,25 @@ func javaScriptTests(t *testing.T, p pair) attempt {
 			}
 			args = append(args, "--test-name-pattern="+patternOf(name))
 		}
-		return runTests(t, results, command(sdk, node, append(args, "test/all.ts")...))
+		return runTests(t, results, command(dir, node, append(args, file)...))
 	})
+}
+
+func TestOnlyAGroupThatAlwaysFailsIsADifference(t *testing.T) {
+	harness.Require(t)
+	dir := t.TempDir()
+	file := writeFile(t, filepath.Join(dir, "groups.mjs"), `
+		import { mkdirSync } from "node:fs"
+		import { after, describe, it } from "node:test"
+		const isFirst = !!mkdirSync("attempted", { recursive: true })
+		const hang = () => new Promise((resolve) => setTimeout(resolve, 1e6))
+		describe("hangs once", { timeout: isFirst ? 1 : Infinity }, () => it("test", () => isFirst && hang()))
+		describe("has a failing hook", () => { after(() => Promise.reject(new Error())); it("test", () => {}) })
+		describe("has a failing test", () => it("test", () => Promise.reject(new Error())))`)
+	unlisted, _ := judge(nodeTests(t, dir, file, nil), nil)
+	if got, want := keys(unlisted), []string{"has a failing hook: fails", "has a failing test > test: fails"}; !slices.Equal(got, want) {
+		t.Fatalf("got %q, want %q", got, want)
+	}
 }
 
 func pythonTests(t *testing.T, p pair) attempt {

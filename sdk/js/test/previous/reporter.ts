@@ -9,9 +9,11 @@ export default async function* report(events: AsyncIterable<TestEvent>): AsyncGe
     if (event.type !== "test:pass" && event.type !== "test:fail") continue
     const { name, nesting, details, skip } = event.data
     const error = "error" in details ? (details.error as Error & { failureType?: string }) : undefined
-    if (details.type === "suite" && !skip && (!error || error.failureType === "subtestsFailed")) continue
-    const outcome = skip ? "excluded" : error ? "failed" : "passed"
+    // A group has a result of its own, because its time can run out or a hook can fail.
+    const isGroup = details.type === "suite" && !skip
+    const hasFailed = error && !(isGroup && error.failureType === "subtestsFailed")
+    const outcome = skip ? "excluded" : hasFailed ? "failed" : "passed"
     const text = error && inspect(error.cause ?? error)
-    yield `${JSON.stringify({ name: [...path.slice(0, nesting), name].join(" > "), outcome, text })}\n`
+    yield `${JSON.stringify({ name: [...path.slice(0, nesting), name].join(" > "), outcome, text, isGroup })}\n`
   }
 }

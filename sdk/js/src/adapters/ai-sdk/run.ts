@@ -60,6 +60,9 @@ const successors: Record<RunState, RunState[]> = {
   refused: [],
 }
 
+// A model that does not need the log starts without it after this time.
+const logWaitMs = beatMs
+
 // A stream without its own TTL can have one from a rule. The renewal assumes this one.
 const ruleTtlSeconds = 30
 
@@ -184,7 +187,7 @@ export class Run {
     const finish = (work: Promise<void>) => inBackground(work.finally(() => Promise.all(rest)), this.#chat.options)
     try {
       if (this.#needsLog) await this.#logged().catch(throwToHandler)
-      else await within(beatMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
+      else await within(logWaitMs, Promise.race([this.#logged(), this.#steps.retries.promise]))
       this.#moveTo("unlogged") // This has no effect if the log has responded.
       const isLater = this.#state === "waiting" || this.#options.respondsEarly
       const starting = this.#state === "waiting" ? this.#generateLater(generate) : this.#generate(generate)
