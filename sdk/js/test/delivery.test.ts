@@ -275,6 +275,7 @@ describe("the edges of the frameworks", { concurrency: true, timeout }, () => {
     const { chats } = server()
     const pull = (queue: ReadableStreamDefaultController) => sleep(50).then(() => queue.enqueue(delta("a")))
     const asker = page(await chats.answer(id, () => new ReadableStream({ pull, cancel: cancelled.resolve })))
+    await until("the answer", () => createChats(mainstem).lastAnswer(id))
     await createChats(mainstem).stop(id)
     await cancelled.promise
     assert.match(await asker.text(), /data: {"type":"abort"}\s+data: \[DONE\]\s+$/)

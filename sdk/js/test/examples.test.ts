@@ -114,7 +114,9 @@ describe("the examples of the manual", () => {
     assert.deepEqual(deleted, [])
     await send("DELETE", `?id=${escaped}`)
     assert.deepEqual([deleted, await historyOf(chats, id)], [[["user:42", id]], []])
-    assert.equal((await chats.answer(question(id, "stale"), () => assert.fail())).status, 409)
+    // A request with the ID of its answer waits for the log, also on a slow machine.
+    const stale = { ...question(id, "stale"), mainstem: { answerId: unique() } }
+    assert.equal((await chats.answer(stale, () => assert.fail())).status, 409)
     await chats.addMessages(`${id}2`, [message("q")])
     await send("DELETE", `/?id=${escaped}2`)
     assert.deepEqual(deleted[1], ["user:42", `${id}2`])

@@ -24,6 +24,9 @@ async function load(version: number) {
   return (await import(outfile)) as typeof adapter & { ai: typeof framework }
 }
 
+// Each bundle is built once, because a second build would empty its file while another test imports it.
+const loaded = new Map<number, ReturnType<typeof load>>()
+
 // A question calls the tool with its name. The text after a result waits for the gate.
 function modelOf(version: number, gate: () => Promise<void>) {
   const tokens = version === 5 ? 1 : { total: 1 }
@@ -40,7 +43,8 @@ function modelOf(version: number, gate: () => Promise<void>) {
 }
 
 async function setUp(version: number, context?: "page" | "store") {
-  const { ai, createChats, Mainstem, SharedChat, SharedChatTransport } = await load(version)
+  if (!loaded.has(version)) loaded.set(version, load(version))
+  const { ai, createChats, Mainstem, SharedChat, SharedChatTransport } = await loaded.get(version)!
   const [id, calls, work] = [unique(), [] as string[], [] as Promise<unknown>[]]
   const options = { prefix: `${id}/`, leaseSeconds: 60, onError: assert.ifError, waitUntil: work.push.bind(work) }
   const chats = createChats(new Mainstem({ url: urls, token: apiKey }), { history: true, context, ...options })
