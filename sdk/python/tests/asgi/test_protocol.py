@@ -320,6 +320,7 @@ async def test_late_response_does_not_replace_a_newer_one(
         return await announce(turn, log)
 
     monkeypatch.setattr(Turn, "announce", announce_late)
+    monkeypatch.setattr("mainstem._chats.run._SETTLE_SECONDS", 90)
 
     async def prepares(scope: Any, receive: Any, send: Any) -> None:
         gates.append(asyncio.Event())
