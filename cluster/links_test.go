@@ -120,6 +120,46 @@ func TestLostDatagramsAreNoBlockedPort(t *testing.T) {
 	})
 }
 
+func TestAStarvedProcessIsNoFaultOfTheNetwork(t *testing.T) {
+	for _, starved := range []string{"n1", "n2"} {
+		for _, kind := range []*conditions.Kind{conditions.PacketsLost, conditions.LargePacketsLost} {
+			synctest.Test(t, func(t *testing.T) {
+				var isStarved, tlsTimesOut atomic.Bool
+				opts, lists := withLists(t, options())
+				opts.Network = func(_ string, n peer.Network) peer.Network {
+					return rerouted{n, func(addr string, c net.Conn) (net.Conn, error) {
+						if tlsTimesOut.Load() && addr == clustertest.Addr("n2") {
+							return nil, peer.ErrTLSTimeout
+						}
+						return c, nil
+					}}
+				}
+				c := clustertest.Of(t, 2, opts)
+				isStarved.Store(true)
+				lists[starved].Watch(conditions.ProcessStarved, func() (faults []conditions.Fault) {
+					if isStarved.Load() {
+						faults = append(faults, conditions.Fault{})
+					}
+					return faults
+				})
+				time.Sleep(5 * time.Second)
+				if kind == conditions.PacketsLost {
+					c.Gossip.LoseProbes("n2", 2, gossip.ErrNoDatagram)
+				} else {
+					tlsTimesOut.Store(true)
+				}
+				wantNever(t, kind, lists["n1"].Current)
+
+				isStarved.Store(false)
+				time.Sleep(30 * time.Second)
+				if all := lists["n1"].Current(); !slices.ContainsFunc(all, func(c conditions.Condition) bool { return c.Kind == kind.Name }) {
+					t.Fatalf("%s has the processor again: got %+v, want %s", starved, all, kind.Name)
+				}
+			})
+		}
+	}
+}
+
 func TestTheMembersCountTheCrashesOfANode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opts, _ := withLists(t, options())
