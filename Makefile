@@ -158,7 +158,7 @@ test-release: build ##   the files of a release
 promises: build npm-packages ## test that names and data of all releases work; FLAGS=-update records a new release
 	@$(call suite,test,-e2e -timeout 20m -run '^TestPromises')
 
-chaos: build ## run the fault tests (25 minutes); FLAGS=-seed=NUMBER repeats a run
+chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a run
 	@$(call suite,test/chaos,$(OWN_MOUNTS) -e2e -soak -timeout 60m -v)
 
 SEEDS ?= 1000
