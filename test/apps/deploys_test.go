@@ -28,6 +28,7 @@ func TestRunsSurviveDeploysAndCrashes(t *testing.T) {
 			c := harness.StartCluster(t, 3)
 			env := []string{"DS_URL=" + strings.Join(c.URLs(), ",")}
 			p := startWithChromium(t, env, "deploys/faults.mjs", kinds, runs, deploys, kills, fmt.Sprint(seed), freePorts(t, 13))
+			p.waitOutput(t, "the servers have started")
 			p.waitOutput(t, "the deploys have interrupted no tool")
 			p.waitOutput(t, "the test can kill the leader")
 			c.Leader().Kill()

@@ -20,6 +20,7 @@ const chats = createChats(mainstem, { prefix: "users/ada/chats/", history: true 
 const world = await new World().listen()
 const fleet = await new Fleet(await buildGuide(), world, { DS_URL, DS_TOKEN }, ports).listen()
 await Promise.all(kinds.map((kind) => fleet.start(kind)))
+console.log("the servers have started")
 
 // Each model pauses within a step, so that no run ends before the last fault.
 const ids = Array.from({ length: Number(runs) }, (_, i) => `chat${i}`)
