@@ -33,8 +33,8 @@ lane() { # NICENESS TARGET…
   # One process runs all tests of the npm package, so it needs a larger share than the many of the race detector.
   # It and the release both write sdk/js/dist, which the later suites read.
   (lane 0 test-sdk test-release & lane 3 test-race & wait)
-  # These suites share the slots of harness.Parallel.
-  (for suite in e2e previous apps s3 chaos attack; do lane 0 test-$suite & done; wait)
+  # These suites share the slots of harness.Parallel. The npm package of the previous release needs a larger share too.
+  (lane 0 test-previous & for suite in e2e apps s3 chaos attack; do lane 3 test-$suite & done; wait)
 ) &
 lane 0 test-chart test-monitor test-python &
 # These suites only compute, so they use the time in which the others wait.
