@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"os"
@@ -30,6 +29,7 @@ func TestCostsOfAnAppend(t *testing.T) {
 	harness.Parallel(t, harness.Waiting)
 	n, admin := harness.NewNode(t, harness.Dir(t), "a"), harness.FreeAddr(t)
 	n.Args = []string{"--admin-addr", admin, "--idle-timeout", "1h"} // The go tool may have to build its command trace.
+	n.Wrap = []string{"env", "GODEBUG=traceallocfree=1"}             // A trace then has an event for each allocation.
 	n.Start()
 	n.WaitReady()
 	token, err := os.ReadFile(filepath.Join(n.Dir, "admin-token"))
@@ -46,50 +46,34 @@ func TestCostsOfAnAppend(t *testing.T) {
 	}
 	c := dialFastPath(t, n)
 
-	const appends = 2000
-	allocations := func() (count int) {
-		_, value, _ := strings.Cut(string(get("/debug/pprof/heap?debug=1")), "# Mallocs = ")
-		if _, err := fmt.Sscan(value, &count); err != nil {
-			t.Fatal(err)
-		}
-		return count
-	}
-	// The periodic tasks of the node allocate as much in a second as 30 appends, and a round can take ten seconds. So
-	// each round subtracts what the idle node allocates in the same time.
-	perAppend := math.MaxInt
-	for round := 0; round < 5 && perAppend > allocationsMax; round++ {
-		before, start := allocations(), time.Now()
-		c.append(appends)
-		took, busy := time.Since(start), allocations()
-		time.Sleep(took)
-		idle := allocations() - busy
-		perAppend = (busy - before - idle) / appends
-	}
-
-	var switches []int
+	var switches, allocations []int
 	for end := time.Now().Add(harness.Limit(time.Minute)); len(switches) < 100; {
 		if time.Now().After(end) {
 			t.Fatal("the traces contain too few appends")
 		}
 		trace := make(chan []byte, 1)
-		go func() { trace <- get("/debug/pprof/trace?seconds=0.3") }()
-		for len(trace) == 0 {
+		go func() { trace <- get("/debug/pprof/trace?seconds=1") }()
+		for i := 0; i < 300 && len(trace) == 0; i++ {
 			c.append(1)
 		}
-		switches = append(switches, switchesBetweenFsyncs(t, <-trace)...)
+		s, a := costsBetweenFsyncs(t, <-trace)
+		switches, allocations = append(switches, s...), append(allocations, a...)
 	}
-	slices.Sort(switches)
-	usual := switches[len(switches)/10] // Timers and the garbage collector add switches to some appends.
-	t.Logf("an append needs %d allocations and %d goroutine switches (median %d)",
-		perAppend, usual, switches[len(switches)/2])
-	if perAppend > allocationsMax || usual > switchesMax || usual == 0 {
-		t.Errorf("want at most %d allocations and 1 to %d switches", allocationsMax, switchesMax)
+	check := func(what string, counts []int, most int) {
+		slices.Sort(counts)
+		usual := counts[len(counts)/10] // Periodic tasks and the garbage collector add to some appends.
+		t.Logf("an append needs %d %s (median %d)", usual, what, counts[len(counts)/2])
+		if usual == 0 || usual > most {
+			t.Errorf("want 1 to %d %s", most, what)
+		}
 	}
+	check("goroutine switches", switches, switchesMax)
+	check("allocations", allocations, allocationsMax)
 }
 
-// switchesBetweenFsyncs counts how often a goroutine starts, wakes up or yields between two fsyncs of the log. It
-// ignores preemptions and slow system calls, because they depend on the machine.
-func switchesBetweenFsyncs(t *testing.T, trace []byte) (counts []int) {
+// costsBetweenFsyncs counts what happens between two fsyncs of the log. With a switch, a goroutine starts, wakes up or
+// yields. Preemptions and slow system calls do not count, because they depend on the machine.
+func costsBetweenFsyncs(t *testing.T, trace []byte) (switches, allocations []int) {
 	path := filepath.Join(t.TempDir(), "trace")
 	if err := os.WriteFile(path, trace, 0o600); err != nil {
 		t.Fatal(err)
@@ -98,17 +82,22 @@ func switchesBetweenFsyncs(t *testing.T, trace []byte) (counts []int) {
 	if err != nil {
 		t.Fatalf("%v: %.500s", err, text)
 	}
-	isSwitch, count := regexp.MustCompile(`(Waiting|NotExist)->Runnable|"runtime.Gosched"`), 0
+	isSwitch := regexp.MustCompile(`(Waiting|NotExist)->Runnable|"runtime.Gosched"`)
+	var switched, allocated int
 	for event := range strings.SplitSeq(string(text), "\nM=") {
 		switch line, stack, _ := strings.Cut(event, "\n"); {
+		case strings.Contains(line, "HeapObjectAlloc"):
+			allocated++
 		case isSwitch.MatchString(line):
-			count++
+			switched++
 		case strings.Contains(line, "Running->Syscall") && strings.Contains(stack, "raftlog.(*segmentFile).Sync") &&
 			!strings.Contains(stack, "Watched.Check"): // Sync also checks the name of its file.
-			counts, count = append(counts, count), 0
+			switches, allocations = append(switches, switched), append(allocations, allocated)
+			switched, allocated = 0, 0
 		}
 	}
-	return counts[min(1, len(counts)):] // The first count is incomplete.
+	first := min(1, len(switches)) // The first counts are incomplete.
+	return switches[first:], allocations[first:]
 }
 
 func TestAConnectionChangesFromTheFastPathToSSE(t *testing.T) {
