@@ -20,6 +20,7 @@ import { testReceiver } from "./database-recipe.ts"
 import { handlerOf } from "./devices.ts"
 import { examples, isSnippet, runExample } from "./examples.ts"
 import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
+import { testOwnLoop } from "./own-loop-example.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
@@ -383,6 +384,8 @@ describe("the examples of the manual", () => {
     await runs.handOver()
     assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
   })
+
+  example("javascript-chats.md: Tools in your own loop", testOwnLoop)
 
   example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
   example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)

@@ -20,6 +20,8 @@ declare global {
   const id: string, messageId: string, streamName: string, url: string, user: string, privateKey: string
   const show: (value: unknown) => void, after: (work: Promise<unknown>) => void
   const callModel: (options: { signal: AbortSignal }) => Promise<ReadableStream<string>>
+  const pay: (input: unknown, options: { idempotencyKey: string }) => Promise<string>
+  const agentLoop: (signal: AbortSignal, messages: ai.UIMessage[]) => AsyncIterable<ai.UIMessageChunk>
   const adapter: Parameters<typeof import("@tanstack/ai").chat>[0]["adapter"]
   const settings: import("@anthropic-ai/claude-agent-sdk").Options, assistant: import("@openai/agents").Agent
   const researcher: import("@mastra/core/agent").Agent, world: import("@workflow/world").World

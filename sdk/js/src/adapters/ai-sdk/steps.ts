@@ -197,11 +197,12 @@ export class Steps {
     this.#repetition = undefined
   }
 
-  // The first events can be the results of calls that the application has repeated.
+  // The first events can be the results of calls that the application has repeated, or their requests for approval.
   #errorsBefore(event: UIMessageChunk | undefined): UIMessageChunk[] {
     if (!this.#unknown.size) return []
-    const isRepetition = event && this.#unknown.delete(endedCallOf(event) ?? "")
-    if (isRepetition || /^(start$|data-|tool-output-available)/.test(event?.type ?? "")) return []
+    const asked = event?.type === "tool-approval-request" && !event.isAutomatic ? event.toolCallId : undefined
+    const isHandled = event && this.#unknown.delete(asked ?? endedCallOf(event) ?? "")
+    if (isHandled || /^(start$|data-|tool-output-available)/.test(event?.type ?? "")) return []
     const errors = [...this.#unknown.values()].map(unknownResult)
     this.#unknown.clear()
     return errors
