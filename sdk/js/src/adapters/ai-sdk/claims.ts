@@ -12,14 +12,14 @@ const claimSeconds = 15
 /** Takes or renews the claim. It throws a `ConflictError` if another page has it, or if the call needs no result. */
 export async function claim(chat: Chat, toolCallId: unknown, page: unknown): Promise<void> {
   if (typeof toolCallId !== "string" || typeof page !== "string" || !/^[\w-]{1,64}$/.test(page)) {
-    throw new InvalidRequestError("The claim is invalid. Pass the ID of a tool call, and as page 1 to 64 letters, digits, - or _.")
+    throw new InvalidRequestError("The claim is invalid. Pass the ID of a tool call, and a tab ID of 1 to 64 letters, digits, - or _ in the field page.")
   }
   const findName = () => chat.read((log) => nameOf(chat, log, toolCallId))
   const hex = [...page].map((character) => character.charCodeAt(0).toString(16)).join("") // A content type has no case.
   const headers = { "Content-Type": `application/vnd.mainstem.claim.${hex}` }
   await chat.mainstem.create(await findName(), { ttlSeconds: claimSeconds, headers }).catch((error: unknown) => {
     const isTaken = error instanceof ConflictError && error.reason === "CONFIG_MISMATCH"
-    throw isTaken ? new ConflictError("Another page runs this tool call.") : error
+    throw isTaken ? new ConflictError("Another tab runs this tool call.") : error
   })
   // The claim of another page can have expired after that page has stored its result.
   await findName()

@@ -125,11 +125,11 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   readonly edit: Actions<M>["edit"] = (messageId, question, { body } = {}) =>
     this.#act(() => {
       const old = this.#shown().find(({ id, role }) => id === messageId && role === "user")
-      if (!old) throw new InvalidRequestError("The chat has no such question. Pass the ID of a message of the user.")
+      if (!old) throw new InvalidRequestError("The chat has no such user message. Pass the ID of a message that the user has sent.")
       const message = this.#messageOf(messageId, question, old)
       if (isEqual(message.parts, old.parts)) {
         if (isEqual(message.metadata, old.metadata)) return this.regenerate(messageId, { body })
-        throw new InvalidRequestError("An edit cannot change only the metadata of a question. Use setMetadata.")
+        throw new InvalidRequestError("An edit cannot change only the metadata of a message. Use setMetadata.")
       }
       return message.parts.length > 0 && this.#outbox.add({ type: "edit", messageId, message }, this.#latest, body)
     })
@@ -140,7 +140,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
       // A handler of a button gets an event as its argument.
       const index = typeof messageId === "string" ? shown.findIndex(({ id }) => id === messageId) : shown.length - 1
       const message = shown.slice(0, index + 1).filter(({ role }) => role === "user").at(-1)
-      if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a question.")
+      if (!message) throw new InvalidRequestError("The chat has no such answer. Pass the ID of an answer to a user message.")
       const next = shown[shown.indexOf(message) + 1]
       return this.#outbox.add({ type: "regenerate", messageId: (next?.role === "assistant" ? next : message).id, message }, this.#latest, body)
     })
@@ -214,7 +214,7 @@ export class OpenChat<M extends UIMessage = UIMessage> implements SharedChatActi
   // Returns a question, or a new version of the question `old`.
   #messageOf(id: string, question: NewQuestion, old: UIMessage | undefined): UIMessage {
     if (!question || typeof question !== "object" || typeof (question.text ?? "") !== "string") {
-      throw new InvalidRequestError("The question is invalid. Pass an object with text, files or both.")
+      throw new InvalidRequestError("The message is invalid. Pass an object with text, files or both.")
     }
     const { text, files, metadata = old?.metadata } = question
     // A form without a chosen file has one without a name and without bytes.

@@ -41,11 +41,11 @@ export interface Action {
 
 const notStoredText = "The server has not stored the message. Send it again."
 const obsoleteText = "The chat has gone on without this response."
-const reloadText = "The page was closed before the server confirmed this action. Repeat it."
-const lostFilesText = "The page was closed before the files were stored. Attach them again."
+const reloadText = "The tab was reloaded or closed before the server confirmed this action. Repeat it."
+const lostFilesText = "The tab was reloaded or closed before the files were stored. Attach them again."
 const deletedText = "The chat has been deleted."
 const userText = "The user has changed before the server confirmed this action. Repeat it."
-const outdatedText = "The server is too old for this page. Update its package of Mainstem."
+const outdatedText = "The server is too old for the code in this tab. Update its package of Mainstem."
 
 const defaultToolRounds = 20
 
@@ -189,7 +189,7 @@ export class Outbox {
   #continueAnswer(action: Action): void {
     const { maxToolRounds = defaultToolRounds } = this.#options
     if (action.saved.isStopped || this.#rounds.count++ < Math.max(1, maxToolRounds)) return this.#enqueue(action, true)
-    this.#fail(action, new Error(`The answer has used the tools of this page ${maxToolRounds} times. Try again to let it go on.`))
+    this.#fail(action, new Error(`The answer has used tools in the browser ${maxToolRounds} times. Try again to let it go on.`))
   }
 
   #push(saved: SavedAction, options: SharedChatOptions): Action {

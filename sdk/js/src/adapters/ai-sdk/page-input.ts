@@ -15,7 +15,7 @@ const toolReasons: unknown[] = ["stop", "tool-calls"]
 /** Throws if a question has a part that only a model makes. Pages and applications would take it for the model's. */
 export function checkQuestion({ role, parts }: UIMessage): void {
   if (role === "user" && parts.some((part) => answerPart.test(part.type) || "toolCallId" in part)) {
-    throw new InvalidRequestError("The question has a part of an answer, such as a tool call. Send text, files and data.")
+    throw new InvalidRequestError("The user message has a part of an answer, such as a tool call. Send text, files and data.")
   }
 }
 

@@ -25,7 +25,7 @@ export function errorTextOf(refusal: Refusal | undefined): string | undefined {
   if (refusal === "stale") return "The chat has changed on another page. Reload this one."
   if (refusal === "lost") return incompleteText
   if (refusal !== "unpermitted") return undefined
-  return "The page may not supply the result of this tool. If the tool runs on the page, name it in the option pageTools."
+  return "The browser may not supply the result of this tool. If the tool runs there, name it in the option pageTools."
 }
 
 /**

@@ -15,7 +15,7 @@ from .prompts import is_call, name_of, result_of, steps_of
 REFUSED_RESUME = {
     "type": "RUN_ERROR",
     "message": "The request does not fit the open interrupts of the chat, or they have their responses already. "
-    "Reload the chat. Respond to each open interrupt in resume, and send an approval without a new question.",
+    "Reload the chat. Respond to each open interrupt in resume, and send an approval without a new user message.",
     "code": "interrupts",
 }
 _MEDIA = ("image", "audio", "video", "document")

@@ -58,7 +58,7 @@ def asked_of(question: Any, format: DeclaredFormat | None, chat: Chat) -> Asked:
     else:
         parsed = question_of(value, has_history=True)
         if parsed.format != "sse" and (parsed.format == "ag-ui") != (format == "ag-ui"):
-            raise InvalidRequestError(f'The page expects the events of {parsed.format}, but format is "{format}".')
+            raise InvalidRequestError(f'The browser expects the events of {parsed.format}, but format is "{format}".')
         asked = Asked(parsed.request, value, parsed.format == "ai-sdk" and bool(parsed.fields))
     if format and asked.request.messages and not (asked.has_context and chat.options.trusts_page):
         check_question(asked.request.messages[-1])
@@ -74,7 +74,7 @@ async def refusal_of_files(chat: Chat, request: ChatRequest) -> Reply | None:
     except MainstemError as error:
         if isinstance(error, InvalidRequestError) and not error.status:
             return text_reply(400, str(error))
-        logger.error("A question for %s cannot find its files. %s", chat.name, error)
+        logger.error("The files of a user message for %s cannot be found. %s", chat.name, error)
         return text_reply(*failure_of(error))
     return None
 

@@ -19,7 +19,7 @@ _CLAIM_SECONDS = 15
 async def claim(chat: Chat, call_id: object, page: object) -> None:
     """Takes or renews the claim. Raises `ConflictError` if another page has it, or if the call needs no result."""
     if not (isinstance(call_id, str) and isinstance(page, str) and re.fullmatch("[A-Za-z0-9_-]{1,64}", page)):
-        remedy = "Pass the ID of a tool call, and as page 1 to 64 letters, digits, - or _."
+        remedy = "Pass the ID of a tool call, and a tab ID of 1 to 64 letters, digits, - or _ in the field page."
         raise InvalidRequestError(f"The claim is invalid. {remedy}")
 
     # The ID of a call can be long, and a later answer can use it again. So the name has its place in the chat.
@@ -39,6 +39,6 @@ async def claim(chat: Chat, call_id: object, page: object) -> None:
     except ConflictError as error:
         if error.reason != "CONFIG_MISMATCH":
             raise
-        raise ConflictError("Another page runs this tool call.") from None
+        raise ConflictError("Another tab runs this tool call.") from None
     # The claim of another page can have expired after that page has stored its result.
     await chat.read(name_in)

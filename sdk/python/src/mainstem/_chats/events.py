@@ -18,7 +18,7 @@ AI_SDK_HEADERS = [(b"content-type", b"text/event-stream; charset=utf-8"), (VERCE
 DONE = b"data: [DONE]"
 STALE_TEXT = "The chat has changed on another page. Reload this one."
 UNPERMITTED_TEXT = (
-    "The page may not supply the result of this tool. If the tool runs on the page, name it in the option page_tools."
+    "The browser may not supply the result of this tool. If the tool runs there, name it in the option page_tools."
 )
 
 _FIELDS = (b"data:", b"event:", b"id:", b"retry:", b":")

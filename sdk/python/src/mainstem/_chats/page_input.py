@@ -22,12 +22,12 @@ def check_question(message: Json) -> None:
     """Refuses a malformed part, and one that only a model makes. Pages would take it for the model's."""
     for part in message["parts"] if message["role"] == "user" else ():
         if part["type"].startswith("tool-") or part["type"] in _ANSWER_PARTS or "toolCallId" in part:
-            cause = "The question has a part of an answer, such as a tool call."
+            cause = "The user message has a part of an answer, such as a tool call."
             raise InvalidRequestError(f"{cause} Send text, files and data.")
         # The history would keep such a part, and each later model would fail on it.
         for field in _TEXT_FIELDS.get(part["type"], ()):
             if not isinstance(part.get(field, ""), str):
-                raise InvalidRequestError(f"A part of the question has an invalid {field}. Send a string.")
+                raise InvalidRequestError(f"A part of the user message has an invalid {field}. Send a string.")
 
 
 def permitted_results(node: Node, results: list[Json], page_tools: Collection[str] | None) -> list[Json]:

@@ -216,7 +216,7 @@ class Run:
             try:
                 await _connection.impatiently(self.turn.take_back())
             except MainstemError as error:
-                logger.error("The history of %s keeps a refused question. %s", self.turn.chat.name, error)
+                logger.error("The history of %s keeps a refused user message. %s", self.turn.chat.name, error)
         if self.is_accepted:
             self.end("failed")
         self._move(State.ENDING)

@@ -107,7 +107,7 @@ class _AttemptRun(JobRun):
     # A job that waits for a retry must not keep its worker, because the retry can need it.
     async def _wait_for_turn(self) -> bool:
         if not self._is_last and await self._waits_for_retry():
-            self._fail("The question waits for the retry of an earlier answer, which needs a worker.")
+            self._fail("The user message waits for the retry of an earlier answer, which needs a worker.")
             self.release()
         return await super()._wait_for_turn()
 

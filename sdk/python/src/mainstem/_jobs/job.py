@@ -112,7 +112,7 @@ class Job:
         if not job:
             raise InvalidRequestError(f"{self._name} is no answer of a job. Pass the result of reserve.")
         if self._continues and not (job["history"] and "format" in job):
-            raise InvalidRequestError("continues needs a question and a format. Pass both to reserve.")
+            raise InvalidRequestError("continues needs a user message and a format. Pass both to reserve.")
         kept = progress.finished_steps() if self._continues else []
         if self._has_model and not self._continues:
             decisions = decisions_of(job["waits"]["request"].get("messages") or [] if "waits" in job else [])

@@ -58,7 +58,7 @@ class Reservation(JobRun):
         """Returns the response to the question."""
         turn = self.turn
         if self.refusal == "unavailable":
-            logger.error("The question for %s is not stored. %s", turn.chat.name, self.cause)
+            logger.error("The user message for %s is not stored. %s", turn.chat.name, self.cause)
         if refusal := await answering.reply_to_refusal(self):
             return refusal
         if self.refusal == "deleted":

@@ -58,7 +58,7 @@ def stream_ag_ui(
     from pydantic_ai.ui.ag_ui import AGUIAdapter
 
     if not is_ag_ui(run.body):
-        raise InvalidRequestError("The question is no input of AG-UI. Pass the body of the request, or use stream.")
+        raise InvalidRequestError("run.body is not an input of AG-UI. Pass the body of the request, or use stream.")
 
     def adapter_of(messages: list[Any]) -> UIAdapter:
         # Only a call that the log has with a decision may run.
