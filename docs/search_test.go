@@ -26,6 +26,19 @@ func TestSearchFindsThePageOfATopic(t *testing.T) {
 	}
 }
 
+func TestASettingIsFirstForItsNamesButNotForItsTopic(t *testing.T) {
+	const setting = "configuration.md#tierobject_bytes"
+	for query, want := range map[string]string{
+		"tier.object_bytes": setting, "--tier-object-bytes": setting, "DS_TIER__OBJECT_BYTES": setting,
+		"cors": "http-api.md#cors", "429": "errors.md#limits", "settings": "configuration.md#",
+	} {
+		first := Search(passages(), query)[0]
+		if got := first.Page + "#" + first.Anchor; got != want {
+			t.Errorf("%s: got %s first, want %s", query, got, want)
+		}
+	}
+}
+
 func TestPunctuationDoesNotChangeTheResults(t *testing.T) {
 	for query, bare := range map[string]string{
 		"createChats()": "createChats", "cors?": "cors", `"rate limit"`: "rate limit", "“gdpr” ?": "gdpr", "rate-limit": "rate_limit",

@@ -17,12 +17,16 @@ import (
 var update = flag.Bool("update", false, "record the names of a new release in test/releases")
 
 var (
-	aliasesForm    = regexp.MustCompile(`Aliases: +\[\]string\{"([^}]*)"\}`)
-	parentForm     = regexp.MustCompile(`(?m)^  mainstem.* (COMMAND|\[command\])`)
-	pathForm       = regexp.MustCompile(`"(/(?:v1/cluster/)?[a-z][a-z/-]*)"`)
-	settingRowForm = regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|.*?`(DS_[A-Z_]+)`")
-	flagRowForm    = regexp.MustCompile(`(?m)^(?:  | {6})((?:-\w, )?--[a-z0-9-]+)( \S+(?: or \S+)?)?(?:  | \(default|$)`)
-	tableRowForm   = regexp.MustCompile("(?m)^\\| `([a-z_.]+)\\[\\]\\.([a-z_]+)` \\|")
+	aliasesForm = regexp.MustCompile(`Aliases: +\[\]string\{"([^}]*)"\}`)
+	parentForm  = regexp.MustCompile(`(?m)^  mainstem.* (COMMAND|\[command\])`)
+	pathForm    = regexp.MustCompile(`"(/(?:v1/cluster/)?[a-z][a-z/-]*)"`)
+	flagRowForm = regexp.MustCompile(`(?m)^(?:  | {6})((?:-\w, )?--[a-z0-9-]+)( \S+(?: or \S+)?)?(?:  | \(default|$)`)
+)
+
+// These match the settings and the keys of tables in docs/configuration.md: as sections, or as rows until 0.2.0.
+var (
+	documentedSettingForm  = regexp.MustCompile("(?m)^(?:###|\\|) `([a-z_.]+)`(?:\n\nType: .*\n\n| \\|).*?`(DS_[A-Z_]+)`")
+	documentedTableKeyForm = regexp.MustCompile("(?m)^(?:####|\\|) `([a-z_.]+)\\[\\]\\.([a-z_]+)`(?:$| \\|)")
 )
 
 // composedPaths are the paths that the source code does not contain as one string.
@@ -79,13 +83,7 @@ func (r *release) recordNames(t *testing.T, path string) {
 	for _, m := range aliasesForm.FindAllStringSubmatch(code, -1) {
 		aliases = append(aliases, strings.Split(m[1], `", "`)...)
 	}
-	names := i.commandsAndFlags("", aliases)
-	for _, m := range settingRowForm.FindAllStringSubmatch(i.read("docs/configuration.md"), -1) {
-		names = append(names, "setting "+m[1], "variable "+m[2])
-	}
-	for _, m := range tableRowForm.FindAllStringSubmatch(i.read("docs/configuration.md"), -1) {
-		names = append(names, "table-key "+m[1]+" "+m[2])
-	}
+	names := append(i.commandsAndFlags("", aliases), documentedSettings(i.read("docs/configuration.md"))...)
 	for _, metric := range i.documentedMetrics() {
 		names = append(names, "metric "+metric)
 	}
@@ -120,6 +118,26 @@ func (r *release) recordNames(t *testing.T, path string) {
 	content := "# The names of " + r.commit + ", recorded by make promises. Do not edit.\n" + strings.Join(names, "\n") + "\n"
 	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// documentedSettings returns the names of the settings, the variables and the keys of tables in docs/configuration.md.
+func documentedSettings(page string) (names []string) {
+	for _, m := range documentedSettingForm.FindAllStringSubmatch(page, -1) {
+		names = append(names, "setting "+m[1], "variable "+m[2])
+	}
+	for _, m := range documentedTableKeyForm.FindAllStringSubmatch(page, -1) {
+		names = append(names, "table-key "+m[1]+" "+m[2])
+	}
+	return names
+}
+
+// TestTheNextReleaseRecordsAllSettings notices a new form of the page before a release is recorded without its settings.
+func TestTheNextReleaseRecordsAllSettings(t *testing.T) {
+	page := readDoc(t, "docs/configuration.md")
+	got, want := len(documentedSettings(page)), 2*strings.Count(page, "\n### ")+strings.Count(page, "\n#### ")
+	if got != want || got == 0 {
+		t.Fatalf("got %d names, want %d: two for each setting, and one for each key of a table", got, want)
 	}
 }
 

@@ -4,7 +4,7 @@
 //
 // To add a setting, add a row to the table and a field to the Config struct of the package that
 // uses it. The flag, the environment variable, the help and docs/configuration.md come from the
-// row, so they cannot contradict each other.
+// row, so they cannot contradict each other. A row without a default needs an example for the manual.
 //
 // A row points to its field, so no code copies values between structs. This package therefore imports
 // the packages that use settings, and none of them imports it. Each command that imports it contains the

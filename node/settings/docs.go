@@ -16,11 +16,11 @@ func Document() string {
 	for _, s := range ownSettings(new(Config)) {
 		if name, _, _ := strings.Cut(s.key, "."); name != section {
 			section = name
-			documentSection(&b, section)
+			fmt.Fprintf(&b, "\n## %s\n", section)
 		}
 		s.document(&b)
 	}
-	documentSection(&b, "Names from durable-streams-server")
+	b.WriteString("\n## Names from durable-streams-server\n")
 	for _, s := range otherNames() {
 		s.document(&b)
 	}
@@ -46,25 +46,48 @@ func DocumentLimit(key string) (text string, ok bool) {
 	case all[i].def == "" || all[i].def == "0":
 		return cmp.Or(derivedLimits[key], "no limit"), true
 	}
-	return code("", all[i].def), true
+	return code(all[i].def), true
 }
 
-func documentSection(b *strings.Builder, title string) {
-	fmt.Fprintf(b, "\n## %s\n\n| setting | flag | variable | value | default | description |\n|---|---|---|---|---|---|\n", title)
-}
-
-// document writes the row of the setting. The generator of the Helm chart reads it.
+// document writes the section of the setting. deploy/helm/gen reads its heading, its type and its description, and
+// test/promises_record_test.go reads its heading and its variable.
 func (s setting) document(b *strings.Builder) {
-	fmt.Fprintf(b, "| `%s` | %s | `%s` | %s | %s | %s |\n",
-		s.key, code("--", s.flag), s.env(), strings.ReplaceAll(s.value.kind, "|", " or "), s.documentDefault(), s.usage)
-	for _, c := range s.value.columns {
-		def := ""
-		if c.required {
-			def = "(required)"
-		}
-		fmt.Fprintf(b, "| `%s[].%s` |  |  | %s | %s | %s |\n",
-			s.key, c.name, strings.ReplaceAll(c.value.kind, "|", " or "), def, c.usage)
+	fmt.Fprintf(b, "\n### `%s`\n\nType: %s. Default: %s.", s.key, s.value.documentType(), s.documentDefault())
+	if s.command != "" {
+		fmt.Fprintf(b, " Only for `mainstem %s`.", s.command)
 	}
+	b.WriteString("\n\n")
+	if s.flag != "" {
+		fmt.Fprintf(b, "Flag: `--%s`. ", s.flag)
+	}
+	fmt.Fprintf(b, "Variable: `%s`.\n\n%s\n\n%s", s.env(), s.usage, s.documentExample())
+	for _, c := range s.value.columns {
+		def := "Default: not set"
+		if c.required {
+			def = "Required"
+		}
+		fmt.Fprintf(b, "\n#### `%s[].%s`\n\nType: %s. %s.\n\n%s\n", s.key, c.name, c.value.documentType(), def, c.usage)
+	}
+}
+
+func (v value) documentType() string {
+	kind := code(strings.ReplaceAll(strings.TrimSuffix(v.kind, ",…"), "|", " | "))
+	if v.list {
+		return "list of " + kind
+	}
+	return kind
+}
+
+func (s setting) documentDefault() string {
+	switch {
+	case s.devDef != "":
+		return code(s.def) + ", but " + code(s.devDef) + " for `mainstem dev`"
+	case s.def != "":
+		return code(s.def)
+	case strings.Contains(strings.ToLower(s.usage), "default"):
+		return "see below"
+	}
+	return "not set"
 }
 
 const documentHead = `# Configuration
@@ -98,11 +121,14 @@ A size is a number of bytes, or a number with a unit:
 ` + "`65536`, `64KiB`, `10MB`, `1.5GiB`. `1G` and `1Gi` mean `1GiB`, and `1GB`" + ` means 1,000,000,000 bytes.
 Units and words such as ` + "`INFO`" + ` can be in capitals or not. In variables and flags, ` + "`yes`, `on` and `1` mean `true`" + `, and
 ` + "`no`, `off` and `0` mean `false`. `~/`" + ` at the start of a path is the home directory.
-A setting with the value "tables" is an array of tables. The rows with ` + "`[]`" + ` list their keys. A file has a line
+
+A setting of the type ` + "`tables`" + ` is an array of tables. The headings with ` + "`[]`" + ` name their keys. A file has a line
 ` + "`[[SECTION.KEY]]`" + ` above each table, and a variable contains ` + "`[{key = \"text\"}, …]`" + ` or the same in JSON. A later source
 replaces the whole array.
 Text files can be UTF-8, UTF-16 or UTF-32, with a byte order mark and with any line ends.
-"(serve)" in the column "default" means that ` + "`mainstem dev`" + ` does not use the setting.
+
+The examples below are parts of a TOML file. If you combine them, write each line such as ` + "`[server]`" + ` only once.
+The examples for secrets set a variable from a file instead. ` + "`openssl rand -hex 32`" + ` prints a new secret for such a file.
 `
 
 func documentProfiles() string {
@@ -111,7 +137,7 @@ func documentProfiles() string {
 		values := builtInProfiles()[name]
 		var list []string
 		for _, key := range slices.Sorted(maps.Keys(values)) {
-			list = append(list, code("", key+" = "+values[key]))
+			list = append(list, code(key+" = "+values[key]))
 		}
 		conditions := ""
 		if isProduction(name) {
@@ -122,21 +148,5 @@ func documentProfiles() string {
 	return b.String()
 }
 
-func (s setting) documentDefault() string {
-	text := code("", s.def)
-	if s.devDef != "" {
-		text += ", dev " + code("", s.devDef)
-	}
-	if s.command != "" {
-		text = strings.TrimPrefix(text+" ("+s.command+")", " ")
-	}
-	return text
-}
-
-// code returns text as code in Markdown, or "" if text is empty.
-func code(prefix, text string) string {
-	if text == "" {
-		return ""
-	}
-	return "`" + prefix + text + "`"
-}
+// code returns text as code in Markdown.
+func code(text string) string { return "`" + text + "`" }

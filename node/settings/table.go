@@ -26,6 +26,10 @@ type setting struct {
 	value   value  // parses the text and stores it in a field of Config
 	usage   string // sentences for operators
 
+	// The example in the manual. A row with a useful default needs neither field.
+	example     string // value, in the form of def
+	exampleFile string // TOML that precedes example with the settings that it needs, or else the whole example
+
 	aliasOf    string // key of the setting of which this is another name
 	deprecated bool   // The node logs a warning if this name is used.
 	hidden     bool   // The setting is not in the help; see acceptedSettings.

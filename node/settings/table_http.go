@@ -24,14 +24,14 @@ func httpSettings(c *Config) []setting {
 			value: streamAliases(&c.HTTP.Aliases),
 			usage: "Further paths that serve the same streams, separated by commas. `none` or an empty list disables " +
 				"them. An alias that overlaps http.stream_base_path is ignored."},
-		{key: "http.cors_origins", flag: "cors-origins", def: "*",
+		{key: "http.cors_origins", flag: "cors-origins", def: "*", example: "https://app.example,https://*.app.example",
 			value: origins(&c.HTTP.CORSOrigins),
 			usage: "Origins whose web pages may send requests, separated by commas. `https://*.example.com` stands for " +
 				"all hosts below a domain. Writes from other origins get status 403. `*` permits all origins, but no cookies."},
 		{key: "http.allow_wildcard_cors", flag: "allow-wildcard-cors", def: "false",
 			value: boolean(&c.allowWildcardCORS),
 			usage: "Permits http.cors_origins = \"*\" in the profiles for production."},
-		{key: "http.allowed_hosts", flag: "allowed-hosts",
+		{key: "http.allowed_hosts", flag: "allowed-hosts", example: "streams.example",
 			value: list(&c.Server.AllowedHosts, "HOST", auth.ParseHost),
 			usage: "Further host names that a node without authentication and TLS accepts: `NAME`, `*.DOMAIN` or " +
 				"`*`. IP addresses, private names and the host of server.public_url need no entry."},
@@ -96,31 +96,33 @@ func connectionSettings(c *Config) []setting {
 
 func tlsSettings(c *Config) []setting {
 	return []setting{
-		{key: "transport.mode", flag: "transport-mode", def: ModeHTTP,
+		{key: "transport.mode", flag: "transport-mode", def: ModeHTTP, exampleFile: tlsExample,
 			value: choice(&c.TLS.Mode, ModeHTTP, ModeTLS, ModeMTLS),
 			usage: "How clients connect: http, tls, or mtls, which requires client certificates."},
-		{key: "transport.http.versions", flag: "http-versions", def: HTTP1,
+		{key: "transport.http.versions", flag: "http-versions", def: HTTP1, example: "http1,h2c",
 			value: choices(&c.TLS.versions, HTTP1, HTTP2, H2C),
 			usage: "HTTP versions that the node supports. http2 requires transport.mode tls or mtls. h2c is HTTP/2 " +
 				"without TLS, for connections from a proxy, and requires transport.mode http."},
-		{key: tlsCertKey, flag: "tls-cert",
+		{key: tlsCertKey, flag: "tls-cert", exampleFile: tlsExample,
 			value: text(&c.TLS.CertPath),
 			usage: "PEM file with the certificate for client connections, followed by its chain. The node reads the " +
 				"file again when it changes."},
-		{key: tlsKeyKey, flag: "tls-key",
+		{key: tlsKeyKey, flag: "tls-key", exampleFile: tlsExample,
 			value: text(&c.TLS.KeyPath),
 			usage: "PEM file with the private key of the certificate in transport.tls.cert_path."},
-		{key: "transport.tls.client_ca_path", flag: "tls-client-ca",
+		{key: "transport.tls.client_ca_path", flag: "tls-client-ca", exampleFile: mutualTLSExample,
 			value: text(&c.TLS.ClientCAPath),
 			usage: "PEM file with the certificate authorities of clients. transport.mode mtls requires it, and tls " +
 				"rejects it."},
 		{key: "transport.tls.min_version", flag: "tls-min-version", def: "1.2",
+			example: "1.3", exampleFile: tlsExample,
 			value: choice(&c.TLS.MinVersion, "1.2", "1.3"),
 			usage: "Lowest TLS version that clients can use."},
 		{key: "transport.tls.max_version", flag: "tls-max-version", def: "1.3",
 			value: choice(&c.TLS.MaxVersion, "1.2", "1.3"),
 			usage: "Highest TLS version that clients can use."},
 		{key: "transport.tls.alpn_protocols", flag: "tls-alpn",
+			example: alpnHTTP1, exampleFile: tlsExample,
 			value: choices(&c.TLS.ALPN, alpnHTTP2, alpnHTTP1),
 			usage: "Protocols that the node offers with ALPN. They must match transport.http.versions, which " +
 				"determines the default."},
@@ -129,22 +131,22 @@ func tlsSettings(c *Config) []setting {
 
 func proxySettings(c *Config) []setting {
 	return []setting{
-		{key: "proxy.enabled", flag: "proxy", def: "false",
+		{key: "proxy.enabled", flag: "proxy", def: "false", exampleFile: proxyExample,
 			value: boolean(&c.Proxy.enabled),
 			usage: "Accepts the address, the scheme and the host of a client from the headers of trusted proxies."},
-		{key: "proxy.forwarded_headers", flag: "proxy-headers", def: string(forwarded.None),
+		{key: "proxy.forwarded_headers", flag: "proxy-headers", def: string(forwarded.None), exampleFile: proxyExample,
 			value: choice(&c.Proxy.Format, forwarded.None, forwarded.XForwarded, forwarded.RFC7239),
 			usage: "Headers that the node accepts from trusted proxies: X-Forwarded-For, -Proto and -Host, or " +
 				"Forwarded (RFC 7239). The node removes all other such headers."},
-		{key: "proxy.trusted_proxies", flag: "trusted-proxies",
+		{key: "proxy.trusted_proxies", flag: "trusted-proxies", exampleFile: proxyExample,
 			value: prefixes(&c.Proxy.Trusted),
 			usage: "IP addresses and ranges of trusted proxies. The address of the client is the right-most address " +
 				"that is not in this list."},
-		{key: "proxy.identity.mode", flag: "proxy-identity", def: identityNone,
+		{key: "proxy.identity.mode", flag: "proxy-identity", def: identityNone, exampleFile: identityExample,
 			value: choice(&c.Proxy.identity, identityNone, identityHeader),
 			usage: "Whether trusted proxies name the authenticated client in a header, which the authorisation service " +
 				"then receives. header requires transport.mode mtls."},
-		{key: "proxy.identity.header_name", flag: "proxy-identity-header",
+		{key: "proxy.identity.header_name", flag: "proxy-identity-header", exampleFile: identityExample,
 			value: headerName(&c.Proxy.IdentityHeader),
 			usage: "Header in which trusted proxies name the authenticated client. The node removes it from all other " +
 				"requests."},
@@ -162,7 +164,7 @@ func authSettings(c *Config) []setting {
 			usage: "One API key with all rights on all streams, but without administrative rights: a random text of at " +
 				"least 32 ASCII characters without spaces. There is no flag, because other users can read the command " +
 				"line of a process."},
-		{key: "auth.api_keys_path", flag: "auth-keys",
+		{key: "auth.api_keys_path", flag: "auth-keys", example: "/etc/mainstem/keys.toml",
 			value: text(&c.Auth.APIKeys.Path),
 			usage: "TOML file with API keys. `mainstem auth new-key` creates them. The node reads the file again when " +
 				"it changes."},
@@ -171,26 +173,26 @@ func authSettings(c *Config) []setting {
 			usage: "Secret with which a Rails application signs the tokens in its URLs, with at least 16 bytes. " +
 				"Write a binary key as `hex:…` or `base64:…`. " +
 				"There is no flag, because other users can read the command line of a process."},
-		{key: "auth.signed_url.secret_path", flag: "auth-signed-url-secrets",
+		{key: "auth.signed_url.secret_path", flag: "auth-signed-url-secrets", example: "/etc/mainstem/url-secrets",
 			value: text(&c.Auth.SignedURLSecretPath),
 			usage: "File with secrets for signed URLs, one per line: text, `hex:…` or `base64:…`. The node " +
 				"accepts all of them. It reads the file only at its start."},
-		{key: "auth.jwt.key_path", flag: "auth-jwt-key",
+		{key: "auth.jwt.key_path", flag: "auth-jwt-key", example: "/etc/mainstem/jwt.pem",
 			value: text(&c.Auth.JWTs.KeyPath),
 			usage: "PEM file with the public keys or certificates that verify JWTs, or with shared secrets in blocks " +
 				"of type SECRET. The node reads the file again when it changes."},
-		{key: "auth.jwt.jwks_path", flag: "auth-jwks",
+		{key: "auth.jwt.jwks_path", flag: "auth-jwks", example: "/etc/mainstem/jwks.json",
 			value: text(&c.Auth.JWTs.JWKSPath),
 			usage: "JWKS file with the keys that verify JWTs. The node reads the file again when it changes."},
-		{key: "auth.jwt.jwks_url", flag: "auth-jwks-url",
+		{key: "auth.jwt.jwks_url", flag: "auth-jwks-url", exampleFile: jwksExample,
 			value: webURL(&c.Auth.JWTs.JWKSURL),
 			usage: "URL of a JWKS with the keys that verify JWTs. The node fetches it every 5 minutes, and for an " +
 				"unknown key ID. If fetches fail, the keys stay valid until one hour after the last successful " +
 				"fetch. Its tokens get no administrative rights without auth.jwt.issuer or auth.jwt.audience."},
-		{key: "auth.jwt.issuer", flag: "auth-jwt-issuer",
+		{key: "auth.jwt.issuer", flag: "auth-jwt-issuer", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Issuer),
 			usage: "Required value of the claim iss. By default, the node accepts any value."},
-		{key: "auth.jwt.audience", flag: "auth-jwt-audience",
+		{key: "auth.jwt.audience", flag: "auth-jwt-audience", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Audience),
 			usage: "Value that the claim aud must contain. By default, the node accepts any value."},
 		{key: "auth.jwt.leeway", flag: "auth-jwt-leeway", def: "30s",
@@ -201,16 +203,18 @@ func authSettings(c *Config) []setting {
 			value: choices(&c.Auth.JWTs.Algorithms, "ES256", "ES384", "ES512", "EdDSA", "RS256", "RS384", "RS512",
 				"PS256", "PS384", "PS512", "HS256"),
 			usage: "Signature algorithms that the node accepts for JWTs."},
-		{key: "auth.jwt.grants",
+		{key: "auth.jwt.grants", exampleFile: grantsExample,
 			value: grants(&c.Auth.JWTs.Grants),
 			usage: "Permissions for each valid JWT without the claims server, stream and streams, such as the token of " +
 				"a login provider. A token gets the permissions of all tables."},
 		{key: "auth.jwt.backend_subjects", flag: "auth-jwt-backend-subjects",
+			example: "billing,worker", exampleFile: jwksExample,
 			value: list(&c.Auth.JWTs.BackendSubjects, "subject", oneLine),
 			usage: "Values of the claim sub that belong to backends. The limits that you set for " +
 				"[signed-in users](limits.md#signed-in-users) do not apply to them, and their permissions do not " +
 				"change. The node recognises the usual tokens of service accounts without this setting."},
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
+			example: "session", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Cookie),
 			usage: "Name of a cookie that can contain a JWT. The node uses it if a request has no other credentials. " +
 				"Only web pages of the server's own origin and of those listed in http.cors_origins can write with it."},
@@ -219,19 +223,22 @@ func authSettings(c *Config) []setting {
 
 func forwardAuthSettings(c *Config) []setting {
 	return []setting{
-		{key: "auth.forward.url", flag: "auth-forward",
+		{key: "auth.forward.url", flag: "auth-forward", exampleFile: forwardExample,
 			value: webURL(&c.Auth.Forward.URL),
 			usage: "URL of an authorisation service that decides about each request, like forward_auth of Caddy."},
 		{key: "auth.forward.copy_headers", flag: "auth-forward-copy-headers",
+			example: "X-User-Id", exampleFile: forwardExample,
 			value: headerNames(&c.Auth.Forward.CopyHeaders),
 			usage: "Headers that the node copies from a positive response of the authorisation service into the " +
 				"request. They replace the headers of the client."},
 		{key: "auth.forward.admin_header", flag: "auth-forward-admin-header",
+			example: "X-Admin", exampleFile: forwardExample,
 			value: headerName(&c.Auth.Forward.AdminHeader),
 			usage: "Header with which the authorisation service grants administrator rights: its response must contain " +
 				"the header with the value true. Without this setting, no client gets these rights from the " +
 				"service."},
 		{key: "auth.forward.user_header", flag: "auth-forward-user-header",
+			example: "X-User-Id", exampleFile: forwardExample,
 			value: headerName(&c.Auth.Forward.UserHeader),
 			usage: "Header in which the authorisation service names the user of a request. Each user is then a " +
 				"client with own shares and rates. Without it, clients count by their address."},
@@ -244,6 +251,7 @@ func forwardAuthSettings(c *Config) []setting {
 			usage: "Maximum number of concurrent requests to the authorisation service. Further requests wait, at most " +
 				"for auth.forward.timeout."},
 		{key: "auth.forward.cache_ttl", flag: "auth-forward-cache-ttl",
+			example: "10s", exampleFile: forwardExample,
 			value: duration(&c.Auth.Forward.CacheTTL),
 			usage: "Time for which a positive response of the authorisation service also applies to requests that " +
 				"differ only in their offset. By default, the node does not cache responses."},
@@ -274,15 +282,15 @@ func sizeLimitSettings(c *Config) []setting {
 		{key: "limits.max_stream_name_bytes", flag: "max-stream-name-bytes", def: "1024",
 			value: count(&c.HTTP.NameBytesMax, 1, stream.NameBytesMax),
 			usage: "Maximum length of the escaped name of a new stream. Longer names get status 414."},
-		{key: "limits.max_stream_name_segments", flag: "max-stream-name-segments", def: "0",
+		{key: "limits.max_stream_name_segments", flag: "max-stream-name-segments", def: "0", example: "16",
 			value: count(&c.HTTP.NameSegmentsMax, 0, stream.NameBytesMax),
 			usage: "Maximum number of segments in the name of a new stream. 0 means no limit."},
-		{key: streamBytesKey, flag: "max-stream-bytes",
+		{key: streamBytesKey, flag: "max-stream-bytes", example: "1GiB",
 			value: size(&c.Cluster.Limits.StreamBytes, 0, streamBytesMax),
 			usage: "Maximum size of one stream, without the data that a fork inherits. Larger appends get status 413. " +
 				"0 means no limit. Default: no limit, or 10MiB with storage.mode memory. The setting of the leader " +
 				"applies."},
-		{key: totalBytesKey, flag: "max-total-bytes",
+		{key: totalBytesKey, flag: "max-total-bytes", example: "500GiB",
 			value: size(&c.Cluster.Limits.TotalBytes, 0, streamBytesMax),
 			usage: "Maximum size of the data and the state of all streams and subscriptions, on one replica. Requests " +
 				"that add more get status 413. 0 means no limit. Default: no limit, or 100MiB with storage.mode " +
@@ -304,7 +312,7 @@ func sizeLimitSettings(c *Config) []setting {
 
 func loadLimitSettings(c *Config) []setting {
 	return []setting{
-		{key: "limits.max_connections", flag: "max-connections", def: "0",
+		{key: "limits.max_connections", flag: "max-connections", def: "0", example: "20000",
 			value: count(&c.Server.ConnectionsMax, 0, 10_000_000),
 			usage: "Maximum number of client connections with a request. Further live reads get status 503, and a " +
 				"[reserve](limits.md#connections) serves other requests. 0 means as many as the limit of open files and " +
@@ -324,16 +332,17 @@ func loadLimitSettings(c *Config) []setting {
 				"once. A read that does not fit into the [share of its client](limits.md#one-rule-for-all-clients) " +
 				"waits. In a container with less than 512MiB, the default is a quarter of its " +
 				"memory, but at least 64MiB."},
-		{key: "limits.max_client_requests", flag: "max-client-requests", def: "0",
+		{key: "limits.max_client_requests", flag: "max-client-requests", def: "0", example: "1000",
 			value: count(&c.HTTP.ClientRequestsPerSecond, 0, 10_000_000),
 			usage: "Maximum number of requests per second that one client can send to one node. Further requests get " +
 				"status 429. 0 means no limit. A client is an API key, the subject of a JWT, a user whom the " +
 				"authorisation service names, or an IP address (for IPv6, its first 64 bits)."},
-		{key: "limits.max_client_bytes", flag: "max-client-bytes", def: "0",
+		{key: "limits.max_client_bytes", flag: "max-client-bytes", def: "0", example: "10MiB",
 			value: size(&c.HTTP.ClientBytesPerSecond, 0, 1<<40),
 			usage: "Maximum number of bytes per second in the request and response bodies of one client, without SSE " +
 				"events. Further requests get status 429. 0 means no limit."},
 		{key: "limits.max_user_requests", flag: "max-user-requests", def: "0",
+			example: "100", exampleFile: jwksExample,
 			value: count(&c.HTTP.UserRequestsMax, 0, 100_000_000),
 			usage: "Maximum number of live readers of one [signed-in user](limits.md#signed-in-users) on one node, and " +
 				"of the other unfinished requests of this user. A tenth of it may follow folders. Further ones get status " +
@@ -351,7 +360,7 @@ func loadLimitSettings(c *Config) []setting {
 
 func webhookSettings(c *Config) []setting {
 	return []setting{
-		{key: "webhooks.allow", flag: "webhooks-allow",
+		{key: "webhooks.allow", flag: "webhooks-allow", example: "worker.example:8080,10.0.1.0/24",
 			value: webhookTargets(&c.Webhooks.Allow),
 			usage: "Hosts and networks that webhooks may use with private addresses and with `http://`: up to 256 " +
 				"entries of the form `host`, `host:port` or CIDR. The node always rejects link-local and metadata " +
@@ -366,7 +375,8 @@ func webhookSettings(c *Config) []setting {
 				"same on all nodes. Without it, the Raft log, the snapshots and all backups contain the signing keys " +
 				"in plain text. There is no flag, because other users can read the command line of a process."},
 		{key: "webhooks.key_encryption_key_file", flag: "webhooks-key-encryption-key-file",
-			value: text(&c.Webhooks.KeyPath),
-			usage: "File with the key, as an alternative to webhooks.key_encryption_key."},
+			example: "/etc/mainstem/webhook-key",
+			value:   text(&c.Webhooks.KeyPath),
+			usage:   "File with the key, as an alternative to webhooks.key_encryption_key."},
 	}
 }

@@ -8,12 +8,12 @@ func serverSettings(c *Config) []setting {
 			value: address(&c.Server.Addr),
 			usage: "Address on which the node serves clients and probes. Without server.admin_address, it also serves " +
 				"metrics and the admin API."},
-		{key: "server.public_url", flag: "public-url",
+		{key: "server.public_url", flag: "public-url", example: "https://streams.example",
 			value: publicURL(&c.HTTP.PublicURL),
 			usage: "Scheme and host with which clients reach the cluster, for example `https://streams.example`. The " +
 				"callback and key URLs of webhooks begin with it. Default: the scheme and host of the request that " +
 				"created the subscription."},
-		{key: "server.admin_address", flag: "admin-addr",
+		{key: "server.admin_address", flag: "admin-addr", example: "127.0.0.1:4440",
 			value: address(&c.Server.AdminAddr),
 			usage: "Separate address for operators, with metrics, the admin API below /v1/cluster/, and profiles below " +
 				"/debug/pprof/. The client port then serves only streams and probes. Metrics need no token, so use a " +
@@ -48,7 +48,7 @@ func storageSettings(c *Config) []setting {
 			usage: "Where the node stores streams. file-durable, acid and file-fast are names from " +
 				"durable-streams-server and mean the same here: an append is acknowledged when a quorum has stored it " +
 				"on disk. memory is for a single node, which loses all streams when it stops."},
-		{key: "storage.data_dir", flag: "data-dir",
+		{key: "storage.data_dir", flag: "data-dir", example: "/var/lib/mainstem",
 			value: text(&c.Storage.DataDir),
 			usage: "Directory for all data of the node. `serve` requires it. `dev` uses a temporary directory by " +
 				"default, and deletes it at the end."},
@@ -58,19 +58,19 @@ func storageSettings(c *Config) []setting {
 				"live reads, and one fifth for catch-up reads. For each 2,560 bytes, the node also caches the state of one " +
 				"active stream. These are limits: the node takes only what its load needs. In a container or on a machine " +
 				"with less than 1GiB, the default is 5/16 of its memory."},
-		{key: "storage.cache_bytes", flag: "cache-bytes",
+		{key: "storage.cache_bytes", flag: "cache-bytes", example: "256MiB",
 			value: size(&c.Database.CacheBytes, 1<<20, 1<<40),
 			usage: "Memory for blocks that the node has read from disk. Default: one fifth of " +
 				"storage.memory_bytes, three tenths up to 64MiB, or two fifths with tier.url. New writes also count for this limit."},
-		{key: "storage.mem_table_bytes", flag: "mem-table-bytes",
+		{key: "storage.mem_table_bytes", flag: "mem-table-bytes", example: "64MiB",
 			value: size(&c.Database.MemTableBytes, 1<<20, memTableBytesMax),
 			usage: "Size of a table in memory that collects new writes before the node stores them in a table on disk. " +
 				"There can be four of them. Default: one tenth of storage.memory_bytes."},
-		{key: "storage.disk_soft_free", flag: "disk-soft-free",
+		{key: "storage.disk_soft_free", flag: "disk-soft-free", example: "20%",
 			value: watermark(&c.Space.Soft),
 			usage: "Free space on the disk of the data directory below which the node warns. Default: 10 %, but at " +
 				"least 512MiB and at most a quarter of the disk."},
-		{key: "storage.disk_hard_free", flag: "disk-hard-free",
+		{key: "storage.disk_hard_free", flag: "disk-hard-free", example: "2GiB",
 			value: watermark(&c.Space.Hard),
 			usage: "Free space on the disk of the data directory below which the whole cluster rejects new data with " +
 				"status 507. Default: 3 %, but at least 256MiB and at most an eighth of the disk."},
@@ -110,35 +110,39 @@ func compactionSettings(c *Config) []setting {
 
 func clusterSettings(c *Config) []setting {
 	return []setting{
-		{key: "cluster.node_id", flag: "node-id", command: Serve,
+		{key: "cluster.node_id", flag: "node-id", command: Serve, example: "node1",
 			value: text(&c.Cluster.NodeID),
 			usage: "Name of the node, which must be unique in the cluster. The data directory stores it, and it cannot " +
 				"change later. Default: the stored name, or the host name at the first start."},
 		{key: "cluster.peer_address", flag: "peer-addr", def: "127.0.0.1:4438", command: Serve,
-			value: address(&c.Peers.Addr),
+			exampleFile: clusterExample,
+			value:       address(&c.Peers.Addr),
 			usage: "Address on which the node accepts connections from other nodes. Without a join token, the node " +
 				"uses only the loopback interface."},
 		{key: "cluster.gossip_address", flag: "gossip-addr", def: "127.0.0.1:4439", command: Serve,
-			value: address(&c.Peers.GossipAddr),
+			exampleFile: clusterExample,
+			value:       address(&c.Peers.GossipAddr),
 			usage: "Address for gossip over TCP and UDP, with which the nodes discover each other. Without a join " +
 				"token, the node uses only the loopback interface."},
-		{key: "cluster.advertise_host", flag: "advertise-host", command: Serve,
+		{key: "cluster.advertise_host", flag: "advertise-host", command: Serve, example: "node1.example",
 			value: text(&c.Peers.advertiseHost),
 			usage: "Host name or IP address with which other nodes connect to this node. They resolve a name for each " +
 				"new connection. Default: the host of cluster.peer_address."},
-		{key: "cluster.join", flag: "join", command: Serve,
+		{key: "cluster.join", flag: "join", command: Serve, exampleFile: clusterExample,
 			value: addresses(&c.Cluster.Join),
 			usage: "Gossip addresses of other nodes, separated by commas. The node ignores its own address, so all " +
 				"nodes can have the same list. A node that already belongs to a cluster ignores the list."},
 		{key: "cluster.bootstrap_expect", flag: "bootstrap-expect", def: "1", command: Serve,
-			value: count(&c.Cluster.BootstrapExpect, 1, 99),
+			exampleFile: clusterExample,
+			value:       count(&c.Cluster.BootstrapExpect, 1, 99),
 			usage: "Number of new nodes that create a cluster together. With 1 and other nodes in cluster.join, the " +
 				"node joins their cluster and never creates one."},
 		{key: "cluster.read_replica", flag: "read-replica", def: "false", command: Serve,
-			value: boolean(&c.Cluster.ReadReplica),
+			exampleFile: readReplicaExample,
+			value:       boolean(&c.Cluster.ReadReplica),
 			usage: "Join as a read replica: a member that serves all requests, but never votes and does not count " +
 				"for the quorum. A new read replica needs cluster.join. A member cannot change its role."},
-		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve,
+		{key: "cluster.join_token_file", flag: "join-token-file", command: Serve, example: "/etc/mainstem/join-token",
 			value: text(&c.Peers.JoinTokenFile),
 			usage: "File with the secret that all nodes of the cluster share. `mainstem cluster new-token` creates " +
 				"one. To replace the secret, write one token per line: nodes use the first and accept all. The node " +
@@ -153,19 +157,20 @@ func clusterSettings(c *Config) []setting {
 				"node stores the token in the file admin-token of its data directory, where the commands of mainstem " +
 				"find it. There is no flag, because other users can read the command line of a process."},
 		{key: "cluster.tls.mode", flag: "peer-tls", def: string(peertls.Off), command: Serve,
-			value: choice(&c.Peers.TLS.Mode, peertls.Off, peertls.Permissive, peertls.Required),
+			exampleFile: peerTLSExample,
+			value:       choice(&c.Peers.TLS.Mode, peertls.Off, peertls.Permissive, peertls.Required),
 			usage: "TLS between nodes. permissive uses TLS if the other node supports it, and logs which connections " +
 				"required would reject. To enable TLS in a running cluster, set permissive on all nodes, and then " +
 				"required. Restart the nodes one after the other each time."},
-		{key: "cluster.tls.cert_path", flag: "peer-tls-cert", command: Serve,
+		{key: "cluster.tls.cert_path", flag: "peer-tls-cert", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.CertPath),
 			usage: "PEM file with the certificate of this node for connections between nodes, followed by its chain. " +
 				"It must be valid for servers and clients, and for the node ID or the host with which other nodes " +
 				"connect. The node reads the file again when it changes."},
-		{key: "cluster.tls.key_path", flag: "peer-tls-key", command: Serve,
+		{key: "cluster.tls.key_path", flag: "peer-tls-key", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.KeyPath),
 			usage: "PEM file with the private key of the certificate in cluster.tls.cert_path."},
-		{key: "cluster.tls.ca_path", flag: "peer-tls-ca", command: Serve,
+		{key: "cluster.tls.ca_path", flag: "peer-tls-ca", command: Serve, exampleFile: peerTLSExample,
 			value: text(&c.Peers.TLS.CAPath),
 			usage: "PEM file with the certificate authorities of the nodes. Use an authority that signs only " +
 				"certificates of nodes, and not the one for clients."},
@@ -174,7 +179,7 @@ func clusterSettings(c *Config) []setting {
 
 func raftSettings(c *Config) []setting {
 	return []setting{
-		{key: "raft.segment_bytes", flag: "raft-segment-bytes",
+		{key: "raft.segment_bytes", flag: "raft-segment-bytes", example: "16MiB",
 			value: size(&c.RaftLog.SegmentBytes, 1<<20, 1<<30),
 			usage: "Size of a file of the Raft log. Default: 64MiB, or 1/64 of a disk below 4GiB, but at least " +
 				"4MiB."},
@@ -207,14 +212,14 @@ func raftSettings(c *Config) []setting {
 			value: size(&c.Cluster.SnapshotBytes, 1<<20, 1<<40),
 			usage: "Size of the log entries since the last snapshot that makes the next snapshot due, whatever their " +
 				"number is."},
-		{key: "raft.trailing_logs", flag: "raft-trailing-logs",
+		{key: "raft.trailing_logs", flag: "raft-trailing-logs", example: "100000",
 			value: count(&c.Cluster.TrailingLogs, 1, 1<<30),
 			usage: "Number of log entries that remain after a snapshot. Default: all that a member lacks, and 10240 more."},
 		{key: "raft.trailing_bytes", flag: "raft-trailing-bytes", def: "512MiB",
 			value: size(&c.Cluster.TrailingBytes, 1<<20, 1<<40),
 			usage: "Maximum size of the log entries that remain after a snapshot. The last entry always remains. " +
 				"A member that has missed more needs a copy of the whole database. Ten minutes of 100 answers have about 220MiB."},
-		{key: "raft.skip_entries", flag: "raft-skip-entries",
+		{key: "raft.skip_entries", flag: "raft-skip-entries", example: "1042-9f3c01ab",
 			value: entryIDs(&c.Machine.SkipEntries),
 			usage: "Log entries that the node does not apply, because no version can apply them. The value must be the " +
 				"same on all nodes. See docs/guides/troubleshooting.md."},
@@ -226,18 +231,20 @@ func observabilitySettings(c *Config) []setting {
 		{key: logLevelKey, flag: "log-level", def: "info", devDef: "error",
 			value: choice(&c.Log.Level, "debug", "info", "warn", "error"),
 			usage: "Lowest level of the messages that the node logs to standard error."},
-		{key: "observability.log_format", flag: "log-format", def: "text",
+		{key: "observability.log_format", flag: "log-format", def: "text", example: "json",
 			value: choice(&c.Log.Format, "text", "json"),
 			usage: "Format of the log lines."},
-		{key: "observability.otlp_endpoint", flag: "otlp-endpoint",
+		{key: "observability.otlp_endpoint", flag: "otlp-endpoint", exampleFile: tracesExample,
 			value: webURL(&c.Tracing.Endpoint),
 			usage: "URL to which the node sends traces with OTLP over HTTP, for example `http://127.0.0.1:4318`. " +
 				"Without a path, the node uses `/v1/traces`. Without this setting, requests are not traced."},
 		{key: "observability.otlp_headers", secret: true,
+			example: "X-Tenant=streams", exampleFile: tracesExample,
 			value: headers(&c.Tracing.Headers),
 			usage: "Headers of the requests to observability.otlp_endpoint, for example credentials. There is no flag, " +
 				"because other users can read the command line of a process."},
 		{key: "observability.trace_sample_ratio", flag: "trace-sample-ratio", def: "1",
+			example: "0.1", exampleFile: tracesExample,
 			value: ratio(&c.Tracing.SampleRatio),
 			usage: "Share of the requests that the node traces, from 0 to 1. The header traceparent of a request does " +
 				"not change it. Reduce it if the collector receives too many traces."},

@@ -17,11 +17,11 @@ const (
 
 func streamSettings(c *Config) []setting {
 	return []setting{
-		{key: rulesKey,
+		{key: rulesKey, exampleFile: rulesExample,
 			value: tables(&c.HTTP.Rules, ruleColumns, func(r *httpapi.StreamRule) error { return r.Validate() }),
 			usage: "[Rules](guides/rules.md) for streams by their names. The first rule that matches gives a new stream " +
 				"the values that its request omits. Use the same rules on all nodes."},
-		{key: quotasKey,
+		{key: quotasKey, exampleFile: quotasExample,
 			value: tables(&c.HTTP.Quotas, quotaColumns, func(q *httpapi.FolderQuota) error { return q.Validate() }),
 			usage: "[Quotas](limits.md#quotas) for folders. Each folder has the first quota that matches it. Writes above it " +
 				"get status 413. Use the same quotas on all nodes."},

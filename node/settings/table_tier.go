@@ -9,7 +9,7 @@ import (
 
 func tierSettings(c *Config) []setting {
 	return []setting{
-		{key: "tier.url", flag: "tier-url",
+		{key: "tier.url", flag: "tier-url", example: "s3://streams/tier?endpoint=https://s3.example",
 			value: bucketURL(&c.Tier.URL),
 			usage: "Object store for old data: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, azblob://CONTAINER/PREFIX or " +
 				"file:///PATH. All nodes need the same store. Without it, all data stays on the nodes."},

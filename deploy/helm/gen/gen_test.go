@@ -32,7 +32,7 @@ func TestManagedSettingsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, key := range managed {
-		if !strings.Contains(string(page), "| `"+key+"`") && !strings.Contains(string(page), "| `"+key+".") {
+		if !strings.Contains(string(page), "### `"+key+"`") && !strings.Contains(string(page), "### `"+key+".") {
 			t.Errorf("%s has no setting %s", settingsPath, key)
 		}
 	}
@@ -64,8 +64,8 @@ func TestSchemaHasValuesAndSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings, err := parseSettings("| `x.y_z` | `--y` | `DS_X__Y_Z` | true or false | `false` | about y |\n" +
-		"| `storage.data_dir` | a | b | text | d | e |\n")
+	settings, err := parseSettings("### `x.y_z`\n\nType: `true | false`. Default: `false`.\n\n" +
+		"Flag: `--y`. Variable: `DS_X__Y_Z`.\n\nabout y\n\n### `storage.data_dir`\n\nType: `text`.\n\ne\n")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,6 +83,13 @@ func TestSchemaHasValuesAndSettings(t *testing.T) {
 		`"properties":{"y_z":{"description":"about y","type":"boolean"}},"type":"object"}},"type":"object"}}`
 	if string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
+
+func TestASettingInAnotherFormIsNotSkipped(t *testing.T) {
+	_, err := parseSettings("### `x.y`\n\nType: `text`.\n\nabout y\n\n### `x.z`\n\nabout z\n")
+	if err == nil || !strings.Contains(err.Error(), "x.z") {
+		t.Errorf("got %v, want an error that names x.z", err)
 	}
 }
 

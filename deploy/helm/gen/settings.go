@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -28,29 +29,35 @@ func isManaged(key string) bool {
 	return slices.ContainsFunc(managed, func(m string) bool { return key == m || strings.HasPrefix(key, m+".") })
 }
 
-// parseSettings returns the schema for the settings in the tables of docs/configuration.md.
+// settingForm matches the section of a setting. Its groups are the key, the mark of a list, the type and the description.
+var settingForm = regexp.MustCompile("^`(.+)`\n\nType: (list of )?`([^`]+)`.*\n\n(?:(?:Flag|Variable): .*\n\n)?(.+)")
+
+// parseSettings returns the schema for the settings in docs/configuration.md. Each heading below those of the sections
+// must begin a setting.
 func parseSettings(page string) (schema, error) {
+	parts := regexp.MustCompile("(?m)^###+ ").Split(page, -1)[1:]
+	if len(parts) == 0 {
+		return nil, errors.New("there are no settings")
+	}
 	root := newSection()
-	found := 0
-	for line := range strings.Lines(page) {
-		cells := strings.Split(line, " | ")
-		key, isKey := strings.CutPrefix(cells[0], "| `")
-		if !isKey || len(cells) < 6 || !strings.Contains(key, ".") {
-			continue
+	for _, part := range parts {
+		m := settingForm.FindStringSubmatch(part)
+		if m == nil {
+			heading, _, _ := strings.Cut(part, "\n")
+			return nil, fmt.Errorf("%s: the section has no key, no type or no description", heading)
 		}
-		key = strings.TrimSuffix(key, "`")
-		found++
+		key, kind := m[1], strings.ReplaceAll(m[3], " | ", " or ")
 		if isManaged(key) {
 			continue
 		}
-		leaf := kindSchema(strings.TrimSpace(cells[3]))
-		leaf["description"] = strings.TrimSuffix(strings.TrimSpace(strings.Join(cells[5:], " | ")), " |")
+		if m[2] != "" {
+			kind += ",…"
+		}
+		leaf := kindSchema(kind)
+		leaf["description"] = m[4]
 		if err := insert(root, strings.Split(key, "."), leaf); err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
-	}
-	if found == 0 {
-		return nil, errors.New("there is no table of settings")
 	}
 	return root, nil
 }

@@ -1,0 +1,142 @@
+package settings
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// documentExample returns the example of a setting as a block of Markdown. Unless the row has an example, it shows the
+// default, or the opposite of a boolean default. A secret gets no value, because readers would copy it.
+func (s setting) documentExample() string {
+	dot := strings.LastIndex(s.key, ".")
+	section, name := s.key[:dot], s.key[dot+1:]
+	if s.secret && s.example == "" {
+		return fmt.Sprintf("```sh\nexport %s=\"$(cat /run/secrets/%s)\"\n```\n", s.env(), name)
+	}
+	file := s.exampleFile
+	if file == "" || s.example != "" {
+		if header := "\n[" + section + "]\n"; !strings.Contains(file, header) {
+			file += header
+		}
+		file += name + " = " + s.exampleValue() + "\n"
+	}
+	return "```toml" + file + "```\n"
+}
+
+// exampleValue returns the value of the example in TOML.
+func (s setting) exampleValue() string {
+	text := cmp.Or(s.example, s.def)
+	switch {
+	case s.value.boolean:
+		return strconv.FormatBool(s.def != "true")
+	case s.value.list:
+		return `["` + strings.ReplaceAll(text, ",", `", "`) + `"]`
+	case s.value.number && s.value.kind != "bytes":
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+// The examples of arrays of tables. Each has all keys.
+const (
+	rulesExample = `
+[[streams.rules]]
+pattern = "runs/**"
+ttl = "24h"
+ttl_after_close = "30m"
+create_on_append = true
+wait_for_creation = true
+
+[[streams.rules]]
+pattern = "logs/*"
+retention_bytes = "1GiB"
+retention_age = "7d"
+`
+	quotasExample = `
+[[streams.quotas]]
+folders = "users/*/"
+max_bytes = "100MiB"
+max_streams = 10000
+`
+	grantsExample = jwksExample + `
+[[auth.jwt.grants]]
+streams = ["users/{sub}/**"]
+scopes = ["read", "append"]
+`
+)
+
+// The examples of settings that belong together.
+const (
+	clusterExample = `
+[cluster]
+peer_address = "10.0.0.1:4438"
+gossip_address = "10.0.0.1:4439"
+join = ["node2.example:4439", "node3.example:4439"]
+join_token_file = "/etc/mainstem/join-token"
+bootstrap_expect = 3
+`
+	readReplicaExample = `
+[cluster]
+read_replica = true
+peer_address = "10.0.0.4:4438"
+gossip_address = "10.0.0.4:4439"
+join = ["node1.example:4439"]
+join_token_file = "/etc/mainstem/join-token"
+`
+	peerTLSExample = `
+[cluster]
+join_token_file = "/etc/mainstem/join-token"
+
+[cluster.tls]
+mode = "required"
+cert_path = "/etc/mainstem/node.pem"
+key_path = "/etc/mainstem/node.key"
+ca_path = "/etc/mainstem/nodes-ca.pem"
+`
+	certificateLines = `cert_path = "/etc/mainstem/server.pem"
+key_path = "/etc/mainstem/server.key"
+`
+	olderTLSExample = `
+[tls]
+` + certificateLines
+	tlsExample = `
+[transport]
+mode = "tls"
+
+[transport.tls]
+` + certificateLines
+	mutualTLSExample = `
+[transport]
+mode = "mtls"
+
+[transport.tls]
+` + certificateLines + `client_ca_path = "/etc/mainstem/clients-ca.pem"
+`
+	proxyExample = `
+[proxy]
+enabled = true
+forwarded_headers = "x-forwarded"
+trusted_proxies = ["10.0.0.0/24"]
+`
+	identityExample = mutualTLSExample + proxyExample + `
+[proxy.identity]
+mode = "header"
+header_name = "X-Client-Identity"
+` + forwardExample
+	forwardExample = `
+[auth.forward]
+url = "https://app.example/authorize"
+`
+	tracesExample = `
+[observability]
+otlp_endpoint = "https://traces.example:4318"
+`
+	jwksExample = `
+[auth.jwt]
+jwks_url = "https://login.example/.well-known/jwks.json"
+issuer = "https://login.example/"
+audience = "https://streams.example"
+`
+)

@@ -1,0 +1,50 @@
+package settings
+
+import (
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var secretExampleForm = regexp.MustCompile("^```sh\nexport (\\w+)=\"\\$\\(cat [\\w/]+\\)\"\n```\n$")
+
+// TestEachExampleIsAValidConfiguration loads each example alone. Load opens none of the files and addresses in it.
+func TestEachExampleIsAValidConfiguration(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "example.toml")
+	for _, s := range table(new(Config)) {
+		t.Run(s.key, func(t *testing.T) {
+			example := s.documentExample()
+			file, source := strings.TrimSuffix(strings.TrimPrefix(example, "```toml\n"), "```\n"), path
+			var environ []string
+			if m := secretExampleForm.FindStringSubmatch(example); m != nil {
+				file, source, environ = "", m[1], []string{m[1] + "=" + strings.Repeat("5f", 32)}
+			}
+			if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			args := []string{"--config", path}
+			if s.key != dataDirKey {
+				args = append(args, "--data-dir=d")
+			}
+			l, err := load(t, Serve, args, environ)
+			if err != nil {
+				t.Fatalf("%v\n%s", err, example)
+			}
+			key := cmp.Or(s.aliasOf, s.key)
+			if !strings.Contains(l.sources[key], source) || l.texts[key] == "" {
+				t.Fatalf("the example does not set %s; add one to its row\n%s", key, example)
+			}
+			for _, c := range s.value.columns {
+				if !strings.Contains(file, "\n"+c.name+" = ") {
+					t.Errorf("the example lacks the key %s", c.name)
+				}
+			}
+			if len(l.Notes) > 0 && !s.deprecated {
+				t.Errorf("the example causes the warnings %q", l.Notes)
+			}
+		})
+	}
+}
