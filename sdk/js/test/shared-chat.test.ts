@@ -12,6 +12,7 @@ import {
   type SharedChatOptions,
 } from "../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, InvalidRequestError } from "../src/index.ts"
+import { unlessAborted } from "../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { Device, handlerOf, loseRequest, loseResponse, memory, once, recording } from "./devices.ts"
 import { Agent, expire, message, openServer, plain, say, summary, switchable } from "./pages.ts"
@@ -100,6 +101,35 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
       assert.deepEqual([await stored(), agent.calls.length, runs.length, page.state.failed], [page.texts, 1, 2, []])
     })
   }
+
+  it("does not repeat an action that has arrived, which check would refuse after the last credit", async (t) => {
+    let credits = 0
+    const check = () => (credits-- > 0 ? undefined : new Response("No credit.", { status: 429 }))
+    const { open, routes, runs, idle } = setUp(t, { handle: { check } })
+    // After a failure of the network, the request that waits for changes can be later than the repetition.
+    let delay = deferred()
+    t.after(() => delay.resolve())
+    const page = open({}, async (url, init) => {
+      const response = await routes(url, init)
+      if (!/[?&]after=[^&]/.test(url as string) || (url as string).includes("wait=0") || !response.body) return response
+      const text = await response.text()
+      await unlessAborted(delay.promise, init!.signal!)
+      return new Response(text, response)
+    })
+    const withLastCredit = async (act: () => Promise<boolean>, ...want: string[]) => {
+      ;[credits, delay] = [1, deferred()]
+      once(page, (send) => send().then((response) => response.text()).then(idle).then(loseRequest))
+      assert.equal(await act(), true, want.join())
+      delay.resolve()
+      await page.rests(...want)
+      assert.deepEqual([page.state.error, page.state.failed, credits], [undefined, [], 0])
+    }
+    await withLastCredit(() => page.chat.send({ text: "one" }), "one", "re one")
+    await withLastCredit(() => page.chat.regenerate(), "one", "re one")
+    await withLastCredit(() => page.chat.edit(page.state.messages[0]!.id, { text: "pay" }), "pay", "approval-requested")
+    await withLastCredit(() => page.chat.approve(approvalsOf(page)[0]!, true), "pay", "output-available re done")
+    assert.equal(runs.length, 4)
+  })
 
   it("undoes an approval that cannot be sent, and still offers it after a reload", async (t) => {
     const { open, reload, agent } = setUp(t)

@@ -10,7 +10,7 @@ import type { ToolResult } from "./log.ts"
 import type { SharedChatOptions } from "./page-types.ts"
 import { withResults } from "./results.ts"
 import { type SavedAction, SavedActions } from "./saved-actions.ts"
-import { hasQuestion, withMessage } from "./stored.ts"
+import { type Stored, withMessage } from "./stored.ts"
 import { partOf, uploadFile } from "./uploads.ts"
 
 export type ActionState =
@@ -165,12 +165,9 @@ export class Outbox {
     const { stored } = this.#follower
     if (!stored) return
     for (const action of [...this.actions]) {
-      const { change, answerId } = action.saved
+      const { change } = action.saved
       const hasEnded = change.type === "stop" && action.state === "failed" && !change.answerIds.includes(stored.answerId!)
-      // An edit can restore what an earlier one is about to replace.
-      const isEarlier = (other: Action) => this.actions.indexOf(other) < this.actions.indexOf(action)
-      const follows = change.type === "edit" && this.pending.filter(isEarlier).some(({ saved }) => isAsk(saved.change))
-      if (hasEnded || (isAsk(change) && !follows && isStored(change, answerId, stored))) this.#remove(action, true)
+      if (hasEnded || this.#isStored(action, stored)) this.#remove(action, true)
     }
     for (const action of this.pending) {
       const { change } = action.saved
@@ -184,6 +181,14 @@ export class Outbox {
       if (fate === "obsolete") this.#fail(action, new Error(obsoleteText))
       if (fate === "due") this.#continueAnswer(action)
     }
+  }
+
+  #isStored(action: Action, stored: Stored): boolean {
+    const { change, answerId } = action.saved
+    // An edit can restore what an earlier one is about to replace.
+    const isEarlier = (other: Action) => this.actions.indexOf(other) < this.actions.indexOf(action)
+    const follows = change.type === "edit" && this.pending.filter(isEarlier).some(({ saved }) => isAsk(saved.change))
+    return isAsk(change) && !follows && isStored(change, answerId, stored)
   }
 
   #continueAnswer(action: Action): void {
@@ -278,8 +283,10 @@ export class Outbox {
     action.answer = this.#follower.receive(answerId, response, change.type === "results" ? message : undefined)
   }
 
-  // Reports whether an earlier attempt has stored a question. It throws if the request would do harm.
-  async #hasArrived({ saved, wasRepeated }: Action): Promise<boolean> {
+  // Reports whether an earlier attempt has stored the action. The application could refuse a further request, for example
+  // because that attempt has used the last credit. It throws if the request would do harm.
+  async #hasArrived(action: Action): Promise<boolean> {
+    const { saved, wasRepeated } = action
     // Such a backend would give the model only the new message. A deploy can end soon, so the request is repeated.
     if (this.#follower.isOutdated) {
       void this.#follower.refresh()
@@ -287,7 +294,7 @@ export class Outbox {
     }
     const stored = wasRepeated ? await this.#follower.peek() : this.#follower.stored
     if (saved.hadMessages && stored?.messages.length === 0) throw new Error(deletedText)
-    return !!stored && saved.change.type === "send" && !saved.isStopped && hasQuestion(stored, saved.change.messageId)
+    return !!stored && !saved.isStopped && this.#isStored(action, stored)
   }
 
   // If another page has responded meanwhile, the request would have no response, and would only start a model.
