@@ -288,8 +288,9 @@ describe("SharedChat", { concurrency: 8, timeout: 2 * timeout }, () => {
 
   it("takes over the call of a page that is gone, and only sends a result that it has from before a reload", async (t) => {
     const { open, reload, agent } = setUp(t)
-    const begun = deferred()
-    const gone = open({ tools: { look: () => (begun.resolve(), new Promise(() => {})) } })
+    const [begun, ended] = [deferred(), deferred()]
+    t.after(() => ended.resolve()) // A running tool keeps the process alive.
+    const gone = open({ tools: { look: () => (begun.resolve(), ended.promise) } })
     await gone.chat.send({ text: "look" })
     await begun.promise
     let page = open()
