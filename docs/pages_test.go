@@ -113,6 +113,13 @@ func TestLLMsTextListsEachPageOnce(t *testing.T) {
 		t.Errorf("a page has no description: %s", index)
 	}
 	sections := Index()
+	for _, section := range sections[:len(sections)-1] {
+		for _, e := range section.Entries {
+			if e.Topics == "" { // The first sentence of a guide states a problem, so it cannot stand in.
+				t.Errorf("README.md does not describe %s; write its topics after the link and a colon", e.Path)
+			}
+		}
+	}
 	for _, e := range sections[len(sections)-1].Entries {
 		if path.Dir(e.Path) != "runbooks" {
 			t.Errorf("README.md has no link to %s", e.Path)
