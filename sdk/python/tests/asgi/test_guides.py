@@ -145,7 +145,7 @@ async def test_model_takes_a_message_during_its_answer(client: Mainstem) -> None
 async def test_one_line_resumes_an_unchanged_route(client: Mainstem) -> None:
     app = FastAPI()
     app.post("/chat")(lambda: StreamingResponse(iter(["data: Hi\n\n"]), media_type=SSE))
-    exec(block_with("Resumable").replace('Mainstem("http://127.0.0.1:4437")', "client"), {"app": app, "client": client})
+    exec(re.sub("mainstem = .*", "mainstem = client", block_with("Resumable")), {"app": app, "client": client})
     user = {"authorization": uuid.uuid4().hex}
     asked = await Call(app, "POST /chat", user)
     assert b"data: Hi" in (await Call(app, f"GET /chat/{asked.headers['answer-id']}/stream", user)).body
