@@ -347,7 +347,7 @@ func TestAnEraseOfTheSourceRemovesWhatItsPinsKeep(t *testing.T) {
 			n.mustAt(current, stream.Delete{Name: "s"})
 			n.clearLeftovers()
 			if s, err := n.engine.Stream("s"); err != nil || s.StoredBytes() != ends[2].Pos {
-				t.Fatalf("got %+v, %v; remove the case from docs/guides/retention.md", s, err)
+				t.Fatalf("got %+v, %v; remove the case from docs/reliability.md", s, err)
 			}
 			n.applyAt(current, stream.Erase{Name: "s"})
 			n.wantInNoRecord("first")

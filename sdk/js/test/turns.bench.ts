@@ -140,7 +140,8 @@ They stay in the memory of the application, and pass Redis only for a second rea
 lost. The recipe also has no stop, no list of chats and no branches. Mainstem syncs the tokens to disk five times a second.
 
 - The CPU times are for one turn. That of the application includes the AI SDK and the simulated model.
-- The ratio compares the sums of both CPU times.
+- The ratio compares the sums of both CPU times within a round. The table has its median, and its range in brackets. Each time is
+  a median of its own, so dividing the printed times gives a slightly different ratio.
 - The delays are medians. That of the first token omits the 200 ms of the model. That of the second reader is the time from the
   model to this reader.
 
