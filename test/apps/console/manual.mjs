@@ -51,8 +51,11 @@ assert.equal(await page.locator("#createchats .permalink").getAttribute("href"),
 await page.goto(`${manual}benchmarks.md`)
 assert(await page.$$eval("thead", (heads) => heads.every((head) => head.offsetHeight)), "a table has become a list")
 await page.setViewportSize({ width: 375, height: 800 })
-await page.goto(`${manual}concepts.md`)
-assert(await fontSize(".drawing") >= 11)
+for (const name of ["concepts.md", "guides/chats.md"]) {
+  await page.goto(manual + name)
+  assert(await fontSize(".drawing") >= 11)
+  assert(await page.$$eval(".drawing", (all) => all.every((e) => e.scrollWidth <= e.clientWidth)), `${name} has a drawing that is cut off`)
+}
 
 for (const [name, colorScheme] of [["errors.md", "light"], ["configuration.md"], ["guides/nextjs.md", "dark"]]) {
   await page.goto(manual + name)
