@@ -13,6 +13,8 @@ import (
 const (
 	wordsMax   = 8
 	resultsMax = 12
+	// resultsOfPageMax keeps a reference with many similar headings from hiding the guides.
+	resultsOfPageMax = 4
 
 	pointsInHeading = 10
 	pointsInTopics  = 16 // for the beginning of a page; its other passages get one point
@@ -105,9 +107,13 @@ func Search(passages []Passage, query string) []Passage {
 	}
 	slices.SortStableFunc(results, func(a, b result) int { return cmp.Compare(b.points, a.points) })
 	var best []Passage
-	for _, r := range results[:min(len(results), resultsMax)] {
-		r.Text = excerpt(r.Text, r.rarest)
-		best = append(best, r.Passage)
+	ofPage := map[string]int{}
+	for _, r := range results {
+		ofPage[r.Page]++
+		if len(best) < resultsMax && ofPage[r.Page] <= resultsOfPageMax {
+			r.Text = excerpt(r.Text, r.rarest)
+			best = append(best, r.Passage)
+		}
 	}
 	return best
 }

@@ -1,6 +1,6 @@
 // The search of the manual. It has the numbers and the steps of docs/search.go, which explains them.
 // This script runs before the browser has read the content of the page.
-const WORDS_MAX = 8, RESULTS_MAX = 12, EXCERPT_BEFORE = 50, EXCERPT_AFTER = 110
+const WORDS_MAX = 8, RESULTS_MAX = 12, RESULTS_OF_PAGE_MAX = 4, EXCERPT_BEFORE = 50, EXCERPT_AFTER = 110
 const POINTS_IN_HEADING = 10, POINTS_IN_TOPICS = 16, POINTS_IN_TEXT_MAX = 6, POINTS_FOR_PHRASE = 10
 
 const { docs, suffix } = document.documentElement.dataset
@@ -47,7 +47,11 @@ function best(all, words) {
     const [, heading, text] = passage.folded
     if (words.length > 1 && `${heading} ${text}`.includes(words.join(" "))) sum += POINTS_FOR_PHRASE * weights
     return { passage, points: sum * weights * weights, rarest }
-  }).filter(({ points }) => points).sort((a, b) => b.points - a.points).slice(0, RESULTS_MAX)
+  }).filter(({ points }) => points).sort((a, b) => b.points - a.points).filter(firstOfEachPage()).slice(0, RESULTS_MAX)
+}
+
+function firstOfEachPage(counts = new Map()) {
+  return ({ passage: { page } }) => counts.set(page, (counts.get(page) ?? 0) + 1).get(page) <= RESULTS_OF_PAGE_MAX
 }
 
 // Strings become text nodes, so a query cannot become markup.

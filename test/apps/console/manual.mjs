@@ -14,7 +14,7 @@ async function search(query) {
   return (await page.$$eval("#_results a", (links) => links.map((a) => a.href))).map((href) => decodeURI(href.slice(manual.length).replace(/\?[^#]*/, "")))
 }
 
-for (const query of ["pagination", "GDPR", "429", "restore backups", "Stream-Next-Offset", "createChats()", "how do I delete a user?"]) {
+for (const query of ["pagination", "GDPR", "429", "tls", "restore backups", "Stream-Next-Offset", "createChats()", "how do I delete a user?"]) {
   const printed = execFileSync(env.MAINSTEM, ["docs", "--search", query], { encoding: "utf8" })
   assert.deepEqual(await search(query), printed.match(/^\S+\.md\S*$/gm), query)
 }
