@@ -10,7 +10,8 @@ import (
 type Discovery interface {
 	// Start publishes this node and begins to look for others at the seeds.
 	Start(self gossip.Node, seeds []string) error
-	// Publish replaces the published information about this node.
+	// Publish replaces the published information about this node. Start and earlier calls must have returned: memberlist
+	// cannot update a node twice at once, and the older information could win.
 	Publish(self gossip.Node) error
 	// AddSeeds adds addresses at which the node looks for others.
 	AddSeeds(addrs []string)

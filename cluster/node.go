@@ -168,6 +168,7 @@ func (n *Node) start(hasState bool) error {
 	if err := n.discovery.Start(n.ownInfo(), a.seeds); err != nil {
 		return fmt.Errorf("start gossip: %w", err)
 	}
+	n.loops.Go(n.publishMembership)
 	paths := &pathProbe{peers: n.peers, discovery: n.discovery, addresses: n.addresses, reports: n.reports, list: n.cfg.Conditions,
 		group: n.group}
 	paths.watch()
@@ -180,9 +181,7 @@ func (n *Node) start(hasState bool) error {
 
 // runMember runs the tasks of a member after this node has become one.
 func (n *Node) runMember() {
-	select {
-	case <-n.admission.done:
-	case <-n.ctx.Done():
+	if !n.awaitMembership() {
 		return
 	}
 	n.loops.Go(func() { n.reporter.run(n.ctx) })
@@ -190,8 +189,25 @@ func (n *Node) runMember() {
 	n.access.watch(n.cfg.Conditions, n.reports)
 	n.loops.Go(func() { n.admission.remind(n.ctx) })
 	n.loops.Go(func() { n.drainer.transfer.stepDownWhenDamaged(n.ctx) })
+}
+
+// publishMembership publishes the ID of the cluster after this node has become a member.
+func (n *Node) publishMembership() {
+	if !n.awaitMembership() {
+		return
+	}
 	if err := n.discovery.Publish(n.ownInfo()); err != nil {
 		n.log.Warn("the membership was not published", "err", err)
+	}
+}
+
+// awaitMembership waits until this node is a member. It returns false if the node stops first.
+func (n *Node) awaitMembership() bool {
+	select {
+	case <-n.admission.done:
+		return true
+	case <-n.ctx.Done():
+		return false
 	}
 }
 

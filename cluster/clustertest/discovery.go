@@ -13,6 +13,8 @@ import (
 // directly or through other nodes, and if the network between them works.
 type Gossip struct {
 	network *Network
+	// DuringStart, if not nil, is called at the beginning of Discovery.Start.
+	DuringStart func(*Discovery)
 
 	mu       sync.Mutex // guards the fields below
 	nodes    map[string]*Discovery
@@ -67,6 +69,9 @@ func (g *Gossip) Node(name string) *Discovery {
 // Start implements cluster.Discovery.
 func (d *Discovery) Start(self gossip.Node, seeds []string) error {
 	g := d.gossip
+	if g.DuringStart != nil {
+		g.DuringStart(d)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	d.self, d.seeds = self, slices.Clone(seeds)
@@ -82,6 +87,13 @@ func (d *Discovery) Publish(self gossip.Node) error {
 	d.self = self
 	d.gossip.notify()
 	return nil
+}
+
+// Published returns the information that the node has published last.
+func (d *Discovery) Published() gossip.Node {
+	d.gossip.mu.Lock()
+	defer d.gossip.mu.Unlock()
+	return d.self
 }
 
 // AddSeeds implements cluster.Discovery.
