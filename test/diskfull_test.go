@@ -32,6 +32,7 @@ const (
 	statusInsufficientStorage = 507
 	reasonNoSpace             = `"reason":"INSUFFICIENT_STORAGE"`
 	noReconnection            = "10m"
+	discardMessage            = "does not fit beside the outdated database"
 )
 
 // smallDiskArgs keep everything except the data small, so that the data fills the disk.
@@ -186,6 +187,24 @@ func followStream(t *testing.T, c *harness.Cluster, name string) map[*harness.No
 	return got
 }
 
+// followAgainAfterDiscard replaces the readers of the nodes that have deleted their database, which ends live reads.
+// A node does this if it falls behind while its disk fills, and the snapshot does not fit. All other readers must last.
+func followAgainAfterDiscard(t *testing.T, c *harness.Cluster, name string, follow map[*harness.Node]chan string) {
+	t.Helper()
+	for _, n := range c.Nodes {
+		harness.Eventually(t, recoveryTimeout, n.ID+" has caught up", func() error {
+			_, err := n.Client().ReadAll(name, "-1", nil)
+			return err
+		})
+	}
+	for n, lines := range followStream(t, c, name) {
+		if strings.Contains(n.Log(), discardMessage) {
+			t.Logf("%s has deleted its database", n.ID)
+			follow[n] = lines
+		}
+	}
+}
+
 // diskFull reports whether a node says that its own disk is full. Its metric and its readiness must
 // agree.
 func diskFull(t *testing.T, n *harness.Node) bool {
@@ -298,6 +317,7 @@ func TestFullDisks(t *testing.T) {
 	createKept(t, c)
 	follow, were := followStream(t, c, "kept"), pids(c)
 	streams := fillDisks(t, c)
+	followAgainAfterDiscard(t, c, "kept", follow)
 	full := 0
 	for _, n := range c.Nodes {
 		checkRejectsAppends(t, n)
