@@ -131,21 +131,8 @@ func javaScriptTests(t *testing.T, p pair) attempt {
 	staged := p.stage(t, "sdk/js/node_modules", "sdk/js/test/runtimes/node_modules")
 	sdk := filepath.Join(staged, "sdk/js")
 	mustRun(t, sdk, "cp", "-R", filepath.Join(p.current.source, "sdk/js/src"), "today")
-	if *currentCommit == "" {
-		prolongWaitForLog(t, filepath.Join(sdk, "today/adapters/ai-sdk/run.ts"))
-	}
 	mustRun(t, sdk, nodeJS(t), filepath.Join(harness.Root(t), "sdk/js/test/previous/select.ts"), ".")
 	return nodeTests(t, sdk, "test/all.ts", p.hanging("javascript"))
-}
-
-// prolongWaitForLog keeps a busy machine from looking like a slow store, after which a model starts without the log.
-func prolongWaitForLog(t *testing.T, path string) {
-	const wait = "\nconst logWaitMs = "
-	source := readFile(t, path)
-	if !strings.Contains(source, wait) {
-		t.Fatalf("%s lacks %q", path, wait)
-	}
-	writeFile(t, path, strings.Replace(source, wait, wait+"10 * ", 1))
 }
 
 func nodeJS(t *testing.T) string {
