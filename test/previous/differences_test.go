@@ -1,10 +1,12 @@
 package previous
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +18,15 @@ const (
 	differencesFile = "test/releases/differences.txt"
 	// stepsMax is the number of steps with one change above which a failure proposes the step *.
 	stepsMax = 4
+	// loss is the kind of the breaks with which 0.3.0 was released.
+	loss = "loss"
+	// lossesDigest closes their list. Never change it: a new break needs a change of the code.
+	lossesDigest = "dc34778d4ff35e01d8ac6202778318dd21b555abd9c9a2ba5a11137a55acfaeb"
+	// lossesHeading begins their section in docs/releases.md.
+	lossesHeading = "\n#### Losses\n"
 )
+
+var linkTargetForm = regexp.MustCompile(`\]\([^ )]*\)`)
 
 // kinds are the differences that a release may have, with their titles in the notes.
 var kinds = []struct{ word, title string }{{"correction", "Corrected results"}, {"addition", "Additions"}}
@@ -33,7 +43,23 @@ func readDifferences(t *testing.T) map[string][]note {
 	if err != nil {
 		t.Fatalf("%s: %v", differencesFile, err)
 	}
+	if digestOfLosses(notes) != lossesDigest {
+		t.Fatalf("%s: the list of losses is closed. Restore it, and keep the behaviour of the release", differencesFile)
+	}
 	return notes
+}
+
+// digestOfLosses covers the release, the text and the lines of each loss. It omits the targets of links, because pages move.
+func digestOfLosses(notes map[string][]note) string {
+	digest := sha256.New()
+	for _, commit := range slices.Sorted(maps.Keys(notes)) {
+		for _, n := range notes[commit] {
+			if n.kind == loss {
+				fmt.Fprintf(digest, "%q %q %q\n", commit, linkTargetForm.ReplaceAllString(n.text, "]"), n.lines)
+			}
+		}
+	}
+	return fmt.Sprintf("%x", digest.Sum(nil))
 }
 
 func parseDifferences(text string) (map[string][]note, error) {
@@ -46,7 +72,7 @@ func parseDifferences(text string) (map[string][]note, error) {
 		case word == "from":
 			commit = rest
 			notes[commit] = append(notes[commit], []note{}...)
-		case commit != "" && rest != "" && (word == "addition:" || word == "correction:"):
+		case commit != "" && rest != "" && (word == "addition:" || word == "correction:" || word == loss+":"):
 			notes[commit] = append(notes[commit], note{kind: strings.TrimSuffix(word, ":"), text: rest})
 		case !slices.ContainsFunc(suites, func(s suite) bool { return s.name == word }):
 			err = errors.New(`want "from COMMIT", "addition: TEXT", "correction: TEXT" or a line that the test has printed`)
@@ -63,7 +89,7 @@ func parseDifferences(text string) (map[string][]note, error) {
 		}
 	}
 	for _, n := range slices.Concat(slices.Collect(maps.Values(notes))...) {
-		if len(n.lines) == 0 {
+		if len(n.lines) == 0 && n.kind != loss { // No test had shown some of the losses.
 			return nil, fmt.Errorf("no difference follows %q; let a scenario show it", n.text)
 		}
 	}
@@ -123,7 +149,7 @@ func TestNotesOfTheReleaseHaveTheDifferences(t *testing.T) {
 		t.Fatalf("add the line \"from %s\" to %s", lastRelease(t), differencesFile)
 	}
 	page := readFile(t, path)
-	want := page
+	want := withLosses(t, page, slices.Concat(slices.Collect(maps.Values(all))...))
 	for commit, notes := range all {
 		begin, end := "<!-- differences from "+commit+" -->\n", "<!-- end of differences -->"
 		before, rest, _ := strings.Cut(want, begin)
@@ -140,20 +166,61 @@ func TestNotesOfTheReleaseHaveTheDifferences(t *testing.T) {
 	}
 }
 
+// withLosses replaces all text between the heading of the losses and the next one, so that the page cannot get a further loss.
+func withLosses(t *testing.T, page string, notes []note) string {
+	before, rest, _ := strings.Cut(page, lossesHeading)
+	_, after, found := strings.Cut(rest, "\n#")
+	if !found || strings.Contains(rest, lossesHeading) {
+		t.Fatalf("docs/releases.md needs exactly one heading %q, and another heading after it", lossesHeading)
+	}
+	return before + lossesHeading + "\n<!-- make docs writes this section -->\n\n" + itemsOf(notes, loss) + "\n#" + after
+}
+
 func markdownOf(notes []note) string {
 	text := "\n"
 	for _, kind := range kinds {
-		items := ""
-		for _, n := range notes {
-			if n.kind == kind.word {
-				items += "- " + n.text + "\n"
-			}
-		}
-		if items != "" {
+		if items := itemsOf(notes, kind.word); items != "" {
 			text += kind.title + ":\n\n" + items + "\n"
 		}
 	}
 	return text
+}
+
+func itemsOf(notes []note, kind string) (items string) {
+	for _, n := range notes {
+		if n.kind == kind {
+			items += "- " + n.text + "\n"
+		}
+	}
+	return items
+}
+
+func TestTheListOfLossesIsClosed(t *testing.T) {
+	const first, line = "loss: **SIGHUP no longer stops a node.**", "  commands defaults in 256 MiB: + limits.max_live_readers = 5471\n"
+	text := readFile(t, filepath.Join(harness.Root(t), differencesFile))
+	replace := func(old, with string) string { return strings.Replace(text, old, with, 1) }
+	for name, change := range map[string]struct {
+		text      string
+		isAllowed bool
+	}{
+		"new loss":              {text + "loss: It fails.\n  live read: - x\n", false},
+		"new loss of 0.3.0":     {replace(first, "loss: It fails.\n"+first), false},
+		"swapped loss":          {regexp.MustCompile(regexp.QuoteMeta(first)+".*").ReplaceAllString(text, "loss: It fails."), false},
+		"further sentence":      {replace(first, first+" Nor does SIGINT."), false},
+		"further line":          {replace(line, line+"  live read: - x\n"), false},
+		"other release":         {replace("from 76d0d314", "from a"), false},
+		"loss as a correction":  {replace("loss: **In a container", "correction: **In a container"), false},
+		"new correction":        {text + "correction: It is right.\n  live read: - x\n", true},
+		"link to another place": {strings.ReplaceAll(text, ".md#", "/moved.md#"), true},
+	} {
+		notes, err := parseDifferences(change.text)
+		if err != nil || change.text == text {
+			t.Fatalf("%s: got %v, want a valid list with a change", name, err)
+		}
+		if got := digestOfLosses(notes) == lossesDigest; got != change.isAllowed {
+			t.Errorf("%s: is allowed: %t, want %t", name, got, change.isAllowed)
+		}
+	}
 }
 
 func TestTheListHasNoPlaceForABreak(t *testing.T) {
