@@ -1,4 +1,4 @@
-package client
+package client_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"mainstem/client"
 )
 
 // attempt is the result of one HTTP request of a test.
@@ -44,9 +46,9 @@ func (s *fakeServer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: a.status, Header: h, Body: io.NopCloser(body), Request: r}, nil
 }
 
-func (s *fakeServer) client(t *testing.T) *Client {
+func (s *fakeServer) client(t *testing.T) *client.Client {
 	t.Helper()
-	c, err := New(Config{URL: "http://server/v1/stream", HTTPClient: &http.Client{Transport: s}})
+	c, err := client.New(client.Config{URL: "http://server/v1/stream", HTTPClient: &http.Client{Transport: s}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,43 +60,51 @@ func problem(status int, reason string) attempt {
 		header: map[string]string{"Content-Type": "application/problem+json"}}
 }
 
+// statusOf returns the status of the response that has caused an error, or 0.
+func statusOf(err error) int {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Status
+	}
+	return 0
+}
+
 func TestRequestsAreRepeatedOnlyIfThatIsSafe(t *testing.T) {
-	appendPlain := func(ctx context.Context, c *Client) error {
-		_, err := c.Append(ctx, "s", []byte("x"), AppendOptions{ContentType: "text/plain"})
+	appendPlain := func(ctx context.Context, c *client.Client) error {
+		_, err := c.Append(ctx, "s", []byte("x"), client.AppendOptions{ContentType: "text/plain"})
 		return err
 	}
-	appendAsProducer := func(ctx context.Context, c *Client) error {
+	appendAsProducer := func(ctx context.Context, c *client.Client) error {
 		_, err := c.Append(ctx, "s", []byte("x"),
-			AppendOptions{ContentType: "text/plain", Producer: &Producer{ID: "p"}})
+			client.AppendOptions{ContentType: "text/plain", Producer: &client.Producer{ID: "p"}})
 		return err
 	}
-	remove := func(ctx context.Context, c *Client) error { return c.Delete(ctx, "s") }
+	remove := func(ctx context.Context, c *client.Client) error { return c.Delete(ctx, "s") }
 	success, lost := attempt{status: 204}, attempt{err: io.ErrUnexpectedEOF}
 	refused := attempt{err: &net.OpError{Op: "dial", Err: errors.New("refused")}}
 	for name, c := range map[string]struct {
-		send     func(context.Context, *Client) error
+		send     func(context.Context, *client.Client) error
 		first    attempt
 		then     attempt
 		requests int
-		err      error // nil, ErrOutcomeUnknown, or an *Error with the status
+		err      error // nil, client.ErrOutcomeUnknown, or an *Error with the status
 	}{
 		"append, no connection": {appendPlain, refused, success, 2, nil},
-		"append, lost response": {appendPlain, lost, success, 1, ErrOutcomeUnknown},
+		"append, lost response": {appendPlain, lost, success, 1, client.ErrOutcomeUnknown},
 		"append, no leader":     {appendPlain, problem(503, "NO_LEADER"), success, 2, nil},
 		"append, unknown outcome": {appendPlain, problem(503, "OUTCOME_UNKNOWN"), success, 1,
-			ErrOutcomeUnknown},
-		"append, gateway timeout":   {appendPlain, problem(504, ""), success, 1, ErrOutcomeUnknown},
+			client.ErrOutcomeUnknown},
+		"append, gateway timeout":   {appendPlain, problem(504, ""), success, 1, client.ErrOutcomeUnknown},
 		"append, too many requests": {appendPlain, problem(429, ""), success, 2, nil},
 		"append, conflict": {appendPlain, problem(409, "STREAM_CLOSED"), success, 1,
-			&Error{Status: 409}},
-		"append, full disk":                 {appendPlain, problem(507, ""), success, 1, &Error{Status: 507}},
+			&client.Error{Status: 409}},
+		"append, full disk":                 {appendPlain, problem(507, ""), success, 1, &client.Error{Status: 507}},
 		"append as producer, lost response": {appendAsProducer, lost, success, 2, nil},
 		"delete, lost response":             {remove, lost, success, 2, nil},
 		"delete, lost response of success":  {remove, lost, problem(404, "STREAM_NOT_FOUND"), 2, nil},
 		"delete, missing stream": {remove, problem(404, "STREAM_NOT_FOUND"), success, 1,
-			&Error{Status: 404}},
+			&client.Error{Status: 404}},
 		"delete, missing stream, restart": {remove, refused, problem(404, "STREAM_NOT_FOUND"), 2,
-			&Error{Status: 404}},
+			&client.Error{Status: 404}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -103,9 +113,9 @@ func TestRequestsAreRepeatedOnlyIfThatIsSafe(t *testing.T) {
 				if s.requests != c.requests {
 					t.Fatalf("got %d requests, want %d", s.requests, c.requests)
 				}
-				var want *Error
+				var want *client.Error
 				if errors.As(c.err, &want) {
-					if responseIn(err).Status != want.Status {
+					if statusOf(err) != want.Status {
 						t.Fatalf("got %v, want status %d", err, want.Status)
 					}
 				} else if !errors.Is(err, c.err) {
@@ -120,8 +130,8 @@ func TestNoRequestAfterTheContextHasEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	s := &fakeServer{attempts: []attempt{{status: 204}}}
-	_, err := s.client(t).Append(ctx, "s", []byte("a"), AppendOptions{})
-	if !errors.Is(err, context.Canceled) || errors.Is(err, ErrOutcomeUnknown) || s.requests != 0 {
+	_, err := s.client(t).Append(ctx, "s", []byte("a"), client.AppendOptions{})
+	if !errors.Is(err, context.Canceled) || errors.Is(err, client.ErrOutcomeUnknown) || s.requests != 0 {
 		t.Fatalf("got %v after %d requests", err, s.requests)
 	}
 }
@@ -131,7 +141,7 @@ func TestRetriesEndAfterTheTimeout(t *testing.T) {
 		s := &fakeServer{attempts: []attempt{{status: 503, header: map[string]string{"Retry-After": "10"}}}}
 		start := time.Now()
 		_, err := s.client(t).Head(t.Context(), "s")
-		if took := time.Since(start); responseIn(err).Status != 503 || took < 20*time.Second || took > 2*defaultRetryTimeout {
+		if took := time.Since(start); statusOf(err) != 503 || took < 20*time.Second || took > time.Minute {
 			t.Fatalf("got %v after %s", err, took)
 		}
 	})
@@ -147,7 +157,7 @@ func TestReadRepeatsAnInterruptedChunk(t *testing.T) {
 			{status: 200, body: "bc", header: end},
 		}}
 		got := ""
-		for chunk, err := range s.client(t).Read(t.Context(), "s", Start) {
+		for chunk, err := range s.client(t).Read(t.Context(), "s", client.Start) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -160,9 +170,14 @@ func TestReadRepeatsAnInterruptedChunk(t *testing.T) {
 }
 
 func TestIfMatchSendsEachFormAsOneTag(t *testing.T) {
-	for given, want := range map[string]string{Start: `"-1"`, `"1:0:9"`: `"1:0:9"`, `W/"1:0:9:gzip"`: `W/"1:0:9:gzip"`} {
-		if got := (AppendOptions{IfMatch: given}).header().Get("If-Match"); got != want {
-			t.Errorf("%s: got %s, want %s", given, got, want)
+	for given, want := range map[string]string{client.Start: `"-1"`, `"1:0:9"`: `"1:0:9"`, `W/"1:0:9:gzip"`: `W/"1:0:9:gzip"`} {
+		got := ""
+		c := transportFunc(func(r *http.Request) (int, error) {
+			got = r.Header.Get("If-Match")
+			return http.StatusNoContent, nil
+		}).client(t, client.Config{})
+		if _, err := c.Append(t.Context(), "s", []byte("x"), client.AppendOptions{IfMatch: given}); err != nil || got != want {
+			t.Errorf("%s: got %s and %v, want %s", given, got, err, want)
 		}
 	}
 }

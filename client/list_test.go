@@ -1,10 +1,12 @@
-package client
+package client_test
 
 import (
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+
+	"mainstem/client"
 )
 
 func TestListFindsTheMountPoint(t *testing.T) {
@@ -18,7 +20,7 @@ func TestListFindsTheMountPoint(t *testing.T) {
 		})
 		server := httptest.NewServer(mux)
 		t.Cleanup(server.Close)
-		c, err := New(Config{URL: server.URL + base})
+		c, err := client.New(client.Config{URL: server.URL + base})
 		if err != nil {
 			t.Fatal(err)
 		}

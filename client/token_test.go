@@ -1,4 +1,4 @@
-package client
+package client_test
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mainstem/client"
 )
 
 func TestRequestsShareATokenUntilTheServerRejectsIt(t *testing.T) {
@@ -23,7 +25,7 @@ func TestRequestsShareATokenUntilTheServerRejectsIt(t *testing.T) {
 			}
 			stored.Add(1)
 			return http.StatusNoContent, nil
-		}).client(t, Config{Token: func(context.Context) (string, error) {
+		}).client(t, client.Config{Token: func(context.Context) (string, error) {
 			if calls.Add(1) == 2 {
 				return "", errors.New("the issuer is down")
 			}
@@ -34,7 +36,7 @@ func TestRequestsShareATokenUntilTheServerRejectsIt(t *testing.T) {
 			var appends sync.WaitGroup
 			for range 20 {
 				appends.Go(func() {
-					if _, err := c.Append(t.Context(), "s", []byte("x"), AppendOptions{}); err != nil {
+					if _, err := c.Append(t.Context(), "s", []byte("x"), client.AppendOptions{}); err != nil {
 						t.Error(err)
 					}
 				})
@@ -55,13 +57,13 @@ func TestABadTokenFailsAtOnce(t *testing.T) {
 		requests int
 		want     error
 	}{
-		"rejected": {"t", nil, 2, ErrUnauthenticated}, "no token": {"", signedOut, 0, signedOut}, "two words": {"Bearer t", nil, 0, nil},
+		"rejected": {"t", nil, 2, client.ErrUnauthenticated}, "no token": {"", signedOut, 0, signedOut}, "two words": {"Bearer t", nil, 0, nil},
 	} {
 		requests, calls := 0, 0
-		client := transportFunc(func(*http.Request) (int, error) { requests++; return http.StatusUnauthorized, nil }).
-			client(t, Config{Token: func(context.Context) (string, error) { calls++; return c.token, c.err }})
-		_, err := client.Append(t.Context(), "s", []byte("x"), AppendOptions{})
-		if err == nil || c.want != nil && !errors.Is(err, c.want) || errors.Is(err, ErrOutcomeUnknown) ||
+		writer := transportFunc(func(*http.Request) (int, error) { requests++; return http.StatusUnauthorized, nil }).
+			client(t, client.Config{Token: func(context.Context) (string, error) { calls++; return c.token, c.err }})
+		_, err := writer.Append(t.Context(), "s", []byte("x"), client.AppendOptions{})
+		if err == nil || c.want != nil && !errors.Is(err, c.want) || errors.Is(err, client.ErrOutcomeUnknown) ||
 			requests != c.requests || calls != max(1, requests) {
 			t.Errorf("%s: got %v after %d requests and %d calls", name, err, requests, calls)
 		}
@@ -74,11 +76,11 @@ func TestRequestsWaitForASourceThatRenewsItsTokenLate(t *testing.T) {
 		var renewAt time.Time
 		c := transportFunc(func(r *http.Request) (int, error) {
 			if r.Header.Get("Authorization") != "Bearer "+valid {
-				return 0, &Error{Status: http.StatusUnauthorized, Reason: "CREDENTIALS_EXPIRED"}
+				return 0, &client.Error{Status: http.StatusUnauthorized, Reason: "CREDENTIALS_EXPIRED"}
 			}
 			stored++
 			return http.StatusNoContent, nil
-		}).client(t, Config{Token: func(context.Context) (string, error) {
+		}).client(t, client.Config{Token: func(context.Context) (string, error) {
 			if !time.Now().Before(renewAt) {
 				cached = valid
 			}
@@ -91,13 +93,13 @@ func TestRequestsWaitForASourceThatRenewsItsTokenLate(t *testing.T) {
 			atOnce  bool
 			appends int
 		}{
-			{"first", time.Hour, ErrTokenExpired, true, 0}, {"first", 0, nil, true, 1},
-			{"second", 3 * time.Second, nil, false, 2}, {"third", time.Hour, ErrTokenExpired, false, 2},
+			{"first", time.Hour, client.ErrTokenExpired, true, 0}, {"first", 0, nil, true, 1},
+			{"second", 3 * time.Second, nil, false, 2}, {"third", time.Hour, client.ErrTokenExpired, false, 2},
 		} {
 			start := time.Now()
 			valid, renewAt = step.valid, start.Add(step.delay)
-			_, err := c.Append(t.Context(), "s", []byte("x"), AppendOptions{})
-			if !errors.Is(err, step.want) || errors.Is(err, ErrOutcomeUnknown) || stored != step.appends ||
+			_, err := c.Append(t.Context(), "s", []byte("x"), client.AppendOptions{})
+			if !errors.Is(err, step.want) || errors.Is(err, client.ErrOutcomeUnknown) || stored != step.appends ||
 				step.atOnce != (time.Since(start) == 0) {
 				t.Fatalf("%+v: got %v and %d appends after %s", step, err, stored, time.Since(start))
 			}
@@ -113,7 +115,7 @@ func TestForbiddenCallsShareFewTokens(t *testing.T) {
 				return http.StatusForbidden, nil
 			}
 			return http.StatusOK, nil
-		}).client(t, Config{Token: func(context.Context) (string, error) { calls++; return granted, nil }})
+		}).client(t, client.Config{Token: func(context.Context) (string, error) { calls++; return granted, nil }})
 		head := func(name string, want error, wantCalls int) {
 			t.Helper()
 			if _, err := c.Head(t.Context(), name); !errors.Is(err, want) || calls != wantCalls {
@@ -124,14 +126,14 @@ func TestForbiddenCallsShareFewTokens(t *testing.T) {
 			granted = name
 			head(name, nil, i+1)
 		}
-		head("e", ErrPermission, 5)
+		head("e", client.ErrPermission, 5)
 		granted = "e"
 		head("e", nil, 6)
 		for range 20 {
-			head("f", ErrPermission, 7)
+			head("f", client.ErrPermission, 7)
 		}
 		granted = "f"
-		time.Sleep(forbiddenPause)
+		time.Sleep(5 * time.Second)
 		head("f", nil, 8)
 	})
 }

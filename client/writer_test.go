@@ -1,4 +1,4 @@
-package client
+package client_test
 
 import (
 	"encoding/json"
@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"mainstem/client"
 )
 
 // transportFunc responds with a status, or fails.
@@ -18,7 +20,7 @@ type transportFunc func(*http.Request) (int, error)
 // RoundTrip turns an *Error into a response with a problem document.
 func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 	status, err := f(r)
-	if e, ok := err.(*Error); ok {
+	if e, ok := err.(*client.Error); ok {
 		w := httptest.NewRecorder()
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(e.Status)
@@ -31,10 +33,10 @@ func (f transportFunc) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: status, Header: http.Header{}, Body: http.NoBody, Request: r}, nil
 }
 
-func (f transportFunc) client(t *testing.T, cfg Config) *Client {
+func (f transportFunc) client(t *testing.T, cfg client.Config) *client.Client {
 	t.Helper()
 	cfg.URL, cfg.HTTPClient = "http://server/v1/stream", &http.Client{Transport: f}
-	c, err := New(cfg)
+	c, err := client.New(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,8 +57,8 @@ func TestAWriterRenewsItsLeaseAlsoIfARequestHangs(t *testing.T) {
 			}
 			renewedAt = time.Now()
 			return http.StatusCreated, nil
-		}).client(t, Config{})
-		w, err := c.NewWriter(t.Context(), "s", WriterOptions{Lease: 2 * time.Second})
+		}).client(t, client.Config{})
+		w, err := c.NewWriter(t.Context(), "s", client.WriterOptions{Lease: 2 * time.Second})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -80,8 +82,8 @@ func TestWriteWaitsWhileTheBacklogIsFull(t *testing.T) {
 			}
 			<-respond
 			return http.StatusNotFound, nil
-		}).client(t, Config{})
-		w, err := c.NewWriter(t.Context(), "s", WriterOptions{})
+		}).client(t, client.Config{})
+		w, err := c.NewWriter(t.Context(), "s", client.WriterOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -91,9 +93,9 @@ func TestWriteWaitsWhileTheBacklogIsFull(t *testing.T) {
 			close(respond)
 		}()
 		for ; err == nil; accepted++ {
-			err = w.Write(strings.Repeat("x", backlogBytesMax/4))
+			err = w.Write(strings.Repeat("x", 256<<10)) // a quarter of the backlog
 		}
-		if _, flushErr := w.Flush(); accepted != 5 || !errors.Is(err, ErrNotFound) || !errors.Is(flushErr, ErrNotFound) {
+		if _, flushErr := w.Flush(); accepted != 5 || !errors.Is(err, client.ErrNotFound) || !errors.Is(flushErr, client.ErrNotFound) {
 			t.Fatalf("got %d calls, %v and %v; want the fifth to fail with the response", accepted, err, flushErr)
 		}
 	})
