@@ -164,8 +164,8 @@ chaos: build ## run the fault tests (40 minutes); FLAGS=-seed=NUMBER repeats a r
 SEEDS ?= 1000
 soak: build npm-packages ## check time limits; run attacks, a million expiring runs, 2000 erases, SEEDS (1000) simulations, and a tier of 10 GiB (an hour, and 10 s for each seed)
 	$(GO) test -p 1 -count=1 -timeout 40m -v ./test/attack ./test/apps -e2e -soak
-	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/chat-model.test.ts
-	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/shared-chat-model.test.ts
+	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=600 "$$node" --test-force-exit sdk/js/test/public/chat-model.test.ts
+	node=$$(sdk/js/setup.sh node) && SOAK_SECONDS=300 "$$node" --test-force-exit sdk/js/test/public/shared-chat-model.test.ts
 	$(GO) test -count=1 -timeout 2h -v ./test -e2e -soak
 	$(GO) test -count=1 -run TestLossOrOlderCopy ./node/recovery -soak
 	$(GO) test -count=1 -timeout 20m -v -run TestANodeWith256MiB ./test/bench -e2e -soak

@@ -5,8 +5,8 @@ import { setImmediate as nextTurn } from "node:timers/promises"
 import { Recording, stopAnswer } from "../src/adapters/recording.ts"
 import type { ConnectionOptions } from "../src/index.ts"
 import { Sharing } from "../src/sharing.ts"
-import { connect } from "./cluster.ts"
-import { aborted, all, deferred, range, timeout, unique, until } from "./support.ts"
+import { connect } from "./public/cluster.ts"
+import { aborted, all, deferred, range, timeout, unique, until } from "./public/support.ts"
 
 const other = connect()
 const stored = (name: string) => all(other.messages(name, { live: false }))

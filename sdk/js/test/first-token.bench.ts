@@ -3,9 +3,9 @@
 // delays each request to the nodes; the limit then grows by the two round trips with which a run enters the log.
 import { setTimeout as sleep } from "node:timers/promises"
 import { newId } from "../src/adapters/new-ids.ts"
-import { connect } from "./cluster.ts"
-import { frameworks, type Model } from "./frameworks.ts"
-import { range, slowFetch, unique } from "./support.ts"
+import { connect } from "./public/cluster.ts"
+import { frameworks, type Model } from "./public/frameworks.ts"
+import { range, slowFetch, unique } from "./public/support.ts"
 
 const rounds = Number(process.env.ROUNDS || 11)
 const latencyMs = Number(process.env.LATENCY_MS || 0)

@@ -7,7 +7,7 @@ import scenarios from "../../chat-scenarios.json" with { type: "json" }
 import { chunksOfEvents } from "../src/adapters/ai-sdk/formats.ts"
 import { KeptEvents } from "../src/adapters/ai-sdk/kept-events.ts"
 import { valuesOf } from "../src/streams.ts"
-import { range, streamOf } from "./support.ts"
+import { range, streamOf } from "./public/support.ts"
 
 type Fields = Record<string, unknown>
 

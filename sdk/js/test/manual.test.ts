@@ -4,7 +4,7 @@ import assert from "node:assert/strict"
 import { join } from "node:path"
 import { it } from "node:test"
 import ts from "typescript"
-import { examples, isSnippet, pages, read, references, root, sources } from "./examples.ts"
+import { examples, isSnippet, pages, read, references, root, sources } from "./public/examples.ts"
 
 // The names that an example can use without a declaration.
 const context = `

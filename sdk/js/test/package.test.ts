@@ -7,7 +7,7 @@ import { promisify } from "node:util"
 import { gzipSync } from "node:zlib"
 import { build } from "esbuild"
 import manifest from "../package.json" with { type: "json" }
-import { apiKey, directory, urls } from "./cluster.ts"
+import { apiKey, directory, urls } from "./public/cluster.ts"
 
 const root = join(import.meta.dirname, "..")
 const project = join(directory, "project")

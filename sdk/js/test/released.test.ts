@@ -7,9 +7,9 @@ import { describe, it } from "node:test"
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { createChats } from "../src/adapters/ai-sdk.ts"
 import { valuesOf } from "../src/streams.ts"
-import { connect } from "./cluster.ts"
+import { connect } from "./public/cluster.ts"
 import { type Sample, show } from "./released/sample.ts"
-import { all, streamOf, timeout, unique } from "./support.ts"
+import { all, streamOf, timeout, unique } from "./public/support.ts"
 
 const sdk = join(import.meta.dirname, "../..")
 const files = ["js/test/released", "python/tests/asgi/released/chats"].flatMap((directory) => {

@@ -6,7 +6,7 @@ import { convertToModelMessages, streamText, type UIMessage } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import { createChats, Mainstem } from "../src/adapters/ai-sdk.ts"
 import { readableOf, valuesOf } from "../src/streams.ts"
-import { aborted, range, unique } from "./support.ts"
+import { aborted, range, unique } from "./public/support.ts"
 
 export type Load = "one reader" | "two readers" | "stops"
 

@@ -8,7 +8,7 @@ import { type AddressInfo, createServer } from "node:net"
 import { availableParallelism, loadavg, tmpdir } from "node:os"
 import { join } from "node:path"
 import { createInterface } from "node:readline"
-import { range, until } from "./support.ts"
+import { range, until } from "./public/support.ts"
 import type { Figures, Load } from "./turns-application.bench.ts"
 
 type Target = "mainstem" | "recipe"

@@ -262,7 +262,7 @@ async def test_the_guide_resumes_a_claude_session_on_an_empty_disk(connect: Conn
         home = str(tmp_path / uuid.uuid4().hex)
         model = {"ANTHROPIC_BASE_URL": "http://127.0.0.1:1", "ANTHROPIC_API_KEY": "dummy", "DISABLE_TELEMETRY": "1"}
         variables = {"PATH": os.environ["PATH"], "HOME": home, "CLAUDE_CONFIG_DIR": home, **model}
-        settings = {"cli_path": ROOT / "sdk/js/test/claude-program.mjs", "env": variables}
+        settings = {"cli_path": ROOT / "sdk/js/test/public/claude-program.mjs", "env": variables}
         return await example("ClaudeSessionStore", mainstem=connect(), settings=settings)(*arguments)
 
     user = uuid.uuid4().hex

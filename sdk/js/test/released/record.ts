@@ -2,8 +2,8 @@
 //   "$(sdk/js/setup.sh node)" sdk/js/test/released/record.ts > sdk/js/test/released/COMMIT.json
 import type { UIMessage, UIMessageChunk } from "ai"
 import { createChats } from "../../src/adapters/ai-sdk.ts"
-import { apiKey, connect, urls } from "../cluster.ts"
-import { aborted, all, deferred, streamOf, until } from "../support.ts"
+import { apiKey, connect, urls } from "../public/cluster.ts"
+import { aborted, all, deferred, streamOf, until } from "../public/support.ts"
 import { type Sample, show } from "./sample.ts"
 
 const mainstem = connect()

@@ -1,4 +1,4 @@
-"""The files of chats, and the recipe for a database. sdk/js/test/chat-files.test.ts has the same cases."""
+"""The files of chats, and the recipe for a database. sdk/js/test/public/chat-files.test.ts has the same cases."""
 
 import ast
 import asyncio

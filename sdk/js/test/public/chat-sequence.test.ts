@@ -1,0 +1,349 @@
+// The sequence of a run: what it costs, what it does without room, and how it shares a chat with servers of 0.2.0.
+import assert from "node:assert/strict"
+import { before, describe, it } from "node:test"
+import type { UIMessageChunk } from "ai"
+import type * as adapter from "../../src/adapters/ai-sdk.ts"
+import { type Chats, createChats } from "../../src/adapters/ai-sdk.ts"
+import type { MainstemError } from "../../src/index.ts"
+import { apiKey, connect, importRelease, startNode, urls } from "./cluster.ts"
+import { Agent, answer, approve, expire, message, openServer, plain, question, routesOf, say, stepsOfEachKind, summary } from "./pages.ts"
+import { aborted, all, deferred, range, streamOf, timeout, unique, until, withLimits } from "./support.ts"
+
+const mainstem = connect()
+const texts = async (chats: Chats, id: string) => summary((await chats.history(id)).messages)
+
+/** Returns a server that notes the method and the stream of each request. */
+function counted(options: adapter.ChatsOptions = {}) {
+  const requests: string[] = []
+  const send: typeof fetch = (url, init) => {
+    requests.push(`${init?.method ?? "GET"} ${new URL(url as string).pathname.split("/")[5]}`)
+    return fetch(url, init)
+  }
+  const server = openServer(options, { fetch: send })
+  const count = async (work: Promise<unknown>) => (await work.then(server.idle), requests.splice(0))
+  return { ...server, count }
+}
+
+describe("the sequence of a run", { concurrency: true, timeout }, () => {
+  for (const history of [true, false]) {
+    // A machine that stands still adds heartbeats, so the test has several attempts.
+    it(`takes at most seven requests for a question${history ? "" : " without a history"}`, () =>
+      withLimits(range(0, 10), async () => {
+        const [id, { chats, count }] = [unique(), counted({ history })]
+        for (const text of ["first", "second"]) {
+          const requests = await count(chats.answer(question(id, text), answer("a")).then((response) => response.text()))
+          assert.ok(requests.length <= 7, requests.join())
+        }
+      }))
+  }
+
+  it("opens an idle chat with one request, and resumes it with two", async () => {
+    const [id, writer, { chats, count }] = [unique(), openServer(), counted()]
+    for (const i of range(0, 26)) await writer.chats.start(question(id, `q${i}`), answer("a")).then(writer.idle)
+    assert.deepEqual(await count(chats.history(id)), ["GET log"])
+    assert.deepEqual(await count(chats.resume(id)), ["GET log", "GET answers"])
+    assert.deepEqual(await count(chats.resume(unique())), ["GET log", "GET answers"])
+  })
+
+  it("has the question in the log when the model starts", () =>
+    withLimits(range(0, 10), async () => {
+      const [id, { chats, idle }] = [unique(), openServer()]
+      let seen: adapter.HistoryPage | undefined
+      const response = await chats.answer(question(id, "q"), async () => {
+        seen = await openServer().chats.history(id)
+        return answer("a")()
+      })
+      await idle()
+      assert.deepEqual([summary(seen!.messages), seen!.answerId], [["q"], response.headers.get("Mainstem-Answer")])
+    }))
+
+  it("shows the end of a dead writer to a key that only reads, and stores it with another key", async () => {
+    const [id, state] = [unique(), { head: 1, run: { id: "r", entry: 1 } }]
+    const entries = [{ type: "message", message: message("q") }, { type: "run", parent: 0, id: "r", format: "ai-sdk" }]
+    await mainstem.appendAll(`chats/${id}/log`, [...entries, { type: "state", write: "w", state }], { create: true })
+    await mainstem.appendAll(`chats/${id}/answers/r`, say("a"), { create: true })
+    await expire(`chats/${id}/answers/r`)
+    const refusal = () => Promise.resolve(Response.json({ reason: "NOT_ALLOWED" }, { status: 403 }))
+    const onlyReads: typeof fetch = (url, init) => (init?.method ? refusal() : fetch(url, init))
+    for (const { chats, errors, idle } of [openServer({}, { fetch: onlyReads }), openServer()]) {
+      const { messages, outcomes } = await chats.history(id)
+      await idle()
+      assert.deepEqual([summary(messages), outcomes, errors], [["q", "a"], { r: "lost" }, []])
+    }
+    await mainstem.delete(`chats/${id}/answers/r`)
+    assert.deepEqual(await texts(openServer().chats, id), ["q", "a"])
+  })
+
+  for (const fails of ["every request", "the log"]) {
+    it(`enters the log while its model runs, if ${fails} has failed at first`, async () => {
+      let isDown = true
+      const send: typeof fetch = (url, init) =>
+        isDown && (fails !== "the log" || (url as string).includes("/log"))
+          ? Promise.reject(new TypeError("refused"))
+          : fetch(url, init)
+      const [id, other] = [unique(), openServer()]
+      const { chats, errors, idle } = openServer({}, { fetch: send, retrySeconds: 0 })
+      const response = await chats.answer(question(id, "q"), (signal) => streamOf(...say("a"), aborted(signal)))
+      const name = `chats/${id}/answers/${response.headers.get("Mainstem-Answer")}`
+      await until("the failure", () => errors.length)
+      isDown = false
+      await until("the tokens", async () => (await mainstem.info(name))?.nextIndex === 4)
+      await other.chats.stop(id).then(idle)
+      const { messages, outcomes } = await other.chats.history(id)
+      assert.deepEqual([summary(messages), Object.values(outcomes!), errors.length], [["q", "a"], ["stopped"], 1])
+    })
+  }
+
+  it("states each outcome in a label", async () => {
+    const { chats, idle } = openServer({ history: false })
+    const models: Record<string, adapter.Generate> = {
+      finished: answer("a"),
+      failed: () => streamOf<UIMessageChunk>({ type: "error", errorText: "busy" }, { type: "finish" }),
+      stopped: (signal) => streamOf<UIMessageChunk>(aborted(signal)),
+    }
+    for (const [outcome, model] of Object.entries(models)) {
+      const id = unique()
+      const name = await chats.start(id, model)
+      if (outcome === "stopped") await createChats(mainstem).stop(id)
+      await idle()
+      assert.deepEqual((await mainstem.info(name))!.labels, { outcome })
+    }
+  })
+
+  it("refuses a question in a blocked folder, and starts no model", async () => {
+    const prefix = `${unique()}/`
+    const { chats, errors, idle } = openServer({ prefix, context: "store" })
+    await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
+    const text = "These chats have been deleted, and new ones are blocked for a while."
+    const response = await chats.answer(question("c", "q"), () => assert.fail())
+    assert.deepEqual([response.status, await response.text()], [409, text])
+    await assert.rejects(chats.start(question("c", "q"), () => assert.fail()), { message: text })
+    await assert.rejects(chats.addMessages("c", [message("q")]), { message: text, status: 409 })
+    await idle()
+    assert.deepEqual([await all(mainstem.list(prefix)), errors], [[], []])
+  })
+
+  it("aborts the model after the deletion of its folder, and reports no error", async () => {
+    const prefix = `ruled/${unique()}/`
+    const { chats, errors, idle } = openServer({ prefix })
+    await chats.start(question("c", "q"), (signal) => streamOf<UIMessageChunk>(...say("a"), aborted(signal)))
+    await mainstem.deletePrefix(prefix, { blockSeconds: 600 })
+    await idle()
+    assert.deepEqual([await all(mainstem.list(prefix)), errors], [[], []])
+  })
+
+  for (const [format, texts] of Object.entries({ sse: ['data: "1 "\n\n', 'data: "2"\n\n'], raw: ["1 ", "2"] })) {
+    it(`resumes a running answer of Python in the format ${format} with chunks of the AI SDK`, async () => {
+      const [id, state] = [unique(), { head: 1, run: { id: "r", entry: 1 } }]
+      const entries = [{ type: "message", message: message("q") }, { type: "run", parent: 0, id: "r", format }]
+      const name = `chats/${id}/answers/r`
+      await mainstem.appendAll(`chats/${id}/log`, [...entries, { type: "state", write: "w", state }], { create: true })
+      await mainstem.appendAll(name, [{ mainstem: "response", format, headers: {} }, texts[0]], { create: true })
+      const response = await openServer().chats.resume(id)
+      await mainstem.appendAll(name, [texts[1], { mainstem: "complete" }], { headers: { "Stream-Closed": "true" } })
+      const events = [...(await response.text()).matchAll(/^data: (\{.*)/gm)]
+      const chunks = events.map(([, json]) => JSON.parse(json!) as { type: string; delta?: string })
+      assert.deepEqual(chunks[0], { type: "start", messageId: "r" })
+      assert.deepEqual([chunks.map(({ delta }) => delta).join(""), chunks.at(-1)!.type], ["1 2", "text-end"])
+    })
+  }
+
+  for (const hasLog of [false, true]) {
+    for (const isShort of [false, true]) {
+      const [chat, length] = [hasLog ? "an old" : "a new", isShort ? "short" : "long"]
+      it(`leaves nothing of ${chat} chat with a ${length} answer that is deleted just before the append`, async () => {
+        const prefix = `${unique()}/`
+        const other = openServer({ prefix }).chats
+        if (hasLog) await other.addMessages("c", [message("old")])
+        let deleted: Promise<unknown> | undefined
+        const send: typeof fetch = async (url, init) => {
+          if (init?.body && (url as string).endsWith("/log")) await (deleted ??= other.delete("c"))
+          return fetch(url, init)
+        }
+        const { chats, idle } = openServer({ prefix }, { fetch: send })
+        const model = (signal: AbortSignal) => streamOf(...say("a"), isShort ? Promise.resolve() : aborted(signal))
+        await (await chats.answer({ id: "c", messages: [message("old"), message("q")] }, model)).text()
+        await idle()
+        assert.deepEqual(await all(mainstem.list(prefix)), [])
+      })
+    }
+  }
+
+  it("keeps a new chat if only the stream of its running answer is deleted", async () => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const rest = deferred()
+    const model = (signal: AbortSignal) => streamOf(...say("a"), rest.promise, ...say("b"), aborted(signal))
+    // The second text is sent only after the writer has the response to the first.
+    const name = await chats.start({ id, messages: [message("q")] }, model)
+    const stored = (count: number) => until("the text", async () => (await mainstem.info(name))!.nextIndex! >= count)
+    await stored(4)
+    rest.resolve()
+    await stored(7)
+    await mainstem.delete(name)
+    await idle()
+    assert.equal((await chats.history(id)).messages[0]?.id, "q")
+  })
+
+  it("refuses a value of pageTools that is no list of names", () => {
+    assert.throws(() => createChats(mainstem, { pageTools: "look" as never }), /Pass a list with the names/)
+  })
+
+  it("names the remedy if the nodes are too old", async () => {
+    const refusal = () => Promise.resolve(Response.json({ reason: "UPGRADE_UNFINISHED" }, { status: 503 }))
+    const send: typeof fetch = (url, init) => (new Headers(init?.headers).has("Stream-Labels") ? refusal() : fetch(url, init))
+    const { chats, errors } = openServer({}, { fetch: send })
+    await assert.rejects(chats.addMessages(unique(), [message("q")]), { reason: "UPGRADE_UNFINISHED" })
+    assert.match(String(errors), /Chats need Mainstem 0.2.0 or later on all nodes/)
+  })
+})
+
+// No other test writes to this node.
+describe("chats at a node with a quota", { timeout }, () => {
+  let url: string
+  before(async () => {
+    url = await startNode({ DS_STREAMS__QUOTAS: '[{folders = "users/*/", max_bytes = "20KiB"}]' })
+  })
+
+  it("reads without an entry in the log of Raft", async () => {
+    const [writer, { chats, idle }] = [openServer({}, { url }), openServer({}, { url })]
+    await writer.chats.start(question("c", "q"), answer("a")).then(writer.idle)
+    const lastIndex = async () => ((await (await fetch(`${url}/v1/cluster/status`)).json()) as { last_index: number }).last_index
+    // The node has entries of its own, but not in each round.
+    await withLimits(range(0, 5), async () => {
+      const first = await lastIndex()
+      for (const id of ["c", "missing"]) {
+        await Promise.all([chats.history(id), chats.resume(id), chats.branches(id), chats.lastAnswer(id), chats.list()])
+        await chats.serve(id, new Request("http://localhost/?after="))
+      }
+      await idle()
+      assert.deepEqual([first > 0, await lastIndex()], [true, first])
+    })
+  })
+
+  /** Starts an answer, and fills the folder after its first word. */
+  async function fill(storedOnly: boolean) {
+    const [prefix, gate, client] = [`users/${unique()}/`, deferred(), connect({ url })]
+    const [server, other] = [openServer({ prefix, storedOnly }, { url }), openServer({ prefix }, { url })]
+    const events = (signal: AbortSignal) => streamOf(...say("a"), Promise.race([gate.promise, aborted(signal)]), ...say("b"))
+    const response = await server.chats.answer(question("c", "q1"), events)
+    const name = `${prefix}c/answers/${response.headers.get("Mainstem-Answer")}`
+    await until("the first word", async () => (await client.info(name))?.nextIndex === 4)
+    for (let length = 8192; length >= 1; ) {
+      const headers = { "Content-Type": "text/plain" }
+      await client.fetch(client.url(`${prefix}filler`), { method: "PUT", headers })
+      if (!(await client.fetch(client.url(`${prefix}filler`), { method: "POST", headers, body: "x".repeat(length) })).ok) length /= 2
+    }
+    const outcomes = async () => Object.values((await other.chats.history("c")).outcomes ?? {})
+    return { server, other, gate, response, outcomes, empty: () => client.delete(`${prefix}filler`) }
+  }
+
+  for (const storedOnly of [false, true]) {
+    it(`shows a full quota as a failure, also after the next question${storedOnly ? ", with storedOnly" : ""}`, async () => {
+      const { server, other, gate, response, outcomes, empty } = await fill(storedOnly)
+      const resumed = await other.chats.resume("c")
+      gate.resolve()
+      assert.match(await response.text(), storedOnly ? /"a".*incomplete/s : /"a".*"b"/s)
+      await server.idle()
+      assert.match(await resumed.text(), /"a".*incomplete/s)
+      assert.deepEqual([await outcomes(), server.errors.map((error) => (error as MainstemError).status)], [["failed"], [413]])
+      await empty()
+      await other.chats.start(question("c", "q2"), answer("a2")).then(other.idle)
+      assert.deepEqual([await outcomes(), await texts(other.chats, "c")], [["failed"], ["q1", "a", "q2", "a2"]])
+    })
+  }
+
+  for (const [history, refusesTtl, ttl] of [[true, false, null], [{ ttlSeconds: 500_000 }, false, "500000"], [true, true, "600"]] as const) {
+    it(`${refusesTtl ? "shows as failed" : `keeps with the TTL ${ttl}`} an answer that fits its stream, but not the log`, async () => {
+      const send: typeof fetch = (target, init) =>
+        refusesTtl && init?.method === "PATCH" && new Headers(init.headers).has("Stream-TTL")
+          ? Promise.resolve(Response.json({ reason: "TEST" }, { status: 403 }))
+          : fetch(target, init)
+      const [prefix, client, text] = [`users/${unique()}/`, connect({ url }), "a".repeat(12_000)]
+      const lengthen = (chunk: UIMessageChunk) => (chunk.type === "text-delta" ? { ...chunk, delta: text } : chunk)
+      const { chats, errors, idle } = openServer({ prefix, history, ttlSeconds: 600 }, { url, fetch: send })
+      const name = await chats.start(question("c", "q"), () => streamOf(...say("t").map(lengthen)))
+      await idle()
+      const { headers } = await client.fetch(client.url(name), { method: "HEAD" })
+      const { messages, outcomes = {} } = await chats.history("c")
+      assert.deepEqual([headers.get("Stream-TTL"), summary(messages), Object.values(outcomes)], [ttl, ["q", text], refusesTtl ? ["failed"] : []])
+      await idle()
+      assert.equal((errors[0] as MainstemError).status, 413)
+    })
+  }
+
+  it("shows a stop without room as a stop, and keeps the text", async () => {
+    const { server, other, response, outcomes } = await fill(false)
+    const resumed = await other.chats.resume("c")
+    await other.chats.stop("c")
+    for (const page of [response, resumed]) assert.match(await page.text(), /"a".*"abort"/s)
+    await server.idle()
+    assert.deepEqual([await outcomes(), await texts(other.chats, "c")], [["stopped"], ["q1", "a"]])
+  })
+})
+
+describe("a deploy that replaces the package of 0.2.0", { concurrency: true, timeout }, () => {
+  let released: typeof adapter
+  before(async () => {
+    released = await importRelease("76d0d314")
+  })
+
+  function setUp(more: adapter.ChatsOptions = {}) {
+    const [agent, work] = [new Agent(), [] as Promise<unknown>[]]
+    const options = { history: true, leaseSeconds: 60, onError: assert.ifError, waitUntil: work.push.bind(work), ...more }
+    const open = (server: string) =>
+      server === "o"
+        ? released.createChats(new released.Mainstem({ url: urls, token: apiKey }), options)
+        : createChats(connect(), options)
+    return { id: unique(), agent, open, idle: () => Promise.all(work) }
+  }
+
+  for (const servers of ["ononononn", "nononoono"]) {
+    it(`loses no message if old and new servers take turns as in ${servers}`, async () => {
+      const { id, agent, open, idle } = setUp()
+      let server: string
+      const page = agent.open(id, (url, init) => routesOf(open(server), agent.generate)(url, init))
+      for (const [i, step] of stepsOfEachKind(page).entries()) {
+        server = servers[i]!
+        await step().then(idle)
+        for (const reader of "on") assert.deepEqual(plain((await open(reader).history(id)).messages), plain(page.messages))
+      }
+      assert.equal(agent.calls.length, 2)
+    })
+  }
+
+  it("pays once if old and new servers get an approval at the same time", async () => {
+    const { id, agent, open, idle } = setUp()
+    const first = agent.open(id, routesOf(open("o"), agent.generate))
+    await first.sendMessage({ text: "pay" }).then(idle)
+    const pages = [..."onon"].map((server) => agent.open(id, routesOf(open(server), agent.generate), first.messages))
+    await Promise.all(pages.map((page) => approve(page))).then(idle)
+    assert.deepEqual([agent.calls.length, pages.filter(({ error }) => /has changed/.test(`${error}`)).length], [1, 3])
+  })
+
+  for (const [first, second] of ["on", "no"] as unknown as [string, string][]) {
+    it(`lets the server "${second}" resume, stop, replace and wait for the answers of "${first}"`, async () => {
+      const { id, open, idle } = setUp()
+      async function start(text: string, gate: Promise<void>) {
+        const events = (signal: AbortSignal) => streamOf(...say(`re ${text}`), Promise.race([gate, aborted(signal)]))
+        const name = await open(first).start(question(id, text), events)
+        await until("the tokens", async () => (await mainstem.info(name))?.nextIndex === 4)
+      }
+      await start("q1", deferred().promise)
+      const resumed = await open(second).resume(id)
+      await open(second).stop(id).then(idle)
+      assert.match(await resumed.text(), /"re q1".*"abort"/s)
+      await start("q2", deferred().promise)
+      await open(second).start(question(id, "q3"), answer("re q3")).then(idle)
+      const gate = deferred()
+      await start("q4", gate.promise)
+      await open(second).start(question(id, "q5"), answer("re q5"), { overlap: "wait" })
+      gate.resolve()
+      await idle()
+      for (const reader of "on") {
+        const { messages, outcomes } = await open(reader).history(id)
+        const want = range(1, 6).flatMap((i) => [`q${i}`, `re q${i}`])
+        assert.deepEqual([summary(messages), Object.values(outcomes!)], [want, ["stopped", "stopped"]])
+      }
+    })
+  }
+})

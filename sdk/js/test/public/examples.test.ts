@@ -1,0 +1,414 @@
+// Runs each example in TypeScript on the pages of the package, and checks its results.
+import assert from "node:assert/strict"
+import { describe, it, type TestContext } from "node:test"
+import { Agent as MastraAgent } from "@mastra/core/agent"
+import type { DurableAgentStreamResult } from "@mastra/core/agent/durable"
+import type { StreamResponse } from "@durable-streams/client"
+import { fetchServerSentEvents } from "@tanstack/ai-client"
+import type { World } from "@workflow/world"
+import type { UIMessage } from "ai"
+import type { ResumableStreamContext } from "assistant-stream/resumable"
+import { type Chats, type Runs, SharedChat, type SharedChatTransport, type Steering } from "../../src/adapters/ai-sdk.ts"
+import { MainstemPubSub } from "../../src/adapters/mastra.ts"
+import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
+import { createStreams } from "../../src/adapters/workflow.ts"
+import { AuthenticationError, createToken, Mainstem, path, PermissionError } from "../../src/index.ts"
+import { type Reader, UnavailableError } from "../../src/browser.ts"
+import { valuesOf } from "../../src/streams.ts"
+import { connect, privateKey, urls } from "./cluster.ts"
+import { testReceiver } from "./database-recipe.ts"
+import { handlerOf } from "./devices.ts"
+import { examples, isSnippet, runExample } from "./examples.ts"
+import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } from "./frameworks.ts"
+import { testOwnLoop } from "./own-loop-example.ts"
+import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
+import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
+import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
+import { testUsage } from "./usage-recipe.ts"
+
+// React components need a browser, so only their types are checked.
+const components = [
+  "javascript-chats.md: With useChat",
+  "guides/chats.md: Show the chat in the browser",
+  "guides/chats.md: List and rename chats",
+  "guides/chats.md: Edit a message, and switch between versions",
+  "guides/chats.md: Ask before a tool runs",
+  "guides/chats.md: Run a tool in the browser",
+  "guides/chats.md: What happens after a failure",
+  "guides/ai.md: Show a stream in the browser",
+]
+
+type Run = <T>(given: Record<string, unknown>) => Promise<T>
+type Handlers = Record<string, (request: Request) => Promise<Response>>
+
+const tested: string[] = []
+function example(name: string, test: (run: Run, t: TestContext) => Promise<void>) {
+  tested.push(name)
+  it(name, { timeout }, (t) => {
+    // The examples have the default lease, and a busy machine can stand still for longer.
+    const { writer } = Mainstem.prototype as { writer: (this: Mainstem, name: string, options: object) => unknown }
+    t.mock.method(Mainstem.prototype, "writer", function (this: Mainstem, name: string, options: object) {
+      return writer.call(this, name, { ...options, leaseSeconds: 600 })
+    })
+    return test((given) => runExample(name, given), t)
+  })
+}
+
+/** Returns a `fetch` that calls the handler of each method. */
+function fetchOf(handlers: Handlers): typeof fetch {
+  return (url, init) => {
+    const request = new Request(new URL(url as string, "http://localhost"), init)
+    return handlers[request.method]!(request)
+  }
+}
+
+const requestOf = (body: object) => new Request("http://localhost/api/chat", { method: "POST", body: JSON.stringify(body) })
+
+/** Returns a model that waits between its two tokens, until the gate opens or its signal is aborted. */
+function pausing(gate = new Promise<void>(() => {})) {
+  return async function* (signal: AbortSignal) {
+    yield "Hello"
+    await Promise.race([gate, aborted(signal)])
+    if (!signal.aborted) yield " world"
+  }
+}
+
+const greeting = () => valuesOf(streamOf("Hello", " world"))
+const textOf = async (bytes: ReadableStream<Uint8Array> | null) => new Response(bytes).text()
+const stored = (name: string) => all(connect().messages(name, { live: false }))
+const historyOf = async (chats: Chats, id: string) => summary((await chats.history(id)).messages)
+
+describe("the examples of the manual", () => {
+  it("each has a test, or is a component or a snippet", () => {
+    const whole = [...examples.keys()].filter((name) => tested.includes(name) || !isSnippet(name))
+    assert.deepEqual(whole.sort(), [...tested, ...components].sort())
+  })
+
+  example("guides/attachments.md: Use files on the server", async (run) => {
+    const { file, whole } = await run<{ file: Blob; whole: UIMessage[] }>({ chats: openServer().chats, id: unique(), messageId: "m" })
+    assert.deepEqual([file.type, await file.text()], ["text/csv", "a,b"])
+    assert.deepEqual(whole[0]!.parts, [{ type: "file", mediaType: "text/csv", filename: "report.csv", url: "data:text/csv;base64,YSxi" }])
+  })
+
+  example("guides/attachments.md: Refuse a file", async (run) => {
+    const upload = async (type: string) => {
+      const request = new Request(`http://localhost/api/chat/${unique()}/stream?mainstem-file`, { method: "PUT", body: new Blob(["1"], { type }) })
+      return (await run<{ response: Response }>({ chats: openServer().chats, request, generate: new Agent().generate })).response.status
+    }
+    assert.deepEqual([await upload("image/png"), await upload("application/zip")], [200, 415])
+  })
+
+  it("guides/users.md: reports each call of a model, also of one that prepareStep chooses", { timeout }, testUsage)
+
+  example("guides/database.md: 2. Receive the wakes", testReceiver)
+
+  example("guides/database.md: When a chat is deleted", async (run) => {
+    const [id, deleted, { chats }] = [`${unique()}:/+`, [] as string[][], openServer()]
+    const db = { deleteChat: (...ids: string[]) => deleted.push(ids) }
+    const send = (method: string, route: string) =>
+      run({ chats, db, user: "user:42", generate: () => assert.fail(), request: new Request(`http://localhost/api/chat${route}`, { method }) })
+    await chats.addMessages(id, [message("q")])
+    const escaped = encodeURIComponent(id)
+    await send("DELETE", `/${escaped}/stream?id=${escaped}`)
+    await send("DELETE", `/${escaped}/stream/?id=${escaped}`)
+    await send("DELETE", "")
+    assert.deepEqual(deleted, [])
+    await send("DELETE", `?id=${escaped}`)
+    assert.deepEqual([deleted, await historyOf(chats, id)], [[["user:42", id]], []])
+    // A request with the ID of its answer waits for the log, also on a slow machine.
+    const stale = { ...question(id, "stale"), mainstem: { answerId: unique() } }
+    assert.equal((await chats.answer(stale, () => assert.fail())).status, 409)
+    await chats.addMessages(`${id}2`, [message("q")])
+    await send("DELETE", `/?id=${escaped}2`)
+    assert.deepEqual(deleted[1], ["user:42", `${id}2`])
+  })
+
+  example("javascript-chats.md: `SharedChat`", async (run, t) => {
+    const { chats, idle } = openServer()
+    const [toNodes, routes] = [fetch, handlerOf(chats, new Agent().generate)]
+    t.mock.method(globalThis, "fetch", ((url, init) => ((url as string).startsWith("/") ? routes : toNodes)(url, init)) as typeof fetch)
+    let shown: UIMessage[] = []
+    t.after((await run<{ unsubscribe: () => void }>({ id: unique(), show: (messages: UIMessage[]) => (shown = messages) })).unsubscribe)
+    await until("the answer", () => summary(shown).join() === "Hi,re Hi").then(idle)
+  })
+
+  example("javascript.md: Connect", async (run) => {
+    const id = unique()
+    const { mainstem, streamName } = await run<{ mainstem: Mainstem; streamName: string }>({ user: "a/b", id })
+    assert.equal(streamName, `users/a%2Fb/notes/${id}`)
+    assert.equal(mainstem.url(streamName), connect({ url: urls[0] }).url(streamName))
+    await mainstem.append(streamName, "note", { create: true })
+    assert.deepEqual(await stored(streamName), ["note"])
+  })
+
+  example("javascript.md: Read", async (run) => {
+    const [mainstem, streamName, end, shown] = [connect(), unique(), new AbortController(), [] as unknown[]]
+    for (const old of [range(0, 10), range(10, 60)]) await mainstem.appendAll(streamName, old, { create: true })
+    const show = (messages: number[]) => {
+      shown.push(messages)
+      if (shown.length === 1) void mainstem.append(streamName, 60)
+      else end.abort()
+    }
+    await run({ reader: connect(), streamName, signal: end.signal, show })
+    assert.deepEqual(shown, [range(10, 60), [60]])
+  })
+
+  example("javascript.md: Write", async (run) => {
+    const [mainstem, complete, failed, stopped] = [connect(), unique(), unique(), unique()]
+    await run({ mainstem, streamName: complete, callModel: greeting })
+    assert.deepEqual(await stored(complete), ["Hello", " world"])
+
+    await assert.rejects(run({ mainstem, streamName: failed, callModel: () => assert.fail("overloaded") }), /overloaded/)
+    assert.deepEqual(await stored(failed), [{ error: "The answer is incomplete." }])
+
+    const callModel = async ({ signal }: { signal: AbortSignal }) => {
+      await Promise.all([connect().stop(stopped), aborted(signal)])
+      return greeting()
+    }
+    await run({ mainstem, streamName: stopped, callModel })
+    assert.deepEqual(await stored(stopped), [])
+    for (const name of [complete, failed]) assert.equal((await mainstem.info(name))?.closed, true)
+  })
+
+  example("javascript.md: Tokens for browsers", async (run) => {
+    const user = unique()
+    const [own, other] = [`users/${user}/notes/1`, `users/${user}2/notes/1`]
+    for (const name of [own, other]) await connect().append(name, "note", { create: true })
+    const response = await fetchOf(await run({ privateKey, path, user }))("/api/token")
+    const page = connect({ token: await response.text() })
+    assert.deepEqual((await page.page(own)).messages, ["note"])
+    await assert.rejects(page.page(other), PermissionError)
+    await assert.rejects(page.append(own, "change"), PermissionError)
+  })
+
+  example("javascript.md: Renew a token", async (run) => {
+    const name = unique()
+    await connect().append(name, "note", { create: true })
+    const text = await createToken({ privateKey, streams: name })
+    const open = (status: number) =>
+      run<{ reader: Reader; token: () => Promise<string> }>({ url: urls, fetch: () => new Response(text, { status }) })
+    assert.deepEqual((await (await open(200)).reader.page(name)).messages, ["note"])
+    await assert.rejects((await open(401)).reader.page(name), AuthenticationError)
+    await assert.rejects((await open(502)).token(), UnavailableError)
+  })
+
+  example("javascript.md: TanStack AI", async (run) => {
+    const [runId, adapter] = [unique(), textAdapter(greeting, new AbortController().signal)]
+    const open = async () =>
+      fetchServerSentEvents("/api/chat", { fetchClient: fetchOf(await run({ mainstem: connect(), adapter })) })
+    const asked = (await open()).connect([{ role: "user", content: "Hi" }], {}, undefined, { runId, threadId: "t" })
+    assert.equal((await all(tanstackTokens(asked))).join(""), "Hello world")
+    await until("the stream", () => isStored(connect(), "TanStack AI", undefined, runId))
+    assert.equal((await all(tanstackTokens((await open()).joinRun(runId)))).join(""), "Hello world")
+  })
+
+  example("javascript.md: resumable-stream", async (run) => {
+    const [mainstem, model, work] = [connect(), languageModel(pausing()), [] as Promise<unknown>[]]
+    const given = { mainstem, model, after: work.push.bind(work) }
+    const { streamId, response } = await run<{ streamId: string; response: Response }>(given)
+    await until("the stream", () => mainstem.info(`resumable-stream/${streamId}`))
+    const other = createResumableStreamContext(connect())
+    const resumed = collect(valuesOf((await other.resumeExistingStream(streamId))!))
+    await until("the resumed token", () => resumed.values.join("").includes('"delta":"Hello"'))
+    await other.stopStream(streamId)
+    assert.match(await response.text(), /"delta":"Hello".*"type":"abort"/s)
+    assert.deepEqual([await resumed.ended, model.doStreamCalls[0]!.abortSignal!.aborted], [undefined, true])
+    assert.ok((await Promise.all(work)).length)
+  })
+
+  example("javascript.md: assistant-ui", async (run) => {
+    const [id, work] = [unique(), [] as Promise<unknown>[]]
+    const open = () => run<{ context: ResumableStreamContext }>({ mainstem: connect(), after: work.push.bind(work) })
+    assert.equal(await textOf(await (await open()).context.run(id, () => new Response("Hello").body!)), "Hello")
+    assert.ok((await Promise.all(work)).length)
+    assert.equal(await textOf(await (await open()).context.resume(id)), "Hello")
+  })
+
+  example("javascript.md: Vercel Workflow", async (run) => {
+    const [runId, world] = [unique(), { runs: {}, streams: {} }]
+    const { runs, streams } = (await run<{ createWorld: () => World }>({ mainstem: connect(), world })).createWorld()
+    assert.equal(runs, world.runs)
+    await streams.write(runId, "answer", "Hello")
+    await streams.close(runId, "answer")
+    assert.equal(await textOf(await createStreams(connect()).get(runId, "answer")), "Hello")
+  })
+
+  example("javascript.md: Mastra", async (run) => {
+    const gate = deferred()
+    const model = languageModel(pausing(gate.promise)) as never
+    const researcher = new MastraAgent({ id: "writer", name: "Writer", instructions: "Write.", model })
+    const { output } = await run<DurableAgentStreamResult>({ mainstem: connect(), researcher })
+    const observed = await durableAgent(new MainstemPubSub(connect()), () => assert.fail()).observe(output.runId)
+    gate.resolve()
+    assert.deepEqual(await Promise.all([output.text, observed.output.text]), ["Hello world", "Hello world"])
+  })
+
+  example("guides/chats.md: Store a chat", async (run, t) => {
+    const [id, user, model] = [unique(), unique(), languageModel(pausing())]
+    const routesFor = async (user?: string) => fetchOf(await run({ model, userOf: () => user }))
+    const laptop = new SharedChat({ id, fetch: await routesFor(user) })
+    const phone = new SharedChat({ id, fetch: await routesFor(user) })
+    const other = new SharedChat({ id, fetch: await routesFor(unique()) })
+    for (const chat of [laptop, phone, other]) t.after(chat.subscribe(() => {}))
+    assert.equal(await laptop.send({ text: "Hi" }), true)
+    await until("the token", () => [laptop, phone].every(({ state }) => summary(state.messages).join() === "Hi,Hello"))
+    assert.equal(await phone.stop(), true)
+    await until("the end", () => [laptop, phone].every(({ state }) => Object.values(state.outcomes).join() === "stopped"))
+    await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
+    await until("the chat of the other user", () => other.state.status === "ready")
+    assert.deepEqual([summary(laptop.state.messages), other.state.messages], [["Hi", "Hello"], []])
+    assert.equal((await (await routesFor())("/api/chat", { method: "GET" })).status, 401)
+  })
+
+  example("javascript-chats.md: `chats.handle`", async (run) => {
+    const [id, { chats, idle }] = [unique(), openServer()]
+    const handlers = await run<Handlers>({ chats, model: languageModel(greeting) })
+    assert.equal((await handlers.POST!(requestOf({ ...question(id, "Free"), plan: "free" }))).status, 402)
+    await (await handlers.POST!(requestOf(question(id, "Hi")))).text().then(idle)
+    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
+  })
+
+  example("javascript-chats.md: Metadata of an answer", async (run) => {
+    const [id, logged, { chats, idle }] = [unique(), [] as string[], openServer()]
+    const console = { log: logged.push.bind(logged) }
+    const given = { chats, body: question(id, "Hi"), model: languageModel(greeting), console }
+    await (await run<{ response: Response }>(given)).response.text().then(idle)
+    const { messages } = await chats.history<UIMessage<{ tokens: Record<string, number> }>>(id)
+    assert.deepEqual(summary(messages), ["Hi", "Hello world"])
+    assert.deepEqual([Object.values(messages[1]!.metadata!.tokens), logged], [[2], [messages[1]!.id]])
+  })
+
+  example("guides/chats.md: Store a pin or a vote", async (run) => {
+    const [id, { chats }] = [unique(), openServer()]
+    await chats.addMessages(id, [message("a")])
+    const chat = new SharedChat({ id, fetch: routesOf(chats, () => assert.fail()) })
+    const stored: unknown[] = []
+    const setMetadata: typeof chat.setMetadata = async (...args) => {
+      const isStored = await chat.setMetadata(...args)
+      stored.push((await chats.history(id)).metadata?.pinned)
+      return isStored
+    }
+    await run({ chat: { setMetadata }, messageId: "a" })
+    assert.deepEqual([stored, (await chats.history(id)).messageMetadata], [[true, true, undefined], { a: { vote: "up" } }])
+  })
+
+  example("guides/chats.md: Refuse a message", async (run) => {
+    const [{ chats, idle }, agent, count] = [openServer(), new Agent(), { credits: 3, models: 0 }]
+    const generate: typeof agent.generate = (...args) => (count.models++, agent.generate(...args))
+    const takeCredit = () => count.credits > 0 && count.credits-- > 0
+    const ask = async (body: object, hasCredit = () => count.credits > 0) => {
+      const { response } = await run<{ response: Response }>({ chats, request: requestOf(body), generate, user: "ada", hasCredit, takeCredit })
+      await response.text().then(idle)
+      return response.status
+    }
+    const [id, mainstem] = [unique(), { answerId: "the-same-id-for-all" }]
+    const repeated = { ...question(id, "one"), mainstem }
+    assert.deepEqual([await ask(repeated), await ask(repeated), count], [200, 200, { credits: 2, models: 1 }])
+    await ask({ ...question(unique(), "two"), mainstem })
+    await ask(question(unique(), "three"))
+    assert.deepEqual(count, { credits: 0, models: 3 })
+    // This request has passed the check before another one took the last credit.
+    await ask(question(unique(), "four"), () => true)
+    assert.deepEqual([await ask(question(id, "five")), count], [429, { credits: 0, models: 3 }])
+    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
+  })
+
+  example("guides/chats.md: Let the server own the history", async (run) => {
+    const [id, model, { chats, idle }] = [unique(), languageModel(greeting), openServer({ context: "store", contextTurns: 1 })]
+    await chats.addMessages(id, [message("q1"), message("a1", "assistant")])
+    await (await run<{ response: Response }>({ chats, request: requestOf(question(id, "q2")), model })).response.text().then(idle)
+    assert.deepEqual(model.doStreamCalls[0]!.prompt.map(({ role }) => role), ["user", "assistant", "user"])
+  })
+
+  example("javascript-chats.md: `SharedChatTransport`", async (run, t) => {
+    const [id, agent, sent, { chats, idle }] = [unique(), new Agent(), [] as string[][], openServer({ context: "store" })]
+    const [routes, toNodes] = [routesOf(chats, agent.generate), fetch]
+    t.mock.method(globalThis, "fetch", (url: string, init: RequestInit) => {
+      if (url !== "/api/chat") return toNodes(url, init)
+      sent.push(summary((JSON.parse(init.body as string) as { messages: UIMessage[] }).messages))
+      return routes(url, init)
+    })
+    const page = agent.open(id, (await run<{ transport: SharedChatTransport }>({})).transport)
+    for (const text of ["one", "two"]) await page.sendMessage({ text }).then(idle)
+    await page.regenerate().then(idle)
+    await page.sendMessage({ text: "edit", messageId: page.messages[2]!.id }).then(idle)
+    assert.deepEqual(sent, [["one"], ["two"], ["two"], ["edit"]])
+    assert.deepEqual(agent.questions, ["one", "edit"])
+    assert.deepEqual(await historyOf(chats, id), ["one", "re one", "edit", "re edit"])
+  })
+
+  example("guides/chats.md: Let the server own the history (2)", async (run) => {
+    const [id, { chats }] = [unique(), openServer()]
+    await run({ chats, id, messages: [message("a"), message("b", "assistant"), message("c")], messageId: "b" })
+    assert.deepEqual(await historyOf(chats, id), ["a", "c"])
+  })
+
+  example("javascript-chats.md: `chats.branches`", async (run) => {
+    const [id, agent, { chats, idle }] = [unique(), new Agent(), openServer()]
+    const page = agent.open(id, routesOf(chats, agent.generate))
+    await page.sendMessage({ text: "one" }).then(idle)
+    await page.sendMessage({ text: "edit", messageId: page.messages[0]!.id }).then(idle)
+    assert.deepEqual(await historyOf(chats, id), ["edit", "re edit"])
+    const { messages } = await run<{ messages: UIMessage[] }>({ chats, id })
+    assert.deepEqual(summary(messages), ["one", "re one"])
+    assert.deepEqual(await historyOf(chats, id), ["one", "re one"])
+  })
+
+  example("guides/chats.md: Send a message during an answer", async (run) => {
+    const [id, steered, { chats, idle }] = [unique(), deferred(), openServer()]
+    // The first step of the model ends when the second question has reached it.
+    const observe = (steering: Steering): Steering => ({
+      steer: (...args) => (steering.steer(...args), steered.resolve()),
+    })
+    const handle: Chats["handle"] = (request, generate, options) =>
+      chats.handle(
+        request,
+        (signal, messages, answer) =>
+          generate(signal, messages, { ...answer, steer: (steering) => (answer.steer(observe(steering)), steering) }),
+        options,
+      )
+    const model = languageModel(pausing(steered.promise))
+    const ask = async (text: string) =>
+      (await run<{ response: Response }>({ chats: { handle }, request: requestOf(question(id, text)), model })).response.text()
+    const first = ask("Hi")
+    await until("the answer", async () => (await chats.history(id)).isAnswering)
+    await Promise.all([first, ask("left")]).then(idle)
+    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world (left) Hello world"])
+  })
+
+  example("javascript-chats.md: Runs that continue", async (run) => {
+    const [id, mainstem] = [unique(), connect()]
+    const { POST, runs, chats } = await run<{ POST: Handlers[string]; runs: Runs; chats: Chats }>({ mainstem, model: languageModel(greeting) })
+    await (await POST(requestOf(question(id, "Hi")))).text()
+    await until("the answer", async () => !(await chats.history(id)).isAnswering)
+    await runs.handOver()
+    assert.deepEqual(await historyOf(chats, id), ["Hi", "Hello world"])
+  })
+
+  example("javascript-chats.md: Tools in your own loop", testOwnLoop)
+
+  example("guides/sessions.md: Claude Agent SDK", testClaudeExample)
+  example("guides/sessions.md: OpenAI Agents SDK", testOpenAIExample)
+
+  example("guides/ai.md: Resume and stop an answer", async (run) => {
+    const [id, model] = [unique(), languageModel(pausing())]
+    const [routes, url] = [fetchOf(await run({ model })), `/api/chat/${id}/stream`]
+    const asked = await routes("/api/chat", { method: "POST", body: JSON.stringify(question(id, "Hi")) })
+    let resumed = new Response()
+    await until("the answer", async () => (resumed = await routes(url, { method: "GET" })).body !== null)
+    const events = resumed.body!.pipeThrough(new TextDecoderStream()).getReader()
+    for (let text = ""; !text.includes("Hello"); ) text += (await events.read()).value ?? assert.fail(text)
+    await routes(url, { method: "DELETE" })
+    while (!(await events.read()).done);
+    assert.match(await asked.text(), /"Hello".*"type":"abort"/s)
+    await until("the end of the model", () => model.doStreamCalls[0]!.abortSignal!.aborted)
+  })
+
+  example("guides/ai.md: HTTP/2 and broken responses", async (run) => {
+    const [mainstem, streamName] = [connect(), unique()]
+    await mainstem.append(streamName, "Hello", { create: true })
+    const { response } = await run<{ response: StreamResponse<string> }>({ reader: connect(), streamName })
+    await mainstem.stop(streamName, " world")
+    assert.deepEqual(await all(response.jsonStream()), ["Hello", " world"])
+  })
+})

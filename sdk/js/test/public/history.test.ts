@@ -1,0 +1,359 @@
+// The history of the adapter for the AI SDK, with the chat class that useChat uses.
+import assert from "node:assert/strict"
+import { describe, it } from "node:test"
+import { convertToModelMessages, DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
+import { type ChatRequest, createChats, type GenerateFrom } from "../../src/adapters/ai-sdk.ts"
+import { ConflictError, InvalidRequestError } from "../../src/index.ts"
+import { connect, environments } from "./cluster.ts"
+import { answer, message, openPage, plain, question, say, summary } from "./pages.ts"
+import { aborted, all, deferred, gatedFetch, range, slowFetch, streamOf, timeout, unique, until } from "./support.ts"
+
+const toolCall: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "search", input: {} }
+
+const untilStream = (folder: string) => until("the stream", async () => (await all(connect().list(folder))).length)
+
+function onlyForLog(send: typeof fetch): typeof fetch {
+  return (url, init) => (new URL(url as string).pathname.endsWith("/log") ? send : fetch)(url, init)
+}
+
+function setUp({ prefix, latencyMs } = environments.plain, send = slowFetch(latencyMs)) {
+  const id = unique()
+  const work: Promise<unknown>[] = []
+  const options = { history: true, prefix, leaseSeconds: 60, onError: assert.ifError }
+  const chats = createChats(connect({ fetch: send }), {
+    ...options,
+    waitUntil: (done) => work.push(done),
+  })
+  const other = createChats(connect(), options)
+  const model: { generate: GenerateFrom } = { generate: answer("") }
+  const handle: typeof fetch = (_, init) =>
+    init?.method === "POST"
+      ? chats.answer(JSON.parse(init.body as string) as ChatRequest, model.generate)
+      : other.resume(id, { ended: true })
+  const open = (messages?: UIMessage[]) =>
+    openPage({ id, messages, transport: new DefaultChatTransport({ fetch: handle }) })
+  const page = open()
+  /** Runs a request of the page, and checks that a reload shows the same messages. */
+  async function step(generate: GenerateFrom, request: () => Promise<void>) {
+    model.generate = generate
+    await request()
+    await Promise.all(work)
+    assert.deepEqual(plain((await other.history(id)).messages), plain(page.messages))
+  }
+  return { id, chats, other, model, page, open, step, idle: () => Promise.all(work) }
+}
+
+describe("history", { concurrency: true, timeout }, () => {
+  for (const [title, environment] of Object.entries(environments)) {
+    it(`follows questions, regenerations, edits and tool results, ${title}`, async () => {
+      const { id, other, page, step } = setUp(environment)
+      assert.deepEqual(await other.history(id), { messages: [], before: undefined, isAnswering: false })
+      for (const i of [1, 2, 3]) await step(answer(`a${i}`), () => page.sendMessage({ text: `q${i}` }))
+      await step(answer("a3 again"), () => page.regenerate())
+      await step(answer("a2 again"), () => page.regenerate({ messageId: page.messages[3]!.id }))
+      await step(
+        () => streamOf<UIMessageChunk>({ type: "start" }, toolCall),
+        () => page.sendMessage({ text: "q4" }),
+      )
+      await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+      await step(answer("a4"), () => page.sendMessage())
+      assert.deepEqual(summary(page.messages), ["q1", "a1", "q2", "a2 again", "q4", "output-available a4"])
+      await step(answer("a5"), () => page.sendMessage({ text: "q1 edited", messageId: page.messages[0]!.id }))
+      assert.deepEqual(summary(page.messages), ["q1 edited", "a5"])
+    })
+  }
+
+  it("has the question during its answer, and a reloaded page gets the answer even if it ends first", async () => {
+    const { id, other, model, page, open, idle } = setUp()
+    const gate = deferred()
+    model.generate = () => streamOf<UIMessageChunk>({ type: "start" }, ...say("a"), gate.promise, ...say("b"))
+    const sent = page.sendMessage({ text: "q" })
+    const { messages } = await until("the question", () => other.history(id).then((got) => got.isAnswering && got))
+    assert.deepEqual(summary(messages), ["q"])
+    gate.resolve()
+    await sent.then(idle)
+    const reloaded = open(messages)
+    await reloaded.resumeStream()
+    assert.deepEqual(plain(reloaded.messages), plain(page.messages))
+  })
+
+  it("gives a page that reloads during a continued answer the whole message", async () => {
+    const { id, other, model, page, open, step, idle } = setUp()
+    // Without the chunk start, the page and the history must still agree on the ID.
+    const first = () => streamOf<UIMessageChunk>({ type: "data-note", data: 1 }, ...say("one"), toolCall)
+    await step(first, () => page.sendMessage({ text: "q" }))
+    await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+    const gate = deferred()
+    model.generate = () => streamOf<UIMessageChunk>({ type: "start" }, gate.promise, ...say("two"))
+    const sent = page.sendMessage()
+    const { messages } = await until("the turn", () => other.history(id).then((got) => got.isAnswering && got))
+    gate.resolve()
+    await sent.then(idle)
+    const reloaded = open(messages)
+    await reloaded.resumeStream()
+    assert.deepEqual(summary(reloaded.messages), ["q", "one output-available two"])
+    assert.deepEqual(plain(reloaded.messages), plain(page.messages))
+  })
+
+  it("stores a tool result that arrives with the next question, and joins deltas", async () => {
+    const { page, step } = setUp()
+    await step(
+      () => streamOf<UIMessageChunk>({ type: "start" }, toolCall),
+      () => page.sendMessage({ text: "q1" }),
+    )
+    await page.addToolOutput({ tool: "search", toolCallId: "c", output: "found" })
+    const [start, delta, end] = say("a") as [UIMessageChunk, UIMessageChunk, UIMessageChunk]
+    await step(
+      () => streamOf(start, delta, delta, delta, end),
+      () => page.sendMessage({ text: "q2" }),
+    )
+    assert.deepEqual(summary(page.messages), ["q1", "output-available", "q2", "aaa"])
+  })
+
+  it("keeps the order of questions that wait for the nodes", async () => {
+    // The requests of the first answer are the last to arrive.
+    const [early, late] = [gatedFetch(), gatedFetch()]
+    let nodes = late
+    const { id, chats, other, idle } = setUp(environments.plain, (url, init) => nodes.fetch(url, init))
+    await (await chats.answer(question(id, "q1"), answer("a1"))).text()
+    nodes = early
+    early.open()
+    for (const i of [2, 3]) await (await chats.answer(question(id, `q${i}`), answer(`a${i}`))).text()
+    setTimeout(late.open, 5000)
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1", "q2", "a2", "q3", "a3"])
+  })
+
+  it("lets a stopped question that reaches the nodes late neither stop nor follow the next one", async () => {
+    const [nodes, gate] = [gatedFetch(), deferred()]
+    const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
+    const response = await chats.answer(question(id, "q1"), (signal) => streamOf(...say("cut"), aborted(signal)))
+    await other.stop(id, { answer: response.headers.get("Mainstem-Answer") })
+    const name = await other.start(question(id, "q2"), () => streamOf(gate.promise, ...say("a2")))
+    nodes.open()
+    await idle()
+    assert.deepEqual([await other.lastAnswer(id), (await other.history(id)).isAnswering], [name, true])
+    gate.resolve()
+    await all(connect().messages(name))
+    assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
+    const [branch] = await other.branches(id)
+    assert.deepEqual(summary((await other.history(id, { branch: branch!.id })).messages), ["q1", "cut"])
+  })
+
+  it("ignores a question that reaches the nodes after the next request of its page", async () => {
+    const nodes = gatedFetch()
+    const { id, chats, other, idle } = setUp(environments.plain, nodes.fetch)
+    await (await chats.answer(question(id, "q1"), answer("a1"))).text()
+    const name = await other.start(
+      { id, messages: [message("q1"), message("a1", "assistant"), message("q2")] },
+      answer("a2"),
+    )
+    await all(connect().messages(name))
+    nodes.open()
+    await idle()
+    assert.deepEqual(
+      [summary((await other.history(id)).messages), await other.branches(id)],
+      [["q1", "a1", "q2", "a2"], []],
+    )
+  })
+
+  for (const order of ["132", "213", "321"]) {
+    it(`orders three running questions as the log does, if they reach the nodes in the order ${order}`, async () => {
+      const [{ id, other }, servers] = [setUp(), range(0, 3).map(() => gatedFetch())]
+      const started = servers.map((nodes, i) => {
+        const { chats, idle } = setUp(environments.plain, nodes.fetch)
+        const name = chats.start(question(id, `q${i + 1}`), (signal) => streamOf(...say(`a${i + 1}`), aborted(signal)))
+        return { nodes, name, idle }
+      })
+      const runs = [...order].map((digit) => started[Number(digit) - 1]!)
+      for (const { nodes, name } of runs) {
+        nodes.open()
+        const stream = await name
+        await until("the tokens", async () => (await connect().info(stream))?.nextIndex === 4)
+      }
+      for (const { idle } of runs.slice(0, 2)) await idle()
+      assert.deepEqual([await other.lastAnswer(id), (await other.history(id)).isAnswering], [await runs[2]!.name, true])
+      await other.stop(id)
+      await runs[2]!.idle()
+      const got: string[] = []
+      let before: string | undefined
+      do {
+        const page = await other.history(id, { before, limit: 1 })
+        got.unshift(...summary(page.messages))
+        before = page.before
+      } while (before)
+      assert.deepEqual(
+        got,
+        [...order].flatMap((digit) => [`q${digit}`, `a${digit}`]),
+      )
+    })
+  }
+
+  for (const server of ["its own", "another"]) {
+    it(`keeps the question that follows the deletion, at ${server} server, of one that has not reached the log`, async () => {
+      const late = gatedFetch()
+      // Another server notices only a question that has its stream.
+      let send = server === "another" ? onlyForLog(late.fetch) : late.fetch
+      const { id, chats, other, idle } = setUp(environments.plain, (url, init) => send(url, init))
+      await chats.answer(question(id, "q1"), (signal) => streamOf<UIMessageChunk>(aborted(signal)))
+      if (server === "another") await untilStream(`plain/${id}/`)
+      send = fetch
+      await (server === "another" ? other : chats).delete(id)
+      await (await chats.answer(question(id, "q2"), answer("a2"))).text()
+      late.open()
+      await idle()
+      assert.deepEqual(summary((await other.history(id)).messages), ["q2", "a2"])
+    })
+  }
+
+  it("resumes, stops and continues a chat in the layout of the release d9fb790", async () => {
+    const [{ id, chats, other, idle }, mainstem] = [setUp(), connect()]
+    async function answerAsReleased() {
+      const [answerId, create] = [unique(), { ttlSeconds: 86_400 }]
+      const name = `plain/${id}/answers/${answerId}`
+      await mainstem.appendAll(name, say("old"), { create })
+      await mainstem.append(`plain/${id}/answers`, answerId, { create })
+      return name
+    }
+    await answerAsReleased()
+    const resumed = await other.resume(id)
+    await other.stop(id)
+    assert.match(await resumed.text(), /"old".*"abort"/s)
+    for (const text of ["a1", "a2"]) {
+      const old = await answerAsReleased()
+      await chats.start(question(id, `q${text}`), answer(text))
+      await idle()
+      assert.deepEqual((await all(mainstem.messages(old))).at(-1), { type: "abort" })
+      assert.match(await (await other.resume(id, { ended: true })).text(), new RegExp(`"${text}"`))
+    }
+  })
+
+  it("renews a history that can have a TTL from a rule", async () => {
+    let isRenewed = false
+    const { id, chats, idle } = setUp(environments["with rules"], (url, init) => {
+      isRenewed ||= (url as string).endsWith("/log?offset=now")
+      return fetch(url, init)
+    })
+    const renewed = until("the renewal", () => isRenewed).then(() => {})
+    await chats.start(question(id, "q"), () => streamOf<UIMessageChunk>(renewed))
+    await renewed.then(idle)
+  })
+
+  for (const how of ["at its own server", "at another server", "with a block"]) {
+    it(`deletes a chat whose first question has not reached the log, ${how}`, async () => {
+      const nodes = gatedFetch()
+      const send = how === "at another server" ? onlyForLog(nodes.fetch) : nodes.fetch
+      const { id, chats, other, idle } = setUp(environments["with rules"], send)
+      await chats.answer(question(id, "secret"), (signal) => streamOf(...say("a"), aborted(signal)))
+      if (how === "at another server") await untilStream(`ruled/${id}/`).then(() => other.delete(id))
+      if (how === "with a block") await other.delete(id, { blockSeconds: 600 })
+      const deleted = how === "at its own server" && chats.delete(id)
+      nodes.open()
+      await deleted
+      await idle()
+      assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
+      assert.equal(await connect().unblockPrefix(`ruled/${id}/`), how === "with a block")
+      await chats.start(question(id, "q"), answer("a"))
+      await idle()
+      assert.deepEqual(summary((await other.history(id)).messages), ["q", "a"])
+    })
+  }
+
+  it("reports a question that the history of a deleted chat with a fork cannot take", async () => {
+    const [id, mainstem, errors] = [unique(), connect(), [] as unknown[]]
+    const chats = createChats(mainstem, { history: true, leaseSeconds: 60, onError: (error) => errors.push(error) })
+    await mainstem.create(`chats/${id}/log`)
+    await mainstem.create(unique(), { headers: { "Stream-Forked-From": `/v1/stream/chats/${id}/log` } })
+    await chats.delete(id)
+    assert.match(await (await chats.answer(question(id, "q"), answer("a"))).text(), /"a"/)
+    await until("onError", () => errors.length)
+    assert.ok(errors.length === 1 && errors[0] instanceof ConflictError)
+  })
+
+  it("tolerates a malformed part", async () => {
+    const { id, chats, other, idle } = setUp()
+    const parts = [{ type: "text", text: "q1", toolCallId: "c", state: "approval-responded" }] as never
+    await chats.start({ id, messages: [{ id: "q1", role: "user", parts }] }, answer("a1"))
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "a1"])
+  })
+
+  it("gives a tool call that a stop has interrupted a result", async () => {
+    const { id, other, model, page, idle } = setUp()
+    model.generate = (signal) => streamOf<UIMessageChunk>({ type: "start" }, toolCall, aborted(signal))
+    const sent = page.sendMessage({ text: "q1" })
+    await until("the question", async () => (await other.history(id)).isAnswering)
+    await other.stop(id)
+    await sent.then(idle)
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "output-error"])
+    const given = deferred<UIMessage[]>()
+    model.generate = (_, messages) => (given.resolve(messages), answer("a2")())
+    await page.sendMessage({ text: "q2" })
+    const roles = (await convertToModelMessages(await given.promise)).map(({ role }) => role)
+    assert.deepEqual(roles, ["user", "assistant", "tool", "user"])
+    await idle()
+  })
+
+  it("keeps the order when a question stops the answer before it, and stores a repeated request once", async () => {
+    const { id, chats, other, idle } = setUp()
+    const request = (text: string) => question(id, text)
+    const name = await chats.start(request("q1"), (signal) => streamOf<UIMessageChunk>(...say("cut"), aborted(signal)))
+    await until("the tokens", async () => (await connect().info(name))?.nextIndex === 4)
+    await chats.start(request("q2"), answer("first"))
+    await chats.start(request("q2"), answer("second"))
+    await idle()
+    assert.deepEqual(summary((await other.history(id)).messages), ["q1", "cut", "q2", "second"])
+  })
+
+  it("returns each message of the release 0ad1fcd once in pages, and takes the answer of a dead server from its stream", async () => {
+    const { id, other } = setUp()
+    const mainstem = connect()
+    const turn = (i: number, more = {}) => ({ turn: `t${i}`, message: message(`q${i}`, "user"), ...more })
+    const reply = (i: number, text = `a${i}`) => ({ replyTo: `t${i}`, message: message(text, "assistant") })
+    // Each reply comes 40 turns late. The last turn replaces 10, and has no reply.
+    const entries = range(0, 140).flatMap((i) => [...(i < 100 ? [turn(i)] : []), ...(i >= 40 ? [reply(i - 40)] : [])])
+    entries.push(turn(90, { turn: "dead", replaces: true }))
+    while (entries.length) await mainstem.appendAll(`plain/${id}/messages`, entries.splice(0, 25), { create: true })
+    await mainstem.appendAll(`plain/${id}/answers/dead`, say("part"), { create: true })
+    await mainstem.stop(`plain/${id}/answers/dead`, { type: "error", errorText: "lost" })
+    const got: string[] = []
+    let before: string | undefined
+    do {
+      const page = await other.history(id, { before, limit: 13 })
+      got.unshift(...summary(page.messages))
+      before = page.before
+    } while (before)
+    assert.deepEqual(got, [...range(0, 90).flatMap((i) => [`q${i}`, `a${i}`]), "q90", "part"])
+  })
+
+  it("deletes a chat during an answer, which does not bring it back", async () => {
+    const { id, chats, idle } = setUp(environments["with rules"])
+    const gate = deferred()
+    const messages: UIMessage[] = [{ id: "q", role: "user", parts: [] }]
+    await chats.start({ id, messages }, () => streamOf<UIMessageChunk>(...say("a"), gate.promise))
+    await chats.delete(id)
+    gate.resolve()
+    await idle()
+    assert.deepEqual(await all(connect().list(`ruled/${id}/`)), [])
+  })
+
+  it("rejects a request without messages before the model starts", async () => {
+    const { id, chats } = setUp()
+    const invalid = [
+      id,
+      null,
+      { id },
+      { id, messages: [] },
+      { id, messages: [null] },
+      { id, messages: [{ id: "q", parts: [1] }] },
+      { id, messages: [{ id: "q", role: "system", parts: [] }] },
+      question("\ud800", "q"),
+    ]
+    for (const body of invalid)
+      await assert.rejects(
+        chats.answer(body as never, () => assert.fail()),
+        InvalidRequestError,
+      )
+    await assert.rejects(createChats(connect()).history(id), /Set the option history/)
+  })
+})
