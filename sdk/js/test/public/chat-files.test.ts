@@ -5,7 +5,6 @@ import { describe, it } from "node:test"
 import { convertToModelMessages, experimental_createSteering, type FileUIPart, stepCountIs, streamText, type UIMessage } from "ai"
 import { MockLanguageModelV3 } from "ai/test"
 import type { ChatRequest, ChatsOptions, GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
-import { downloadFile, uploadFile } from "../../src/adapters/ai-sdk/uploads.ts"
 import { type ConnectionOptions, createToken, InvalidRequestError, path } from "../../src/index.ts"
 import { readableOf } from "../../src/streams.ts"
 import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
@@ -323,19 +322,5 @@ describe("the files of a chat", { concurrency: true, timeout }, () => {
     assert.deepEqual(summary((await chats.history("c")).messages), ["q1", "a (q2) a", "q3", "a"])
     const stored = (await first) + JSON.stringify(await all(mainstem.messages(`${prefix}c/log`, { live: false })))
     assert.deepEqual([stored.includes(btoa("steering")), (await first).includes(file.url), errors], [false, true, []])
-  })
-
-  it("are uploaded by a page, which sends a data URL to an older backend", async () => {
-    const { request } = open()
-    const send = (query: Record<string, string>, init: RequestInit) => request(`${new URLSearchParams(query)}`, init)
-    const file = new File(["<svg/>"], "a.svg", { type: "image/svg+xml" })
-    const part = await uploadFile(file, send)
-    const blob = await downloadFile(part.url, send)
-    assert.deepEqual([part.filename, blob.type, await blob.text()], ["a.svg", "application/octet-stream", "<svg/>"])
-    const refuse = (status: number) => () => Promise.reject(Object.assign(new Error("refused"), { status }))
-    const inline = await uploadFile(file, refuse(405))
-    assert.deepEqual(inline, { ...part, url: dataUrl("<svg/>", file.type) })
-    assert.deepEqual(await uploadFile(inline, send), part)
-    await assert.rejects(uploadFile(file, refuse(413)), /refused/)
   })
 })

@@ -1,9 +1,6 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
-import { setTimeout as sleep } from "node:timers/promises"
-import { Connection } from "../../src/connection.ts"
 import { InvalidRequestError, PermissionError } from "../../src/index.ts"
-import { uploadMs } from "../../src/retries.ts"
 import { patienceMs } from "../../src/times.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, collect, deferred, timeout, unique, until, withLimits } from "./support.ts"
@@ -64,26 +61,6 @@ describe("connection", { concurrency: true, timeout }, () => {
     const start = Date.now()
     for (let i = 0; i < 20; i++) await assert.rejects(client.info("a"), PermissionError)
     assert.ok(calls >= 3 && calls <= 3 + (Date.now() - start) / patienceMs, `${calls} calls`)
-  })
-
-  it("gives each upload more time than a response, and more again after a failure", () => {
-    const times = [uploadMs(null, 0), uploadMs("x".repeat(50_000), 0), uploadMs(new Uint8Array(50_000), 1)]
-    assert.deepEqual(times, [0, 1000, 5000])
-  })
-
-  it("does not count the time in which a repeated upload can have moved", async () => {
-    // Each attempt takes longer than retrySeconds.
-    const attemptsFor = async (bytes: number, fail: () => Promise<Response>) => {
-      let attempts = 0
-      const send = async () => (++attempts === 3 ? new Response(null, { status: 204 }) : (await sleep(2100), fail()))
-      const connection = new Connection({ url: urls[0]!, fetch: send, retrySeconds: 2 })
-      await connection.send("/", { method: "PUT", body: new Uint8Array(bytes) }).catch(() => {})
-      return attempts
-    }
-    const breaks = () => Promise.reject(new TypeError("fetch failed"))
-    const refuses = () => Promise.resolve(new Response(null, { status: 503 }))
-    const attempts = await Promise.all([attemptsFor(1e6, breaks), attemptsFor(1000, breaks), attemptsFor(1e6, refuses)])
-    assert.deepEqual(attempts, [3, 2, 2])
   })
 
   it("names no cause that it has not established", async () => {

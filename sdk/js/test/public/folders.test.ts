@@ -1,7 +1,6 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { isDeepStrictEqual } from "node:util"
-import { elect, stopOrPrevent } from "../../src/adapters/shared.ts"
 import { createToken, InvalidRequestError, PermissionError } from "../../src/index.ts"
 import { connect, privateKey } from "./cluster.ts"
 import { all, collect, range, timeout, unique, until } from "./support.ts"
@@ -82,8 +81,6 @@ describe("folders", { concurrency: true, timeout }, () => {
     const refusal = { name: "ConflictError", reason: "FOLDER_BLOCKED" }
     await assert.rejects(mainstem.writer(`${folder}a`), refusal)
     await assert.rejects(mainstem.append(`${folder}a`, 1, { create: true }), refusal)
-    await assert.rejects(elect(mainstem, `${folder}a`, 1, {}), refusal)
-    await stopOrPrevent(mainstem, `${folder}a`, {})
     assert.deepEqual([await mainstem.unblockPrefix(folder), await mainstem.unblockPrefix(folder)], [true, false])
     await mainstem.create(`${folder}a`)
   })

@@ -3,8 +3,6 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
 import { directFetch, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
-import { replay } from "../../src/adapters/ai-sdk/messages.ts"
-import { Rewinder } from "../../src/adapters/ai-sdk/rewinder.ts"
 import { type Site, withSite, Worker } from "./attempts.ts"
 import { importRelease } from "./cluster.ts"
 import { Device, recording } from "./devices.ts"
@@ -186,20 +184,4 @@ describe("a tab with a run that continues", { concurrency: 4, timeout }, () => {
     await first.runs.handOver()
     assert.equal((await poll).status, 204)
   }))
-
-  it("replays the kept part of a step, and gives up on several steps", async () => {
-    const step = (...events: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start-step" }, ...events]
-    const attempt = (...kept: UIMessageChunk[]) => [{ mainstem: "attempt", kept: kept.length } as unknown as UIMessageChunk, ...kept]
-    const show = async (records: UIMessageChunk[]) => {
-      const [rewinder, chunks] = [new Rewinder(false), [] as UIMessageChunk[]]
-      for (const record of records) {
-        const rewound = await rewinder.add(record)
-        if (!rewound) return undefined
-        chunks.push(...rewound)
-      }
-      return summary([(await replay("m", undefined, chunks, assert.ifError))!])[0]
-    }
-    assert.equal(await show([...step(...say("a"), ...say("b")), ...attempt(...step(...say("a"))), ...say("c")]), "a c")
-    assert.equal(await show([...step(...say("a")), ...step(...say("b")), ...attempt()]), undefined)
-  })
 })

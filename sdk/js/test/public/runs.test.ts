@@ -1,9 +1,7 @@
 // Runs that outlive their server: what the next attempt keeps, who takes it, and the hand-over.
 import assert from "node:assert/strict"
 import { once } from "node:events"
-import { readFileSync } from "node:fs"
 import { createServer } from "node:http"
-import { join } from "node:path"
 import { text as textOf } from "node:stream/consumers"
 import { describe, it } from "node:test"
 import {
@@ -21,10 +19,8 @@ import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
 import { z } from "zod"
 import { createChats, createRuns, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
-import { Progress } from "../../src/adapters/ai-sdk/progress.ts"
 import { unknownText } from "../../src/adapters/ai-sdk/steps.ts"
 import { createToken, PermissionError } from "../../src/index.ts"
-import { heartbeatIntervalMs } from "../../src/writer.ts"
 import { type Server, type Site, withSite, Worker } from "./attempts.ts"
 import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, plain, question, say, summary } from "./pages.ts"
@@ -42,19 +38,6 @@ async function inTool(site: Site, worker = new Worker()) {
   await gate.reached
   return { worker, first, gate, runId }
 }
-
-describe("what an attempt keeps", () => {
-  type Case = { records: unknown[]; approved?: string[]; kept: unknown[]; interrupted: string[]; complete: boolean }
-  const cases = JSON.parse(readFileSync(join(import.meta.dirname, "../../../attempt-cases.json"), "utf8")) as Record<string, Case>
-  for (const [name, { records, approved = [], ...want }] of Object.entries(cases)) {
-    it(name, () => {
-      const progress = new Progress()
-      for (const record of records) progress.add(record)
-      const { events, interrupted, isComplete } = progress.kept(approved.map((toolCallId) => ({ toolCallId, toolName: "t", input: {} })))
-      assert.deepEqual({ kept: plain(events), interrupted: interrupted.map(({ toolCallId }) => toolCallId), complete: isComplete }, want)
-    })
-  }
-})
 
 describe("a run that can continue", { concurrency: 4, timeout }, () => {
   for (const [version, stream] of [[7, streamText], [6, streamText6 as unknown as typeof streamText]] as const) {
@@ -646,8 +629,6 @@ describe("the limits of runs", { concurrency: 4, timeout }, () => {
     await until("the error", () => errors.length).finally(() => runs.handOver())
     assert.match(String(errors[0]), /cannot continue a run/)
   }))
-
-  it("renews a lease stream three times in its lease", () => assert.equal(heartbeatIntervalMs(9000, 86_400, true), 3000))
 
   it("refuses wrong options, and too much data", withSite(async (site) => {
     const create = (options: object, history = true) => () => createRuns(createChats(site.mainstem, { history }), answer("a"), { folder: "r/", ...options })

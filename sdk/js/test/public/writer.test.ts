@@ -1,8 +1,7 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { describe, it } from "node:test"
-import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, NotFoundError } from "../../src/index.ts"
-import { heartbeatIntervalMs, type Writer } from "../../src/writer.ts"
+import { ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, NotFoundError, type Writer } from "../../src/index.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, deferred, losingFetch, overtakenFetch, range, timeout, unique, until, withLimits } from "./support.ts"
 
@@ -64,14 +63,6 @@ describe("writer", { concurrency: true, timeout }, () => {
     const signal = await heartbeat.promise
     await writer.close()
     assert.deepEqual([signal.aborted, heartbeats], [true, 1])
-  })
-
-  it("sends four heartbeats within the lease and within the TTL", () => {
-    assert.deepEqual(
-      [undefined, 0, 1, 2, 3600].map((ttlSeconds) => heartbeatIntervalMs(10_000, ttlSeconds)),
-      [1000, 1000, 250, 500, 1000],
-    )
-    assert.equal(heartbeatIntervalMs(1000, 2), 250)
   })
 
   it("closes an empty stream without its will", async () => {

@@ -1,0 +1,13 @@
+import type { TestContext } from "node:test"
+import { renewMs } from "../../src/live-reads.ts"
+
+/** Holds the timers of the renewals until `expire` is called. */
+export function holdRenewals(t: TestContext): { timers: (() => void)[]; expire: () => void } {
+  const [timers, start] = [[] as (() => void)[], setTimeout]
+  const hold = (callback: () => void, ms: number, ...values: []) => {
+    if (ms !== renewMs) return start(callback, ms, ...values)
+    timers.push(callback)
+  }
+  t.mock.method(globalThis, "setTimeout", hold)
+  return { timers, expire: () => timers.splice(0).forEach((callback) => callback()) }
+}
