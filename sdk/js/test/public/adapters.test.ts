@@ -16,9 +16,9 @@ import { createResumableStreamContext } from "../../src/adapters/resumable-strea
 import { mainstemStream } from "../../src/adapters/tanstack-ai.ts"
 import { createStreams } from "../../src/adapters/workflow.ts"
 import { InvalidRequestError } from "../../src/index.ts"
-import { readableOf, valuesOf } from "../../src/streams.ts"
 import { apiKey, connect, urls } from "./cluster.ts"
 import { redisInMemory, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import { readableOf, valuesOf } from "./streams.ts"
 import { all, collect, deferred, overtakenFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()

@@ -11,9 +11,9 @@ import {
   type RunsOptions,
 } from "../../src/adapters/ai-sdk.ts"
 import type { ConnectionOptions, Mainstem } from "../../src/index.ts"
-import { readableOf, unlessAborted } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { message, summary, switchable } from "./pages.ts"
+import { readableOf, unlessAborted } from "./streams.ts"
 import { aborted, all, deferred, unique, until } from "./support.ts"
 
 export class Server {

@@ -6,9 +6,9 @@ import { convertToModelMessages, experimental_createSteering, type FileUIPart, s
 import { MockLanguageModelV3 } from "ai/test"
 import type { ChatRequest, ChatsOptions, GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, createToken, InvalidRequestError, path } from "../../src/index.ts"
-import { readableOf } from "../../src/streams.ts"
 import { apiKey, connect, importRelease, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, message, openServer, summary } from "./pages.ts"
+import { readableOf } from "./streams.ts"
 import { all, deferred, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()

@@ -6,9 +6,8 @@ import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
 import { it } from "node:test"
 import type { UIMessage } from "ai"
-import { settleTools } from "../../src/adapters/ai-sdk/messages.ts"
-import { within } from "../../src/streams.ts"
 import { Agent, approve, openServer, type Page, plain, routesOf, summary } from "./pages.ts"
+import { within } from "./streams.ts"
 import { deferred, range, timeout, unique, until } from "./support.ts"
 
 const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
@@ -16,7 +15,14 @@ const stepsPerChat = 30
 const clockOffset = new AsyncLocalStorage<number>()
 
 // A stop leaves a tool call open in the page, and the history gives it an error.
-const settled = (messages: UIMessage[]) => plain(messages.map(settleTools))
+function settled(messages: UIMessage[]) {
+  const settle = (part: UIMessage["parts"][number]) => {
+    if (!("toolCallId" in part)) return part
+    const isRunning = part.state === "input-available" || (part.state === "approval-responded" && part.approval.approved)
+    return isRunning ? { ...part, state: "output-error", errorText: "The tool call was interrupted." } : part
+  }
+  return plain(messages.map((message) => ({ ...message, parts: message.parts.map(settle) })))
+}
 
 class World {
   readonly id = unique()

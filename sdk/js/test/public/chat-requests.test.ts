@@ -3,9 +3,9 @@ import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import { type ChatRequest, type Chats, createChats, type GenerateRun, type HandleOptions } from "../../src/adapters/ai-sdk.ts"
-import { sleep } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { answer, message, openServer, question, say, summary } from "./pages.ts"
+import { sleep } from "./streams.ts"
 import { aborted, deferred, losingFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()

@@ -4,7 +4,6 @@ import { describe, it, type TestContext } from "node:test"
 import type { UIMessage, UIMessageChunk } from "ai"
 import data from "../../../chat-scenarios.json" with { type: "json" }
 import type { ChatRequest, ChatsOptions, GenerateAnswer, Overlap } from "../../src/adapters/ai-sdk.ts"
-import { toolsOf } from "../../src/adapters/ai-sdk/messages.ts"
 import { AuthenticationError, Mainstem } from "../../src/index.ts"
 import { connect } from "./cluster.ts"
 import { Followers, type RouteStep } from "./followers.ts"
@@ -77,7 +76,7 @@ class Asked {
 
   readonly generate: GenerateAnswer = (signal, messages, answer) => {
     this.prompt = summary(messages)
-    this.calls = messages.flatMap(toolsOf).map(({ type, input }) => [type, input])
+    this.calls = messages.flatMap(({ parts }) => parts.filter((part) => "toolCallId" in part)).map(({ type, input }) => [type, input])
     signal.addEventListener("abort", () => (this.isAborted = true))
     const steered = deferred<UIMessageChunk>()
     answer.steer({

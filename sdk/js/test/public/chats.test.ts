@@ -4,9 +4,9 @@ import { describe, it } from "node:test"
 import { createUIMessageStream, type UIMessageChunk } from "ai"
 import { createChats, directFetch, type GenerateAnswer } from "../../src/adapters/ai-sdk.ts"
 import { InvalidRequestError, type MainstemError } from "../../src/index.ts"
-import { sleep, within } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { Agent, approve, expire, message, openServer, plain, question, routesOf, say, summary, switchable } from "./pages.ts"
+import { sleep, within } from "./streams.ts"
 import { aborted, all, deferred, gatedFetch, range, streamOf, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
 import { InvalidRequestError, PermissionError } from "../../src/index.ts"
-import { patienceMs } from "../../src/times.ts"
+import { patienceMs } from "../times.ts"
 import { connect, urls } from "./cluster.ts"
 import { all, collect, deferred, timeout, unique, until, withLimits } from "./support.ts"
 

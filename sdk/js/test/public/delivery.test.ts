@@ -8,13 +8,12 @@ import { createUIMessageStreamResponse, streamText, toUIMessageStream, type UIMe
 import * as assistant from "assistant-stream/resumable"
 import { type ChatsOptions, createChats } from "../../src/adapters/ai-sdk.ts"
 import { createResumableStreamStore } from "../../src/adapters/assistant-ui.ts"
-import { newId } from "../../src/adapters/new-ids.ts"
-import { createResumableStreamContext } from "../../src/adapters/resumable-stream.ts"
+import { createResumableStreamContext, newId } from "../../src/adapters/resumable-stream.ts"
 import { mainstemStream } from "../../src/adapters/tanstack-ai.ts"
 import { ConflictError, type ConnectionOptions, LeaseExpiredError, UnavailableError } from "../../src/index.ts"
-import { readableOf, valuesOf } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { frameworks, languageModel, type Model, tanstackHandler, tanstackTokens } from "./frameworks.ts"
+import { readableOf, valuesOf } from "./streams.ts"
 import {
   aborted,
   all,

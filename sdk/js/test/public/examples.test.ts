@@ -14,7 +14,6 @@ import { createResumableStreamContext } from "../../src/adapters/resumable-strea
 import { createStreams } from "../../src/adapters/workflow.ts"
 import { AuthenticationError, createToken, Mainstem, path, PermissionError } from "../../src/index.ts"
 import { type Reader, UnavailableError } from "../../src/browser.ts"
-import { valuesOf } from "../../src/streams.ts"
 import { connect, privateKey, urls } from "./cluster.ts"
 import { testReceiver } from "./database-recipe.ts"
 import { handlerOf } from "./devices.ts"
@@ -23,6 +22,7 @@ import { durableAgent, isStored, languageModel, tanstackTokens, textAdapter } fr
 import { testOwnLoop } from "./own-loop-example.ts"
 import { Agent, message, openServer, question, routesOf, summary } from "./pages.ts"
 import { testClaudeExample, testOpenAIExample } from "./session-examples.ts"
+import { valuesOf } from "./streams.ts"
 import { aborted, all, collect, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 import { testUsage } from "./usage-recipe.ts"
 

@@ -36,7 +36,7 @@ import { createResumableStreamContext } from "../../src/adapters/resumable-strea
 import { mainstemStream } from "../../src/adapters/tanstack-ai.ts"
 import { createStreams } from "../../src/adapters/workflow.ts"
 import type { Mainstem } from "../../src/index.ts"
-import { readableOf, valuesOf } from "../../src/streams.ts"
+import { readableOf, valuesOf } from "./streams.ts"
 
 process.env.MASTRA_TELEMETRY_DISABLED = "1"
 process.env.WORKFLOW_FRAMED_STREAM_MAX_RECONNECTS = "2"

@@ -24,8 +24,8 @@ import {
   type SharedState,
 } from "../../src/adapters/ai-sdk.ts"
 import type { ConnectionOptions } from "../../src/index.ts"
-import { readableOf, valuesOf } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
+import { readableOf, valuesOf } from "./streams.ts"
 import { aborted, streamOf, unique } from "./support.ts"
 
 export type Page = AbstractChat<UIMessage>

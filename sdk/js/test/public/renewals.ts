@@ -1,5 +1,5 @@
 import type { TestContext } from "node:test"
-import { renewMs } from "../../src/live-reads.ts"
+import { renewMs } from "../times.ts"
 
 /** Holds the timers of the renewals until `expire` is called. */
 export function holdRenewals(t: TestContext): { timers: (() => void)[]; expire: () => void } {

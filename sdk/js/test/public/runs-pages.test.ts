@@ -1,7 +1,7 @@
 // What each kind of tab shows of a run that changes its server.
 import assert from "node:assert/strict"
 import { describe, it } from "node:test"
-import { DefaultChatTransport, type UIMessage, type UIMessageChunk } from "ai"
+import { DefaultChatTransport, type UIMessage } from "ai"
 import { directFetch, type GenerateRun, SharedChatTransport } from "../../src/adapters/ai-sdk.ts"
 import { type Site, withSite, Worker } from "./attempts.ts"
 import { importRelease } from "./cluster.ts"

@@ -19,13 +19,13 @@ import { streamText as streamText5 } from "ai-5"
 import { streamText as streamText6 } from "ai-6"
 import { z } from "zod"
 import { createChats, createRuns, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
-import { unknownText } from "../../src/adapters/ai-sdk/steps.ts"
 import { createToken, PermissionError } from "../../src/index.ts"
 import { type Server, type Site, withSite, Worker } from "./attempts.ts"
 import { apiKey, connect, freeAddresses, privateKey, startNode, urls } from "./cluster.ts"
 import { answer, plain, question, say, summary } from "./pages.ts"
 import { aborted, all, streamOf, timeout, unique, until } from "./support.ts"
 
+const unknownText = "The server stopped while this tool was running. It is unknown whether the call took effect."
 const whole = ["q", "step 1 output-available step 2 output-available done"]
 const call = (toolCallId: string): UIMessageChunk => ({ type: "tool-input-available", toolCallId, toolName: "work", input: {} })
 const result = (toolCallId: string, output: unknown = "ok"): UIMessageChunk => ({ type: "tool-output-available", toolCallId, output })

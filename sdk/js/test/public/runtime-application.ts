@@ -2,7 +2,7 @@
 import type { UIMessageChunk } from "ai"
 import { createChats } from "../../src/adapters/ai-sdk.ts"
 import { createToken, Mainstem, Reader } from "../../src/index.ts"
-import { readableOf, sleep } from "../../src/streams.ts"
+import { readableOf, sleep } from "./streams.ts"
 
 export interface Settings {
   url: string

@@ -6,8 +6,8 @@ import { join } from "node:path"
 import { after, before, describe, it } from "node:test"
 import { build } from "esbuild"
 import type { HistoryPage } from "../../src/adapters/ai-sdk.ts"
-import { valuesOf } from "../../src/streams.ts"
 import { connect, directory, freeAddresses, privateKey, urls } from "./cluster.ts"
+import { valuesOf } from "./streams.ts"
 import { all, collect, range, timeout, unique, until } from "./support.ts"
 
 const mainstem = connect()

@@ -6,10 +6,14 @@ import assert from "node:assert/strict"
 import { it } from "node:test"
 import { isDeepStrictEqual } from "node:util"
 import type { GenerateRun, HistoryPage, PendingAction } from "../../src/adapters/ai-sdk.ts"
-import { referToFiles } from "../../src/adapters/ai-sdk/file-parts.ts"
 import { Device, handlerOf, loseRequest, loseResponse, once } from "./devices.ts"
 import { Agent, openServer, plain, summary } from "./pages.ts"
 import { deferred, range, timeout, unique, until } from "./support.ts"
+
+/** A page has a URL of its application for each file, and the history has a reference. */
+function referToFiles(message: object): unknown {
+  return JSON.parse(JSON.stringify(message).replace(/"[^"]*[?&]mainstem-file=([\da-f]{64})"/g, '"mainstem-file:$1"'))
+}
 
 const soakMs = Number(process.env.SOAK_SECONDS ?? 0) * 1000
 const stepsPerChat = 25

@@ -12,10 +12,10 @@ import {
   type SharedChatOptions,
 } from "../../src/adapters/ai-sdk.ts"
 import { type ConnectionOptions, InvalidRequestError } from "../../src/index.ts"
-import { unlessAborted } from "../../src/streams.ts"
 import { connect } from "./cluster.ts"
 import { Device, handlerOf, loseRequest, loseResponse, memory, once, recording } from "./devices.ts"
 import { Agent, expire, message, openServer, plain, say, summary, switchable } from "./pages.ts"
+import { unlessAborted } from "./streams.ts"
 import { aborted, deferred, range, streamOf, timeout, unique, until } from "./support.ts"
 
 interface Setup {

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises"
-import { readableOf } from "../../src/streams.ts"
+import { readableOf } from "./streams.ts"
 
 /** Returns the first result of `check` that is truthy. */
 export async function until<T>(

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict"
 import { compileFunction } from "node:vm"
 import * as ai from "ai"
-import { valuesOf } from "../../src/streams.ts"
 import { read } from "./examples.ts"
 import { languageModel } from "./frameworks.ts"
+import { valuesOf } from "./streams.ts"
 import { all, streamOf } from "./support.ts"
 
 type OnUsage = (chargeId: string, tokens: number) => unknown
