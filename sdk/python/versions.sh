@@ -26,8 +26,8 @@ run() { # VERSION ARGUMENT…
   .venv/bin/uv --quiet pip install --python "$dir" --constraint requirements.txt --requirement pyproject.toml \
     fastapi gevent openai pytest pytest-asyncio pytest-timeout uvicorn
   PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider \
-    --ignore=tests/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
-    --ignore=tests/test_{celery,failures,package,progress,reference,sessions}.py \
+    --ignore=tests/public/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
+    --ignore=tests/public/test_{celery,failures,sessions}.py --ignore=tests/private/test_{package,progress,reference}.py \
     -k "not (rules or latency or killed or import or all_pages) and ($runs)" "$@"
 }
 

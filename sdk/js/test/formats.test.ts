@@ -1,4 +1,4 @@
-// The messages from the events of other formats. sdk/python/tests/test_formats.py runs the same cases.
+// The messages from the events of other formats. sdk/python/tests/private/test_formats.py runs the same cases.
 import assert from "node:assert/strict"
 import { readFileSync } from "node:fs"
 import { describe, it } from "node:test"

@@ -1,5 +1,5 @@
 // The chats that releases have stored open whole, and can be continued. released/record.ts writes the samples,
-// and sdk/python/tests/asgi/test_released_chats.py those of the Python package.
+// and sdk/python/tests/public/asgi/test_released_chats.py those of the Python package.
 import assert from "node:assert/strict"
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
@@ -12,7 +12,7 @@ import { type Sample, show } from "./released/sample.ts"
 import { all, streamOf, timeout, unique } from "./public/support.ts"
 
 const sdk = join(import.meta.dirname, "../..")
-const files = ["js/test/released", "python/tests/asgi/released/chats"].flatMap((directory) => {
+const files = ["js/test/released", "python/tests/public/asgi/released/chats"].flatMap((directory) => {
   const names = readdirSync(join(sdk, directory)).filter((name) => name.endsWith(".json"))
   assert.notEqual(names.length, 0)
   return names.map((name) => join(directory, name))

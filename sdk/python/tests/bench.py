@@ -12,6 +12,8 @@ import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).with_name("public")))
+
 import aiohttp
 from asgi.environments import environments_of
 from asgi.workers import Model, User, Worker, chat_app

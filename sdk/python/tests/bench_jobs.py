@@ -13,6 +13,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+sys.path.append(str(Path(__file__).with_name("public")))
+
 import redis
 
 from mainstem.blocking import Chats, Mainstem

@@ -107,7 +107,7 @@ await expectStream("old/approval/messages", ["q", "pay|Needs approval|Finished"]
 await expectStream("old/edited/messages", ["q1", "a1|Finished", "q2 edited", "a4|Finished"])
 await expectStream("old/stopped/messages", ["q", "half|Stopped"])
 await expectStream("old/failed/answers", ["half|Failed"])
-const answers = Object.entries(sample("python/tests/asgi"))
+const answers = Object.entries(sample("python/tests/public/asgi"))
 for (const [id, want] of [["complete", "<0><1> ä<2>|Finished"], ["stopped", "<0><1> ä|Stopped"], ["failed", "<0><1> ä|Failed"],
   ["lines", '{"a":1}\n{"b":2}\n|Finished']]) {
   await send("PUT", `old/python/${id}`, answers.find(([name]) => name.endsWith(`/${id}`))[1].messages, closed)

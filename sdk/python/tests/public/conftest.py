@@ -1,7 +1,6 @@
 """All tests share one cluster. A test that kills nodes uses the fixture `fragile_cluster`."""
 
 import asyncio
-import tempfile
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
@@ -11,7 +10,7 @@ import pytest
 
 from mainstem import Mainstem
 
-from cluster import Cluster
+from cluster import Cluster, shared_cluster
 from support import Connect, Proxy, sockets, until
 
 
@@ -22,14 +21,8 @@ def patient_requests(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(scope="session")
-def cluster() -> Iterator[Cluster]:
-    with tempfile.TemporaryDirectory(prefix="mainstem-python-") as directory:
-        cluster = Cluster(Path(directory))
-        try:
-            cluster.start()
-            yield cluster
-        finally:
-            cluster.kill()
+def cluster() -> Cluster:
+    return shared_cluster()
 
 
 @pytest.fixture

@@ -2,7 +2,7 @@
 import { createInterface } from "node:readline"
 import { HttpAgent } from "@ag-ui/client"
 import { AbstractChat, DefaultChatTransport } from "ai"
-import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../js/src/adapters/ai-sdk.ts"
+import { ChatList, createChats, createRuns, Mainstem, SharedChat, SharedChatTransport } from "../../../../js/src/adapters/ai-sdk.ts"
 
 const connection = { url: process.env.DS_URL.split(","), token: process.env.DS_TOKEN }
 const mainstem = new Mainstem(connection)

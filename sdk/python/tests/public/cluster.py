@@ -1,11 +1,15 @@
 """Three nodes with access control, from bin/mainstem or the program in the variable MAINSTEM_PROGRAM."""
 
+import atexit
+import functools
 import json
 import os
 import random
 import re
+import shutil
 import socket
 import subprocess
+import tempfile
 import time
 import urllib.request
 from dataclasses import dataclass
@@ -15,7 +19,7 @@ from pathlib import Path
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 PROGRAM = os.environ.get("MAINSTEM_PROGRAM", str(ROOT / "bin" / "mainstem"))
 RULES = '[{pattern = "ruled/**", ttl = "1h", wait_for_creation = true, create_on_append = true}]'
 
@@ -113,6 +117,17 @@ class Cluster:
                 return dict(json.load(response))
         except OSError:
             return {}
+
+
+@functools.cache
+def shared_cluster() -> Cluster:
+    """Returns the cluster of all tests. It ends with the process."""
+    directory = tempfile.mkdtemp(prefix="mainstem-python-")
+    atexit.register(shutil.rmtree, directory)
+    cluster = Cluster(Path(directory))
+    atexit.register(cluster.kill)
+    cluster.start()
+    return cluster
 
 
 def _node(name: str, directory: Path, gossip: str, join: list[str]) -> Node:

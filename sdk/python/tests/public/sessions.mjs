@@ -1,8 +1,8 @@
 // Checks the transcripts that test_sessions.py has written, and continues each of them.
 import assert from "node:assert/strict"
 import { json } from "node:stream/consumers"
-import { ClaudeSessionStore } from "../../js/src/adapters/claude-agent-sdk.ts"
-import { Mainstem } from "../../js/src/index.ts"
+import { ClaudeSessionStore } from "../../../js/src/adapters/claude-agent-sdk.ts"
+import { Mainstem } from "../../../js/src/index.ts"
 
 const { url, token, prefix, transcripts } = await json(process.stdin)
 const store = new ClaudeSessionStore(new Mainstem({ url, token }), { prefix })
