@@ -52,6 +52,9 @@ var suites = []suite{
 	{"commands", harness.Waiting, replay(commands, defaults)},
 	{"live", harness.Waiting, replay(pausedReads, silentReads, endingReads, readsOfOneUser)},
 	{"container", harness.Busy, replay(loadOfBackend, loadOfUser, loadOfAnonymous)},
+	{"slow", harness.Waiting, replay(slowClients, slowClientsInContainer)},
+	{"signals", harness.Waiting, replay(signalsToServe, signalsToDev)},
+	{"cluster", harness.Waiting, replay(clusterOfThree)},
 }
 
 func TestBehaviourOfThePreviousRelease(t *testing.T) {

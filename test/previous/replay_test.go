@@ -81,10 +81,19 @@ type session struct {
 
 // serve starts the node.
 func (s *session) serve(args ...string) {
-	s.node = harness.NewCluster(s.t, 1, append(args, "--ballast-bytes=0")...).Nodes[0]
-	s.node.Program, s.node.Wrap = s.program, append([]string{"env"}, s.env...)
-	s.node.Start()
-	s.node.WaitReady()
+	s.serveCluster(1, args...)
+}
+
+// serveCluster starts nodes. The first one gets the requests.
+func (s *session) serveCluster(size int, args ...string) *harness.Cluster {
+	c := harness.NewCluster(s.t, size, append(args, "--ballast-bytes=0")...)
+	for _, n := range c.Nodes {
+		n.Program, n.Wrap = s.program, append([]string{"env"}, s.env...)
+	}
+	s.node = c.Nodes[0]
+	c.Start()
+	c.WaitReady()
+	return c
 }
 
 // note adds a step to the transcript.
@@ -104,15 +113,15 @@ func (s *session) note(step string, lines []string) {
 	}
 }
 
-// open sends a request such as "PUT name". A target without a leading slash is a stream. Bars separate the headers.
-func (s *session) open(request, headers, body string) (*http.Response, error) {
+// newRequest returns a request such as "PUT name". A target without a leading slash is a stream. Bars separate the headers.
+func (s *session) newRequest(request, headers string, body io.Reader) *http.Request {
 	method, target, _ := strings.Cut(request, " ")
 	if !strings.HasPrefix(target, "/") {
 		target = harness.StreamPath(target)
 	}
-	r, err := http.NewRequestWithContext(s.t.Context(), method, s.node.URL()+target, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(s.t.Context(), method, s.node.URL()+target, body)
 	if err != nil {
-		return nil, err
+		panic(err) // The scenario is wrong.
 	}
 	if s.token != "" {
 		r.Header.Set("Authorization", "Bearer "+s.token)
@@ -122,7 +131,12 @@ func (s *session) open(request, headers, body string) (*http.Response, error) {
 			r.Header.Set(name, value)
 		}
 	}
-	return s.client.Do(r)
+	return r
+}
+
+// open sends the result of newRequest.
+func (s *session) open(request, headers, body string) (*http.Response, error) {
+	return s.client.Do(s.newRequest(request, headers, strings.NewReader(body)))
 }
 
 // response is a whole response, or the error in its place.
@@ -133,7 +147,17 @@ type response struct {
 
 // fetch is open for a whole response. It is safe for concurrent use.
 func (s *session) fetch(request, headers, body string) response {
-	r, err := s.open(request, headers, body)
+	return whole(s.open(request, headers, body))
+}
+
+// start is fetch in the background.
+func (s *session) start(r *http.Request) <-chan response {
+	result := make(chan response, 1)
+	go func() { result <- whole(s.client.Do(r)) }()
+	return result
+}
+
+func whole(r *http.Response, err error) response {
 	if err != nil {
 		return response{err: err}
 	}

@@ -32,6 +32,7 @@ var variables = []struct {
 	{regexp.MustCompile(`\b20[2-9]\d-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z`), "TIME"},
 	{regexp.MustCompile(`^Date: \w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT$`), "Date: TIME"},
 	{regexp.MustCompile(`^(Stream-Cursor: |\.streamCursor = ")\d+`), "${1}CURSOR"},
+	{regexp.MustCompile(`^(Stream-Staleness: )\d+$`), "${1}TIME"},
 	{regexp.MustCompile(`^(Stream-Ticket: )[\w.-]+$`), "${1}RANDOM"},
 	{regexp.MustCompile(`^(X-Request-Id: |\.request_id = ")[\w-]+`), "${1}RANDOM"},
 	{regexp.MustCompile(`(\.(?:wake_id|token|cluster_id) = ")[\w.-]+`), "${1}RANDOM"},
@@ -41,7 +42,7 @@ var variables = []struct {
 	{regexp.MustCompile(`;dur=\d+\.\d+`), ";dur=TIME"},
 }
 
-var outcomeForm = regexp.MustCompile(`^(status|exit code) `)
+var outcomeForm = regexp.MustCompile(`^(status |exit code |no whole response$)`)
 
 // listHeaders have lists whose elements are compared one by one, so that a new one removes nothing.
 var listHeaders = []string{
@@ -53,7 +54,8 @@ var listHeaders = []string{
 type transcript map[string][]string
 
 // differences returns "STEP: - LINE" for each line that only the receiver has, and "STEP: + LINE" for the opposite.
-// A line that has moved appears as both. Another status or exit code is the only difference of its step.
+// A line that has moved appears as both. Another status or exit code, or a missing response, is the only
+// difference of its step.
 func (previous transcript) differences(current transcript) map[string]string {
 	found := map[string]string{}
 	for _, step := range slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(current)) {
