@@ -5,13 +5,24 @@
 //
 //	previous_test.go     the suites, and the pair of versions
 //	differences_test.go  the list of differences, and the notes of the release that follow from it
-//	replay_test.go       runs a scenario with both programs, and compares the transcripts
-//	transcript_test.go   turns responses and output into lines, without what is random or a time
-//	requests_test.go     scenarios with requests, commands and settings
-//	live_test.go         scenarios with live reads in which time passes
-//	container_test.go    scenarios with loads in a small container
-//	tests_test.go        runs the release's own tests of both packages and of its examples
-//	go_test.go           does so for client and embed
 //
-// sdk/js/test/previous and sdk/python/tests/previous.py select the tests of the packages that use only public names.
+// Some suites run the release's own tests with today's code:
+//
+//	tests_test.go        turns their results into differences, and makes a copy of the release
+//	packages_test.go     the public tests of both packages
+//	go_test.go           those of client and embed
+//	program_test.go      the end-to-end tests, and those of the examples
+//	identical_test.go    finds the tests in Go that today's suites already run
+//	selection_test.go    selects the public tests of 0.3.0, with selection_go_test.go
+//
+// The others replay scenarios with both programs:
+//
+//	replay_test.go       runs a scenario, and compares the transcripts
+//	transcript_test.go   turns responses and output into lines, without what is random or a time
+//	requests_test.go     requests, commands and settings
+//	live_test.go         live reads in which time passes
+//	container_test.go    loads in a small container
+//	slow_test.go         slow clients beside fast ones
+//	signals_test.go      signals to a node with open requests
+//	cluster_test.go      three nodes, which lose their leader and their majority
 package previous

@@ -14,6 +14,7 @@ import (
 var (
 	previousCommit = flag.String("previous", "", "commit of the older version (default: the last release)")
 	currentCommit  = flag.String("current", "", "commit of the newer version (default: the checkout and bin/mainstem)")
+	runAll         = flag.Bool("all", false, "also run the tests of the release that are identical today")
 	showSteps      = flag.Bool("steps", false, "with -v: print what the newer version gives in each step of a scenario")
 	update         = flag.Bool("update", false, "write the differences to docs/releases.md")
 )
@@ -38,15 +39,19 @@ type suite struct {
 	prepare func(*testing.T, pair) attempt
 }
 
+// ownSlots is the group of a suite whose tests wait for slots themselves. If the suite held one, they could wait for ever.
+const ownSlots harness.Group = -1
+
 // attempt returns differences, each with a text that helps to understand it. After the first attempt, doubted has the
 // differences that are still in question, and the attempt can omit all other work.
 type attempt func(doubted []string) map[string]string
 
 var suites = []suite{
-	{"javascript", harness.Busy, javaScriptTests},
-	{"python", harness.Waiting, pythonTests},
-	{"go", harness.Waiting, goTests},
-	{"examples", harness.Busy, exampleTests},
+	{"javascript", harness.Busy, orSelected("sdk/js/test/public", javaScriptTests, selectedJavaScriptTests)},
+	{"python", harness.Waiting, orSelected("sdk/python/tests/public", pythonTests, selectedPythonTests)},
+	{"go", harness.Waiting, orSelected(publicFolder, goTests, selectedGoTests)},
+	{"examples", ownSlots, exampleTests},
+	{"program", ownSlots, programTests},
 	{"requests", harness.Waiting, replay(streamRequests, folderRequests, subscriptionRequests, accessRequests,
 		requestsToFullFolder, requestsOfOtherPages)},
 	{"commands", harness.Waiting, replay(commands, defaults)},
@@ -72,7 +77,11 @@ func TestBehaviourOfThePreviousRelease(t *testing.T) {
 	}
 	for _, s := range suites {
 		t.Run(s.name, func(t *testing.T) {
-			harness.Parallel(t, s.group)
+			if s.group != ownSlots {
+				harness.Parallel(t, s.group)
+			} else if !harness.Soak() {
+				t.Parallel()
+			}
 			unlisted, unused := judge(s.prepare(t, p), linesOf(p.notes, s.name))
 			reportUnlisted(t, commit, s.name, unlisted)
 			for _, line := range unused {

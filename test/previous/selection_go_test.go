@@ -1,7 +1,8 @@
+// Delete this file when 0.3.0 is no longer the previous release; see selection_test.go.
+
 package previous
 
 import (
-	"bytes"
 	"fmt"
 	"go/ast"
 	"go/doc"
@@ -11,7 +12,6 @@ import (
 	"go/types"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,9 +24,9 @@ import (
 // publicPackages are the Go packages whose behaviour is promised.
 var publicPackages = []string{"client", "embed"}
 
-// goTests runs the release's tests of the public packages as packages of their own, which an overlay adds to the
-// current module. They thus see today's code as any other program does.
-func goTests(t *testing.T, p pair) attempt {
+// selectedGoTests runs the release's tests of the public packages as packages of their own, which an overlay adds to
+// the current module. They thus see today's code as any other program does.
+func selectedGoTests(t *testing.T, p pair) attempt {
 	module, dir := harness.Module(t), t.TempDir()
 	fset := token.NewFileSet()
 	imports := importerOf(t, fset, p.previous.source)
@@ -65,25 +65,6 @@ func goTests(t *testing.T, p pair) attempt {
 		}
 		return results
 	}, publicPackages...)
-}
-
-// runGoTests runs tests of a compiled package. A test that does not pass has failed, also if another one has panicked.
-func runGoTests(cmd *exec.Cmd, tests []string) (results []result) {
-	if len(tests) == 0 {
-		return nil
-	}
-	cmd.Args = append(cmd.Args, "-test.v", "-test.timeout=15m", "-test.run=^("+strings.Join(tests, "|")+")$")
-	output, _ := cmd.CombinedOutput()
-	for _, test := range tests {
-		r := result{Name: test, Outcome: "passed"}
-		if bytes.Contains(output, []byte("\n--- SKIP: "+test+" (")) {
-			r.Outcome = "excluded"
-		} else if !bytes.Contains(output, []byte("\n--- PASS: "+test+" (")) {
-			r.Outcome, r.Text = "failed", string(output[max(0, len(output)-4000):])
-		}
-		results = append(results, r)
-	}
-	return results
 }
 
 // importerOf returns the types of all that the tests of the public packages in a directory import.
