@@ -175,6 +175,7 @@ func (e keyEntry) parse() (hash keyHash, key *apiKey, err error) {
 		return hash, nil, err
 	}
 	principal := &Principal{Name: e.Name, ClientID: "key " + e.Name, permissions: []permission{granted}, expires: e.Expires}
+	principal.backend = &backendRights{streams: principal.Patterns(Delete)}
 	return hash, &apiKey{principal: principal, entry: e}, nil
 }
 

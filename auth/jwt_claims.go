@@ -102,7 +102,9 @@ func (c jwtClaims) principal(grants []grant, backendSubjects []string) (p *Princ
 	if err != nil {
 		return nil, err
 	}
-	p.isUser = subject != "" && !c.isOfBackend(p, subject, backendSubjects)
+	if subject != "" {
+		p.isUser, p.backend = !c.isOfBackend(p, subject, backendSubjects), c.backendRightsOf(p, subject, backendSubjects)
+	}
 	return p, nil
 }
 

@@ -154,6 +154,9 @@ func (c jwtClaims) granted(grants []grant) (permissions []permission, err error)
 		p := permission{actions: g.actions}
 		for _, t := range g.streams {
 			if pattern, problem := t.pattern(c); problem == nil {
+				if len(t.claims) > 0 {
+					p.withClaims = append(p.withClaims, len(p.streams))
+				}
 				p.streams = append(p.streams, pattern)
 			} else if err == nil {
 				err = problem

@@ -18,6 +18,7 @@ type Principal struct {
 	// requestOnly is set if an authorisation service has only permitted the current request.
 	requestOnly bool
 	isUser      bool
+	backend     *backendRights // nil unless the client is known to be a backend
 	tokenHash   uint64
 	expires     time.Time   // of the credential; zero for never
 	keyValid    func() bool // reports whether the key of the credential is still accepted; nil for always
@@ -25,8 +26,9 @@ type Principal struct {
 
 // permission allows actions on the streams that match one of the patterns.
 type permission struct {
-	actions actionSet
-	streams []stream.Pattern
+	actions    actionSet
+	streams    []stream.Pattern
+	withClaims []int // the indexes of the patterns that a grant has built from claims
 }
 
 // allStreams is the pattern **. Its text is constant and valid.
@@ -79,8 +81,8 @@ func (p *Principal) can(a Action, applies func(stream.Pattern) bool) bool {
 func (p *Principal) RequestOnly() bool { return p.requestOnly }
 
 // IsUser reports whether the client is one of the signed-in users of an application: the subject of a JWT
-// that belongs to no backend, or a user whom the authorisation service names. Only the limits that an operator sets for
-// users depend on it.
+// that belongs to no backend, or a user whom the authorisation service names. It is a guess, so only the limits that an
+// operator sets for users depend on it, and no permission.
 func (p *Principal) IsUser() bool { return p.isUser }
 
 // TokenHash tells apart the signed URLs and the JWTs that have no ClientID. It is 0 for other credentials.

@@ -161,7 +161,7 @@ func (c *Client) DeleteFolder(ctx context.Context, folder string, o DeleteFolder
 }
 
 // UnblockFolder lifts the block of exactly this folder, and reports whether it had one. It deletes nothing. The credential
-// must not be that of a signed-in user. Only Mainstem supports it.
+// must be that of a backend. Only Mainstem supports it.
 func (c *Client) UnblockFolder(ctx context.Context, folder string) (wasBlocked bool, err error) {
 	var result struct {
 		Unblocked bool `json:"unblocked"`

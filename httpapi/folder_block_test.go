@@ -1,13 +1,19 @@
 package httpapi_test
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"mainstem/auth"
 	"mainstem/httpapi"
 	"mainstem/stream"
 )
@@ -99,6 +105,66 @@ func TestAUserCannotWeakenOrPreventTheBlocksOfOthers(t *testing.T) {
 	do(backend, "DELETE", "/v1/streams?block=600&prefix=users/ann/", "").want(t, 200)
 	wantStatusWith(t, do(s, "DELETE", "/v1/streams?unblock=users/ann/", "", "Authorization", ann), 403, `"cause":"UNBLOCK"`)
 	do(s, "PUT", base+"users/ann/a", "", "Authorization", ann).want(t, 409)
+}
+
+func TestOnlyABackendLiftsABlockAndNeverThroughItsOwnClaims(t *testing.T) {
+	grant := func(pattern, scopes string) auth.JWTGrant {
+		return auth.JWTGrant{Streams: []string{pattern}, Scopes: strings.Fields(scopes)}
+	}
+	const all = "read append create delete"
+	own, posts := grant("users/{sub}/**", all), grant("**", "read append")
+	type grants = []auth.JWTGrant
+	for name, c := range map[string]struct {
+		grants        grants
+		claims        string
+		lifted, stays string // folders
+	}{
+		"user who may post everywhere": {grants{own, posts}, `"sub":"ann"`, "", "users/ann/ users/ann/files/"},
+		"other claim":                  {grants{grant("orgs/{org.id}/**", all), posts}, `"sub":"ann","org":{"id":7}`, "", "orgs/7/"},
+		"folder of all users":          {grants{grant("rooms/**", all), posts}, `"sub":"ann"`, "", "rooms/1/"},
+		"claim that looks fixed":       {grants{grant("{home}/**", all), posts}, `"sub":"ann","home":"users"`, "", "users/ users/bob/"},
+		"user who may delete all": {grants{grant("orgs/{org}/**", "read"), grant("**", all)}, `"sub":"a|b;c","org":"x"`,
+			"users/bob/", "orgs/x/ orgs/x/y/ users/a%7Cb%3Bc/ users%2Fa%7Cb%3Bc%2F"},
+		"only deletes":       {grants{grant("**", "delete")}, `"sub":"ann"`, "", "users/bob/"},
+		"user with streams":  {nil, `"sub":"ann","streams":"orgs/7/**","scopes":"delete"`, "", "orgs/7/"},
+		"no subject":         {nil, `"streams":"**","scopes":"read append delete"`, "", "users/ann/"},
+		"like an account":    {nil, `"sub":"ann","client_id":"ann","streams":"users/ann/**","scopes":"delete"`, "", "users/ann/"},
+		"account with grant": {grants{own, grant("rooms/**", all)}, `"sub":"m","client_id":"m"`, "rooms/1/", "users/m/ users/m/a/"},
+		"listed with grant": {grants{{Streams: []string{"users/{sub}/**", "rooms/**"}, Scopes: []string{"delete"}}}, `"sub":"listed"`,
+			"rooms/1/ rooms/listed/", "users/listed/ users/listed/a/"},
+		"listed":       {nil, `"sub":"listed","streams":"users/ann/**","scopes":"delete"`, "users/ann/", "users/bob/"},
+		"account":      {nil, `"sub":"app","client_id":"app","streams":"app/**","scopes":"delete"`, "app/ann/ app/webapp/", "b/"},
+		"wide streams": {nil, `"sub":"app","streams":"**","scopes":"read delete"`, "users/ann/ users%2Fann%2F", ""},
+		"wide grant":   {grants{grant("**", all)}, `"sub":"app"`, "users/ann/", ""},
+		"server":       {grants{own}, `"sub":"ann","server":true`, "users/ann/", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "key.pem")
+			secret, claims := loginSecret(), map[string]any{}
+			err := errors.Join(os.WriteFile(path, secret, 0o600), json.Unmarshal([]byte(`{"exp":4102444800,`+c.claims+"}"), &claims))
+			tokens, openErr := auth.OpenJWTs(auth.JWTsConfig{KeyPath: path, Algorithms: []string{"HS256"}, Grants: c.grants,
+				BackendSubjects: []string{"listed"}})
+			token, signErr := auth.SignJWT(secret, "", claims)
+			if err = errors.Join(err, openErr, signErr); err != nil {
+				t.Fatal(err)
+			}
+			n := newNode(t)
+			s, open := n.serve(httpapi.Config{Authenticator: &auth.Authenticator{JWTs: tokens}}), n.serve(httpapi.Config{})
+			for folders, want := range map[string][2]int{c.lifted: {200, 201}, c.stays: {403, 409}} {
+				for folder := range strings.FieldsSeq(folders) {
+					escaped := url.QueryEscape(folder)
+					do(open, "DELETE", "/v1/streams?block=600&prefix="+escaped, "").want(t, 200)
+					do(s, "DELETE", "/v1/streams?block=1&prefix="+escaped, "", "Authorization", "Bearer "+token)
+					got := [2]int{do(s, "DELETE", "/v1/streams?unblock="+escaped, "", "Authorization", "Bearer "+token).status,
+						do(open, "PUT", base+folder+"back", "").status}
+					if got != want {
+						t.Errorf("%s: got %v for the unblock and a creation, want %v", folder, got, want)
+					}
+					do(open, "DELETE", "/v1/streams?unblock="+escaped, "").want(t, 200)
+				}
+			}
+		})
+	}
 }
 
 func TestAMixedClusterRefusesABlockBeforeItDeletes(t *testing.T) {

@@ -46,24 +46,24 @@ func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
 	if p := c.Principal; p != nil {
 		cmd.Client = stream.DigestOf(cmp.Or(p.ClientID, strconv.FormatUint(p.TokenHash(), 10)))
 	}
-	if !isBackend(c.Principal) {
+	if !auth.IsBackend(c.Principal) {
 		cmd.BlocksMax = userBlocksMax
 	}
-	if !mayDeleteAllDepths(c.Principal, d.prefix) {
+	if p := c.Principal; p != nil && !p.CanAll(auth.Delete, d.allDepths()) {
 		cmd.Folder = stream.FlatDigestOf(d.prefix)
 	}
 	out, err := a.submit(c, cmd)
 	return time.UnixMilli(int64(out.Session)).UTC(), err
 }
 
-// unblock lifts the block of a folder, and deletes nothing. Users cannot do so, because the credential of a deleted user
-// can outlast the deletion.
-func (a *API) unblock(c *request.Context, folder string) error {
-	if !isBackend(c.Principal) {
+// unblock lifts the block of a folder, and deletes nothing.
+func (a *API) unblock(c *request.Context, d folderDeletion) error {
+	folder := d.prefix
+	if !auth.MayUnblock(c.Principal, folder, d.streams) {
 		return problem.CannotUnblock
 	}
 	var digests []stream.Digest
-	if mayDeleteAllDepths(c.Principal, folder) {
+	if auth.MayUnblock(c.Principal, folder, d.allDepths()) {
 		digests = append(digests, stream.DigestOf(folder))
 	}
 	if !strings.HasSuffix(folder, "/") {
@@ -84,17 +84,10 @@ func (a *API) submit(c *request.Context, cmd stream.Command) (stream.Outcome, er
 	return request.InBulk(c, func(ctx context.Context) (stream.Outcome, error) { return a.Replica.Submit(ctx, cmd) })
 }
 
-// isBackend is false for the credentials that an application gives to its users: their JWTs, and signed URLs.
-func isBackend(p *auth.Principal) bool {
-	return p == nil || p.Can(auth.Admin, "") || !p.IsUser() && p.TokenHash() == 0
-}
-
-// mayDeleteAllDepths reports whether a client that may delete a folder may also delete its names with a further slash.
-// The permission for a folder that ends with %2F does not imply this.
-func mayDeleteAllDepths(p *auth.Principal, folder string) bool {
-	if p == nil || strings.HasSuffix(folder, "/") {
-		return true
-	}
-	all, err := stream.ParseCredentialPattern(stream.ExactPattern(stream.Name(folder)).String() + "*/**")
-	return err == nil && p.CanAll(auth.Delete, all)
+// allDepths returns the pattern for all names in the folder. If the folder ends with %2F, d.streams omits the names
+// with a further slash.
+func (d folderDeletion) allDepths() stream.Pattern {
+	// parseFolder has accepted nearly the same text. Only its length can be too much, and no pattern covers the zero value.
+	all, _ := stream.ParseCredentialPattern(stream.ExactPattern(stream.Name(d.prefix)).String() + "*/**")
+	return all
 }

@@ -144,7 +144,7 @@ func (a *API) Delete(c *request.Context) error {
 		return err
 	}
 	if d.onlyUnblocks {
-		return a.unblock(c, d.prefix)
+		return a.unblock(c, d)
 	}
 	blockedUntil, err := a.prepare(c, d)
 	if err != nil {

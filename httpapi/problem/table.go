@@ -322,8 +322,8 @@ var (
 	CannotShare = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "SHARED",
 		What:   "clients of an authorisation service cannot use /v1/appends",
 		Remedy: unwritten + "send single appends"})
-	CannotUnblock = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "UNBLOCK", Guide: "http-api.md#block-a-folder",
-		What:   "signed-in users and signed URLs cannot lift the block of a folder",
+	CannotUnblock = access.add(Kind{Status: 403, Reason: "NOT_ALLOWED", Cause: "UNBLOCK", Guide: "http-api.md#lift-a-block",
+		What:   "only a backend can lift a block, and not with a right that comes from its own claims",
 		Remedy: "use an API key with the scope delete for the folder"})
 	ForeignOrigin = access.add(Kind{Status: 403, Reason: "FOREIGN_ORIGIN",
 		What: "a web page of another origin tried to write, or to use the console", Remedy: "send the request from a trusted origin"})

@@ -211,8 +211,8 @@ func authSettings(c *Config) []setting {
 			example: "billing,worker", exampleFile: jwksExample,
 			value: list(&c.Auth.JWTs.BackendSubjects, "subject", oneLine),
 			usage: "Values of the claim sub that belong to backends. The limits that you set for " +
-				"[signed-in users](limits.md#signed-in-users) do not apply to them, and their permissions do not " +
-				"change. The node recognises the usual tokens of service accounts without this setting."},
+				"[signed-in users](limits.md#signed-in-users) do not apply to them, and they can " +
+				"[lift blocks](http-api.md#lift-a-block). The node recognises the usual tokens of service accounts without this setting."},
 		{key: "auth.jwt.cookie", flag: "auth-jwt-cookie",
 			example: "session", exampleFile: jwksExample,
 			value: text(&c.Auth.JWTs.Cookie),
