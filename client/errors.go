@@ -35,7 +35,8 @@ var (
 	ErrGone = errors.New("the stream does not have this offset")
 	// ErrClosed means that the stream is closed.
 	ErrClosed = errors.New("the stream is closed")
-	// ErrLeaseExpired means that the server has appended the will of a Writer. Its errors also match ErrClosed.
+	// ErrLeaseExpired means that the stream of a Writer was closed with ClosedByLease: the server has appended the will, or
+	// another client has reported a failure. Its errors also match ErrClosed.
 	ErrLeaseExpired = errors.New("the lease of the writer has expired")
 	// ErrConflict means that an open stream has other properties, another tail or a newer producer, or was replaced.
 	ErrConflict = errors.New("the stream is not in the expected state")

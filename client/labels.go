@@ -23,6 +23,7 @@ const (
 	// ClosedByRequest means that the writer has finished, or that another client has stopped it.
 	ClosedByRequest = "request"
 	// ClosedByLease means that the writer has not finished: its lease has expired, or it has failed.
+	// Info.CloseCause tells both apart.
 	ClosedByLease = "lease_expired"
 )
 

@@ -31,6 +31,9 @@ type Info struct {
 	Labels Labels `json:"labels,omitempty"` // only from Head and List
 	// CloseReason is ClosedByRequest or ClosedByLease, if the server has recorded one. Only Head and List return it.
 	CloseReason string `json:"close_reason,omitempty"`
+	// CloseCause explains ClosedByLease: "failure" if a request has reported one, "expiry" if the lease has expired, or
+	// "unknown". It is "" for other reasons, and from older servers.
+	CloseCause string `json:"close_cause,omitempty"`
 
 	LeaseSeconds uint64 `json:"lease_seconds,omitempty"` // of the writer of an open stream; only from Head and List
 
@@ -61,7 +64,7 @@ func infoFromHeader(name string, h http.Header) Info {
 		Closed: isTrue(h.Get("Stream-Closed")), ExpiresAt: h.Get("Stream-Expires-At"), ETag: h.Get("ETag"),
 		RetentionBytes: number("Stream-Retention-Bytes"), RetentionAgeSeconds: number("Stream-Retention-Age"),
 		Earliest: h.Get("Stream-Earliest-Offset"), Compact: h.Get("Stream-Compact"),
-		Labels: Labels(h.Get("Stream-Labels")), CloseReason: h.Get("Stream-Close-Reason"),
+		Labels: Labels(h.Get("Stream-Labels")), CloseReason: h.Get("Stream-Close-Reason"), CloseCause: h.Get("Stream-Close-Cause"),
 		TTLAfterCloseSeconds: number("Stream-TTL-After-Close"), LeaseSeconds: number("Stream-Lease"),
 		Horizon: h.Get("Stream-Earliest-Offset"), TTL: h.Get("Stream-TTL"), RetentionAge: h.Get("Stream-Retention-Age"),
 	}
@@ -210,6 +213,7 @@ type AppendOptions struct {
 	CloseReason string    // with Close: ClosedByLease reports a failure; other servers and older nodes ignore it
 	Checkpoint  string    // name for the start of the append; see AtCheckpoint
 	Labels      Labels    // change together with the append
+	CloseCause  string    // with ClosedByLease: the Info.CloseCause of a stream that is copied; "" reports a failure
 }
 
 // Append appends data to a stream and returns the new tail. If the content type is application/json,
@@ -248,6 +252,7 @@ func (options AppendOptions) header() http.Header {
 	if options.Close {
 		h.Set("Stream-Closed", "true")
 		setUnlessEmpty(h, "Stream-Close-Reason", options.CloseReason)
+		setUnlessEmpty(h, "Stream-Close-Cause", options.CloseCause)
 	}
 	return h
 }

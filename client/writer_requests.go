@@ -184,17 +184,29 @@ func (s *sender) explainClosed(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
 	defer cancel()
-	if !s.hasExpired(ctx) {
+	info, _ := s.client.Head(ctx, s.name)
+	switch {
+	case info.CloseCause == "failure":
+		return reportedFailure{err}
+	case !s.hasExpired(ctx, info):
 		return err
 	}
 	return fmt.Errorf("%w; if this process was paused or offline, raise WriterOptions.Lease: %w", ErrLeaseExpired, err)
 }
 
-func (s *sender) hasExpired(ctx context.Context) bool {
-	info, _ := s.client.Head(ctx, s.name)
+func (s *sender) hasExpired(ctx context.Context, info Info) bool {
 	if info.CloseReason != "" || s.will == nil {
 		return info.CloseReason == ClosedByLease
 	}
 	page, _ := s.client.ReadPage(ctx, s.name, Now, 1) // Older nodes record no reason, and only the will shows it.
 	return bytes.Equal(page.Data, arrayOf(s.will))
 }
+
+// reportedFailure matches ErrLeaseExpired without its text, so that no caller takes the failure for a stop.
+type reportedFailure struct{ closed error }
+
+func (e reportedFailure) Error() string {
+	return "a client has reported that the writer of this stream has failed: " + e.closed.Error()
+}
+
+func (e reportedFailure) Unwrap() []error { return []error{ErrLeaseExpired, e.closed} }

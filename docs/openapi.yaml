@@ -90,6 +90,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Checkpoint'}
         - {$ref: '#/components/parameters/Stream-Labels'}
         - {$ref: '#/components/parameters/Stream-Close-Reason'}
+        - {$ref: '#/components/parameters/Stream-Close-Cause'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -179,6 +180,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Checkpoint'}
         - {$ref: '#/components/parameters/Stream-Labels'}
         - {$ref: '#/components/parameters/Stream-Close-Reason'}
+        - {$ref: '#/components/parameters/Stream-Close-Cause'}
         - {$ref: '#/components/parameters/Stream-Lease'}
         - {$ref: '#/components/parameters/Stream-Will'}
         - {$ref: '#/components/parameters/Stream-Rules'}
@@ -295,6 +297,7 @@ paths:
             Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
+            Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
@@ -334,6 +337,7 @@ paths:
             Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
+            Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
             Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
@@ -350,6 +354,7 @@ paths:
             Stream-Up-To-Date: {$ref: '#/components/headers/Stream-Up-To-Date'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
+            Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Cursor: {$ref: '#/components/headers/Stream-Cursor'}
             Stream-Earliest-Offset: {$ref: '#/components/headers/Stream-Earliest-Offset'}
             Stream-Retention-Horizon: {$ref: '#/components/headers/Stream-Retention-Horizon'}
@@ -392,6 +397,7 @@ paths:
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
+            Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
             Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
@@ -415,6 +421,7 @@ paths:
             Stream-Next-Index: {$ref: '#/components/headers/Stream-Next-Index'}
             Stream-Closed: {$ref: '#/components/headers/Stream-Closed'}
             Stream-Close-Reason: {$ref: '#/components/headers/Stream-Close-Reason'}
+            Stream-Close-Cause: {$ref: '#/components/headers/Stream-Close-Cause'}
             Stream-Labels: {$ref: '#/components/headers/Stream-Labels'}
             Stream-TTL: {$ref: '#/components/headers/Stream-TTL'}
             Stream-Expires-At: {$ref: '#/components/headers/Stream-Expires-At'}
@@ -1899,6 +1906,11 @@ components:
         With `Stream-Closed: true`, the reason that readers get. `lease_expired` marks a stream whose writer has failed.
         Below feature level 9, the reason is always `request`.
       schema: {type: string, enum: [request, lease_expired], default: request}
+    Stream-Close-Cause:
+      name: Stream-Close-Cause
+      in: header
+      description: 'With `Stream-Close-Reason: lease_expired`, the cause that readers get. Only a copy of a stream needs it.'
+      schema: {type: string, enum: [failure, expiry, unknown], default: failure}
     Stream-Labels:
       name: Stream-Labels
       in: header
@@ -1958,6 +1970,11 @@ components:
         Why the stream was closed. `lease_expired` means that its writer has died or failed. Missing if the stream was
         closed below feature level 8.
       schema: {type: string, enum: [request, lease_expired]}
+    Stream-Close-Cause:
+      description: >-
+        Only with the reason `lease_expired`: a request has reported a `failure`, or the lease has reached its `expiry`. It can
+        be `unknown` if the stream was closed below feature level 10.
+      schema: {type: string, enum: [failure, expiry, unknown]}
     Stream-Labels:
       description: The labels in the form of a query, if there are any. A GET has them only with `offset=now` and without `live`.
       schema: {type: string}
@@ -2262,6 +2279,7 @@ components:
         next_offset: {$ref: '#/components/schemas/Offset'}
         closed: {type: boolean}
         close_reason: {type: string, enum: [request, lease_expired], description: As Stream-Close-Reason.}
+        close_cause: {type: string, enum: [failure, expiry, unknown], description: As Stream-Close-Cause.}
         labels: {type: object, additionalProperties: {type: string}, description: Missing only on older nodes.}
         created_at: {type: string, format: date-time}
         size_bytes: {type: integer, format: int64, description: From the earliest retained offset to the tail.}

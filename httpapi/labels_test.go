@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -280,6 +281,67 @@ func TestACloseWithAReasonAlsoWorksInAMixedCluster(t *testing.T) {
 			write("HEAD", name, 0).want(t, 200, "Stream-Closed", "true", "Stream-Close-Reason", want)
 		}
 	})
+}
+
+// nodeBelow is a member of a cluster that lacks a feature level.
+type nodeBelow struct {
+	*testNode
+	level byte
+}
+
+func (n nodeBelow) Submit(ctx context.Context, c stream.Command) (stream.Result, error) {
+	if stream.RequiredFeatureLevel(c) >= n.level {
+		return stream.Result{}, stream.ErrUpgradeUnfinished
+	}
+	return n.testNode.Submit(ctx, c)
+}
+
+func serveBelow(t *testing.T, n *testNode, level byte) *httpapi.Server {
+	t.Helper()
+	n.log.level = level - 1
+	s, err := httpapi.New(withRules(), nodeBelow{n, level}, n, n)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func TestTheCauseTellsAFailureFromAnExpiry(t *testing.T) {
+	failure := []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}
+	for name, c := range map[string]struct {
+		header              []string
+		want, wantInUpgrade string
+	}{
+		"failure":  {nil, "failure", "unknown"},
+		"producer": {[]string{"Producer-Id", "p", "Producer-Epoch", "0", "Producer-Seq", "0"}, "failure", "failure"},
+		"expiry":   {[]string{"Stream-Close-Cause", "expiry"}, "expiry", "unknown"},
+		"unknown":  {[]string{"Stream-Close-Cause", "unknown"}, "unknown", "unknown"},
+	} {
+		upgraded, mixed := newNode(t).serve(httpapi.Config{}), serveBelow(t, newNode(t), stream.CloseCauseFeatureLevel)
+		for s, want := range map[*httpapi.Server]string{upgraded: c.want, mixed: c.wantInUpgrade} {
+			write := textWriter(s)
+			write("PUT", name, 0, "Stream-Lease", "3600").want(t, 201)
+			write("POST", name, 1, append(c.header, failure...)...)
+			for _, method := range []string{"HEAD", "GET"} {
+				write(method, name, 0).want(t, 200, "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", want)
+			}
+			wantStatusWith(t, do(s, "GET", "/v1/streams", ""), 200, `"close_reason":"lease_expired","close_cause":"`+want+`"`)
+		}
+	}
+}
+
+func TestOnlyAnUnfinishedWriterHasACause(t *testing.T) {
+	write := textWriter(newNode(t).serve(httpapi.Config{}))
+	for _, header := range [][]string{
+		{"Stream-Close-Cause", "expiry"},
+		{"Stream-Close-Cause", "expiry", "Stream-Close-Reason", "request"},
+		{"Stream-Close-Cause", "tired", "Stream-Close-Reason", "lease_expired"},
+		{"Stream-Close-Cause", "", "Stream-Close-Reason", "lease_expired"},
+	} {
+		write("PUT", "a", 0, append(header, "Stream-Closed", "true")...).want(t, 400)
+	}
+	write("PUT", "a", 0, "Stream-Closed", "true").want(t, 201)
+	write("HEAD", "a", 0).want(t, 200, "Stream-Close-Reason", "request", "Stream-Close-Cause", "")
 }
 
 func TestAReadWithTheLargestLabelsFitsTheBufferOfNginx(t *testing.T) {

@@ -2,8 +2,12 @@ package stream
 
 import "cmp"
 
-// StatedReasonFeatureLevel lets a command state why it closes its stream.
-const StatedReasonFeatureLevel = 9
+const (
+	// StatedReasonFeatureLevel lets a command state why it closes its stream.
+	StatedReasonFeatureLevel = 9
+	// CloseCauseFeatureLevel added ClosedByFailure and ClosedByExpiry.
+	CloseCauseFeatureLevel = 10
+)
 
 // CloseReason is why a stream was closed. States contain it: only add values at the end.
 type CloseReason uint8
@@ -13,14 +17,41 @@ const (
 	// closes a stream, it stands for ClosedByRequest.
 	NoCloseReason CloseReason = iota
 	ClosedByRequest
-	// ClosedByLease means that the writer has not finished: its lease has expired, or it has reported a failure.
+	// ClosedByLease means that the writer has not finished, and stands for one of the next two values.
 	ClosedByLease
+	// ClosedByFailure means that a request has reported the failure of the writer.
+	ClosedByFailure
+	// ClosedByExpiry means that the lease of the writer has expired.
+	ClosedByExpiry
 	closeReasonEnd
 )
 
-// String returns the value for clients, which is "" for NoCloseReason.
+// String returns the value for clients, which is "" for NoCloseReason. Released clients accept no further value.
 func (r CloseReason) String() string {
-	return [closeReasonEnd]string{"", "request", "lease_expired"}[r]
+	return [closeReasonEnd]string{"", "request", "lease_expired", "lease_expired", "lease_expired"}[r]
+}
+
+// Cause returns the value for clients that tells apart the reasons with the text lease_expired. It is "" for the others.
+func (r CloseReason) Cause() string {
+	return [closeReasonEnd]string{ClosedByLease: "unknown", ClosedByFailure: "failure", ClosedByExpiry: "expiry"}[r]
+}
+
+// ReasonWithCause returns the reason that has a cause, or NoCloseReason if there is none.
+func ReasonWithCause(cause string) CloseReason {
+	for r := ClosedByLease; r < closeReasonEnd; r++ {
+		if r.Cause() == cause {
+			return r
+		}
+	}
+	return NoCloseReason
+}
+
+// ReasonForReaders is CloseReason, with the cause of an older failure if it is certain: an expiry has no producer.
+func (s *State) ReasonForReaders() CloseReason {
+	if s.CloseReason == ClosedByLease && s.ClosedBy != nil {
+		return ClosedByFailure
+	}
+	return s.CloseReason
 }
 
 // StatedReasonOf returns the reason with which a command closes its stream, or NoCloseReason if it states none.
@@ -34,23 +65,38 @@ func StatedReasonOf(c Command) CloseReason {
 	return NoCloseReason
 }
 
-// WithoutStatedReason returns a command that closes its stream like any other request.
-func WithoutStatedReason(c Command) Command {
+// WithOlderReason returns a command whose reason needs a lower feature level: it loses its cause, or else its reason.
+func WithOlderReason(c Command) Command {
+	older := NoCloseReason
+	if StatedReasonOf(c) > ClosedByLease {
+		older = ClosedByLease
+	}
 	switch c := c.(type) {
 	case Create:
-		c.CloseReason = NoCloseReason
+		c.CloseReason = older
 		return c
 	case Append:
-		c.CloseReason = NoCloseReason
+		c.CloseReason = older
 		return c
 	}
 	return c
 }
 
+// featureLevel returns the level of a command that states the reason.
+func (r CloseReason) featureLevel() byte {
+	if r > ClosedByLease {
+		return CloseCauseFeatureLevel
+	}
+	return StatedReasonFeatureLevel
+}
+
 // recordedReason returns the reason that a state keeps at the current feature level.
 func (d *decision) recordedReason(r CloseReason) CloseReason {
-	if d.view.FeatureLevel() < LabelsFeatureLevel {
+	switch level := d.view.FeatureLevel(); {
+	case level < LabelsFeatureLevel:
 		return NoCloseReason
+	case level < CloseCauseFeatureLevel:
+		r = min(r, ClosedByLease)
 	}
 	return cmp.Or(r, ClosedByRequest)
 }

@@ -123,6 +123,6 @@ func (d *decision) expireLease(c ExpireLease) (Outcome, *Rejection) {
 	if err != nil || d.checkSize(&last, s, s, false) != nil {
 		last.Body = Payload{}
 	}
-	last.CloseReason = ClosedByLease
+	last.CloseReason = ClosedByExpiry
 	return d.accept(last, *s, false), nil
 }

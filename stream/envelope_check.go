@@ -120,8 +120,8 @@ func checkAppend(b []byte, level byte) error {
 	if labels := d.labels(); labels != "" {
 		required, inRange = max(required, LabelsFeatureLevel), inRange && labels.isChange()
 	}
-	if d.closeReason() != NoCloseReason {
-		required = max(required, StatedReasonFeatureLevel)
+	if reason := d.closeReason(); reason != NoCloseReason {
+		required = max(required, reason.featureLevel())
 	}
 	if d.hasTag(tagCondition) {
 		d.condition()

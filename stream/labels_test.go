@@ -119,7 +119,8 @@ func TestADeletedStreamKeepsNoLabelsForItsForks(t *testing.T) {
 }
 
 func TestOnlyTheFirstCloseRecordsItsReason(t *testing.T) {
-	for level, want := range map[byte][2]CloseReason{LabelsFeatureLevel - 1: {}, LabelsFeatureLevel: {ClosedByLease, ClosedByRequest}} {
+	for level, want := range map[byte][2]CloseReason{LabelsFeatureLevel - 1: {}, LabelsFeatureLevel: {ClosedByLease, ClosedByRequest},
+		CloseCauseFeatureLevel - 1: {ClosedByLease, ClosedByRequest}, CloseCauseFeatureLevel: {ClosedByExpiry, ClosedByRequest}} {
 		r, expire := leased(t)
 		r.level = level
 		r.must(expire)
@@ -137,14 +138,24 @@ func TestACloseCanStateItsReason(t *testing.T) {
 	closes := []Command{Append{Name: "a", Close: true, CloseReason: ClosedByLease}, Create{Name: "b", Closed: true, CloseReason: ClosedByLease}}
 	for _, c := range closes {
 		r.must(c)
-		r.must(WithoutStatedReason(c))
+		r.must(WithOlderReason(c))
 		if got := r.Stream(c.streamName()).CloseReason; got != ClosedByLease {
 			t.Errorf("%T: got %v, want %v", c, got, ClosedByLease)
 		}
 		encoded := AppendCommand(nil, c)
 		if checkCommand(encoded, StatedReasonFeatureLevel, nil) != nil || checkCommand(encoded, LabelsFeatureLevel, nil) == nil ||
-			RequiredFeatureLevel(c) != StatedReasonFeatureLevel || RequiredFeatureLevel(WithoutStatedReason(c)) != OldestFeatureLevel {
+			RequiredFeatureLevel(c) != StatedReasonFeatureLevel || RequiredFeatureLevel(WithOlderReason(c)) != OldestFeatureLevel {
 			t.Errorf("%T: only the reason must need level %d", c, StatedReasonFeatureLevel)
+		}
+	}
+}
+
+func TestOnlyTheCauseOfACloseNeedsItsLevel(t *testing.T) {
+	for _, c := range []Command{Append{Name: "a", Close: true, CloseReason: ClosedByFailure}, Create{Name: "b", Closed: true, CloseReason: ClosedByExpiry}} {
+		encoded := AppendCommand(nil, c)
+		if checkCommand(encoded, CloseCauseFeatureLevel, nil) != nil || checkCommand(encoded, CloseCauseFeatureLevel-1, nil) == nil ||
+			RequiredFeatureLevel(c) != CloseCauseFeatureLevel || StatedReasonOf(WithOlderReason(c)) != ClosedByLease {
+			t.Errorf("%T: only the cause must need level %d", c, CloseCauseFeatureLevel)
 		}
 	}
 }
@@ -155,7 +166,7 @@ func TestLabelsAndTheReasonEndAState(t *testing.T) {
 	if got, err := DecodeState(encoded); err != nil || !reflect.DeepEqual(got, s) || !strings.HasSuffix(string(encoded), "\x13\x03a=1\x14\x02") {
 		t.Fatalf("%x became %+v and %v", encoded, got, err)
 	}
-	encoded[len(encoded)-1]++
+	encoded[len(encoded)-1] = byte(closeReasonEnd)
 	if _, err := DecodeState(encoded); err == nil {
 		t.Fatal("an unknown reason was accepted")
 	}

@@ -13,7 +13,7 @@ const (
 	// OldestFeatureLevel is the lowest feature level that this version supports.
 	OldestFeatureLevel = 1
 	// FeatureLevel is the feature level of this version.
-	FeatureLevel = 9
+	FeatureLevel = 10
 
 	// ConvertedFeatureLevel marks the log entries that a version before level 1 has written. No node
 	// proposes it. Replicas had applied different parts of these entries when they were upgraded, so
@@ -90,7 +90,7 @@ func fieldsFeatureLevel(c Command) byte {
 		return LabelsFeatureLevel
 	case Create:
 		if c.CloseReason != NoCloseReason {
-			return StatedReasonFeatureLevel
+			return c.CloseReason.featureLevel()
 		}
 		if c.Labels != "" {
 			return LabelsFeatureLevel
@@ -107,7 +107,7 @@ func fieldsFeatureLevel(c Command) byte {
 		return flagsFeatureLevel(c.flags())
 	case Append:
 		if c.CloseReason != NoCloseReason {
-			return StatedReasonFeatureLevel
+			return c.CloseReason.featureLevel()
 		}
 		if c.Labels != "" {
 			return LabelsFeatureLevel

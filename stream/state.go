@@ -225,7 +225,7 @@ func (s *State) Info() Info {
 		Tail:         s.Tail(),
 		TailIndex:    s.NextIndex,
 		Closed:       s.Closed,
-		CloseReason:  s.CloseReason,
+		CloseReason:  s.ReasonForReaders(),
 		Labels:       s.Labels,
 		SoftDeleted:  s.SoftDeleted,
 		Retention:    s.Retention,

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -71,7 +72,7 @@ func describeAll(t *testing.T, base string) map[string]string {
 		var b strings.Builder
 		expires, _ := time.Parse(time.RFC3339, s.ExpiresAt)
 		fmt.Fprintln(&b, s.ContentType, s.Closed, expires.UnixMilli(), s.Compact, s.RetentionBytes, s.RetentionAgeSeconds, s.Labels,
-			s.CloseReason, s.TTLAfterCloseSeconds)
+			s.CloseReason, s.CloseCause, s.TTLAfterCloseSeconds)
 		if s.TTLSeconds != nil {
 			fmt.Fprintln(&b, *s.TTLSeconds)
 		}
@@ -125,7 +126,9 @@ func createStreamsAtLimits(t *testing.T, base string, bodyMax int) {
 		"last-expiry":     {"a/b", nil, []string{"Stream-Expires-At", "9999-12-31T23:59:59.999-23:59"}},
 		"closed":          {copyJSON, nil, []string{"Stream-Closed", "true"}},
 		"failed":          {copyJSON, nil, []string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired"}},
-		"after-close":     {copyJSON, nil, []string{"Stream-TTL-After-Close", "600", "Stream-Labels", "state=running"}},
+		"expired": {copyJSON, nil,
+			[]string{"Stream-Closed", "true", "Stream-Close-Reason", "lease_expired", "Stream-Close-Cause", "expiry"}},
+		"after-close": {copyJSON, nil, []string{"Stream-TTL-After-Close", "600", "Stream-Labels", "state=running"}},
 		"retention": {"a/b", []string{"x"},
 			[]string{"Stream-Retention-Bytes", "9007199254740991", "Stream-Retention-Age", "9007199254"}},
 		"retained-append": {"a/b", []string{text(bodyMax)}, []string{"Stream-Retention-Bytes", "1"}},
@@ -200,6 +203,7 @@ func TestAllCommandsSayWhatACopyLacks(t *testing.T) {
 	_, to := dev(t)
 	older := intercepted(t, to, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 		r.Header.Del("Stream-Close-Reason")
+		r.Header.Del("Stream-Close-Cause")
 		server.ServeHTTP(w, r)
 	})
 	for name, args := range commands {
@@ -274,6 +278,18 @@ func TestImportRejectsAnUnknownCloseReason(t *testing.T) {
 		t.Fatalf("got exit %d, %s", code, notes)
 	}
 	wantStreams(t, to, nil)
+}
+
+func TestImportInventsNoCloseCause(t *testing.T) {
+	_, to := dev(t)
+	const file = `{"format_version":1,"streams":[{"name":"a","config":{},"messages":[],"closed":true,"close_reason":"lease_expired"%s}]}`
+	if _, notes, code := tool(t, to, fmt.Sprintf(file, `,"close_cause":"x"`), "import"); code == 0 || !strings.Contains(notes, `close_cause is "x"`) {
+		t.Fatalf("got exit %d, %s", code, notes)
+	}
+	works(t, to, fmt.Sprintf(file, ""), "", "import")
+	if got := works(t, to, "", "", "stream", "show", "a"); !regexp.MustCompile(`close cause +unknown`).MatchString(got) {
+		t.Fatalf("got %s", got)
+	}
 }
 
 func TestACopyKeepsAnAppendThatExceedsTheRetentionWhole(t *testing.T) {

@@ -7,6 +7,7 @@ interface Entry {
   content_type?: string
   closed?: boolean
   close_reason?: "request" | "lease_expired"
+  close_cause?: "failure" | "expiry" | "unknown"
   labels?: Record<string, string>
   next_offset?: string
   lease_seconds?: number

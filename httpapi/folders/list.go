@@ -38,6 +38,7 @@ type listedStream struct {
 	NextOffset  string      `json:"next_offset"`
 	Closed      bool        `json:"closed"`
 	CloseReason string      `json:"close_reason,omitempty"`
+	CloseCause  string      `json:"close_cause,omitempty"`
 	Labels      labelObject `json:"labels"`
 	CreatedAt   string      `json:"created_at"`
 	SizeBytes   uint64      `json:"size_bytes"`
@@ -129,7 +130,7 @@ func (l *listRequest) describeStream(name stream.Name, s *stream.State) listedSt
 		CreatedAt: formatTime(s.CreatedAt), ExpiresAt: s.Lifetime.ExpiresAtText(),
 		RetentionBytes: s.Retention.Bytes, RetentionAge: s.Retention.Age, LeaseSeconds: s.Lease.Seconds,
 		TTLAfterClose: s.TTLAfterClose, CloseReason: s.CloseReason.String(), Labels: labelObject(s.Labels),
-		SizeBytes: sizeOf(s),
+		SizeBytes: sizeOf(s), CloseCause: s.ReasonForReaders().Cause(),
 	}
 	if at := lastWriteOf(s); at != 0 {
 		listed.LastWriteAt = formatTime(at)

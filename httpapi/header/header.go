@@ -73,6 +73,7 @@ const (
 	Ticket           = "Stream-Ticket"
 	Labels           = "Stream-Labels"
 	CloseReason      = "Stream-Close-Reason"
+	CloseCause       = "Stream-Close-Cause"
 )
 
 // None is the value of a header that removes or disables something.
@@ -99,7 +100,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Stream-Erase", "Stream-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Expected-Offset", "Stream-Retention-Horizon",
 		"Stream-TTL-After-Close", "Stream-Rules",
-		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason",
+		"Stream-Checkpoint", "Stream-Incarnation", "Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")
 	CORSResponse = strings.Join([]string{
 		"Content-Type", "Content-Length", "ETag", "Location", "Retry-After", "Allow",
@@ -109,7 +110,7 @@ var (
 		"Stream-Retention-Bytes", "Stream-Retention-Age", "Stream-Earliest-Offset", "Server-Timing",
 		"Stream-Lease", "Stream-Will", "Stream-Compact", "Stream-Retention-Horizon", "Stream-TTL-After-Close",
 		"Stream-Index", "Stream-Next-Index", "Stream-Start-Offset", "Stream-Extensions", "Stream-Incarnation",
-		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason",
+		"Stream-Ticket", "Stream-Labels", "Stream-Close-Reason", "Stream-Close-Cause",
 	}, ", ")
 )
 
@@ -150,8 +151,8 @@ func ParseLabels(h http.Header) (stream.Labels, error) {
 	return stream.ParseLabels(query)
 }
 
-// ParseCloseReason returns the reason that a request states in Stream-Close-Reason. It is stream.NoCloseReason for an
-// ordinary close, which all feature levels support.
+// ParseCloseReason returns the reason that a request states in Stream-Close-Reason and Stream-Close-Cause. It is
+// stream.NoCloseReason for an ordinary close, which all feature levels support.
 func ParseCloseReason(h http.Header, closes bool) (stream.CloseReason, error) {
 	text, ok, err := Single(h, CloseReason)
 	switch {
@@ -159,11 +160,27 @@ func ParseCloseReason(h http.Header, closes bool) (stream.CloseReason, error) {
 	case !closes:
 		err = problem.Invalid(CloseReason, "was sent without a close", "add Stream-Closed: true, or omit the header")
 	case text == stream.ClosedByLease.String():
-		return stream.ClosedByLease, nil
+		return parseCloseCause(h)
 	case text != stream.ClosedByRequest.String():
 		err = problem.Invalid(CloseReason, "has an unknown value", "send request or lease_expired")
 	}
+	if err == nil && len(h[CloseCause]) > 0 {
+		err = problem.Invalid(CloseCause, "was sent without its reason", "add Stream-Close-Reason: lease_expired, or omit the header")
+	}
 	return stream.NoCloseReason, err
+}
+
+// parseCloseCause returns a failure by default, because only the copy of a stream states another cause.
+func parseCloseCause(h http.Header) (stream.CloseReason, error) {
+	cause, ok, err := Single(h, CloseCause)
+	if !ok {
+		return stream.ClosedByFailure, err
+	}
+	reason := stream.ReasonWithCause(cause)
+	if reason == stream.NoCloseReason {
+		err = problem.Invalid(CloseCause, "has an unknown value", "send failure, expiry or unknown")
+	}
+	return reason, err
 }
 
 // SetLabels sets the labels of a stream, if it has any. The caller has set all other headers that pages can read.
@@ -186,6 +203,9 @@ func SetClosed(h http.Header, reason stream.CloseReason) {
 	h[Closed] = True
 	if reason != stream.NoCloseReason {
 		h[CloseReason] = []string{reason.String()}
+	}
+	if cause := reason.Cause(); cause != "" {
+		h[CloseCause] = []string{cause}
 	}
 }
 

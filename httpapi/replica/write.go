@@ -70,9 +70,9 @@ func (r *Replica) Write(ctx context.Context, by Writer, name stream.Name, cmd st
 			return out, err
 		}
 		out, err = w.propose(ctx, w.cmd, growth.dataBytes)
-		// In a cluster with an old node, a stream is closed without the stated reason, so that no reader waits.
-		if errors.Is(err, problem.UpgradeUnfinished) && stream.StatedReasonOf(w.cmd) != stream.NoCloseReason {
-			w.cmd = stream.WithoutStatedReason(w.cmd)
+		// In a cluster with an old node, a stream is closed without the cause or the reason, so that no reader waits.
+		for errors.Is(err, problem.UpgradeUnfinished) && stream.StatedReasonOf(w.cmd) != stream.NoCloseReason {
+			w.cmd = stream.WithOlderReason(w.cmd)
 			out, err = w.propose(ctx, w.cmd, growth.dataBytes)
 		}
 		// The log evaluates the condition together with the change. In a cluster with an old node, this node does so.

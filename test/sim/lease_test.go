@@ -67,6 +67,9 @@ func TestAStreamEndsWhenItsWriterStops(t *testing.T) {
 		if got := request(t, c.Node("n3"), "HEAD", "s", nil, "", 200).Header.Get("Stream-Close-Reason"); got != "lease_expired" {
 			t.Fatalf("got the reason %q", got)
 		}
+		if got := request(t, c.Node("n3"), "HEAD", "s", nil, "", 200).Header.Get("Stream-Close-Cause"); got != "expiry" {
+			t.Fatalf("got the cause %q", got)
+		}
 		request(t, c.Node("n1"), "POST", "s", leaseHeaders, "", 409)
 		c.WaitEqual()
 	})

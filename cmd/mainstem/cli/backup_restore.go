@@ -205,7 +205,8 @@ func (r *backupRestore) restoreStream(ctx context.Context, c *backup.Chain, to *
 		return false, err
 	}
 	messages := func(add func([]byte) error) (migrate.End, error) {
-		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String()}
+		end := migrate.End{Closed: s.State.Closed, Reason: s.State.CloseReason.String(),
+			Cause: s.State.ReasonForReaders().Cause()}
 		return end, c.ReadStream(ctx, s, restoreBatchBytes, func(data []byte) error {
 			written(len(data))
 			if s.State.ContentType.JSON() { // In the backup, a comma follows each message.

@@ -96,7 +96,11 @@ func (t *streamTable) flush() error {
 	for _, info := range t.page {
 		row := streamRow(nameFor(t.out, info.Name), info)
 		if t.isWide {
-			row += "\t" + cmp.Or(escapeControls(info.CloseReason, ""), "-") + "\t" + cmp.Or(formatLabels(info.Labels), "-")
+			reason := info.CloseReason
+			if info.CloseCause != "" && isTerminal(t.out) { // Scripts compare the reason.
+				reason += " (" + info.CloseCause + ")"
+			}
+			row += "\t" + cmp.Or(escapeControls(reason, ""), "-") + "\t" + cmp.Or(formatLabels(info.Labels), "-")
 		}
 		fmt.Fprintln(t.table, row)
 	}

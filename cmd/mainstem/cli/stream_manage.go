@@ -38,6 +38,9 @@ func (s *streamCommands) printInfo(info client.Info) error {
 	if info.CloseReason != "" {
 		fmt.Fprintf(w, "close reason\t%s\n", escapeControls(info.CloseReason, ""))
 	}
+	if info.CloseCause != "" {
+		fmt.Fprintf(w, "close cause\t%s\n", escapeControls(info.CloseCause, ""))
+	}
 	if info.Labels != "" {
 		fmt.Fprintf(w, "labels\t%s\n", formatLabels(info.Labels))
 	}

@@ -1,17 +1,20 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 
 	"mainstem/client"
+	"mainstem/stream"
 )
 
 // End is the state of a stream after its last message.
 type End struct {
 	Closed bool   `json:"closed"`
 	Reason string `json:"close_reason,omitempty"` // Mainstem only; see client.Info.CloseReason
+	Cause  string `json:"close_cause,omitempty"`  // Mainstem only; see client.Info.CloseCause
 	// Labels is the change of the labels if the stream was closed while it was read. A writer often sets its state
 	// with the close. Mainstem only.
 	Labels client.Labels `json:"close_labels,omitempty"`
@@ -20,13 +23,13 @@ type End struct {
 // EndOf returns the End of a stream on a server. info describes it before the read, and closed is the result of the read.
 func EndOf(ctx context.Context, source *client.Client, info client.Info, closed bool) (End, error) {
 	if !closed || info.Closed {
-		return End{Closed: closed, Reason: info.CloseReason}, nil
+		return End{Closed: closed, Reason: info.CloseReason, Cause: info.CloseCause}, nil
 	}
 	now, err := source.Head(ctx, info.Name)
 	if hasStatus(err, http.StatusNotFound, http.StatusGone) {
 		return End{}, nil // The reason is unknown, and an open copy does not look complete.
 	}
-	return End{Closed: true, Reason: now.CloseReason, Labels: labelChange(info.Labels, now.Labels)}, err
+	return End{Closed: true, Reason: now.CloseReason, Cause: now.CloseCause, Labels: labelChange(info.Labels, now.Labels)}, err
 }
 
 // close closes a copy. tail is its expected end, or "" for any.
@@ -36,7 +39,8 @@ func (e End) close(ctx context.Context, target *client.Client, name, tail string
 		_, err := target.Append(ctx, name, nil, options)
 		return err
 	}
-	options.CloseReason = e.Reason
+	// An older source has no cause, and the target would take a missing one for a failure.
+	options.CloseReason, options.CloseCause = e.Reason, cmp.Or(e.Cause, stream.ClosedByLease.Cause())
 	if _, err := target.Append(ctx, name, nil, options); err != nil {
 		return err
 	}
@@ -59,6 +63,10 @@ func (e End) check() error {
 	if e.Reason != "" && e.Reason != client.ClosedByRequest && e.Reason != client.ClosedByLease {
 		return fmt.Errorf("the close_reason is %q; this version of Mainstem knows %s and %s", e.Reason,
 			client.ClosedByRequest, client.ClosedByLease)
+	}
+	if e.Cause != "" && (e.Reason != client.ClosedByLease || stream.ReasonWithCause(e.Cause) == stream.NoCloseReason) {
+		return fmt.Errorf("the close_cause is %q; this version of Mainstem knows failure, expiry and unknown, with the close_reason %s",
+			e.Cause, client.ClosedByLease)
 	}
 	return wrap("close_labels", checkLabels(e.Labels))
 }

@@ -246,6 +246,8 @@ func (r *streamReader) readFields() (atMessages bool, err error) {
 			err = r.d.Decode(&r.end.Closed)
 		case "close_reason":
 			err = r.d.Decode(&r.end.Reason)
+		case "close_cause":
+			err = r.d.Decode(&r.end.Cause)
 		case "close_labels":
 			err = r.decode(&r.end.Labels)
 		default:

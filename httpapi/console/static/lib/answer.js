@@ -100,9 +100,11 @@ export class Turn {
   }
 
   /** close decides how an answer has ended whose stream is closed. @param {Entry} stream */
-  close({ close_reason: reason, labels: { outcome = "" } = {} }) {
+  close({ close_reason: reason, close_cause: cause, labels: { outcome = "" } = {} }) {
     if (["finished", "stopped", "failed"].includes(outcome)) this.outcome = outcome
-    if (reason === "lease_expired" && (!this.outcome || this.outcome === "incomplete")) this.outcome = "lost"
+    if (reason === "lease_expired" && (!this.outcome || this.outcome === "incomplete")) {
+      this.outcome = cause === "failure" ? "failed" : "lost"
+    }
     if (reason === "request" && this.outcome === "incomplete") this.outcome = "failed"
     this.outcome ??= this.#needsEnd ? "stopped" : "finished"
   }

@@ -67,7 +67,8 @@ function appendForm({ name, content_type: type }, signal) {
 
 const settings = (s) => facts({
   State: stateBadge(s),
-  "Closed by": { request: "A request", lease_expired: "A failure of its writer, or the end of its lease" }[s.close_reason],
+  "Closed by": { failure: "A failure that was reported", expiry: "The end of its writer's lease" }[s.close_cause]
+    ?? { request: "A request", lease_expired: "A failure of its writer, or the end of its lease" }[s.close_reason],
   Created: relative(s.created_at),
   Tail: h("code", s.next_offset),
   "Earliest offset": s.earliest_offset && h("code", s.earliest_offset),
