@@ -170,6 +170,46 @@ func (c *Client) UnblockFolder(ctx context.Context, folder string) (wasBlocked b
 	return result.Unblocked, err
 }
 
+// Block describes a folder that refuses new streams.
+type Block struct {
+	// Folder is "" if the cluster cannot name it, for example because version 0.3.0 has blocked it.
+	Folder       string    `json:"folder,omitempty"`
+	Digest       string    `json:"digest"` // the SHA-256 of the folder, in hexadecimal digits
+	BlockedUntil time.Time `json:"blocked_until"`
+}
+
+// Blocks returns the blocks of all folders, in the order of their digests. The credential needs the permission admin, or
+// must be able to lift all blocks. Only Mainstem supports it.
+func (c *Client) Blocks(ctx context.Context) iter.Seq2[Block, error] {
+	return func(yield func(Block, error) bool) {
+		for query := (url.Values{"blocks": {"true"}, "limit": {"1000"}}); ; {
+			var p struct {
+				Blocks []Block `json:"blocks"`
+				Next   string  `json:"next"`
+			}
+			err := c.getListing(ctx, query, &p)
+			switch {
+			case err == nil && p.Blocks == nil: // It has listed streams.
+				err = errOlderServer
+			case err == nil && p.Next != "":
+				err = continueAfter(query, p.Next)
+			}
+			if err != nil {
+				yield(Block{}, err)
+				return
+			}
+			for _, block := range p.Blocks {
+				if !yield(block, nil) {
+					return
+				}
+			}
+			if p.Next == "" {
+				return
+			}
+		}
+	}
+}
+
 // deleteListing sends a DELETE for a folder, and explains the refusals of older servers.
 func (c *Client) deleteListing(ctx context.Context, query url.Values, into any) error {
 	err := c.callListing(ctx, http.MethodDelete, query, into)

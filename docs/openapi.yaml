@@ -667,6 +667,10 @@ paths:
           in: query
           description: Returns a UsagePage. Excludes `name`, `erase_id`, `delimiter` and `forked_from`.
           schema: {type: boolean, const: true}
+        - name: blocks
+          in: query
+          description: Returns a BlockPage. Allows only `limit` and `after`. Needs `admin`, or the right to lift all blocks.
+          schema: {type: boolean, const: true}
         - {$ref: '#/components/parameters/ticket'}
         - name: erase_id
           in: query
@@ -680,7 +684,7 @@ paths:
         - {$ref: '#/components/parameters/Stream-Read-Consistency'}
       responses:
         '200':
-          description: A StreamPage by default. `name`, `usage`, `erase_id` and `live` select the other forms.
+          description: A StreamPage by default. `name`, `usage`, `blocks`, `erase_id` and `live` select the other forms.
           headers:
             Stream-Ticket: {$ref: '#/components/headers/Stream-Ticket'}
             Stream-Staleness: {$ref: '#/components/headers/Stream-Staleness'}
@@ -695,6 +699,7 @@ paths:
                   - {$ref: '#/components/schemas/StreamPage'}
                   - {$ref: '#/components/schemas/StreamDetails'}
                   - {$ref: '#/components/schemas/UsagePage'}
+                  - {$ref: '#/components/schemas/BlockPage'}
                   - {$ref: '#/components/schemas/EraseStatus'}
             text/event-stream:
               schema: {type: string}
@@ -2374,6 +2379,19 @@ components:
         max_streams: {type: integer, format: int64}
         used_bytes: {type: integer, format: int64}
         used_streams: {type: integer, format: int64}
+    BlockPage:
+      type: object
+      required: [blocks]
+      properties:
+        blocks: {type: array, items: {$ref: '#/components/schemas/Block'}}
+        next: {type: string, description: The parameter `after` of the next page. The last page has none.}
+    Block:
+      type: object
+      required: [digest, blocked_until]
+      properties:
+        folder: {type: string, description: Missing if the cluster cannot name the folder.}
+        digest: {type: string, description: The SHA-256 of the folder in hexadecimal digits.}
+        blocked_until: {type: string, format: date-time}
     DeletionPage:
       description: Add up all pages.
       type: object

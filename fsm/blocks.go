@@ -81,6 +81,16 @@ func (b *blocks) stageBlocks() {
 	clear(b.uncommittedCounts)
 }
 
+// EachBlock visits the blocks in the order of their digests until visit returns false. It begins behind after, unless
+// that is nil. A block that has ended is included until the leader has removed it.
+func (m *Machine) EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error {
+	globals := m.engine.Globals()
+	return m.reportCorruption(m.engine.EachBlock(after, func(folder stream.Digest, block stream.Block) bool {
+		block.Since = globals.Rewind.Adjust(block.Since, globals.Now)
+		return visit(folder, block)
+	}))
+}
+
 // sweepBlocks lets the rules check each block whose stored end is not after a time.
 func (m *Machine) sweepBlocks(ctx context.Context, until stream.Time, submit func(context.Context, stream.Command) error) error {
 	return m.eachDue(storage.BlockIndex, until, func(digest stream.Name) error {

@@ -36,6 +36,9 @@ func (immediateBackend) Producer(stream.Name, string) (stream.ProducerState, boo
 	return stream.ProducerState{}, false, nil
 }
 func (immediateBackend) FolderUsage(stream.Name) (stream.Usage, error) { return stream.Usage{}, nil }
+func (immediateBackend) EachBlock(*stream.Digest, func(stream.Digest, stream.Block) bool) error {
+	return nil
+}
 func (immediateBackend) KnownFolderUsage(stream.Name) (stream.Usage, bool) {
 	return stream.Usage{}, true
 }

@@ -1,9 +1,12 @@
 package httpapi_test
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -182,4 +185,91 @@ func TestAMixedClusterRefusesABlockBeforeItDeletes(t *testing.T) {
 		wantStatusWith(t, r, 503, "UPGRADE_UNFINISHED")
 		do(s, "HEAD", base+"u/a", "").want(t, 200)
 	})
+}
+
+// listBlocks returns the ends of all blocks by their folders, or else by their digests.
+func listBlocks(t *testing.T, s http.Handler) map[string]time.Time {
+	t.Helper()
+	ends := map[string]time.Time{}
+	for after := ""; ; {
+		var page struct {
+			Blocks []struct {
+				Folder, Digest string
+				End            time.Time `json:"blocked_until"`
+			}
+			Next string
+		}
+		r := do(s, "GET", "/v1/streams?blocks=true&limit=2&after="+after, "")
+		if err := json.Unmarshal(r.body.Bytes(), &page); err != nil || page.Blocks == nil || len(page.Blocks) > 2 {
+			t.Fatalf("got %d %s", r.status, &r.body)
+		}
+		for _, b := range page.Blocks {
+			key := cmp.Or(b.Folder, b.Digest)
+			if _, isRepeated := ends[key]; isRepeated {
+				t.Fatalf("got %s twice", key)
+			}
+			ends[key] = b.End
+		}
+		if after = page.Next; after == "" {
+			return ends
+		}
+	}
+}
+
+func TestTheListHasEachBlockUntilItEndsOrIsLifted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, want := newNode(t).serve(httpapi.Config{}), map[string]time.Time{}
+		for i, folder := range []string{"short/", "lifted/", "a/", "a/b/", "u%2F1%2F", "%C3%A9/", strings.Repeat("x", 1000) + "/"} {
+			do(s, "DELETE", fmt.Sprintf("/v1/streams?block=%d&prefix=%s", 10*i+10, url.QueryEscape(folder)), "").want(t, 200)
+			want[folder] = time.Now().Add(time.Duration(10*i+10) * time.Second)
+		}
+		if got := listBlocks(t, s); !maps.EqualFunc(got, want, time.Time.Equal) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+		time.Sleep(10 * time.Second)
+		do(s, "DELETE", "/v1/streams?unblock=lifted/", "").want(t, 200)
+		delete(want, "short/")
+		delete(want, "lifted/")
+		if got := listBlocks(t, s); !maps.EqualFunc(got, want, time.Time.Equal) {
+			t.Fatalf("got %v, want %v", got, want)
+		}
+		for _, query := range []string{"false", "true&blocks=true", "true&prefix=a/", "true&live=sse", "true&after=a0", "true&limit=1001"} {
+			do(s, "GET", "/v1/streams?blocks="+query, "").want(t, 400)
+		}
+	})
+}
+
+func TestABlockWithoutAReadableNameIsListedByItsDigest(t *testing.T) {
+	n := newNode(t)
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte("u/")))
+	wantOnly := func(s http.Handler, key string) {
+		t.Helper()
+		if got := listBlocks(t, s); len(got) != 1 || got[key].IsZero() {
+			t.Fatalf("got %v, want %s", got, key)
+		}
+	}
+	mixed := serveBelow(t, n, stream.SealedFolderFeatureLevel)
+	do(mixed, "DELETE", "/v1/streams?block=600&prefix=u/", "").want(t, 200)
+	do(mixed, "PUT", base+"u/a", "").want(t, 409)
+	wantOnly(mixed, digest)
+
+	n.log.level = stream.FeatureLevel
+	upgraded := n.serve(httpapi.Config{})
+	do(upgraded, "DELETE", "/v1/streams?block=1&prefix=u/", "").want(t, 200)
+	wantOnly(upgraded, "u/")
+	wantOnly(n.serve(httpapi.Config{ListingSecret: func() string { return "another secret" }}), digest)
+}
+
+func TestOnlyOperatorsListTheBlocks(t *testing.T) {
+	n := newNode(t)
+	list := func(a *auth.Authenticator, credential string) int {
+		return do(n.serve(httpapi.Config{Authenticator: a}), "GET", "/v1/streams?blocks=true", "", "Authorization", credential).status
+	}
+	users, tokenOf := loginProvider(t)
+	got := [5]int{list(authenticatorWith(t, []string{"admin"}, "**")), list(authenticatorWith(t, []string{"delete"}, "**")),
+		list(authenticatorWith(t, []string{"read"}, "**")), list(authenticatorWith(t, []string{"read", "delete"}, "u/**")),
+		list(users, tokenOf("ann"))}
+	if want := [5]int{200, 200, 403, 403, 403}; got != want {
+		t.Fatalf("got %v, want %v", got, want)
+	}
 }

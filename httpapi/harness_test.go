@@ -181,6 +181,10 @@ func (n *testNode) FolderUsage(folder stream.Name) (stream.Usage, error) {
 	return n.database().FolderUsage(folder)
 }
 
+func (n *testNode) EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error {
+	return n.database().EachBlock(after, visit)
+}
+
 func (n *testNode) KnownFolderUsage(folder stream.Name) (stream.Usage, bool) {
 	return n.database().KnownFolderUsage(folder)
 }

@@ -49,7 +49,7 @@ func (s *Server) registerRoutes() {
 	s.route(pathAppends, request.Route{Operation: request.Shared, Needs: needsAnyAppend, Handle: s.appendShared}, post)
 
 	f := &folders.API{Replica: s.replica, Readers: s.readers, Subscriptions: s.cfg.Subscriptions, Secret: s.cfg.ListingSecret,
-		EraseStatus: func(ctx context.Context, id uint64) (any, error) { return s.eraseStatus(ctx, id) }}
+		Now: s.cfg.Now, EraseStatus: func(ctx context.Context, id uint64) (any, error) { return s.eraseStatus(ctx, id) }}
 	list := request.Route{Operation: request.List, Needs: folders.NeedsList, Handle: s.withFolderTicket(f.List)}
 	s.route(folders.Path, list, get, head)
 	s.route(pathReads, request.Route{Operation: request.SSE, Needs: needsAnyRead, Handle: s.readShared(read, list)}, post)

@@ -44,8 +44,8 @@ var unmarked = regexp.MustCompile(strings.Join([]string{
 	`\.Lifetime\.text$`,                  // a time
 	`^Create\.Body\.Packed$`,             // Only an append is packed.
 	`^ChecksumRange\.`, `^TierCommand\.`, // The leader fills them.
-	`^(Block|Unblock)Folder\.(Folder|Client)$`, // digests; see TestABlockLeavesNoName
-	`^SubscriptionCommand\.`,                   // A subscription belongs to no stream, and stays after an erase.
+	`^(Block|Unblock)Folder\.(Folder|Client|Sealed)$`, // digests and an encrypted name; see TestABlockLeavesNoName
+	`^SubscriptionCommand\.`,                          // A subscription belongs to no stream, and stays after an erase.
 }, "|"))
 
 // appendSizes has a size for each way of a body to the disk.

@@ -1,6 +1,10 @@
 package storage
 
-import "mainstem/stream"
+import (
+	"fmt"
+
+	"mainstem/stream"
+)
 
 // The tables of the blocks of folders. BlockIndex orders the blocks by their ends.
 const (
@@ -24,6 +28,23 @@ func (e *Engine) Block(folder stream.Digest) (block stream.Block, err error) {
 	}
 	block, err = stream.DecodeBlock(encoded)
 	return block, wrapError(operation, e.cfg.Dir, err)
+}
+
+// EachBlock visits the blocks in the order of their folders' digests until visit returns false. It begins behind after,
+// unless that is nil.
+func (e *Engine) EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error {
+	table := []byte{prefixPurges, tableBlocks}
+	lower := table
+	if after != nil {
+		lower = append(blockKey(tableBlocks, *after), 0)
+	}
+	return e.each("list the blocks of folders", lower, []byte{prefixPurges, tableBlocks + 1}, func(key, value []byte) (bool, error) {
+		if len(key) != len(table)+len(stream.Digest{}) {
+			return false, fmt.Errorf("%w: key %x of a block has a wrong length", ErrCorrupt, key)
+		}
+		block, err := stream.DecodeBlock(value)
+		return err == nil && visit(stream.Digest(key[len(table):]), block), err
+	})
 }
 
 // BlockCount returns the number of blocks of a client.

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"iter"
 	"strings"
@@ -11,11 +12,18 @@ import (
 const (
 	// BlocksFeatureLevel added the blocks of folders.
 	BlocksFeatureLevel = 9
+	// SealedFolderFeatureLevel added BlockFolder.Sealed.
+	SealedFolderFeatureLevel = 10
+	// sealedFolderBytesMax leaves room for the nonce and the tag of a cipher.
+	sealedFolderBytesMax = NameBytesMax + 64
 	// BlockSecondsMax is the longest block: seven days.
 	BlockSecondsMax = 7 * 24 * 60 * 60
 	// BlockDepthMax is the highest FolderDepth of a blocked folder. It limits the work of a creation.
 	BlockDepthMax = 64
 )
+
+// tagSealedFolder begins the optional last field of a BlockFolder and of a Block.
+const tagSealedFolder = 21
 
 // escapedSlash ends a folder like a slash, because some frameworks escape the slashes of a name.
 const escapedSlash = "%2F"
@@ -46,6 +54,8 @@ type BlockFolder struct {
 	// BlocksMax is the number of blocks that the client may have. No limit is shared by all clients, so none of them can
 	// use up the room of another.
 	BlocksMax uint64
+	// Sealed is the encrypted name of the folder, for the list of blocks. "" keeps the name that the block has.
+	Sealed string
 }
 
 // UnblockFolder removes the block of a folder. Outcome.Session is the Time at which the block would have ended, or 0
@@ -68,6 +78,7 @@ type Block struct {
 	Since   Time
 	Seconds uint64
 	Client  Digest // who has begun the block; it counts for this client until it is removed
+	Sealed  string // see BlockFolder
 }
 
 // End returns the time from which the folder accepts new streams again, or 0 for the zero Block.
@@ -105,6 +116,7 @@ func (d *decision) blockFolder(c BlockFolder) (Outcome, *Rejection) {
 	case old.Client != c.Client && d.view.BlockCount(c.Client) >= c.BlocksMax:
 		return Outcome{}, &Rejection{Code: TooManyBlocks}
 	}
+	next.Sealed = cmp.Or(c.Sealed, old.Sealed)
 	d.change.Block = &BlockChange{c.Folder, next}
 	return Outcome{Session: uint64(next.End())}, nil
 }
@@ -158,19 +170,19 @@ func foldersOf(name string) iter.Seq2[int, Digest] {
 
 // AppendBlock appends the encoding of a block to b.
 func AppendBlock(b []byte, block Block) []byte {
-	return appendBytes(appendNumbers(b, uint64(block.Since), block.Seconds), block.Client[:])
+	return appendSealed(appendBytes(appendNumbers(b, uint64(block.Since), block.Seconds), block.Client[:]), block.Sealed)
 }
 
 // DecodeBlock decodes the result of AppendBlock.
 func DecodeBlock(b []byte) (Block, error) {
 	d := decoder{b: b}
-	block := Block{Time(d.uvarint()), d.uvarint(), d.digest()}
+	block := Block{Time(d.uvarint()), d.uvarint(), d.digest(), d.sealed()}
 	return block, d.done()
 }
 
 func (c BlockFolder) appendTo(b []byte) []byte {
 	b = appendNumbers(appendBytes(b, c.Folder[:]), c.Seconds)
-	return appendNumbers(appendBytes(b, c.Client[:]), c.BlocksMax)
+	return appendSealed(appendNumbers(appendBytes(b, c.Client[:]), c.BlocksMax), c.Sealed)
 }
 
 func (c UnblockFolder) appendTo(b []byte) []byte {
@@ -179,6 +191,24 @@ func (c UnblockFolder) appendTo(b []byte) []byte {
 		flags = 1
 	}
 	return append(appendBytes(b, c.Folder[:]), flags)
+}
+
+func appendSealed(b []byte, sealed string) []byte {
+	if sealed == "" {
+		return b
+	}
+	return appendBytes(append(b, tagSealedFolder), sealed)
+}
+
+func (d *decoder) sealed() string {
+	if !d.hasTag(tagSealedFolder) {
+		return ""
+	}
+	sealed := d.string()
+	if sealed == "" || len(sealed) > sealedFolderBytesMax {
+		d.fail()
+	}
+	return sealed
 }
 
 func (d *decoder) digest() (digest Digest) {

@@ -51,7 +51,7 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"hold", "seal", "release", "mode", "recall", "unclaim", "branch",
 		"create-if", "append-if", "delete-if", "trim-if", "erase-if", "set-policy-if", "clear-unreadable",
 		"block", "unblock",
-		"create-labels", "append-labels", "set-labels"}
+		"create-labels", "append-labels", "set-labels", "block-sealed"}
 	return names, map[string]Command{
 		"fork-loaded": Create{Name: "f",
 			Fork: &Fork{Source: "a", Offset: &sampleOffset, SubOffset: 1,
@@ -81,7 +81,8 @@ func sampleCommands(t testing.TB) (names []string, commands map[string]Command) 
 		"advance purge":     AdvancePurge{ID: 300, IsComplete: true},
 		"purged on members": AdvancePurge{ID: 300, HasLeftMembers: true},
 		"clear-unreadable":  ClearUnreadable{"s", Range{5, 300}},
-		"block":             BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000},
+		"block":             BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000, ""},
+		"block-sealed":      BlockFolder{DigestOf("a/"), 300, DigestOf("key app"), 1000, "sealed"},
 		"unblock":           UnblockFolder{DigestOf("a/"), true},
 		"probe":             Probe{},
 		"rewind time":       RewindTime{},
@@ -348,7 +349,7 @@ func TestTruncatedEncodingsAreErrors(t *testing.T) {
 			}
 			for n := range b {
 				// The envelope has the length of a command.
-				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason}, b[n])
+				isOptional := name == "command" && slices.Contains([]byte{tagCondition, tagLabels, tagCloseReason, tagSealedFolder}, b[n])
 				if err := decode(b[:n:n]); err == nil && !isOptional {
 					t.Fatalf("%s %x: accepted with %d bytes", name, b, n)
 				}

@@ -135,7 +135,7 @@ func decodeCommand(d decoder) (Command, error) {
 	case kindSetLabels:
 		c = SetLabels{Name: name, Labels: d.labels()}
 	case kindBlockFolder:
-		c = BlockFolder{d.digest(), d.uvarint(), d.digest(), d.uvarint()}
+		c = BlockFolder{d.digest(), d.uvarint(), d.digest(), d.uvarint(), d.sealed()}
 	case kindUnblockFolder:
 		c = UnblockFolder{d.digest(), d.flags(1) != 0}
 	case kindProbe:

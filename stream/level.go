@@ -84,7 +84,12 @@ func fieldsFeatureLevel(c Command) byte {
 		return tierFeatureLevel
 	case SetPolicy:
 		return PositionsFeatureLevel
-	case BlockFolder, UnblockFolder:
+	case BlockFolder:
+		if c.Sealed != "" {
+			return SealedFolderFeatureLevel
+		}
+		return BlocksFeatureLevel
+	case UnblockFolder:
 		return BlocksFeatureLevel
 	case SetLabels:
 		return LabelsFeatureLevel

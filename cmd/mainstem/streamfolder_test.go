@@ -64,6 +64,8 @@ func TestAFolderIsBlockedAndUnblocked(t *testing.T) {
 			t.Errorf("%v: got exit code %d and %q", args, code, notes)
 		}
 	}
+	must(t, base, "", "Z  u/\n", "blocks")
+	must(t, base, "", `{"folder":"u/","digest":"`, "blocks", "--json")
 	must(t, base, "", "lifted the block of u/", "unblock", "u/")
 	must(t, base, "", "", "create", "u/a")
 }

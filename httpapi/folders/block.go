@@ -3,6 +3,8 @@ package folders
 import (
 	"cmp"
 	"context"
+	"crypto/cipher"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -16,7 +18,8 @@ import (
 	"mainstem/stream"
 )
 
-// The number of folders that one client can block at a time. A block needs about 120 bytes on the disk.
+// The number of folders that one client can block at a time. A block needs about 150 bytes and the name of
+// its folder on the disk.
 const (
 	userBlocksMax    = 1000
 	backendBlocksMax = 1_000_000
@@ -52,9 +55,17 @@ func (a *API) block(c *request.Context, d folderDeletion) (time.Time, error) {
 	if p := c.Principal; p != nil && !p.CanAll(auth.Delete, d.allDepths()) {
 		cmd.Folder = stream.FlatDigestOf(d.prefix)
 	}
+	cmd.Sealed = string(folderCipher(a.Secret()).Seal(nil, nil, []byte(d.prefix), nil))
 	out, err := a.submit(c, cmd)
+	if errors.Is(err, problem.UpgradeUnfinished) { // A cluster with an old node blocks the folder without its name.
+		cmd.Sealed = ""
+		out, err = a.submit(c, cmd)
+	}
 	return time.UnixMilli(int64(out.Session)).UTC(), err
 }
+
+// folderCipher encrypts the name of a blocked folder, so that the log, the database and backups do not show an erased user.
+func folderCipher(secret string) cipher.AEAD { return cipherFor("name of a blocked folder", secret) }
 
 // unblock lifts the block of a folder, and deletes nothing.
 func (a *API) unblock(c *request.Context, d folderDeletion) error {

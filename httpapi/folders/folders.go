@@ -3,6 +3,7 @@ package folders
 import (
 	"context"
 	"net/http"
+	"time"
 
 	"mainstem/auth"
 	"mainstem/httpapi/live"
@@ -23,6 +24,7 @@ type API struct {
 	Subscriptions Subscriptions
 	// Secret is httpapi.Config.ListingSecret.
 	Secret func() string
+	Now    func() time.Time
 	// EraseStatus returns the body that describes the erase with an ID, or for 0, the last one.
 	EraseStatus func(ctx context.Context, id uint64) (any, error)
 }
@@ -43,7 +45,10 @@ type listRequest struct {
 
 // NeedsList returns the permissions for List. The handler checks each stream.
 func NeedsList(c *request.Context) ([]request.Permission, error) {
-	if c.Request().URL.Query().Has("erase_id") {
+	switch query := c.Request().URL.Query(); {
+	case query.Has("blocks"):
+		return needsBlocks(c), nil
+	case query.Has("erase_id"):
 		return []request.Permission{{Action: auth.Delete, Any: true}}, nil
 	}
 	return []request.Permission{{Action: auth.Read, Any: true}}, nil
@@ -65,6 +70,8 @@ func (a *API) List(c *request.Context) error {
 	var body any
 	write := c.WriteJSON
 	switch {
+	case q.blocks:
+		body, err = inScan(l, l.blocks)
 	case q.live:
 		return l.follow()
 	case q.eraseID != nil:

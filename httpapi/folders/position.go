@@ -49,8 +49,10 @@ func parsePosition(secret, after string) (stream.Name, error) {
 	return stream.Name(text), nil
 }
 
-func positionCipher(secret string) cipher.AEAD {
-	key, err := hkdf.Key(sha256.New, []byte(secret), nil, "position in a listing", 32)
+func positionCipher(secret string) cipher.AEAD { return cipherFor("position in a listing", secret) }
+
+func cipherFor(purpose, secret string) cipher.AEAD {
+	key, err := hkdf.Key(sha256.New, []byte(secret), nil, purpose, 32)
 	if err != nil { // All arguments except the secret are constant.
 		panic(err)
 	}

@@ -32,6 +32,8 @@ type listQuery struct {
 	name        stream.Name // selects the details of one stream
 	live, usage bool
 	eraseID     *uint64 // selects the status of an erase
+	blocks      bool    // selects the blocks of folders
+	afterBlock  *stream.Digest
 }
 
 // parseListQuery ignores unknown parameters.
@@ -42,11 +44,14 @@ func (a *API) parseListQuery(r *http.Request) (q listQuery, err error) {
 	}
 	for _, name := range []string{
 		"prefix", "after", "limit", "delimiter", "actions", "forked_from", "name", "live", "usage", "erase_id",
-		"without_label",
+		"without_label", "blocks",
 	} {
 		if len(values[name]) > 1 {
 			return q, problem.Invalid("the parameter "+name, "is repeated", "send it once")
 		}
+	}
+	if values.Has("blocks") {
+		return parseBlocksQuery(values)
 	}
 	if q.prefix, err = stream.ParseNamePrefix(values.Get("prefix")); err != nil {
 		return q, err
@@ -57,6 +62,23 @@ func (a *API) parseListQuery(r *http.Request) (q listQuery, err error) {
 	if err = q.parseMode(values); err == nil {
 		err = q.parseSelection(values)
 	}
+	return q, err
+}
+
+// parseBlocksQuery rejects all filters of streams, because a proxy may have permitted the request because of them.
+func parseBlocksQuery(values url.Values) (q listQuery, err error) {
+	for name := range values {
+		if !slices.Contains([]string{"blocks", "after", "limit", "token"}, name) {
+			return q, problem.Invalid("the parameter blocks", "is combined with another parameter", "add only limit and after")
+		}
+	}
+	if q.blocks, err = parseSwitch(values, "blocks"); err != nil {
+		return q, err
+	}
+	if q.afterBlock, err = parseBlockPosition(values.Get("after")); err != nil {
+		return q, err
+	}
+	q.limit, err = parseLimit(values, listLimitStd, listLimitMax)
 	return q, err
 }
 

@@ -68,6 +68,10 @@ type Database interface {
 	// must not change or keep the state.
 	List(prefix string, after stream.Name, visit func(stream.Name, *stream.State) bool) error
 
+	// EachBlock visits the blocks of folders whose digests follow after, which can be nil, until visit returns false.
+	// Blocks that have ended can be included.
+	EachBlock(after *stream.Digest, visit func(stream.Digest, stream.Block) bool) error
+
 	// FolderUsage returns the usage of the stream with a name and of all streams below it, with their data. It can
 	// need a scan, like List. KnownFolderUsage needs none; ok is false if it has no result.
 	FolderUsage(folder stream.Name) (stream.Usage, error)

@@ -146,6 +146,8 @@ func (n *node) callFolders() {
 	n.call("listStreams", 404, "name=missing")
 	n.call("deleteFolder", 400, "prefix=users")
 	n.call("deleteFolder", 200, "prefix=blocked/", "block=60")
+	n.call("deleteFolder", 200, "prefix=other/", "block=60")
+	n.call("listStreams", 200, "blocks=true", "limit=1")
 	n.call("deleteFolder", 200, "unblock=blocked/")
 	n.call("deleteFolder", 200, "prefix=users/", "dry_run=true", "limit=1")
 	n.call("listStreams", 200, "erase_id="+n.call("deleteFolder", 200, "prefix=users/", "erase=true").field("erase_id"))

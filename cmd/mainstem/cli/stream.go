@@ -104,7 +104,7 @@ func newStreamCommand(in Invocation) *cobra.Command {
 	s.addJSONFlag(cmd)
 	cmd.AddCommand(s.createCommand(), s.appendCommand(), s.readCommand(), s.tailCommand(), s.listCommand(),
 		s.showCommand(), s.forkCommand(), s.closeCommand(), s.deleteCommand(), s.updateCommand(),
-		s.trimCommand(), s.eraseCommand(), s.unblockCommand(),
+		s.trimCommand(), s.eraseCommand(), s.blocksCommand(), s.unblockCommand(),
 		s.producersCommand(), s.duCommand(), s.eraseStatusCommand())
 	s.completeNames(cmd.Commands())
 	return cmd

@@ -24,7 +24,7 @@ func (s *streamCommands) completeNames(commands []*cobra.Command) {
 	}
 	for _, cmd := range commands {
 		cmd.ValidArgsFunction = complete
-		if slices.Contains([]string{"create", "list", "du", "erase-status", "unblock"}, cmd.Name()) { // The argument is no existing name.
+		if slices.Contains([]string{"create", "list", "du", "erase-status", "blocks", "unblock"}, cmd.Name()) { // The argument is no existing name.
 			cmd.ValidArgsFunction = cobra.NoFileCompletions
 		}
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,31 @@ func (s *streamCommands) unblockCommand() *cobra.Command {
 				return s.printResult(result, "%s has no block", args[0])
 			}
 			return s.printResult(result, "lifted the block of %s", args[0])
+		}),
+	}
+}
+
+func (s *streamCommands) blocksCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "blocks", Short: "List the blocked folders (Mainstem only)", Args: argCount(0, 0),
+		Long: "Print the end and the folder of each block, in no particular order. If the cluster cannot name a folder, " +
+			"the line has its SHA-256. You need the permission admin, or an API key that may delete all streams.",
+		Example: "  mainstem stream blocks",
+		RunE: s.withClient(func(ctx context.Context, c *client.Client, _ []string) error {
+			for block, err := range c.Blocks(ctx) {
+				switch {
+				case err != nil:
+				case s.json:
+					err = printJSON(s.out, block)
+				default:
+					folder := cmp.Or(nameFor(s.out, block.Folder), "sha256:"+escapeControls(block.Digest, ""))
+					_, err = fmt.Fprintf(s.out, "%s  %s\n", block.BlockedUntil.Format(time.RFC3339), folder)
+				}
+				if err != nil {
+					return err
+				}
+			}
+			return nil
 		}),
 	}
 }
