@@ -154,6 +154,7 @@ func lifetimesAndLabels(s *session) {
 	s.prepare("PUT failed", asJSON+"Stream-Lease: 3600", "1")
 	s.prepare("POST failed", "Stream-Closed: true | Stream-Close-Reason: lease_expired", "")
 	s.send("head after a failed writer", "HEAD failed", "", "")
+	s.get("details of a failed writer", "/v1/streams?name=failed")
 }
 
 func requestsToFullFolder(s *session) {
@@ -193,6 +194,8 @@ func folderRequests(s *session) {
 	s.send("try to delete a folder", "DELETE /v1/streams?prefix=users/1/&dry_run=true", "", "")
 	s.send("delete a folder", "DELETE /v1/streams?prefix=users/2/", "", "")
 	s.send("erase a folder", "DELETE /v1/streams?prefix=users/1/&erase=true", "", "")
+	s.prepare("DELETE /v1/streams?prefix=users/&block=3600", "", "")
+	s.get("list the blocks", "/v1/streams?blocks=true")
 }
 
 func subscriptionRequests(s *session) {
@@ -239,6 +242,18 @@ func accessRequests(s *session) {
 	s.token = jwt(userClaims)
 	s.send("ticket of a user", "POST users/ann/chat",
 		asJSON+"Producer-Id: p | Producer-Epoch: 0 | Producer-Seq: 0 | Stream-Ticket: new", "3")
+
+	const deletes = `,"scopes":["read","delete"]`
+	for _, client := range []struct{ name, token string }{
+		{"a key", key}, {"a backend", jwt(`"sub":"app","streams":"**"` + deletes)}, {"a user", jwt(userClaims)},
+		{"a service account", jwt(`"sub":"app","client_id":"app","streams":"users/**"` + deletes)},
+		{"a user who looks like a backend", jwt(userClaims + `,"client_id":"ann"`)},
+	} {
+		s.token = key
+		s.prepare("DELETE /v1/streams?prefix=users/ann/&block=3600", "", "")
+		s.token = client.token
+		s.send("unblock of "+client.name, "DELETE /v1/streams?unblock=users/ann/", "", "")
+	}
 }
 
 // serveWithAccessControl starts a node that accepts the results of jwt, and the API key that it returns.
