@@ -63,7 +63,7 @@ export class ClosedError extends MainstemError {
   override name = "ClosedError"
 }
 
-/** The lease of this writer has expired, so the server has appended the will and closed the stream. */
+/** The stream of this writer was closed with the reason `lease_expired`: by the end of its lease, or as failed by a client. */
 export class LeaseExpiredError extends ClosedError {
   override name = "LeaseExpiredError"
 }

@@ -57,6 +57,8 @@ export interface StreamMetadata extends StreamInfo {
   labels: Labels
   /** `undefined` if the stream is open, or was closed before feature level 8. */
   closeReason: CloseReason | undefined
+  /** Only with `lease_expired`: a request has reported a `failure`, or the lease has reached its `expiry`. */
+  closeCause?: "failure" | "expiry" | "unknown"
 }
 
 /** An entry of the list of streams, with the fields of docs/http-api.md. */
@@ -66,6 +68,7 @@ export interface StreamEntry {
   next_offset: string
   closed: boolean
   close_reason?: CloseReason
+  close_cause?: "failure" | "expiry" | "unknown"
   /** Missing only on nodes before feature level 8. */
   labels?: Labels
   created_at: string
@@ -169,7 +172,8 @@ export class Reader {
     if (!response) return undefined
     const labels = Object.fromEntries(new URLSearchParams(response.headers.get("Stream-Labels") ?? ""))
     const closeReason = (response.headers.get("Stream-Close-Reason") ?? undefined) as CloseReason | undefined
-    return { ...infoOf(response), labels, closeReason }
+    const closeCause = response.headers.get("Stream-Close-Cause") as StreamMetadata["closeCause"] | null
+    return { ...infoOf(response), labels, closeReason, ...(closeCause && { closeCause }) }
   }
 
   /** Returns the streams that begin with `prefix` and that the token can read, sorted by name. */

@@ -262,14 +262,15 @@ export class Writer<T = unknown> {
     if (this.#attempt) return this.#attempt.explain(error)
     const [will] = this.#will
     if (!(error instanceof ClosedError) || !(will ?? this.#renewing) || this.#claiming) return error
+    let text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
     const hasExpired = async () => {
       const page = await this.#request({ signal: AbortSignal.timeout(patienceMs) }, "?before=now&limit=1")
       const last = JSON.stringify(((await page.json()) as unknown[]).at(-1))
       const reason = page.headers.get("Stream-Close-Reason")
+      if (page.headers.get("Stream-Close-Cause") === "failure") text = `A client has closed ${this.name} as failed.`
       return reason ? reason === "lease_expired" : !!will && last === will
     }
     if (!(await hasExpired().catch(noop))) return error
-    const text = `The lease of ${this.name} has expired. If this process was blocked or offline, raise leaseSeconds.`
     return new LeaseExpiredError(text, { status: error.status, reason: error.reason, cause: error })
   }
 

@@ -70,6 +70,16 @@ describe("labels", { concurrency: true, timeout }, () => {
     await assert.rejects((await open("e-source")).pipe(broken), /model/)
     const reasons = (await all(mainstem.list(folder))).map((entry) => entry.close_reason)
     assert.deepEqual(reasons, ["request", "request", "lease_expired", "lease_expired", "lease_expired"])
+    const causes = (await all(mainstem.list(folder))).map((entry) => entry.close_cause)
+    assert.deepEqual(causes, [undefined, undefined, "failure", "failure", "failure"])
+  })
+
+  it("advises no longer lease after a reported failure", async () => {
+    const name = unique()
+    const writer = await mainstem.writer(name, { will: "lost", leaseSeconds: 600 })
+    await (await mainstem.writer(name, { leaseSeconds: 600 })).fail()
+    await assert.rejects(writer.write(1), { name: "LeaseExpiredError", message: `A client has closed ${name} as failed.` })
+    assert.equal((await mainstem.info(name))?.closeCause, "failure")
   })
 
   it("tells an expired lease from a stop, whatever the will is", async () => {
@@ -83,5 +93,6 @@ describe("labels", { concurrency: true, timeout }, () => {
     const dead = await offline.writer(name, { leaseSeconds: 1 })
     await assert.rejects(dead.write(1), LeaseExpiredError)
     assert.equal((await mainstem.info(name))?.closeReason, "lease_expired")
+    assert.equal((await mainstem.info(name))?.closeCause, "expiry")
   })
 })

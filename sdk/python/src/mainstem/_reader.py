@@ -72,6 +72,8 @@ class StreamInfo:
 
     "lease_expired" means that the writer has died or failed, and "request" that it has finished or was stopped.
     """
+    close_cause: str | None = field(default=None, compare=False)
+    """Only with "lease_expired": "failure" if a request has reported one, "expiry" of the lease, or "unknown"."""
 
 
 @dataclass(frozen=True)
@@ -89,6 +91,7 @@ class StreamEntry:
     forked_from: str | None = None
     labels: dict[str, str] = field(default_factory=dict, hash=False)
     close_reason: str | None = None
+    close_cause: str | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True)
@@ -223,7 +226,8 @@ def info_of(response: Response) -> StreamInfo:
     index = headers.get("Stream-Next-Index")
     labels = dict(parse_qsl(headers["Stream-Labels"])) if "Stream-Labels" in headers else {}
     closed, reason = "Stream-Closed" in headers, headers.get("Stream-Close-Reason")
-    return StreamInfo(headers["Stream-Next-Offset"], int(index) if index else None, closed, labels, reason)
+    cause = headers.get("Stream-Close-Cause")
+    return StreamInfo(headers["Stream-Next-Offset"], int(index) if index else None, closed, labels, reason, cause)
 
 
 def batch_of(response: Response, name: str) -> Batch:

@@ -319,23 +319,25 @@ class Writer:
 
     async def _explain(self, error: Exception) -> Exception:
         is_claim = self._claiming and not self._claiming.done()
-        if not isinstance(error, ClosedError) or is_claim or not await self._has_expired():
+        if not isinstance(error, ClosedError) or is_claim or not (text := await self._describe_loss()):
             return error
-        text = f"The lease of {self.name} has expired. If the event loop was blocked or offline, raise lease_seconds."
         return LeaseExpiredError(text, status=error.status, reason=error.reason)
 
     # A stop and the end of the lease both close the stream. Older nodes record no reason, and only the will shows it.
-    async def _has_expired(self) -> bool:
+    async def _describe_loss(self) -> str | None:
+        expiry = f"The lease of {self.name} has expired. If the event loop was blocked or offline, raise lease_seconds."
         is_overdue = 0 < self._lease.seconds <= time.monotonic() - max(self._renewed_at, self._producer.sent_at)
         if self._lease.will or self._lease.seconds:
             with suppress(MainstemError, asyncio.TimeoutError):
                 page = await asyncio.wait_for(self._read("before=now&limit=1"), _EXPLAIN_SECONDS)
+                if page.headers.get("Stream-Close-Cause") == "failure":
+                    return f"A client has closed {self.name} as failed."
                 if reason := page.headers.get("Stream-Close-Reason"):
-                    return reason == "lease_expired"
+                    return expiry if reason == "lease_expired" else None
                 if self._lease.will:
-                    return bool(page.json()[-1:] == [json.loads(self._lease.will[0])])
+                    return expiry if page.json()[-1:] == [json.loads(self._lease.will[0])] else None
         # The token cannot read, or the stream has neither a reason nor a will.
-        return is_overdue
+        return expiry if is_overdue else None
 
     async def _renew(self, has_lease: bool) -> None:
         longest = math.inf if self._lease.is_quiet else _HEARTBEAT_SECONDS

@@ -55,7 +55,7 @@ class ClosedError(MainstemError):
 
 
 class LeaseExpiredError(ClosedError):
-    """The lease of this writer has expired, so the server has appended the will and closed the stream."""
+    """The stream of this writer was closed with the reason `lease_expired`: by its lease, or as failed by a client."""
 
 
 class ConflictError(MainstemError):

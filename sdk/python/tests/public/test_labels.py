@@ -77,3 +77,14 @@ async def test_lists_a_failed_writer_unlike_a_stopped_or_a_complete_one(client: 
             raise KeyError
     reasons = [entry.close_reason async for entry in client.list(f"{name}/")]
     assert reasons == ["request"] * 2 + ["lease_expired"] * 3
+    assert [entry.close_cause async for entry in client.list(f"{name}/")] == [None] * 2 + ["failure"] * 3
+
+
+async def test_advises_no_longer_lease_after_a_reported_failure(client: Mainstem, name: str) -> None:
+    writer = await client.writer(name, will="lost", lease_seconds=600)
+    await (await client.writer(name, lease_seconds=600)).fail()
+    with pytest.raises(LeaseExpiredError, match="as failed.$"):
+        await writer.write(1)
+    info = await client.info(name)
+    assert info
+    assert info.close_cause == "failure"
