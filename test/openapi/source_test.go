@@ -35,6 +35,7 @@ var schemaOfType = map[string]map[string]string{
 		"listPage": "StreamPage", "listedStream": "Stream",
 		"streamDetails": "StreamDetails", "listedProducer": "Producer", "linkedSubscription": "StreamSubscription",
 		"namedEntry": "NamedEntry", "usagePage": "UsagePage", "folderUsage": "FolderUsage", "deletionPage": "DeletionPage",
+		"blockPage": "BlockPage", "listedBlock": "Block",
 		"quotaUsage": "Quota", "deletedStream": "DeletedStream",
 	},
 	"httpapi/subscriptions": {
