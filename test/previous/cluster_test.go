@@ -83,7 +83,7 @@ func useFollowers(s *session, writer, reader *harness.Node) (tail string) {
 	s.note("long-poll at a follower", (<-poll).lines())
 	events.await("control", 2)
 	tail = s.send("forwarded append of two", "POST chat", asJSON+"Stream-Labels: title=Trip", "[3,4]").Next()
-	s.note("events at a follower", events.await("control", 3).lines())
+	s.note("events at a follower", withoutKeepAlives(events.await("control", 3).lines()))
 	s.send("forwarded false condition", "POST chat", asJSON+`If-Match: "`+first+`"`, "9")
 	s.send("forwarded append to a missing stream", "POST missing", asJSON, "1")
 	s.send("forwarded deletion", "DELETE deleted", "", "")
