@@ -67,7 +67,7 @@ func TestTheSlowestSenderIsEndedToFreeMemory(t *testing.T) {
 		begin := func() (net.Conn, *bufio.Reader) { // uses 130 kB
 			conn := dial()
 			fmt.Fprint(conn, "POST /v1/stream/s HTTP/1.1\r\nHost: x\r\nContent-Type: text/plain\r\nContent-Length: 122000\r\n\r\n")
-			if _, err := conn.Write(make([]byte, 20_000)); err != nil {
+			if _, err := conn.Write(make([]byte, 70_000)); err != nil {
 				t.Fatal(err)
 			}
 			return conn, bufio.NewReader(conn)
@@ -92,7 +92,7 @@ func TestTheSlowestSenderIsEndedToFreeMemory(t *testing.T) {
 		if err != nil || res.StatusCode != 503 || res.Header.Get("Retry-After") == "" || !res.Close {
 			t.Fatalf("got %v, %v", res, err)
 		}
-		go first.Write(make([]byte, 82_000)) //nolint:errcheck // The response shows whether the bytes arrived.
+		go first.Write(make([]byte, 32_000)) //nolint:errcheck // The response shows whether the bytes arrived.
 		if res, err := http.ReadResponse(firstAnswer, nil); err != nil || res.StatusCode != 204 {
 			t.Fatalf("got %v, %v", res, err)
 		}

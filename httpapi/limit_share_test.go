@@ -320,7 +320,7 @@ func TestLongMessagesDoNotWaitBehindSlowFiles(t *testing.T) {
 		s := newNode(t).serve(httpapi.Config{Authenticator: authenticator})
 		var files sync.WaitGroup
 		defer files.Wait()
-		for range 7 { // The last ones wait.
+		for range 7 {
 			r := request("PUT", "/v1/stream/users/bob/video", "", "Authorization", login("bob"))
 			r.ContentLength, r.Body = 9<<20, io.NopCloser(io.MultiReader(strings.NewReader(noise(20<<10)), pause(time.Minute)))
 			files.Go(func() { doRequest(s, r) })
@@ -342,6 +342,80 @@ func TestLongMessagesDoNotWaitBehindSlowFiles(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The slow uploads announce more than the limit. They send 40 KiB each second, and the rest after ten seconds.
+func TestSlowUploadsCountWithWhatHasArrived(t *testing.T) {
+	const uploads, size, piece = 8, 900 << 10, 40 << 10
+	data := fmt.Sprintf("%x", noise(size/2))
+	for _, route := range []string{"PUT /v1/stream/users/bob/%d", "POST /v1/stream/users/bob/chat?%d", "POST /v1/appends?%d"} {
+		for _, framing := range []string{"length", "chunks", "gzip"} {
+			t.Run(route+"/"+framing, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					authenticator, login := loginProvider(t)
+					n := newNode(t)
+					n.apply(true, create("users/bob/chat", text, ""))
+					s := n.serve(httpapi.Config{Authenticator: authenticator, InFlightBytesMax: 6 << 20, BodyBytesMax: 1 << 20})
+					sent, coding := data, "identity"
+					if strings.Contains(route, "appends") {
+						sent = `[{"stream":"users/bob/chat"}` + strings.Repeat(" ", size) + "]"
+					}
+					if framing == "gzip" {
+						sent, coding = gzipped(sent), "gzip"
+					}
+					var running sync.WaitGroup
+					defer running.Wait()
+					for i := range uploads {
+						method, target, _ := strings.Cut(fmt.Sprintf(route, i), " ")
+						r := request(method, target, sent, "Authorization", login("bob"), "Content-Type", "text/plain", "Content-Encoding", coding)
+						var parts []io.Reader
+						whole := strings.NewReader(sent)
+						for range 10 {
+							parts = append(parts, io.LimitReader(whole, int64(piece*len(sent)/size)), pause(time.Second))
+						}
+						if r.Body = io.NopCloser(io.MultiReader(append(parts, whole)...)); framing == "chunks" {
+							r.ContentLength = -1
+						}
+						running.Go(func() {
+							if got := doRequest(s, r); got.status >= 300 {
+								t.Errorf("upload %d: got %d %s", i, got.status, got.text())
+							}
+						})
+					}
+					time.Sleep(2500 * time.Millisecond)
+					if used := metricOf(t, s, "mainstem_in_flight_bytes"); used == 0 || used > uploads*3*piece*2 {
+						t.Errorf("%d bytes count after %d have arrived", used, uploads*3*piece)
+					}
+					begin := time.Now()
+					for _, user := range []string{"ann", "bob"} {
+						do(s, "PUT", "/v1/stream/users/"+user+"/fast", data, "Authorization", login(user)).want(t, 201)
+					}
+					if !time.Now().Equal(begin) {
+						t.Errorf("the fast uploads have waited for %v", time.Since(begin))
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestABodyOfManyBlocksIsStoredWhole(t *testing.T) {
+	s := newNode(t).serve(httpapi.Config{BodyBytesMax: 512 << 10})
+	for _, size := range []int{16 << 10, 16<<10 + 1, 32 << 10, 128<<10 - 1, 256 << 10, 400_000, 512 << 10, 512<<10 + 1} {
+		for _, length := range []int{size, -1} {
+			target, data := fmt.Sprint("/v1/stream/", size, "/", length), noise(size)
+			r := request("PUT", target, data)
+			r.ContentLength = int64(length)
+			if size > 512<<10 {
+				doRequest(s, r).want(t, 413)
+				continue
+			}
+			doRequest(s, r).want(t, 201)
+			if got := do(s, "GET", target, "").text(); got != data {
+				t.Fatalf("got %d other bytes for %d with the length %d", len(got), size, length)
+			}
+		}
+	}
 }
 
 // pause is an empty part of a body that takes some time.

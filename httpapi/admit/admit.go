@@ -31,8 +31,7 @@ type Limits struct {
 	places                        *places
 	requestMemory, responseMemory *memoryPool
 	work                          [resourceCount]*pool
-	growingBodies                 *pool // see body.go
-	multiplexedWaiters            *pool
+	windows                       *pool // see body.go
 	largestBody                   int64
 }
 
@@ -50,9 +49,8 @@ func New(cfg Config) *Limits {
 		responseMemory: newMemoryPool(cfg.OutgoingBytesMax, problem.ResponseMemory, waits.WithLabelValues("response_memory")),
 		work:           newWorkPools(waits),
 	}
-	l.largestBody = min(cfg.BodyBytesMax+bodyOverheadBytes, cfg.InFlightBytesMax/2)
-	l.growingBodies = newPool(cfg.InFlightBytesMax-l.largestBody, nil, nil)
-	l.multiplexedWaiters = newPool(multiplexedWaitersMax, nil, nil)
+	l.largestBody = min(cfg.BodyBytesMax+bodyOverheadBytes, l.requestMemory.aloneMax())
+	l.windows = newPool(ConnectionWindowBytes/10*9, nil, nil)
 	cfg.Metrics.MustRegister(waits,
 		l.requestMemory.gauge("mainstem_in_flight_bytes", "Memory of write requests without a response."),
 		l.responseMemory.gauge("mainstem_outgoing_bytes", "Memory of response data that clients have not received yet."))

@@ -1,91 +1,309 @@
 package admit
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"sort"
 	"time"
 )
 
-// A body with a length waits once, for all its memory. One without a length learns its size as it arrives, and holds memory while it
-// waits for more. Such bodies must not fill the limit, or each would wait for the others. They therefore also count in a second pool,
-// which leaves room for the largest body. A body that does not fit into that pool waits for the memory of the largest one, and then
-// cannot wait again.
+// A body claims its memory block by block, as it arrives. It holds its blocks while it waits for the next one, so the rule alone
+// would let bodies fill the limit with their halves. mayGrow therefore also looks at what they still need.
 
-// bodyOverheadBytes is the most that a request needs besides its body: usual headers, and a decoder for gzip.
-const bodyOverheadBytes = 96 << 10
+const (
+	// BlockBytes is the most that one call of GrowBody should claim.
+	BlockBytes = 128 << 10
+	// UnknownRest stands for the rest of a body without a length.
+	UnknownRest = -1
+
+	// bodyOverheadBytes is the most that a request needs besides its body: usual headers, and a decoder for gzip.
+	bodyOverheadBytes = 96 << 10
+	// slowMin is the time of arrival after which a body is slow.
+	slowMin = time.Second
+	// latencyMax is the part of this time that says nothing about the speed of a link.
+	latencyMax = 100 * time.Millisecond
+	// refusalsMax bounds the work of grantBlocks. The other bodies try again after waitTick.
+	refusalsMax = 16
+)
 
 // All streams of an HTTP/2 connection share one window for unread bytes. If waiting bodies filled it, the others could not arrive.
-// Each stream therefore gets a small part of the window, and only a limited number of such bodies can wait.
+// Each stream therefore gets a small part of the window, and the waiting bodies of a node may have nine tenths of it.
 const (
 	// StreamWindowBytes and ConnectionWindowBytes are for http.HTTP2Config.
 	StreamWindowBytes     = 256 << 10
-	ConnectionWindowBytes = (multiplexedWaitersMax + 16) * StreamWindowBytes
-	multiplexedWaitersMax = 80
+	ConnectionWindowBytes = 40 << 20
+	// windowBytesMin is what the server of an embedded node must have.
+	windowBytesMin = 24 << 20
 )
 
-// body is the state of a Permit for its request memory.
+// body is the state of a Permit for its request memory. While it is in a list of the pool, the lock of the pool guards it.
 type body struct {
-	needed        int64 // can be less than the claim until EndBody
-	growing       claim // in Limits.growingBodies
-	isMultiplexed bool
-	hasWaited     bool
+	memory   *Memory
+	size     int64 // with the blocks that it has got
+	wanted   int64 // with the next block
+	expected int64 // at its end; wanted if it has no length
+	most     int64 // at its end; the largest body if it has no length
+
+	order    uint64        // of its first block; 0 before
+	rank     int64         // in memoryPool.blocked
+	begin    time.Time     // moves on by the time of each wait
+	waitedAt time.Time     // zero unless it waits
+	target   *share        // while it asks for a block
+	done     chan struct{} // ends the wait
+
+	window    int64 // its part of Limits.windows while it waits; 0 without HTTP/2
+	hasWaited bool
 }
 
-// BeginBody precedes the reading of a body. isMultiplexed is true for HTTP/2.
-func (p *Permit) BeginBody(isMultiplexed bool) { p.body.isMultiplexed = isMultiplexed }
-
-// ClaimBody waits for n more bytes of RequestMemory.
-func (p *Permit) ClaimBody(ctx context.Context, n int64) error {
-	p.body.needed += n
-	return p.claimBody(ctx, p.body.needed)
-}
-
-// GrowBody is ClaimBody for a body that can need more afterwards.
-func (p *Permit) GrowBody(ctx context.Context, n int64) error {
-	b := &p.body
-	b.needed += n
-	canHalt := b.needed > max(tokenBytesMax, p.RequestMemory.claimed)
-	if canHalt && !p.limits.growingBodies.tryAcquire(p.key, &b.growing, b.needed) {
-		return p.claimBody(ctx, max(b.needed, p.limits.largestBody))
+// BeginBody precedes the reading of a body. windowBytes is the window of its HTTP/2 connection, or 0.
+func (p *Permit) BeginBody(windowBytes int64) {
+	p.body.begin = time.Now()
+	if windowBytes > 0 {
+		p.body.window = StreamWindowBytes * ConnectionWindowBytes / min(max(windowBytes, windowBytesMin), ConnectionWindowBytes)
 	}
-	return p.claimBody(ctx, b.needed)
 }
 
-func (p *Permit) claimBody(ctx context.Context, total int64) error {
-	m := &p.RequestMemory
-	switch {
-	case total <= m.claimed:
-		return nil
-	case total <= tokenBytesMax:
-		return m.await(ctx, total, p.keeper)
-	case p.body.isMultiplexed:
-		var window claim
-		if p.limits.multiplexedWaiters.tryAcquire(p.key, &window, 1) {
-			defer p.limits.multiplexedWaiters.release(window)
-		} else if !m.set(total) {
-			return m.pool.full
-		}
+// GrowBody waits for n more bytes of RequestMemory. rest is what the body needs after them, or UnknownRest.
+func (p *Permit) GrowBody(ctx context.Context, n, rest int64) (err error) {
+	if total := p.body.size + n; total > tokenBytesMax {
+		return p.RequestMemory.change(func() error { return p.awaitBlock(ctx, total, rest) })
 	}
-	begin := time.Now()
-	err := m.await(ctx, total, p.keeper)
-	p.body.hasWaited = p.body.hasWaited || time.Since(begin) >= waitTick
-	return err
+	p.body.size += n
+	return p.RequestMemory.await(ctx, p.body.size, p.keeper)
 }
 
 // EndBody follows the reading of a body, and returns unused bytes that the body has claimed. It reports whether the body has
 // waited so long that its client can have given up.
 func (p *Permit) EndBody(unused int64) (hasWaited bool) {
 	p.endGrowth()
-	p.body.isMultiplexed = false
-	p.body.needed -= unused
-	if m := &p.RequestMemory; m.claimed > p.body.needed {
-		m.set(p.body.needed)
+	p.body.window = 0
+	if unused > 0 {
+		p.body.size -= unused
+		p.RequestMemory.set(p.body.size)
 	}
 	return p.body.hasWaited
 }
 
-func (p *Permit) endGrowth() {
-	if p.body.growing.units > 0 {
-		p.limits.growingBodies.release(p.body.growing)
-		p.body.growing = claim{}
+// ClaimBody waits for n more bytes of RequestMemory, for data that does not come from the client.
+func (p *Permit) ClaimBody(ctx context.Context, n int64) (err error) {
+	defer p.endGrowth()
+	for p.body.begin = (time.Time{}); n > 0 && err == nil; n -= BlockBytes {
+		err = p.GrowBody(ctx, min(n, BlockBytes), max(0, n-BlockBytes))
 	}
+	return err
+}
+
+func (p *Permit) endGrowth() {
+	if p.body.most == 0 {
+		return
+	}
+	pool := p.RequestMemory.pool
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	pool.growing = without(pool.growing, &p.body)
+	p.body.order, p.body.most = 0, 0
+	pool.grantBlocks()
+}
+
+// The callers of all following functions hold the lock.
+
+// awaitBlock waits until the request has a total of bytes.
+func (p *Permit) awaitBlock(ctx context.Context, total, rest int64) error {
+	b, m, pool := &p.body, &p.RequestMemory, p.RequestMemory.pool
+	declared := b.most
+	b.memory, b.wanted, b.expected, b.most = m, total, total+rest, total+rest
+	if rest == UnknownRest {
+		b.expected, b.most = total, max(total, p.limits.largestBody)
+	}
+	if m.claim.units <= tokenBytesMax { // A small claim is a part of the memory of the connection.
+		pool.move(&m.claim, nil, 0)
+	} else if b.order == 0 {
+		pool.begin(b)
+	}
+	b.target = pool.pin(m.client, b.expected)
+	defer pool.unpin(b.target)
+	// The other bodies have counted on the memory of a request that now needs more than it has declared.
+	isRaised := b.most > declared && m.claim.units > 0
+	if b.most > pool.size || isRaised && !pool.canFinish(b, pool.size-pool.othersOf(b, time.Now()).held) {
+		return pool.full
+	}
+	if pool.tryBlock(b) {
+		return nil
+	}
+	if b.window > 0 {
+		var window claim
+		if !p.limits.windows.tryAcquire(p.key, &window, b.window) {
+			return pool.full
+		}
+		defer p.limits.windows.release(window)
+	}
+	return pool.waitForBlock(ctx, b, p.keeper)
+}
+
+func (p *memoryPool) waitForBlock(ctx context.Context, b *body, keeper Keeper) error {
+	begin := time.Now()
+	b.waitedAt, b.done = begin, make(chan struct{})
+	// First come the fast bodies that have begun and need least, then the new ones in their order, and then the slow ones.
+	if b.rank = b.rest(); b.order == 0 {
+		b.rank = p.size
+	}
+	if b.isSlow(begin) {
+		b.rank += p.size
+	}
+	i := sort.Search(len(p.blocked), func(i int) bool { return p.blocked[i].rank > b.rank })
+	p.blocked = slices.Insert(p.blocked, i, b)
+	if b.memory.claim.units > 0 { // Another body can now be the only one that runs.
+		p.grantBlocks()
+	}
+	err := p.wait(ctx, b.done, blockWaitMax, keeper, func() time.Duration {
+		if !isClosed(b.done) {
+			p.makeRoom(b.target, b.memory.claim, b.most)
+			p.tryBlock(b)
+		}
+		return time.Since(p.sentAt)
+	})
+	if err != nil {
+		p.blocked = without(p.blocked, b)
+	}
+	b.hasWaited = b.hasWaited || time.Since(begin) >= waitTick
+	return err
+}
+
+// grantBlocks ends the waits for blocks that can end.
+func (p *memoryPool) grantBlocks() {
+	for i := 0; i < min(len(p.blocked), refusalsMax); {
+		if !p.tryBlock(p.blocked[i]) {
+			i++
+		}
+	}
+}
+
+// tryBlock gives a body its next block if it may grow.
+func (p *memoryPool) tryBlock(b *body) bool {
+	m, now := b.memory, time.Now()
+	if !p.mayGrow(b, now) {
+		return false
+	}
+	if b.order == 0 {
+		p.begin(b)
+	}
+	p.move(&m.claim, b.target, b.wanted)
+	b.size, m.movedAt, p.sentAt = b.wanted, now, now
+	if b.waits() {
+		if !b.begin.IsZero() {
+			b.begin = b.begin.Add(now.Sub(b.waitedAt))
+		}
+		b.waitedAt, p.blocked = time.Time{}, without(p.blocked, b)
+		close(b.done)
+	}
+	return true
+}
+
+func (p *memoryPool) begin(b *body) {
+	p.arrivals++
+	b.order, p.growing = p.arrivals, append(p.growing, b)
+}
+
+// mayGrow reports whether a body may take its next block. It needs all of these:
+//
+//   - The block fits beside the rest of each body that has begun earlier. Bodies of one speed thus finish in their order.
+//   - The whole body fits beside the slow ones. It would otherwise take the memory that they leave, and then wait.
+//   - All bodies can still finish.
+//
+// For the last two, a slow body may count only on three quarters of the pool. The rest stays free for the fast ones.
+// If all other bodies of its kind have halted, a body that has begun needs only the memory for its own end.
+func (p *memoryPool) mayGrow(b *body, now time.Time) bool {
+	c, others := b.memory.claim, p.othersOf(b, now)
+	held, running := b.target.without(c)
+	held, free := held+b.wanted, p.size-p.used+c.units-b.wanted
+	isAlone := running == others.ownWaiters && free >= b.expected-b.wanted
+	if !others.run && (c.units > 0 || others.held == 0) && b.most <= p.size-others.held {
+		return permits(held, free, isAlone)
+	}
+	size := p.size
+	if b.isSlow(now) {
+		size = p.aloneMax()
+	}
+	return permits(held+others.ownRests, free-others.rests, isAlone) &&
+		permits(others.ownSlow+b.expected, size-others.slow-b.expected, others.ownSlow == 0) &&
+		p.canFinish(b, size-others.held)
+}
+
+// otherBodies sums up the growing bodies beside one. "own" means those of its share.
+type otherBodies struct {
+	held            int64
+	slow, ownSlow   int64 // what the slow ones hold
+	rests, ownRests int64 // what those still expect that it may not pass
+	ownWaiters      int
+	run             bool // one of them is of the same kind, slow or fast, and neither waits nor has stopped
+}
+
+// othersOf lets a body pass those that are much slower. If it is the first of its share, it also passes much larger ones.
+func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
+	_, running := b.target.without(b.memory.claim)
+	isSlow, pace := b.isSlow(now), b.pace(now)
+	for _, other := range p.growing {
+		c := other.memory.claim
+		if other == b || c.units == 0 { // It was aborted.
+			continue
+		}
+		var slow, rest int64
+		if other.isSlow(now) {
+			slow = c.units
+		}
+		passes := other.pace(now) > muchFactor*pace || running == 0 && other.expected > muchFactor*b.expected
+		if (b.order == 0 || other.order < b.order) && !passes {
+			rest = other.expected - c.units
+		}
+		sum.held, sum.slow, sum.rests = sum.held+c.units, sum.slow+slow, sum.rests+rest
+		if c.share == b.target {
+			sum.ownSlow, sum.ownRests = sum.ownSlow+slow, sum.ownRests+rest
+			if other.waits() {
+				sum.ownWaiters++
+			}
+		}
+		if (slow > 0) == isSlow && !other.waits() && now.Sub(other.memory.movedAt) < pauseMax {
+			sum.run = true
+		}
+	}
+	return sum
+}
+
+// canFinish reports whether a body with its next block can reach its end, after other bodies have reached theirs. room is
+// what the others do not hold. Those that remain could finish before this block, so they can do so after the end of the body.
+func (p *memoryPool) canFinish(b *body, room int64) bool {
+	if room >= b.most {
+		return true
+	}
+	slices.SortFunc(p.growing, func(a, b *body) int { return cmp.Compare(a.rest(), b.rest()) })
+	for _, other := range p.growing {
+		if other != b && other.rest() <= room-b.wanted {
+			room += other.memory.claim.units
+		}
+	}
+	return room >= b.most
+}
+
+func (b *body) isSlow(now time.Time) bool { return b.age(now) >= slowMin }
+
+func (b *body) waits() bool { return !b.waitedAt.IsZero() }
+
+func (b *body) rest() int64 { return b.most - b.memory.claim.units }
+
+// age returns for how long the node has waited for the client.
+func (b *body) age(now time.Time) time.Duration {
+	if b.begin.IsZero() {
+		return 0
+	}
+	return cmp.Or(b.waitedAt, now).Sub(b.begin)
+}
+
+// pace returns the time that the client needs for a KiB.
+func (b *body) pace(now time.Time) time.Duration {
+	return max(0, b.age(now)-latencyMax) / time.Duration(1+b.size>>10)
+}
+
+func without(bodies []*body, b *body) []*body {
+	return slices.DeleteFunc(bodies, func(other *body) bool { return other == b })
 }

@@ -8,9 +8,9 @@
 // the limit that has refused it. Through the permit, the request then takes what else it needs.
 //
 //	admit.go     the permit, and the steps of Admit
-//	pool.go      the first two sentences of the rule; pool.await is the only place where a request waits
+//	pool.go      the first two sentences of the rule; pool.wait is the only place where a request waits
 //	memory.go    the pools for bodies and responses, which can also abort a stalled client
-//	body.go      how a body gets its memory
+//	body.go      how a body gets its memory while it arrives
 //	response.go  how a read uses its memory
 //	work.go      the pools for the processors, the log and the tier
 //	places.go    the third sentence, for connections and live readers

@@ -8,11 +8,13 @@ import (
 )
 
 const (
-	// stalledMin is the time without progress after which a request may be aborted to free memory.
-	stalledMin = time.Second
-	// progressBytes is the number of bytes that count as progress. A client that sends or receives
-	// a few bytes from time to time makes no progress.
+	// A transfer with less than progressBytes in stalledMin can be aborted to free memory for another client.
+	stalledMin    = time.Second
 	progressBytes = 16 << 10
+	// A transfer with less than movementBytes in pauseMax can also be aborted for its own client. Transfers that share
+	// a slow link take turns, so each of them can pause for some seconds.
+	pauseMax      = 7 * time.Second
+	movementBytes = 1 << 10
 	// WriteMemoryMin is the memory of a write request without its body: its goroutine, headers of
 	// usual size, and its place in a batch.
 	WriteMemoryMin = 8 << 10
@@ -27,6 +29,9 @@ type memoryPool struct {
 	// transfers is the head of a ring of claims whose requests currently exchange data with their
 	// clients, the one without progress for longest first.
 	transfers Memory
+	// See body.go.
+	growing []*body // that have their first block
+	blocked []*body // that wait for a block, sorted by their rank
 }
 
 // Memory is the memory of one request. Only one goroutine at a time uses it.
@@ -46,6 +51,7 @@ type Memory struct {
 	aborted    bool          // the request was aborted to free memory
 	prev, next *Memory
 	progressAt time.Time // of the last progress
+	movedAt    time.Time // of the last movement
 	transfer   Transfer
 }
 
@@ -80,21 +86,25 @@ func (m *Memory) Another() Memory { return Memory{pool: m.pool, client: m.client
 // HasClaimed reports whether the request has claimed memory since the last release.
 func (m *Memory) HasClaimed() bool { return m.hasClaimed }
 
-// await waits until the request has a total of bytes. It is no stalled transfer meanwhile. A small claim is returned
-// during the wait, because it is a part of the memory of the connection.
-func (m *Memory) await(ctx context.Context, total int64, keeper Keeper) (err error) {
-	p := m.pool
-	p.mu.Lock()
-	defer p.mu.Unlock()
+// await returns the claim of the request, and waits for a new one.
+func (m *Memory) await(ctx context.Context, total int64, keeper Keeper) error {
+	return m.change(func() (err error) {
+		m.pool.move(&m.claim, nil, 0)
+		m.claim, err = m.pool.await(ctx, m.client, total, keeper)
+		return err
+	})
+}
+
+// change runs a change of the claim that can wait, with the lock. The request is no stalled transfer meanwhile.
+func (m *Memory) change(run func() error) error {
+	m.pool.mu.Lock()
+	defer m.pool.mu.Unlock()
 	if m.aborted {
-		return p.full
+		return m.pool.full
 	}
-	c, transfer := m.claim, m.transfer
+	transfer := m.transfer
 	m.unlink()
-	if c.units <= tokenBytesMax {
-		p.move(&c, nil, 0)
-	}
-	m.claim, err = p.await(ctx, m.client, c, total, keeper)
+	err := run()
 	m.hasClaimed, m.claimed = true, m.claim.units
 	if transfer != nil && err == nil {
 		m.markProgress(transfer)
@@ -113,8 +123,8 @@ func (m *Memory) setLocked(total int64) bool {
 	if m.aborted {
 		return false
 	}
-	// A request that has waited for its memory may complete it. Others do not pass the waiting requests of their client.
-	mustQueue := m.attempts == 0 && total > m.claimed && m.pool.hasWaiters(m.client, total)
+	// A request that has waited for its memory may complete it.
+	mustQueue := m.attempts == 0 && total > m.claimed && m.pool.mustQueue(m.client, total)
 	if mustQueue || !m.pool.try(m.client, &m.claim, total) {
 		m.wanted = total
 		return false
@@ -123,13 +133,13 @@ func (m *Memory) setLocked(total int64) bool {
 	return true
 }
 
-// abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. It spares the
-// requests of the needy share while one of them makes progress, because many transfers of one client share its link.
+// abortStalled implements pool.reclaim. It aborts the request that has made no progress for longest. A request of the
+// needy share itself must have stopped. If nothing of that share moves, its pause is no turn of another transfer.
 func (p *memoryPool) abortStalled(needy *share, fromOthers bool) bool {
 	now := time.Now()
-	fromOwn := now.Sub(needy.sentAt) >= stalledMin
 	for m := p.transfers.next; m != &p.transfers && now.Sub(m.progressAt) >= stalledMin; m = m.next {
-		if isOwn := m.share() == needy; isOwn && fromOwn || !isOwn && fromOthers {
+		hasStopped := now.Sub(m.movedAt) >= pauseMax || now.Sub(needy.sentAt) >= stalledMin
+		if isOwn := m.share() == needy; isOwn && hasStopped || !isOwn && fromOthers {
 			m.aborted = true
 			m.transfer.Abort()
 			p.remove(m)
@@ -166,19 +176,25 @@ func (m *Memory) BeginTransfer(t Transfer) {
 // Transferred records bytes that the client has sent or received. While a watchedWriter sends, only its
 // checks call Transferred.
 func (m *Memory) Transferred(n int) {
-	if m.sinceProgress += n; m.sinceProgress < progressBytes {
+	before := m.sinceProgress
+	m.sinceProgress += n
+	if m.sinceProgress/movementBytes == before/movementBytes {
 		return
 	}
-	m.sinceProgress = 0
+	now := time.Now()
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
+	m.movedAt = now
 	if m.next == nil {
 		return
 	}
-	m.markProgress(m.transfer)
-	m.pool.sentAt = m.progressAt
+	if m.sinceProgress >= progressBytes {
+		m.sinceProgress = 0
+		m.markProgress(m.transfer)
+	}
+	m.pool.sentAt = now
 	if s := m.share(); s != nil {
-		s.movedAt, s.sentAt = m.progressAt, m.progressAt
+		s.movedAt, s.sentAt = now, now
 	}
 }
 
@@ -195,6 +211,7 @@ func (m *Memory) markProgress(t Transfer) {
 	m.unlink()
 	head := &m.pool.transfers
 	m.transfer, m.progressAt = t, time.Now()
+	m.movedAt = m.progressAt
 	m.prev, m.next = head.prev, head
 	m.prev.next, head.prev = m, m
 }
@@ -225,6 +242,10 @@ func (m *Memory) Release() {
 	m.hasClaimed = false
 	m.pool.mu.Lock()
 	defer m.pool.mu.Unlock()
+	isLarge := m.claim.units > tokenBytesMax
 	m.pool.remove(m)
 	m.pool.grant()
+	if isLarge {
+		m.pool.grantBlocks()
+	}
 }

@@ -18,14 +18,17 @@ const (
 	shareFactor = 3
 	// standstillMax ends a wait during which the requests before it have made no progress.
 	standstillMax = 20 * time.Second
-	// waitMax ends each wait.
-	waitMax = 5 * time.Minute
+	// waitMax ends each wait. The wait for a block can take longer, because the slow bodies before it also wait for each other.
+	waitMax      = 5 * time.Minute
+	blockWaitMax = 15 * time.Minute
 	// waitTick is how often a waiting request renews its lease and looks for stalled clients.
 	waitTick = 200 * time.Millisecond
 
 	// Claims up to these sizes have shares of their own, so that neither a token nor a message waits behind the files of its client.
 	tokenBytesMax   = 32 << 10
 	messageBytesMax = 512 << 10
+	// muchFactor is how many times larger or slower a request must be, so that a later one may pass it.
+	muchFactor = 4
 )
 
 // pool divides a number of units among clients: bytes, or turns at some work.
@@ -36,14 +39,13 @@ type pool struct {
 	// reclaim, unless nil, takes the units of one stalled request for a share. It reports whether it has found one.
 	reclaim func(needy *share, fromOthers bool) bool
 
-	mu          sync.Mutex // guards the fields below, and all shares and waiters
-	used        int64
-	waitersHold int64 // the part of used that no request returns before a wait has ended
-	shares      map[shareKey]*share
-	spare       *share // the last one that was removed; it saves an allocation for each request of a lone writer
-	queue       shareQueue
-	arrivals    uint64
-	sentAt      time.Time // when a transfer has last made progress
+	mu       sync.Mutex // guards the fields below, and all shares and waiters
+	used     int64
+	shares   map[shareKey]*share
+	spare    *share // the last one that was removed; it saves an allocation for each request of a lone writer
+	queue    shareQueue
+	arrivals uint64
+	sentAt   time.Time // when a transfer has last moved
 }
 
 // shareKey identifies a client and a size of claims.
@@ -67,14 +69,13 @@ func sizeClass(units int64) int64 {
 type share struct {
 	key     shareKey
 	held    int64
-	running int       // claims that hold units and wait for none
+	running int       // claims that hold units
 	waiting list.List // of *waiter, in their order
-	movedAt time.Time // when a wait has last ended, or a transfer has made progress
-	sentAt  time.Time // when a transfer has last made progress
+	movedAt time.Time // when a wait has last ended, or a transfer has moved
+	sentAt  time.Time // when a transfer has last moved
 	rank    int64     // see reorder
 	index   int       // in pool.queue, or -1
-
-	isPinned bool // try is about to use it, and can first abort its last request
+	pins    int       // requests that are about to use it; see pin
 }
 
 // claim is what one request holds of a pool.
@@ -83,14 +84,12 @@ type claim struct {
 	units int64
 }
 
-// waiter is a request that waits until its claim has a total of units.
+// waiter is a request that holds nothing, and waits for a total of units.
 type waiter struct {
-	claim
 	target  *share
 	total   int64
 	arrival uint64
 	place   *list.Element // in target.waiting; nil after the wait
-	err     error
 	done    chan struct{}
 }
 
@@ -102,7 +101,7 @@ func newPool(size int64, full error, waits prometheus.Observer) *pool {
 func (p *pool) acquire(ctx context.Context, who clientKey, n int64, keeper Keeper) (claim, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.await(ctx, who, claim{}, n, keeper)
+	return p.await(ctx, who, n, keeper)
 }
 
 // tryAcquire changes a claim to a total of units if they fit now.
@@ -131,27 +130,46 @@ func (p *pool) aloneMax() int64 { return p.size * shareFactor / (shareFactor + 1
 
 // The callers of all following methods hold the lock.
 
-// await changes a claim to a total of units, and waits until they fit. It returns the new claim, and after an error the old one.
-// It releases the lock while it waits, and regularly calls keeper unless that is nil.
-func (p *pool) await(ctx context.Context, who clientKey, c claim, total int64, keeper Keeper) (claim, error) {
+// await waits for a total of units.
+func (p *pool) await(ctx context.Context, who clientKey, total int64, keeper Keeper) (c claim, err error) {
 	if total > p.size {
 		return c, p.full
 	}
-	if (len(p.queue) == 0 || total <= c.units) && p.try(who, &c, total) {
+	if len(p.queue) == 0 && p.try(who, &c, total) {
 		return c, nil
 	}
-	w := p.enqueue(who, c, total)
-	p.advance(w)
-	if w.place == nil {
-		return w.claim, w.err
+	w := &waiter{target: p.pin(who, total), total: total, done: make(chan struct{})}
+	defer p.unpin(w.target)
+	p.enqueue(w)
+	advance := func() time.Duration {
+		if w.place != nil && w.target.first() == w {
+			p.makeRoom(w.target, claim{}, total)
+		}
+		p.grant()
+		return p.standstill(w.target)
+	}
+	if err := p.wait(ctx, w.done, waitMax, keeper, advance); err != nil {
+		p.dequeue(w)
+		p.grant()
+		return c, err
+	}
+	return claim{w.target, total}, nil
+}
+
+// wait releases the lock until done is closed. It regularly calls keeper unless that is nil, and advance. advance tries to end
+// the wait, and returns for how long the requests before this one have made no progress.
+func (p *pool) wait(ctx context.Context, done <-chan struct{}, limit time.Duration, keeper Keeper, advance func() time.Duration) error {
+	if advance(); isClosed(done) {
+		return nil
 	}
 	begin, ticker := time.Now(), time.NewTicker(waitTick)
 	defer ticker.Stop()
-	for w.place != nil {
+	defer func() { p.waits.Observe(time.Since(begin).Seconds()) }()
+	for {
 		p.mu.Unlock()
 		hasLeft := false
 		select {
-		case <-w.done:
+		case <-done:
 		case <-ctx.Done():
 		case <-ticker.C:
 			if keeper != nil {
@@ -160,20 +178,28 @@ func (p *pool) await(ctx context.Context, who clientKey, c claim, total int64, k
 			}
 		}
 		p.mu.Lock()
-		switch waited := time.Since(begin); {
-		case w.place == nil:
-			continue
+		switch {
+		case isClosed(done):
+			return nil
 		case ctx.Err() != nil:
-			p.endWait(w, context.Cause(ctx))
+			return context.Cause(ctx)
 		case hasLeft:
-			p.endWait(w, problem.Cancelled)
-		case waited >= waitMax || min(waited, p.standstill(w.target)) >= standstillMax:
-			p.endWait(w, p.full)
+			return problem.Cancelled
 		}
-		p.advance(w)
+		standstill, waited := advance(), time.Since(begin)
+		if !isClosed(done) && (waited >= limit || min(waited, standstill) >= standstillMax) {
+			return p.full
+		}
 	}
-	p.waits.Observe(time.Since(begin).Seconds())
-	return w.claim, w.err
+}
+
+func isClosed(done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	default:
+		return false
+	}
 }
 
 // standstill returns for how long the requests have made no progress for which a share waits: its own, or else those of all clients.
@@ -191,48 +217,46 @@ func (p *pool) try(who clientKey, c *claim, total int64) bool {
 		p.grant()
 		return true
 	}
-	s := p.shareOf(shareKeyOf(who, total))
-	s.isPinned = true
-	fits := total <= c.units || p.makeRoom(s, *c, total, false)
+	s := p.pin(who, total)
+	fits := total <= c.units || p.makeRoom(s, *c, total)
 	if fits {
 		p.move(c, s, total)
 	}
-	s.isPinned = false
-	p.forgetIfUnused(s)
+	p.unpin(s)
 	p.grant()
 	return fits
 }
 
-func (p *pool) hasWaiters(who clientKey, total int64) bool {
+// mustQueue reports whether a claim would pass a waiting request of its share that is not much larger. A flood thus
+// cannot keep a large request waiting: the first of its requests that does not fit stops the later ones.
+func (p *pool) mustQueue(who clientKey, total int64) bool {
 	s := p.shares[shareKeyOf(who, total)]
-	return s != nil && s.waiting.Len() > 0
+	return s != nil && s.waiting.Len() > 0 && s.waiting.Back().Value.(*waiter).total <= muchFactor*total
 }
 
-// fits is the rule. It reports whether a claim may have a total of units in a share.
-func (p *pool) fits(s *share, c claim, total int64, isWaiting bool) bool {
-	free := p.size - p.used + c.units - total
-	return free >= 0 && (s.heldWith(c, total) <= shareFactor*free || s.isFirst(c, isWaiting))
+// permits is the rule. It reports whether a share may hold some units while others remain free. A request
+// that runs alone in its share may use all free units.
+func permits(held, free int64, isAlone bool) bool {
+	return free >= 0 && (held <= shareFactor*free || isAlone)
 }
 
-// heldWith returns what the share holds after a claim has got a total of units in it.
-func (s *share) heldWith(c claim, total int64) int64 {
+// fits reports whether a claim may have a total of units in a share.
+func (p *pool) fits(s *share, c claim, total int64) bool {
+	held, running := s.without(c)
+	return permits(held+total, p.size-p.used+c.units-total, running == 0)
+}
+
+// without returns the units and the number of the other claims of the share.
+func (s *share) without(c claim) (held int64, running int) {
 	if c.share == s {
-		return s.held - c.units + total
+		return s.held - c.units, s.running - 1
 	}
-	return s.held + total
-}
-
-// isFirst reports whether no other request of the share is running. Such a request may use all free units.
-func (s *share) isFirst(c claim, isWaiting bool) bool {
-	if c.share == s && !isWaiting {
-		return s.running == 1
-	}
-	return s.running == 0
+	return s.held, s.running
 }
 
 // makeRoom reclaims units until a claim fits, and reports whether it does.
-func (p *pool) makeRoom(s *share, c claim, total int64, isWaiting bool) bool {
-	for !p.fits(s, c, total, isWaiting) {
+func (p *pool) makeRoom(s *share, c claim, total int64) bool {
+	for !p.fits(s, c, total) {
 		lacksRoom := p.used-c.units+total > p.size
 		if p.reclaim == nil || total > p.size || !p.reclaim(s, lacksRoom) {
 			return false
@@ -241,7 +265,7 @@ func (p *pool) makeRoom(s *share, c claim, total int64, isWaiting bool) bool {
 	return true
 }
 
-// move replaces the units of a claim that does not wait. s is nil for 0 units.
+// move replaces the units of a claim. s is nil for 0 units.
 func (p *pool) move(c *claim, s *share, total int64) {
 	p.used += total - c.units
 	if s != nil {
@@ -258,7 +282,9 @@ func (p *pool) move(c *claim, s *share, total int64) {
 	*c = claim{s, total}
 }
 
-func (p *pool) shareOf(key shareKey) *share {
+// pin returns the share for a claim of this size. It exists until unpin, also if its last request is aborted.
+func (p *pool) pin(who clientKey, total int64) *share {
+	key := shareKeyOf(who, total)
 	s := p.shares[key]
 	if s == nil {
 		if s, p.spare = p.spare, nil; s == nil {
@@ -267,102 +293,72 @@ func (p *pool) shareOf(key shareKey) *share {
 		*s = share{key: key, index: -1}
 		p.shares[key] = s
 	}
+	s.pins++
 	return s
 }
 
+func (p *pool) unpin(s *share) {
+	s.pins--
+	p.forgetIfUnused(s)
+}
+
 func (p *pool) forgetIfUnused(s *share) {
-	if s.held == 0 && s.waiting.Len() == 0 && !s.isPinned {
+	if s.held == 0 && s.pins == 0 {
 		delete(p.shares, s.key)
 		p.spare = s
 	}
 }
 
-// enqueue adds a waiter. One that holds units goes to the front of its share, because it returns them only at its end.
-func (p *pool) enqueue(who clientKey, c claim, total int64) *waiter {
+func (p *pool) enqueue(w *waiter) {
 	p.arrivals++
-	s := p.shareOf(shareKeyOf(who, total))
-	w := &waiter{claim: c, target: s, total: total, arrival: p.arrivals, done: make(chan struct{})}
-	if c.units == 0 {
-		w.place = s.waiting.PushBack(w)
-	} else {
-		w.place = s.waiting.PushFront(w)
-		c.share.running--
-		p.waitersHold += c.units
-	}
-	p.reorder(s)
-	return w
+	w.arrival, w.place = p.arrivals, w.target.waiting.PushBack(w)
+	p.reorder(w.target)
 }
 
-// advance reclaims units for the first waiter of a share, and grants what fits.
-func (p *pool) advance(w *waiter) {
-	if w.place != nil && w.target.first() == w {
-		p.makeRoom(w.target, w.claim, w.total, true)
-	}
-	p.grant()
+func (p *pool) dequeue(w *waiter) {
+	w.target.waiting.Remove(w.place)
+	w.place = nil
+	p.reorder(w.target)
 }
 
-// grant ends the waits that can end. It visits the first waiter of each share, in the order of shareQueue.
+// grant ends the waits that can end.
 func (p *pool) grant() {
 	for len(p.queue) > 0 {
-		w, err := p.next()
+		w := p.next()
 		if w == nil {
 			return
 		}
-		p.endWait(w, err)
+		p.dequeue(w)
+		w.target.movedAt = time.Now()
+		p.move(&claim{}, w.target, w.total)
+		close(w.done)
 	}
 }
 
-// next returns a waiter that fits, or one that must be refused because all would otherwise wait for each other.
-func (p *pool) next() (*waiter, error) {
+// next returns a waiter that fits, or nil. It visits the first waiter of each share, in the order of shareQueue.
+func (p *pool) next() *waiter {
 	var passed []*share
 	defer func() {
 		for _, s := range passed {
 			heap.Push(&p.queue, s)
 		}
 	}()
-	var stuck *waiter
-	willMove, isPromised := false, false
+	isPromised := false
 	for len(p.queue) > 0 {
 		s := p.queue[0]
 		switch w := s.first(); {
 		case isPromised && s.running > 0: // Its requests would take the free units again and again.
-		case p.fits(s, w.claim, w.total, true):
-			return w, nil
+		case p.fits(s, claim{}, w.total):
+			return w
 		case s.running > 0: // It waits for its own client, and delays no other.
-			willMove = willMove || w.units > 0
-		case w.total-w.units > p.size-p.waitersHold: // Only the end of another wait can make room.
-			if w.units > 0 {
-				stuck = w
-			}
 		case w.total <= tokenBytesMax: // The pool is full.
-			return nil, nil
+			return nil
 		default: // It gets the next free units.
-			willMove, isPromised = true, true
+			isPromised = true
 		}
 		passed = append(passed, heap.Pop(&p.queue).(*share))
 	}
-	if stuck == nil || willMove {
-		return nil, nil
-	}
-	return stuck, p.full
-}
-
-// endWait removes a waiter, and gives it its units unless there is an error.
-func (p *pool) endWait(w *waiter, err error) {
-	s := w.target
-	s.waiting.Remove(w.place)
-	w.place, w.err = nil, err
-	if w.units > 0 {
-		w.share.running++
-		p.waitersHold -= w.units
-	}
-	p.reorder(s)
-	if err == nil {
-		s.movedAt = time.Now()
-		p.move(&w.claim, s, w.total)
-	}
-	p.forgetIfUnused(s)
-	close(w.done)
+	return nil
 }
 
 func (s *share) first() *waiter { return s.waiting.Front().Value.(*waiter) }

@@ -3,10 +3,7 @@ package admit
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math/rand/v2"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -28,10 +25,13 @@ func newLimits(t *testing.T, cfg Config) *Limits {
 	l := New(cfg)
 	t.Cleanup(func() {
 		synctest.Wait()
-		for _, p := range append(l.work[:], l.growingBodies, l.multiplexedWaiters, l.requestMemory.pool, l.responseMemory.pool) {
-			if p.used != 0 || p.waitersHold != 0 || len(p.shares) != 0 || len(p.queue) != 0 {
+		for _, p := range append(l.work[:], l.windows, l.requestMemory.pool, l.responseMemory.pool) {
+			if p.used != 0 || len(p.shares) != 0 || len(p.queue) != 0 {
 				t.Errorf("a pool still has %d units in %d shares", p.used, len(p.shares))
 			}
+		}
+		if p := l.requestMemory; len(p.growing) != 0 || len(p.blocked) != 0 {
+			t.Errorf("%d bodies still grow, and %d wait", len(p.growing), len(p.blocked))
 		}
 		for _, set := range l.places.kinds {
 			if set.taken != 0 || len(set.holders) != 0 || len(set.ranking) != 0 {
@@ -42,7 +42,7 @@ func newLimits(t *testing.T, cfg Config) *Limits {
 	return l
 }
 
-// upload is a request that claims memory on its own goroutine.
+// upload is a request that claims all its memory at once, on its own goroutine. body_test.go has those that grow.
 type upload struct {
 	Permit
 	err    error
@@ -56,7 +56,9 @@ func startUpload(t *testing.T, l *Limits, who Client, bytes int64) *upload {
 	ctx, cancel := context.WithCancel(t.Context())
 	u := &upload{cancel: cancel}
 	go func() {
-		u.err = l.Admit(ctx, &u.Permit, who, Cost{Requests: 1, Memory: bytes}, nil)
+		if u.err = l.Admit(ctx, &u.Permit, who, Cost{Requests: 1}, nil); u.err == nil && bytes > 0 {
+			u.err = u.RequestMemory.await(ctx, bytes, nil)
+		}
 		u.ended.Store(true)
 	}()
 	synctest.Wait()
@@ -237,33 +239,6 @@ func TestWaitingUploadsAbortNoneOfASlowLinkThatMoves(t *testing.T) {
 	})
 }
 
-// The bodies arrive side by side, so all of them hold a part when they need the next one.
-func TestBodiesWithoutALengthNeverWaitForEachOtherInACircle(t *testing.T) {
-	for _, clients := range []int{1, 3, 60} {
-		for _, size := range []int64{300 << 10, 3 * mib, 10 * mib} {
-			synctest.Test(t, func(t *testing.T) {
-				l := newLimits(t, Config{InFlightBytesMax: 21 * mib, BodyBytesMax: 10 * mib})
-				var running sync.WaitGroup
-				for i := range 60 {
-					running.Go(func() {
-						var p Permit
-						defer p.Release()
-						err := l.Admit(t.Context(), &p, Client{Credential: fmt.Sprint(i % clients)}, Cost{Memory: WriteMemoryMin}, nil)
-						for has := int64(0); err == nil && has < size; time.Sleep(10 * time.Millisecond) {
-							step := min(max(has, 16<<10), size-has)
-							err, has = p.GrowBody(t.Context(), step), has+step
-						}
-						if err != nil {
-							t.Errorf("%d clients, %d bytes: %v", clients, size, err)
-						}
-					})
-				}
-				running.Wait()
-			})
-		}
-	}
-}
-
 func TestANewcomerWaitsForTheSlowBodiesOfOthersAndDelaysNoSmallerOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: 20 * mib})
@@ -285,92 +260,66 @@ func TestANewcomerWaitsForTheSlowBodiesOfOthersAndDelaysNoSmallerOne(t *testing.
 	})
 }
 
-func TestWaitingBodiesLeaveAPartOfTheWindowOfHTTP2(t *testing.T) {
+func TestAStoppedTransferIsAbortedBesideOthersOfItsClientThatMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLimits(t, Config{InFlightBytesMax: 4 * mib})
-		startUpload(t, l, bob, 3*mib)
-		var refused atomic.Int32
-		for _, u := range startUploads(t, l, bob, 100, 0) {
-			u.BeginBody(true)
-			go func() {
-				if u.ClaimBody(t.Context(), mib) == problem.RequestMemory {
-					refused.Add(1)
-				}
-			}()
-			synctest.Wait()
+		all, links := startUploads(t, l, bob, 4, mib), new([3]transfer)
+		for i := range links {
+			all[i].RequestMemory.BeginTransfer(&links[i])
 		}
-		if refused.Load() != 40 {
-			t.Fatalf("%d bodies wait, want 60", 100-refused.Load())
+		for range (pauseMax + time.Second) / waitTick {
+			time.Sleep(waitTick)
+			all[0].RequestMemory.Transferred(movementBytes)
+			all[2].RequestMemory.Transferred(progressBytes)
+		}
+		if !all[3].runs() || links[0].aborted.Load() || !links[1].aborted.Load() || links[2].aborted.Load() {
+			t.Fatalf("the next request runs: %v; aborted: %v, %v, %v, want only the second", all[3].runs(),
+				links[0].aborted.Load(), links[1].aborted.Load(), links[2].aborted.Load())
 		}
 	})
 }
 
-// A fork and a shared append hold their bodies while they wait for more.
-func TestBodiesThatWaitForEachOtherLoseOnlyOne(t *testing.T) {
+func TestAReadPassesOnlyMuchLargerOnesOfItsClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLimits(t, Config{InFlightBytesMax: 7 * mib})
-		var all []*upload
-		for i := range 3 {
-			all = append(all, startUpload(t, l, Client{Credential: fmt.Sprint(i)}, 2*mib))
+		l := newLimits(t, Config{OutgoingBytesMax: 64 * mib})
+		read := func(bytes int) bool { // A read that does not fit begins to wait.
+			m := &startUpload(t, l, bob, 0).ResponseMemory
+			fits := m.Reserve(bytes)
+			if !fits {
+				go m.AwaitWanted(t.Context(), problem.ResponseMemory)
+			}
+			synctest.Wait()
+			return fits
 		}
-		var refused atomic.Int32
-		var growing sync.WaitGroup
-		begin := time.Now()
-		for _, u := range all {
-			growing.Go(func() {
-				defer u.Release()
-				if u.ClaimBody(t.Context(), 2*mib) != nil {
-					refused.Add(1)
-				}
-			})
+		var got []bool
+		for _, size := range []int{10, 10, 10, 10, 10, 1, 6, 4} {
+			got = append(got, read(size*mib))
 		}
-		growing.Wait()
-		if refused.Load() != 1 || !time.Now().Equal(begin) {
-			t.Fatalf("got %d refusals after %v, want one at once", refused.Load(), time.Since(begin))
+		if want := []bool{true, true, true, true, false, true, false, false}; !slices.Equal(got, want) {
+			t.Fatalf("got %v, want %v", got, want)
 		}
 	})
 }
 
-// Clients send bodies of all sizes, and some leave. Bodies with a length are never refused, and the limit always holds.
-func TestRandomRequestsStayWithinThePool(t *testing.T) {
-	for seed := range uint64(20) {
-		synctest.Test(t, func(t *testing.T) {
-			const size = 24 * mib
-			l := newLimits(t, Config{InFlightBytesMax: size})
-			var held atomic.Int64
-			var running sync.WaitGroup
-			for i := range uint64(150) {
-				random := rand.New(rand.NewPCG(seed, i))
-				running.Go(func() {
-					time.Sleep(time.Duration(random.IntN(500)) * time.Millisecond)
-					ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{30 * time.Millisecond, time.Hour}[min(i%5, 1)])
-					defer cancel()
-					var p Permit
-					defer p.Release()
-					bytes := int64(WriteMemoryMin) << random.IntN(11)
-					err := l.Admit(ctx, &p, Client{Credential: fmt.Sprint(random.IntN(4))}, Cost{Memory: bytes}, nil)
-					if err == nil && seed%2 == 1 && i%3 == 0 {
-						err, bytes = p.ClaimBody(ctx, bytes), 2*bytes
-					}
-					if err != nil {
-						if ctx.Err() == nil && !p.RequestMemory.isHolding() {
-							t.Errorf("seed %d: %d bytes were refused: %v", seed, bytes, err)
-						}
-						return
-					}
-					if held.Add(bytes) > size {
-						t.Errorf("seed %d: the requests hold more than the pool has", seed)
-					}
-					time.Sleep(time.Duration(random.IntN(50)) * time.Millisecond)
-					held.Add(-bytes)
-				})
+// docs/limits.md states these shares.
+func TestTheShareOfAClientWithRequestsOfAllSizes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: 64 * mib})
+		for _, step := range []struct{ bytes, want int64 }{{mib, 48 * mib}, {256 << 10, 60 * mib}, {32 << 10, 63 * mib}} {
+			for range 100 {
+				p := &startUpload(t, l, bob, 0).Permit
+				go p.ClaimBody(t.Context(), step.bytes) //nolint:errcheck // The pool shows the result.
+				synctest.Wait()
 			}
-			running.Wait()
-		})
-	}
+			if got := l.requestMemory.inUse(); got != step.want {
+				t.Fatalf("got %d KiB with requests of %d KiB, want %d", got>>10, step.bytes>>10, step.want>>10)
+			}
+		}
+		if !startUpload(t, l, ann, mib).runs() {
+			t.Fatal("another client does not get the rest")
+		}
+	})
 }
-
-func (m *Memory) isHolding() bool { return m.claimed > 0 }
 
 func TestTheClientWithLeastGetsTheNextTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

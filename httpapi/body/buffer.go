@@ -1,21 +1,26 @@
 package body
 
-import "sync"
+import (
+	"slices"
+	"sync"
 
+	"mainstem/httpapi/admit"
+)
+
+// A body arrives in blocks. Each has the size of all earlier ones, within these bounds.
 const (
-	// firstBufferMax is the size of the first buffer, which is allocated before any data has
-	// arrived.
-	firstBufferMax = 16 << 10
-	// secondBufferMax is the largest buffer after the first one is full, if the length is known.
-	// Each step is a copy. All other buffers have twice the size of the previous one.
-	secondBufferMax = 1 << 20
+	blockBytesMin = 16 << 10
+	blockBytesMax = admit.BlockBytes
 )
 
 // bufferSizes are the sizes of the buffers that are kept for reuse.
-var bufferSizes = [...]int64{2 << 10, firstBufferMax, 128 << 10, secondBufferMax}
+var bufferSizes = [...]int64{2 << 10, blockBytesMin, 32 << 10, 64 << 10, blockBytesMax, 1 << 20}
 
-// buffer holds one body at a time.
-type buffer struct{ b []byte }
+// buffer holds one body or one block at a time.
+type buffer struct {
+	b        []byte
+	previous *buffer // the full block before this one
+}
 
 // buffers has one pool for each of bufferSizes.
 type buffers [len(bufferSizes)]sync.Pool
@@ -29,19 +34,19 @@ func (p *buffers) get(n int64) *buffer {
 		if b, ok := p[i].Get().(*buffer); ok {
 			return b
 		}
-		return &buffer{make([]byte, size)}
+		return &buffer{b: make([]byte, size)}
 	}
-	return &buffer{make([]byte, n)}
+	return &buffer{b: make([]byte, n)}
 }
 
-// put makes a buffer available again. b may be nil.
+// put makes a buffer and those before it available again. b may be nil.
 func (p *buffers) put(b *buffer) {
-	if b == nil {
-		return
-	}
-	for i, size := range bufferSizes {
-		if int64(len(b.b)) == size {
+	for b != nil {
+		previous := b.previous
+		b.previous = nil
+		if i := slices.Index(bufferSizes[:], int64(len(b.b))); i >= 0 {
 			p[i].Put(b)
 		}
+		b = previous
 	}
 }

@@ -38,11 +38,11 @@ func isGzip(w http.ResponseWriter, r *http.Request) (bool, error) {
 
 // copyGzip is copy for a compressed body. The limit applies to the decoded bytes.
 func (rd *Reader) copyGzip(ctx context.Context, from io.Reader, permit *admit.Permit, onProgress func()) (b Body, err error) {
-	if err := permit.GrowBody(ctx, gzipReaderBytes); err != nil {
+	if err := permit.GrowBody(ctx, gzipReaderBytes, admit.UnknownRest); err != nil {
 		return b, err
 	}
 	// Empty blocks decode to nothing, so the encoded bytes need a limit too. Random data grows a little.
-	encoded := encodedBody{from: from, left: rd.BytesMax + rd.BytesMax/64 + 1<<10}
+	encoded := encodedBody{from: from, memory: &permit.RequestMemory, left: rd.BytesMax + rd.BytesMax/64 + 1<<10}
 	decoded, err := gzip.NewReader(&encoded)
 	if err == nil {
 		b, err = rd.copy(ctx, decoded, -1, permit, onProgress)
@@ -62,14 +62,16 @@ func (rd *Reader) copyGzip(ctx context.Context, from io.Reader, permit *admit.Pe
 
 // encodedBody limits a body, and distinguishes errors of the connection from those of the decoder.
 type encodedBody struct {
-	from io.Reader
-	left int64
-	err  error
+	from   io.Reader
+	memory *admit.Memory
+	left   int64
+	err    error
 }
 
 // Read implements io.Reader.
 func (b *encodedBody) Read(p []byte) (int, error) {
 	n, err := b.from.Read(p)
+	b.memory.Transferred(n) // The decoder returns nothing until it has 32 KiB.
 	if b.left -= int64(n); b.left < 0 {
 		return 0, problem.BodyTooLarge
 	}

@@ -22,9 +22,8 @@ type Reader struct {
 // Body is a decoded body.
 type Body struct {
 	// Data is valid until Reader.Recycle. The rest of its capacity has room for the comma after a JSON message.
-	Data    []byte
-	buffer  *buffer
-	claimed int64
+	Data   []byte
+	buffer *buffer
 }
 
 // Read returns the body of r, or an error after at most one byte more than the limit. The request keeps the memory of the
@@ -44,7 +43,7 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if canStall {
 		permit.RequestMemory.BeginTransfer(timed)
 	}
-	permit.BeginBody(r.ProtoMajor > 1)
+	permit.BeginBody(windowOf(r))
 	var b Body
 	var decoderBytes int64
 	if isGzip {
@@ -60,12 +59,23 @@ func (rd *Reader) Read(w http.ResponseWriter, r *http.Request, permit *admit.Per
 	if err == nil && permit.EndBody(decoderBytes) && stall.HasLeft(r) {
 		err = problem.BodyIncomplete
 	}
-	if err != nil || len(b.Data) == 0 {
+	if err != nil || len(b.Data) == 0 && b.buffer.previous == nil {
 		rd.Recycle(&b)
 		return b, err
 	}
-	b.Data = b.buffer.b[:len(b.Data)]
-	return b, nil
+	return rd.join(b), nil
+}
+
+// windowOf returns how many unread bytes the connection of a request accepts with HTTP/2, or else 0.
+func windowOf(r *http.Request) int64 {
+	if r.ProtoMajor < 2 {
+		return 0
+	}
+	const defaultBytes = 1 << 20 // of net/http
+	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && server.HTTP2 != nil {
+		return max(int64(server.HTTP2.MaxReceiveBufferPerConnection), defaultBytes)
+	}
+	return defaultBytes
 }
 
 // Recycle makes the buffer of a body available to other requests, and empties b.
@@ -74,24 +84,31 @@ func (rd *Reader) Recycle(b *Body) {
 	*b = Body{}
 }
 
-// copy reads length bytes, or up to BytesMax if length is -1. The buffer grows while the bytes arrive, so that a client
-// that announces a large body and sends nothing uses little memory. The body has a buffer also after an error.
+// copy reads length bytes, or up to BytesMax if length is -1. It claims one block at a time, so a body counts with what has
+// arrived. The result has all blocks, also after an error, and Data is the content of the last one.
 func (rd *Reader) copy(
 	ctx context.Context, from io.Reader, length int64, permit *admit.Permit, onProgress func(),
 ) (b Body, err error) {
-	for {
+	for received := int64(0); received != length; {
 		if len(b.Data) == cap(b.Data) {
-			if int64(len(b.Data)) == length {
-				return b, nil
+			// One byte more than the limit shows that the body is too long.
+			size, rest := min(max(received, blockBytesMin), blockBytesMax, rd.BytesMax+1-received), int64(admit.UnknownRest)
+			if length >= 0 {
+				size = min(size, length-received)
+				rest = length - received - size
 			}
-			if err := rd.grow(ctx, &b, length, permit); err != nil {
+			if err := permit.GrowBody(ctx, size, rest); err != nil {
 				return b, err
 			}
+			block := rd.buffers.get(size)
+			block.previous = b.buffer
+			b = Body{Data: block.b[:0:size], buffer: block}
 		}
 		n, err := from.Read(b.Data[len(b.Data):cap(b.Data)])
 		b.Data = b.Data[:len(b.Data)+n]
+		received += int64(n)
 		permit.RequestMemory.Transferred(n)
-		switch received := int64(len(b.Data)); {
+		switch {
 		case received > rd.BytesMax:
 			return b, problem.TooLarge(rd.BytesMax)
 		case err == io.EOF && received < length:
@@ -104,49 +121,27 @@ func (rd *Reader) copy(
 			onProgress()
 		}
 	}
+	return b, nil
 }
 
-// grow adds capacity for the next part of a body, and waits for its memory. After the first buffer, a body with a length
-// claims all of it at once, so that bodies do not wait for each other with their halves.
-func (rd *Reader) grow(ctx context.Context, b *Body, length int64, permit *admit.Permit) error {
-	received := int64(len(b.Data))
-	size := rd.nextSize(received, length)
-	needed := size
-	if received > 0 {
-		needed = max(size, length)
+// join replaces the blocks of a body with one buffer.
+func (rd *Reader) join(blocks Body) Body {
+	last := blocks.buffer
+	if last.previous == nil {
+		return Body{Data: last.b[:len(blocks.Data)], buffer: last}
 	}
-	if needed > b.claimed {
-		claim := permit.ClaimBody
-		if length < 0 {
-			claim = permit.GrowBody
-		}
-		if err := claim(ctx, needed-b.claimed); err != nil {
-			return err
-		}
-		b.claimed = needed
+	start := 0 // of the block that is copied next
+	for b := last.previous; b != nil; b = b.previous {
+		start += len(b.b)
 	}
-	if b.buffer == nil || int64(len(b.buffer.b)) < size {
-		larger := rd.buffers.get(size)
-		copy(larger.b, b.Data)
-		rd.buffers.put(b.buffer)
-		b.buffer = larger
+	whole := rd.buffers.get(int64(start + len(blocks.Data)))
+	data := append(whole.b[:start], blocks.Data...)
+	for b := last.previous; b != nil; b = b.previous {
+		start -= len(b.b)
+		copy(data[start:], b.b)
 	}
-	b.Data = b.buffer.b[:received:size]
-	return nil
-}
-
-// nextSize returns the capacity of a body whose buffer is full.
-func (rd *Reader) nextSize(received, length int64) int64 {
-	size := max(firstBufferMax, 2*received)
-	switch {
-	case length < 0:
-		return min(size, rd.BytesMax+1) // One byte more shows that the body is too long.
-	case length <= 3*received: // A further step would copy the whole body for a small rest.
-		return length
-	case received > 0:
-		size = max(size, secondBufferMax)
-	}
-	return min(size, length)
+	rd.buffers.put(last)
+	return Body{Data: data, buffer: whole}
 }
 
 func readError(err error) error {

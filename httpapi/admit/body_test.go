@@ -1,0 +1,290 @@
+package admit
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"mainstem/httpapi/problem"
+)
+
+const (
+	kib = 1 << 10
+	// The defaults of InFlightBytesMax, and that in a container of 256 MiB.
+	usualMemory, smallMemory = 64 * mib, 21 * mib
+	phoneRate, fastRate      = 40 * kib, 100 * mib
+)
+
+// sender sends bodies at a rate in bytes per second. Its blocks are those of package body.
+type sender struct {
+	who         Client
+	bytes, rate int64
+	isChunked   bool
+}
+
+// send returns how long the body has waited. It keeps the memory for the time of a write to the log.
+func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err error) {
+	var p Permit
+	defer p.Release()
+	link, begin := new(transfer), time.Now()
+	if err := l.Admit(ctx, &p, s.who, Cost{Memory: WriteMemoryMin}, nil); err != nil {
+		return 0, err
+	}
+	p.RequestMemory.BeginTransfer(link)
+	p.BeginBody(0)
+	for received := int64(0); received < s.bytes; {
+		block := min(max(received, 16*kib), BlockBytes, s.bytes-received)
+		received += block
+		rest := s.bytes - received
+		if s.isChunked {
+			rest = UnknownRest
+		}
+		if err := p.GrowBody(ctx, block, rest); err != nil {
+			return 0, err
+		}
+		for ; block > 0 && ctx.Err() == nil; block -= progressBytes {
+			took := time.Duration(min(block, progressBytes)) * time.Second / time.Duration(s.rate)
+			time.Sleep(took)
+			begin = begin.Add(took)
+			p.RequestMemory.Transferred(progressBytes)
+		}
+	}
+	if !p.RequestMemory.EndTransfer() {
+		return 0, problem.StalledBody
+	}
+	p.EndBody(0)
+	waited = time.Since(begin)
+	time.Sleep(10 * time.Millisecond)
+	return waited, nil
+}
+
+// sendAll sends count bodies at once, from this many clients. The first client is that of s. The channel is closed at their end.
+func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan struct{} {
+	t.Helper()
+	var running sync.WaitGroup
+	begin := time.Now()
+	for i := range count {
+		own := s
+		if i%clients > 0 {
+			own.who = Client{Credential: fmt.Sprint(i % clients)}
+		}
+		running.Go(func() {
+			if _, err := own.send(t.Context(), l); err != nil {
+				t.Errorf("%d of %+v: %v after %v", i, own, err, time.Since(begin))
+			}
+		})
+	}
+	done := make(chan struct{})
+	go func() {
+		running.Wait()
+		close(done)
+	}()
+	return done
+}
+
+// The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete.
+func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
+	for name, c := range map[string]struct {
+		memory, bytes int64
+		count         int
+	}{
+		"few large":                  {usualMemory, 9 * mib, 7},
+		"more large ones than fit":   {usualMemory, 9 * mib, 10},
+		"many":                       {usualMemory, mib, 100},
+		"large in a small container": {smallMemory, 9 * mib, 3},
+		"many in a small container":  {smallMemory, mib, 40},
+	} {
+		for _, clients := range []int{1, c.count} {
+			for _, isChunked := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/%d clients/chunked=%v", name, clients, isChunked), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						l := newLimits(t, Config{InFlightBytesMax: c.memory, BodyBytesMax: 10 * mib})
+						slow := sender{bob, c.bytes, phoneRate, isChunked}.sendAll(t, l, c.count, clients)
+						for begin := time.Now(); !isClosed(slow) && !t.Failed(); time.Sleep(3 * time.Second) {
+							for _, fast := range []sender{{ann, 2 * mib, fastRate, false}, {bob, c.memory / 32, fastRate, false},
+								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}} {
+								if waited, err := fast.send(t.Context(), l); err != nil || waited > slowMin {
+									t.Errorf("after %v, %+v has waited %v: %v", time.Since(begin), fast, waited, err)
+								}
+							}
+						}
+						<-slow
+					})
+				})
+			}
+		}
+	}
+}
+
+// If each of them got a part of the memory, they could only finish one after the other.
+func TestSlowBodiesThatDoNotFitTogetherArriveInGroups(t *testing.T) {
+	for _, clients := range []int{1, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			l, begin := newLimits(t, Config{InFlightBytesMax: smallMemory, BodyBytesMax: 10 * mib}), time.Now()
+			<-sender{bob, mib, phoneRate, false}.sendAll(t, l, 100, clients)
+			atOnce := 100 * mib / phoneRate / time.Since(begin).Seconds()
+			if atOnce < 10 {
+				t.Fatalf("%d clients: %.1f bodies have arrived at a time", clients, atOnce)
+			}
+		})
+	}
+}
+
+// The bodies arrive side by side, so all of them hold a part when they need the next one.
+func TestBodiesNeverWaitForEachOtherInACircle(t *testing.T) {
+	for _, clients := range []int{1, 3, 60} {
+		for _, size := range []int64{300 * kib, 3 * mib, 10 * mib} {
+			for _, isChunked := range []bool{false, true} {
+				synctest.Test(t, func(t *testing.T) {
+					l := newLimits(t, Config{InFlightBytesMax: 20 * mib, BodyBytesMax: 10 * mib})
+					<-sender{bob, size, 10 * mib, isChunked}.sendAll(t, l, 60, clients)
+				})
+			}
+		}
+	}
+}
+
+func TestAFloodKeepsNoLargeBodyWaiting(t *testing.T) {
+	for _, who := range []Client{ann, bob} {
+		for _, isChunked := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				l := newLimits(t, Config{InFlightBytesMax: smallMemory, BodyBytesMax: 10 * mib})
+				ctx, stop := context.WithTimeout(t.Context(), 5*time.Second)
+				var flood sync.WaitGroup
+				defer flood.Wait()
+				defer stop()
+				for range 50 {
+					flood.Go(func() {
+						for ctx.Err() == nil {
+							_, _ = sender{bob, mib, 10 * mib, false}.send(ctx, l) // It fails at the end.
+						}
+					})
+				}
+				time.Sleep(time.Second / 2)
+				if waited, err := (sender{who, 10 * mib, fastRate, isChunked}).send(ctx, l); err != nil {
+					t.Fatalf("%v, chunked=%v: got %v after %v", who, isChunked, err, waited)
+				}
+			})
+		}
+	}
+}
+
+// Clients send bodies of all sizes at all speeds, and some leave. None is refused, and the limit always holds.
+func TestRandomBodiesStayWithinThePool(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLimits(t, Config{InFlightBytesMax: smallMemory, BodyBytesMax: 10 * mib})
+			var running sync.WaitGroup
+			for i := range uint64(80) {
+				random := rand.New(rand.NewPCG(seed, i))
+				running.Go(func() {
+					time.Sleep(time.Duration(random.IntN(3000)) * time.Millisecond)
+					ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{300 * time.Millisecond, time.Hour}[min(i%5, 1)])
+					defer cancel()
+					s := sender{Client{Credential: fmt.Sprint(random.IntN(4))}, 10 * kib << random.IntN(11),
+						mib << random.IntN(7), random.IntN(2) == 0}
+					if _, err := s.send(ctx, l); err != nil && ctx.Err() == nil || l.requestMemory.inUse() > smallMemory {
+						t.Errorf("seed %d: %+v got %v; %d bytes are in use", seed, s, err, l.requestMemory.inUse())
+					}
+				})
+			}
+			running.Wait()
+		})
+	}
+}
+
+func TestWaitingBodiesLeaveAPartOfTheWindowOfHTTP2(t *testing.T) {
+	for window, want := range map[int64]int32{ConnectionWindowBytes: 108, windowBytesMin: 64, mib: 64} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLimits(t, Config{InFlightBytesMax: 4 * mib})
+			startUpload(t, l, bob, 3*mib)
+			var waiting atomic.Int32
+			for _, u := range startUploads(t, l, bob, 150, 0) {
+				u.BeginBody(window)
+				go func() {
+					waiting.Add(1)
+					if u.GrowBody(t.Context(), BlockBytes, mib) == problem.RequestMemory {
+						waiting.Add(-1)
+					}
+				}()
+				synctest.Wait()
+			}
+			if waiting.Load() != want {
+				t.Fatalf("%d bodies wait in a window of %d MiB, want %d", waiting.Load(), window>>20, want)
+			}
+		})
+	}
+}
+
+// A fork and a shared append hold their bodies while they wait for more.
+func TestBodiesThatWaitForEachOtherLoseOnlyOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimits(t, Config{InFlightBytesMax: 7 * mib})
+		var all []*upload
+		for i := range 3 {
+			all = append(all, startUpload(t, l, Client{Credential: fmt.Sprint(i)}, 2*mib))
+		}
+		var refused atomic.Int32
+		var growing sync.WaitGroup
+		begin := time.Now()
+		for _, u := range all {
+			u.body.size = 2 * mib
+			growing.Go(func() {
+				defer u.Release()
+				if u.ClaimBody(t.Context(), 2*mib) != nil {
+					refused.Add(1)
+				}
+			})
+		}
+		growing.Wait()
+		if refused.Load() != 1 || !time.Now().Equal(begin) {
+			t.Fatalf("got %d refusals after %v, want one at once", refused.Load(), time.Since(begin))
+		}
+	})
+}
+
+// Clients send bodies of all sizes, and some leave. Bodies with a length are never refused, and the limit always holds.
+func TestRandomRequestsStayWithinThePool(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			const size = 24 * mib
+			l := newLimits(t, Config{InFlightBytesMax: size})
+			var held atomic.Int64
+			var running sync.WaitGroup
+			for i := range uint64(150) {
+				random := rand.New(rand.NewPCG(seed, i))
+				running.Go(func() {
+					time.Sleep(time.Duration(random.IntN(500)) * time.Millisecond)
+					ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{30 * time.Millisecond, time.Hour}[min(i%5, 1)])
+					defer cancel()
+					var p Permit
+					defer p.Release()
+					bytes := int64(WriteMemoryMin) << random.IntN(11)
+					err := l.Admit(ctx, &p, Client{Credential: fmt.Sprint(random.IntN(4))}, Cost{Memory: bytes}, nil)
+					if err == nil && seed%2 == 1 && i%3 == 0 {
+						err, bytes = p.ClaimBody(ctx, bytes), 2*bytes
+					}
+					if err != nil {
+						if ctx.Err() == nil && !p.RequestMemory.isHolding() {
+							t.Errorf("seed %d: %d bytes were refused: %v", seed, bytes, err)
+						}
+						return
+					}
+					if held.Add(bytes) > size {
+						t.Errorf("seed %d: the requests hold more than the pool has", seed)
+					}
+					time.Sleep(time.Duration(random.IntN(50)) * time.Millisecond)
+					held.Add(-bytes)
+				})
+			}
+			running.Wait()
+		})
+	}
+}
+
+func (m *Memory) isHolding() bool { return m.claimed > 0 }
