@@ -143,7 +143,7 @@ func (p *Permit) awaitBlock(ctx context.Context, total, rest int64) error {
 
 func (p *memoryPool) waitForBlock(ctx context.Context, b *body, keeper Keeper) error {
 	begin := time.Now()
-	b.waitedAt, b.done = begin, make(chan struct{})
+	b.waitedAt, b.done, b.memory.wasPaused = begin, make(chan struct{}), true
 	// First come the fast bodies that have begun and need least, then the new ones in their order, and then the slow ones.
 	if b.rank = b.rest(); b.order == 0 {
 		b.rank = p.size

@@ -174,6 +174,23 @@ func TestAFloodKeepsNoLargeBodyWaiting(t *testing.T) {
 	}
 }
 
+func TestABodyThatHasWaitedGetsTimeToResume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, link := newLimits(t, Config{InFlightBytesMax: 4 * mib}), new(transfer)
+		first, paused := startUpload(t, l, bob, 3*mib), startUpload(t, l, bob, WriteMemoryMin)
+		paused.RequestMemory.BeginTransfer(link)
+		go paused.GrowBody(t.Context(), 2*mib, mib) //nolint:errcheck // It is aborted only if it has got its memory.
+		synctest.Wait()
+		first.Release()
+		startUpload(t, l, ann, 3*mib)
+		time.Sleep(pauseMax - waitTick)
+		wasAborted := link.aborted.Load()
+		if time.Sleep(3 * waitTick); wasAborted || !link.aborted.Load() {
+			t.Fatalf("aborted before the end of its pause: %v; afterwards: %v", wasAborted, link.aborted.Load())
+		}
+	})
+}
+
 // Clients send bodies of all sizes at all speeds, and some leave. None is refused, and the limit always holds.
 func TestRandomBodiesStayWithinThePool(t *testing.T) {
 	for seed := range uint64(20) {

@@ -1,7 +1,7 @@
 // Package admit applies the limits of one node to its clients. All clients have the same rule:
 //
 //   - A client may hold three times as much of a limit as remains free.
-//   - A request that does not fit waits, and the client that holds least goes first.
+//   - A request that does not fit waits, and the client that holds least goes first. Large bodies keep their order.
 //   - Live readers may fill their limit, because the node can end one to make room for another client.
 //
 // A request calls Limits.Admit before its body is read. It gets a Permit, or the row of package problem for

@@ -49,6 +49,7 @@ type Memory struct {
 	claim      claim
 	shared     *sharedMemory // nil if the request holds no shared data
 	aborted    bool          // the request was aborted to free memory
+	wasPaused  bool          // its body has waited for a block, and TCP can need seconds to resume
 	prev, next *Memory
 	progressAt time.Time // of the last progress
 	movedAt    time.Time // of the last movement
@@ -138,6 +139,9 @@ func (m *Memory) setLocked(total int64) bool {
 func (p *memoryPool) abortStalled(needy *share, fromOthers bool) bool {
 	now := time.Now()
 	for m := p.transfers.next; m != &p.transfers && now.Sub(m.progressAt) >= stalledMin; m = m.next {
+		if m.wasPaused && now.Sub(m.progressAt) < pauseMax {
+			continue
+		}
 		hasStopped := now.Sub(m.movedAt) >= pauseMax || now.Sub(needy.sentAt) >= stalledMin
 		if isOwn := m.share() == needy; isOwn && hasStopped || !isOwn && fromOthers {
 			m.aborted = true
