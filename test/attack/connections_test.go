@@ -98,15 +98,18 @@ func sendIncompleteAppends(ctx context.Context, t *testing.T, s *target) {
 	})
 }
 
+// withSmallBuffer sets the receive buffer of a connection. The server then sees each few KiB that the client reads.
+func withSmallBuffer(_, _ string, raw syscall.RawConn) error {
+	return raw.Control(func(fd uintptr) {
+		syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF,
+			4096) // An error does not matter: the default also works.
+	})
+}
+
 // stopReading requests large responses and live reads, and does not receive them. It opens 50
 // connections per second with small receive buffers, and closes each after ten seconds.
 func stopReading(ctx context.Context, t *testing.T, s *target) {
-	dialer := net.Dialer{Timeout: time.Second, Control: func(_, _ string, raw syscall.RawConn) error {
-		return raw.Control(func(fd uintptr) {
-			syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF,
-				4096) // An error does not matter: the default also works.
-		})
-	}}
+	dialer := net.Dialer{Timeout: time.Second, Control: withSmallBuffer}
 	for i := 0; ctx.Err() == nil; i++ {
 		pause(ctx, 20*time.Millisecond)
 		c, err := dialer.DialContext(ctx, "tcp", s.Nodes[i%len(s.Nodes)].Addr)

@@ -169,6 +169,7 @@ type loadClient struct {
 	t      *testing.T
 	target *target
 	http   *http.Client // waits longer than a harness.Client, because the requests of a load queue up
+	dialer net.Dialer   // for open
 }
 
 func loadPath(name string) string { return harness.StreamPath("load/" + name) }
@@ -293,7 +294,7 @@ func (c *loadClient) startRead(target string) (net.Conn, error) {
 
 // open sends a read on a new connection, and returns a response with status 200.
 func (c *loadClient) open(target string) (net.Conn, *http.Response, error) {
-	conn, err := net.Dial("tcp", c.target.Nodes[0].Addr)
+	conn, err := c.dialer.Dial("tcp", c.target.Nodes[0].Addr)
 	if err != nil {
 		return nil, nil, err
 	}
