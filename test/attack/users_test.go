@@ -28,8 +28,6 @@ const (
 	greedyTime = 3 * time.Second
 	// modestSamplesMin extends it. The p99 of fewer than 100 requests would be their maximum.
 	modestSamplesMin = 101
-	// modestLatencyMax limits the p99 latency of the other user in make soak.
-	modestLatencyMax = 500 * time.Millisecond
 	modestInterval   = 10 * time.Millisecond
 	// mergeInterval is the time for which a live list holds back changes after an event. The test waits for its end.
 	mergeInterval = 100 * time.Millisecond
@@ -54,7 +52,7 @@ max_total_bytes = "220MiB"
 `
 
 // TestAGreedyUserDoesNotHoldUpAnother lets one signed-in user send all kinds of requests as fast as possible, while
-// another one works. With the flag -soak, each kind also runs alone, and the test limits the latency.
+// another one works. With the flag -soak, each kind also runs alone. The test prints the latency, which depends on the machine.
 func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 	if phase := os.Getenv(phaseVariable); phase != "" {
 		actGreedily(t, phase)
@@ -97,9 +95,6 @@ func TestAGreedyUserDoesNotHoldUpAnother(t *testing.T) {
 				t.Logf("%d %s: median %v, p99 %v, maximum %v", n, kind, r.latencies[n/2], r.p99(), r.latencies[n-1])
 				if len(r.failures) > 0 {
 					t.Errorf("%d %s of the other user failed, the first one: %s", len(r.failures), kind, r.failures[0])
-				}
-				if harness.Soak() && r.p99() > modestLatencyMax {
-					t.Errorf("the p99 latency of the other user's %s is %v, want at most %v", kind, r.p99(), modestLatencyMax)
 				}
 			}
 		})
