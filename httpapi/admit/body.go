@@ -212,7 +212,7 @@ func (p *memoryPool) begin(b *body) {
 //   - All bodies can still finish.
 //
 // For the last two, a slow body may count only on three quarters of the pool. The rest stays free for the fast ones.
-// If all other bodies of its kind have halted, a body that has begun needs only the memory for its own end.
+// If all other bodies of its speed have halted, a body that has begun needs only the memory for its own end.
 func (p *memoryPool) mayGrow(b *body, now time.Time) bool {
 	c, others := b.memory.claim, p.othersOf(b, now)
 	held, running := b.target.without(c)
@@ -236,7 +236,7 @@ type otherBodies struct {
 	slow, ownSlow   int64 // what the slow ones hold
 	rests, ownRests int64 // what those still expect that it may not pass
 	ownWaiters      int
-	run             bool // one of them is of the same kind, slow or fast, and neither waits nor has stopped
+	run             bool // one of about its speed neither waits nor has stopped
 }
 
 // othersOf lets a body pass those that are much slower. If it is the first of its share, it also passes much larger ones.
@@ -252,7 +252,8 @@ func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
 		if other.isSlow(now) {
 			slow = c.units
 		}
-		passes := other.pace(now) > muchFactor*pace || running == 0 && other.expected > muchFactor*b.expected
+		isSlower := other.pace(now) > muchFactor*pace
+		passes := isSlower || running == 0 && other.expected > muchFactor*b.expected
 		if (b.order == 0 || other.order < b.order) && !passes {
 			rest = other.expected - c.units
 		}
@@ -263,7 +264,7 @@ func (p *memoryPool) othersOf(b *body, now time.Time) (sum otherBodies) {
 				sum.ownWaiters++
 			}
 		}
-		if (slow > 0) == isSlow && !other.waits() && now.Sub(other.memory.movedAt) < pauseMax {
+		if !isSlower && (slow > 0 || !isSlow) && !other.waits() && now.Sub(other.memory.movedAt) < pauseMax {
 			sum.run = true
 		}
 	}

@@ -20,7 +20,8 @@ const (
 	phoneRate, fastRate      = 40 * kib, 100 * mib
 )
 
-// sender sends bodies at a rate in bytes per second. Its blocks are those of package body.
+// sender sends bodies at a rate in bytes per second. Its blocks are those of package body. During a wait, the
+// network stores up to 192 KiB, which then arrive at once.
 type sender struct {
 	who         Client
 	bytes, rate int64
@@ -31,7 +32,7 @@ type sender struct {
 func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err error) {
 	var p Permit
 	defer p.Release()
-	link, begin := new(transfer), time.Now()
+	link, stored := new(transfer), int64(0)
 	if err := l.Admit(ctx, &p, s.who, Cost{Memory: WriteMemoryMin}, nil); err != nil {
 		return 0, err
 	}
@@ -44,13 +45,15 @@ func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err 
 		if s.isChunked {
 			rest = UnknownRest
 		}
+		begin := time.Now()
 		if err := p.GrowBody(ctx, block, rest); err != nil {
 			return 0, err
 		}
+		waited += time.Since(begin)
+		stored = min(stored+time.Since(begin).Milliseconds()*s.rate/1000, 192*kib)
+		block, stored = max(0, block-stored), max(0, stored-block)
 		for ; block > 0 && ctx.Err() == nil; block -= progressBytes {
-			took := time.Duration(min(block, progressBytes)) * time.Second / time.Duration(s.rate)
-			time.Sleep(took)
-			begin = begin.Add(took)
+			time.Sleep(time.Duration(min(block, progressBytes)) * time.Second / time.Duration(s.rate))
 			p.RequestMemory.Transferred(progressBytes)
 		}
 	}
@@ -58,7 +61,6 @@ func (s sender) send(ctx context.Context, l *Limits) (waited time.Duration, err 
 		return 0, problem.StalledBody
 	}
 	p.EndBody(0)
-	waited = time.Since(begin)
 	time.Sleep(10 * time.Millisecond)
 	return waited, nil
 }
@@ -90,21 +92,22 @@ func (s sender) sendAll(t *testing.T, l *Limits, count, clients int) <-chan stru
 // The fast bodies come each few seconds, so they also meet the slow ones when these are nearly complete.
 func TestSlowBodiesKeepNoFastOneWaiting(t *testing.T) {
 	for name, c := range map[string]struct {
-		memory, bytes int64
-		count         int
+		memory, bytes, rate int64
+		count               int
 	}{
-		"few large":                  {usualMemory, 9 * mib, 7},
-		"more large ones than fit":   {usualMemory, 9 * mib, 10},
-		"many":                       {usualMemory, mib, 100},
-		"large in a small container": {smallMemory, 9 * mib, 3},
-		"many in a small container":  {smallMemory, mib, 40},
+		"few large":                  {usualMemory, 9 * mib, phoneRate, 7},
+		"more large ones than fit":   {usualMemory, 9 * mib, phoneRate, 10},
+		"many":                       {usualMemory, mib, phoneRate, 100},
+		"large in a small container": {smallMemory, 9 * mib, phoneRate, 3},
+		"many in a small container":  {smallMemory, mib, phoneRate, 40},
+		"many on better links":       {smallMemory, mib, 128 * kib, 60},
 	} {
 		for _, clients := range []int{1, c.count} {
 			for _, isChunked := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s/%d clients/chunked=%v", name, clients, isChunked), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						l := newLimits(t, Config{InFlightBytesMax: c.memory, BodyBytesMax: 10 * mib})
-						slow := sender{bob, c.bytes, phoneRate, isChunked}.sendAll(t, l, c.count, clients)
+						slow := sender{bob, c.bytes, c.rate, isChunked}.sendAll(t, l, c.count, clients)
 						for begin := time.Now(); !isClosed(slow) && !t.Failed(); time.Sleep(3 * time.Second) {
 							for _, fast := range []sender{{ann, 2 * mib, fastRate, false}, {bob, c.memory / 32, fastRate, false},
 								{ann, 2 * mib, fastRate, true}, {bob, 100 * kib, fastRate, true}} {
