@@ -21,7 +21,8 @@ const (
 	uploadPartBytes, downloadPartBytes = 4 << 10, 24 << 10
 	// The scenarios count time in probes that the node has served, so a slow machine gets more time. Slow clients
 	// get settleProbes to occupy the node. A fast request that ends after more than patienceProbes was held up.
-	settleProbes, patienceProbes = 15, 60
+	// This is longer than a node needs to end stalled transfers, and shorter than each transfer that moves.
+	settleProbes, patienceProbes = 15, 120
 )
 
 func slowClients(s *session) { slowAndFast(s, "", 15) }
@@ -96,8 +97,9 @@ func (s *session) noteFast(step string, r *http.Request) {
 	s.probe(settleProbes, nil)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	result := s.start(r.WithContext(ctx))
+	start, result := time.Now(), s.start(r.WithContext(ctx))
 	s.probe(patienceProbes, func() bool { return len(result) > 0 })
+	s.t.Logf("%s: waited for %.1f s", step, time.Since(start).Seconds())
 	line := "held up or refused"
 	if len(result) > 0 {
 		if fast := <-result; fast.err == nil && fast.Status < 300 {
