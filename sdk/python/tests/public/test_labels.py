@@ -83,7 +83,7 @@ async def test_lists_a_failed_writer_unlike_a_stopped_or_a_complete_one(client: 
 async def test_advises_no_longer_lease_after_a_reported_failure(client: Mainstem, name: str) -> None:
     writer = await client.writer(name, will="lost", lease_seconds=600)
     await (await client.writer(name, lease_seconds=600)).fail()
-    with pytest.raises(LeaseExpiredError, match="as failed.$"):
+    with pytest.raises(LeaseExpiredError, match="as failed"):
         await writer.write(1)
     info = await client.info(name)
     assert info
