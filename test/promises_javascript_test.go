@@ -82,7 +82,7 @@ func parseExport(t *testing.T, name string) (key, verb string, list []string) {
 	if m[3] != "nothing" {
 		list = strings.Split(m[3], " | ")
 	}
-	return m[1], m[2], list
+	return strings.Replace(m[1], " input:", " type:", 1), m[2], list
 }
 
 // broken returns the names of a release that the package does not keep. It can accept and have more than the
@@ -119,6 +119,9 @@ func (e exports) includes(whole, part []string) bool {
 	return true
 }
 
+// sharedType has a type with two uses, for which a record has references.
+const sharedType = "export interface XBase { a: { c: 1 | 2 }; b?: 1 }; export function X(o: XBase) {}; export function XOf(o?: XBase) {}"
+
 // exportChanges are changes of an export. In each text, X stands for the name of the export.
 var exportChanges = map[string]struct {
 	released, today string
@@ -141,11 +144,20 @@ var exportChanges = map[string]struct {
 	"NarrowedConstructor":  {"export class X { constructor(a: 1 | 2) {} }", "export class X { constructor(a: 1) {} }", true},
 	"NarrowedType":         {`export type X = "a" | "b"`, `export type X = "a"`, true},
 	"NarrowedConstraint":   {"export function X<T>(a: T) {}", "export function X<T extends string>(a: T) {}", true},
+	"NarrowedToKeys":       {"export function X<T>(a: T, b: string) {}", "export function X<T>(a: T, b: keyof T & string) {}", true},
 	"RequiredParameter":    {"export function X(a?: 1) {}", "export function X(a: 1 | undefined) {}", true},
 	"RequiredOption":       {"export function X(o: { a?: 1 }) {}", "export function X(o: { a?: 1; b: 1 }) {}", true},
 	"RequiredTypeArgument": {"export type X = { a: 1 }", "export type X<T> = { a: 1 }", true},
 	"WidenedResult":        {"export declare function X(): Promise<1>", "export declare function X(): Promise<1 | null>", true},
 	"WidenedArgument":      {"export function X(f: (a: 1) => void) {}", "export function X(f: (a: 1 | 2) => void) {}", true},
+
+	"RemovedSharedMember":  {sharedType, strings.Replace(sharedType, "; b?: 1", "", 1), true},
+	"ChangedSharedMember":  {sharedType, strings.Replace(sharedType, "c: 1 | 2", "c: 1", 1), true},
+	"RequiredSharedMember": {sharedType, strings.Replace(sharedType, "b?: 1", "b: 1", 1), true},
+	"NarrowedOneUse":       {sharedType, strings.Replace(sharedType, "X(o: XBase)", `X(o: Pick<XBase, "a">)`, 1), true},
+
+	"AddedSharedMember": {sharedType, strings.Replace(sharedType, "b?: 1", "b?: 1; d?: 1", 1), false},
+	"SplitSharedType":   {sharedType, strings.Replace(sharedType, "X(o: XBase)", "X(o: XBase & { d?: 1 })", 1), false},
 
 	"AddedExport":    {"", "export function X(): void {}", false},
 	"AddedOption":    {"export function X(o: { a: 1 }) {}", "export function X(o: { a: 1; b?: 1 }) {}", false},
@@ -160,6 +172,7 @@ var exportChanges = map[string]struct {
 	"WidenedParameter": {`export function X(a: "a", b: 1[]) {}`, "export function X(a: string, b?: readonly number[]) {}", false},
 	"WidenedType": {`export type X = "a" | "b"; export function XOf(a?: X) {}`,
 		`export type X = "a" | "b" | "c"; export function XOf(a?: X) {}`, false},
+	"WidenedKeys":    {"export function X<T>(a: T, b: keyof T & string) {}", "export function X<T>(a: T, b: string) {}", false},
 	"NarrowedResult": {"export declare function X(): string | null", "export declare function X(): string", false},
 	"MovedMethod":    {"export class X { m() {} }", "class XBase { m() {} }; export class X extends XBase {}", false},
 	"RenamedParts": {"interface XA { a?: XA }; export function X<T>(a: XA, b: T) {}",
@@ -184,10 +197,17 @@ func TestPromisesOfJavaScriptCanBreak(t *testing.T) {
 		}
 		return listExports(t, dir, flags...)
 	}
-	names := list(released.String(), `"./removed.json":"./removed.json",`, "--promised")
-	broken := parseExports(t, list(today.String(), "")).broken(t, names)
+	record := withReferences(list(released.String(), `"./removed.json":"./removed.json",`, "--promised"))
+	broken := parseExports(t, list(today.String(), "")).broken(t, withoutReferences(t, record))
+	// Each use of a shared type has only a reference, and breaks like the type.
+	for _, use := range []string{"ChangedSharedMember", "ChangedSharedMemberOf"} {
+		want := "js . " + use + "(1).a.c accepts 1 | 2"
+		if slices.Contains(record, want) || !slices.Contains(broken, want) {
+			t.Errorf("want %q among the broken promises, and not in the record", want)
+		}
+	}
 	for name, change := range exportChanges {
-		form := regexp.MustCompile(`^js \S+ (type:)?` + name + `(Of|Base)?\b`)
+		form := regexp.MustCompile(`^js \S+ (type:|input:)?` + name + `(Of|Base)?\b`)
 		got := slices.DeleteFunc(slices.Clone(broken), func(line string) bool { return !form.MatchString(line) })
 		if (len(got) > 0) != change.breaks {
 			t.Errorf("%s: got the broken promises %q, want any: %t", name, got, change.breaks)

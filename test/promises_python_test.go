@@ -54,6 +54,9 @@ func TestPromisesOfPythonCanBreak(t *testing.T) {
 		"required_option":   {"def X(*, a=1): ...", "def X(*, a): ...", true},
 		"needs_await":       {"def X(): ...", "async def X(): ...", true},
 
+		"changed_inherited": {"class _B:\n def m(self, a=1): ...\nclass X(_B): ...\nclass Y(_B): ...",
+			"class _B:\n def m(self, a=1): ...\nclass X(_B): ...\nclass Y(_B):\n def m(self): ...", true},
+
 		"added_option":       {"def X(a): ...", "def X(a, b=1, *, c=1): ...", false},
 		"optional_parameter": {"def X(a): ...", "def X(a=1): ...", false},
 		"added_method":       {"class X: ...", "class X:\n def m(self): ...", false},
@@ -70,7 +73,9 @@ func TestPromisesOfPythonCanBreak(t *testing.T) {
 		}
 		return listPythonNames(t, dir)
 	}
-	broken := strings.Join(parseExports(t, list(today)).broken(t, list(released)), "\n")
+	// Several of the functions and classes are equal, so the record has references for them.
+	record := withoutReferences(t, withReferences(list(released)))
+	broken := strings.Join(parseExports(t, list(today)).broken(t, record), "\n")
 	for name, change := range changes {
 		if got := strings.Contains(broken, "py mainstem."+name+" "); got != change.breaks {
 			t.Errorf("%s: breaks a promise: %t, want %t", name, got, change.breaks)

@@ -18,6 +18,7 @@ import (
 //	promises_kinds_test.go       the kinds of data that a release stores
 //	promises_names_test.go       the recorded names of the releases exist
 //	promises_record_test.go      records the names of a new release
+//	promises_types_test.go       a record has each type once
 //	promises_api_test.go         Go programs that use a release compile
 //	promises_javascript_test.go  so do TypeScript programs
 //	promises_python_test.go      Python programs find their names and parameters
@@ -80,7 +81,7 @@ func (r *release) names(t *testing.T, applies func(name string) bool) []string {
 	if !fileExists(filepath.Join(harness.Root(t), "test", "releases", r.commit+".txt")) {
 		t.Fatalf("the names of %s are not recorded; run make promises FLAGS=-update", r.commit)
 	}
-	return slices.DeleteFunc(readList(t, r.commit+".txt"), func(name string) bool { return !applies(name) })
+	return slices.DeleteFunc(withoutReferences(t, readList(t, r.commit+".txt")), func(name string) bool { return !applies(name) })
 }
 
 // since reports whether r is the release first or a later one.

@@ -11,8 +11,11 @@
 //   class GoneError has Error | MainstemError                     the base classes
 //
 // In a path, (2) is the second parameter, () the result, and <Promise> the type argument of a Promise. Interfaces
-// and aliases are expanded at each use, so a parameter can get another type with the same members. Classes and the
-// named types of other packages appear by name.
+// and aliases are expanded at each use, so a parameter can get another type with the same members. A record keeps these
+// members only once; see test/promises_types_test.go. Classes and the named types of other packages appear by name.
+//
+// If a release promises both directions of an exported type, the path of what it accepts begins with input: instead of type:.
+// Each direction is then equal to its uses.
 //
 // Without --promised, the output also has lines that a release need not record: inherited members, and both
 // directions of each exported type.
@@ -124,6 +127,8 @@ function describeAlternative(path: string, type: ts.Type, direction: Direction):
     return name
   }
   if (type.flags & ts.TypeFlags.TypeParameter) return nameOfParameter(type)
+  // `keyof T & string` stands for some strings, like a literal. The methods of a string are no promise of the package.
+  if (type.isIntersection() && type.types.some(({ flags }) => flags & ts.TypeFlags.String)) return '"*"'
   if (!(type.flags & (ts.TypeFlags.Object | ts.TypeFlags.Intersection))) return checker.typeToString(type)
   if (!expanding.has(identity(type))) {
     expanding.add(identity(type))
@@ -232,7 +237,10 @@ function describeExportedType(path: string, symbol: ts.Symbol, uses: typeof used
   // An optional parameter has the alternatives of a union, but not its name.
   const unnamed = both.filter((direction) => alternativesOf(type).every((part) => uses[direction].has(identity(part))))
   const promised = [named, unnamed].find((directions) => directions.length > 0) ?? both
-  for (const direction of onlyPromised ? promised : both) describe(path, type, direction)
+  for (const direction of onlyPromised ? promised : both) {
+    const isSecond = onlyPromised && promised.length > 1 && direction === "accepts"
+    describe(isSecond ? path.replace(" type:", " input:") : path, type, direction)
+  }
   const node = symbol.declarations?.[0] as ts.DeclarationWithTypeParameters
   describeTypeParameters(path, ts.getEffectiveTypeParameterDeclarations(node).map((p) => checker.getTypeAtLocation(p)))
 }
