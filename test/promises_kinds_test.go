@@ -51,6 +51,8 @@ var dataKinds = []struct {
 	{"0ad1fcd", storeConditional},
 	{"76d0d314", storeLabels},
 	{"76d0d314", storeCloseReasons},
+	{"82e47314", storeStatedReasons},
+	{"82e47314", storeBlocks},
 }
 
 // dataset is data of all kinds below one prefix.
@@ -638,5 +640,52 @@ func storeCloseReasons(d *dataset) {
 	d.later(func() {
 		d.send(204, "POST", "abandoned", "Stream-Closed true", "") // A second close changes nothing.
 		d.expect("HEAD", "abandoned", "Stream-Close-Reason", "lease_expired")
+	})
+}
+
+// storeStatedReasons leaves streams whose writers have reported a failure: with a creation, and with the last append.
+func storeStatedReasons(d *dataset) {
+	const fails = "Stream-Closed true Stream-Close-Reason lease_expired "
+	d.send(201, "PUT", "stillborn", asText+fails, "a")
+	d.send(201, "PUT", "failed", asJSON+`Stream-Lease 3600 Stream-Will "lost"`, "1")
+	d.send(204, "POST", "failed", asJSON+fails+"Stream-Labels outcome=failed", "2")
+	for _, stream := range []string{"stillborn", "failed"} {
+		d.expect("HEAD", stream, "Stream-Close-Reason", "lease_expired")
+		d.later(func() {
+			d.send(204, "POST", stream, "Stream-Closed true Stream-Close-Reason request", "") // Only the first close counts.
+			d.expect("HEAD", stream, "Stream-Close-Reason", "lease_expired")
+		})
+	}
+}
+
+// storeBlocks leaves a folder with an extended block, one whose block today's program lifts, one whose block was lifted, and
+// one whose block ends by itself.
+func storeBlocks(d *dataset) {
+	block := func(folder string, seconds int) question {
+		q := question{method: "DELETE", path: fmt.Sprintf("/v1/streams?prefix=%s/&block=%d", d.name(folder), seconds)}
+		d.request(200, q.method, q.path, "", "")
+		return q
+	}
+	unblock := func(folder string) {
+		a := d.request(200, "DELETE", "/v1/streams?unblock="+d.name(folder)+"/", "", "")
+		if jsonFields(a.Body)[".unblocked"] != "true" {
+			d.t.Fatalf("unblock %s at %s: got %s, want a lifted block", d.name(folder), d.node.ID, a)
+		}
+	}
+	d.send(201, "PUT", "blocked/old", asText, "deleted")
+	block("blocked", 3600)
+	block("blocked", 86400)
+	d.add(block("blocked", 1)) // It does not shorten the block, and its response has the end.
+	d.expect("PUT", "blocked/inner/late", "reason", `"FOLDER_BLOCKED"`)
+	block("mistake", 86400)
+	block("lifted", 86400)
+	unblock("lifted")
+	block("ending", 1)
+	d.later(func() {
+		d.send(409, "PUT", "mistake/late", asText, "")
+		unblock("mistake")
+		d.send(201, "PUT", "mistake/late", asText, "new")
+		d.send(201, "PUT", "lifted/late", asText, "new")
+		d.awaitFact(question{method: "PUT", path: d.path("ending/late")}, "status", "201")
 	})
 }

@@ -17,6 +17,7 @@ import (
 )
 
 var (
+	conditionForm = regexp.MustCompile(`(?m)^### (\w+)$`)
 	indexForm     = regexp.MustCompile(`\[\d+\]`)
 	metricRowForm = regexp.MustCompile("(?m)^\\| `(mainstem_\\w+)` \\| (\\w+) \\|([^|]*)\\|")
 	metricTypeRow = regexp.MustCompile(`(?m)^# TYPE (\w+) (\w+)$`)
@@ -25,7 +26,8 @@ var (
 
 // inventedNames exist in no version. They show that each check can fail.
 var inventedNames = []string{
-	"admin-route GET /debug/pprof/invented", "command invented", "command stream invented",
+	"admin-route GET /debug/pprof/invented", "command invented", "command stream invented", "condition invented",
+	"field DELETE /v1/streams?unblock=names/invented/ .invented",
 	"field GET /v1/cluster/status .invented", "flag serve --invented=1", "flag stream read --invented",
 	"metric mainstem_build_info gauge invented", "metric mainstem_invented gauge", "route GET /invented",
 	"route GET /v1/cluster/invented", "route POST /v1/stream/__ds/subscriptions/x/invented", "route PUT /metrics",
@@ -79,7 +81,11 @@ func (r *release) inspect(t *testing.T, program, source string) *inspector {
 	i := &inspector{t: t, program: program, source: source, dir: t.TempDir(),
 		helps: map[string]string{}, fields: map[string][]string{}}
 	// Some fields of the doctor exist only in a warning, such as that of a disk that is nearly full.
-	i.node = startProgram(t, program, 1, append(r.serveArgs(t, harness.Dir(t)), "--disk-soft-free=99%")).Nodes[0]
+	args := append(r.serveArgs(t, harness.Dir(t)), "--disk-soft-free=99%")
+	if r.since(t, "82e47314") { // A setting without effect causes a condition of the node on each machine.
+		args = append(args, "--max-user-requests=100")
+	}
+	i.node = startProgram(t, program, 1, args).Nodes[0]
 	r.eraseFolder(t, r.store(t, i.node, "names"))()
 	address := harness.FreeAddr(t)
 	i.admin = *startProgram(t, program, 1, append(r.serveArgs(t, harness.Dir(t)), "--admin-addr="+address)).Nodes[0]
@@ -103,6 +109,7 @@ func (i *inspector) missing(names []string) (missing []string) {
 	checks := map[string]func(names []string) (missing []string){
 		"admin-route": each(func(route string) bool { return hasRoute(i.t, &i.admin, route) }),
 		"command":     each(i.hasCommand),
+		"condition":   each(func(kind string) bool { return slices.Contains(i.documentedConditions(), kind) }),
 		"field":       each(i.hasField),
 		"flag":        i.missingFlags,
 		"metric":      i.missingMetrics,
@@ -230,18 +237,18 @@ func (i *inspector) hasField(name string) bool {
 	return slices.Contains(i.fieldsOf(name[:at]), name[at+1:])
 }
 
-// fieldsOf returns the paths of the JSON fields in the response to "GET PATH", or in the output of a
+// fieldsOf returns the paths of the JSON fields in the response to "METHOD PATH", or in the output of a
 // command. In a command, NODE stands for the URL of the node.
 func (i *inspector) fieldsOf(origin string) []string {
 	if fields, known := i.fields[origin]; known {
 		return fields
 	}
 	var body json.RawMessage
-	if path, ok := strings.CutPrefix(origin, "GET "); !ok {
+	if method, path, _ := strings.Cut(origin, " "); !strings.HasPrefix(path, "/") {
 		// The exit code of the doctor depends on its findings.
 		out, _ := output(i.dir, i.program, strings.Fields(strings.ReplaceAll(origin, "NODE", i.node.URL()))...)
 		_ = json.NewDecoder(strings.NewReader(out)).Decode(&body) // Some commands print an object for each line.
-	} else if a, _ := i.node.Operate(http.MethodGet, path); a.Status == http.StatusOK {
+	} else if a, _ := i.node.Operate(method, path); a.Status == http.StatusOK || method != http.MethodGet {
 		body = a.Body
 	}
 	fields := map[string]bool{}
@@ -284,6 +291,14 @@ func (i *inspector) documentedMetrics() (names []string) {
 		}
 	}
 	return names
+}
+
+// documentedConditions returns the kinds in docs/conditions.md. A test of internal/conditions compares that page with the code.
+func (i *inspector) documentedConditions() (kinds []string) {
+	for _, m := range conditionForm.FindAllStringSubmatch(i.read("docs/conditions.md"), -1) {
+		kinds = append(kinds, m[1])
+	}
+	return kinds
 }
 
 // read returns a file of the source code.

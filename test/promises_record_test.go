@@ -40,7 +40,7 @@ var composedPaths = []string{
 	"/v1/cluster/members/x", "/v1/cluster/members/n1/config", "/v1/cluster/members/n1/log", "/debug/pprof/heap",
 	"/v1/stream/__ds/access", "/v1/stream/__ds/subscriptions/x/rewind", "/v1/stream/__ds/subscriptions/x/wake",
 	"/v1/stream/__ds/subscriptions/names-answers", "/v1/cluster/members/n1/metrics", "/v1/cluster/members/n1/status",
-	"/v1/reads", "/llms.txt", "/docs/", "/docs/http-api.md",
+	"/v1/reads", "/llms.txt", "/docs", "/docs/", "/docs/http-api.md",
 }
 
 // jsonQueries select other forms of a response. A release need not have all of them.
@@ -48,7 +48,14 @@ var jsonQueries = []string{
 	"/v1/streams?name=names/produced", "/v1/streams?name=names/jobs/1", "/v1/streams?name=names/ruled/run",
 	"/v1/streams?prefix=names/&delimiter=/", "/v1/streams?prefix=names/&usage=true", "/v1/streams?erase_id=last",
 	"/v1/stream/names/json?before=now&view=appends", "/v1/streams?name=names/abandoned",
-	"/v1/streams?prefix=names/&label=title&actions=true",
+	"/v1/streams?prefix=names/&label=title&actions=true", "/v1/streams?prefix=names/&without_label=title",
+	"/v1/streams?name=names/failed",
+}
+
+// jsonChanges are other requests than GET. The fields of a refusal count too.
+var jsonChanges = []string{
+	"DELETE /v1/streams?prefix=names/blocked/&block=1", "DELETE /v1/streams?unblock=names/unblocked/",
+	"PUT /v1/stream/names/blocked/late",
 }
 
 // jsonCommands print JSON. A release need not have all of them.
@@ -61,6 +68,7 @@ var jsonCommands = []string{
 	"subscription show names-answers --json --url NODE", "tier status --json --url NODE", "version --json",
 	"stream list names/ --json --url NODE", "stream du names/ --json --url NODE",
 	"stream delete --prefix names/empty/ --yes --json --url NODE", "stream show names/abandoned --json --url NODE",
+	"stream delete --prefix names/blocked/ --block 1s --yes --json --url NODE", "stream unblock names/mistake/ --json --url NODE",
 }
 
 // recordIfNew records the names of the release if they have no file yet and the flag -update is set.
@@ -87,7 +95,12 @@ func (r *release) recordNames(t *testing.T, path string) {
 	for _, metric := range i.documentedMetrics() {
 		names = append(names, "metric "+metric)
 	}
-	paths, origins := slices.Clone(composedPaths), slices.Clone(jsonCommands)
+	if r.since(t, "82e47314") {
+		for _, kind := range i.documentedConditions() {
+			names = append(names, "condition "+kind)
+		}
+	}
+	paths, origins := slices.Clone(composedPaths), slices.Concat(jsonCommands, jsonChanges)
 	for _, query := range jsonQueries {
 		origins = append(origins, "GET "+query)
 	}
@@ -115,7 +128,11 @@ func (r *release) recordNames(t *testing.T, path string) {
 	if t.Failed() {
 		return
 	}
-	content := "# The names of " + r.commit + ", recorded by make promises. Do not edit.\n" + strings.Join(names, "\n") + "\n"
+	record := withReferences(names)
+	if !slices.Equal(withoutReferences(t, record), slices.Sorted(slices.Values(names))) {
+		t.Fatal("the references of the record do not give the names back")
+	}
+	content := "# The names of " + r.commit + ", recorded by make promises. Do not edit.\n" + strings.Join(record, "\n") + "\n"
 	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
 		t.Fatal(err)
 	}
