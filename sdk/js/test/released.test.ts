@@ -1,22 +1,14 @@
 // The chats that releases have stored open whole, and can be continued. released/record.ts writes the samples,
 // and sdk/python/tests/public/asgi/test_released_chats.py those of the Python package.
 import assert from "node:assert/strict"
-import { readdirSync, readFileSync } from "node:fs"
-import { join } from "node:path"
 import { describe, it } from "node:test"
 import { readUIMessageStream, type UIMessage, type UIMessageChunk } from "ai"
 import { createChats } from "../src/adapters/ai-sdk.ts"
 import { valuesOf } from "../src/streams.ts"
 import { connect } from "./public/cluster.ts"
-import { type Sample, show } from "./released/sample.ts"
+import { continueRun, type Sample, show } from "./released/sample.ts"
+import { readSamples, restoreStreams } from "./released/streams.ts"
 import { all, streamOf, timeout, unique } from "./public/support.ts"
-
-const sdk = join(import.meta.dirname, "../..")
-const files = ["js/test/released", "python/tests/public/asgi/released/chats"].flatMap((directory) => {
-  const names = readdirSync(join(sdk, directory)).filter((name) => name.endsWith(".json"))
-  assert.notEqual(names.length, 0)
-  return names.map((name) => join(directory, name))
-})
 
 const chunks: UIMessageChunk[] = [
   { type: "start", messageId: "new answer" },
@@ -35,21 +27,16 @@ async function pageOf(events: unknown[]) {
   return JSON.parse(JSON.stringify({ ...message, parts, last: events.at(-1) })) as unknown
 }
 
-for (const file of files) {
-  const sample = JSON.parse(readFileSync(join(sdk, file), "utf8")) as Sample
+for (const [file, sample] of readSamples<Sample>("js/test/released", "python/tests/public/asgi/released/chats")) {
   describe(`the chats of ${file}`, { concurrency: true, timeout }, () => {
-    for (const [id, { history, running, resumed, ...shown }] of Object.entries(sample.chats)) {
+    for (const [id, { history, running, continuation, resumed, ...shown }] of Object.entries(sample.chats)) {
       it(`opens and continues the chat "${id}"`, async () => {
         const [mainstem, prefix, work] = [connect(), `released/${unique()}/`, [] as Promise<unknown>[]]
-        for (const { name, closed, labels, messages } of sample.streams) {
-          if (!name.startsWith(encodeURIComponent(id))) continue
-          await mainstem.create(prefix + name, { ttlSeconds: 86_400, labels })
-          if (messages.length) await mainstem.appendAll(prefix + name, messages)
-          if (closed) await mainstem.stop(prefix + name)
-        }
+        await restoreStreams(mainstem, prefix, sample.streams.filter(({ name }) => name.startsWith(encodeURIComponent(id))))
         const waitUntil = (done: Promise<unknown>) => void work.push(done)
         const chats = createChats(mainstem, { prefix, history, waitUntil, onError: assert.ifError })
         if (running) await chats.stop(id)
+        if (continuation) assert.deepEqual(await continueRun(chats, prefix, id), continuation)
         const today = await show(chats, id, history)
         assert.deepEqual({ ...shown, ...today }, { ...today, ...shown })
         if (resumed) assert.deepEqual(await pageOf(today.resumed!), await pageOf(resumed))

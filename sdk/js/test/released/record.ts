@@ -1,10 +1,11 @@
 // Prints what this version stores for some chats, and what it shows for them. Run it once for a release:
 //   "$(sdk/js/setup.sh node)" sdk/js/test/released/record.ts > sdk/js/test/released/COMMIT.json
 import type { UIMessage, UIMessageChunk } from "ai"
-import { createChats } from "../../src/adapters/ai-sdk.ts"
-import { apiKey, connect, urls } from "../public/cluster.ts"
+import { createChats, createRuns, type GenerateRun } from "../../src/adapters/ai-sdk.ts"
+import { connect } from "../public/cluster.ts"
 import { aborted, all, deferred, streamOf, until } from "../public/support.ts"
-import { type Sample, show } from "./sample.ts"
+import { continueRun, type Sample, say, show } from "./sample.ts"
+import { readStreams, restoreStreams } from "./streams.ts"
 
 const mainstem = connect()
 const work: Promise<unknown>[] = []
@@ -12,14 +13,9 @@ const options = { prefix: "sample/", waitUntil: (done: Promise<unknown>) => void
 const [chats, withoutHistory] = [createChats(mainstem, { ...options, history: true }), createChats(mainstem, options)]
 
 const user = (id: string, text = id): UIMessage => ({ id, role: "user", parts: [{ type: "text", text }] })
-const say = (text: string): UIMessageChunk[] => [
-  { type: "text-start", id: "t" },
-  ...text.split(/(?= )/).map((delta) => ({ type: "text-delta", id: "t", delta }) as const),
-  { type: "text-end", id: "t" },
-]
 const whole = (...chunks: UIMessageChunk[]): UIMessageChunk[] => [{ type: "start" }, ...chunks, { type: "finish" }]
 const messagesOf = async (id: string) => (await chats.history(id, { limit: 1000 })).messages
-const call: UIMessageChunk = { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: { sum: 1.5 } }
+const call = { type: "tool-input-available", toolCallId: "c", toolName: "pay", input: { sum: 1.5 } } satisfies UIMessageChunk
 
 async function turn(id: string, messages: UIMessage[], chunks: UIMessageChunk[], more = {}) {
   await (await chats.answer({ id, messages, ...more }, () => streamOf(...chunks))).text()
@@ -71,21 +67,63 @@ gate.resolve()
 await second.text()
 await Promise.all(work)
 
+// The question of "files" has no text, and its model returns a file. No message refers to the last upload.
+const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)
+const attach = (id: string) => chats.addFile(id, new File([bytes], "plän.png", { type: "image/png" }))
+const drawing: UIMessageChunk = { type: "file", mediaType: "text/csv", url: `data:text/csv;base64,${btoa("a,b")}` }
+await turn("files", [{ ...user("q"), parts: [await attach("files")] }], whole(...say("a table"), drawing), { mainstem: { answerId: "k3J9xQ2mV7pL0aZw" } })
+await chats.addFile("files", new File(["unused"], "unused.txt", { type: "text/plain" }))
+
+messages = await turn("metadata", [user("q")], whole(...say("a")))
+await chats.setMetadata("metadata", { pinned: true })
+await chats.setMetadata("metadata", { rating: "ä" }, { messageId: messages[1]!.id })
+
 const running = await chats.start({ id: "running", messages: [user("q")] }, (signal) =>
   streamOf<UIMessageChunk>({ type: "start" }, ...say("half"), aborted(signal)),
 )
 await until("the text", async () => (await mainstem.page(running)).messages.length >= 4)
 
-const sample: Sample = { streams: [], chats: {} }
-const listing = await fetch(`${urls[0]}/v1/streams?prefix=sample/`, { headers: { Authorization: `Bearer ${apiKey}` } })
-for (const { name, closed, labels } of ((await listing.json()) as Sample).streams) {
-  const messages = await all(mainstem.messages(name, { live: false }))
-  sample.streams.push({ name: name.slice(options.prefix.length), closed, labels, messages })
+/** Starts a run whose attempts call one tool each, and then wait. The tool of the second attempt does not return. */
+async function startRun(id: string) {
+  const server = createChats(mainstem, { ...options, history: true, leaseSeconds: 3600 })
+  const generate: GenerateRun = (signal, _, { attempt }) => {
+    const [toolCallId, waits] = [`c${attempt}`, aborted(signal)]
+    return attempt === 1
+      ? streamOf<UIMessageChunk>({ type: "start" }, ...say("first"), { ...call, toolCallId }, paid(toolCallId), ...say("lost"), waits)
+      : streamOf<UIMessageChunk>({ ...call, toolCallId }, waits)
+  }
+  const newRuns = () => createRuns(server, generate, { folder: `${options.prefix}${id}.runs/`, deadlineSeconds: 7200 })
+  const [first, question] = [newRuns(), user("q")]
+  question.parts.push(await attach(id))
+  const request = { id, messages: [question], tone: "dry" }
+  const name = await server.start(request, first, { data: { user: "ann" } })
+  const stored = (text: string) => until(text, async () => JSON.stringify((await mainstem.page(name)).messages).includes(text))
+  await stored("lost")
+  await first.handOver()
+  return { newRuns, stored }
 }
+const paid = (toolCallId: string): UIMessageChunk => ({ type: "tool-output-available", toolCallId, output: "paid" })
+
+await startRun("continued")
+await continueRun(chats, options.prefix, "continued")
+await startRun("handed-over")
+const crashing = await startRun("crashed")
+await crashing.newRuns().start()
+await crashing.stored('"c2"')
+await until("the deletion of the first lease stream", async () => (await all(mainstem.list(`${options.prefix}crashed.runs/`))).length === 1)
+
+const sample: Sample = { streams: await readStreams(mainstem, options.prefix), chats: {} }
 await chats.stop("running")
-await Promise.all(work)
+await until("the end of the stopped run", async () => !(await chats.history("running")).isAnswering)
 const ids = ["plain", "edited", "tools", "approval", "failed", "stopped", "managed", "large", "waited", "running"]
+ids.push("files", "metadata", "continued")
 for (const id of ids) sample.chats[id] = { history: true, running: id === "running", ...(await show(chats, id, true)) }
 sample.chats["no history"] = { history: false, ...(await show(withoutHistory, "no history", false)) }
-console.log(JSON.stringify(sample).replaceAll(/(?=\{"name":|"[a-z ]+":\{"history":)/g, "\n"))
+// The server of "crashed" is still alive here, so the open runs continue in a copy.
+await restoreStreams(mainstem, "copy/", sample.streams)
+const copies = createChats(mainstem, { prefix: "copy/", history: true })
+for (const id of ["handed-over", "crashed"]) {
+  sample.chats[id] = { history: true, continuation: await continueRun(copies, "copy/", id), ...(await show(copies, id, true)) }
+}
+console.log(JSON.stringify(sample).replaceAll(/(?=\{"name":|"[a-z -]+":\{"history":)/g, "\n"))
 process.exit(0)

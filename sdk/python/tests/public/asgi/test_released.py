@@ -55,6 +55,7 @@ if os.environ.get("RECORD"):
                 messages = [message async for message in client.messages(entry.name, live=False)]
                 streams[entry.name.removeprefix("sample/")] = {
                     "closed": entry.closed,
+                    "close_reason": entry.close_reason,
                     "labels": entry.labels,
                     "messages": messages,
                 }
@@ -105,9 +106,8 @@ async def test_resumes_the_answers_of(release: str, start: Callable[..., str], u
     sample, prefix = json.loads((SAMPLES / f"{release}.json").read_text()), f"released/{uuid.uuid4().hex}/"
     for name, stream in sample["streams"].items():
         await client.create(prefix + name, labels=stream.get("labels"))
-        await client.append_all(prefix + name, stream["messages"])
-        if stream["closed"]:
-            await client.stop(prefix + name)
+        closes = {"Stream-Closed": "true", "Stream-Close-Reason": stream.get("close_reason") or "request"}
+        await client.append_all(prefix + name, stream["messages"], headers=closes if stream["closed"] else None)
     url, user.headers = start(app, prefix=prefix), sample["headers"]
     for request in sample["requests"]:
         assert await resumed(user, url, request["answer"], request["last"]) == request["response"]

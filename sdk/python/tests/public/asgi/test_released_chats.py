@@ -4,28 +4,27 @@ RECORD=COMMIT writes the sample of this version. sdk/js/test/released/sample.ts 
 """
 
 import asyncio
-import json
+import base64
 import os
 import uuid
+from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
-import aiohttp
 import pytest
-from chats import Application, say, summary
+from chats import Application, message, say, summary
+from samples import read_samples, read_streams, restore_streams, write_sample
+from workers import eventually
 
-from mainstem import Chats, Mainstem
+from mainstem import AttemptStart, Chats, Mainstem, ModelRun, Runs
 
 from cluster import ROOT, Cluster
 from support import Model, values_of
 
-SAMPLES = Path(__file__).with_name("released") / "chats"
-# Only the JavaScript package reads the chats of 0ad1fcd.
-FILES = [
-    *sorted(SAMPLES.glob("*.json")),
-    *sorted(path for path in (ROOT / "sdk/js/test/released").glob("*.json") if path.stem != "0ad1fcd"),
-]
+DIRECTORY = Path(__file__).with_name("released") / "chats"
+SAMPLES = read_samples(DIRECTORY, ROOT / "sdk/js/test/released")
+del SAMPLES["js-0ad1fcd"]  # Only the JavaScript package reads these chats.
+CALL = {"type": "tool-input-available", "toolCallId": "c", "toolName": "pay", "input": {"sum": 1.5}}
 
 
 def answer(id: str) -> list[Any]:
@@ -41,12 +40,39 @@ async def show(chats: Chats, folder: str, id: str) -> dict[str, Any]:
         messages = page.messages + messages
     branches = [await chats.history(folder + id, branch=one.id) for one in await chats.branches(folder + id)]
     row = next(one for one in (await chats.list(folder)).chats if one.id == id)
+    files = {}
+    for url in [part["url"] for one in messages for part in one["parts"] if part["type"] == "file"]:
+        if file := await chats.read_file(folder + id, url):
+            files[url] = f"data:{file.media_type};base64,{base64.b64encode(file.data).decode()}"
+    whole = await chats.history(folder + id)
+    fields = {key: getattr(whole, key) for key in ("times", "attempts", "versions", "metadata")}
     return {
         "messages": messages,
         "branches": [branch.messages for branch in branches],
         "listed": {"title": row.title, "state": row.state},
-        "outcomes": (await chats.history(folder + id)).outcomes,
+        "outcomes": whole.outcomes,
+        "fields": fields | {"messageMetadata": whole.message_metadata},
+        "files": files,
     }
+
+
+async def continue_run(chats: Chats, folder: str, id: str) -> dict[str, Any]:
+    """Finishes the open run of a chat, as another server does, and returns what its model has got."""
+    got: dict[str, Any] = {}
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        got.update({key: getattr(run, key) for key in ("attempt", "data", "body", "messages")})
+        got["interrupted"] = [call.id for call in run.interrupted]
+        for event in [*say("continued"), {"type": "finish"}]:
+            yield event
+
+    def on_attempt(start: AttemptStart) -> None:
+        got["cause"] = start.cause
+
+    async with Runs(chats, model, folder=f"{folder}{id}.runs/", format="ai-sdk", on_attempt=on_attempt) as runs:
+        await eventually(lambda: "attempt" in got)
+        await runs.idle()
+    return got
 
 
 async def events_of(chats: Chats, chat: str, id: str, last: str | None = None) -> str:
@@ -66,9 +92,8 @@ async def store_chats(app: Application) -> None:
     await app.ask(["q1", "a1", "q2=edited"], answer("a4"), id="edited", messageId="q2")
     await app.chats.delete_messages(app.folder + "edited", ["a1"])
     await app.chats.rename(app.folder + "edited", "Café")
-    call = {"type": "tool-input-available", "toolCallId": "c", "toolName": "pay", "input": {"sum": 1.5}}
     approval = {"type": "tool-approval-request", "approvalId": "a", "toolCallId": "c"}
-    await app.ask(["q"], [{"type": "start", "messageId": "a"}, call, approval, {"type": "finish"}], id="approval")
+    await app.ask(["q"], [{"type": "start", "messageId": "a"}, CALL, approval, {"type": "finish"}], id="approval")
     await app.ask(["q"], [*answer("a")[:3], {"type": "error", "errorText": "The model failed."}], id="failed")
     app.headers = {}
     await app.ask(["q"], [{"text": "one "}, {"text": "two"}], id="events")
@@ -89,41 +114,98 @@ async def store_jobs(chats: Chats, folder: str) -> dict[str, str]:
     return jobs
 
 
+async def attach(chats: Chats, chat: str) -> dict[str, Any]:
+    return await chats.add_file(chat, bytes(range(256)), "image/png", filename="plän.png")
+
+
+async def store_files_and_metadata(chats: Chats, folder: str) -> None:
+    """The question of "files" has no text, and its model returns a file. No message refers to the last upload."""
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        table = {"type": "file", "mediaType": "text/csv", "url": "data:text/csv;base64,YSxi"}
+        for event in [*answer("a")[:-1], table, {"type": "finish"}]:
+            yield event
+
+    async def has_answer() -> bool:
+        return len((await chats.history(chat)).messages) == 2
+
+    chat = folder + "files"
+    question = {**message("q"), "parts": [await attach(chats, chat)]}
+    body = {"id": "files", "messages": [question], "mainstem": {"answerId": uuid.uuid4().hex}}
+    await chats.answer(chat, body, model, format="ai-sdk")
+    await eventually(has_answer)
+    await chats.add_file(chat, b"unused", "text/plain")
+    await chats.add_messages(folder + "metadata", map(message, ["q", "a"]))
+    await chats.set_metadata(folder + "metadata", {"pinned": True})
+    await chats.set_metadata(folder + "metadata", {"rating": "ä"}, message_id="a")
+
+
+async def store_runs(client: Mainstem, folder: str) -> Runs:
+    """Leaves a continued run and two open ones. Returns the server whose second attempt at "crashed" is in a tool."""
+    chats = Chats(client, lease_seconds=3600)
+
+    async def model(run: ModelRun) -> AsyncIterator[Any]:
+        call = {**CALL, "toolCallId": f"c{run.attempt}"}
+        paid = {"type": "tool-output-available", "toolCallId": "c1", "output": "paid"}
+        for event in [{"type": "start"}, *say("first"), call, paid, *say("lost")] if run.attempt == 1 else [call]:
+            yield event
+        await asyncio.Event().wait()
+
+    def server(id: str) -> Runs:
+        return Runs(chats, model, folder=f"{folder}{id}.runs/", format="ai-sdk", deadline_seconds=7200)
+
+    async def until_stored(id: str, text: str) -> None:
+        async def is_stored() -> bool:
+            run = (await chats.history(folder + id)).answer_id
+            return bool(run) and text in str((await client.page(f"{folder}{id}/answers/{run}")).messages)
+
+        await eventually(is_stored)
+
+    async def has_one_lease() -> bool:
+        return len([one async for one in client.list(f"{folder}crashed.runs/")]) == 1
+
+    for id in "continued", "handed-over", "crashed":
+        first, question = server(id), message("q")
+        question["parts"].append(await attach(chats, folder + id))
+        await chats.answer(folder + id, {"id": id, "messages": [question], "tone": "dry"}, first, data={"user": "ann"})
+        await until_stored(id, "lost")
+        await first.hand_over()
+    await continue_run(Chats(client), folder, "continued")
+    await (second := server("crashed")).start()
+    await until_stored("crashed", "'c2'")
+    await eventually(has_one_lease)
+    return second
+
+
 if os.environ.get("RECORD"):
 
-    async def test_record(client: Mainstem) -> None:
+    async def test_record(cluster: Cluster, client: Mainstem) -> None:
         app, chats = Application(client), Chats(client, deadline_seconds=3600)
         await store_chats(app)
-        jobs, sample = await store_jobs(chats, app.folder), {"streams": [], "chats": {}}
-        ids = sorted(one.id for one in (await chats.list(app.folder)).chats)
-        async for entry in client.list(app.folder):
-            messages = [message async for message in client.messages(entry.name, live=False)]
-            name = entry.name.removeprefix(app.folder)
-            sample["streams"].append(
-                {"name": name, "closed": entry.closed, "labels": entry.labels, "messages": messages}
-            )
-        for id in ids:
-            running = id in ("job-queued", "job-interrupted")
-            if running:
+        await store_files_and_metadata(chats, app.folder)
+        jobs, server = await store_jobs(chats, app.folder), await store_runs(client, app.folder)
+        sample = {"streams": await read_streams(cluster, client, app.folder), "chats": {}}
+        await server.hand_over(grace_seconds=0)
+        # The hand-over has changed "crashed", so the open runs continue in a copy.
+        await restore_streams(cluster, copy := Application(client).folder, sample["streams"])
+        for id in sorted(one.id for one in (await chats.list(app.folder)).chats):
+            shown = sample["chats"][id] = {"history": True, "running": id in ("job-queued", "job-interrupted")}
+            if shown["running"]:
                 await chats.stop(app.folder + id)
-            shown = sample["chats"][id] = {"history": True, "running": running, **await show(chats, app.folder, id)}
+            if id in ("handed-over", "crashed"):
+                shown["continuation"] = await continue_run(chats, copy, id)
+            shown |= await show(chats, copy if "continuation" in shown else app.folder, id)
             if id in jobs:
                 shown["job"] = {"id": jobs[id], "events": await events_of(chats, app.folder + id, jobs[id])}
-        text = (
-            json.dumps(sample, ensure_ascii=False)
-            .replace('{"name": ', '\n{"name": ')
-            .replace(' {"history"', '\n{"history"')
-        )
-        await asyncio.to_thread((SAMPLES / f"{os.environ['RECORD']}.json").write_text, text + "\n")
+        await write_sample(DIRECTORY, sample)
 
 
 def cases(*, has_job: bool = False) -> Any:
-    samples = {f"{path.relative_to(ROOT).parts[1]}-{path.stem}": json.loads(path.read_text()) for path in FILES}
     return pytest.mark.parametrize(
         ("sample", "id"),
         [
             pytest.param(sample, id, id=f"{source}-{id}")
-            for source, sample in samples.items()
+            for source, sample in SAMPLES.items()
             for id, chat in sample["chats"].items()
             if chat["history"] and ("job" in chat or not has_job)
         ],
@@ -134,28 +216,21 @@ def cases(*, has_job: bool = False) -> Any:
 async def app(cluster: Cluster, client: Mainstem, sample: Any, id: str) -> Application:
     """An application whose folder has the streams of one chat of a sample."""
     app = Application(client)
-    async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {cluster.api_key}"}) as session:
-        for stream in (one for one in sample["streams"] if one["name"].startswith((f"{id}/", f"{id}."))):
-            name, messages = app.folder + stream["name"], stream["messages"]
-            await client.create(name, ttl_seconds=86_400, labels=stream["labels"])
-            if messages and "job" in messages[0]:
-                # A job is bound to its stream, and the copy is another stream.
-                async with session.head(f"{cluster.urls[0]}/v1/stream/{quote(name)}") as response:
-                    job = {**messages[0]["job"], "incarnation": response.headers["Stream-Incarnation"]}
-                messages = [{**messages[0], "job": job}, *messages[1:]]
-            await client.append_all(name, messages)
-            if stream["closed"]:
-                await client.stop(name)
+    streams = [one for one in sample["streams"] if one["name"].startswith((f"{id}/", f"{id}."))]
+    await restore_streams(cluster, app.folder, streams)
     return app
 
 
 @cases()
 async def test_opens_and_continues_the_chat(app: Application, sample: Any, id: str) -> None:
     shown = sample["chats"][id]
-    if shown["running"]:
+    if shown.get("running"):
         await app.chats.stop(app.folder + id)
+    if "continuation" in shown:
+        assert await continue_run(app.chats, app.folder, id) == shown["continuation"]
     today = await show(app.chats, app.folder, id)
-    assert today == {key: shown[key] for key in today}
+    keys = [key for key in today if key in shown or key not in ("fields", "files")]  # 0.2.0 had neither.
+    assert {key: today[key] for key in keys} == {key: shown[key] for key in keys}
 
     new = f"a{uuid.uuid4().hex}"
     await app.ask([*shown["messages"], "q-today"], answer(new), id=id)
