@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"net/http"
 	"os"
@@ -106,9 +107,15 @@ func (r *release) checkStoredData(t *testing.T, l layout) {
 
 	t.Log("after a stop")
 	s.checkDirectories(c, l)
+	if len(c.Nodes) == 1 { // What a stop leaves in a directory does not depend on the other nodes.
+		s.checkRestart(c)
+	}
+	c.Kill()
 	t.Log("after a kill")
 	restoreKilled()
 	s.checkDirectories(c, l)
+	s.checkRestart(c)
+	c.Kill()
 	if l.backups {
 		for _, location := range []string{"chain", "all.tar"} {
 			t.Log("from the backup", location)
@@ -163,10 +170,7 @@ func save(t *testing.T, dirs ...string) (restore func()) {
 func (s stored) checkDirectories(c *harness.Cluster, l layout) {
 	t, last := s.t, c.Nodes[len(c.Nodes)-1]
 	startWith(c, harness.Binary(t))
-	for _, n := range c.Nodes {
-		s.want.check(t, n)
-	}
-	c.WaitEqual()
+	s.want.checkCluster(t, c)
 	s.first.resume(last)
 	s.second.resume(c.Nodes[0])
 	status, err := last.Status()
@@ -174,15 +178,16 @@ func (s stored) checkDirectories(c *harness.Cluster, l layout) {
 		len(status.Members) != len(c.Nodes) || len(voters) != l.voters {
 		t.Fatalf("got the members %+v, %v, want %d with %d voters", status.Members, err, len(c.Nodes), l.voters)
 	}
+	c.WaitEqual()
+}
 
-	// The directories now contain data of both versions.
-	want := observe(t, c.Nodes[0], s.first, s.second)
+// checkRestart kills and starts the nodes after checkDirectories. Their directories then contain data of both versions.
+func (s stored) checkRestart(c *harness.Cluster) {
+	want := observe(s.t, c.Nodes[0], s.first, s.second)
 	c.Kill()
 	c.Start()
 	c.WaitReady()
-	want.check(t, last)
-	c.WaitEqual()
-	c.Kill()
+	want.checkCluster(s.t, c)
 }
 
 // checkBackup verifies and restores a backup, and starts a node with the arguments of the release.
@@ -229,6 +234,9 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 		if done == len(c.Nodes) {
 			return
 		}
+		if done == 1 {
+			want.check(t, upgraded)
+		}
 		leader, follower := upgraded, old
 		if done == 2 {
 			leader, follower = old, upgraded
@@ -241,14 +249,13 @@ func (r *release) checkRollingUpgrade(t *testing.T) {
 			d := r.store(t, follower, fmt.Sprint("mixed", done))
 			r.age(t, d)
 			sets = append(sets, d)
-			maps.Copy(want, observe(t, old, d))
-			want.check(t, upgraded)
+			added := observe(t, old, d)
+			added.check(t, upgraded)
+			maps.Copy(want, added)
 			c.WaitEqual()
 		})
 	})
-	for _, n := range c.Nodes {
-		want.check(t, n)
-	}
+	want.checkCluster(t, c)
 	for i, d := range sets {
 		d.resume(c.Nodes[i])
 	}
@@ -353,6 +360,21 @@ func (o observation) check(t *testing.T, n *harness.Node) {
 	if t.Failed() {
 		t.FailNow()
 	}
+}
+
+// checkCluster asks each question at one of the nodes, and shows with their checksums that the others have the same data. Each
+// node gets the listings, because it keeps its own notes for them.
+func (o observation) checkCluster(t *testing.T, c *harness.Cluster) {
+	t.Helper()
+	for i, n := range c.Nodes {
+		share := maps.Clone(o)
+		maps.DeleteFunc(share, func(q question, _ map[string]string) bool {
+			isListing := strings.HasPrefix(q.path, "/v1/streams?")
+			return !isListing && crc32.ChecksumIEEE(fmt.Append(nil, q))%uint32(len(c.Nodes)) != uint32(i)
+		})
+		share.check(t, n)
+	}
+	c.WaitEqual()
 }
 
 func (q question) ask(t *testing.T, c *harness.Client) map[string]string {
