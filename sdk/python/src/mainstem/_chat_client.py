@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Literal, overload
 
-from . import _frameworks, _jobs
+from . import _frameworks, _jobs, _times
 from ._chats import history, metadata, serving, summary
 from ._chats.answering import Answering, Asked, asked_of, failure_of_refusal, is_body, refusal_of_files, stored_format
 from ._chats.chat import Chat, Options, Overlap
@@ -211,7 +211,7 @@ class Chats:
     async def stop(self, chat: str, answer_id: str | None = None) -> bool:
         """Stops the current answer or the one with this ID, wherever it runs or waits. Returns whether it was open."""
         one = self._chat(chat)
-        was_open = await impatiently(self._runs.stop(one, answer_id, serving.LOCAL_RUN_SECONDS))
+        was_open = await impatiently(self._runs.stop(one, answer_id, _times.LOCAL_RUN_SECONDS))
         if was_open:
             # The stream of the answer expires, and its end must not depend on a reader.
             await impatiently(one.save_end())

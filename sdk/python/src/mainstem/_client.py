@@ -10,7 +10,7 @@ from ssl import SSLContext
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, urlencode
 
-from . import _reader
+from . import _reader, _times
 from ._connection import JSON, NO_RULES, Cluster, Connection, Request, Response, checked_headers
 from ._credentials import Token
 from ._labels import LabelFilter, Labels, label_headers
@@ -26,9 +26,6 @@ from .errors import PermissionError as DeniedError
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
-
-# A request that was on its way during an erase has usually arrived after this time.
-_IN_FLIGHT_SECONDS = 0.5
 
 
 @dataclass(frozen=True)
@@ -344,7 +341,7 @@ class Mainstem:
         first = await self._delete_prefix(prefix, erase=erase, dry_run=dry_run, block_seconds=block_seconds)
         if not erase or dry_run or block_seconds is not None:
             return first
-        await asyncio.sleep(_IN_FLIGHT_SECONDS)
+        await asyncio.sleep(_times.IN_FLIGHT_SECONDS)
         if not (await self._delete_prefix(prefix, erase=True, dry_run=True)).deleted:
             return first
         last = await self._delete_prefix(prefix, erase=True, dry_run=False)

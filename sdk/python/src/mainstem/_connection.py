@@ -20,6 +20,7 @@ from typing import Any, TypeVar
 import aiohttp
 from yarl import URL
 
+from . import _times
 from ._credentials import Credentials, Token, checked
 from ._messages import decode
 from ._names import escape_name
@@ -27,27 +28,13 @@ from .errors import URL_REMEDY, InvalidRequestError, MainstemError, UnavailableE
 
 T = TypeVar("T")
 
-# A node responds to a write within 10 s, and sends a comment in SSE every 15 s.
-REQUEST_SILENCE_SECONDS = 15.0
-LIVE_SILENCE_SECONDS = 45.0
 # The buffers of both sides hide the progress of the last bytes of an upload. These bytes get the time of a slow link,
 # and in a repetition that of a very slow one.
 _HIDDEN_BYTES_MAX = 4 * 1024 * 1024
 _SLOW_BYTES_PER_SECOND = 50_000
 _SLOWEST_BYTES_PER_SECOND = 10_000
 _PART_BYTES = 32 * 1024
-_RETRY_SECONDS = 60.0
-# A waiting client gets an error after this time, unless the application has set `retry_seconds`.
-IMPATIENT_SECONDS = 5.0
-# Without any response so far, a wrong URL is more probable than an outage.
-_FIRST_CONTACT_SECONDS = 2.0
-# With one request for each token, 200 answers would use a whole core. The appends for which no caller waits therefore
-# take turns, and each carries the tokens that have arrived meanwhile.
-_TURN_SECONDS = 0.001
-# A part of a shared request needs much less CPU time than a request.
-_PART_TURN_SECONDS = 0.0005
 _TURNS_AT_ONCE = 100
-_TURN_WAIT_SECONDS_MAX = 0.5
 
 _CA_REMEDY = 'For a private CA, pass ssl=ssl.create_default_context(cafile="ca.pem").'
 
@@ -171,11 +158,11 @@ class Cluster:
         """Returns for how many seconds a failed request is repeated."""
         if self.retry_seconds is not None:
             return self.retry_seconds
-        return min(_RETRY_SECONDS if self.was_contacted else _FIRST_CONTACT_SECONDS, seconds_max.get())
+        return min(_times.RETRY_SECONDS if self.was_contacted else _times.FIRST_CONTACT_SECONDS, seconds_max.get())
 
     def silence(self) -> float:
         """Returns for how many seconds an attempt can receive nothing."""
-        return min(REQUEST_SILENCE_SECONDS, seconds_max.get() if self.retry_seconds is None else math.inf)
+        return min(_times.REQUEST_SILENCE_SECONDS, seconds_max.get() if self.retry_seconds is None else math.inf)
 
 
 class Connection:
@@ -211,9 +198,9 @@ class Connection:
     def next_turn(self, is_part: bool = False) -> float:
         """Reserves a turn for an append, and returns the seconds until then."""
         now = time.monotonic()
-        seconds = _PART_TURN_SECONDS if is_part else _TURN_SECONDS
-        turn = max(self._last_turn + seconds, now - _TURNS_AT_ONCE * _TURN_SECONDS)
-        self._last_turn = min(turn, now + _TURN_WAIT_SECONDS_MAX)
+        seconds = _times.PART_TURN_SECONDS if is_part else _times.TURN_SECONDS
+        turn = max(self._last_turn + seconds, now - _TURNS_AT_ONCE * _times.TURN_SECONDS)
+        self._last_turn = min(turn, now + _times.TURN_WAIT_SECONDS_MAX)
         return max(self._last_turn - now, 0)
 
     def path_of(self, name: str) -> str:
@@ -354,7 +341,7 @@ class Connection:
         url = self.cluster.nodes[node] + request.path
         silence = min(request.silence_seconds, self.cluster.silence())
         # All limits count time without progress. That for reads begins when the body is sent.
-        read_seconds = LIVE_SILENCE_SECONDS if request.is_live else silence + hidden_seconds
+        read_seconds = _times.LIVE_SILENCE_SECONDS if request.is_live else silence + hidden_seconds
         body: bytes | _Upload = request.body
         if len(request.body) > _PART_BYTES:
             body = _Upload(request.body, read_seconds, progress)
@@ -425,7 +412,7 @@ class Connection:
 
 def impatience() -> None:
     """Lets the requests of the current task, and of the tasks that it creates, fail after `IMPATIENT_SECONDS`."""
-    seconds_max.set(IMPATIENT_SECONDS)
+    seconds_max.set(_times.IMPATIENT_SECONDS)
 
 
 async def impatiently(work: Coroutine[Any, Any, T]) -> T:
@@ -457,8 +444,8 @@ def is_temporary(status: int) -> bool:
 
 def _pause(outcome: Response | MainstemError, failures: int) -> float:
     retry_after = outcome.headers.get("Retry-After", "") if isinstance(outcome, Response) else ""
-    backoff = min(0.025 * (1 << min(failures, 6)), 1.0) * random.random()
-    return backoff + (min(int(retry_after), 10) if retry_after.isdecimal() else 0)
+    backoff = min(_times.BACKOFF_SECONDS * (1 << min(failures, 6)), _times.BACKOFF_SECONDS_MAX) * random.random()
+    return backoff + (min(int(retry_after), _times.RETRY_AFTER_SECONDS_MAX) if retry_after.isdecimal() else 0)
 
 
 async def _read_part(response: aiohttp.ClientResponse, part: range) -> bytes:

@@ -6,13 +6,11 @@ import re
 import time
 from collections.abc import Awaitable, Callable
 
+from . import _times
 from .errors import AuthenticationError, UnavailableError
 
 Token = str | Callable[[], str | Awaitable[str]]
 
-_CALL_SECONDS_MAX = 15.0
-# After two new tokens that were also forbidden, status 403 causes a call at most at this interval.
-_FORBIDDEN_PAUSE_SECONDS = 5.0
 _KEY_OR_JWT = ("ms_", "eyJ")
 
 
@@ -53,8 +51,8 @@ class Credentials:
         now = time.monotonic()
         owed = max(0.0, self._owed_until - now)
         if is_new:
-            self._owed_until = now + min(owed, _FORBIDDEN_PAUSE_SECONDS) + _FORBIDDEN_PAUSE_SECONDS
-        return not is_new and (token != self._last or owed <= _FORBIDDEN_PAUSE_SECONDS)
+            self._owed_until = now + min(owed, _times.FORBIDDEN_PAUSE_SECONDS) + _times.FORBIDDEN_PAUSE_SECONDS
+        return not is_new and (token != self._last or owed <= _times.FORBIDDEN_PAUSE_SECONDS)
 
     async def _refresh(self) -> None:
         self._failure = None
@@ -89,7 +87,7 @@ class Credentials:
         call = asyncio.create_task(self._call())
         call.add_done_callback(lambda task: task.cancelled() or task.exception())
         try:
-            await asyncio.wait([call], timeout=_CALL_SECONDS_MAX)
+            await asyncio.wait([call], timeout=_times.TOKEN_CALL_SECONDS)
         finally:
             is_late = call.cancel()
         if is_late:

@@ -10,6 +10,7 @@ from datetime import datetime, timezone
 from typing import Any, TypedDict, TypeVar
 from urllib.parse import parse_qsl, quote
 
+from . import _times
 from ._connection import NO_RULES, Connection, Request, Response
 from ._labels import LabelFilter, filter_query
 from ._messages import decode
@@ -148,7 +149,7 @@ async def batches(
                         yield batch
                         if batch.closed:
                             return
-        await asyncio.sleep(0.25 * random.random())
+        await asyncio.sleep(_times.READ_RECONNECT_SECONDS * random.random())
 
 
 def in_time(source: AsyncGenerator[T, None], seconds: float | None) -> AsyncGenerator[T, None]:
@@ -205,7 +206,7 @@ async def folder_states(connection: Connection, path: str) -> AsyncGenerator[Fol
                         folders = {name for page in pages for name in page.get("prefixes", ())}
                 yield Folder([streams[name] for name in sorted(streams)], sorted(folders))
         request.keeps_token = True
-        await asyncio.sleep(0.5 * random.random())
+        await asyncio.sleep(_times.FOLLOW_RECONNECT_SECONDS * random.random())
 
 
 def list_path(prefix: str, shallow: bool = False, labels: LabelFilter | None = None, without: str | None = None) -> str:

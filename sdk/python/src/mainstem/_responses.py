@@ -4,12 +4,10 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Collection
 from contextlib import aclosing, suppress
 
+from . import _times
 from ._chats import shutdown
 from ._chats.wire import BrokenResponseError, Headers, Message, Receive, Reply, Scope, Send
 from ._connection import impatience
-
-# A WSGI server notices a client that has left only when it sends something.
-KEEP_ALIVE_SECONDS = 3.0
 
 
 class AnswerResponse:
@@ -96,7 +94,7 @@ async def _chunks_of(reply: Reply) -> AsyncGenerator[bytes, None]:
                 if reply.at_hand_over == "break":
                     raise BrokenResponseError
                 return
-            if not (await asyncio.wait([reading], timeout=KEEP_ALIVE_SECONDS))[0]:
+            if not (await asyncio.wait([reading], timeout=_times.KEEP_ALIVE_SECONDS))[0]:
                 chunk = keep_alive.text() if keep_alive else b""
             elif (chunk := reading.result()) is not None:
                 reading = asyncio.create_task(read())

@@ -9,15 +9,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
+from . import _times
 from ._connection import JSON, Connection, Request, Response
 from .errors import MainstemError
 
 _PATH = "/v1/appends"
-# Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and a
-# crash can lose all of it.
-_TICK_SECONDS = 0.2
-# A request collects its parts for this time.
-_COLLECT_SECONDS = 0.02
 # Above this rate of single requests, after a burst, the writers ask for tickets.
 _SINGLES_PER_SECOND = 200
 _SINGLES_AT_ONCE = 100
@@ -25,8 +21,6 @@ _SINGLES_AT_ONCE = 100
 _PARTS_MAX = 256
 _BYTES_MAX = 256 * 1024
 _PART_BYTES_MAX = 16 * 1024
-# A ticket is valid for 10 s. After a failure, a writer sends single appends for the same time.
-_TICKET_SECONDS = 8.0
 
 _Part = tuple[dict[str, object], asyncio.Future[Response | None]]
 
@@ -58,10 +52,10 @@ class Sharing:
         now = time.monotonic()
         if self._tick_at > now:
             self._shared_at = self._tick_at  # Another writer waits for the same tick.
-        elif self._tick_at + _TICK_SECONDS > now:
-            self._tick_at += _TICK_SECONDS
+        elif self._tick_at + _times.TICK_SECONDS > now:
+            self._tick_at += _times.TICK_SECONDS
         else:
-            self._tick_at = now + _TICK_SECONDS if is_first else now
+            self._tick_at = now + _times.TICK_SECONDS if is_first else now
         return self._tick_at - now
 
     def count_single(self) -> bool:
@@ -72,7 +66,7 @@ class Sharing:
 
     def is_active(self) -> bool:
         """Reports whether other writers share requests, so that one more ticket is of use."""
-        return time.monotonic() - self._shared_at < 1
+        return time.monotonic() - self._shared_at < _times.SHARING_SECONDS
 
     def store(self, fields: dict[str, object], size: int) -> asyncio.Future[Response | None]:
         """Adds a part to the next request. The result is None unless the append is known to be stored."""
@@ -85,7 +79,7 @@ class Sharing:
         return result
 
     async def _send(self, parts: list[_Part]) -> None:
-        await asyncio.sleep(_COLLECT_SECONDS)
+        await asyncio.sleep(_times.COLLECT_SECONDS)
         self._seal(parts)
         # A writer that has failed meanwhile has cancelled its result.
         waiting = [part for part in parts if not part[1].done()]
@@ -151,7 +145,7 @@ class Lane:
         }
         response = await self.sharing.store(fields, len(body) + len(self._stream))
         if not response:
-            self._ticket, self._renew_at = None, time.monotonic() + _TICKET_SECONDS
+            self._ticket, self._renew_at = None, time.monotonic() + _times.TICKET_SECONDS
         return response
 
     async def send_alone(self, request: Request, *, is_busy: bool) -> Response:
@@ -161,5 +155,5 @@ class Lane:
             return await self._connection.stream(request)
         request.headers = {**request.headers, "Stream-Ticket": "new"}
         response = await self._connection.stream(request)
-        self._ticket, self._renew_at = response.headers.get("Stream-Ticket"), now + _TICKET_SECONDS
+        self._ticket, self._renew_at = response.headers.get("Stream-Ticket"), now + _times.TICKET_SECONDS
         return response

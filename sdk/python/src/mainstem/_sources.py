@@ -5,8 +5,7 @@ import inspect
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 
-# After the end of its answer, a source that is already being closed has this time until it is cancelled.
-CLEANUP_SECONDS = 5.0
+from . import _times
 
 
 async def pull(
@@ -41,7 +40,7 @@ async def pull(
         await asyncio.wait([copying, ending], return_when=asyncio.FIRST_COMPLETED)
         # If the copy has noticed the end itself, a cancellation would interrupt the cleanup of the source.
         if is_closing:
-            await asyncio.wait([copying], timeout=CLEANUP_SECONDS)
+            await asyncio.wait([copying], timeout=_times.CLEANUP_SECONDS)
     finally:
         copying.cancel()
         ending.cancel()

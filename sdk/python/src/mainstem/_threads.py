@@ -19,6 +19,7 @@ from contextvars import copy_context
 from functools import partial
 from typing import Any, ParamSpec, TypeVar
 
+from . import _times
 from ._client import Mainstem
 from ._connection import closed_client, keep_forever
 from .errors import InvalidRequestError
@@ -26,9 +27,6 @@ from .errors import InvalidRequestError
 P = ParamSpec("P")
 T = TypeVar("T")
 Serve = Callable[[asyncio.AbstractEventLoop], None]
-
-# While the writers of a client share requests, its loop takes their tokens at this interval.
-_DEFER_SECONDS = 0.025
 
 
 class _Threads:
@@ -226,7 +224,7 @@ class LoopThread:
             is_busy = self._has_timer = not self._is_stopped and self._client._local.sharing.is_active()
         self._call_deferred()
         if is_busy:
-            asyncio.get_running_loop().call_later(_DEFER_SECONDS, self._on_timer)
+            asyncio.get_running_loop().call_later(_times.DEFER_SECONDS, self._on_timer)
 
     def _is_current(self) -> bool:
         return self._loop is not None and asyncio._get_running_loop() is self._loop

@@ -11,14 +11,11 @@ from dataclasses import dataclass, fields
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
+from . import _times
 from ._connection import Connection, Request
 from .errors import InvalidRequestError, WebhookError
 
 _SIGNATURE = re.compile(r"t=(\d{1,12}),kid=([^,]+),ed25519=([\w-]{86})", re.ASCII)
-_SIGNATURE_AGE_SECONDS_MAX = 300
-_KEYS_AGE_SECONDS_MAX = 300
-# An unknown key causes at most one request in this time, because anyone can send one.
-_KEYS_AGE_SECONDS_MIN = 1
 
 
 @dataclass(frozen=True)
@@ -57,9 +54,11 @@ class WebhookVerifier:
         if not match:
             raise WebhookError("The request has no valid header Webhook-Signature. Check that proxies pass it on.")
         seconds, key_id, signature = match.groups()
-        if abs(time.time() - int(seconds)) > _SIGNATURE_AGE_SECONDS_MAX:
+        if abs(time.time() - int(seconds)) > _times.SIGNATURE_AGE_SECONDS_MAX:
             raise WebhookError("The time of the webhook differs by more than five minutes. Check the clocks.")
-        key = await self._key(key_id, _KEYS_AGE_SECONDS_MAX) or await self._key(key_id, _KEYS_AGE_SECONDS_MIN)
+        key = await self._key(key_id, _times.KEYS_AGE_SECONDS_MAX) or await self._key(
+            key_id, _times.KEYS_AGE_SECONDS_MIN
+        )
         if not key:
             raise WebhookError("The cluster does not have the key of the webhook. Check that url is its sender.")
         raw = body.encode(errors="replace") if isinstance(body, str) else bytes(body)

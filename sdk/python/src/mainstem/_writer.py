@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Literal
 
+from . import _times
 from ._connection import JSON, NO_RULES, Request, Response, closed_client
 from ._labels import Labels, label_headers
 from ._messages import array_of, checkpoint_headers, encode
@@ -20,18 +21,10 @@ from ._sources import pull
 from .errors import ClosedError, ConflictError, InvalidRequestError, LeaseExpiredError, MainstemError
 from .errors import PermissionError as DeniedError
 
-# A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
-_HEARTBEAT_SECONDS = 1.0
-# After this time without an append, a writer that watches its stream waits for a stop with a live read.
-_PAUSE_SECONDS = 0.25
 # `pipe` waits for the server after this many bytes, which limits its memory.
 BACKLOG_BYTES_MAX = 1024 * 1024
 # A waiting message needs this memory beside its text.
 MESSAGE_BYTES = 256
-# An abort waits at most this time for the reason why the stream is closed.
-_EXPLAIN_SECONDS = 3.0
-# An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
-_WILL_SECONDS = 5.0
 
 _CLOSED = {"Stream-Closed": "true"}
 # This close tells a failure from a stop. Older nodes ignore the reason.
@@ -202,9 +195,9 @@ class Writer:
         request = Request("GET", f"{self._path}?offset=now&live=long-poll", NO_RULES, is_live=True, keeps_token=True)
         with suppress(MainstemError):
             while True:
-                rest = self._producer.sent_at + _PAUSE_SECONDS - time.monotonic()
+                rest = self._producer.sent_at + _times.WRITER_PAUSE_SECONDS - time.monotonic()
                 seq = self._producer.seq
-                await asyncio.sleep(rest if rest > 0 else _PAUSE_SECONDS)
+                await asyncio.sleep(rest if rest > 0 else _times.WRITER_PAUSE_SECONDS)
                 if seq != self._producer.seq or self._producer.backlog or self._closing:
                     continue
                 if "Stream-Closed" in (await self._connection.request(request)).headers:
@@ -234,7 +227,7 @@ class Writer:
         return error is self.error and isinstance(error, ClosedError) and not isinstance(error, LeaseExpiredError)
 
     async def _give_up(self) -> None:
-        await asyncio.wait([self._close(self._lease.will, failed=True)], timeout=_WILL_SECONDS)
+        await asyncio.wait([self._close(self._lease.will, failed=True)], timeout=_times.WILL_SECONDS)
 
     # In another thread, a message could join an append that is already sent, and would be lost.
     def _check_loop(self) -> None:
@@ -329,7 +322,7 @@ class Writer:
         is_overdue = 0 < self._lease.seconds <= time.monotonic() - max(self._renewed_at, self._producer.sent_at)
         if self._lease.will or self._lease.seconds:
             with suppress(MainstemError, asyncio.TimeoutError):
-                page = await asyncio.wait_for(self._read("before=now&limit=1"), _EXPLAIN_SECONDS)
+                page = await asyncio.wait_for(self._read("before=now&limit=1"), _times.EXPLAIN_SECONDS)
                 if page.headers.get("Stream-Close-Cause") == "failure":
                     return f"A client has closed {self.name} as failed."
                 if reason := page.headers.get("Stream-Close-Reason"):
@@ -340,7 +333,7 @@ class Writer:
         return expiry if is_overdue else None
 
     async def _renew(self, has_lease: bool) -> None:
-        longest = math.inf if self._lease.is_quiet else _HEARTBEAT_SECONDS
+        longest = math.inf if self._lease.is_quiet else _times.HEARTBEAT_SECONDS
         interval = min(longest, self._lease.seconds / 4, (self._lease.ttl_seconds or math.inf) / 4)
         # A PUT starts no lease if the stream exists. The first heartbeat then does, but not for the loser of a claim.
         await asyncio.sleep(interval if has_lease else 0)

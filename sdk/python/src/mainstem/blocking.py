@@ -16,7 +16,7 @@ from http import HTTPStatus
 from ssl import SSLContext
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, Protocol, TypeVar, overload
 
-from . import _chat_client, _client, _frameworks, _jobs, _responses, _writer
+from . import _chat_client, _client, _frameworks, _jobs, _responses, _times, _writer
 from ._chats import shutdown
 from ._chats.answering import Answering
 from ._chats.chat import Overlap
@@ -30,7 +30,7 @@ from ._credentials import Token
 from ._labels import Labels, label_headers
 from ._messages import checkpoint_headers, encode, is_one, listed
 from ._reader import Position
-from ._sources import CLEANUP_SECONDS, values_of
+from ._sources import values_of
 from ._threads import LoopThread, group_of_caller, result_of
 from .errors import InvalidRequestError, MainstemError
 from .parts import Message, ToolCall
@@ -522,7 +522,7 @@ class Chats:
         def wait(_: Mainstem) -> None:
             with suppress(MainstemError):
                 thread.run(asyncio.wait([call.run.task]))
-            driver.join(CLEANUP_SECONDS)
+            driver.join(_times.CLEANUP_SECONDS)
 
         driver = threading.Thread(target=drive, name="mainstem-model", daemon=True)
         driver.start()

@@ -8,9 +8,10 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 
-from mainstem import ClosedError, Writer, _sharing, _writer
+from mainstem import ClosedError, Writer, _sharing
 from mainstem._chats.recording import Recording
 
+import times
 from support import LEASE, Connect, Proxy, collect, until
 
 
@@ -25,9 +26,9 @@ def reads(proxy: Proxy) -> list[web.BaseRequest]:
 
 
 async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, proxy: Proxy, name: str
 ) -> None:
-    monkeypatch.setattr(_sharing, "_TICK_SECONDS", 1000)
+    times.change(tick=1000)
     writer, large = await connect(proxy.url).writer(name, **LEASE), "x" * 200_000
     writer._collect()
     await write_slowly(writer, "a", "b")
@@ -41,10 +42,8 @@ async def test_only_a_flush_a_full_append_and_the_close_precede_the_tick(
     assert proxy.appends()[-1].headers["Stream-Labels"] == "outcome=finished"
 
 
-async def test_an_event_with_an_effect_precedes_the_tick(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_sharing, "_TICK_SECONDS", 1000)
+async def test_an_event_with_an_effect_precedes_the_tick(connect: Connect, proxy: Proxy, name: str) -> None:
+    times.change(tick=1000)
     recording, early = Recording(has_history=False), {"type": "tool-input-available"}
     recording.add(early)
     recording.attach(writer := await connect(proxy.url).writer(name, **LEASE))
@@ -67,7 +66,7 @@ async def test_two_answers_share_one_request(
 ) -> None:
     # An append that lasts longer than a tick would be a pause, after which the writers get different ticks.
     monkeypatch.setattr(_sharing, "time", SimpleNamespace(monotonic=lambda: 1000.0))
-    monkeypatch.setattr(_sharing, "_COLLECT_SECONDS", 0.5)
+    times.change(collect=0.5)
     client, count = connect(proxy.url), 0
     writers = [await client.writer(f"{name}/{i}", **LEASE) for i in range(2)]
     for writer in writers:
@@ -87,6 +86,7 @@ async def test_two_answers_share_one_request(
 async def test_ticks_keep_their_distance_and_only_a_first_append_waits_after_a_pause(
     connect: Connect, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    times.scale(1)
     sharing, start = connect()._local.sharing, time.monotonic()
     for now, is_first, want in (
         (0, True, 0.2),
@@ -101,9 +101,9 @@ async def test_ticks_keep_their_distance_and_only_a_first_append_waits_after_a_p
 
 @pytest.mark.parametrize("end", ["stop", "delete"])
 async def test_a_silent_writer_notices_its_end_without_regular_heartbeats(
-    connect: Connect, proxy: Proxy, name: str, end: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, proxy: Proxy, name: str, end: str
 ) -> None:
-    monkeypatch.setattr(_writer, "_HEARTBEAT_SECONDS", 1000)
+    times.change(heartbeat=1000)
     writer = await connect(proxy.url).writer(name, lease_seconds=4000)
     writer._watch()
     await until(lambda: reads(proxy))

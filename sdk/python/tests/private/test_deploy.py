@@ -71,7 +71,7 @@ class Deploy(Application):
 async def app(
     cluster: Cluster, client: Mainstem, released: Any, request: Any, monkeypatch: pytest.MonkeyPatch
 ) -> AsyncIterator[Deploy]:
-    # The fixture `patient_requests` does not reach this copy of the package.
+    # The fixture `usual_times` does not reach this copy of the package.
     monkeypatch.setattr("mainstem_released._connection.IMPATIENT_SECONDS", 90)
     async with released.Mainstem(cluster.urls, token=cluster.api_key) as old_client:
         yield Deploy(client, released, old_client, request.param == "old first")

@@ -7,6 +7,7 @@ from aiohttp import web
 
 from mainstem import ClosedError, Mainstem, _connection, _sharing
 
+import times
 from cluster import Cluster
 from support import LEASE, Connect, Proxy, collect, until
 
@@ -16,7 +17,7 @@ WRITERS = 5
 @pytest.fixture(autouse=True)
 def busy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 0.001)
-    monkeypatch.setattr(_sharing, "_COLLECT_SECONDS", 0.05)
+    times.change(collect=0.05)
 
 
 class Answers:
@@ -81,9 +82,7 @@ async def test_a_stop_reaches_only_its_writer(connect: Connect, proxy: Proxy, na
 
 
 @pytest.mark.parametrize("fault", ["lost response", "403", "502", "other JSON", "short", "invalid tickets"])
-async def test_falls_back_to_single_appends(
-    connect: Connect, proxy: Proxy, name: str, fault: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_falls_back_to_single_appends(connect: Connect, proxy: Proxy, name: str, fault: str) -> None:
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         if request.path != "/v1/appends":
             return await proxy.forward(request)
@@ -100,7 +99,7 @@ async def test_falls_back_to_single_appends(
         }
         return web.json_response({"results": results[fault]})
 
-    monkeypatch.setattr(_sharing, "_TICKET_SECONDS", 1000)
+    times.change(ticket=1000)
     proxy.handle = handle
     answers = await Answers(connect(proxy.url), name).start()
     await answers.write_until(lambda: answers.count >= 8 and shared(proxy))

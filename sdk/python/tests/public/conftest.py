@@ -3,21 +3,21 @@
 import asyncio
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
 
 from mainstem import Mainstem
 
+import times
 from cluster import Cluster, shared_cluster
-from support import Connect, Proxy, sockets, until
+from support import Connect, Proxy, files_of_tasks, sockets, until
 
 
 @pytest.fixture(autouse=True)
-def patient_requests(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A stall of the machine must not look like a store that is down."""
-    monkeypatch.setattr("mainstem._connection.IMPATIENT_SECONDS", 90)
+def usual_times() -> None:
+    """A test changes only the times that are its subject."""
+    times.reset()
 
 
 @pytest.fixture(scope="session")
@@ -32,11 +32,6 @@ def fragile_cluster(cluster: Cluster) -> Iterator[Cluster]:
     cluster.start()
 
 
-def _files_of_tasks() -> list[Path]:
-    coroutines = [task.get_coro() for task in asyncio.all_tasks()]
-    return [Path(one.cr_code.co_filename) for one in coroutines if hasattr(one, "cr_code")]
-
-
 @pytest.fixture
 def end_of_runs(request: pytest.FixtureRequest) -> Callable[[], Awaitable[None]]:
     """Waits for the runs of a test that has passed, before their client is closed.
@@ -44,11 +39,7 @@ def end_of_runs(request: pytest.FixtureRequest) -> Callable[[], Awaitable[None]]
     A run outlives its request. A reader can see its end before the run has the response to its last write.
     """
     failures = request.session.testsfailed
-
-    def has_runs() -> bool:
-        return any(file.match("mainstem/_chats/run.py") for file in _files_of_tasks())
-
-    return lambda: until(lambda: request.session.testsfailed > failures or not has_runs())
+    return lambda: until(lambda: request.session.testsfailed > failures or not times.has_runs())
 
 
 @pytest.fixture
@@ -57,7 +48,7 @@ async def client(cluster: Cluster, end_of_runs: Callable[[], Awaitable[None]]) -
     async with Mainstem(cluster.urls, token=cluster.api_key) as client:
         yield client
         await end_of_runs()
-    assert not [file for file in _files_of_tasks() if file.parent.name == "mainstem"]
+    assert not [file for file in files_of_tasks() if file.parent.name == "mainstem"]
 
 
 @pytest.fixture

@@ -15,8 +15,9 @@ from django.db import connections
 from django.http import HttpRequest, HttpResponse, JsonResponse
 
 from mainstem import parts, path
-from mainstem._chats import serving
 from mainstem.blocking import Chats, Mainstem, ModelRun
+
+import times
 
 
 def model(run: ModelRun) -> Iterator[str]:
@@ -60,8 +61,9 @@ databases: list[Any] = []
 settings.DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": Path.home() / "database"}}
 app.model, app.folder_of = model, folder_from_database
 # These limits outlast each stall of a busy machine.
+times.reset()
+times.change(keep_alive=0.3, poll_max=3600)
 app.mainstem = Mainstem(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=120)
-app.chats = Chats(app.mainstem, deadline_seconds=3600)
-serving._wait_of = lambda *_: 3600
+app.chats = Chats(app.mainstem, deadline_seconds=3600, poll_seconds=3600)
 app.urlpatterns += [urls.path("again/<chat>/<id>", deliver_again), urls.path("connections", count_connections)]
 application, asgi, celery = app.application, get_asgi_application(), app.celery

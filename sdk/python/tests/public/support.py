@@ -6,13 +6,17 @@ import stat
 import time
 from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
 import aiohttp
 from aiohttp import web
 from yarl import URL
 
+import mainstem
 from mainstem import Mainstem
+
+import times
 
 Connect = Callable[..., Mainstem]
 
@@ -159,6 +163,20 @@ async def collect(source: AsyncIterable[Any], values: list[Any] | None = None) -
 async def values_of(*values: object) -> AsyncIterator[object]:
     for value in values:
         yield value
+
+
+def files_of_tasks() -> list[Path]:
+    """Returns the file of each task that the package runs in this event loop."""
+    codes = (getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks())
+    files = (Path(code.co_filename) for code in codes if code)
+    return [file for file in files if file.is_relative_to(Path(mainstem.__file__).parent)]
+
+
+def variables_with(*folders: Path, **variables: object) -> dict[str, str]:
+    """Returns the environment for a further Python, which can import `times` and the modules of the folders."""
+    paths = [*map(str, folders), str(Path(times.__file__).parent), os.environ.get("PYTHONPATH")]
+    variables["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
+    return os.environ | {name: str(value) for name, value in variables.items()}
 
 
 def sockets() -> set[int]:

@@ -32,6 +32,7 @@ from mainstem import (
     path,
 )
 
+import times
 from cluster import Cluster, free_address
 from support import LEASE, Connect, Proxy, collect
 
@@ -185,8 +186,8 @@ async def test_a_cancellation_that_arrives_with_the_token_is_not_lost(connect: C
     assert asking.cancelled()
 
 
-async def test_a_token_function_that_hangs_is_an_outage(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_credentials, "_CALL_SECONDS_MAX", 0)
+async def test_a_token_function_that_hangs_is_an_outage(connect: Connect) -> None:
+    times.change(token_call=0)
     with pytest.raises(UnavailableError, match="failed with TimeoutError"):
         await connect(token=asyncio.Event().wait, retry_seconds=0).info("a")
 
@@ -334,10 +335,8 @@ async def test_accepts_a_wake_of_the_cluster_and_no_other(connect: Connect, clus
             await client.verify_webhook(body=body + suffix, signature=changed)
 
 
-async def test_asks_for_few_tokens_while_they_stay_forbidden(
-    connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_credentials, "_FORBIDDEN_PAUSE_SECONDS", 600)
+async def test_asks_for_few_tokens_while_they_stay_forbidden(connect: Connect, sign: Sign, name: str) -> None:
+    times.change(forbidden_pause=600)
     token = script(sign("other"))
     client = connect(token_seconds=600, token=token)
     for _ in range(20):

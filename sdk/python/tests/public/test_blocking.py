@@ -13,6 +13,7 @@ import pytest
 import mainstem
 from mainstem import ClosedError, InvalidRequestError, NotFoundError, UnavailableError, blocking
 
+import times
 from cluster import Cluster
 from support import LEASE, WILL, Proxy, sockets, until
 
@@ -243,7 +244,7 @@ def test_a_busy_client_keeps_the_order_of_the_values_that_it_collects(
     cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("mainstem._sharing.Sharing.is_active", lambda _: True)
-    monkeypatch.setattr("mainstem._threads._DEFER_SECONDS", 900)
+    times.change(defer=900)
     monkeypatch.setattr("mainstem._writer.BACKLOG_BYTES_MAX", 2000)
     with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
         assert client.writer(name, lease_seconds=200).pipe(range(50)) == "complete"

@@ -19,7 +19,7 @@ import pytest
 from kombu import Connection
 
 from cluster import ROOT, Cluster, free_address
-from support import until
+from support import until, variables_with
 
 EXAMPLE = ROOT / "examples" / "django"
 Start = Callable[..., subprocess.Popen[bytes]]
@@ -33,9 +33,10 @@ def start(cluster: Cluster, tmp_path: Path) -> Iterator[Start]:
 
     def start(*arguments: object, **variables: str) -> subprocess.Popen[bytes]:
         variables |= {"DS_URL": ",".join(cluster.urls), "DS_TOKEN": cluster.api_key, "SECRET_KEY": "test"}
-        variables |= {"BROKER_DIR": str(tmp_path / "broker"), "PYTHONPATH": str(EXAMPLE), "HOME": str(tmp_path)}
+        variables |= {"BROKER_DIR": str(tmp_path / "broker"), "HOME": str(tmp_path)}
         command, folder = [sys.executable, *map(str, arguments)], Path(__file__).parent
-        processes.append(subprocess.Popen(command, cwd=folder, env=os.environ | variables, start_new_session=True))
+        environment = variables_with(EXAMPLE, **variables)
+        processes.append(subprocess.Popen(command, cwd=folder, env=environment, start_new_session=True))
         return processes[-1]
 
     yield start

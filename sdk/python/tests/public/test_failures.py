@@ -10,6 +10,7 @@ from aiohttp import web
 
 from mainstem import UnavailableError, WrongUrlError, _connection
 
+import times
 from cluster import Cluster
 from support import LEASE, Connect, Proxy, collect, until
 
@@ -65,9 +66,9 @@ sys.stdin.read()
 
 
 async def test_waits_for_the_first_contact_as_long_as_retry_seconds_says(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, proxy: Proxy, name: str
 ) -> None:
-    monkeypatch.setattr(_connection, "_FIRST_CONTACT_SECONDS", 0)
+    times.change(first_contact=0)
     proxy.handle = proxy.drop
     with pytest.raises(WrongUrlError, match="No node responds"):
         await connect(proxy.url, retry_seconds=None).info(name)
@@ -99,7 +100,7 @@ async def test_leaves_a_failing_node_but_not_one_that_limits_the_rate(
 
 
 async def test_live_reads_leave_a_node_that_another_request_finds_silent(
-    connect: Connect, cluster: Cluster, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, cluster: Cluster, proxy: Proxy, name: str
 ) -> None:
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
         if len(proxy.requests) == 1:
@@ -108,27 +109,27 @@ async def test_live_reads_leave_a_node_that_another_request_finds_silent(
             await web.StreamResponse(headers={"Content-Type": "text/event-stream"}).prepare(request)
         return await proxy.hang(request)
 
-    monkeypatch.setattr(_connection, "LIVE_SILENCE_SECONDS", 1000)
+    times.change(live_silence=1000)
     proxy.handle = handle
     client, other = connect([proxy.url, *cluster.urls]), connect()
     await other.append(name, "a", create=True)
     reading = asyncio.create_task(collect(client.messages(name)))
     await until(lambda: client._connection._live_reads)
     await other.stop(name, "b")
-    with monkeypatch.context() as patch:
-        patch.setattr(_connection, "REQUEST_SILENCE_SECONDS", 0.2)
-        asking = asyncio.create_task(client.info(name))
-        await until(lambda: client._cluster.current)
+    times.change(request_silence=0.2)
+    asking = asyncio.create_task(client.info(name))
+    await until(lambda: client._cluster.current)
+    times.reset()
     assert await reading == ["a", "b"] and (await asking).closed
 
 
 async def test_a_heartbeat_leaves_a_silent_node_within_the_lease(
-    connect: Connect, cluster: Cluster, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, cluster: Cluster, proxy: Proxy, name: str
 ) -> None:
     client = connect([proxy.url, *cluster.urls])
     # The header gives the stream a long lease, while the writer calculates with a short one.
     writer = await client.writer(name, lease_seconds=1, headers={"Stream-Lease": "200"})
-    monkeypatch.setattr(_connection, "REQUEST_SILENCE_SECONDS", 1000)
+    times.change(request_silence=1000)
     proxy.handle = proxy.hang
     await until(lambda: client._cluster.current)
     assert proxy.heartbeats() and writer.error is None
@@ -136,7 +137,7 @@ async def test_a_heartbeat_leaves_a_silent_node_within_the_lease(
 
 @pytest.mark.parametrize("stalls", [False, True])
 async def test_ends_only_an_upload_that_stalls(connect: Connect, monkeypatch: pytest.MonkeyPatch, stalls: bool) -> None:
-    monkeypatch.setattr(_connection, "REQUEST_SILENCE_SECONDS", 1.5)
+    times.change(request_silence=1.5)
     monkeypatch.setattr(_connection, "_SLOW_BYTES_PER_SECOND", math.inf)
     megabytes, ended = 32, asyncio.Event()
 

@@ -12,6 +12,7 @@ import pytest
 from mainstem import AnswerResponse, Chats, GoneError, InvalidRequestError, Mainstem, NotFoundError, blocking
 from mainstem._connection import Request
 
+import times
 from cluster import Cluster
 from support import Connect, Model, Proxy, until, values_of
 
@@ -41,8 +42,7 @@ class Page:
 
 
 @pytest.fixture
-def chats(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> Chats:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
+def chats(connect: Connect) -> Chats:
     return Chats(connect(), deadline_seconds=3600)
 
 
@@ -175,8 +175,8 @@ async def test_a_cut_answer_does_not_look_complete(chats: Chats, client: Mainste
     assert await history_of(chats, name) == (["q", *rest], ["lost"])
 
 
-async def test_the_response_is_an_asgi_application(chats: Chats, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.01)
+async def test_the_response_is_an_asgi_application(chats: Chats, name: str) -> None:
+    times.change(keep_alive=0.01)
     id = await chats.reserve(name, "q")
     sent: list[Any] = []
 

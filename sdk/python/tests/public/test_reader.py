@@ -15,10 +15,10 @@ from mainstem import (
     NotFoundError,
     UnavailableError,
     _connection,
-    _reader,
     path,
 )
 
+import times
 from cluster import Cluster
 from support import Connect, Proxy, collect, until
 
@@ -63,10 +63,8 @@ async def test_pages_backwards_and_continues_live(connect: Connect, name: str) -
     assert batches[-1].closed
 
 
-async def test_returns_each_message_once_wherever_a_response_breaks(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_reader.random, "random", lambda: 0)
+async def test_returns_each_message_once_wherever_a_response_breaks(connect: Connect, proxy: Proxy, name: str) -> None:
+    times.change(read_reconnect=0, follow_reconnect=0)
     limits, messages = itertools.count(0, 5), ["ä💥", "a\n\nevent: control\r\ndata: b", " c\u2028"]
 
     async def handle(request: web.BaseRequest) -> web.StreamResponse:
@@ -201,7 +199,7 @@ async def test_closing_the_client_ends_a_live_read_that_has_just_begun(
 
     client, stream, proxy.handle = connect(proxy.url), _connection.Connection.stream, handle
     monkeypatch.setattr(_connection.Connection, "stream", stream_and_close)
-    monkeypatch.setattr(_reader.random, "random", lambda: 0)
+    times.change(read_reconnect=0, follow_reconnect=0)
     with pytest.raises(UnavailableError, match="client was closed"):
         await anext(client.follow("a/"))
 

@@ -24,13 +24,8 @@ from mainstem import (
     _writer,
 )
 
+import times
 from support import LEASE, WILL, Connect, Model, Proxy, collect, until, values_of
-
-
-@pytest.fixture(autouse=True)
-def frequent_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_writer, "_HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr(_writer, "_EXPLAIN_SECONDS", 90)
 
 
 async def test_sends_the_first_message_at_once_and_joins_the_next(connect: Connect, proxy: Proxy, name: str) -> None:
@@ -156,7 +151,6 @@ async def test_a_stop_does_not_interrupt_the_cleanup_of_a_model(
                 steps.append(step)
 
     monkeypatch.setattr(_writer, "BACKLOG_BYTES_MAX", 10)
-    monkeypatch.setattr("mainstem._sources.CLEANUP_SECONDS", 90)
     writer = await connect().writer(name, lease_seconds=0)
     await connect().stop(name)
     assert await writer.pipe(model()) == "stopped"
@@ -230,9 +224,9 @@ async def test_a_silent_writer_renews_its_lease_until_it_ends(connect: Connect, 
 
 
 async def test_a_silent_writer_renews_a_ttl_that_is_shorter_than_its_lease(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
+    connect: Connect, proxy: Proxy, name: str
 ) -> None:
-    monkeypatch.setattr(_writer, "_HEARTBEAT_SECONDS", 1000)
+    times.change(heartbeat=1000)
     await connect(proxy.url).writer(name, lease_seconds=3600, ttl_seconds=1)
     await until(proxy.heartbeats)
 

@@ -7,10 +7,10 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Any
 
+from .. import _times
 from .._connection import impatiently
 from ..errors import InvalidRequestError, MainstemError
 from . import ag_ui, events, resuming
-from . import delivery as deliveries
 from .attempts import PLACEHOLDER, is_attempt
 from .chat import Chat, logger
 from .declared import DeclaredFormat, encoder_of
@@ -32,7 +32,6 @@ from .wire import BrokenResponseError, Headers, KeepAlive, Reply, text_reply
 
 EVENT_HEADERS = {"content-type": "text/event-stream"}
 _REFUSED_RESUME = events.text_of("ag-ui", ag_ui.REFUSED_RESUME) + b"\n\n"
-_RELEASE_SECONDS = 1.0
 
 
 @dataclass(frozen=True)
@@ -109,7 +108,7 @@ class Answering(ModelCall):
         await self.run.placed()
         if self.run.state is State.REFUSED and (refusal := await reply_to_refusal(self.run)):
             # A repetition of the request must find its stream ended.
-            await asyncio.wait([self.run.task], timeout=deliveries.END_SECONDS)
+            await asyncio.wait([self.run.task], timeout=_times.END_SECONDS)
             return refusal
         return Reply(200, headers_of(self.run.turn), self._chunks(), KeepAlive(None))
 
@@ -185,7 +184,7 @@ async def reply_to_refusal(run: Run) -> Reply | None:
         return text_reply(200, _REFUSED_RESUME.decode(), content_type=b"text/event-stream")
     if run.refusal == "unavailable" and run.turn.request.answer_id:
         # The page repeats the request, which must find its ID free.
-        await asyncio.wait([run.task], timeout=_RELEASE_SECONDS)
+        await asyncio.wait([run.task], timeout=_times.RELEASE_SECONDS)
     failure = failure_of_refusal(run)
     return text_reply(*failure) if failure else None
 

@@ -9,6 +9,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import Literal, TypeVar
 
+from .. import _times
 from .._client import Mainstem
 from .._connection import Request
 from .._names import escape_name
@@ -24,14 +25,7 @@ Overlap = Literal["replace", "wait", "steer"]
 
 # The last turn and the state fit into this number of entries.
 TAIL_ENTRIES = 16
-# Proxies and serverless platforms commonly end a silent request after 30 s.
-POLL_SECONDS_MAX = 25
 _ATTEMPTS_MAX = 100
-# The writer of a long change counts as dead if the log has not grown in this time.
-_PARTIAL_SECONDS = 1.0
-_MISSING_LOG_SECONDS = 1.0
-# A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
-_RESCUE_SECONDS = 2.0
 
 logger = logging.getLogger("mainstem.asgi")
 
@@ -51,7 +45,7 @@ class Options:
     silence_seconds: float = 0
     # The middleware of version 0.1.0 stored an answer under the name of its chat. Other applications can use this name.
     has_released_answers: bool = False
-    poll_seconds: float = POLL_SECONDS_MAX
+    poll_seconds: float = field(default_factory=lambda: _times.POLL_SECONDS_MAX)
     max_file_bytes: int = field(default=FILE_BYTES_MAX, kw_only=True)
     max_context_file_bytes: int | None = field(default=None, kw_only=True)
 
@@ -59,8 +53,8 @@ class Options:
         tools = () if self.page_tools is None else self.page_tools
         if isinstance(tools, str) or not isinstance(tools, Collection) or any(type(one) is not str for one in tools):
             raise InvalidRequestError(f"page_tools is {tools!r}. Pass a list with the names of tools.")
-        if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= POLL_SECONDS_MAX:
-            remedy = f"Pass a number above 0, and at most {POLL_SECONDS_MAX}."
+        if type(self.poll_seconds) not in (int, float) or not 0 < self.poll_seconds <= _times.POLL_SECONDS_MAX:
+            remedy = f"Pass a number above 0, and at most {_times.POLL_SECONDS_MAX}."
             raise InvalidRequestError(f"poll_seconds is {self.poll_seconds!r}. {remedy}")
         for option in "ttl_seconds", "lease_seconds", "history_ttl_seconds", "context_turns":
             value = getattr(self, option)
@@ -127,11 +121,11 @@ class Chat:
                 # Two long changes would otherwise interrupt each other for ever.
                 if current.is_partial and current.offset != partial_at:
                     partial_at = current.offset
-                    await asyncio.sleep(_PARTIAL_SECONDS)
+                    await asyncio.sleep(_times.PARTIAL_SECONDS)
                     continue
                 if await self._commit(current):
                     return result
-                await asyncio.sleep(0.01 * attempts * random.random())
+                await asyncio.sleep(_times.CONFLICT_SECONDS * attempts * random.random())
                 attempts += 1
         raise UnavailableError(f"Other clients keep changing {self.log_name}. Try again.")
 
@@ -142,7 +136,7 @@ class Chat:
             result = await view(log)
             if log.is_changed and log.head is not None:
                 is_lost = (await log.get(log.head)).get("outcome") == "lost"
-                self.mainstem._connection.start(self.save_end(0 if is_lost else _RESCUE_SECONDS))
+                self.mainstem._connection.start(self.save_end(0 if is_lost else _times.RESCUE_SECONDS))
             return result
 
     async def save_end(self, after_seconds: float = 0) -> None:
@@ -161,7 +155,7 @@ class Chat:
         async def wait() -> None:
             while (info.offset if (info := await self.mainstem.info(self.log_name)) else None) == offset:
                 if offset is None:
-                    await asyncio.sleep(_MISSING_LOG_SECONDS)
+                    await asyncio.sleep(_times.MISSING_LOG_SECONDS)
                     continue
                 async with aclosing(self.mainstem.messages(self.log_name, offset=offset)) as entries:
                     await anext(entries, None)

@@ -7,13 +7,12 @@ the stream would renew the claim of a page that is gone.
 
 import re
 
+from .. import _times
 from ..errors import ConflictError, InvalidRequestError
 from .chat import Chat
 from .log import Log
 from .page_input import calls_awaiting_page
 from .tree import deleted_ids, last_nodes
-
-_CLAIM_SECONDS = 15
 
 
 async def claim(chat: Chat, call_id: object, page: object) -> None:
@@ -35,7 +34,7 @@ async def claim(chat: Chat, call_id: object, page: object) -> None:
     # A content type has no case.
     headers = {"Content-Type": f"application/vnd.mainstem.claim.{page.encode().hex()}"}
     try:
-        await chat.mainstem.create(name, ttl_seconds=_CLAIM_SECONDS, headers=headers)
+        await chat.mainstem.create(name, ttl_seconds=_times.CLAIM_SECONDS, headers=headers)
     except ConflictError as error:
         if error.reason != "CONFIG_MISMATCH":
             raise

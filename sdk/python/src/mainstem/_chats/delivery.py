@@ -4,11 +4,10 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
-from .. import _connection
+from .. import _connection, _times
 from .._messages import encode
 from ..errors import MainstemError
 from . import events
-from . import replay as replays
 from .chat import logger
 from .events import EventId, Interruption
 from .log import Json
@@ -17,9 +16,6 @@ from .replay import Replay
 from .run import Run
 from .runs import COMPLETE, Format, response_record
 from .wire import BrokenResponseError
-
-# The end of a response waits this long for the store, so that the next request finds the answer ended.
-END_SECONDS = 1.0
 
 
 class Delivery:
@@ -79,11 +75,11 @@ class Delivery:
             # A short unlogged answer can end before the log has refused its request.
             turn = self._turn
             if not (self._interruption or turn.is_logged or turn.request.is_question) and turn.chat.options.history:
-                await asyncio.wait([self._run.task], timeout=_connection.IMPATIENT_SECONDS)
+                await asyncio.wait([self._run.task], timeout=_times.IMPATIENT_SECONDS)
                 self._interruption = "stale" if self._run.refusal == "stale" else None
             if self._interruption:
                 yield self._closing_event(self._interruption)
-            await asyncio.wait([self._run.task], timeout=END_SECONDS)
+            await asyncio.wait([self._run.task], timeout=_times.END_SECONDS)
         # The closing events of the other formats are errors in their own protocols.
         if self._interruption == "incomplete" and self.format == "sse" and not self.has_last_part:
             raise BrokenResponseError
@@ -99,7 +95,7 @@ class Delivery:
         chat = self._turn.chat
         stored = Replay(chat.mainstem, chat.runs.name_of(self._turn.id), self.start.at(self.outbox.count))
         try:
-            replay = await stored.open(replays.KNOWN_RUN_SECONDS)
+            replay = await stored.open(_times.KNOWN_RUN_SECONDS)
         except MainstemError as error:
             logger.error("A slow client cannot read the rest of the answer %s. %s", chat.name, error)
             replay = None

@@ -4,10 +4,11 @@ import re
 from typing import Any
 from urllib.parse import quote, urlencode
 
+from .. import _times
 from ..errors import MainstemError
 from .chat import Chat, logger
 from .file_parts import FILE_PARAMETER, files_of, show_files
-from .files import BINARY_TYPE, UPLOAD_SECONDS
+from .files import BINARY_TYPE
 from .log import Json
 from .runs import lacks_room
 from .wire import Headers, Reply, Request, header, json_reply, text_reply
@@ -17,9 +18,7 @@ _SHOWN_TYPE = re.compile(r"image/(png|jpeg|gif|webp|avif|bmp|heic|heif)|(audio|v
 # These can have scripts, so a link downloads them. An `img` still shows an SVG, and runs none of its scripts.
 _NAMED_TYPES = ("image/svg+xml", "application/pdf")
 _MISSING = "The chat has no such file."
-_QUOTA_REMEDY = (
-    f"Delete a chat, or choose a smaller one. Files of unsent messages count for {UPLOAD_SECONDS // 60} minutes."
-)
+_QUOTA_REMEDY = "Delete a chat, or choose a smaller one. Files of unsent messages count for {} minutes."
 
 
 async def serve_file(chat: Chat, request: Request) -> Reply:
@@ -82,12 +81,15 @@ async def _upload(chat: Chat, request: Request) -> Reply:
     if re.fullmatch("[0-9]{1,15}", declared) and len(data) < int(declared):
         return text_reply(408, "The file is incomplete. Send it again.")
     try:
-        return json_reply({"url": await chat.files.add(data, header(request.headers, b"content-type"), UPLOAD_SECONDS)})
+        return json_reply(
+            {"url": await chat.files.add(data, header(request.headers, b"content-type"), _times.UPLOAD_SECONDS)}
+        )
     except MainstemError as error:
         if not lacks_room(error):
             raise
         logger.error("A client cannot store a file at %s. %s", request.path, error)
-        remedy = _QUOTA_REMEDY if error.reason == "QUOTA_EXCEEDED" else "Choose a smaller one."
+        is_full = error.reason == "QUOTA_EXCEEDED"
+        remedy = _QUOTA_REMEDY.format(_times.UPLOAD_SECONDS // 60) if is_full else "Choose a smaller one."
         return text_reply(413, f"The store has no room for the file. {remedy}")
 
 

@@ -17,6 +17,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from .. import _times
 from .._client import Mainstem
 from .._connection import NO_RULES, Request, Response
 from .._labels import label_headers
@@ -36,18 +37,12 @@ if TYPE_CHECKING:
 FILE_LABEL = "file"
 BINARY_TYPE = "application/octet-stream"
 FILE_BYTES_MAX = 10 * 2**20
-# The time in which a page must send the question for an upload. Until then, no user can free its part of a quota.
-UPLOAD_SECONDS = 900
 
 _CONTEXT_BYTES_MAX = 32 * 2**20
 _FILES_MAX = 100
-_DAY_SECONDS = 86_400
-# A close can replace a TTL, but cannot remove it.
-_FOREVER_SECONDS = 100 * 365 * 86_400
 # Each use of the log renews only the log. Its files live a quarter longer, and are renewed after an eighth of its TTL.
 _LIFETIME_FACTOR = 1.25
 _RENEWAL_FACTOR = 0.125
-_RENEWAL_SECONDS_MAX = 3600
 _REMEMBERED_CHATS_MAX = 10_000
 _CONCURRENT_RENEWALS = 16
 
@@ -116,7 +111,7 @@ class Files:
         lifetime = _lifetime_of(log.ttl_seconds if log else options.log_ttl_seconds)
         headers = {
             "Content-Type": BINARY_TYPE,
-            "Stream-TTL": str(min(seconds or _DAY_SECONDS + options.ttl_seconds, lifetime)),
+            "Stream-TTL": str(min(seconds or _times.FILE_SPARE_SECONDS + options.ttl_seconds, lifetime)),
             "Stream-TTL-After-Close": str(lifetime),
             **label_headers({FILE_LABEL: media_type}),
         }
@@ -219,7 +214,7 @@ class Files:
         if not log:
             return
         lifetime, due = _lifetime_of(log.ttl_seconds), _renewals.setdefault(self._mainstem, {})
-        next_at = time.monotonic() + min(_RENEWAL_SECONDS_MAX, (log.ttl_seconds or math.inf) * _RENEWAL_FACTOR)
+        next_at = time.monotonic() + min(_times.RENEWAL_SECONDS_MAX, (log.ttl_seconds or math.inf) * _RENEWAL_FACTOR)
         earlier = due.pop(name, math.inf)
         due[name] = next_at if is_due else min(earlier, next_at)
         if len(due) > _REMEMBERED_CHATS_MAX:
@@ -228,7 +223,7 @@ class Files:
         for hash, seconds in kept.items():
             if seconds != lifetime and not await self._set_lifetime(hash, lifetime):
                 break
-        mortal = [hash for hash, seconds in kept.items() if is_due and seconds != _FOREVER_SECONDS]
+        mortal = [hash for hash, seconds in kept.items() if is_due and seconds != _times.FOREVER_SECONDS]
         for start in range(0, len(mortal), _CONCURRENT_RENEWALS):
             await asyncio.gather(*map(self.type_of, mortal[start : start + _CONCURRENT_RENEWALS]))
 
@@ -299,7 +294,7 @@ def media_type_of(content_type: str) -> str:
 
 
 def _lifetime_of(log_ttl_seconds: int | None) -> int:
-    return min(_FOREVER_SECONDS, math.ceil((log_ttl_seconds or _FOREVER_SECONDS) * _LIFETIME_FACTOR))
+    return min(_times.FOREVER_SECONDS, math.ceil((log_ttl_seconds or _times.FOREVER_SECONDS) * _LIFETIME_FACTOR))
 
 
 def _note_of(part: Json, fact: str) -> Json:

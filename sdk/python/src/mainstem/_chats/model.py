@@ -15,9 +15,10 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, Protocol, TypeVar, cast
 
+from .. import _times
 from .._connection import impatiently
 from .._messages import is_one
-from .._sources import CLEANUP_SECONDS, close, pull, values_of
+from .._sources import close, pull, values_of
 from .._tasks import is_set_within
 from ..errors import InvalidRequestError, MainstemError
 from ..parts import Decision, InterruptedCall, Message, decisions_of
@@ -318,7 +319,7 @@ class ModelCall:
         both: list[asyncio.Future[Any]] = [calling, ending]
         try:
             await asyncio.wait(both, return_when=asyncio.FIRST_COMPLETED)
-            await asyncio.wait([calling], timeout=CLEANUP_SECONDS)
+            await asyncio.wait([calling], timeout=_times.CLEANUP_SECONDS)
             return calling.result() if calling.done() else None
         finally:
             calling.cancel()

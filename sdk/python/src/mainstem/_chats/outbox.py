@@ -3,12 +3,10 @@
 import asyncio
 from collections.abc import Callable
 
+from .. import _times
 from .._tasks import is_set_within
 from . import recording
 from .recording import MESSAGE_OVERHEAD
-
-# With a full buffer, the model waits this long for the client. The client then gets the rest from the store.
-_SLOW_CLIENT_SECONDS = 0.25
 
 
 class Outbox:
@@ -39,7 +37,7 @@ class Outbox:
         """Waits while the buffer is full. Without the store, only the client can end the wait."""
         while self.is_full:
             self._taken.clear()
-            if not await is_set_within(_SLOW_CLIENT_SECONDS, self._taken) and is_stored():
+            if not await is_set_within(_times.SLOW_CLIENT_SECONDS, self._taken) and is_stored():
                 self.has_overflowed = True
                 self.end()
 

@@ -6,6 +6,7 @@ from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import Any, Literal, TypeVar
 
+from .. import _times
 from .._client import Mainstem
 from .._connection import NO_RULES
 from .._reader import Batch, batches
@@ -24,9 +25,6 @@ R = TypeVar("R", bound="Replay")
 View = Callable[[Any], Any]
 """Returns a chunk of the AI SDK as its client gets it."""
 
-# A client can have the ID of an unlogged run before the store has its stream. Its request waits this long.
-KNOWN_RUN_SECONDS = 5.0
-POLL_SECONDS = 0.1
 # The client of AG-UI ignores the name of an event, and has no event that takes back a part of a run.
 _CONTINUED = b'{"type":"RUN_ERROR","message":"The answer continues in another attempt. Reconnect.","code":"continued"}'
 _EVENTS_PER_ATTEMPT = 10**9
@@ -134,7 +132,7 @@ class Replay:
             except NotFoundError:
                 if time.monotonic() >= deadline:
                     raise
-            await asyncio.sleep(POLL_SECONDS)
+            await asyncio.sleep(_times.MISSING_RUN_SECONDS)
             self._batches = self._read_stream()
 
     def _read_stream(self) -> AsyncGenerator[Batch, None]:

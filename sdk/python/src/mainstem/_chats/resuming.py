@@ -8,9 +8,9 @@ from contextlib import aclosing
 from dataclasses import replace
 from typing import cast
 
+from .. import _times
 from ..errors import MainstemError
 from . import events, released
-from . import replay as replays
 from .attempts import ATTEMPT_LABEL, has_first_client, is_attempt
 from .chat import announced_runs
 from .events import EventId
@@ -87,11 +87,11 @@ async def reconnect(place: Place, request: Json) -> Reply:
 async def records(place: Place, run: str, first: int, view: View = lambda record: record) -> Reply:
     """Responds to `SharedChatTransport`, which counts the messages of the stream and so needs all of them."""
     mainstem, name = place.chat.mainstem, place.chat.runs.name_of(run)
-    deadline = time.monotonic() + replays.KNOWN_RUN_SECONDS
+    deadline = time.monotonic() + _times.KNOWN_RUN_SECONDS
     while not (info := await mainstem.info(name)):
         if time.monotonic() >= deadline:
             return text_reply(404, _MISSING)
-        await asyncio.sleep(replays.POLL_SECONDS)
+        await asyncio.sleep(_times.MISSING_RUN_SECONDS)
     if first and ATTEMPT_LABEL in info.labels:
         first = await _safe_start(place, name, first)
 
@@ -161,7 +161,7 @@ def _reply_with(headers: Headers, chunks: AsyncGenerator[bytes, None], keep_aliv
 
 
 async def _continue(place: Place, last: EventId, view: View) -> Replay | None:
-    chat, seconds = place.chat, replays.KNOWN_RUN_SECONDS
+    chat, seconds = place.chat, _times.KNOWN_RUN_SECONDS
     if released.is_released(last.run):
         return await released.open_answer(chat, last, seconds)
     replay = await Replay(chat.mainstem, chat.runs.name_of(last.run), last, view=view).open(seconds)
@@ -191,7 +191,7 @@ async def _open_run(place: Place, log: Log, run: Json, replay_ended: bool, view:
     earlier = chunks_of_message(continued) if continued else []
     start = EventId(place.answer_id, run["id"], 0)
     replay = Replay(chat.mainstem, chat.runs.name_of(run["id"]), start, earlier, view)
-    if not await replay.open(replays.KNOWN_RUN_SECONDS if place.run else 0):
+    if not await replay.open(_times.KNOWN_RUN_SECONDS if place.run else 0):
         return None
     await replay.wait_for_response()
     if replay.has_begun or place.run:

@@ -14,12 +14,13 @@ with which the caller ends its model.
 
 import asyncio
 import enum
+import math
 import time
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Literal
 
-from .. import _connection
+from .. import _connection, _times
 from .._tasks import both, is_set_within, keep
 from .._writer import Writer
 from ..errors import MainstemError
@@ -30,15 +31,6 @@ from .recording import Recording
 from .runs import WILL, Outcome, close_stream, is_blocked, is_removed, lacks_room
 from .tree import waiting_messages
 from .turn import Turn
-
-# The model starts without the log after this time, unless its options need the log.
-UNLOGGED_SECONDS = 1.0
-# After a failure of the store, a run tries it again at this interval. A waiting run checks the one before it as often.
-WATCH_SECONDS = 1.0
-# With a full buffer, the answer continues without the store when the store has taken nothing for this time.
-STALL_SECONDS = 3.0
-# A run leaves this time to a stopped one of its process, whose end can have more events than its stream.
-_SETTLE_SECONDS = 1.0
 
 _NO_RESPONSE = "The store does not respond."
 
@@ -152,7 +144,7 @@ class Run:
     async def placed(self) -> None:
         """Returns when the model may start, the request waits for another run, or the run is no longer active."""
         if not self.turn.needs_log:
-            await self._until(lambda: self.state is not State.ENTERING or self.cause, UNLOGGED_SECONDS)
+            await self._until(lambda: self.state is not State.ENTERING or self.cause, _times.UNLOGGED_SECONDS)
             self._move(State.UNLOGGED)
         elif not await self._until(lambda: self.state is not State.ENTERING, self._patience()):
             self._fail(_NO_RESPONSE)
@@ -174,7 +166,7 @@ class Run:
         """Waits while the buffer is full. If the store stalls, the answer continues without its stream."""
         recording = self._recording
         while recording.is_full and self.is_active:
-            seconds = STALL_SECONDS if self.is_stored else 0
+            seconds = _times.STALL_SECONDS if self.is_stored else 0
             if not await self._until(lambda: recording.writer or not self.is_active, seconds):
                 self._cancel_entering()
             elif not self.is_active or await recording.drain(seconds):
@@ -314,7 +306,7 @@ class Run:
                 self._fail(error)
             if self.turn.needs_log:
                 return self.refuse("unavailable")
-            if await self._until(lambda: not self.is_active, WATCH_SECONDS):
+            if await self._until(lambda: not self.is_active, _times.WATCH_SECONDS):
                 return None
 
     async def _try_to_enter(self) -> None:
@@ -349,7 +341,7 @@ class Run:
     # Reports whether the request tries the log again.
     async def _wait_for_turn(self) -> bool:
         turn = self.turn
-        await turn.chat.wait_for_change(turn.offset, WATCH_SECONDS)
+        await turn.chat.wait_for_change(turn.offset, _times.WATCH_SECONDS)
         # A stopped question that waits in the log keeps its turn, and gets an empty answer.
         return self.is_active or (turn.is_queued and self.outcome == "stopped" and not self.refusal)
 
@@ -386,7 +378,7 @@ class Run:
             if other._entering and other.is_accepted and not (other.turn.needs_log or self.turn.needs_log):
                 await asyncio.wait([other._entering])
             if not other.is_active:
-                await asyncio.wait([other.task], timeout=_SETTLE_SECONDS)
+                await asyncio.wait([other.task], timeout=_times.SETTLE_SECONDS)
         return bool(earlier)
 
     def _on_abort(self, writer: Writer) -> None:
@@ -434,9 +426,10 @@ class Run:
     # Renews the log, which a long answer would outlast. A run whose writer has failed also looks for its stop here.
     async def _watch(self) -> None:
         chat = self.turn.chat
-        renew_seconds, renewed_at = min(chat.options.log_ttl_seconds or 3600, 3600) / 4, time.monotonic()
+        renew_seconds = min(chat.options.log_ttl_seconds or math.inf, _times.RENEWAL_SECONDS_MAX) / 4
+        renewed_at = time.monotonic()
         while True:
-            await asyncio.sleep(min(WATCH_SECONDS, renew_seconds))
+            await asyncio.sleep(min(_times.WATCH_SECONDS, renew_seconds))
             # The writer reports a failure of the store.
             with suppress(Exception):
                 if self._recording.is_given_up and self.is_active and await self.turn.is_stopped():
@@ -528,4 +521,4 @@ class LocalRuns:
 
 def patience_of(chat: Chat) -> float:
     """Returns for how many seconds a request waits for a store that it needs."""
-    return max(chat.mainstem._cluster.retry_seconds or 0, _connection.IMPATIENT_SECONDS)
+    return max(chat.mainstem._cluster.retry_seconds or 0, _times.IMPATIENT_SECONDS)

@@ -7,6 +7,7 @@ import uuid
 from contextlib import suppress
 from typing import Any, Literal, get_args
 
+from .. import _times
 from .._client import Mainstem
 from .._connection import JSON, NO_RULES, Request
 from .._labels import label_headers
@@ -32,8 +33,6 @@ WILL = {"type": "error", "errorText": "The answer is incomplete, because its wri
 FAILURE = {"type": "error", "errorText": "The answer is incomplete, because its last attempt has failed. Ask again."}
 COMPLETE = {"mainstem": "complete"}
 
-# A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
-_EARLY_STOP_SECONDS = 300
 
 _UNKNOWN_EVENTS = (
     "The history has no text of the answer %s, because the format of its events is unknown. "
@@ -170,7 +169,7 @@ class RunStreams:
                 await self._mainstem.set_labels(name, {"stop": "true"})
             elif not info and or_prevent:
                 labels, headers = outcome_label("stopped"), {"Stream-Closed": "true"}
-                await self._mainstem.create(name, ttl_seconds=_EARLY_STOP_SECONDS, labels=labels, headers=headers)
+                await self._mainstem.create(name, ttl_seconds=_times.EARLY_STOP_SECONDS, labels=labels, headers=headers)
         except ConflictError:
             await self.close(id)  # The writer has just created it.
         except MainstemError as error:

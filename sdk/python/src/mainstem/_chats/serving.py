@@ -9,6 +9,7 @@ from contextlib import aclosing, suppress
 from functools import partial
 from typing import Any
 
+from .. import _times
 from .._client import Mainstem
 from .._messages import encode
 from .._names import path
@@ -29,8 +30,6 @@ from .run import LocalRuns
 from .runs import is_blocked, lacks_room
 from .wire import BrokenResponseError, Headers, Reply, Request, header, json_reply, text_reply
 
-# A stop and a reload wait this long for a run of their own process to reach the store.
-LOCAL_RUN_SECONDS = 1.0
 FOREIGN_EVENT = "Last-Event-ID is not from this answer. Send the ID of one of its events."
 # The input of AG-UI has all messages of its chat.
 _BODY_BYTES_MAX = 32 * 1024 * 1024
@@ -117,7 +116,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
         return text_reply(400, FOREIGN_EVENT)
     if request.method == "DELETE":
         id = query.get("answer") or place.run or None
-        has_reached = await runs.stop(chat, id, LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
+        has_reached = await runs.stop(chat, id, _times.LOCAL_RUN_SECONDS) or await released.stop_answer(chat)
         return Reply(204, stopped_header(has_reached))
     if request.method == "PATCH" and chat.options.history:
         return await _patch_chat(chat, request, runs)
@@ -125,7 +124,7 @@ async def _serve(place: Place, request: Request, runs: LocalRuns, replay_ended: 
         return _wrong_method("GET, POST, PATCH, DELETE")
 
     if not last:
-        await runs.settle(chat, LOCAL_RUN_SECONDS)
+        await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
     if asks_for_page(chat, request):
         return await _poll(_page(chat, request), request)
     if request.method == "POST":
@@ -258,7 +257,7 @@ async def _patch_listed(chat: Chat, request: Request, runs: LocalRuns) -> Reply:
 
 
 async def _patch(chat: Chat, runs: LocalRuns, edit: Callable[[Log], Awaitable[None]]) -> Reply:
-    await runs.settle(chat, LOCAL_RUN_SECONDS)
+    await runs.settle(chat, _times.LOCAL_RUN_SECONDS)
     try:
         await chat.change(edit)
     except NotFoundError:

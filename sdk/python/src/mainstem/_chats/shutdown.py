@@ -15,13 +15,9 @@ from contextlib import suppress
 from types import FrameType
 from typing import Any, TypeVar
 
-T = TypeVar("T")
+from .. import _times
 
-# A signal handler must take no lock, so a request looks for its sign at this interval. A page that asks again while
-# the server still accepts requests also waits this long.
-CHECK_SECONDS = 1.0
-# A process that is still alive after this time has ignored the signal.
-_SHUTDOWN_SECONDS = 60.0
+T = TypeVar("T")
 
 
 class _Process:
@@ -52,7 +48,10 @@ def watch() -> None:
 
 
 def has_begun() -> bool:
-    return _is_exiting(signal.getsignal(signal.SIGTERM)) or time.monotonic() - _Handler.called_at < _SHUTDOWN_SECONDS
+    return (
+        _is_exiting(signal.getsignal(signal.SIGTERM))
+        or time.monotonic() - _Handler.called_at < _times.SIGNAL_AGE_SECONDS_MAX
+    )
 
 
 def end_readers_too() -> None:
@@ -69,7 +68,7 @@ async def until_shutdown(work: Coroutine[Any, Any, T]) -> T | None:
     watch()
     task = asyncio.create_task(work)
     try:
-        while not (await asyncio.wait([task], timeout=CHECK_SECONDS))[0]:
+        while not (await asyncio.wait([task], timeout=_times.POLL_SIGNAL_SECONDS))[0]:
             if has_begun():
                 return None
         return task.result()

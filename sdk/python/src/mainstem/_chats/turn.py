@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import Literal, TypeVar
 
+from .. import _times
 from .._connection import impatiently
 from .._tasks import both
 from .._writer import Writer
@@ -38,8 +39,6 @@ Entrance = Literal["running", "waiting", "late", "stale", "unpermitted", "overta
 
 # Each append repeats the IDs of the announced runs.
 _ANNOUNCED_MAX = 16
-# A question waits this long for each earlier one, whose server can have died. It then answers them together.
-PRECEDENCE_SECONDS = 2.0
 
 
 class _Step(enum.IntEnum):
@@ -438,7 +437,7 @@ class Turn:
             waiting[index] = present({**waiting[index], "run": self.id if self.outlives_process else None})
         earlier = sum("asks" in one for one in log.waiting[:index])
         self._idle_since = (self._idle_since or time.monotonic()) if is_idle else None
-        if not self._idle_since or time.monotonic() - self._idle_since < earlier * PRECEDENCE_SECONDS:
+        if not self._idle_since or time.monotonic() - self._idle_since < earlier * _times.PRECEDENCE_SECONDS:
             return "waiting"
         await take_waiting(log, index)
         self._note_state(log)

@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
+from .. import _times
 from .._chats import shutdown
 from .._chats.chat import Chat, logger
 from .._chats.events import EventId, closing_event, with_id
@@ -14,8 +15,6 @@ from ..errors import InvalidRequestError, MainstemError, UnavailableError, Wrong
 
 # The URL selects the chat, so the events need no ID for it.
 _ANSWER_ID = "job"
-# While the store is away, a response tries it again at this interval.
-_RETRY_SECONDS = 1.0
 _MISSING = "The answer does not exist or has expired. Ask again."
 _HEADERS = [(b"content-type", b"text/event-stream"), (b"x-accel-buffering", b"no")]
 
@@ -50,7 +49,7 @@ async def _events_of(chat: Chat, after: EventId, replay: Replay | None) -> Async
                 yield closing_event("sse", "incomplete", b"", after.at(None), False)
                 return
         except (UnavailableError, WrongUrlError):
-            await asyncio.sleep(_RETRY_SECONDS)
+            await asyncio.sleep(_times.RESPONSE_RETRY_SECONDS)
     if not replay:
         return
     async with aclosing(replay.chunks()) as chunks:

@@ -5,7 +5,7 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from functools import partial
 
-from .._chats import delivery as deliveries
+from .. import _times
 from .._chats.answering import Answering, Asked
 from .._chats.attempts import ATTEMPT_LABEL, PLACEHOLDER
 from .._chats.chat import Chat, logger
@@ -54,7 +54,7 @@ class _Delivery(Delivery):
         run = self._run
         if run.refusal or not run.outcome:
             return bool(run.refusal)
-        await asyncio.wait([run.task], timeout=deliveries.END_SECONDS)
+        await asyncio.wait([run.task], timeout=_times.END_SECONDS)
         if not (run.writer and run.writer.error):
             return True
         # A server that was frozen can also find its stream closed by a later attempt.

@@ -5,6 +5,7 @@ import secrets
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 
+from .. import _times
 from .._chats.runs import is_run_id
 from .._client import Mainstem
 from .._connection import JSON, NO_RULES, Request
@@ -14,9 +15,6 @@ from .._writer import Lease, Writer
 from ..errors import MainstemError, NotFoundError
 from ..errors import PermissionError as DeniedError
 from .progress import Cause
-
-# A lease stream outlasts the deadline of its run by this time, in which a server can still add the end to the log.
-_SPARE_SECONDS = 3600
 
 
 @dataclass(frozen=True)
@@ -43,7 +41,12 @@ class LeaseFolder:
         """Creates a lease stream, and renews it. Returns None if another server has created it."""
         name, local, own = self._name_of(ticket), self._mainstem._local, secrets.token_hex(8)
         lease = Lease(self._lease_seconds, [], is_quiet=True)
-        settings = {**JSON, **NO_RULES, **lease.headers(), "Stream-TTL": str(deadline_seconds + _SPARE_SECONDS)}
+        settings = {
+            **JSON,
+            **NO_RULES,
+            **lease.headers(),
+            "Stream-TTL": str(deadline_seconds + _times.LEASE_SPARE_SECONDS),
+        }
         body = array_of([encode({"chat": ticket.chat, "answerId": ticket.answer_id})])
         headers, path = {**settings, "If-None-Match": "*", "Stream-Labels": f"request={own}"}, local.connection.path_of
         try:

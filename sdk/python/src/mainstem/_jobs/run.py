@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
+from .. import _times
 from .._chats.chat import Chat, logger
 from .._chats.recording import Recording
 from .._chats.run import LocalRuns, Run, State
@@ -12,9 +13,6 @@ from .._chats.turn import Turn
 from .._connection import impatiently
 from .._writer import Writer
 from ..errors import ClosedError, InvalidRequestError, MainstemError, UnavailableError
-
-# An attempt that ends early waits this long for its last messages, and as long for the end of its lease stream.
-_FLUSH_SECONDS = 5.0
 
 
 class JobTurn(Turn):
@@ -104,7 +102,7 @@ class JobRun(Run):
                 await self._end_lease(self.turn.lease, is_over)
         for clean_up in self.clean_ups if has_closed and self.outcome == "finished" else ():
             try:
-                await asyncio.wait_for(clean_up(), _FLUSH_SECONDS)
+                await asyncio.wait_for(clean_up(), _times.FLUSH_SECONDS)
             except Exception:
                 logger.exception("The finished answer %s cannot delete the state of its agent.", self.turn.chat.name)
 
@@ -113,13 +111,13 @@ class JobRun(Run):
         if not (writer := self.writer):
             return False
         # An exception of the application, such as Ctrl-C, must not wait long for a store that is away.
-        seconds = None if self.outcome == "finished" else _FLUSH_SECONDS
+        seconds = None if self.outcome == "finished" else _times.FLUSH_SECONDS
         try:
             with suppress(MainstemError, asyncio.TimeoutError):
                 await asyncio.wait_for(self._recording.close(self.outcome) if self.outcome else writer.flush(), seconds)
             # After a rejected message, the writer closes the stream itself.
             if writer.error and writer._closing:
-                await asyncio.wait([writer._closing], timeout=_FLUSH_SECONDS)
+                await asyncio.wait([writer._closing], timeout=_times.FLUSH_SECONDS)
         finally:
             writer._end_heartbeats()
         return bool(writer._closing and writer._closing.done() and not writer.error)
@@ -142,7 +140,7 @@ class JobRun(Run):
         # After a failure, the lease runs out.
         with suppress(MainstemError, asyncio.TimeoutError):
             is_lost = bool(self.cause or self.outcome)
-            await asyncio.wait_for(lease._delete() if is_over else lease.close(failed=is_lost), _FLUSH_SECONDS)
+            await asyncio.wait_for(lease._delete() if is_over else lease.close(failed=is_lost), _times.FLUSH_SECONDS)
 
 
 async def record_end(chat: Chat, id: str) -> None:

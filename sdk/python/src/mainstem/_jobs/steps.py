@@ -8,7 +8,7 @@ import secrets
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from .. import _connection, parts
+from .. import _times, parts
 from .._chats.attempts import SAVED
 from .._chats.formats import has_effect, type_of
 from .._chats.log import Json
@@ -19,8 +19,6 @@ from .progress import ENDS, STARTS, Calls, is_result
 from .run import JobRun
 
 INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
-# A tool waits this long for the event with its call.
-CALL_SECONDS = 60.0
 
 
 class StepwiseCall(ModelCall):
@@ -47,7 +45,7 @@ class StepwiseCall(ModelCall):
     async def end_within(self, seconds: float) -> None:
         """Limits `hand_over`. A request first enters the log, or it would be lost."""
         run = self.run
-        await run._until(lambda: run.state is not State.ENTERING, max(seconds, _connection.IMPATIENT_SECONDS))
+        await run._until(lambda: run.state is not State.ENTERING, max(seconds, _times.IMPATIENT_SECONDS))
         if run.state is State.RUNNING:
             await run._until(lambda: not run.is_active, seconds)
         run.release()
@@ -68,7 +66,7 @@ class StepwiseCall(ModelCall):
         if id in self._unknown:
             self._unknown.remove(id)
             calls.running[id] = None
-        if not await run._until(lambda: id in calls.running or not run.is_active, CALL_SECONDS):
+        if not await run._until(lambda: id in calls.running or not run.is_active, _times.TOOL_CALL_SECONDS):
             remedy = "Yield each call of a tool, and let the tool wait with the same ID."
             raise InvalidRequestError(f"The model has not yielded the call {id!r}, so its tool cannot start. {remedy}")
         await self._store()

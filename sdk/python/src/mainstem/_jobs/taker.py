@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from .. import _times
 from .._chats import shutdown
 from .._chats.answering import stored_format
 from .._chats.chat import Chat, logger
@@ -29,13 +30,7 @@ from .run import is_superfluous, record_end
 from .steps import StepwiseCall
 from .stored import StoredRun
 
-# All servers learn of a run together. After a random part of this time, most of them find it taken.
-SPREAD_SECONDS = 0.2
-# The pause after a failure doubles from the first of these times to the second.
-RETRY_SECONDS = 0.5, 15.0
 _TAKINGS_MAX = 8
-# A signal handler must take no lock, so a task looks for its sign at this interval.
-_SIGNAL_SECONDS = 0.2
 
 
 @dataclass(frozen=True)
@@ -118,7 +113,7 @@ class Taker:
             while self._calls or self._following:
                 if shutdown.has_begun() or not threading.main_thread().is_alive():
                     return self.hand_over(None)
-                await asyncio.sleep(_SIGNAL_SECONDS)
+                await asyncio.sleep(_times.RUNS_SIGNAL_SECONDS)
             return None
 
         if not self.leaving.is_set() and (not self._watching or self._watching.done()):
@@ -141,18 +136,18 @@ class Taker:
         await self._persist(follow, f"follow the folder {prefix}")
 
     async def _take_soon(self, name: str) -> None:
-        await asyncio.sleep(SPREAD_SECONDS * random.random())
+        await asyncio.sleep(_times.SPREAD_SECONDS * random.random())
         await self._persist(partial(self._take, name), f"continue the run of {name}")
 
     async def _persist(self, work: Callable[[], Awaitable[None]], purpose: str) -> None:
-        seconds = RETRY_SECONDS[0]
+        seconds = _times.TAKE_RETRY_SECONDS
         while not self.leaving.is_set():
             try:
                 return await work()
             except Exception as error:  # The token function of the application can raise anything.
                 logger.error("This server cannot %s, and tries again. %s", purpose, error)
             await is_set_within(seconds, self.leaving)
-            seconds = min(2 * seconds, RETRY_SECONDS[1])
+            seconds = min(2 * seconds, _times.TAKE_RETRY_SECONDS_MAX)
         return None
 
     # The reads precede the election, so a server that lacks a right keeps no other one from the run.

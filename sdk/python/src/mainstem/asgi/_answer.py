@@ -18,8 +18,8 @@ from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Literal
 
-from .. import _connection
-from .._chats import delivery, events
+from .. import _connection, _times
+from .._chats import events
 from .._chats.answering import interruption_of, reply_to_refusal
 from .._chats.events import EventId, Interruption
 from .._chats.log import Json
@@ -38,17 +38,6 @@ from ._question import with_body
 from ._request import Request
 from ._stoppable import end_graph
 from ._waiting import Waiting
-
-# Most handlers begin or refuse their response within this time. They need no announcement.
-QUESTION_SECONDS = 0.05
-# After a stop, the handler has this time to notice the disconnect. Then `send` can raise OSError.
-STOP_SECONDS = 1.0
-# After the end, `send` returns at once, as in a server. After this time, it lets other tasks run first.
-BURST_SECONDS = 0.1
-# The `send` with the end of a body takes this time. An application that cancels it has failed.
-_LAST_SEND_SECONDS = 0.01
-# A cancelled request has this time to send the event for an incomplete answer.
-_CLOSING_SECONDS = 0.1
 
 
 class _Response(enum.Enum):
@@ -193,7 +182,7 @@ class Answer:
                 self._handler.cancel(*cancellation.args)
                 await asyncio.wait([self._handler.task])
                 if self._sending:
-                    await asyncio.wait([self._sending], timeout=_CLOSING_SECONDS)
+                    await asyncio.wait([self._sending], timeout=_times.CLOSING_SECONDS)
                 if not self._handler.task.cancelled():
                     self._handler.task.result()
             raise
@@ -222,7 +211,7 @@ class Answer:
             # The handler takes the client for gone, and has not responded.
             await reply(self._send, 204, headers=self._headers)
         # A server waits only for its requests at a shutdown, and a serverless host freezes the process after them.
-        await asyncio.wait([self.run.task], timeout=delivery.END_SECONDS if has_failed else patience_of(self.turn.chat))
+        await asyncio.wait([self.run.task], timeout=_times.END_SECONDS if has_failed else patience_of(self.turn.chat))
         if has_failed:
             handling.result()
 
@@ -253,7 +242,7 @@ class Answer:
         await self._call(app, scope, receive, send)
 
     async def _call(self, app: App, scope: Scope, receive: Receive, send: Send) -> None:
-        self._timer = asyncio.get_running_loop().call_later(QUESTION_SECONDS, self._announce)
+        self._timer = asyncio.get_running_loop().call_later(_times.QUESTION_SECONDS, self._announce)
         if self.turn.chat.options.history:
             await self.turn.load_files()
             receive = with_body(scope, receive, lambda: self._question.with_messages(self.turn))
@@ -270,7 +259,7 @@ class Answer:
             starter = self._starter
             if self._interruption and starter and starter not in (self._handler.task, asyncio.current_task()):
                 self._starter = None
-                await end_graph(starter, STOP_SECONDS)
+                await end_graph(starter, _times.STOP_SECONDS)
             return {"type": "http.disconnect"}
 
     async def _send(self, message: Message) -> None:
@@ -339,7 +328,7 @@ class Answer:
         await asyncio.shield(self._starting)
         # The framework needs a moment for the disconnect, which keeps it from starting the model.
         if not self.run.is_active:
-            await asyncio.sleep(_LAST_SEND_SECONDS)
+            await asyncio.sleep(_times.LAST_SEND_SECONDS)
 
     async def _enter_and_respond(self, start: Message) -> None:
         headers, turn = list(start.get("headers", ())), self.turn
@@ -376,7 +365,7 @@ class Answer:
             return await self._drop(has_more)
         body.add(part)
         async with self._sending_lock:
-            await (body.room() if has_more else asyncio.sleep(_LAST_SEND_SECONDS))
+            await (body.room() if has_more else asyncio.sleep(_times.LAST_SEND_SECONDS))
         if not has_more:
             body.has_last_part = True
             # An application can cancel the task that sends its answer, and then end the response properly.
@@ -388,10 +377,10 @@ class Answer:
     # such a task gets the error only from a server that would raise it too.
     async def _drop(self, has_more: bool) -> None:
         seconds = time.monotonic() - (self._ended_at or 0)
-        if seconds >= BURST_SECONDS:
+        if seconds >= _times.BURST_SECONDS:
             await asyncio.sleep(0)
         can_raise = self._handler.server_raises or asyncio.current_task() is self._handler.task
-        if seconds >= STOP_SECONDS and has_more and can_raise:
+        if seconds >= _times.STOP_SECONDS and has_more and can_raise:
             self._has_refused = True
             raise ConnectionResetError("The answer was stopped.")
 

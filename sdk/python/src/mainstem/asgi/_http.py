@@ -5,6 +5,7 @@ import logging
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import aclosing, asynccontextmanager, suppress
 
+from .. import _times
 from .._chats.wire import BrokenResponseError, KeepAlive, Reply, text_reply
 from .._chats.wire import Message as Message
 from .._chats.wire import Receive as Receive
@@ -13,8 +14,6 @@ from .._chats.wire import Send as Send
 
 App = Callable[[Scope, Receive, Send], Awaitable[None]]
 
-# Proxies end a response that is silent for 30 or 60 s.
-KEEP_ALIVE_SECONDS = 15.0
 
 log = logging.getLogger("mainstem.asgi")
 
@@ -81,7 +80,7 @@ async def send_body(
     async def send_keep_alives() -> None:
         with suppress(OSError):
             while True:
-                await asyncio.sleep(KEEP_ALIVE_SECONDS)
+                await asyncio.sleep(_times.MIDDLEWARE_KEEP_ALIVE_SECONDS)
                 if is_sse() and not is_sending and (text := keep_alive.text()):
                     await write(text)
 

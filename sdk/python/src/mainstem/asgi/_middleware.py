@@ -13,6 +13,7 @@ from typing import Literal
 from urllib.parse import parse_qsl
 from uuid import UUID
 
+from .. import _times
 from .._chats import serving
 from .._chats.answering import refusal_of_files
 from .._chats.chat import Chat, Options, Overlap
@@ -40,8 +41,6 @@ from ._readers import show_reader
 
 OwnerId = str | int | UUID | None
 
-# At a shutdown, the cancelled handlers have this time for their cleanup, and their answers for the store.
-SHUTDOWN_SECONDS = 3.0
 _NO_USER = "The request has no user. Send the Authorization and the cookies of the question. A backend must send one."
 # A path with parameters stands for any number of paths.
 _KNOWN_PATHS_MAX = 1000
@@ -218,7 +217,7 @@ class Resumable:
         if message["type"] == "lifespan.shutdown":
             for answer in self._answers:
                 answer.cancel()
-            await kept_tasks(SHUTDOWN_SECONDS)
+            await kept_tasks(_times.SHUTDOWN_SECONDS)
         return message
 
     # Returns the path of the question, and the ID if the path names an answer. Other requests have no path.

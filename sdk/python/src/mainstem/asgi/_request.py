@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 
+from .. import _times
 from .._chats.wire import header
 from ._http import Message, Receive, Scope
 
@@ -55,5 +56,5 @@ class Request:
         # Some servers raise an error when the connection is gone.
         with suppress(Exception):
             while (await self._receive())["type"] != "http.disconnect":  # noqa: ASYNC110
-                await asyncio.sleep(0.1)  # A middleware that has read the body can return it again and again.
+                await asyncio.sleep(_times.DISCONNECT_SECONDS)
         self.left.set()

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import suppress
 
+from .. import _times
 from .._chats import events
 from .._chats.delivery import error_event
 from .._chats.replay import Replay
@@ -10,7 +11,6 @@ from .._chats.run import Run, State
 from .._chats.wire import NO_STORE, Headers, KeepAlive
 from .._connection import impatience
 from ..errors import MainstemError
-from . import _http
 from ._body import EarlierBodies
 from ._http import Message, Send
 
@@ -65,7 +65,7 @@ class Waiting:
         impatience()
         with suppress(OSError):
             while True:
-                await asyncio.sleep(_http.KEEP_ALIVE_SECONDS)
+                await asyncio.sleep(_times.MIDDLEWARE_KEEP_ALIVE_SECONDS)
                 headers = await self._early_headers() if self._sent is None else None
                 async with self._lock:
                     if headers:

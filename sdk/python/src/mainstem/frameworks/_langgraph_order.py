@@ -15,11 +15,9 @@ from uuid import UUID
 from langchain_core.callbacks import AsyncCallbackHandler, BaseCallbackHandler
 from langgraph.config import get_stream_writer
 
+from .. import _times
 from ..errors import InvalidRequestError
 from ._langgraph_nodes import TOOLS_NODE
-
-# A thread waits this long for a sign of the event loop, which can itself be waiting for the thread.
-_BLOCKED_SECONDS = 10.0
 
 
 class Permit(Future[None]):
@@ -65,7 +63,7 @@ class SubgraphGate(AsyncCallbackHandler):
         if self._loop.is_closed():
             raise asyncio.CancelledError
         sign = asyncio.wrap_future(asyncio.run_coroutine_threadsafe(asyncio.sleep(0), self._loop))
-        await asyncio.wait([sign], timeout=_BLOCKED_SECONDS)
+        await asyncio.wait([sign], timeout=_times.BLOCKED_SECONDS)
         if not sign.done():
             raise InvalidRequestError("An async node blocks the event loop. Call its subgraph with ainvoke.")
 

@@ -8,6 +8,7 @@ import random
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, TypeVar
 
+from .. import _times
 from .._chats.log import DamagedError, Json, Log
 from .._client import Mainstem, _whole_seconds
 from .._connection import Connection, closed_client
@@ -19,7 +20,6 @@ T = TypeVar("T")
 
 _ATTEMPTS_MAX = 100
 _PAGE_ENTRIES_MAX = 1000
-_PARTIAL_SECONDS = 1.0
 
 # The last unfinished change of each stream in each client and event loop.
 _last_changes: dict[tuple[Connection, tuple[bytes, ...]], asyncio.Task[Any]] = {}
@@ -89,7 +89,7 @@ class Items:
             log, result = await self._view(edit, 2, waits_for_writer=True)
             if not log.is_changed or await log.commit(self._ttl_seconds, labels_of(log.state)):
                 return result
-            await asyncio.sleep(0.01 * attempt * random.random())
+            await asyncio.sleep(_times.CONFLICT_SECONDS * attempt * random.random())
         raise UnavailableError(f"Other clients keep changing {self._name}. Try again.")
 
     async def _view(
@@ -101,7 +101,7 @@ class Items:
             # Two long changes would otherwise interrupt each other for ever. A log that stands still has no writer.
             while waits_for_writer and log.is_partial and log.offset != partial_at:
                 partial_at = log.offset
-                await asyncio.sleep(_PARTIAL_SECONDS)
+                await asyncio.sleep(_times.PARTIAL_SECONDS)
                 log = await Log.read(self._mainstem, self._name, entries)
             while True:
                 try:

@@ -2,7 +2,6 @@ import asyncio
 import logging
 import re
 from collections.abc import AsyncIterator, Callable, Iterator
-from pathlib import Path
 from typing import Any
 
 import aiohttp
@@ -10,23 +9,18 @@ import pytest
 from environments import Environment, environments_of
 from workers import Model, User, Worker, eventually
 
-import mainstem
 from mainstem import Mainstem
 from mainstem.asgi import Resumable
 
+import times
 from cluster import Cluster
-
-
-@pytest.fixture(autouse=True)
-def log_first(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A response begins only when the log has its run, so that the next request finds it on a slow machine too."""
-    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 900)
+from support import files_of_tasks
 
 
 @pytest.fixture
-def unlogged(log_first: None, monkeypatch: pytest.MonkeyPatch) -> None:
+def unlogged() -> None:
     """A model starts without the log, for a test that holds back the store."""
-    monkeypatch.setattr("mainstem._chats.run.UNLOGGED_SECONDS", 1.0)
+    times.change(unlogged=0.1)
 
 
 @pytest.fixture
@@ -72,7 +66,7 @@ async def start(cluster: Cluster, environment: Environment, errors: object) -> A
 
     yield start
     try:
-        await eventually(lambda: not any(worker.server_state.tasks for worker in workers) and not _tasks_of_package())
+        await eventually(lambda: not any(worker.server_state.tasks for worker in workers) and not files_of_tasks())
         await eventually(lambda: _have_no_live_reads(cluster))
     finally:
         for worker in workers:
@@ -91,12 +85,6 @@ async def user(start: object) -> AsyncIterator[User]:
         # The garbage collector would report the connection of a broken or unread response.
         for response in user.responses:
             response.close()
-
-
-def _tasks_of_package() -> list[asyncio.Task[Any]]:
-    package = str(Path(mainstem.__file__).parent)
-    codes = {task: getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks()}
-    return [task for task, code in codes.items() if code and code.co_filename.startswith(package)]
 
 
 async def _have_no_live_reads(cluster: Cluster) -> bool:

@@ -9,16 +9,10 @@ from pathlib import Path
 from typing import Any
 
 from mainstem import Chats, Mainstem, blocking
-from mainstem._chats import delivery, serving
-from mainstem._chats import model as models
+
+import times
 
 NAME, NOTES = os.environ["CHAT"], Path(os.environ["NOTES"])
-
-
-def wait_of(request: Any, _: object) -> float:
-    if request.query["after"]:
-        (NOTES / "poll").touch()
-    return 3600
 
 
 def model(_: object) -> Iterator[str]:
@@ -30,11 +24,13 @@ def model(_: object) -> Iterator[str]:
 def chats_of(kind: Any, client: Any) -> Any:
     """The first request creates the object, as in the views of Django."""
     mainstem = client(os.environ["DS_URL"].split(","), token=os.environ["DS_TOKEN"], retry_seconds=90)
-    return kind(mainstem, lease_seconds=3600)
+    return kind(mainstem, lease_seconds=3600, poll_seconds=3600)
 
 
 def respond(request: Any, kinds: tuple[Any, Any] = (blocking.Chats, blocking.Mainstem)) -> Any:
     chats = chats_of(*kinds)
+    if "Poll" in request.headers:
+        (NOTES / "poll").touch()
     return chats.answer(NAME, "q", model) if request.method == "POST" else chats.serve(NAME, request)
 
 
@@ -68,7 +64,5 @@ def django(*, is_async: bool = True) -> Any:
 
 
 urlpatterns: list[Any] = []
-serving._wait_of = wait_of
-models.CLEANUP_SECONDS = blocking.CLEANUP_SECONDS = 0.01
-# A response ends only after its run, so the log does not change during the poll.
-delivery.END_SECONDS = 90
+times.reset()
+times.change(cleanup=0.01, poll_max=3600)

@@ -9,10 +9,13 @@ from pathlib import Path
 from typing import Any
 
 import mainstem
-from mainstem import _responses, blocking, parts
+from mainstem import blocking, parts
+
+import times
 
 NAME, NOTES = os.environ["CHAT"], Path(os.environ["NOTES"])
-_responses.KEEP_ALIVE_SECONDS = 0.1
+times.reset()
+times.change(keep_alive=0.1)
 
 
 def tool() -> parts.ToolResult:

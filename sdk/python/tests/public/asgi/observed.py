@@ -28,6 +28,8 @@ from fastapi.sse import EventSourceResponse
 from mainstem import Mainstem
 from mainstem.asgi import Resumable
 
+import times
+
 SSE = "text/event-stream"
 request_id, tenant = ContextVar("request_id", default=""), ContextVar("tenant", default="")
 notes = os.open(os.environ["NOTES"], os.O_WRONLY | os.O_APPEND | os.O_CREAT)
@@ -210,6 +212,7 @@ class Log(logging.Handler):
             note("log", record.name, record.levelname, record.exc_info and record.exc_info[0].__name__)
 
 
+times.reset()
 apps = {"alone": build(False), "wrapped": build(True)}
 has_handlers = threading.Event()
 ending_requests: set[str] = set()

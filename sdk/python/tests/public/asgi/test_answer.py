@@ -21,10 +21,13 @@ from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, UnavailableError, blocking, parts
-from mainstem._chats import recording, shutdown
+from mainstem._chats import recording
 
+import times
 from cluster import Cluster
 from support import Connect, Proxy
+
+pytestmark = pytest.mark.usefixtures("errors")
 
 
 class Site:
@@ -87,15 +90,6 @@ def saying(*steps: Any) -> Any:
 
 def text_in(body: bytes) -> str:
     return "".join(chunk.get("delta", "") for chunk in chunks_in(body))
-
-
-@pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem._chats.model.CLEANUP_SECONDS", 90)
-    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 90)
-    monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
 
 
 @pytest.fixture(params=["route", "job"])
@@ -195,10 +189,8 @@ async def test_approval_runs_its_tool_once(site: Site) -> None:
     assert (await site.history(), paid) == ((["q", "output-available"], []), [5])
 
 
-async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(
-    site: Site, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.01)
+async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(site: Site) -> None:
+    times.change(keep_alive=0.01)
     first = site.ask("q1", saying("a", gate := asyncio.Event(), "1"))
     await eventually(lambda: text_in(first.body))
     second = site.ask("q2", saying("a2"), overlap="wait")
@@ -266,18 +258,18 @@ async def test_silent_model_fails(
 
 
 async def test_steady_model_outlasts_its_limit_for_silence(connect: Connect, errors: list[logging.LogRecord]) -> None:
-    site, times = Site(connect(), False, silence_seconds=0.5), [time.monotonic()]
+    site, moments = Site(connect(), False, silence_seconds=0.5), [time.monotonic()]
 
     async def model(run: ModelRun) -> AsyncIterator[str]:
         for _ in range(20):
             await asyncio.sleep(0.05)
-            times.append(time.monotonic())
+            moments.append(time.monotonic())
             yield "a"
 
     asked = await site.ask("q", model)
-    times.append(time.monotonic())
+    moments.append(time.monotonic())
     # A pause of the whole process is a real silence.
-    if max(later - earlier for earlier, later in itertools.pairwise(times)) < 0.4:
+    if max(later - earlier for earlier, later in itertools.pairwise(moments)) < 0.4:
         assert (text_in(asked.body), errors) == ("a" * 20, [])
     errors.clear()
 
@@ -420,7 +412,6 @@ async def test_slow_page_gets_the_rest_from_the_store(
     connect: Connect, monkeypatch: pytest.MonkeyPatch, is_async: bool
 ) -> None:
     monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
-    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 90)
     site, words = Site(connect()), [f"{i} " for i in range(100)]
     asked = site.ask("q", saying(*words) if is_async else lambda _: words)
     asked.reads.clear()
@@ -448,9 +439,8 @@ async def test_question_gets_a_status_without_the_store(
 
 
 async def test_page_of_a_job_waits_for_the_store(
-    connect: Connect, proxy: Proxy, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
+    connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
 ) -> None:
-    monkeypatch.setattr("mainstem._jobs.events._RETRY_SECONDS", 0.01)
     site, away = Site(connect()), Chats(connect(proxy.url, retry_seconds=0))
     id = await site.chats.reserve(site.name, "q")
     await site.chats.write(site.name, id, saying("a"))
@@ -468,8 +458,6 @@ async def test_page_of_a_job_waits_for_the_store(
 async def test_shutdown_reaches_the_handler_of_any_server(
     connect: Connect, monkeypatch: pytest.MonkeyPatch, path: str
 ) -> None:
-    monkeypatch.setattr(shutdown, "CHECK_SECONDS", 0.01)
-    monkeypatch.setattr(shutdown._Handler, "called_at", shutdown._Handler.called_at)
     site, signals = Site(connect()), []
     # Only the shutdown can end this wait.
     monkeypatch.setattr("mainstem._chats.serving._page", lambda *_: asyncio.Event().wait())

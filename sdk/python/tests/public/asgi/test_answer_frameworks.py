@@ -25,6 +25,7 @@ from workers import Reading, Worker, eventually
 
 from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, Runs, blocking
 
+import times
 from cluster import Cluster
 
 METHODS = ["GET", "PATCH", "DELETE"]
@@ -142,8 +143,7 @@ async def start(stack: AsyncExitStack, framework: str, views: Views) -> str:
 async def test_chat(
     cluster: Cluster, client: Mainstem, name: str, monkeypatch: pytest.MonkeyPatch, framework: str, is_async: bool
 ) -> None:
-    monkeypatch.setattr("mainstem._responses.KEEP_ALIVE_SECONDS", 0.05)
-    monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
+    times.change(keep_alive=0.05)
     closes = []
     connection = SimpleNamespace(
         in_atomic_block=False,
@@ -208,8 +208,6 @@ async def test_later_attempt_returns_its_connections_to_django(
     queried, closed = [], []
     connection = SimpleNamespace(in_atomic_block=False, close=lambda: closed.append(threading.current_thread()))
     monkeypatch.setattr(db.connections, "all", lambda **_: [connection])
-    monkeypatch.setattr("mainstem._chats.shutdown._Process.has_runs", False)
-    monkeypatch.setattr("mainstem._chats.shutdown._Handler.called_at", -float("inf"))
 
     @async_unsafe
     def query() -> str:

@@ -14,6 +14,8 @@ from workers import eventually
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem._chats.runs import WILL
 
+import times
+
 pytestmark = pytest.mark.usefixtures("errors")
 
 
@@ -153,15 +155,15 @@ async def open_call(client: Mainstem) -> Callable[[str], Awaitable[int]]:
     return lambda page: patch(app.worker(), {"claim": "t", "page": page})
 
 
-async def test_claim_goes_to_one_page_which_can_renew_it(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._chats.claims._CLAIM_SECONDS", 3600)
+async def test_claim_goes_to_one_page_which_can_renew_it(client: Mainstem) -> None:
+    times.change(claim=3600)
     claim, pages = await open_call(client), ["a", "A", "b", "B", "c" * 64]
     statuses = await asyncio.gather(*map(claim, pages))
     assert (sorted(statuses), await asyncio.gather(*map(claim, pages))) == ([204, 409, 409, 409, 409], statuses)
 
 
-async def test_claim_expires_while_another_page_asks(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._chats.claims._CLAIM_SECONDS", 1)
+async def test_claim_expires_while_another_page_asks(client: Mainstem) -> None:
+    times.change(claim=1)
     claim = await open_call(client)
     assert await claim("gone") == 204
 

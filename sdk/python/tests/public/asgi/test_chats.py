@@ -20,16 +20,10 @@ from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem._chats.log import Log
 from mainstem.asgi import Resumable, answer_of
 
+import times
 from support import Connect, Proxy
 
-
-@pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.1)
-    # A request whose route has failed then also lasts until the store has its end.
-    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 90)
-    monkeypatch.setattr("mainstem._chats.serving.LOCAL_RUN_SECONDS", 90)
+pytestmark = pytest.mark.usefixtures("errors")
 
 
 @pytest.fixture
@@ -89,11 +83,10 @@ async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Applicat
 
 @pytest.mark.parametrize(("has_left", "text"), [(False, "ab"), (True, "a")])
 async def test_history_has_what_pages_have_shown_of_a_stopped_answer(
-    app: Application, monkeypatch: pytest.MonkeyPatch, has_left: bool, text: str
+    app: Application, has_left: bool, text: str
 ) -> None:
     # The worker learns of the stop only from the refusal of its next event.
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
-    monkeypatch.setattr("mainstem._writer._PAUSE_SECONDS", 900)
+    times.change(heartbeat=900, writer_pause=900)
     asked = app.ask(["q"], unfinished("a", gate := asyncio.Event(), say("b")[1], asyncio.Event()))
     await app.until_stored("'a'")
     if has_left:
@@ -147,10 +140,8 @@ async def test_approval_that_the_route_refuses_remains_open(connect: Connect, co
 
 
 @pytest.mark.parametrize(("overlap", "is_refused"), [("wait", False), ("wait", True), ("steer", False)])
-async def test_waiting_question_gets_keep_alives(
-    connect: Connect, monkeypatch: pytest.MonkeyPatch, overlap: str, is_refused: bool
-) -> None:
-    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.01)
+async def test_waiting_question_gets_keep_alives(connect: Connect, overlap: str, is_refused: bool) -> None:
+    times.change(middleware_keep_alive=0.01)
     app = Application(connect(), overlap=overlap)
     first = app.ask(["q1"], unfinished("a1", gate := asyncio.Event()))
     await app.until_stored("a1")
@@ -165,10 +156,8 @@ async def test_waiting_question_gets_keep_alives(
 
 
 @pytest.mark.parametrize("is_ai_sdk", [False, True])
-async def test_waiting_question_gets_keep_alives_while_the_model_thinks(
-    connect: Connect, monkeypatch: pytest.MonkeyPatch, is_ai_sdk: bool
-) -> None:
-    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.01)
+async def test_waiting_question_gets_keep_alives_while_the_model_thinks(connect: Connect, is_ai_sdk: bool) -> None:
+    times.change(middleware_keep_alive=0.01)
     app = Application(connect(), overlap="wait")
     app.headers, worker = app.headers if is_ai_sdk else {}, app.worker()
     first = app.ask(["q1"], [gate := asyncio.Event(), *say("a1")], worker)
@@ -347,8 +336,8 @@ async def test_deletions_store_each_id_only_a_few_times(app: Application) -> Non
     assert await app.texts() == ["q640"]
 
 
-async def test_racing_questions_are_neither_lost_nor_doubled(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._chats.turn.PRECEDENCE_SECONDS", 0.05)
+async def test_racing_questions_are_neither_lost_nor_doubled(client: Mainstem) -> None:
+    times.change(precedence=0.05)
     app = Application(client, overlap="wait")
     await asyncio.gather(*(app.ask([f"q{i}"], say("a")) for i in range(8)))
     texts = await app.texts()

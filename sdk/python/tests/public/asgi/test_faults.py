@@ -12,9 +12,10 @@ from starlette.responses import JSONResponse
 from test_protocol import Call
 from workers import eventually
 
-from mainstem import Chats, Mainstem, MainstemError, UnavailableError, _connection
+from mainstem import Chats, Mainstem, MainstemError, UnavailableError
 from mainstem._connection import Request
 
+import times
 from support import Connect, Proxy
 
 REFUSAL = JSONResponse("No.", 429)
@@ -141,13 +142,10 @@ async def test_chat_goes_on_without_the_start_of_its_run(client: Mainstem, name:
     assert summary((await chats.history(name)).messages) == ["note", "q2"]
 
 
-async def test_view_does_not_wait_for_a_store_that_is_down(
-    proxy: Proxy, connect: Connect, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_view_does_not_wait_for_a_store_that_is_down(proxy: Proxy, connect: Connect, name: str) -> None:
     chats = Chats(connect(proxy.url, retry_seconds=None))
     await chats.history(name)
-    monkeypatch.setattr(_connection, "_RETRY_SECONDS", 3600)
-    monkeypatch.setattr(_connection, "IMPATIENT_SECONDS", 0.1)
+    times.change(retry=3600, impatient=0.1)
     proxy.respond(503)
     calls = chats.reserve(name), chats.history(name), chats.list("tests/"), chats.rename(name, "a"), chats.delete(name)
     results = await asyncio.wait_for(asyncio.gather(*calls, return_exceptions=True), 60)

@@ -22,6 +22,8 @@ from workers import Model, Reading, User, eventually
 
 from mainstem import Mainstem
 
+import times
+
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
 async def test_framework(
@@ -56,11 +58,11 @@ async def test_framework(
 @pytest.mark.parametrize("method", ["astream", "astream_events"])
 @pytest.mark.parametrize("response", [StreamingResponse, EventSourceResponse])
 async def test_stop_ends_the_graph_of_an_unchanged_route(
-    client: Mainstem, errors: object, monkeypatch: pytest.MonkeyPatch, method: str, response: Any
+    client: Mainstem, errors: object, method: str, response: Any
 ) -> None:
     from langgraph.graph import START, MessagesState, StateGraph
 
-    monkeypatch.setattr("mainstem.asgi._answer.STOP_SECONDS", 900)
+    times.change(stop=900)
     model = Model()
 
     async def think(_: MessagesState) -> None:
@@ -232,11 +234,10 @@ async def test_application_and_client_observe_the_same_as_with_the_framework_alo
     environments: dict[str, Environment],
     user: User,
     tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.25)
+    times.change(heartbeat=0.25)
     # On a slow machine, a framework can need any time to notice the disconnect.
-    monkeypatch.setattr("mainstem.asgi._answer.STOP_SECONDS", 900)
+    times.change(stop=900)
     route, models = framework(ModelOfRequest(), tmp_path), {}
     app, user.path = observed(route.app, models), route.path
     workers = {"alone": (start(app, is_wrapped=False), None)}

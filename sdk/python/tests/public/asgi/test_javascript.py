@@ -61,8 +61,7 @@ def client(connect: Connect) -> Mainstem:
 
 
 @pytest.fixture
-def js(node: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch) -> JavaScript:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
+def js(node: subprocess.Popen[bytes]) -> JavaScript:
 
     async def call(*arguments: object) -> Any:
         node.stdin.write(json.dumps(arguments).encode() + b"\n")

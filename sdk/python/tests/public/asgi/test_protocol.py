@@ -22,13 +22,16 @@ from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import InvalidRequestError, Mainstem
-from mainstem._chats import recording, replay
+from mainstem._chats import recording
 from mainstem._chats.events import EventSplitter
 from mainstem._chats.turn import Turn
 from mainstem._connection import Connection, Request
-from mainstem.asgi import Resumable, _answer, stoppable
+from mainstem.asgi import Resumable, stoppable
 
+import times
 from cluster import Cluster
+
+pytestmark = pytest.mark.usefixtures("errors")
 
 SSE = "text/event-stream"
 
@@ -103,12 +106,6 @@ def ask(app: Any, **options: Any) -> Call:
 
 def numbers(body: bytes) -> list[int]:
     return [int(number) for number in re.findall(rb"<(\d+)>", body)]
-
-
-@pytest.fixture(autouse=True)
-def patience(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
-    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 90)
-    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 90)
 
 
 def test_events_do_not_depend_on_chunks() -> None:
@@ -193,10 +190,8 @@ async def test_other_bodies_pass_unchanged(client: Mainstem, media_type: str, ch
 
 
 @pytest.mark.parametrize("part", [b"It is\nid: ", b"data: a\n\n"])
-async def test_keep_alives_wait_for_an_event_after_plain_text(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, part: bytes
-) -> None:
-    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+async def test_keep_alives_wait_for_an_event_after_plain_text(client: Mainstem, part: bytes) -> None:
+    times.change(middleware_keep_alive=0.001)
     steps = asyncio.Semaphore(0)
 
     async def body() -> AsyncIterator[bytes]:
@@ -232,9 +227,9 @@ async def test_keep_alives_wait_for_an_event_after_plain_text(
     ],
 )
 async def test_keep_alives_precede_the_first_event(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, earlier: list[tuple[str, bytes]], headers: dict[str, str]
+    client: Mainstem, earlier: list[tuple[str, bytes]], headers: dict[str, str]
 ) -> None:
-    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+    times.change(middleware_keep_alive=0.001)
     gate = asyncio.Event()
 
     async def body() -> AsyncIterator[bytes]:
@@ -320,7 +315,6 @@ async def test_late_response_does_not_replace_a_newer_one(
         return await announce(turn, log)
 
     monkeypatch.setattr(Turn, "announce", announce_late)
-    monkeypatch.setattr("mainstem._chats.run._SETTLE_SECONDS", 90)
 
     async def prepares(scope: Any, receive: Any, send: Any) -> None:
         gates.append(asyncio.Event())
@@ -340,14 +334,14 @@ async def test_late_response_does_not_replace_a_newer_one(
     assert (await Call(app, "GET /chat/a/stream")).body == second.body
 
 
-async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem) -> None:
     async def endless(_: Any, __: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", SSE.encode())]})
         while True:
             await send({"type": "http.response.body", "body": b"data: a\n\n", "more_body": True})
             await asyncio.sleep(0.01)
 
-    monkeypatch.setattr(_answer, "STOP_SECONDS", 0.05)
+    times.change(stop=0.05)
     asked = ask(app := wrap(endless, client))
     await eventually(lambda: asked.body)
     await Call(app, "DELETE /chat/a/stream")
@@ -355,10 +349,8 @@ async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem, monkeypatch
 
 
 @pytest.mark.parametrize("spec", ["2.3", "2.4"])
-async def test_stop_during_a_burst_cancels_the_generator_as_a_disconnect_does(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, spec: str
-) -> None:
-    monkeypatch.setattr(_answer, "BURST_SECONDS", 900)
+async def test_stop_during_a_burst_cancels_the_generator_as_a_disconnect_does(client: Mainstem, spec: str) -> None:
+    times.change(burst=900)
 
     async def observe(is_wrapped: bool) -> list[str]:
         notes, stops = [], []
@@ -386,8 +378,8 @@ async def test_stop_during_a_burst_cancels_the_generator_as_a_disconnect_does(
     assert await observe(True) == await observe(False) == ["CancelledError", "background task"]
 
 
-async def test_stop_ends_a_generator_that_never_waits(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_answer, "STOP_SECONDS", 900)
+async def test_stop_ends_a_generator_that_never_waits(client: Mainstem) -> None:
+    times.change(stop=900)
     # Only the disconnect ends the generator before its last chunk.
     chunks = itertools.repeat(b"data: a\n\n", 20_000_000)
     asked = ask(app := wrap(streaming(chunks), client))
@@ -399,11 +391,9 @@ async def test_stop_ends_a_generator_that_never_waits(client: Mainstem, monkeypa
 
 @pytest.mark.parametrize("last", ["background task", "store"])
 @pytest.mark.usefixtures("unlogged")
-async def test_stopped_request_lasts_until_its_work_is_done(
-    cluster: Cluster, client: Mainstem, monkeypatch: pytest.MonkeyPatch, last: str
-) -> None:
+async def test_stopped_request_lasts_until_its_work_is_done(cluster: Cluster, client: Mainstem, last: str) -> None:
     """A server waits only for its requests at a shutdown, and a serverless host freezes the process after them."""
-    monkeypatch.setattr("mainstem._chats.delivery.END_SECONDS", 0)
+    times.change(end=0)
     gates = {"background task": asyncio.Event(), "store": asyncio.Event()}
     events = (f"data: {token}\n\n" async for token in Model(allowed=1).tokens())
     response = StreamingResponse(events, media_type=SSE, background=BackgroundTask(gates["background task"].wait))
@@ -459,7 +449,7 @@ async def test_stalled_store_and_client_bound_the_buffers(
     cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
-    monkeypatch.setattr("mainstem._chats.run.STALL_SECONDS", 0.05)
+    times.change(stall=0.05)
     produced = []
     chunks = (produced.append(i) or b"data: <%d>\n\n" % i for i in range(300))
     async with Mainstem(cluster.urls, token=asyncio.Event().wait) as stalled:

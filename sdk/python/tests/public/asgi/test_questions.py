@@ -18,17 +18,15 @@ from mainstem import Mainstem
 from mainstem._chats.chat import announced_runs
 from mainstem._chats.log import Log
 from mainstem._connection import Request
-from mainstem.asgi import Resumable, _answer, _readers
+from mainstem.asgi import Resumable, _readers
 
+import times
 from cluster import Cluster
 from support import Proxy
 
+pytestmark = pytest.mark.usefixtures("errors")
+
 RESUME, STOP = "GET /chat/a/stream", "DELETE /chat/a/stream"
-
-
-@pytest.fixture(autouse=True)
-def quick(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
 
 
 class Chat:
@@ -287,8 +285,8 @@ async def test_client_of_openai_gets_an_error_after_a_stop(start: Any, user: Any
             assert [chunk.choices async for chunk in chunks] == [[]] * has_chunk
 
 
-async def test_keep_alives_hide_no_event_and_add_none(start: Any, user: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem.asgi._http.KEEP_ALIVE_SECONDS", 0.001)
+async def test_keep_alives_hide_no_event_and_add_none(start: Any, user: Any) -> None:
+    times.change(middleware_keep_alive=0.001)
 
     async def app(_: Any, __: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"text/event-stream")]})
@@ -355,13 +353,10 @@ async def test_answer_that_nobody_reads_is_stopped(client: Mainstem, monkeypatch
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])
 @pytest.mark.usefixtures("unlogged")
 async def test_store_that_is_down_holds_no_request_and_no_shutdown(
-    proxy: Proxy, cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch, fault: str
+    proxy: Proxy, cluster: Cluster, errors: list[logging.LogRecord], fault: str
 ) -> None:
     # The usual limits exceed that of the test.
-    for name in "_RETRY_SECONDS", "REQUEST_SILENCE_SECONDS":
-        monkeypatch.setattr(f"mainstem._connection.{name}", 900)
-    monkeypatch.setattr("mainstem._connection.IMPATIENT_SECONDS", 0.1)
-    monkeypatch.setattr("mainstem.asgi._middleware.SHUTDOWN_SECONDS", 0.1)
+    times.change(retry=900, request_silence=900, impatient=0.1, shutdown=0.1)
     model = Model(allowed=10)
     async with Mainstem(proxy.url, token=cluster.api_key) as store:
         await store.info("contact")
@@ -389,9 +384,9 @@ async def test_store_that_is_down_holds_no_request_and_no_shutdown(
 
 @pytest.mark.parametrize(("spec", "chunks"), [("2.3", 50), ("2.4", 0)])
 async def test_send_in_another_task_fails_after_a_stop_only_if_that_of_the_server_would(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, spec: str, chunks: int
+    client: Mainstem, spec: str, chunks: int
 ) -> None:
-    monkeypatch.setattr(_answer, "STOP_SECONDS", 0)
+    times.change(stop=0)
     sent = []
 
     async def respond(receive: Any, send: Any) -> None:

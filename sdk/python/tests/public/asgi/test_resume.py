@@ -21,9 +21,10 @@ from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
 from mainstem import Mainstem
-from mainstem._chats import replay, wire
+from mainstem._chats import wire
 from mainstem.asgi import _http
 
+import times
 from cluster import Cluster, free_address
 from support import Connect, Proxy
 
@@ -64,20 +65,14 @@ def barrier(count: int, action: Callable[[], object]) -> Callable[[], Awaitable[
     return arrive
 
 
-@pytest.fixture(autouse=True)
-def frequent_heartbeats(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A silent answer notices a stop with its next heartbeat."""
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-
-
 @pytest.fixture
 async def two(start: Start, model: Model) -> tuple[str, str]:
     return start(chat_app(model)), start(chat_app(model))
 
 
 @pytest.fixture
-def no_patience(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 0)
+def no_patience() -> None:
+    times.change(known_run=0)
 
 
 async def stored_answer(client: Mainstem, where: Environment, owner: str) -> str:
@@ -110,10 +105,7 @@ async def test_reload_continues_on_another_worker(two: tuple[str, str], model: M
     assert (model.runs, model.background_tasks) == (["complete"], 1)
 
 
-async def test_both_ids_of_an_answer_continue_its_events(
-    two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(replay, "KNOWN_RUN_SECONDS", 90)
+async def test_both_ids_of_an_answer_continue_its_events(two: tuple[str, str], model: Model, user: User) -> None:
     model.finish()
     body = {"id": "chat", "messages": [{"id": "q", "role": "user", "parts": [{"type": "text", "text": "Hi"}]}]}
     asked = await (await user.ask(two[0], json=body)).to_end()
@@ -342,11 +334,10 @@ async def test_store_dies_in_the_middle(start: Start, fragile_cluster: Cluster, 
 
 
 async def test_expired_lease_is_logged_and_is_no_stop(
-    start: Start, environment: Environment, user: User, errors: Errors, monkeypatch: pytest.MonkeyPatch
+    start: Start, environment: Environment, user: User, errors: Errors
 ) -> None:
     # Without heartbeats, the worker looks as if its event loop were blocked.
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
-    monkeypatch.setattr("mainstem._writer._EXPLAIN_SECONDS", 90)
+    times.change(heartbeat=900)
     model, owner = Model(allowed=3), uuid.uuid4().hex
     url = start(chat_app(model), owner=lambda _: owner)
     asked = await user.ask(url)
@@ -370,13 +361,10 @@ async def test_other_worker_ends_an_answer_that_is_no_longer_stored(
     client: Mainstem,
     user: User,
     errors: Errors,
-    monkeypatch: pytest.MonkeyPatch,
     failure: str,
     how: str,
 ) -> None:
-    monkeypatch.setattr("mainstem._chats.run.WATCH_SECONDS", 0.02)
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
-    monkeypatch.setattr("mainstem._writer._EXPLAIN_SECONDS", 90)
+    times.change(watch=0.02, heartbeat=900)
     model, owner = Model(allowed=1), uuid.uuid4().hex
     store = Mainstem(proxy.url, token=environment.cluster.api_key, retry_seconds=120)
     url, other = (start(chat_app(model), mainstem=one, owner=lambda _: owner) for one in (store, None))
@@ -580,10 +568,8 @@ async def test_reader_that_leaves_ends_its_read(two: tuple[str, str], model: Mod
     model.finish()
 
 
-async def test_silent_answer_has_keep_alives(
-    two: tuple[str, str], model: Model, user: User, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_http, "KEEP_ALIVE_SECONDS", 0.05)
+async def test_silent_answer_has_keep_alives(two: tuple[str, str], model: Model, user: User) -> None:
+    times.change(middleware_keep_alive=0.05)
     asked = await user.ask(two[0])
     tab = await user.follow(two[1], asked.answer)
     for reading in asked, tab:
@@ -594,9 +580,8 @@ async def test_silent_answer_has_keep_alives(
 
 
 async def test_silent_answer_renews_its_ttl(
-    proxy: Proxy, connect: Connect, start: Start, model: Model, user: User, monkeypatch: pytest.MonkeyPatch
+    proxy: Proxy, connect: Connect, start: Start, model: Model, user: User
 ) -> None:
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.05)
     owner = uuid.uuid4().hex
     asked = await user.ask(start(chat_app(model), mainstem=connect(proxy.url), owner=lambda _: owner, ttl_seconds=777))
     # The server renews the TTL with each heartbeat, also if nobody reads the stream.

@@ -16,7 +16,7 @@ from chats import chunks_in, message, summary
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.routing import Route
-from test_answer import quick, saying, text_in  # noqa: F401
+from test_answer import saying, text_in
 from test_protocol import Call
 from workers import eventually
 
@@ -25,9 +25,12 @@ from mainstem import AttemptStart, Chats, InvalidRequestError, Mainstem, ModelRu
 from mainstem._connection import Request as StoreRequest
 from mainstem._jobs.steps import INTERRUPTED_TEXT
 
+import times
 from cluster import Cluster
 from manual import blocks_of
 from support import Connect, Proxy, collect
+
+pytestmark = pytest.mark.usefixtures("errors")
 
 NEVER = 3600
 DONE = "output-available"
@@ -180,11 +183,7 @@ WHOLE = ["q", f"<a> {DONE} <b> {DONE} end"], []
 
 
 @pytest.fixture
-async def site(connect: Connect, proxy: Proxy, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Site]:
-    monkeypatch.setattr("mainstem._jobs.taker.SPREAD_SECONDS", 0)
-    monkeypatch.setattr("mainstem._jobs.run._FLUSH_SECONDS", 90)
-    monkeypatch.setattr("mainstem._chats.shutdown._Process.has_runs", False)
-    monkeypatch.setattr("mainstem._chats.shutdown._Handler.called_at", -float("inf"))
+async def site(connect: Connect, proxy: Proxy) -> AsyncIterator[Site]:
     yield (site := Site(connect, proxy))
     site.thaw()
     await asyncio.gather(*(runs.hand_over(grace_seconds=0) for runs in site.servers))
@@ -209,9 +208,8 @@ async def test_run_without_a_failure(site: Site) -> None:
     assert [one.method for one in site.proxy.requests if site.folder in one.path] == ["PUT", "DELETE"]
 
 
-async def test_short_answer_travels_with_its_close(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 900)
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 900)
+async def test_short_answer_travels_with_its_close(site: Site) -> None:
+    times.change(tick=900, heartbeat=900)
     await site.ask(site.fragile_server(saying("a", "b")))
     assert await site.settled() == (["q", "ab"], [])
     appends = [one for one in site.proxy.requests if "/answers/" in one.path and one.method == "POST"]
@@ -610,7 +608,7 @@ async def test_formats_with_events(site: Site, format: str) -> None:
     assert (await asked).is_complete == (format == "ai-sdk")
 
 
-async def test_tool_of_a_framework_waits_for_its_call(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_tool_of_a_framework_waits_for_its_call(site: Site) -> None:
     async def model(run: ModelRun) -> AsyncIterator[Any]:
         async def tool() -> str:
             await run.wait_for_call("t")
@@ -619,7 +617,7 @@ async def test_tool_of_a_framework_waits_for_its_call(site: Site, monkeypatch: p
         running = asyncio.create_task(tool())
         yield parts.ToolCall("t", "t", {})
         yield parts.ToolResult("t", await running)
-        monkeypatch.setattr("mainstem._jobs.steps.CALL_SECONDS", 0)
+        times.change(tool_call=0)
         with pytest.raises(InvalidRequestError, match="has not yielded"):
             await run.wait_for_call("other")
 

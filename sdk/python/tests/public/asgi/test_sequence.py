@@ -15,10 +15,9 @@ from test_protocol import Call
 from workers import eventually
 
 from mainstem import AuthenticationError, Chats, ConflictError, Mainstem, MainstemError, UnavailableError
-from mainstem._chats import chat, run
 from mainstem._connection import Request
-from mainstem.asgi import _answer
 
+import times
 from cluster import PROGRAM, free_address
 from support import Connect, Proxy
 
@@ -27,21 +26,15 @@ FINISH = {"type": "finish"}
 
 
 @pytest.fixture(autouse=True)
-def calm(monkeypatch: pytest.MonkeyPatch, errors: object) -> None:
+def calm(errors: object) -> None:
     """No timer adds a request or changes the sequence, however slow the machine is."""
-    for name in "_HEARTBEAT_SECONDS", "_PAUSE_SECONDS":
-        monkeypatch.setattr(f"mainstem._writer.{name}", 900)
-    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 900)
-    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 900)
-    monkeypatch.setattr(chat, "_RESCUE_SECONDS", 900)
+    times.change(heartbeat=900, writer_pause=900, tick=900, question=900)
 
 
 @pytest.fixture
-def live(monkeypatch: pytest.MonkeyPatch, calm: None) -> None:
+def live(calm: None) -> None:
     """The tokens reach the stream while the model pauses, and a stop reaches the model."""
-    monkeypatch.setattr("mainstem._sharing._TICK_SECONDS", 0.01)
-    monkeypatch.setattr("mainstem._writer._HEARTBEAT_SECONDS", 0.1)
-    monkeypatch.setattr(run, "WATCH_SECONDS", 0.05)
+    times.change(tick=0.01, watch=0.05)
 
 
 def refuse(proxy: Proxy, status: int, reason: str, is_refused: Callable[[web.BaseRequest], object]) -> None:
@@ -78,10 +71,8 @@ async def test_requests_of_a_turn_and_of_an_idle_chat(proxy: Proxy, connect: Con
         assert await app.texts() == messages
 
 
-async def test_slow_route_needs_one_further_request(
-    proxy: Proxy, connect: Connect, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 0)
+async def test_slow_route_needs_one_further_request(proxy: Proxy, connect: Connect) -> None:
+    times.change(question=0)
     app = Application(connect(proxy.url))
 
     async def route(scope: Any, receive: Any, send: Any) -> None:
@@ -122,11 +113,9 @@ async def test_refused_request_starts_no_model(client: Mainstem) -> None:
     assert b"has changed" in asked.body and await app.texts() == ["q0", "a0", "q1"]
 
 
-async def start_unlogged(
-    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
-) -> tuple[Application, Any, asyncio.Event]:
+async def start_unlogged(proxy: Proxy, connect: Connect, client: Mainstem) -> tuple[Application, Any, asyncio.Event]:
     """Returns when the model has answered without the store. The event lets the requests pass."""
-    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
+    times.change(unlogged=0)
     app, store = Application(client), proxy.hold()
     asked = app.ask(["q"], [*say("a"), asyncio.Event()], app.worker(mainstem=connect(proxy.url)))
     await eventually(lambda: b'"a"' in asked.body)
@@ -147,10 +136,8 @@ async def test_unlogged_run_enters_the_log_while_it_runs(
 
 @pytest.mark.usefixtures("live")
 @pytest.mark.parametrize("how", ["stop", "deletion"])
-async def test_unlogged_run_obeys(
-    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch, how: str
-) -> None:
-    monkeypatch.setattr(run, "UNLOGGED_SECONDS", 0)
+async def test_unlogged_run_obeys(proxy: Proxy, connect: Connect, client: Mainstem, how: str) -> None:
+    times.change(unlogged=0)
     app, store = Application(client), asyncio.Event()
 
     async def hold_streams(request: web.BaseRequest) -> web.StreamResponse:
@@ -214,8 +201,8 @@ async def test_page_tools_must_be_names(client: Mainstem, tools: object) -> None
         Application(client, page_tools=tools).worker()
 
 
-async def test_blocked_folder_ends_a_slow_route(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_answer, "QUESTION_SECONDS", 0)
+async def test_blocked_folder_ends_a_slow_route(client: Mainstem) -> None:
+    times.change(question=0)
     app = Application(client)
     await client.delete_prefix(app.folder, block_seconds=600)
     assert (await app.ask(["q"], lambda _, receive, __: receive())).status == 409

@@ -21,6 +21,7 @@ from workers import eventually
 from mainstem import Mainstem
 
 from cluster import Cluster, free_address
+from support import variables_with
 
 SERVERS = {
     "uvicorn": "--host {host} --port {port} --timeout-graceful-shutdown 1 --no-access-log",
@@ -109,7 +110,7 @@ async def server(request: pytest.FixtureRequest, cluster: Cluster, tmp_path: Pat
     process = subprocess.Popen(  # noqa: ASYNC220
         [sys.executable, "-m", request.param, *flags, "observed:app"],
         cwd=Path(__file__).parent,
-        env={**os.environ, **variables},
+        env=variables_with(**variables),
         start_new_session=True,
     )
 

@@ -17,6 +17,7 @@ from workers import Reading, eventually
 from mainstem import Chats, Mainstem, ModelRun, Runs
 
 from cluster import Cluster, free_address
+from support import variables_with
 
 UVICORN = "uvicorn --port {port} --log-level warning --factory"
 COMMANDS = {
@@ -44,7 +45,7 @@ async def server(line: str, cluster: Cluster, name: str, tmp_path: Path) -> Asyn
     process = subprocess.Popen(  # noqa: ASYNC220
         [sys.executable, "-m", *command],
         cwd=Path(__file__).parent,
-        env={**os.environ, **variables, "HOME": tmp_path},
+        env=variables_with(**variables, HOME=tmp_path),
         start_new_session=True,
     )
 
@@ -73,7 +74,7 @@ async def test_server_ends(cluster: Cluster, name: str, tmp_path: Path, kind: st
         assert (await session.delete("/")).status == 204
         await asked.response.read()
         page = await (await session.get("/?after=")).json()
-        poll = asyncio.ensure_future(session.get(f"/?after={page['position']}"))
+        poll = asyncio.ensure_future(session.get(f"/?after={page['position']}", headers={"Poll": "true"}))
         await eventually((tmp_path / "poll").exists)
         if ticks := await session.get("/ticks") if kind == "async" else None:
             await ticks.content.readuntil(b"<0>")

@@ -1,0 +1,172 @@
+"""All times of the package that are no option. Read each as `_times.NAME` when it is used, so that tests can change it.
+
+A new time needs a line in tests/times.py, which states how tests change it.
+"""
+
+# Requests
+
+# A node responds to a write within 10 s, and sends a comment in SSE every 15 s.
+REQUEST_SILENCE_SECONDS = 15.0
+LIVE_SILENCE_SECONDS = 45.0
+# A request is repeated for this time, unless the application has set `retry_seconds`. That outlasts an election.
+RETRY_SECONDS = 60.0
+# A waiting client gets an error after this time, unless the application has set `retry_seconds`.
+IMPATIENT_SECONDS = 5.0
+# Without any response so far, a wrong URL is more probable than an outage.
+FIRST_CONTACT_SECONDS = 2.0
+# The longest pause before the repetition of a request doubles from the first of these times to the second.
+BACKOFF_SECONDS = 0.025
+BACKOFF_SECONDS_MAX = 1.0
+# A proxy can ask for any pause with Retry-After, while another node is ready.
+RETRY_AFTER_SECONDS_MAX = 10
+# All live reads of a node end together. Each reader, and each follower of a folder, waits a random part of this time.
+READ_RECONNECT_SECONDS = 0.25
+FOLLOW_RECONNECT_SECONDS = 0.5
+# A request that was on its way during an erase has usually arrived after this time.
+IN_FLIGHT_SECONDS = 0.5
+
+# Tokens and webhooks
+
+# A token function that takes longer counts as an outage.
+TOKEN_CALL_SECONDS = 15.0
+# After two new tokens that were also forbidden, status 403 causes a call at most at this interval.
+FORBIDDEN_PAUSE_SECONDS = 5.0
+# An older signature of a webhook can be a replay.
+SIGNATURE_AGE_SECONDS_MAX = 300
+# A key that the cluster has removed is valid for at most this time.
+KEYS_AGE_SECONDS_MAX = 300
+# An unknown key causes at most one request in this time, because anyone can send one.
+KEYS_AGE_SECONDS_MIN = 1
+
+# Writers
+
+# A heartbeat also finds out that another client has closed the stream, so it is more frequent than the lease needs.
+HEARTBEAT_SECONDS = 1.0
+# After this time without an append, a writer that watches its stream waits for a stop with a live read.
+WRITER_PAUSE_SECONDS = 0.25
+# An abort waits at most this time for the reason why the stream is closed.
+EXPLAIN_SECONDS = 3.0
+# An exception of the application waits at most this time for the will, so that Ctrl-C works without a node.
+WILL_SECONDS = 5.0
+# After the end of its answer, a source that is already being closed has this time until it is cancelled.
+CLEANUP_SECONDS = 5.0
+# With one request for each token, 200 answers would use a whole core. The appends for which no caller waits therefore
+# take turns, and each carries the tokens that have arrived meanwhile.
+TURN_SECONDS = 0.001
+# A part of a shared request needs much less CPU time than a request.
+PART_TURN_SECONDS = 0.0005
+# Readers would notice a longer wait for a turn.
+TURN_WAIT_SECONDS_MAX = 0.5
+# Messages for which no user waits are collected for this time. Other readers are behind by half of it on average, and a
+# crash can lose all of it.
+TICK_SECONDS = 0.2
+# A shared request collects its parts for this time.
+COLLECT_SECONDS = 0.02
+# For this time after a shared request, a further writer asks for a ticket.
+SHARING_SECONDS = 1.0
+# A ticket is valid for 10 s. After a failure, a writer sends single appends for the same time.
+TICKET_SECONDS = 8.0
+# While the writers of a blocking client share requests, its loop takes their tokens at this interval.
+DEFER_SECONDS = 0.025
+
+# The logs of chats and sessions
+
+# The longest pause after a conflict with another writer grows by this time with each conflict.
+CONFLICT_SECONDS = 0.01
+# The writer of a long change counts as dead if the log has not grown in this time.
+PARTIAL_SECONDS = 1.0
+# A missing log has no live read, so a poll looks for it at this interval.
+MISSING_LOG_SECONDS = 1.0
+# A reader leaves this time to the writer of a closed stream, which adds the end itself if it is alive.
+RESCUE_SECONDS = 2.0
+# A question waits this long for each earlier one, whose server can have died. It then answers them together.
+PRECEDENCE_SECONDS = 2.0
+
+# Runs
+
+# The model starts without the log after this time, unless its options need the log.
+UNLOGGED_SECONDS = 1.0
+# After a failure of the store, a run tries it again at this interval. A waiting run checks the one before it as often.
+WATCH_SECONDS = 1.0
+# With a full buffer, the answer continues without the store when the store has taken nothing for this time.
+STALL_SECONDS = 3.0
+# With a full buffer, the model waits this long for the client. The client then gets the rest from the store.
+SLOW_CLIENT_SECONDS = 0.25
+# A run leaves this time to a stopped one of its process, whose end can have more events than its stream.
+SETTLE_SECONDS = 1.0
+# A stop and a reload wait this long for a run of their own process to reach the store.
+LOCAL_RUN_SECONDS = 1.0
+# The end of a response waits this long for the store, so that the next request finds the answer ended.
+END_SECONDS = 1.0
+# A refusal waits this long for the deletion of the run's stream, so that a repeated request finds its ID free.
+RELEASE_SECONDS = 1.0
+# A client can have the ID of an unlogged run before the store has its stream. Its request waits for the first of these
+# times, and looks for the stream at the interval of the second.
+KNOWN_RUN_SECONDS = 5.0
+MISSING_RUN_SECONDS = 0.1
+# A thread of LangGraph waits this long for a sign of the event loop, which can itself be waiting for the thread.
+BLOCKED_SECONDS = 10.0
+
+# Responses
+
+# Proxies and serverless platforms commonly end a silent request after 30 s.
+POLL_SECONDS_MAX = 25
+# A WSGI server notices a client that has left only when it sends something.
+KEEP_ALIVE_SECONDS = 3.0
+# While the store is away, the response of a job tries it again at this interval.
+RESPONSE_RETRY_SECONDS = 1.0
+# A signal handler must take no lock, so a request looks for its sign at this interval. A page that asks again while
+# the server still accepts requests also waits this long.
+POLL_SIGNAL_SECONDS = 1.0
+# A process that is still alive after this time has ignored the signal.
+SIGNAL_AGE_SECONDS_MAX = 60.0
+
+# Attempts
+
+# A tool waits this long for the event with its call.
+TOOL_CALL_SECONDS = 60.0
+# An attempt that ends early waits this long for its last messages, and as long for the end of its lease stream.
+FLUSH_SECONDS = 5.0
+# All servers learn of a run together. After a random part of this time, most of them find it taken.
+SPREAD_SECONDS = 0.2
+# The pause after a failure to take a run doubles from the first of these times to the second.
+TAKE_RETRY_SECONDS = 0.5
+TAKE_RETRY_SECONDS_MAX = 15.0
+# A signal handler must take no lock, so a task of `Runs` looks for its sign at this interval.
+RUNS_SIGNAL_SECONDS = 0.2
+
+# The middleware
+
+# Most handlers begin or refuse their response within this time. They need no announcement.
+QUESTION_SECONDS = 0.05
+# After a stop, the handler has this time to notice the disconnect. Then `send` can raise OSError.
+STOP_SECONDS = 1.0
+# After the end, `send` returns at once, as in a server. After this time, it lets other tasks run first.
+BURST_SECONDS = 0.1
+# The `send` with the end of a body takes this time. An application that cancels it has failed.
+LAST_SEND_SECONDS = 0.01
+# A cancelled request has this time to send the event for an incomplete answer.
+CLOSING_SECONDS = 0.1
+# A middleware that has read the body can return it again and again. The wait for a disconnect then has this interval.
+DISCONNECT_SECONDS = 0.1
+# Proxies end a response that is silent for 30 or 60 s.
+MIDDLEWARE_KEEP_ALIVE_SECONDS = 15.0
+# At a shutdown, the cancelled handlers have this time for their cleanup, and their answers for the store.
+SHUTDOWN_SECONDS = 3.0
+
+# The TTLs of streams, in whole seconds
+
+# The claim of a tool call passes to another tab after this time without a renewal.
+CLAIM_SECONDS = 15
+# A stop that precedes the stream of its run outlives the repetitions of the request that creates this stream.
+EARLY_STOP_SECONDS = 300
+# A lease stream outlasts the deadline of its run by this time, in which a server can still add the end to the log.
+LEASE_SPARE_SECONDS = 3600
+# The time in which a page must send the question for an upload. Until then, no user can free its part of a quota.
+UPLOAD_SECONDS = 900
+# A file that no message of the log names yet outlasts the stream of its answer by this time.
+FILE_SPARE_SECONDS = 86_400
+# A close can replace a TTL, but cannot remove it.
+FOREVER_SECONDS = 100 * 365 * 86_400
+# The TTL of a chat can be lowered. Its files, and the log of a run, are therefore renewed at least once in this time.
+RENEWAL_SECONDS_MAX = 3600

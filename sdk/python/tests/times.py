@@ -1,0 +1,59 @@
+"""Changes the times of the package, and is the only file through which tests/public reaches its private parts.
+
+The next release runs tests/public with its own version of this file. So each function and each name of a time must
+remain. A name is that of src/mainstem/_times.py, in lower case and without SECONDS.
+"""
+
+import asyncio
+import math
+
+from mainstem import _times
+from mainstem._chats import run, shutdown
+
+LONG_SECONDS = 100
+
+# After these times, the package gives up or adds something. They are long, because a busy machine would outrun them.
+LIMITS = """
+    request_silence live_silence retry impatient first_contact token_call explain will cleanup rescue precedence
+    unlogged stall settle local_run end release known_run blocked keep_alive tool_call flush stop closing
+    middleware_keep_alive shutdown
+""".split()  # noqa: SIM905
+# The package only waits for these times, and then looks again. They are ten times shorter.
+PAUSES = """
+    backoff backoff_max retry_after_max read_reconnect follow_reconnect in_flight heartbeat tick missing_log watch
+    slow_client response_retry poll_signal spread take_retry take_retry_max runs_signal
+""".split()  # noqa: SIM905
+# These are short already, or no test waits for them.
+OTHERS = """
+    forbidden_pause signature_age_max keys_age_max keys_age_min writer_pause turn part_turn turn_wait_max collect
+    sharing ticket defer conflict partial missing_run signal_age_max question burst last_send disconnect
+""".split()  # noqa: SIM905
+# The nodes or the options of the package depend on these, so `scale` skips them.
+FIXED = ["poll_max", "claim", "early_stop", "lease_spare", "upload", "file_spare", "forever", "renewal_max"]
+
+CONSTANTS = {name.replace("_SECONDS", "").lower(): name for name in vars(_times) if name.isupper()}
+DEFAULTS: dict[str, float] = {name: getattr(_times, constant) for name, constant in CONSTANTS.items()}
+
+
+def change(**seconds: float) -> None:
+    """Sets times until the next `reset`. An unknown name is an error."""
+    for name, value in seconds.items():
+        setattr(_times, CONSTANTS[name], value)
+
+
+def scale(factor: float, *names: str) -> None:
+    """Sets times to a multiple of their defaults. Without names, it applies to all that are not fixed."""
+    change(**{name: DEFAULTS[name] * factor for name in names or [*LIMITS, *PAUSES, *OTHERS]})
+
+
+def reset() -> None:
+    """Sets the times with which each test begins. The process also forgets the signals and hand-overs of others."""
+    change(**DEFAULTS | dict.fromkeys(LIMITS, LONG_SECONDS))
+    scale(0.1, *PAUSES)
+    shutdown._Process.has_runs, shutdown._Handler.called_at = False, -math.inf
+
+
+def has_runs() -> bool:
+    """Reports whether the event loop has a run. A run can outlive its request."""
+    codes = (getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks())
+    return any(code and code.co_filename == run.__file__ for code in codes)
