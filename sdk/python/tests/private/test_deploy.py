@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import Application, chunks_in, say, summary
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Mainstem

@@ -7,6 +7,7 @@ from collections.abc import Callable
 from typing import Any, get_args, get_type_hints
 
 import pytest
+from test_guides import JOBS, block_with
 
 from mainstem import Chats, Mainstem, ModelRun, Position, Runs, Writer, create_token, parts, path
 from mainstem.asgi import Resumable, RunningAnswer, answer_of, stoppable
@@ -91,3 +92,8 @@ def test_calls_in_the_samples_fit_the_signatures(page: str) -> None:
         if name in FUNCTIONS:
             keywords = dict.fromkeys(keyword.arg for keyword in call.keywords)
             inspect.signature(FUNCTIONS[name]).bind(*arguments, **keywords)
+
+
+def test_guide_for_jobs_shows_the_example() -> None:
+    example = (ROOT / "examples" / "django" / "app.py").read_text()
+    assert [block for block in blocks_of(JOBS) if block not in example] == [block_with("@app.post", JOBS)]

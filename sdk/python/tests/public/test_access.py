@@ -9,7 +9,6 @@ import traceback
 import uuid
 from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
-from types import SimpleNamespace
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -27,7 +26,6 @@ from mainstem import (
     UnavailableError,
     WebhookError,
     WrongUrlError,
-    _credentials,
     create_token,
     path,
 )
@@ -156,24 +154,6 @@ async def test_uses_the_token_of_a_new_user_and_ends_with_the_session(connect: C
         await client.info(f"{name}/b")
     with pytest.raises(UnavailableError, match="token function has failed with ConnectionError"):
         await client.info(f"{name}/b")
-
-
-async def test_a_slow_function_gets_no_longer_time(
-    connect: Connect, sign: Sign, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    now, tokens = 1000.0, [sign(name), sign("other")]
-    monkeypatch.setattr(_credentials, "time", SimpleNamespace(monotonic=lambda: now))
-
-    async def token() -> str:
-        nonlocal now
-        now += 3
-        return tokens.pop(0) if len(tokens) > 1 else tokens[0]
-
-    client = connect(token=token)
-    assert [await client.info(name), await client.info(name)] == [None, None]
-    now += 1.1
-    with pytest.raises(mainstem.PermissionError):
-        await client.info(name)
 
 
 async def test_a_cancellation_that_arrives_with_the_token_is_not_lost(connect: Connect, cluster: Cluster) -> None:

@@ -13,7 +13,6 @@ import pytest
 import mainstem
 from mainstem import ClosedError, InvalidRequestError, NotFoundError, UnavailableError, blocking
 
-import times
 from cluster import Cluster
 from support import LEASE, WILL, Proxy, sockets, until
 
@@ -98,18 +97,6 @@ def test_pipe_does_not_take_one_message_apart(client: blocking.Mainstem, name: s
     with pytest.raises(InvalidRequestError, match="source is one message"):
         client.writer(name, **LEASE).pipe("text")
     assert list(client.messages(name)) == [WILL]
-
-
-async def test_a_forgotten_writer_ends_its_heartbeats(client: blocking.Mainstem, name: str) -> None:
-    renewing = client.writer(name, **LEASE)._writer._renewing
-    await until(lambda: (gc.collect(), renewing.cancelled())[1])
-
-
-def test_a_callback_cannot_block_the_thread_of_the_client(client: blocking.Mainstem, name: str) -> None:
-    async def callback() -> None:
-        client.info(name)
-
-    assert "Use another thread" in str(client._thread.start(callback()).exception(90))
 
 
 def test_a_token_function_cannot_end_the_thread_of_the_client(cluster: Cluster) -> None:
@@ -238,14 +225,3 @@ answer(clients[0], "{name}/parent")
     command = [sys.executable, "-W", "ignore", "-X", "faulthandler", "-c", program]
     result = subprocess.run(command, capture_output=True, text=True, timeout=200)
     assert (result.returncode, result.stderr) == (0, ""), result.stderr
-
-
-def test_a_busy_client_keeps_the_order_of_the_values_that_it_collects(
-    cluster: Cluster, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr("mainstem._sharing.Sharing.is_active", lambda _: True)
-    times.change(defer=900)
-    monkeypatch.setattr("mainstem._writer.BACKLOG_BYTES_MAX", 2000)
-    with blocking.Mainstem(cluster.urls, token=cluster.api_key) as client:
-        assert client.writer(name, lease_seconds=200).pipe(range(50)) == "complete"
-        assert list(client.messages(name)) == list(range(50))

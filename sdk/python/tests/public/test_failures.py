@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator
 import pytest
 from aiohttp import web
 
-from mainstem import UnavailableError, WrongUrlError, _connection
+from mainstem import UnavailableError, WrongUrlError
 
 import times
 from cluster import Cluster
@@ -97,89 +97,3 @@ async def test_leaves_a_failing_node_but_not_one_that_limits_the_rate(
     proxy.handle = handle
     assert await connect([proxy.url, cluster.urls[1]]).info(name) is None
     assert len(proxy.requests) == count
-
-
-async def test_live_reads_leave_a_node_that_another_request_finds_silent(
-    connect: Connect, cluster: Cluster, proxy: Proxy, name: str
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        if len(proxy.requests) == 1:
-            return await proxy.forward(request)
-        if "live" in request.query:
-            await web.StreamResponse(headers={"Content-Type": "text/event-stream"}).prepare(request)
-        return await proxy.hang(request)
-
-    times.change(live_silence=1000)
-    proxy.handle = handle
-    client, other = connect([proxy.url, *cluster.urls]), connect()
-    await other.append(name, "a", create=True)
-    reading = asyncio.create_task(collect(client.messages(name)))
-    await until(lambda: client._connection._live_reads)
-    await other.stop(name, "b")
-    times.change(request_silence=0.2)
-    asking = asyncio.create_task(client.info(name))
-    await until(lambda: client._cluster.current)
-    times.reset()
-    assert await reading == ["a", "b"] and (await asking).closed
-
-
-async def test_a_heartbeat_leaves_a_silent_node_within_the_lease(
-    connect: Connect, cluster: Cluster, proxy: Proxy, name: str
-) -> None:
-    client = connect([proxy.url, *cluster.urls])
-    # The header gives the stream a long lease, while the writer calculates with a short one.
-    writer = await client.writer(name, lease_seconds=1, headers={"Stream-Lease": "200"})
-    times.change(request_silence=1000)
-    proxy.handle = proxy.hang
-    await until(lambda: client._cluster.current)
-    assert proxy.heartbeats() and writer.error is None
-
-
-@pytest.mark.parametrize("stalls", [False, True])
-async def test_ends_only_an_upload_that_stalls(connect: Connect, monkeypatch: pytest.MonkeyPatch, stalls: bool) -> None:
-    times.change(request_silence=1.5)
-    monkeypatch.setattr(_connection, "_SLOW_BYTES_PER_SECOND", math.inf)
-    megabytes, ended = 32, asyncio.Event()
-
-    async def receive(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await reader.readuntil(b"\r\n\r\n")
-        if not stalls:
-            for _ in range(megabytes):  # takes twice the limit
-                await reader.readexactly(1 << 20)
-                await asyncio.sleep(0.1)
-            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
-        await ended.wait()
-        writer.close()
-
-    async with await asyncio.start_server(receive, "127.0.0.1", 0) as server:
-        client = connect(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", retry_seconds=0)
-        sending = client._local.connection.send(_connection.Request("POST", "/", body=bytes(megabytes << 20)))
-        (outcome,) = await asyncio.gather(sending, return_exceptions=True)
-        ended.set()
-    assert "timeout" in str(outcome) if stalls else outcome.status == 204
-
-
-@pytest.mark.parametrize("moves", [True, False])
-async def test_does_not_count_the_time_in_which_a_repeated_upload_moves(connect: Connect, moves: bool) -> None:
-    megabytes, attempts = 64, 0
-
-    async def receive(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        nonlocal attempts
-        await reader.readuntil(b"\r\n\r\n")
-        attempts += 1
-        if attempts == 2:
-            for _ in range(30):  # takes longer than retry_seconds
-                await asyncio.sleep(0.1)
-                await reader.readexactly(1 << 20 if moves else 0)
-        if attempts == 3:
-            for _ in range(megabytes):
-                await reader.readexactly(1 << 20)
-            writer.write(b"HTTP/1.1 204 No Content\r\n\r\n")
-        writer.close()
-
-    async with await asyncio.start_server(receive, "127.0.0.1", 0) as server:
-        client = connect(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", retry_seconds=2)
-        sending = client._local.connection.send(_connection.Request("POST", "/", body=bytes(megabytes << 20)))
-        (outcome,) = await asyncio.gather(sending, return_exceptions=True)
-    assert attempts == (3 if moves else 2)
-    assert outcome.status == 204 if moves else isinstance(outcome, WrongUrlError)

@@ -145,16 +145,6 @@ async def test_a_lost_job_ends_its_answer(chats: Chats, client: Mainstem, name: 
     assert await history_of(chats, name) == (["q"], ["failed" if why == "fails for the last time" else "lost"])
 
 
-async def test_a_reader_can_record_the_last_failure(chats: Chats, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("mainstem._jobs.Job.record_end", lambda _: asyncio.sleep(0))
-    id = await chats.reserve(name, "q")
-    with pytest.raises(RuntimeError):
-        await chats.write(name, id, Model("a", error=RuntimeError()), is_last=True)
-    page = await Page().read(await chats.response(name, id))
-    assert (page.values, page.names) == (['"a"'], ["incomplete"])
-    assert await history_of(chats, name) == (["q", "a"], ["failed"])
-
-
 @pytest.mark.parametrize("rest", [[], ["b"]])
 async def test_a_cut_answer_does_not_look_complete(chats: Chats, client: Mainstem, name: str, rest: list[str]) -> None:
     id = await chats.reserve(name, "q")

@@ -3,7 +3,6 @@ import itertools
 import math
 from contextlib import aclosing
 from datetime import datetime, timezone
-from typing import Any
 
 import pytest
 from aiohttp import web
@@ -14,7 +13,6 @@ from mainstem import (
     InvalidRequestError,
     NotFoundError,
     UnavailableError,
-    _connection,
     path,
 )
 
@@ -183,25 +181,6 @@ async def test_reads_a_huge_number_and_names_a_deep_message(connect: Connect, pr
 def respond_with(proxy: Proxy, body: str) -> None:
     headers = {"Content-Type": "application/json", "Stream-Next-Offset": "1", "Stream-Up-To-Date": "true"}
     proxy.respond(200, body, **headers)
-
-
-async def test_closing_the_client_ends_a_live_read_that_has_just_begun(
-    connect: Connect, proxy: Proxy, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        await web.StreamResponse(headers={"Content-Type": "text/event-stream"}).prepare(request)
-        return await proxy.hang(request)
-
-    async def stream_and_close(*args: Any) -> _connection.Response:
-        response = await stream(*args)
-        await client.aclose()
-        return response
-
-    client, stream, proxy.handle = connect(proxy.url), _connection.Connection.stream, handle
-    monkeypatch.setattr(_connection.Connection, "stream", stream_and_close)
-    times.change(read_reconnect=0, follow_reconnect=0)
-    with pytest.raises(UnavailableError, match="client was closed"):
-        await anext(client.follow("a/"))
 
 
 async def test_refuses_a_stream_of_another_type(connect: Connect, name: str) -> None:

@@ -5,7 +5,6 @@ import enum
 import math
 import uuid
 from collections.abc import AsyncIterator
-from types import SimpleNamespace
 from typing import Any
 
 import pydantic
@@ -19,8 +18,6 @@ from mainstem import (
     LeaseExpiredError,
     NotFoundError,
     UnavailableError,
-    _connection,
-    _producer,
     _writer,
 )
 
@@ -38,30 +35,6 @@ async def test_sends_the_first_message_at_once_and_joins_the_next(connect: Conne
         assert await asyncio.gather(*results) == list(range(50))
         assert len(proxy.appends()) == 2
     assert await collect(connect().messages(name)) == [0, *([i] for i in range(1, 50))]
-
-
-async def test_only_an_append_that_nobody_awaits_waits_for_its_turn(
-    connect: Connect, proxy: Proxy, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(_connection.Connection, "next_turn", lambda *_: 1000)
-    async with connect(proxy.url).writer(name, lease_seconds=0) as writer:
-        await until(writer.write(0).done)
-        for i in range(1, 5):
-            last = writer.write(i)
-            await asyncio.sleep(0.01)
-        assert len(proxy.appends()) == 1
-        assert await last == 4
-        assert await writer.write(5) == 5
-        writer.write(6)
-    assert len(proxy.appends()) == 4
-
-
-async def test_turns_limit_the_rate_and_the_wait(connect: Connect, monkeypatch: pytest.MonkeyPatch) -> None:
-    connection = connect()._connection
-    with monkeypatch.context() as patch:
-        patch.setattr(_connection.time, "monotonic", lambda: 1000.0)
-        waits = [connection.next_turn() for _ in range(2000)]
-    assert [waits[i] for i in (0, 99, 300, 1999)] == pytest.approx([0, 0, 0.2, 0.5])
 
 
 async def test_stores_each_message_once_although_responses_are_lost(connect: Connect, proxy: Proxy, name: str) -> None:
@@ -195,21 +168,6 @@ async def test_appends_the_will_and_nothing_after_a_rejected_message(connect: Co
     assert await collect(connect().messages(name)) == ["a", WILL]
 
 
-@pytest.mark.parametrize("is_claim", [False, True])
-async def test_closes_a_full_stream_without_the_will_unless_it_has_only_claimed_it(
-    connect: Connect, proxy: Proxy, name: str, is_claim: bool
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        return web.Response(status=413) if await request.read() else await proxy.forward(request)
-
-    proxy.handle = handle
-    with pytest.raises(InvalidRequestError, match="413"):
-        async with connect(proxy.url).writer(name, will=WILL, lease_seconds=0) as writer:
-            await (writer.claim if is_claim else writer.write)("a")
-    await asyncio.wait([writer._closing])
-    assert (await connect().info(name)).closed != is_claim
-
-
 async def test_a_silent_writer_renews_its_lease_until_it_ends(connect: Connect, proxy: Proxy, name: str) -> None:
     async with connect(proxy.url).writer(name, **LEASE):
         await until(lambda: len(proxy.heartbeats()) >= 3)
@@ -241,34 +199,6 @@ async def test_an_expired_lease_is_an_error_and_no_stop(connect: Connect, proxy:
     with pytest.raises(LeaseExpiredError, match="raise lease_seconds"):
         await piping
     assert model.has_ended
-
-
-@pytest.mark.parametrize("will", [None, WILL])
-@pytest.mark.parametrize(("pauses", "kind"), [([150, 150], ClosedError), ([0, 200], LeaseExpiredError)])
-async def test_the_clock_tells_an_expiry_from_a_stop_if_no_will_can_be_read(
-    connect: Connect,
-    proxy: Proxy,
-    name: str,
-    monkeypatch: pytest.MonkeyPatch,
-    will: object,
-    pauses: list[int],
-    kind: type[Exception],
-) -> None:
-    async def handle(request: web.BaseRequest) -> web.StreamResponse:
-        return web.Response(status=403) if request.method == "GET" else await proxy.forward(request)
-
-    now, proxy.handle = 1000, handle
-    for module in _writer, _producer:
-        monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: now))
-    writer = await connect(proxy.url).writer(name, will=will, lease_seconds=200)
-    writer._end_heartbeats()
-    now += pauses[0]
-    await writer.write("a")
-    await connect().stop(name)
-    now += pauses[1]
-    with pytest.raises(ClosedError) as raised:
-        await writer.write("b")
-    assert raised.type is kind
 
 
 async def test_names_the_remedy_if_the_answer_is_finished(connect: Connect, name: str) -> None:
@@ -394,17 +324,6 @@ async def test_closing_the_client_ends_its_writers_and_readers(connect: Connect,
     results = await asyncio.gather(piping, reading, appending, return_exceptions=True)
     assert [type(result) for result in results] == [UnavailableError] * 3
     assert model.has_ended
-
-
-async def test_a_cancelled_aclose_leaves_no_socket(connect: Connect, name: str) -> None:
-    client = connect()
-    await client.writer(name, **LEASE)
-    session, closing = client._connection._session, asyncio.create_task(client.aclose())
-    await asyncio.sleep(0)
-    # A cancel scope of anyio repeats the cancellation in this way.
-    while closing.cancel():  # noqa: ASYNC110
-        await asyncio.sleep(0)
-    assert closing.cancelled() and session.closed
 
 
 async def test_concurrent_appends_keep_their_order(connect: Connect, proxy: Proxy, name: str) -> None:

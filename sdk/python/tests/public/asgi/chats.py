@@ -8,10 +8,10 @@ from collections.abc import AsyncIterator
 from datetime import datetime, timezone
 from typing import Any
 
+from calls import Call
 from followers import Followers, poll
 from starlette.requests import Request
 from starlette.responses import StreamingResponse
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from typing import Any
 from urllib.parse import urlencode
 
-from test_protocol import Call
+from calls import Call
 
 View = dict[str, Any]
 

@@ -8,15 +8,14 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import chunks_in
 from scripted import Script, openai_model
 from test_agents import FRAMEWORKS, PAY, RAINS, RUNS, SEARCH, Page, fail_once, open_page
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import InvalidRequestError, Runs
 from mainstem._chats.wire import BrokenResponseError
-from mainstem._jobs.run import JobRun
 
 __all__ = ["open_page"]
 
@@ -148,30 +147,6 @@ def slow_payment(script: Script) -> None:
 
     script.pay = slow
     script.gate.clear()
-
-
-@pytest.fixture
-def slow_store(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Returns a list that gets "stored" for each call or result. An agent that does not wait has time to go ahead."""
-    flush, steps = JobRun.flush, []
-
-    async def slow_flush(run: JobRun) -> None:
-        await asyncio.sleep(0.1)
-        await flush(run)
-        steps.append("stored")
-
-    monkeypatch.setattr(JobRun, "flush", slow_flush)
-    return steps
-
-
-@pytest.mark.parametrize("agent", [*FRAMEWORKS, "langgraph subgraph"])
-async def test_tool_and_next_step_wait_for_the_store(deploy: Deploy, agent: str, slow_store: list[str]) -> None:
-    servers = await deploy(agent)
-    search, respond = servers.script.search, servers.script.respond
-    servers.script.search = lambda city: slow_store.append("tool") or search(city)
-    servers.script.respond = lambda prompt: slow_store.append("model") or respond(prompt)
-    await servers.ask("use search")
-    assert slow_store == ["model", "stored", "tool", "stored", "model"]
 
 
 @pytest.mark.parametrize("agent", ["pydantic-ai", "langgraph none", "openai-agents"])

@@ -10,10 +10,10 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import chunks_in, summary
 from fastapi import FastAPI, Request
 from scripted import Script, langchain_model, openai_model, pydantic_ai_model
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem

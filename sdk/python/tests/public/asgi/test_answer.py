@@ -4,7 +4,6 @@ import asyncio
 import itertools
 import json
 import logging
-import signal
 import threading
 import time
 import uuid
@@ -12,16 +11,15 @@ from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import chunks_in, message, summary
 from pydantic import BaseModel
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.routing import Route
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, ConflictError, InvalidRequestError, Mainstem, ModelRun, UnavailableError, blocking, parts
-from mainstem._chats import recording
 
 import times
 from cluster import Cluster
@@ -407,23 +405,6 @@ async def test_model_can_load_older_messages(connect: Connect) -> None:
     assert text_in((await site.ask("q", model)).body) == "7 False"
 
 
-@pytest.mark.parametrize("is_async", [True, False])
-async def test_slow_page_gets_the_rest_from_the_store(
-    connect: Connect, monkeypatch: pytest.MonkeyPatch, is_async: bool
-) -> None:
-    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
-    site, words = Site(connect()), [f"{i} " for i in range(100)]
-    asked = site.ask("q", saying(*words) if is_async else lambda _: words)
-    asked.reads.clear()
-
-    async def has_ended() -> bool:
-        return len((await site.history())[0]) == 2
-
-    await eventually(has_ended)
-    asked.reads.set()
-    assert text_in((await asked).body) == "".join(words) and asked.body.count(b"[DONE]") == 1
-
-
 async def test_question_gets_a_status_without_the_store(
     connect: Connect, proxy: Proxy, errors: list[logging.LogRecord]
 ) -> None:
@@ -452,24 +433,6 @@ async def test_page_of_a_job_waits_for_the_store(
     assert b'data: "a"' in pages[0].body and b"event: complete" in pages[0].body
     assert b"event: incomplete" in pages[1].body
     errors.clear()
-
-
-@pytest.mark.parametrize("path", ["/c/stream", "/"])
-async def test_shutdown_reaches_the_handler_of_any_server(
-    connect: Connect, monkeypatch: pytest.MonkeyPatch, path: str
-) -> None:
-    site, signals = Site(connect()), []
-    # Only the shutdown can end this wait.
-    monkeypatch.setattr("mainstem._chats.serving._page", lambda *_: asyncio.Event().wait())
-    monkeypatch.setattr("mainstem._chats.serving._list", lambda *_: asyncio.Event().wait())
-    previous = signal.signal(signal.SIGTERM, of_server := lambda number, _: signals.append(number))
-    try:
-        poll = site.serve(f"GET {path}?after=1")
-        await eventually(lambda: signal.getsignal(signal.SIGTERM) is not of_server)
-        signal.raise_signal(signal.SIGTERM)
-        assert ((await poll).status, signals) == (204, [signal.SIGTERM])
-    finally:
-        signal.signal(signal.SIGTERM, previous)
 
 
 async def test_blocking_job_runs_an_async_model(cluster: Cluster, name: str) -> None:

@@ -6,9 +6,9 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import Application, message, say, summary
 from followers import applied, patch, poll
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError

@@ -9,11 +9,11 @@ from contextlib import aclosing, nullcontext
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import SCENARIOS, Application, chunks_in, message, say, summary
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.sse import EventSourceResponse
 from starlette.responses import JSONResponse
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError

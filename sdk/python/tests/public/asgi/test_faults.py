@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 from aiohttp import web
+from calls import Call
 from chats import Application, message, say, summary
 from starlette.responses import JSONResponse
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem, MainstemError, UnavailableError

@@ -12,12 +12,12 @@ from typing import Any
 
 import aiohttp
 import pytest
+from calls import SSE, Call, ask, wrap
 from environments import Environment
 from frameworks import FRAMEWORKS, Route, save, stable
 from sse_starlette import EventSourceResponse
 from starlette.background import BackgroundTask
 from starlette.responses import StreamingResponse
-from test_protocol import SSE, Call, ask, wrap
 from workers import Model, Reading, User, eventually
 
 from mainstem import Mainstem

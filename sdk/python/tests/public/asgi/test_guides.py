@@ -9,13 +9,13 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from calls import SSE, Call, streaming
 from celery import Celery
 from chats import summary
 from fastapi import FastAPI, Request
 from fastapi.responses import StreamingResponse
 from fastapi.sse import EventSourceResponse
 from openai import AsyncOpenAI
-from test_protocol import SSE, Call, streaming
 from workers import eventually
 
 from mainstem import Chats, Mainstem, blocking, parts, path
@@ -166,11 +166,6 @@ async def test_erase_of_the_guide_removes_the_chats_of_a_user(client: Mainstem) 
     await eval(block_with("delete_prefix").removeprefix("await "), names)
     assert (await server.chats.list(f"users/{server.user}/chats/")).chats == []
     assert (await server.ask("Hi")).status == 409
-
-
-def test_guide_for_jobs_shows_the_example() -> None:
-    example = (ROOT / "examples" / "django" / "app.py").read_text()
-    assert [block for block in blocks_of(JOBS) if block not in example] == [block_with("@app.post", JOBS)]
 
 
 async def test_fastapi_sends_the_task_of_the_guide(client: Mainstem, cluster: Cluster) -> None:

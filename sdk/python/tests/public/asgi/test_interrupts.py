@@ -4,8 +4,8 @@ import asyncio
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import Application, chunks_in
-from test_protocol import Call
 
 from mainstem import Mainstem
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from calls import Call
 from chats import SCENARIOS, Application, chunks_in, events_of, message, say, summary
 from followers import poll
 from test_chats import unfinished
 from test_guides import Server
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, ConflictError, Mainstem, ModelRun, Runs, parts, path

@@ -3,15 +3,13 @@
 import asyncio
 import gzip
 import itertools
-import json
-import logging
-import random
 import re
 import uuid
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
+from calls import SSE, Call, ask, numbers, streaming, wrap
 from fastapi import FastAPI
 from fastapi.sse import EventSourceResponse
 from starlette.background import BackgroundTask
@@ -22,9 +20,6 @@ from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import InvalidRequestError, Mainstem
-from mainstem._chats import recording
-from mainstem._chats.events import EventSplitter
-from mainstem._chats.turn import Turn
 from mainstem._connection import Connection, Request
 from mainstem.asgi import Resumable, stoppable
 
@@ -32,92 +27,6 @@ import times
 from cluster import Cluster
 
 pytestmark = pytest.mark.usefixtures("errors")
-
-SSE = "text/event-stream"
-
-
-class Call:
-    """One request. The client reads the body only while `reads` is set."""
-
-    def __init__(
-        self,
-        app: Any,
-        line: str,
-        headers: dict[str, str] | None = None,
-        spec: str = "2.3",
-        body: object = None,
-        **scope: Any,
-    ) -> None:
-        method, target = line.split()
-        path, _, query = target.partition("?")
-        headers = {**(headers or {}), **({} if body is None else {"content-type": "application/json"})}
-        scope.setdefault("query_string", query.encode())
-        raw = [(key.encode(), value.encode()) for key, value in headers.items()]
-        scope |= {"type": "http", "asgi": {"spec_version": spec}, "method": method, "path": path, "headers": raw}
-        self.status, self.headers, self.body, self.is_complete = 0, {}, b"", False
-        self.reads, self.left = asyncio.Event(), asyncio.Event()
-        self.reads.set()
-        self._spec, self._request = (
-            spec,
-            [{"type": "http.request", "body": json.dumps(body).encode() * (body is not None)}],
-        )
-        self.task = asyncio.create_task(app(scope, self._receive, self._send))
-
-    def __await__(self) -> Any:
-        yield from self.task.__await__()
-        return self
-
-    async def _receive(self) -> dict[str, Any]:
-        if self._request:
-            return self._request.pop()
-        await self.left.wait()
-        return {"type": "http.disconnect"}
-
-    async def _send(self, message: dict[str, Any]) -> None:
-        if self.left.is_set() and self._spec == "2.4":
-            raise OSError("the client has left")
-        if message["type"] == "http.response.start":
-            self.status, self.headers = message["status"], {k.decode(): v.decode() for k, v in message["headers"]}
-            return
-        await self.reads.wait()
-        self.body += message["body"]
-        self.is_complete = not message.get("more_body")
-
-
-def wrap(app: Any, client: Mainstem, **options: Any) -> Resumable:
-    owner = uuid.uuid4()
-    defaults = {"paths": ["/chat"], "owner": lambda _: owner, "lease_seconds": 3600}
-    return Resumable(app, mainstem=client, **defaults | options)
-
-
-def streaming(chunks: Iterable[bytes | Exception], media_type: str = SSE) -> StreamingResponse:
-    async def body() -> AsyncIterator[bytes]:
-        for chunk in chunks:
-            if isinstance(chunk, Exception):
-                raise chunk
-            yield chunk
-
-    return StreamingResponse(body(), media_type=media_type, headers={"Set-Cookie": "session=1"})
-
-
-def ask(app: Any, **options: Any) -> Call:
-    return Call(app, "POST /chat", {"answer-id": "a", "accept-encoding": "gzip"}, **options)
-
-
-def numbers(body: bytes) -> list[int]:
-    return [int(number) for number in re.findall(rb"<(\d+)>", body)]
-
-
-def test_events_do_not_depend_on_chunks() -> None:
-    body = b"data: a\r\nid: 7\r\n\r\n\n: hi\n\nevent: x\rdata: \xe2\x80\xa8\x0c\r\rid\nidentity: 1\n\ndata: rest\nda"
-    want = [[b"data: a"], [b": hi"], [b"event: x", b"data: \xe2\x80\xa8\x0c"], [b"identity: 1"]]
-    generator = random.Random(1)
-    for _ in range(300):
-        cuts = sorted(generator.choices(range(len(body)), k=generator.randrange(40)))
-        splitter = EventSplitter()
-        chunks = [body[start:end] for start, end in zip([0, *cuts], [*cuts, None], strict=True)]
-        assert [event for chunk in chunks for event in splitter.feed(chunk)] == want
-        assert splitter.rest() == b"data: rest\nda"
 
 
 async def test_events_get_ids_and_nothing_else(client: Mainstem) -> None:
@@ -304,36 +213,6 @@ async def test_handler_outlives_its_client(client: Mainstem, monkeypatch: pytest
     await eventually(lambda: (model.runs, model.background_tasks) == (["complete"], 1))
 
 
-@pytest.mark.parametrize("announcing_seconds", [0, 0.3])
-async def test_late_response_does_not_replace_a_newer_one(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, announcing_seconds: float
-) -> None:
-    model, gates, announce = Model(allowed=1), [], Turn.announce
-
-    async def announce_late(turn: Turn, log: Any) -> Any:
-        await asyncio.sleep(announcing_seconds)
-        return await announce(turn, log)
-
-    monkeypatch.setattr(Turn, "announce", announce_late)
-
-    async def prepares(scope: Any, receive: Any, send: Any) -> None:
-        gates.append(asyncio.Event())
-        await gates[-1].wait()
-        await chat_app(model)(scope, receive, send)
-
-    first = ask(app := wrap(prepares, client))
-    await eventually(lambda: gates)
-    second = ask(app)
-    await eventually(lambda: len(gates) == 2)
-    gates[1].set()
-    await eventually(lambda: second.body)
-    gates[0].set()
-    assert b"event: stopped" in (await first).body
-    model.finish()
-    assert numbers((await second).body) == list(range(10))
-    assert (await Call(app, "GET /chat/a/stream")).body == second.body
-
-
 async def test_stop_ends_a_handler_that_ignores_it(client: Mainstem) -> None:
     async def endless(_: Any, __: Any, send: Any) -> None:
         await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", SSE.encode())]})
@@ -431,36 +310,6 @@ async def test_stoppable_passes_values_and_errors() -> None:
     await anext(tokens := stoppable(model.tokens()))
     await tokens.aclose()
     await eventually(lambda: model.runs == ["interrupted", "interrupted"])
-
-
-async def test_client_that_does_not_read_blocks_nobody(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
-    app = wrap(chat_app(Model(allowed=300, length=300)), client)
-    asked = ask(app)
-    asked.reads.clear()
-    await eventually(lambda: asked.status)
-    assert numbers((tab := await Call(app, "GET /chat/a/stream")).body) == list(range(300))
-    asked.reads.set()
-    assert ((await asked).body, asked.is_complete) == (tab.body, True)
-
-
-@pytest.mark.usefixtures("unlogged")
-async def test_stalled_store_and_client_bound_the_buffers(
-    cluster: Cluster, errors: list[logging.LogRecord], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(recording, "BUFFER_BYTES_MAX", 2000)
-    times.change(stall=0.05)
-    produced = []
-    chunks = (produced.append(i) or b"data: <%d>\n\n" % i for i in range(300))
-    async with Mainstem(cluster.urls, token=asyncio.Event().wait) as stalled:
-        asked = ask(wrap(streaming(chunks), stalled))
-        await eventually(lambda: errors)
-        asked.reads.clear()
-        assert "The store is slower than the answer" in errors.pop().getMessage()
-        await asyncio.sleep(0.4)
-        assert len(produced) - len(numbers(asked.body)) < 40
-        asked.reads.set()
-        assert numbers((await asked).body) == list(range(300))
 
 
 async def test_other_responses_and_routes_are_not_stored(client: Mainstem) -> None:

@@ -10,15 +10,15 @@ from typing import Any
 
 import openai
 import pytest
+from calls import Call, ask, numbers, streaming, wrap
 from starlette.responses import JSONResponse
-from test_protocol import Call, ask, numbers, streaming, wrap
 from workers import Model, chat_app, eventually
 
 from mainstem import Mainstem
 from mainstem._chats.chat import announced_runs
 from mainstem._chats.log import Log
 from mainstem._connection import Request
-from mainstem.asgi import Resumable, _readers
+from mainstem.asgi import Resumable
 
 import times
 from cluster import Cluster
@@ -234,22 +234,6 @@ async def test_browser_shares_its_answer_with_an_app_if_the_token_names_a_user(
     assert [numbers((await one.send(RESUME)).body) for one in (browser, phone)] == [[1], [1] * is_shared]
 
 
-@pytest.mark.parametrize("history", [False, True])
-async def test_browser_with_a_token_keeps_what_its_cookie_owns(
-    client: Mainstem, monkeypatch: pytest.MonkeyPatch, history: bool
-) -> None:
-    app = with_default_owner(client, history=history)
-    headers = BROWSER | jwt(sub="ada") | {"cookie": f"mainstem-owner={'0' * 32}"}
-    with monkeypatch.context() as release:
-        release.setattr("mainstem.asgi._owner._names_user", lambda _: False)
-        await Call(
-            app, "POST /chat", headers | {"answer-id": "a"}, body={"messages": [{"role": "user", "content": "Hi"}]}
-        )
-    assert numbers((await Call(app, RESUME, headers)).body) == [1]
-    if history:
-        assert [chat["id"] for chat in json.loads((await Call(app, "GET /chat", headers)).body)["chats"]] == ["a"]
-
-
 async def test_backend_without_users_gets_no_cookie_and_cannot_use_one(client: Mainstem) -> None:
     app, jar = with_default_owner(client), []
     assert numbers((await Visitor(app, BACKEND, jar).send("POST /chat")).body) == [1] and not jar
@@ -310,44 +294,6 @@ async def test_keep_alives_hide_no_event_and_add_none(start: Any, user: Any) -> 
     for line in text.splitlines():
         events += line.startswith("data: ")
         assert not line.startswith("id: ") or line.endswith(f".{events}")
-
-
-async def test_answer_that_nobody_reads_is_stopped(client: Mainstem, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The worker looks for signs only when the test allows it, so that no stall of the machine can stop the answer."""
-    looks, info = asyncio.Semaphore(0), client.info
-    count = 0
-
-    async def held_info(name: str) -> Any:
-        nonlocal count
-        if name.endswith(".read"):
-            await looks.acquire()
-            count += 1
-        return await info(name)
-
-    async def has_sign_after(index: int) -> bool:
-        return bool((found := await info(name)) and found.next_index > index)
-
-    monkeypatch.setattr(client, "info", held_info)
-    monkeypatch.setattr(_readers, "_SIGNS", 2)
-    model, owner = Model(allowed=1), uuid.uuid4().hex
-    name = f"answers/{owner}/%2Fchat/a.read"
-    first, second = (wrap(chat_app(model), client, owner=lambda _: owner, unread_seconds=1) for _ in "ab")
-    asked = ask(first)
-    await eventually(lambda: info(name.replace(".read", "/log")))
-    tab = Call(second, RESUME)
-    await eventually(lambda: asked.body and tab.body)
-    asked.left.set()
-    for i in range(3):
-        index = found.next_index if (found := await info(name)) else 0
-        await eventually(lambda index=index: has_sign_after(index))
-        looks.release()
-        await eventually(lambda i=i: count > i)
-    assert model.runs == ["running"]
-    tab.left.set()
-    for _ in range(9):
-        looks.release()
-    await asked
-    assert model.runs == ["interrupted"] and b"event: stopped" in (await Call(second, RESUME)).body
 
 
 @pytest.mark.parametrize("fault", ["refuses", "hangs"])

@@ -3,9 +3,9 @@
 import uuid
 from typing import Any
 
+from calls import Call
 from chats import summary
 from fastapi import Depends, FastAPI
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem, path

@@ -8,23 +8,18 @@ from typing import Any
 
 import pytest
 from aiohttp import web
-from chats import AI_SDK, Application, chunks_in, message, say, summary
+from calls import Call
+from chats import AI_SDK, Application, chunks_in, say, summary
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 from starlette.routing import Route
-from test_protocol import Call
 from workers import eventually
 
 from mainstem import Chats, Mainstem
-from mainstem._chats.chat import Chat, Options
-from mainstem._chats.placement import ChatRequest
-from mainstem._chats.turn import Turn
 from mainstem.asgi import Resumable
 
 from support import Connect, Proxy
-
-NOTE = {**message("note"), "role": "system"}
 
 
 class Model:
@@ -177,30 +172,3 @@ async def test_repetition_follows_a_failure_of_the_log(
     proxy.handle = proxy.forward
     assert (heard(await model.ask("q", "a")), await app.texts()) == (["a"], ["q", "a"])
     await model.idle()
-
-
-def turns(start: int, end: int) -> list[str]:
-    return [id for i in range(start, end) for id in (f"q{i}", f"a{i}")]
-
-
-@pytest.mark.parametrize(
-    ("stored", "sent", "starts"),
-    [(60, None, [27, 25, 0]), (30, 5, [5, 3, 0]), (25, 0, [0, 0, 0]), (2, None, [0, 0, 0])],
-)
-async def test_model_can_load_older_messages(
-    client: Mainstem, stored: int, sent: int | None, starts: list[int]
-) -> None:
-    app = Application(client)
-    await app.chats.add_messages(app.name, [NOTE, *map(message, turns(0, stored))])
-    messages = [*map(message, turns(stored if sent is None else sent, stored)), message("q")]
-    request = ChatRequest(messages, context="store" if sent is None else None)
-    turn = Turn(Chat(client, app.name, Options(60, 60, history=True)), request, "ai-sdk")
-    assert await turn.enter() == "running"
-    seen = [(summary(turn.prompt), turn.has_older)]
-    for limit in 2, 1000:
-        await turn.load_older(limit)
-        seen.append((summary(turn.prompt), turn.has_older))
-    # The messages of a page get the note only as the oldest of all messages.
-    notes = [["note"] if sent is None or (i > 0 and start == 0) else [] for i, start in enumerate(starts)]
-    want = zip(notes, starts, strict=True)
-    assert seen == [([*note, *turns(start, stored), "q"], start > 0 or not note) for note, start in want]

@@ -12,12 +12,12 @@ from typing import Any
 import aiohttp
 import pytest
 from aiohttp import web
+from calls import Call
 from chats import chunks_in, message, summary
 from starlette.applications import Starlette
 from starlette.requests import Request
 from starlette.routing import Route
 from test_answer import saying, text_in
-from test_protocol import Call
 from workers import eventually
 
 import mainstem

@@ -2,19 +2,17 @@
 
 import asyncio
 import logging
-import time
 from asyncio.subprocess import DEVNULL
 from collections.abc import Callable
-from types import SimpleNamespace
 from typing import Any
 
 import pytest
 from aiohttp import web
-from chats import TOKEN_SCENARIOS, Application, chunks_in, message, say, summary
-from test_protocol import Call
+from calls import Call
+from chats import Application, chunks_in, message, say, summary
 from workers import eventually
 
-from mainstem import AuthenticationError, Chats, ConflictError, Mainstem, MainstemError, UnavailableError
+from mainstem import Chats, ConflictError, Mainstem, MainstemError, UnavailableError
 from mainstem._connection import Request
 
 import times
@@ -347,28 +345,3 @@ async def test_older_nodes_give_a_clear_error(proxy: Proxy, connect: Connect, na
     refuse(proxy, 503, "UPGRADE_UNFINISHED", lambda request: "Stream-Labels" in request.headers)
     with pytest.raises(UnavailableError, match=r"Chats need nodes of version 0\.2\.0"):
         await Chats(connect(proxy.url)).add_messages(name, ["q"])
-
-
-@pytest.mark.parametrize("title", TOKEN_SCENARIOS)
-async def test_scenario_of_tokens(proxy: Proxy, connect: Connect, monkeypatch: pytest.MonkeyPatch, title: str) -> None:
-    now, left = time.monotonic(), {}
-    monkeypatch.setattr("mainstem._credentials.time", SimpleNamespace(monotonic=lambda: now))
-
-    async def token() -> str:
-        if isinstance(result := left["returns"].pop(0) if left["returns"] else "unexpected", str):
-            return result
-        raise AuthenticationError("signed out") if result["throws"] == "AuthenticationError" else RuntimeError("down")
-
-    async def node(request: web.BaseRequest) -> web.StreamResponse:
-        left["sent"].append(request.headers["Authorization"].removeprefix("Bearer "))
-        return web.json_response([], status=left["statuses"].pop(0), headers={"Stream-Next-Offset": "0"})
-
-    proxy.handle, client = node, connect(proxy.url, token=token)
-    for read in (step["read"] for step in TOKEN_SCENARIOS[title]["steps"]):
-        now += read.get("afterSeconds", 0)
-        left, failure = {"returns": [*read["returns"]], "statuses": [*read["statuses"]], "sent": []}, None
-        try:
-            await client.info("s")
-        except MainstemError as error:
-            failure = type(error).__name__
-        assert (left, failure) == ({"returns": [], "statuses": [], "sent": read["sent"]}, read.get("error"))

@@ -1,0 +1,142 @@
+"""Runs the code of docs/guides/database.md, also with a server that dies before the end of its answer."""
+
+import asyncio
+import json
+import re
+import sqlite3
+import uuid
+from collections.abc import AsyncIterator
+from contextlib import closing
+from typing import Annotated, Any
+
+import pytest
+from aiohttp import web
+from calls import Call
+from chats import message, summary
+from fastapi import Depends, FastAPI
+from test_files import send
+from workers import eventually
+
+from mainstem import Chats, Mainstem, ModelRun, path
+
+from cluster import PROGRAM, ROOT, Cluster, free_address
+from manual import blocks_of
+
+
+class Database(sqlite3.Connection):
+    """With `crashes`, the receiver ends after its next new row."""
+
+    crashes, count = False, 0
+
+    def commit(self) -> None:
+        super().commit()
+        is_new, self.count = self.total_changes > self.count, self.total_changes
+        if is_new and self.crashes:
+            self.crashes = False
+            raise RuntimeError("crash")
+
+
+async def test_each_finished_turn_reaches_the_database_once(
+    client: Mainstem, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    guide, users = (ROOT / "docs" / "guides" / "database.md").read_text(), uuid.uuid4().hex
+    db, app, chats = sqlite3.connect(":memory:", factory=Database), FastAPI(), Chats(client, lease_seconds=3600)
+    table, deletes = re.findall(r"```sql\n(.*?)```", guide, re.DOTALL)
+    db.execute(table)
+    user = "a/ä:@%41"
+    names: dict[str, Any] = {"app": app, "mainstem": client, "chats": chats, "db": db}
+    names["User"] = Annotated[str, Depends(lambda: user)]
+    names["path"] = lambda template, *ids: path(template.replace("users", users), *ids)
+    exec("".join(blocks_of("docs/guides/database.md")), names)
+    assert (await send(app, "POST /hooks/turns", b"{}", {})).status == 401
+
+    # A user message has the ID of an answer that is already copied, and a chat has an ID that PostgreSQL refuses.
+    odd = f"{users}/odd/chats/c"
+    for name in odd, f"{odd}%00":
+        await chats.add_messages(name, [message("q"), message("a")])
+        await names["copy_chat"](name)
+    await chats.add_messages(odd, [message(f"{kind}{i}") for i in range(60) for kind in "qa"])
+    await chats.add_messages(odd, [{**message("a"), "role": "user"}, message("z")])
+    await names["copy_chat"](odd)
+    assert db.execute("DELETE FROM turns").rowcount == 62
+    earlier_changes = db.total_changes
+    is_up, address = asyncio.Event(), free_address()
+
+    async def receive(request: web.BaseRequest) -> web.Response:
+        await is_up.wait()
+        headers = {"webhook-signature": request.headers["Webhook-Signature"]}
+        call = await send(app, f"POST {request.path}", await request.read(), headers)
+        return web.Response(status=call.status, body=call.body)
+
+    async def run(*args: str) -> None:
+        options = "--url", cluster.urls[0], "--token", cluster.api_key
+        assert await (await asyncio.create_subprocess_exec(PROGRAM, *args, *options)).wait() == 0
+
+    async def ask(chat: str, question: Any, text: str, gate: asyncio.Event | None = None) -> None:
+        async def model(_: ModelRun) -> AsyncIterator[str]:
+            await (gate.wait() if gate else asyncio.sleep(0))
+            yield text
+            assert text != "fails"
+
+        await Call(await chats.answer(chat, question, model), "POST /chat")
+
+    async def copied(count: int) -> None:
+        await eventually(lambda: db.total_changes - earlier_changes >= count)
+
+    runner = web.ServerRunner(web.Server(receive))
+    await runner.setup()
+    await web.TCPSite(runner, "127.0.0.1", int(address.partition(":")[2])).start()
+    try:
+        for line in re.findall(r"^\$ mainstem (.*)", guide.replace("\\\n", ""), re.M):
+            own = line.replace("https://app.example.com", f"http://{address}").replace("'users", users)
+            await run(*own.replace("'", "").split())
+        name = path("{}/{}/chats/{}", users, user, "b/ü")
+        await ask(name, "zero", "fails")
+        await chats.add_messages(name, [message(f"{kind}{i}") for i in range(30) for kind in "qa"])
+        await chats.add_messages(name, [{**message("note"), "role": "assistant"}])
+        await ask(name, message("q=one"), "first")
+        await ask(name, {"id": "c", "messages": [message("q=edit")], "messageId": "q"}, "second")
+        db.crashes = True
+        is_up.set()
+        await copied(32)
+
+        # This server dies after the last token: the log never gets the end.
+        last_token = asyncio.Event()
+        monkeypatch.setattr("mainstem._chats.turn._end", lambda *_: asyncio.sleep(0))
+        dying = asyncio.create_task(ask(name, "last", "word", last_token))
+        await eventually(lambda: _is_answering(chats, name))
+        await chats.add_messages(f"{name}2", [message("q"), message("a")])
+        await copied(33)
+        last_token.set()
+        await dying
+        await copied(34)
+    finally:
+        for id in "turns", "answers":
+            await run("subscription", "delete", id)
+        await runner.cleanup()
+
+    # The user is erased between the read of the history and the insert.
+    folder, history = path("{}/{}/", users, "user:42"), chats.history
+
+    async def read_and_erase(*args: Any, **options: Any) -> Any:
+        page = await history(*args, **options)
+        await client.delete_prefix(folder)
+        db.execute(deletes.splitlines()[1], ["user:42"])
+        return page
+
+    await chats.add_messages(f"{folder}chats/c", [message("q"), message("a=secret")])
+    monkeypatch.setattr(chats, "history", read_and_erase)
+    await names["copy_chat"](f"{folder}chats/c")
+
+    with closing(db):
+        rows = [summary([*map(json.loads, row)]) for row in db.execute("SELECT user_message, answer FROM turns")]
+        assert (await send(app, "DELETE /api/chat?id=b%2F%C3%BC", b"", {})).status == 204
+        assert (await chats.answer(name, "stale", lambda _: pytest.fail())).status_code == 409
+        assert db.execute("SELECT user_id, chat_id FROM turns").fetchall() == [(user, "b/ü2")]
+        assert db.execute(deletes.splitlines()[0], [user, "b/ü2"]).rowcount == 1
+    turns = [["one", "first"], ["edit", "second"], ["q", "a"], ["last", "word"]]
+    assert sorted(rows) == sorted(turns + [[f"q{i}", f"a{i}"] for i in range(30)])
+
+
+async def _is_answering(chats: Chats, name: str) -> bool:
+    return bool((await chats.history(name)).answer_id)
