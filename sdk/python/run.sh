@@ -10,4 +10,6 @@ if ! "${PYTHON:-python3}" -c 'import ensurepip, sys; sys.exit(sys.version_info <
   exit
 fi
 ./setup.sh
+# Without cached bytecode, each process of the tests compiles the frameworks again, which takes seconds.
+unset PYTHONDONTWRITEBYTECODE
 PATH=$PWD/.venv/bin:$PATH exec "$@"

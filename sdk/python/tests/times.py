@@ -9,6 +9,7 @@ import math
 
 from mainstem import _times
 from mainstem._chats import run, shutdown
+from mainstem.asgi import Resumable
 
 LONG_SECONDS = 100
 
@@ -57,3 +58,8 @@ def has_runs() -> bool:
     """Reports whether the event loop has a run. A run can outlive its request."""
     codes = (getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks())
     return any(code and code.co_filename == run.__file__ for code in codes)
+
+
+def runs_of(worker: Resumable) -> dict[str, bool]:
+    """Returns the ID of each run of a worker, and whether it waits for another. No response shows this in time."""
+    return {one.turn.id: one.state is run.State.WAITING for runs in worker._runs._runs.values() for one in runs}

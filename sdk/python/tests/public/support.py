@@ -2,10 +2,11 @@
 
 import asyncio
 import os
+import re
 import stat
 import time
-from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable
-from contextlib import suppress
+from collections.abc import AsyncIterable, AsyncIterator, Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ import mainstem
 from mainstem import Mainstem
 
 import times
+from cluster import shared_cluster
 
 Connect = Callable[..., Mainstem]
 
@@ -163,6 +165,44 @@ async def collect(source: AsyncIterable[Any], values: list[Any] | None = None) -
 async def values_of(*values: object) -> AsyncIterator[object]:
     for value in values:
         yield value
+
+
+async def send_to_node(method: str, url: str, headers: dict[str, str] | None = None) -> aiohttp.ClientResponse:
+    """Sends a request for which the package has no function, with all rights. The response has status 200 to 299."""
+    headers = {"Authorization": f"Bearer {shared_cluster().api_key}", **(headers or {})}
+    async with aiohttp.request(method, URL(url, encoded=True), headers=headers, raise_for_status=True) as response:
+        return response
+
+
+async def trim(client: Mainstem, name: str, offset: str) -> None:
+    """Removes the messages before an offset, as a retention does."""
+    await send_to_node("PATCH", client.url(name), {"Stream-Earliest-Offset": offset})
+
+
+async def live_reads() -> int:
+    """Returns the number of reads with SSE at all nodes."""
+    cluster, count = shared_cluster(), 0
+    async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {cluster.api_key}"}) as session:
+        for node in cluster.nodes:
+            if node.process:
+                text = await (await session.get(f"{node.url}/metrics")).text()
+                (number,) = re.findall(r'^mainstem_live_readers\{mode="sse"\} (\d+)', text, re.MULTILINE)
+                count += int(number)
+    return count
+
+
+async def has_no_live_reads() -> bool:
+    return not await live_reads()
+
+
+@contextmanager
+def broken_response() -> Iterator[None]:
+    """Ignores the exception with which the package keeps a response from ending normally. Its class is private."""
+    try:
+        yield
+    except Exception as error:
+        if isinstance(error, mainstem.MainstemError) or not type(error).__module__.startswith("mainstem."):
+            raise
 
 
 def files_of_tasks() -> list[Path]:

@@ -131,12 +131,14 @@ async def test_a_break_and_a_forgotten_client_leave_nothing(cluster: Cluster, pr
     await until(lambda: (gc.collect(), not threads())[1])
 
 
-def test_a_client_works_in_a_notebook_and_in_several_event_loops(client: blocking.Mainstem, name: str) -> None:
+def test_a_client_works_in_a_notebook_and_in_several_event_loops(
+    client: blocking.Mainstem, cluster: Cluster, name: str
+) -> None:
     async def cell() -> int | None:
         return client.append(name, "a", create=True)
 
     assert asyncio.run(cell()) == 0
-    shared = client._client
+    shared = mainstem.Mainstem(cluster.urls, token=cluster.api_key)
     assert [asyncio.run(shared.append(name, i)) for i in range(3)] == [1, 2, 3]
 
 

@@ -10,11 +10,10 @@ from wsgiref.validate import validator
 import pytest
 
 from mainstem import AnswerResponse, Chats, GoneError, InvalidRequestError, Mainstem, NotFoundError, blocking
-from mainstem._connection import Request
 
 import times
 from cluster import Cluster
-from support import Connect, Model, Proxy, until, values_of
+from support import Connect, Model, Proxy, trim, until, values_of
 
 
 class Page:
@@ -148,13 +147,13 @@ async def test_a_lost_job_ends_its_answer(chats: Chats, client: Mainstem, name: 
 @pytest.mark.parametrize("rest", [[], ["b"]])
 async def test_a_cut_answer_does_not_look_complete(chats: Chats, client: Mainstem, name: str, rest: list[str]) -> None:
     id = await chats.reserve(name, "q")
-    stream, connection = f"{name}/answers/{id}", client._connection
+    stream = f"{name}/answers/{id}"
 
     async def model() -> AsyncIterator[str]:
         yield "a"
         await Page().read(await chats.response(name, id), until='"a"')
-        trim = {"Stream-Earliest-Offset": (await client.info(stream)).offset}
-        await connection.request(Request("PATCH", connection.path_of(stream), trim))
+        earliest = (await client.info(stream)).offset
+        await trim(client, stream, earliest)
         with pytest.raises(GoneError, match="A retention has removed"):
             await chats.write(name, id, unused())
         for value in rest:

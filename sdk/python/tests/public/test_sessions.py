@@ -18,12 +18,11 @@ from claude_agent_sdk.testing import run_session_store_conformance
 from openai import AsyncOpenAI
 
 from mainstem import InvalidRequestError, Mainstem, MainstemError, UnavailableError, blocking, create_token
-from mainstem._connection import Request
 from mainstem.sessions import ClaudeSessionStore, OpenAISession
 
 from cluster import ROOT, Cluster
 from manual import blocks_of
-from support import Connect, Proxy, collect, until
+from support import Connect, Proxy, collect, trim, until
 
 KEY = {"project_key": "-app", "session_id": str(uuid.uuid4())}
 TITLE = {"type": "custom-title", "customTitle": "Trip"}
@@ -213,9 +212,9 @@ async def test_a_read_begins_again_after_a_clear(proxy: Proxy, connect: Connect,
 async def test_a_session_begins_after_a_trim(client: Mainstem, name: str) -> None:
     session = OpenAISession(client, "s", prefix=f"{name}/")
     await session.add_items([item("old")])
-    trim = {"Stream-Earliest-Offset": (await client.info(f"{name}/s")).offset}
+    earliest = (await client.info(f"{name}/s")).offset
     await session.add_items([item("new")])
-    await client._connection.request(Request("PATCH", client._connection.path_of(f"{name}/s"), trim))
+    await trim(client, f"{name}/s", earliest)
     assert await session.get_items() == [item("new")]
     assert [await session.pop_item(), await session.pop_item()] == [item("new"), None]
 

@@ -18,7 +18,6 @@ from mainstem import (
     LeaseExpiredError,
     NotFoundError,
     UnavailableError,
-    _writer,
 )
 
 import times
@@ -109,21 +108,18 @@ async def test_closes_the_response_of_a_model_after_a_stop(connect: Connect, nam
     assert response.is_closed
 
 
-async def test_a_stop_does_not_interrupt_the_cleanup_of_a_model(
-    connect: Connect, name: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_stop_does_not_interrupt_the_cleanup_of_a_model(connect: Connect, name: str) -> None:
     steps = []
 
     async def model() -> AsyncIterator[str]:
         try:
             # `pipe` waits for such a large message, so it gets the error itself.
-            yield "a" * 100
+            yield "a" * 1_100_000
         finally:
             for step in range(10):
                 await asyncio.sleep(0)
                 steps.append(step)
 
-    monkeypatch.setattr(_writer, "BACKLOG_BYTES_MAX", 10)
     writer = await connect().writer(name, lease_seconds=0)
     await connect().stop(name)
     assert await writer.pipe(model()) == "stopped"

@@ -36,7 +36,7 @@ class Call:
         self.status, self.headers, self.body, self.is_complete = 0, {}, b"", False
         self.reads, self.left = asyncio.Event(), asyncio.Event()
         self.reads.set()
-        self._spec, self._request = (
+        self._spec, self.request = (
             spec,
             [{"type": "http.request", "body": json.dumps(body).encode() * (body is not None)}],
         )
@@ -47,8 +47,8 @@ class Call:
         return self
 
     async def _receive(self) -> dict[str, Any]:
-        if self._request:
-            return self._request.pop()
+        if self.request:
+            return self.request.pop()
         await self.left.wait()
         return {"type": "http.disconnect"}
 

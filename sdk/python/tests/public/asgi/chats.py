@@ -17,6 +17,7 @@ from workers import eventually
 from mainstem import Chats, Mainstem
 from mainstem.asgi import Resumable, RunningAnswer, answer_of
 
+import times
 from cluster import ROOT
 
 _ALL = json.loads((ROOT / "sdk" / "chat-scenarios.json").read_text())
@@ -190,7 +191,7 @@ class Asked:
 
     async def has_paused(self) -> bool:
         # A page gets the ID of a waiting question only with its response.
-        self.id = next((run.turn.id for runs in self._worker._runs._runs.values() for run in runs), self.id)
+        self.id = next(iter(times.runs_of(self._worker)), self.id)
         waiting = (await self._app.chats.history(self._app.name)).waiting
         info = await self._app.client.info(f"{self._app.name}/answers/{self.id}") if self.id else None
         return (

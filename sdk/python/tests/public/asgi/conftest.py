@@ -1,6 +1,5 @@
 import asyncio
 import logging
-import re
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
 
@@ -14,7 +13,7 @@ from mainstem.asgi import Resumable
 
 import times
 from cluster import Cluster
-from support import files_of_tasks
+from support import files_of_tasks, has_no_live_reads
 
 
 @pytest.fixture
@@ -53,7 +52,7 @@ def environment(environments: dict[str, Environment], request: pytest.FixtureReq
 
 
 @pytest.fixture
-async def start(cluster: Cluster, environment: Environment, errors: object) -> AsyncIterator[Callable[..., str]]:
+async def start(environment: Environment, errors: object) -> AsyncIterator[Callable[..., str]]:
     """Starts a worker with its own client, and returns its URL. The test fails if it leaves a task or a socket."""
     workers: list[Worker] = []
     stores: list[Mainstem] = []
@@ -67,7 +66,7 @@ async def start(cluster: Cluster, environment: Environment, errors: object) -> A
     yield start
     try:
         await eventually(lambda: not any(worker.server_state.tasks for worker in workers) and not files_of_tasks())
-        await eventually(lambda: _have_no_live_reads(cluster))
+        await eventually(has_no_live_reads)
     finally:
         for worker in workers:
             worker.should_exit = worker.force_exit = True
@@ -85,13 +84,3 @@ async def user(start: object) -> AsyncIterator[User]:
         # The garbage collector would report the connection of a broken or unread response.
         for response in user.responses:
             response.close()
-
-
-async def _have_no_live_reads(cluster: Cluster) -> bool:
-    async with aiohttp.ClientSession(headers={"Authorization": f"Bearer {cluster.api_key}"}) as session:
-        for node in cluster.nodes:
-            if node.process:
-                text = await (await session.get(f"{node.url}/metrics")).text()
-                if re.findall(r'^mainstem_live_readers\{mode="sse"\} (\d+)', text, re.MULTILINE) != ["0"]:
-                    return False
-    return True

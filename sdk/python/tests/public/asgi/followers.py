@@ -7,6 +7,8 @@ from urllib.parse import urlencode
 
 from calls import Call
 
+from mainstem import Mainstem
+
 View = dict[str, Any]
 
 
@@ -14,6 +16,12 @@ async def poll(worker: Any, after: str = "", path: str = "/chat/c/stream", **mor
     """Returns the response to a request that does not wait, or None for status 204."""
     call = await Call(worker, f"GET {path}?{urlencode({'after': after, 'changes': 1, 'wait': 0, **more})}")
     return None if call.status == 204 else json.loads(call.body)
+
+
+async def state_of(client: Mainstem, chat: str) -> View:
+    """Returns the state at the end of a log, as docs/chat-format.md describes it."""
+    entries = (await client.page(f"{chat}/log", limit=1)).messages if await client.info(f"{chat}/log") else []
+    return entries[-1].get("state", {}) if entries else {}
 
 
 async def patch(worker: Any, body: object, path: str = "/chat/c/stream") -> int:

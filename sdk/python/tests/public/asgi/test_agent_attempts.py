@@ -3,7 +3,6 @@
 import asyncio
 import itertools
 from collections.abc import AsyncIterator, Callable
-from contextlib import suppress
 from types import SimpleNamespace
 from typing import Any
 
@@ -15,7 +14,8 @@ from test_agents import FRAMEWORKS, PAY, RAINS, RUNS, SEARCH, Page, fail_once, o
 from workers import eventually
 
 from mainstem import InvalidRequestError, Runs
-from mainstem._chats.wire import BrokenResponseError
+
+from support import broken_response
 
 __all__ = ["open_page"]
 
@@ -79,7 +79,7 @@ class Servers:
 
     async def stored(self) -> str:
         id = (await self.page.chats.history(self.page.name)).answer_id
-        return str((await self.page.chats._mainstem.page(f"{self.page.name}/answers/{id}")).messages) if id else ""
+        return str((await self.page.client.page(f"{self.page.name}/answers/{id}")).messages) if id else ""
 
     async def until_stored(self, text: str) -> None:
         async def is_stored() -> bool:
@@ -122,7 +122,7 @@ async def deploy(open_page: Callable[..., Page]) -> AsyncIterator[Deploy]:
         for runs in servers.all:
             await runs.hand_over(grace_seconds=0)
         for request in servers.requests:
-            with suppress(BrokenResponseError):
+            with broken_response():
                 await request
 
 
@@ -518,7 +518,7 @@ async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]
     with pytest.raises(ConnectionError, match="overloaded"):
         await page.chats.write(*jobs[0], model, continues=True)
     assert await page.chats.write(*jobs[0], model, continues=True) == "finished"
-    with suppress(BrokenResponseError):
+    with broken_response():
         await asked
     assert (page.script.prompts[1:], page.script.effects) == ([[*SEARCH, "result: found"]], ["search Oslo"])
     assert await page.texts() == ["use search", "Wait. output-available It rains."]

@@ -5,7 +5,7 @@ import json
 import re
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
@@ -17,10 +17,10 @@ from scripted import Script, langchain_model, openai_model, pydantic_ai_model
 from workers import eventually
 
 from mainstem import Chats, Mainstem
-from mainstem._chats.wire import BrokenResponseError
 from mainstem.asgi import Resumable, answer_of
 
 from cluster import ROOT
+from support import broken_response
 
 GUIDE = (ROOT / "docs" / "guides" / "frameworks.md").read_text()
 COMMON, PYDANTIC_AI, AG_UI, LANGGRAPH, OPENAI_AGENTS, PARTS, RUNS = re.findall(
@@ -46,7 +46,7 @@ class Page:
         (code, llm), user = SETUPS[setup], uuid.uuid4().hex
         self.script, self.is_ag_ui, self.name = Script(), setup == "ag-ui", f"users/{user}/chats/c"
         # A long lease survives a stall of the machine.
-        self.chats = Chats(client, lease_seconds=3600, deadline_seconds=3600)
+        self.client, self.chats = client, Chats(client, lease_seconds=3600, deadline_seconds=3600)
         self.names = {
             "given": self.chats,
             "airline": self.script,
@@ -99,7 +99,7 @@ class Page:
     async def stop_after(self, text: str) -> None:
         async def is_stored() -> bool:
             id = (await self.chats.history(self.name)).answer_id
-            return bool(id) and text in str((await self.chats._mainstem.page(f"{self.name}/answers/{id}")).messages)
+            return bool(id) and text in str((await self.client.page(f"{self.name}/answers/{id}")).messages)
 
         await eventually(is_stored)
         assert (await Call(self.app, "DELETE /api/chat/c/stream")).status == 204
@@ -241,7 +241,7 @@ async def test_job_runs_the_same_model(open_page: Open, framework: str, failures
                 await page.chats.write(*jobs[0], model)
         assert await page.chats.write(*jobs.pop(), model) == "finished"
         # A new attempt breaks the response on purpose.
-        with suppress(BrokenResponseError) if failures else nullcontext():
+        with broken_response() if failures else nullcontext():
             await request
 
     await work(page.ask("use pay"))
@@ -537,7 +537,7 @@ def wrap_adapter(page: Page, check: Callable[[Request], Awaitable[object]] | Non
             return await AGUIAdapter.dispatch_request(request, agent=agent)
         return await VercelAIAdapter.dispatch_request(request, agent=agent, sdk_version=6)
 
-    owner, client = page.name.split("/")[1], page.chats._mainstem
+    owner, client = page.name.split("/")[1], page.client
     place = {"paths": [path], "owner": lambda _: owner, "prefix": "users/{owner}/chats/"}
     page.app = Resumable(app, mainstem=client, **place, history=True, lease_seconds=3600, **options)
 

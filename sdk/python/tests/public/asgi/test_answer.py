@@ -32,6 +32,7 @@ class Site:
     """The routes of one user's chats. With jobs, a task of the test takes the place of the worker."""
 
     def __init__(self, client: Mainstem, has_jobs: bool = False, **options: Any) -> None:
+        self.client = client
         self.chats = Chats(client, **{"lease_seconds": 3600, "deadline_seconds": 3600, **options})
         self.folder = f"users/{uuid.uuid4().hex}/chats/"
         self.name = f"{self.folder}c"
@@ -343,7 +344,7 @@ async def test_waiting_job_leaves_its_worker_to_a_retry(connect: Connect) -> Non
 
     async def retry(_: ModelRun) -> AsyncIterator[str]:
         # Behind a running attempt, the job waits.
-        assert "retry" not in (await site.chats._mainstem.info(f"{site.name}/answers/{first}")).labels
+        assert "retry" not in (await site.client.info(f"{site.name}/answers/{first}")).labels
         site.jobs.append(asyncio.create_task(site.chats.write(site.name, second, saying("a2"))))
         yield "a1"
 
@@ -387,12 +388,12 @@ async def test_kinds_of_questions_and_of_models(connect: Connect) -> None:
 
     site, body = Site(connect(), context="page"), {"id": "c", "messages": [message("q3")]}
     # The name of the chat can also be that of a stream of the application.
-    await site.chats._mainstem.append(site.name, "own", create=True)
+    await site.client.append(site.name, "own", create=True)
     for question, model in ("q1", stream), (message("q2"), stream), (Body(**body), lambda _: ["x", "y"]):
         await Call(await site.chats.answer(site.name, question, model), "POST /")
     await site.serve("DELETE /c/stream")
     assert await site.history() == (["q1", "1", "q2", "3", "q3", "xy"], [])
-    assert not (await site.chats._mainstem.info(site.name)).closed
+    assert not (await site.client.info(site.name)).closed
 
 
 async def test_model_can_load_older_messages(connect: Connect) -> None:

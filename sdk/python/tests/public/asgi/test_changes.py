@@ -12,9 +12,10 @@ from followers import applied, patch, poll
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
-from mainstem._chats.runs import WILL
 
 import times
+
+WILL = {"type": "error", "errorText": "The answer is incomplete, because its writer has failed. Ask again."}
 
 pytestmark = pytest.mark.usefixtures("errors")
 

@@ -13,11 +13,11 @@ from calls import Call
 from chats import SCENARIOS, Application, chunks_in, message, say, summary
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.sse import EventSourceResponse
+from followers import state_of
 from starlette.responses import JSONResponse
 from workers import eventually
 
 from mainstem import InvalidRequestError, Mainstem, NotFoundError
-from mainstem._chats.log import Log
 from mainstem.asgi import Resumable, answer_of
 
 import times
@@ -308,7 +308,7 @@ async def test_approval_waits_for_the_running_answer(app: Application, gains_par
     pay |= {"state": "approval-responded", "approval": {"id": "p", "approved": True}}
     body, worker = ["q", {"id": "a", "role": "assistant", "parts": [look, pay]}], app.worker()
     clicks = [app.ask(body, [paid], worker) for _ in "ab"]
-    await eventually(lambda: first.task.done() or entrances(worker, app) == ["waiting"] * 2)
+    await eventually(lambda: first.task.done() or list(times.runs_of(worker).values()) == [True] * 2)
     gate.set()
     assert b"abort" not in (await first).body
     assert sorted([(await click).status for click in clicks]) == [409 if gains_part else 200, 409]
@@ -317,10 +317,6 @@ async def test_approval_waits_for_the_running_answer(app: Application, gains_par
     )
     last = "approval-requested more" if gains_part else "output-available"
     assert await app.texts() == ["q", f"output-available {last}"]
-
-
-def entrances(worker: Any, app: Application) -> list[str | None]:
-    return [run.state.value for run in worker._runs._runs.get(app.name, [])]
 
 
 async def test_deletions_store_each_id_only_a_few_times(app: Application) -> None:
@@ -527,4 +523,4 @@ async def test_without_a_history_a_page_asks_two_models_at_once(client: Mainstem
 
 
 async def has_last_run(client: Mainstem, app: Application) -> bool:
-    return (await Log.read(client, f"{app.name}/log", 1)).run.get("id") == app.answers[-1].id
+    return (await state_of(client, app.name)).get("run", {}).get("id") == app.answers[-1].id

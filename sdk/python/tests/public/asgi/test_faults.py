@@ -13,10 +13,9 @@ from starlette.responses import JSONResponse
 from workers import eventually
 
 from mainstem import Chats, Mainstem, MainstemError, UnavailableError
-from mainstem._connection import Request
 
 import times
-from support import Connect, Proxy
+from support import Connect, Proxy, trim
 
 REFUSAL = JSONResponse("No.", 429)
 APPROVAL = {"type": "tool-x", "toolCallId": "t", "state": "approval-responded", "approval": {"approved": True}}
@@ -115,28 +114,26 @@ async def test_damaged_chat_hides_no_other(
 
 
 async def test_chat_begins_after_what_a_retention_has_removed(client: Mainstem) -> None:
-    app, connection = Application(client, context="store"), client._connection
+    app = Application(client, context="store")
     for question in "q1", "q1=edited":
         await app.ask([question], say("a1"))
     await app.chats.delete_messages(app.name, ["q0"])
     removed = await client.page(f"{app.name}/log")
     await app.ask(["q2"], say("a2"))
     cursor = (await app.chats.history(app.name, limit=1)).before
-    await connection.request(
-        Request("PATCH", connection.path_of(f"{app.name}/log"), {"Stream-Earliest-Offset": removed.offset})
-    )
+    await trim(client, f"{app.name}/log", removed.offset)
     assert (await app.texts(), await app.texts(before=cursor)) == (["q2", "a2"], [])
     await app.ask(["q3"], say("a3"))
     assert (await app.texts(), await app.chats.branches(app.name)) == (["q2", "a2", "q3", "a3"], [])
 
 
 async def test_chat_goes_on_without_the_start_of_its_run(client: Mainstem, name: str) -> None:
-    chats, connection = Chats(client, deadline_seconds=3600), client._connection
+    chats = Chats(client, deadline_seconds=3600)
     await chats.reserve(name, "q1")
     await chats.add_messages(name, ["removed"])
-    trim = {"Stream-Earliest-Offset": (await client.info(f"{name}/log")).offset}
+    earliest = (await client.info(f"{name}/log")).offset
     await chats.add_messages(name, ["note"])
-    await connection.request(Request("PATCH", connection.path_of(f"{name}/log"), trim))
+    await trim(client, f"{name}/log", earliest)
     assert not await chats.stop(name, "other")
     await chats.reserve(name, "q2")
     assert summary((await chats.history(name)).messages) == ["note", "q2"]
@@ -231,12 +228,12 @@ async def test_cache_shows_nothing_of_a_deleted_chat(proxy: Proxy, connect: Conn
 
 
 async def test_answer_without_its_beginning_is_not_resumed(client: Mainstem) -> None:
-    app, connection = Application(client), client._connection
+    app = Application(client)
     asked = app.ask(["q"], [*say("a"), gate := asyncio.Event(), *say("b")])
     await app.until_stored("text-end")
     stream = f"{app.name}/answers/{app.answers[0].id}"
-    trim = {"Stream-Earliest-Offset": (await client.info(stream)).offset}
-    await connection.request(Request("PATCH", connection.path_of(stream), trim))
+    earliest = (await client.info(stream)).offset
+    await trim(client, stream, earliest)
     gate.set()
     await asked
     assert (await Call(app.worker(), "GET /chat/c/stream")).status == 204

@@ -18,6 +18,7 @@ from workers import eventually
 
 from mainstem import Chats, InvalidRequestError, Mainstem, ModelRun, create_token, parts, path
 
+import times
 from cluster import Cluster
 from manual import blocks_of
 from support import Connect
@@ -39,7 +40,7 @@ def content_of(messages: Any) -> list[str]:
 
 def send(app: Any, line: str, data: bytes, headers: dict[str, str]) -> Call:
     call = Call(app, line, headers)
-    call._request[0]["body"] = data
+    call.request[0]["body"] = data
     return call
 
 
@@ -178,7 +179,7 @@ async def test_files_of_a_model_become_references_if_the_request_names_its_run(c
             await Call(
                 await chats.answer(name, body, model if way == "async" else blocking_model, format="parts"), "POST /"
             )
-        await eventually(lambda: not chats._runs.of(chats._chat(name)))
+        await eventually(lambda: not times.has_runs())
         return content_of((await chats.history(name)).messages)[-1].split()
 
     assert (await draw("q1"), await server.lifetimes()) == (urls, [])

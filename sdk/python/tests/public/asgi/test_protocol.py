@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 import pytest
+from aiohttp import web
 from calls import SSE, Call, ask, numbers, streaming, wrap
 from fastapi import FastAPI
 from fastapi.sse import EventSourceResponse
@@ -20,11 +21,11 @@ from starlette.responses import JSONResponse, StreamingResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import InvalidRequestError, Mainstem
-from mainstem._connection import Connection, Request
 from mainstem.asgi import Resumable, stoppable
 
 import times
 from cluster import Cluster
+from support import Connect, Proxy
 
 pytestmark = pytest.mark.usefixtures("errors")
 
@@ -188,17 +189,17 @@ async def test_failed_body_without_events_does_not_end_normally(client: Mainstem
 
 
 @pytest.mark.parametrize("how", ["2.3", "2.4", "cancel"])
-async def test_handler_outlives_its_client(client: Mainstem, monkeypatch: pytest.MonkeyPatch, how: str) -> None:
-    send = Connection.send
-
+async def test_handler_outlives_its_client(connect: Connect, proxy: Proxy, how: str) -> None:
     # The reader sees the end first, as on a busy machine.
-    async def confirm_the_end_late(connection: Connection, request: Request) -> Any:
-        response = await send(connection, request)
-        await asyncio.sleep(0.2 if "Stream-Closed" in request.headers else 0)
-        return response
+    async def confirm_the_end_late(request: web.BaseRequest) -> web.StreamResponse:
+        if "Stream-Closed" not in request.headers:
+            return await proxy.forward(request)
+        async with await proxy.send(request) as response:
+            await asyncio.sleep(0.2)
+            return web.Response(status=response.status, headers=response.headers, body=await response.read())
 
-    monkeypatch.setattr(Connection, "send", confirm_the_end_late)
-    app = wrap(chat_app(model := Model(allowed=2)), client)
+    proxy.handle = confirm_the_end_late
+    app = wrap(chat_app(model := Model(allowed=2)), connect(proxy.url))
     asked = ask(app, spec="2.3" if how == "2.3" else "2.4")
     await eventually(lambda: numbers(asked.body) == [0, 1])
     asked.left.set()

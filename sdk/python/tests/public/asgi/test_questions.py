@@ -11,18 +11,16 @@ from typing import Any
 import openai
 import pytest
 from calls import Call, ask, numbers, streaming, wrap
+from followers import state_of
 from starlette.responses import JSONResponse
 from workers import Model, chat_app, eventually
 
 from mainstem import Mainstem
-from mainstem._chats.chat import announced_runs
-from mainstem._chats.log import Log
-from mainstem._connection import Request
 from mainstem.asgi import Resumable
 
 import times
 from cluster import Cluster
-from support import Proxy
+from support import Proxy, has_no_live_reads, live_reads, trim
 
 pytestmark = pytest.mark.usefixtures("errors")
 
@@ -60,20 +58,20 @@ class Chat:
         return bool(await self.announced())
 
     async def announced(self) -> list[str]:
-        return announced_runs(await Log.read(self.client, f"answers/{self.owner}/%2Fchat/a/log", 1))
+        state = await state_of(self.client, f"answers/{self.owner}/%2Fchat/a")
+        run = state.get("next")
+        return [*run.get("earlier", ()), run["id"]] if run and run.get("after") == state["run"]["id"] else []
 
     async def reload(self) -> Call:
         """Returns a request that waits for the response."""
+        await eventually(has_no_live_reads)
         call = Call(self.second, RESUME)
-        await eventually(lambda: call.task.done() or any(map(waits_for_answer, asyncio.all_tasks())))
+
+        async def waits() -> bool:
+            return call.task.done() or await live_reads() > 0
+
+        await eventually(waits)
         return call
-
-
-def waits_for_answer(task: asyncio.Task[Any]) -> bool:
-    coroutine = task.get_coro()
-    while coroutine and getattr(coroutine, "__name__", "") != "wait_for_response":
-        coroutine = getattr(coroutine, "cr_await", None)
-    return bool(coroutine)
 
 
 @pytest.mark.parametrize("replay_ended", [True, False])
@@ -350,7 +348,7 @@ async def test_send_in_another_task_fails_after_a_stop_only_if_that_of_the_serve
 
 
 async def test_chat_without_a_history_goes_on_after_a_retention_has_emptied_its_log(client: Mainstem) -> None:
-    owner, connection = uuid.uuid4().hex, client._connection
+    owner = uuid.uuid4().hex
     name = f"answers/{owner}/%2Fchat/a/log"
 
     async def is_empty() -> bool:
@@ -361,6 +359,6 @@ async def test_chat_without_a_history_goes_on_after_a_retention_has_emptied_its_
         await ask(app)
         assert numbers((await Call(app, RESUME)).body) == [i]
         if i == 2:
-            trim = {"Stream-Earliest-Offset": (await client.page(name)).offset}
-            await connection.request(Request("PATCH", connection.path_of(name), trim))
+            earliest = (await client.page(name)).offset
+            await trim(client, name, earliest)
             await eventually(is_empty)

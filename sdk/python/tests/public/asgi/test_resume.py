@@ -11,6 +11,7 @@ import time
 import uuid
 from collections.abc import Awaitable, Callable
 from contextlib import ExitStack, suppress
+from typing import Any
 
 import aiohttp
 import pytest
@@ -21,12 +22,10 @@ from workers import Model, Reading, User, chat_app, eventually
 from yarl import URL
 
 from mainstem import Mainstem
-from mainstem._chats import wire
-from mainstem.asgi import _http
 
 import times
 from cluster import Cluster, free_address
-from support import Connect, Proxy
+from support import Connect, Proxy, has_no_live_reads, live_reads
 
 Start = Callable[..., str]
 Environments = dict[str, Environment]
@@ -316,14 +315,13 @@ async def test_store_dies_in_the_middle(start: Start, fragile_cluster: Cluster, 
     leader = await asyncio.to_thread(fragile_cluster.leader)
     # The workers know only a follower, so its loss is that of the whole store, and the cluster needs no election.
     node = next(node for node in fragile_cluster.nodes if node is not leader)
-    stores = [Mainstem(node.url, token=fragile_cluster.api_key, retry_seconds=120) for _ in "ab"]
+    stores = [Mainstem(node.url, token=fragile_cluster.api_key) for _ in "ab"]
     a, b = (start(chat_app(model), mainstem=store) for store in stores)
     asked = await user.ask(a)
     tab = await (await user.follow(b, asked.answer)).until(2)
     node.kill()
     # Before the loss, a slow machine needs all the patience of the clients.
-    for store in stores:
-        store._cluster.retry_seconds = 0
+    times.change(retry=0)
     # A normal end would tell the tab that the answer is complete.
     with pytest.raises(aiohttp.ClientPayloadError):
         await tab.to_end()
@@ -515,8 +513,8 @@ async def test_other_client_of_the_store_stops_the_model(
 async def test_other_user_can_neither_read_nor_stop(
     start: Start, model: Model, user: User, credentials: str, no_patience: None
 ) -> None:
-    async def owner(scope: _http.Scope) -> str | None:
-        return wire.header(scope["headers"], b"x-user") or None
+    async def owner(scope: Any) -> str | None:
+        return dict(scope["headers"]).get(b"x-user", b"").decode() or None
 
     url = start(chat_app(model), owner=owner if credentials == "function" else None)
     async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session:
@@ -557,14 +555,11 @@ async def test_request_without_an_owner_is_not_resumable(
 
 
 async def test_reader_that_leaves_ends_its_read(two: tuple[str, str], model: Model, user: User) -> None:
-    def readers() -> int:
-        return sum("_with_errors" in repr(task.get_coro()) for task in asyncio.all_tasks())
-
     asked = await user.ask(two[0])
     tab = await user.follow(two[1], asked.answer)
-    assert readers() == 1
+    await eventually(live_reads)
     tab.leave()
-    await eventually(lambda: not readers())
+    await eventually(has_no_live_reads)
     model.finish()
 
 

@@ -6,7 +6,6 @@ import logging
 import threading
 import uuid
 from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
 from typing import Any
 
 import aiohttp
@@ -22,18 +21,17 @@ from workers import eventually
 
 import mainstem
 from mainstem import AttemptStart, Chats, InvalidRequestError, Mainstem, ModelRun, Runs, blocking, create_token, parts
-from mainstem._connection import Request as StoreRequest
-from mainstem._jobs.steps import INTERRUPTED_TEXT
 
 import times
 from cluster import Cluster
 from manual import blocks_of
-from support import Connect, Proxy, collect
+from support import Connect, Proxy, collect, send_to_node
 
 pytestmark = pytest.mark.usefixtures("errors")
 
 NEVER = 3600
 DONE = "output-available"
+INTERRUPTED_TEXT = "The server stopped while this tool was running. It is unknown whether the call took effect."
 
 
 class Agent:
@@ -92,21 +90,22 @@ class Site:
         self.name = f"{self.prefix}c"
         self.agent = Agent()
         self.starts: list[AttemptStart] = []
-        self.servers: list[Runs] = []
+        self.servers: dict[Runs, Chats] = {}
         self._thaw = asyncio.Event()
 
     def server(self, model: Any = None, client: Mainstem | None = None, **options: Any) -> Runs:
         chats = Chats(client or self.connect(), lease_seconds=NEVER)
         options = {"format": "parts", "grace_seconds": NEVER, "on_attempt": self.starts.append, **options}
-        self.servers.append(Runs(chats, model or self.agent, folder=self.folder, deadline_seconds=2 * NEVER, **options))
-        return self.servers[-1]
+        runs = Runs(chats, model or self.agent, folder=self.folder, deadline_seconds=2 * NEVER, **options)
+        self.servers[runs] = chats
+        return runs
 
     def fragile_server(self, model: Any = None, **options: Any) -> Runs:
         return self.server(model, self.connect(self.proxy.url), **options)
 
     def ask(self, runs: Runs, question: Any = "q", fields: dict[str, Any] | None = None, **options: Any) -> Call:
         async def route(request: Request) -> Any:
-            return await runs._chats.answer(self.name, await request.json(), runs, **options)
+            return await self.servers[runs].answer(self.name, await request.json(), runs, **options)
 
         fields = {"mainstem": {"answerId": uuid.uuid4().hex}} if fields is None else fields
         body = {"id": "c", "messages": [message(question)], **fields}
@@ -146,11 +145,12 @@ class Site:
         await self.expire()
 
     async def expire(self) -> None:
-        connection = self.client._connection
         headers = {"Stream-Closed": "true", "Stream-Close-Reason": "lease_expired"}
         for name in await self.leases():
-            with suppress(mainstem.NotFoundError):
-                await connection.request(StoreRequest("POST", connection.path_of(name), headers))
+            try:
+                await send_to_node("POST", self.client.url(name), headers)
+            except aiohttp.ClientResponseError as error:
+                assert error.status == 404
 
     async def leases(self) -> list[str]:
         return [stream.name async for stream in self.client.list(self.folder)]
@@ -381,7 +381,8 @@ async def test_hand_over_waits_for_a_running_tool_only(site: Site, fields: Any) 
     await site.agent.reaches("in a")
     await (second := site.server()).start()
     leaving = asyncio.create_task(first.hand_over())
-    await eventually(first._taker.leaving.is_set)
+    # The call takes effect before it first waits.
+    await asyncio.sleep(0)
     gate.set()
     await leaving
     last = chunks_in((await asked).body)[-1]
@@ -638,7 +639,7 @@ async def test_webhook_continues_a_run(site: Site, cluster: Cluster) -> None:
             call = Call(
                 Starlette(routes=[Route("/", route, methods=["POST"])]), "POST /", {"webhook-signature": signature}
             )
-            call._request = [{"type": "http.request", "body": body}]
+            call.request = [{"type": "http.request", "body": body}]
             statuses.append((await call).status)
         return web.Response(status=call.status, body=call.body)
 
@@ -801,7 +802,9 @@ async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: 
 async def test_queued_question_whose_job_finds_no_worker_is_lost(site: Site) -> None:
     chats = Chats(site.client, deadline_seconds=NEVER)
     ids = [await chats.reserve(site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
-    await chats._chat(site.name).runs.close_as_lost(ids[1])
+    stream = f"{site.name}/answers/{ids[1]}"
+    await send_to_node("POST", site.client.url(stream), {"Stream-Lease": "1"})
+    await collect(site.client.messages(stream))
     await chats.write(site.name, ids[0], saying("a1"))
     assert (await chats.history(site.name)).outcomes == {"q2": "lost"}
     assert [await chats.write(site.name, id, saying("a")) for id in ids[1:]] == ["lost", "finished"]

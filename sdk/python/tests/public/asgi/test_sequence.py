@@ -6,6 +6,7 @@ from asyncio.subprocess import DEVNULL
 from collections.abc import Callable
 from typing import Any
 
+import aiohttp
 import pytest
 from aiohttp import web
 from calls import Call
@@ -13,11 +14,10 @@ from chats import Application, chunks_in, message, say, summary
 from workers import eventually
 
 from mainstem import Chats, ConflictError, Mainstem, MainstemError, UnavailableError
-from mainstem._connection import Request
 
 import times
 from cluster import PROGRAM, free_address
-from support import Connect, Proxy
+from support import Connect, Proxy, send_to_node
 
 RESUME, HISTORY = "GET /chat/c/stream", "GET /chat/c/stream?after="
 FINISH = {"type": "finish"}
@@ -242,7 +242,8 @@ async def test_reads_add_no_entries_to_the_raft_log() -> None:
         async with Mainstem(f"http://{address}", retry_seconds=120) as client:
 
             async def entries() -> int:
-                return (await client._connection.request(Request("GET", "/v1/cluster/status"))).json()["commit_index"]
+                async with aiohttp.request("GET", f"http://{address}/v1/cluster/status") as response:
+                    return (await response.json())["commit_index"]
 
             app = Application(client)
             await app.ask(["q"], [*say("a"), FINISH])
@@ -323,8 +324,8 @@ async def test_answer_that_fits_only_its_stream_is_kept_or_failed(
     await asked
     await eventually(lambda: any("lacks an answer" in error.getMessage() for error in errors))
     errors.clear()
-    proxy.handle, connection = proxy.forward, app.client._connection
-    stream = await connection.request(Request("HEAD", connection.path_of(f"{app.name}/answers/{app.answers[0].id}")))
+    proxy.handle = proxy.forward
+    stream = await send_to_node("HEAD", app.client.url(f"{app.name}/answers/{app.answers[0].id}"))
     history = await app.chats.history(app.name)
     assert (stream.headers.get("Stream-TTL"), summary(history.messages)) == (ttl, ["q", "a"])
     assert list(history.outcomes.values()) == ["failed"] * refuses_ttl
