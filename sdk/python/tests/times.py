@@ -48,9 +48,14 @@ def scale(factor: float, *names: str) -> None:
 
 
 def reset() -> None:
-    """Sets the times with which each test begins. The process also forgets the signals and hand-overs of others."""
+    """Sets the times with which each test begins, and calls `forget_shutdown`."""
     change(**DEFAULTS | dict.fromkeys(LIMITS, LONG_SECONDS))
     scale(0.1, *PAUSES)
+    forget_shutdown()
+
+
+def forget_shutdown() -> None:
+    """Lets the process forget the signals and the `Runs` of earlier tests."""
     shutdown._Process.has_runs, shutdown._Handler.called_at = False, -math.inf
 
 
