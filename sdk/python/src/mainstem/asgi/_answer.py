@@ -220,8 +220,9 @@ class Answer:
             if refusal.status == 200 and self.turn.request.answer_id:
                 refusal.headers += [one for one in self._headers if one not in refusal.headers]
             return await send_reply(self._send, refusal)
-        # The question is stopped, or another answer has taken it.
-        if self.turn.format == "ai-sdk":
+        # The question is stopped, or another answer has taken it. useChat throws at a response without a body, and
+        # also reads a route that lacks the header of the AI SDK.
+        if "ai-sdk" in (self._question.format, self.turn.format):
             content_type, *others = events.AI_SDK_HEADERS
             return await reply(self._send, 200, "data: [DONE]\n\n", [*others, *self._headers], content_type[1])
         return await reply(self._send, 204, headers=self._headers)
