@@ -6,9 +6,11 @@ remain. A name is that of src/mainstem/_times.py, in lower case and without SECO
 
 import asyncio
 import math
+from types import CodeType
+from typing import Any
 
 from mainstem import _times
-from mainstem._chats import run, shutdown
+from mainstem._chats import chat, run, shutdown
 from mainstem.asgi import Resumable
 
 LONG_SECONDS = 100
@@ -59,12 +61,20 @@ def forget_shutdown() -> None:
     shutdown._Process.has_runs, shutdown._Handler.called_at = False, -math.inf
 
 
+def tasks() -> set[asyncio.Task[Any]]:
+    """Returns the tasks of the event loop, except those that wait for the time `rescue`, which is long."""
+    return {task for task in asyncio.all_tasks() if _code_of(task) is not chat.Chat.save_end.__code__}
+
+
 def has_runs() -> bool:
     """Reports whether the event loop has a run. A run can outlive its request."""
-    codes = (getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks())
-    return any(code and code.co_filename == run.__file__ for code in codes)
+    return any((code := _code_of(task)) and code.co_filename == run.__file__ for task in asyncio.all_tasks())
 
 
 def runs_of(worker: Resumable) -> dict[str, bool]:
     """Returns the ID of each run of a worker, and whether it waits for another. No response shows this in time."""
     return {one.turn.id: one.state is run.State.WAITING for runs in worker._runs._runs.values() for one in runs}
+
+
+def _code_of(task: asyncio.Task[Any]) -> CodeType | None:
+    return getattr(task.get_coro(), "cr_code", None)

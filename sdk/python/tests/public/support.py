@@ -207,7 +207,7 @@ def broken_response() -> Iterator[None]:
 
 def files_of_tasks() -> list[Path]:
     """Returns the file of each task that the package runs in this event loop."""
-    codes = (getattr(task.get_coro(), "cr_code", None) for task in asyncio.all_tasks())
+    codes = (getattr(task.get_coro(), "cr_code", None) for task in times.tasks())
     files = (Path(code.co_filename) for code in codes if code)
     return [file for file in files if file.is_relative_to(Path(mainstem.__file__).parent)]
 

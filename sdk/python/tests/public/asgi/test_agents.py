@@ -19,6 +19,7 @@ from workers import eventually
 from mainstem import Chats, Mainstem
 from mainstem.asgi import Resumable, answer_of
 
+import times
 from cluster import ROOT
 from support import broken_response
 
@@ -119,7 +120,7 @@ async def open_page(client: Mainstem, monkeypatch: pytest.MonkeyPatch, errors: o
     monkeypatch.setenv("OTEL_SDK_DISABLED", "true")
     before = asyncio.all_tasks()
     yield lambda setup, change=str: Page(client, setup, change)
-    await eventually(lambda: asyncio.all_tasks() <= before | {asyncio.current_task()})
+    await eventually(lambda: times.tasks() <= before | {asyncio.current_task()})
 
 
 def with_denials(prompt: list[str]) -> list[str]:
