@@ -179,6 +179,17 @@ async def trim(client: Mainstem, name: str, offset: str) -> None:
     await send_to_node("PATCH", client.url(name), {"Stream-Earliest-Offset": offset})
 
 
+async def expire(client: Mainstem, name: str) -> None:
+    """Shortens the lease of a stream until it has expired. A heartbeat that is on its way can restore the long one."""
+    while not (await client.info(name)).closed:
+        try:
+            await send_to_node("POST", client.url(name), {"Stream-Lease": "1"})
+        except aiohttp.ClientResponseError as error:
+            assert error.status == 409
+        with suppress(mainstem.ReadTimeoutError):
+            await collect(client.messages(name, timeout_seconds=5))
+
+
 async def live_reads() -> int:
     """Returns the number of reads with SSE at all nodes."""
     cluster, count = shared_cluster(), 0

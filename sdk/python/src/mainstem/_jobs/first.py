@@ -52,9 +52,12 @@ class _Delivery(Delivery):
 
     async def _has_true_end(self) -> bool:
         run = self._run
-        if run.refusal or not run.outcome:
-            return bool(run.refusal)
+        if run.refusal:
+            return True
+        # A server without a lifespan ends with its last response, so this also waits for a hand-over.
         await asyncio.wait([run.task], timeout=_times.END_SECONDS)
+        if not run.outcome:
+            return False
         if not (run.writer and run.writer.error):
             return True
         # A server that was frozen can also find its stream closed by a later attempt.

@@ -25,7 +25,7 @@ from mainstem import AttemptStart, Chats, InvalidRequestError, Mainstem, ModelRu
 import times
 from cluster import Cluster
 from manual import blocks_of
-from support import Connect, Proxy, collect, send_to_node
+from support import Connect, Proxy, collect, expire, send_to_node
 
 pytestmark = pytest.mark.usefixtures("errors")
 
@@ -395,6 +395,20 @@ async def test_hand_over_waits_for_a_running_tool_only(site: Site, fields: Any) 
         (2, "handover", []),
         (3, "handover", []),
     ]
+
+
+async def test_response_ends_after_the_hand_over(site: Site) -> None:
+    site.agent.pause_at("before b")
+    asked = site.ask(old := site.fragile_server())
+    await site.agent.reaches("before b")
+    store, count = site.proxy.hold(), len(site.proxy.requests)
+    leaving = asyncio.create_task(old.hand_over())
+    await eventually(lambda: len(site.proxy.requests) > count)
+    await asyncio.sleep(0.05)
+    was_complete = asked.is_complete
+    store.set()
+    await leaving
+    assert (was_complete, (await asked).is_complete) == (False, True)
 
 
 async def test_hand_over_interrupts_a_tool_after_the_grace(site: Site) -> None:
@@ -802,9 +816,7 @@ async def test_job_that_starts_again_keeps_the_result_of_an_approved_tool(site: 
 async def test_queued_question_whose_job_finds_no_worker_is_lost(site: Site) -> None:
     chats = Chats(site.client, deadline_seconds=NEVER)
     ids = [await chats.reserve(site.name, message(q), format="text", overlap="wait") for q in ("q1", "q2", "q3")]
-    stream = f"{site.name}/answers/{ids[1]}"
-    await send_to_node("POST", site.client.url(stream), {"Stream-Lease": "1"})
-    await collect(site.client.messages(stream))
+    await expire(site.client, f"{site.name}/answers/{ids[1]}")
     await chats.write(site.name, ids[0], saying("a1"))
     assert (await chats.history(site.name)).outcomes == {"q2": "lost"}
     assert [await chats.write(site.name, id, saying("a")) for id in ids[1:]] == ["lost", "finished"]
