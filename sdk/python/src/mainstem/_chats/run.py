@@ -450,6 +450,11 @@ class Run:
         if self._entering:
             self._entering.cancel()
 
+    # The task of a run that has to wait lasts until its turn, but the log has its message long before.
+    async def _until_logged(self, entering: asyncio.Task[None], seconds: float) -> None:
+        entering.add_done_callback(lambda _: self._notify())
+        await self._until(lambda: entering.done() or self.state is State.WAITING, seconds)
+
     def _notify(self) -> None:
         self._changed.set()
         self._changed = asyncio.Event()
@@ -510,7 +515,7 @@ class LocalRuns:
         """Waits at most this time until the log has the last run of this process."""
         for run in self.of(chat)[-1:]:
             if run._entering and run.is_accepted and run.state is not State.WAITING and not run.cause:
-                await asyncio.wait([run._entering], timeout=seconds)
+                await run._until_logged(run._entering, seconds)
 
     def _remove(self, run: Run) -> None:
         name = run.turn.chat.name

@@ -200,6 +200,25 @@ async def test_waiting_question_gets_bytes_and_then_the_earlier_answer(site: Sit
     assert (site.prompts[1], await site.history()) == (["q1", "a1", "q2"], (["q1", "a1", "q2", "a2"], []))
 
 
+async def test_page_that_overtakes_a_waiting_question_does_not_wait_for_its_turn(
+    proxy: Proxy, connect: Connect
+) -> None:
+    site = Site(connect(proxy.url))
+    first = site.ask("q1", saying("a", gate := asyncio.Event()))
+    await eventually(lambda: text_in(first.body))
+    times.change(local_run=3600)
+    store, count = proxy.hold(), len(proxy.requests)
+    second = site.ask("q2", saying("a2"), overlap="wait")
+    await eventually(lambda: any(request.path.endswith("/log") for request in proxy.requests[count:]))
+    page = site.serve("GET /c/stream?after=")
+    await asyncio.sleep(0.01)
+    store.set()
+    await eventually(page.task.done)
+    assert summary(json.loads(page.body)["waiting"]) == ["q2"]
+    gate.set()
+    await asyncio.gather(first, second)
+
+
 async def test_question_steers_the_running_answer(site: Site) -> None:
     async def model(run: ModelRun) -> AsyncIterator[str]:
         yield "a"
