@@ -66,7 +66,7 @@ TIMES = {
     "turn": {"PRECEDENCE_SECONDS": "precedence"},
 }
 SETTING = re.compile(r"""\.setattr\((?:"mainstem[\w.]*\.(\w+)\.|(\w+), ")(\w+_SECONDS\w*)",""")
-# Patterns of helpers and fixtures that many tests share, and their replacements. Each must match.
+# Patterns in the tests, mostly in helpers that many share, and their replacements. Each must match.
 REPLACED = {
     r'for name in ("\w+"), ("\w+"):\n +(.*)f"mainstem\.(\w+)\.\{name\}"(.*)': r"\3\4, \1\5; \3\4, \2\5",
     r'monkeypatch.setattr\("mainstem._chats.shutdown._.*': "today.forget_shutdown()",
@@ -84,6 +84,7 @@ REPLACED = {
     r'await connection.request\(StoreRequest\("POST".*': "async with aiohttp.request('POST', self.client.url(name), "
     "headers=headers | key) as response: assert response.status in (204, 404)",
     r'monkeypatch.setattr\(_reader.random, "random", lambda: 0\)': "monkeypatch.setattr('random.random', lambda: 0)",
+    r"scope: _http.Scope(.*\n +return) wire.header.*": r"scope\1 dict(scope['headers']).get(b'x-user', b'').decode()",
     # The programs that servers run.
     r"serving._wait_of = .*\nmodels.*\n.*\ndelivery.*": "today.change(cleanup=0.01, end=90, poll_max=3600)",
     r"kind\(mainstem, lease_seconds=3600": r"\g<0>, poll_seconds=3600",
@@ -91,6 +92,16 @@ REPLACED = {
     ".get('after') and (NOTES / 'poll').touch()",
     r"_responses.KEEP_ALIVE_SECONDS = 0.1": "today.change(keep_alive=0.1)",
 }
+# The release passes this test, which it lacks. It shows a difference that test/releases/differences.txt lists.
+ADDED = """
+async def test_steering_message_to_a_route_of_another_format_gets_204(client):
+    app = Application(client, overlap="steer")
+    app.headers = {}
+    first = app.ask(["q1"], [*say("a1"), "steer"])
+    await app.until_stored("a1")
+    second, _ = await asyncio.gather(app.ask(["q2"], say("unused")), first)
+    assert second.status == 204
+"""
 
 
 class Module:
@@ -168,6 +179,7 @@ def rewrite(directory: Path) -> dict[str, str]:
         before, sources = sources, {path: re.sub(pattern, replacement, text) for path, text in sources.items()}
         assert sources != before, f"The tests are not those of 0.3.0: they lack {pattern}"
     del sources[directory / "previous.py"]
+    sources[directory / "asgi" / "test_chats.py"] += ADDED
     modules = [Module(path, SETTING.sub(setting_of_today, source)) for path, source in sources.items()]
     by_name = {module.path.stem: module for module in modules}
     nodes = [node for module in modules for node in ast.walk(module.tree)]

@@ -161,7 +161,8 @@ class Exchange:
     def _stable(self, text: str) -> str:
         text = text.replace(self._runs[0], "FIRST") if self._runs else text
         text = re.sub(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9a-f]{16,}", "RANDOM", text)
-        return re.sub(r'"(position|time)": ?"[^"]*"', r'"\1":"RANDOM"', text)
+        text = re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z", "TIME", text)
+        return re.sub(r'"position": ?"[^"]*"', '"position":"RANDOM"', text)
 
 
 async def _check(request: Request) -> None:
@@ -226,6 +227,8 @@ async def refusals(chat: Exchange) -> None:
     for text in "q1", "q2":
         await chat.ask(text)
     await chat.note("regeneration of an old tab", chat.ask("q1", trigger="regenerate-message", seen=["q1"]))
+    chat.start(context="store")
+    await chat.note("unknown answer", chat.ask("q3", messages=[{"id": "a", "role": "assistant", "parts": []}]))
     await chat.note("no messages", chat.ask("q3", messages=[]))
     await chat.note("invalid ID", chat.ask("q3", {"answer-id": "a b"}))
     await chat.note("invalid Last-Event-ID", chat.call(RESUME, {"last-event-id": "7"}))
@@ -258,7 +261,7 @@ STORIES: dict[str, Callable[[Exchange], Awaitable[None]]] = {
     "refusals": refusals,
     "list": list_of_chats,
 }
-# The last two stories do not depend on the route.
+# The last two stories depend little on the route.
 CASES = {
     f"{story}: {client} with {route}": (story, client, route)
     for story in STORIES
