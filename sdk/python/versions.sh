@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests with the oldest and the newest supported Python: sdk/python/run.sh ./versions.sh [ARGUMENTS OF PYTEST]
+# Runs a few tests with the oldest and the newest supported Python: sdk/python/run.sh ./versions.sh [ARGUMENTS OF PYTEST]
 # With the argument install, it only installs both from conda-forge, outside of the repository.
 set -euo pipefail
 cd "$(dirname "$0")"
@@ -17,18 +17,35 @@ install() { # VERSION
   fi
 }
 
-# Tests that start further programs or import agent frameworks take most of the time, and run with one version only.
-# So do the repetitions with rules and latency, and the rules for attempts. A few runs show that their tasks and threads work.
+# These tests cover what differs between versions. All tests run with the Python of setup.sh.
+tests=(
+  # Syntax and imports
+  private/test_package.py::test_each_module_can_be_imported
+  # Cancellations, timeouts and tasks
+  public/test_access.py::test_a_{cancellation_that_arrives_with_the_token_is_not_lost,token_function_that_hangs_is_an_outage}
+  public/test_reader.py::test_a_read_that_ends_early_closes_its_connection
+  public/test_writer.py::test_a_stop_{cancels_a_silent_model,does_not_interrupt_the_cleanup_of_a_model}
+  public/test_writer.py::test_{appends_the_will_if_the_block_fails_or_is_cancelled,closing_the_client_ends_its_writers_and_readers}
+  public/asgi/test_changes.py::test_poll_seconds_limits_each_wait
+  public/asgi/test_protocol.py::test_{handler_outlives_its_client,failed_generator_of_fastapi_is_not_complete}
+  private/test_connection.py::test_a_cancelled_aclose_leaves_no_socket
+  # Threads, forks and gevent
+  public/test_blocking.py private/test_tasks.py
+  # A chat
+  public/asgi/test_answer.py::test_{model_gets_the_history_and_the_fields_of_the_page,stop_cancels_the_model_once}
+  public/asgi/test_answer.py::test_{blocking_model_sees_a_stop_between_two_values,silent_model_fails}
+  public/asgi/test_resume.py::test_stop_reaches_a_silent_model
+  # A continued run
+  public/asgi/test_runs.py::test_{hand_over_interrupts_a_tool_after_the_grace,blocking_server_continues_a_run}
+)
+
 run() { # VERSION ARGUMENT…
   local dir=$cache/python-$1
-  local runs='not test_runs.py or without_a_failure or three_servers or hand_over or blocking_server or job_continues'
   shift
   .venv/bin/uv --quiet pip install --python "$dir" --constraint requirements.txt --requirement pyproject.toml \
-    fastapi gevent openai pytest pytest-asyncio pytest-timeout uvicorn
-  PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider \
-    --ignore=tests/public/asgi/test_{agent_attempts,agents,answer_frameworks,frameworks,guides,javascript,servers,shutdown}.py \
-    --ignore=tests/public/test_{celery,failures,sessions}.py --ignore=tests/private/test_{package,progress,reference}.py \
-    -k "not (rules or latency or killed or import or all_pages) and ($runs)" "$@"
+    fastapi gevent pytest pytest-asyncio pytest-timeout uvicorn
+  # Status 5 means that the arguments select none of these tests.
+  PYTHONPATH=$PWD/src "$dir/bin/python" -m pytest -q -p no:cacheprovider "${tests[@]/#/tests/}" "$@" || [ $? = 5 ]
 }
 
 if [ "${1:-}" = install ]; then

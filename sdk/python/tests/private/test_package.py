@@ -1,6 +1,8 @@
 """Installs the package outside the checkout."""
 
+import importlib
 import os
+import pkgutil
 import re
 import shutil
 import site
@@ -9,6 +11,8 @@ from pathlib import Path
 
 import pytest
 from test_manual import PROGRAM, localized, run
+
+import mainstem
 
 from cluster import ROOT, Cluster
 
@@ -60,3 +64,14 @@ def test_needs_no_framework(tmp_path: Path) -> None:
     run(sys.executable, "-c", f"{program}, mainstem.sessions", cwd=tmp_path)
     (line,) = re.findall(r"^dependencies = .*", (PACKAGE / "pyproject.toml").read_text(), re.MULTILINE)
     assert re.findall(r'"([\w-]+)', line) == ["aiohttp", "cryptography", "yarl"]
+
+
+def test_each_module_can_be_imported() -> None:
+    names = [module.name for module in pkgutil.walk_packages(mainstem.__path__, "mainstem.")]
+    assert "mainstem.frameworks.langgraph" in names
+    for name in names:
+        try:
+            importlib.import_module(name)
+        except ModuleNotFoundError as error:
+            # versions.sh installs no agent framework. Python has still compiled the module.
+            assert name.startswith("mainstem.frameworks.") and not str(error.name).startswith("mainstem")
