@@ -33,3 +33,23 @@ async def test_tool_and_next_step_wait_for_the_store(deploy: Deploy, agent: str,
     servers.script.respond = lambda prompt: slow_store.append("model") or respond(prompt)
     await servers.ask("use search")
     assert slow_store == ["model", "stored", "tool", "stored", "model"]
+
+
+async def test_langgraph_holds_back_a_subgraph_in_a_thread(deploy: Deploy, slow_store: list[str]) -> None:
+    code = """
+import asyncio
+loop = asyncio.get_running_loop()
+@tool("search")
+def blocking(city: str) -> str:
+    "Finds a flight."
+    return asyncio.run_coroutine_threadsafe(search(city), loop).result()
+def decide(state):
+    return {"messages": [asyncio.run_coroutine_threadsafe(llm.ainvoke(state["messages"]), loop).result()]}
+inner = StateGraph(MessagesState).add_sequence([decide, ToolNode([blocking])]).add_edge(START, "decide").compile()
+builder = StateGraph(MessagesState).add_node("work", lambda state: inner.invoke(state)).add_edge(START, "work")
+"""
+    servers = await deploy("langgraph none", more=code)
+    search = servers.script.search
+    servers.script.search = lambda city: slow_store.append("tool") or search(city)
+    await servers.ask("use search")
+    assert slow_store == ["stored", "tool", "stored"]

@@ -27,7 +27,8 @@ def private_names_in(source: str) -> Iterator[str]:
                 for name in (prefix + one.name for one in names):
                     if PRIVATE_PATH.match(name) or name.partition(".")[0] in OUTSIDE or name.startswith("times."):
                         yield name
-            case ast.Attribute(value=ast.Name(id="self")):
+            # The OpenAI Agents SDK calls this method, so its name cannot change.
+            case ast.Attribute(value=ast.Name(id="self")) | ast.Attribute(attr="_atomic_replace_items"):
                 pass
             case ast.Attribute(attr=name) if re.match("_[^_]", name):
                 yield name

@@ -22,6 +22,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 ROOT = Path(__file__).resolve().parents[4]
 PROGRAM = os.environ.get("MAINSTEM_PROGRAM", str(ROOT / "bin" / "mainstem"))
 RULES = '[{pattern = "ruled/**", ttl = "1h", wait_for_creation = true, create_on_append = true}]'
+# With one thread and fewer collections, the nodes need less CPU time.
+VARIABLES = {"DS_STREAMS__RULES": RULES, "GOMAXPROCS": "1", "GOGC": "400"}
 
 # The ports are below those of sdk/js/test, of the tests in Go and of outgoing connections.
 _ports = count(random.SystemRandom().randrange(6700, 9700))
@@ -52,7 +54,7 @@ class Node:
         """Starts the node with its data, unless it runs."""
         if not self.process:
             with self.log.open("ab") as log:
-                self.process = subprocess.Popen(self.command, env={"DS_STREAMS__RULES": RULES}, stdout=log, stderr=log)
+                self.process = subprocess.Popen(self.command, env=VARIABLES, stdout=log, stderr=log)
 
     def kill(self) -> None:
         if self.process:

@@ -1,6 +1,7 @@
 """All tests share one cluster. A test that kills nodes uses the fixture `fragile_cluster`."""
 
 import asyncio
+import gc
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from typing import Any
@@ -12,6 +13,9 @@ from mainstem import Mainstem
 import times
 from cluster import Cluster, shared_cluster
 from support import Connect, Proxy, files_of_tasks, sockets, until
+
+# Each full collection visits all objects of the frameworks.
+gc.set_threshold(20_000)
 
 
 @pytest.fixture(autouse=True)

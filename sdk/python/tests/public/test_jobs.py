@@ -13,7 +13,7 @@ from mainstem import AnswerResponse, Chats, GoneError, InvalidRequestError, Main
 
 import times
 from cluster import Cluster
-from support import Connect, Model, Proxy, trim, until, values_of
+from support import Connect, Model, Proxy, expire, trim, until, values_of
 
 
 class Page:
@@ -131,14 +131,12 @@ async def test_the_next_question_stops_a_job(chats: Chats, name: str) -> None:
 @pytest.mark.parametrize("why", ["never starts", "is not repeated", "fails for the last time"])
 async def test_a_lost_job_ends_its_answer(chats: Chats, client: Mainstem, name: str, why: str) -> None:
     id = await chats.reserve(name, "q")
-    if why == "never starts":
-        # A short deadline could pass before the first message on a slow machine.
-        await client.append(f"{name}/answers/{id}", {"mainstem": "test"}, headers={"Stream-Lease": "1"})
-    else:
+    if why != "never starts":
         with pytest.raises(RuntimeError):
             await chats.write(name, id, Model(error=RuntimeError()), is_last=why != "is not repeated")
-    if why == "is not repeated":
-        await client.append(f"{name}/answers/{id}", {"mainstem": "test"}, headers={"Stream-Lease": "1"})
+    if why != "fails for the last time":
+        # A short deadline could pass before the first message on a slow machine.
+        await expire(client, f"{name}/answers/{id}")
     assert (await Page().read(await chats.response(name, id))).names == ["incomplete"]
     assert await chats.write(name, id, unused()) == "expired"
     assert await history_of(chats, name) == (["q"], ["failed" if why == "fails for the last time" else "lost"])

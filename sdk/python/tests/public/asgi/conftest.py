@@ -18,8 +18,8 @@ from support import files_of_tasks, has_no_live_reads
 
 @pytest.fixture
 def unlogged() -> None:
-    """A model starts without the log, for a test that holds back the store."""
-    times.change(unlogged=0.1)
+    """A model starts and its response ends without the log, for a test that holds back the store."""
+    times.change(unlogged=0.1, end=0.1)
 
 
 @pytest.fixture

@@ -524,26 +524,6 @@ async def test_job_that_continues_keeps_its_steps(open_page: Callable[..., Page]
     assert await page.texts() == ["use search", "Wait. output-available It rains."]
 
 
-async def test_langgraph_holds_back_a_subgraph_in_a_thread(deploy: Deploy, slow_store: list[str]) -> None:
-    code = """
-import asyncio
-loop = asyncio.get_running_loop()
-@tool("search")
-def blocking(city: str) -> str:
-    "Finds a flight."
-    return asyncio.run_coroutine_threadsafe(search(city), loop).result()
-def decide(state):
-    return {"messages": [asyncio.run_coroutine_threadsafe(llm.ainvoke(state["messages"]), loop).result()]}
-inner = StateGraph(MessagesState).add_sequence([decide, ToolNode([blocking])]).add_edge(START, "decide").compile()
-builder = StateGraph(MessagesState).add_node("work", lambda state: inner.invoke(state)).add_edge(START, "work")
-"""
-    servers = await deploy("langgraph none", more=code)
-    search = servers.script.search
-    servers.script.search = lambda city: slow_store.append("tool") or search(city)
-    await servers.ask("use search")
-    assert slow_store == ["stored", "tool", "stored"]
-
-
 async def test_code_of_the_guide_answers(open_page: Callable[..., Page]) -> None:
     code = RUNS.replace('"runs/chat/"', 'f"runs/{current_user()}/", deadline_seconds=7200')
     page = open_page("pydantic-ai", lambda guide: guide.replace("body, model", "body, runs") + code)

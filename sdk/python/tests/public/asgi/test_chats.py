@@ -21,7 +21,7 @@ from mainstem import InvalidRequestError, Mainstem, NotFoundError
 from mainstem.asgi import Resumable, answer_of
 
 import times
-from support import Connect, Proxy
+from support import Connect, Proxy, expire
 
 pytestmark = pytest.mark.usefixtures("errors")
 
@@ -68,7 +68,8 @@ async def test_history_tells_stopped_failed_and_lost_answers_apart(app: Applicat
     assert (await app.chats.history(app.name)).answer_id == app.answers[2].id
     job = await app.chats.reserve(app.name, message("q4"))
     await asked
-    await app.client.append(f"{app.name}/answers/{job}", "data: lost\n\n", headers={"Stream-Lease": "1"})
+    await app.client.append(f"{app.name}/answers/{job}", "data: lost\n\n")
+    await expire(app.client, f"{app.name}/answers/{job}")
 
     async def has_failed() -> bool:
         return (await app.chats.list(app.folder)).chats[0].state == "failed"

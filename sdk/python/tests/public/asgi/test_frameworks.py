@@ -13,7 +13,6 @@ from typing import Any
 import aiohttp
 import pytest
 from calls import SSE, Call, ask, wrap
-from environments import Environment
 from frameworks import FRAMEWORKS, Route, save, stable
 from sse_starlette import EventSourceResponse
 from starlette.background import BackgroundTask
@@ -21,8 +20,6 @@ from starlette.responses import StreamingResponse
 from workers import Model, Reading, User, eventually
 
 from mainstem import Mainstem
-
-import times
 
 
 @pytest.mark.parametrize("framework", FRAMEWORKS)
@@ -62,7 +59,6 @@ async def test_stop_ends_the_graph_of_an_unchanged_route(
 ) -> None:
     from langgraph.graph import START, MessagesState, StateGraph
 
-    times.change(stop=900)
     model = Model()
 
     async def think(_: MessagesState) -> None:
@@ -231,18 +227,13 @@ SCENARIOS = [whole_answer, reload, failing_model, stop_at_the_worker, stop_at_an
 async def test_application_and_client_observe_the_same_as_with_the_framework_alone(
     framework: Callable[[Any, Path], Route],
     start: Callable[..., str],
-    environments: dict[str, Environment],
     user: User,
     tmp_path: Path,
 ) -> None:
-    times.change(heartbeat=0.25)
-    # On a slow machine, a framework can need any time to notice the disconnect.
-    times.change(stop=900)
     route, models = framework(ModelOfRequest(), tmp_path), {}
     app, user.path = observed(route.app, models), route.path
-    workers = {"alone": (start(app, is_wrapped=False), None)}
-    for name, where in environments.items():
-        workers[name] = (start(app, where=where, paths=[route.path]), start(app, where=where, paths=[route.path]))
+    wrapped = start(app, paths=[route.path]), start(app, paths=[route.path])
+    workers = {"alone": (start(app, is_wrapped=False), None), "wrapped": wrapped}
 
     async def observe(scenario: Callable[[Stage], Awaitable[list[str]]], name: str) -> dict[str, object]:
         model = Model(allowed=3)

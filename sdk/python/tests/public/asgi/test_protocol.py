@@ -189,7 +189,7 @@ async def test_failed_body_without_events_does_not_end_normally(client: Mainstem
 
 
 @pytest.mark.parametrize("how", ["2.3", "2.4", "cancel"])
-async def test_handler_outlives_its_client(connect: Connect, proxy: Proxy, how: str) -> None:
+async def test_handler_outlives_its_client(proxy: Proxy, connect: Connect, how: str) -> None:
     # The reader sees the end first, as on a busy machine.
     async def confirm_the_end_late(request: web.BaseRequest) -> web.StreamResponse:
         if "Stream-Closed" not in request.headers:
@@ -273,7 +273,7 @@ async def test_stop_ends_a_generator_that_never_waits(client: Mainstem) -> None:
 @pytest.mark.usefixtures("unlogged")
 async def test_stopped_request_lasts_until_its_work_is_done(cluster: Cluster, client: Mainstem, last: str) -> None:
     """A server waits only for its requests at a shutdown, and a serverless host freezes the process after them."""
-    times.change(end=0)
+    times.change(end=0, local_run=0.1)
     gates = {"background task": asyncio.Event(), "store": asyncio.Event()}
     events = (f"data: {token}\n\n" async for token in Model(allowed=1).tokens())
     response = StreamingResponse(events, media_type=SSE, background=BackgroundTask(gates["background task"].wait))

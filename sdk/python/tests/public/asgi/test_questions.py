@@ -51,10 +51,10 @@ class Chat:
         self.responses.put_nowait(streaming([b"data: <1>\n\n"]))
         await ask(self.first)
         asked = ask(self.first)
-        await eventually(self._has_question)
+        await eventually(self.has_question)
         return asked
 
-    async def _has_question(self) -> bool:
+    async def has_question(self) -> bool:
         return bool(await self.announced())
 
     async def announced(self) -> list[str]:
@@ -83,7 +83,7 @@ async def test_reload_waits_for_the_response(client: Mainstem, replay_ended: boo
     chat.responses.put_nowait(streaming([b"data: <2>\n\n"]))
     assert numbers((await reloaded).body) == [2]
     await asked
-    assert not await chat._has_question()
+    assert not await chat.has_question()
 
 
 @pytest.mark.parametrize("worker", ["first", "second"])
@@ -300,7 +300,7 @@ async def test_store_that_is_down_holds_no_request_and_no_shutdown(
     proxy: Proxy, cluster: Cluster, errors: list[logging.LogRecord], fault: str
 ) -> None:
     # The usual limits exceed that of the test.
-    times.change(retry=900, request_silence=900, impatient=0.1, shutdown=0.1)
+    times.change(retry=900, request_silence=900, impatient=0.1, local_run=0.1, shutdown=0.1)
     model = Model(allowed=10)
     async with Mainstem(proxy.url, token=cluster.api_key) as store:
         await store.info("contact")

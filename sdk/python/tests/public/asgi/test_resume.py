@@ -463,6 +463,7 @@ async def test_clock_in_the_future_does_not_block_a_chat(
 async def test_tokens_do_not_wait_for_the_append_before_them(
     proxy: Proxy, connect: Connect, start: Start, user: User
 ) -> None:
+    times.change(end=0.1)
     model, owner = Model(allowed=1, length=300), uuid.uuid4().hex
     asked = await user.ask(start(chat_app(model), mainstem=connect(proxy.url), owner=lambda _: owner))
     tab = await (await user.follow(start(chat_app(model), owner=lambda _: owner), asked.answer)).until(0)

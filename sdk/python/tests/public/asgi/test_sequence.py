@@ -32,7 +32,7 @@ def calm(errors: object) -> None:
 @pytest.fixture
 def live(calm: None) -> None:
     """The tokens reach the stream while the model pauses, and a stop reaches the model."""
-    times.change(tick=0.01, watch=0.05)
+    times.scale(0.1, "tick", "heartbeat")
 
 
 def refuse(proxy: Proxy, status: int, reason: str, is_refused: Callable[[web.BaseRequest], object]) -> None:
@@ -121,10 +121,8 @@ async def start_unlogged(proxy: Proxy, connect: Connect, client: Mainstem) -> tu
 
 
 @pytest.mark.usefixtures("live")
-async def test_unlogged_run_enters_the_log_while_it_runs(
-    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    app, asked, store = await start_unlogged(proxy, connect, client, monkeypatch)
+async def test_unlogged_run_enters_the_log_while_it_runs(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
+    app, asked, store = await start_unlogged(proxy, connect, client)
     store.set()
     await app.until_stored("text-end")
     assert await app.chats.stop(app.name)
@@ -206,10 +204,8 @@ async def test_blocked_folder_ends_a_slow_route(client: Mainstem) -> None:
     assert (await app.ask(["q"], lambda _, receive, __: receive())).status == 409
 
 
-async def test_block_stops_an_unlogged_run(
-    proxy: Proxy, connect: Connect, client: Mainstem, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    app, asked, store = await start_unlogged(proxy, connect, client, monkeypatch)
+async def test_block_stops_an_unlogged_run(proxy: Proxy, connect: Connect, client: Mainstem) -> None:
+    app, asked, store = await start_unlogged(proxy, connect, client)
     await client.delete_prefix(app.folder, erase=True, block_seconds=600)
     store.set()
     assert chunks_in((await asked).body)[-1] == {"type": "abort"}
