@@ -168,5 +168,5 @@ UPLOAD_SECONDS = 900
 FILE_SPARE_SECONDS = 86_400
 # A close can replace a TTL, but cannot remove it.
 FOREVER_SECONDS = 100 * 365 * 86_400
-# The TTL of a chat can be lowered. Its files, and the log of a run, are therefore renewed at least once in this time.
+# The files of a chat in use, and the log of a run, are renewed at least once in this time, also with a long TTL.
 RENEWAL_SECONDS_MAX = 3600
